@@ -67,6 +67,8 @@ export const DEFAULT_ROWS: readonly Row[] = [
   row('even 1x64', { ...ONE_CONNECTION, kind: 'even' }),
   row('write 50 proxy', { against: ['proxy', 'twemproxy'] }),
   row('read 50 proxy', { kind: 'read', against: ['proxy', 'twemproxy'] }),
+  row('write 50x16 proxy', { inFlight: 16, against: ['proxy'] }),
+  row('mix 50x16 proxy', { ...MIX, inFlight: 16, against: ['proxy'] }),
 ]
 
 export const ROWS: readonly Row[] = [

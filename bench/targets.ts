@@ -54,6 +54,11 @@ function proxyRate(row: string, target: number): Target {
   return { row, unit: 'rate of proxy / twemproxy', target, isAtMost: false, figure }
 }
 
+function pipelinedProxyRate(row: string, target: number): Target {
+  const figure = (result: RowResult) => ratioTo(result, 'raftcached', undefined, 'proxy')
+  return { row, unit: 'rate of proxy / leader', target, isAtMost: false, figure }
+}
+
 const TARGETS: readonly Target[] = [
   rate('read 50', 'memcached', 0.92),
   rate('read 50', 'etcd', 5),
@@ -69,6 +74,8 @@ const TARGETS: readonly Target[] = [
   rate('even 1x64', 'sets', 0.7),
   proxyRate('write 50 proxy', 0.8),
   proxyRate('read 50 proxy', 0.8),
+  pipelinedProxyRate('write 50x16 proxy', 0.5),
+  pipelinedProxyRate('mix 50x16 proxy', 0.5),
   rate('write 1', 'etcd', 2),
   rate('write 1 other', 'etcd', 1.3),
   ...['write 1', 'write 1 other'].map((row) =>

@@ -3,6 +3,7 @@ import { askBalancers } from '../client/balancer-client.ts'
 import { LoginError } from '../client/login.ts'
 import { type Address, sleep } from '../io/io.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
+import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { printable } from '../protocol/printable.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchRoutedStatus } from './fetch-status.ts'
@@ -126,7 +127,8 @@ export async function waitUntil(
 
 export function whyNotDone([line = '']: string[]): string | null {
   const [word = '', ...why] = line.split(' ')
-  if (line === 'ERROR') throw new RefusedError('the leader is too old for this: upgrade it first')
+  if (errorReplyOf(line)?.kind === 'unknownCommand')
+    throw new RefusedError('the leader is too old for this: upgrade it first')
   if (word === 'refused') throw new RefusedError(why.join(' '))
   return DONE.includes(word) ? null : why.join(' ')
 }

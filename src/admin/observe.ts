@@ -7,6 +7,7 @@ import { ask } from '../client/balancer-client.ts'
 import { LoginError } from '../client/login.ts'
 import { type Address, type Io, sleep, TlsError } from '../io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
+import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import type { Cluster } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 import { isStatusOf } from './legacy-status.ts'
@@ -116,9 +117,9 @@ function silenceOf(error: unknown): QueryFailure {
   const text = explain(cause)
   if (cause instanceof TlsError) return { code: 'statsUnavailable', text }
   if (!(cause instanceof LoginError)) return { code: 'serverUnreachable', text }
-  if (cause.reply === 'CLIENT_ERROR unauthenticated') return { code: 'loginRequired', text }
-  const isFull = cause.reply === 'ERROR Too many open connections'
-  return { code: isFull ? 'connectionsFull' : 'statsUnavailable', text }
+  const kind = errorReplyOf(cause.reply)?.kind
+  if (kind === 'unauthenticated') return { code: 'loginRequired', text }
+  return { code: kind === 'connectionsFull' ? 'connectionsFull' : 'statsUnavailable', text }
 }
 
 async function askStats(io: Io, member: MemberStatus): Promise<Sample> {

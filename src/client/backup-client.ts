@@ -6,7 +6,7 @@
  */
 
 import { type Address, addressText, type Io, type Stream, type Timer, TlsError } from '../io/io.ts'
-import { DENIED } from '../protocol/memcached/replies.ts'
+import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { deniedBy, LoginError } from './login.ts'
 
 /** Timeout for connecting and logging in; the same as for other requests to a server. */
@@ -96,11 +96,14 @@ export function fetchBackup(
         return
       }
       const line = bytes.toString('latin1', 0, lineEnd)
-      if (line.startsWith(DENIED)) return end(() => reject(deniedBy(where, line)))
+      const error = errorReplyOf(line)
+      if (error?.kind === 'denied') return end(() => reject(deniedBy(where, line)))
       const length = /^BACKUP (\d+)$/.exec(line)?.[1]
       if (length === undefined) {
         return fail(
-          line === 'ERROR' ? 'it does not support backups' : line.replace(/^SERVER_ERROR /, ''),
+          error?.kind === 'unknownCommand'
+            ? 'it does not support backups'
+            : (error?.message ?? line),
         )
       }
       head = null

@@ -1,7 +1,7 @@
 /** Queries load balancers or servers: one request line per connection, answered up to `end`. */
 
 import { type Address, addressText, type Io, isLoopback, TLS_WANTED, TlsError } from '../io/io.ts'
-import { DENIED } from '../protocol/memcached/replies.ts'
+import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
 /** The kind of process to query. Servers answer the same queries on their client port. */
@@ -80,10 +80,13 @@ export function query(
           if (text.length > ANSWER_BYTES_MAX) fail(`does not speak this protocol`)
           return
         }
-        if (text.startsWith('ERROR ')) return fail(`answered ${lines[0]}`)
+        const kind = errorReplyOf(lines[0] ?? '')?.kind
+        if (kind === 'connectionsFull' || kind === 'unknownCommand') {
+          return fail(`answered ${lines[0]}`)
+        }
         const { isLocal = isLoopback(address.host), localHost } = stream
         finish()
-        if (text.startsWith(DENIED)) return reject(deniedBy(where, lines[0] ?? ''))
+        if (kind === 'denied') return reject(deniedBy(where, lines[0] ?? ''))
         resolve({ lines: lines.slice(0, end), asked: address, isLocal, localHost })
       },
       onEnd: () => fail('closed the connection without an answer', `: ${portHint}`),

@@ -1,11 +1,19 @@
-/** The state of one API call until it settles. A call may be sent several times. */
+/** One API call until it settles, and its attempts. A call may be sent several times. */
+import type { Exchange, RequestOutput, ServerConnection } from './cluster/connection.ts'
+import { ProtocolError } from './cluster/reply-parser.ts'
+import { noteSent, type Retryable } from './cluster/retry.ts'
+import { lineOf, type WriteNumber, type WriteSequencer } from './cluster/sequencer.ts'
 import type { StoreError } from './errors.ts'
 import type { Failure } from './failures.ts'
-import type { CallNumber } from './numbers.ts'
+import { ItemCollector, type RawItem } from './item-collector.ts'
 import type { Request } from './requests.ts'
 
-export class Call {
+/** A call is `waiting` until a server may be tried, and `attempting` while it has an `attempt`. */
+export type CallState = 'waiting' | 'attempting' | 'backingOff' | 'settled'
+
+export class Call implements Retryable {
   readonly request: Request
+  readonly isWrite: boolean
   readonly timeoutMs: number
   readonly deadlineMs: number
   readonly bytes: number
@@ -14,27 +22,17 @@ export class Call {
   signal: AbortSignal | undefined = undefined
   /** Removes the listener from `signal`. */
   forgetSignal: (() => void) | null = null
-  /**
-   * The connection that holds the call; null while it waits for a server, and once it has settled.
-   */
-  session: { readonly server: string; leave(call: Call): void } | null = null
-  /** The call's position in that connection's write order; -1 if not yet written. */
-  seq = -1
-  /** The sequence number that makes a write idempotent across attempts; null if it has none. */
-  number: CallNumber | null = null
-  /** Whether the call has settled. */
-  isSettled = false
-  /** Attempts of a write whose outcome is unknown: they may have been applied, or may still be. */
+  state: CallState = 'waiting'
+  attempt: Attempt | null = null
+  number: WriteNumber | null = null
   inDoubtCount = 0
-  /** Attempts that may still get a reply because their connections are open. */
   outstandingCount = 0
-  /** When the call was last written to a connection, and how long the server took to reject it. */
-  writtenMs = 0
+  sentMs = 0
   refusalMs = 0
   /** The number of transient failures, and the last one. */
   failureCount = 0
   lastFailure: Failure | null = null
-  /** When to retry after a failure. */
+  /** When its backoff ends. */
   dueMs = 0
 
   constructor(
@@ -45,6 +43,7 @@ export class Call {
     reject: (error: StoreError) => void,
   ) {
     this.request = request
+    this.isWrite = !request.isRead
     this.timeoutMs = timeoutMs
     this.deadlineMs = nowMs + timeoutMs
     this.bytes = request.text.length + (request.body?.length ?? 0)
@@ -52,12 +51,76 @@ export class Call {
     this.reject = reject
   }
 
-  /** Whether it is a write that may have taken effect, or still may. */
-  get mayHaveHappened(): boolean {
-    return this.inDoubtCount > 0
+  /** Ends the current attempt, if there is one. A reply to it is then late. */
+  become(state: Exclude<CallState, 'attempting'>): void {
+    const { attempt } = this
+    if (attempt) attempt.state = attempt.state === 'sent' ? 'superseded' : 'ended'
+    this.attempt = null
+    this.state = state
+  }
+}
+
+export interface AttemptOwner {
+  readonly numbers: WriteSequencer
+  /** @returns whether the line matches the call. If not, no later reply can be trusted. */
+  onReply(
+    attempt: Attempt,
+    line: string,
+    items: readonly RawItem[],
+    statistics: readonly string[],
+  ): boolean
+  /** A reply to a numbered write that was also sent elsewhere, or is about to be. */
+  onLateReply(call: Call, line: string, items: readonly RawItem[]): void
+}
+
+/** An attempt is `superseded` if its call moved on after it was sent, and before its reply. */
+export type AttemptState = 'queued' | 'sent' | 'superseded' | 'ended'
+
+export class Attempt extends ItemCollector implements Exchange {
+  readonly call: Call
+  readonly connection: ServerConnection
+  state: AttemptState = 'queued'
+  readonly #owner: AttemptOwner
+
+  /** Queues the call on the connection. */
+  constructor(call: Call, connection: ServerConnection, owner: AttemptOwner) {
+    super()
+    this.call = call
+    this.connection = connection
+    this.#owner = owner
+    call.attempt = this
+    call.state = 'attempting'
+    connection.send(this)
   }
 
-  get isWritten(): boolean {
-    return this.seq >= 0
+  /** For a numbered write, the reply to any attempt is valid. */
+  isAwaited(): boolean {
+    const { state, call } = this
+    if (state === 'superseded') return call.number !== null && call.state !== 'settled'
+    return state !== 'ended'
+  }
+
+  writeTo(output: RequestOutput, nowMs: number): void {
+    const { call } = this
+    const { text, body } = call.request
+    this.state = 'sent'
+    noteSent(call, nowMs)
+    if (call.isWrite) call.number ??= this.#owner.numbers.next(nowMs)
+    // Copy the body: the program may modify it once the call settles, which can happen before the
+    // socket has sent it.
+    output.add(call.number ? lineOf(call.number) + text : text, body && Buffer.from(body))
+    if (body) output.add('\r\n', null)
+  }
+
+  protected onItems(line: string, items: readonly RawItem[], statistics: readonly string[]): void {
+    const { call, state } = this
+    const isAwaited = this.isAwaited()
+    call.outstandingCount--
+    this.state = 'ended'
+    if (state === 'superseded') {
+      if (isAwaited) this.#owner.onLateReply(call, line, items)
+    } else if (!this.#owner.onReply(this, line, items, statistics)) {
+      throw new ProtocolError('a reply does not match its request')
+    }
   }
 }

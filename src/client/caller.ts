@@ -1,37 +1,31 @@
 /**
- * Sends calls to the servers of one shard, retrying where that is safe, until reply or timeout.
+ * Sends calls to the servers of one shard until reply or timeout, retrying as cluster/retry.ts
+ * decides. A write whose key has migrated goes to the Caller of the shard that now owns the key.
  *
  * A StoreError is `definite` only if no server can have received the request, or if the server that
  * received it reported that it did nothing.
  *
- * - A read is retried after any failure.
- * - A write is retried if it certainly had no effect: it was never written to a connection, or the
- *   server replied `not stored`. It is not retried if less time remains than that rejection took:
- *   it would time out before the next rejection, leaving its outcome unknown.
- * - After a lost connection or `outcome unknown`, a write is retried only if it has a sequence
- *   number (numbers.ts), which makes it idempotent.
- * - A write whose key has migrated goes to the Caller of the shard that now owns the key.
- *
- * A pending call is held by a session, in `#unsent` until a server is available, or in
- * `#backingOff` after a transient failure. One timer serves all of them.
+ * Calls keep no order across retries, so a write that a server leaves unanswered is also sent to a
+ * second server. One timer serves all pending calls.
  */
 import type { Io } from '../io/io.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
-import { shardMovedTo } from '../protocol/commands/migration-lines.ts'
-import { SESSION_OVER } from '../protocol/commands/session-lines.ts'
+import { errorReplyOf, ownerIn } from '../protocol/memcached/error-replies.ts'
 import { Alarm } from './alarm.ts'
 import { backoffMs } from './backoff.ts'
-import { Call } from './call.ts'
-import type { Directory } from './directory.ts'
+import { Attempt, type AttemptOwner, Call } from './call.ts'
+import type { ConnectionLoss, Exchange, ServerConnection } from './cluster/connection.ts'
+import type { Directory } from './cluster/directory.ts'
+import { afterRefusal, isInDoubt, isTooLate, mayRepeat, noteRefusal } from './cluster/retry.ts'
+import { Route, type RouteOwner, STALL_MS, SUSPECT_MS } from './cluster/route.ts'
+import { release, type WriteSequencer } from './cluster/sequencer.ts'
+import { LANES, type LaneName, laneOf } from './cluster/servers.ts'
 import { ERROR_CODES, StoreError } from './errors.ts'
-import { errorOf, type Failure, type Refusal, refusalOf } from './failures.ts'
+import { errorOf, type Failure, failureOf, mismatchOf } from './failures.ts'
+import type { RawItem } from './item-collector.ts'
 import { LoginError } from './login.ts'
-import { WriteSequencer } from './numbers.ts'
 import { onAbort } from './on-abort.ts'
-import type { RawItem } from './reply-parser.ts'
 import { type Request, UNEXPECTED } from './requests.ts'
-import { LANES, type LaneName, laneOf, Servers, STALL_MS } from './servers.ts'
-import { Session } from './session.ts'
 
 /** Limits on the count and size of pending calls; further calls fail with `busy`. */
 export const CALLS_MAX = 100_000
@@ -39,13 +33,8 @@ export const CALL_BYTES_MAX = 256 * 1024 * 1024
 
 const ADVICE = 'it may have happened: read the key before you repeat it'
 
-/** The maximum and minimum delay between a directory reply and the next query. */
-const REFRESH_INTERVAL_MS = 10_000
-const REFRESH_PAUSE_MS = 100
 /** The slowest link speed assumed. */
 const SLOW_BYTES_PER_MS = 200
-/** Interval between connection checks while calls are pending. */
-const WATCH_MS = 1_000
 
 /**
  * Finds the Caller for a key that has migrated.
@@ -53,63 +42,36 @@ const WATCH_MS = 1_000
  */
 export type OwnerOf = (key: string, shard: number | null) => Caller
 
-export class Caller {
+export class Caller implements RouteOwner, AttemptOwner {
+  readonly ordersWrites = false
+  readonly numbers: WriteSequencer
   readonly #io: Io
-  readonly #directory: Directory
   readonly #ownerOf: OwnerOf
-  readonly #shard: ShardPosition
-  readonly #numbers: WriteSequencer
-  readonly #servers: Servers<Session>
+  readonly #route: Route
   readonly #alarm: Alarm
   readonly #calls = new Set<Call>()
   #bytes = 0
-  /** Per lane, the calls that no server can accept yet, in call order. */
-  #unsent: Record<LaneName, Call[]> = { reads: [], writes: [] }
+  /** Per lane, the calls in the state `waiting`, in call order. */
+  #waiting: Record<LaneName, Call[]> = { reads: [], writes: [] }
   #backingOff: Call[] = []
-  /** Cancels the directory query in flight; null if there is none. */
-  #refreshing: AbortController | null = null
-  /** Consecutive queries that found no leader. */
-  #refreshFailureCount = 0
-  #refreshFromMs = 0
-  #refreshAtMs = 0
-  /** The last reason why a server could not be used. */
-  #lastError = 'no server was ready'
   #isClosed = false
   #onIdle: (() => void) | null = null
-  #onClosed: (() => void) | null = null
+  #onAllClosed: (() => void) | null = null
 
-  /** @param serversIo Its streams log in to servers. */
-  constructor(io: Io, serversIo: Io, directory: Directory, shard: ShardPosition, ownerOf: OwnerOf) {
+  /** @param io Its streams log in to servers. */
+  constructor(io: Io, directory: Directory, shard: ShardPosition, ownerOf: OwnerOf) {
     this.#ownerOf = ownerOf
     this.#io = io
-    this.#directory = directory
-    this.#shard = shard
     this.#alarm = new Alarm(io, (nowMs) => this.#onAlarm(nowMs))
-    this.#numbers = new WriteSequencer(io.clock, shard, (nowMs) => this.#refreshSoon(nowMs))
-    this.#servers = new Servers(io, (address, lane, events) => {
-      const numbers = lane === 'writes' ? this.#numbers : null
-      const session: Session = new Session(serversIo, address, numbers, {
-        onOpen: events.onOpen,
-        onReply: (...reply) => this.#onReply(session, ...reply),
-        onLateReply: (...reply) => this.#onLateReply(...reply),
-        onRoom: () => this.#sendUnsent(),
-        onLost: (...loss) => {
-          events.onLost()
-          this.#onLost(session, ...loss)
-        },
-        onClosed: () => {
-          events.onClosed()
-          if (this.#servers.openCount === 0) this.#onClosed?.()
-        },
-      })
-      return session
-    })
-    this.followDirectory()
+    this.#route = new Route(io, directory, shard, this)
+    this.numbers = this.#route.numbers
   }
 
   /** Runs the initial server discovery. @throws StoreError `unreachable` or `login` */
   async start(): Promise<void> {
-    const error = await this.#refresh()
+    const { refresher } = this.#route
+    await refresher.run()
+    const { error } = refresher
     if (!error) return
     const isLogin = error instanceof LoginError && error.isFinal
     throw new StoreError(isLogin ? 'login' : 'unreachable', `connect: ${error.message}`)
@@ -129,17 +91,17 @@ export class Caller {
    * late replies to the old sequence number are not mistaken for replies to the new one.
    * @param isRedirect Whether a server named this shard as the key's owner.
    */
-  #reissue(moved: Call, refusal: Refusal, isRedirect: boolean): void {
+  #reissue(moved: Call, failure: Failure, isRedirect: boolean): void {
     const { request, timeoutMs, deadlineMs, resolve, reject } = moved
     const call = new Call(request, timeoutMs, deadlineMs - timeoutMs, resolve, reject)
     call.signal = moved.signal
     call.refusalMs = moved.refusalMs
-    call.lastFailure = refusal
+    call.lastFailure = failure
     call.failureCount = moved.failureCount
     const nowMs = this.#io.clock.monotonicMs()
     if (!this.#admit(call, nowMs)) return
     // Two shards may briefly redirect to each other.
-    if (!isRedirect || call.failureCount > 0) return this.#backOff(call, refusal)
+    if (!isRedirect || call.failureCount > 0) return this.#backOff(call, failure)
     call.failureCount++
     this.#send(call, nowMs)
   }
@@ -159,7 +121,7 @@ export class Caller {
     this.#calls.add(call)
     this.#bytes += call.bytes
     if (signal) call.forgetSignal = onAbort(signal, () => this.#abort(call))
-    this.#alarm.schedule(Math.min(call.deadlineMs, nowMs + WATCH_MS), nowMs)
+    this.#alarm.schedule(Math.min(call.deadlineMs, nowMs + SUSPECT_MS), nowMs)
     return true
   }
 
@@ -169,8 +131,11 @@ export class Caller {
 
   /** Applies the directory's latest reply, whichever caller requested it. */
   followDirectory(): void {
-    const learned = this.#directory.newest(this.#shard)
-    if (learned) this.#servers.update(learned)
+    this.#route.followDirectory()
+    if (this.#calls.size === 0) return
+    this.#sendWaiting()
+    const nowMs = this.#io.clock.monotonicMs()
+    this.#alarm.schedule(this.#route.check(nowMs), nowMs)
   }
 
   /** Resolves when all calls have settled. */
@@ -185,78 +150,79 @@ export class Caller {
   close(): Promise<void> {
     this.#isClosed = true
     this.#alarm.cancel()
-    this.#refreshing?.abort()
     return new Promise((resolve) => {
-      this.#onClosed = resolve
-      this.#servers.close()
-      if (this.#servers.openCount === 0) resolve()
+      this.#onAllClosed = resolve
+      this.#route.close()
+      this.onClosed()
     })
   }
 
   // ---------------------------------------------------------------- sending
 
   #send(call: Call, nowMs: number): void {
-    if (this.#isTooLate(call, nowMs)) return
-    const { isLocal } = call.request
+    if (call.lastFailure && isTooLate(call, call.deadlineMs - nowMs)) {
+      return this.#failEarly(call, call.lastFailure, nowMs)
+    }
+    const route = this.#route
     const lane = laneOf(call.request)
-    // Do not overtake unsent calls. Only local reads may, because they use other connections.
-    const isNext = isLocal || this.#unsent[lane].length === 0
-    const session = isNext ? this.#servers.choose(call.request, nowMs) : null
-    if (session) session.send(call)
-    else this.#unsent[lane].push(call)
-    if (isLocal ? session === null : !this.#servers.isLeader(session)) this.#refreshSoon(nowMs)
-    if (nowMs >= this.#refreshAtMs) void this.#refresh()
-    if (!session) this.#alarm.schedule(this.#servers.nextRetryMs(nowMs), nowMs)
+    // Do not overtake waiting calls. Only local reads may, because they use other connections.
+    const isNext = call.request.isLocal || this.#waiting[lane].length === 0
+    const connection = isNext ? route.choose(call.request, nowMs) : null
+    if (connection) new Attempt(call, connection, this)
+    else {
+      call.become('waiting')
+      this.#waiting[lane].push(call)
+      this.#alarm.schedule(route.servers.nextRetryMs(nowMs), nowMs)
+    }
+    route.refresher.poll(nowMs)
   }
 
-  /** Fails a write that would time out before the server rejects it again. */
-  #isTooLate(call: Call, nowMs: number): boolean {
-    const { lastFailure, refusalMs, deadlineMs, timeoutMs } = call
-    const leftMs = deadlineMs - nowMs
-    if (!lastFailure || refusalMs === 0 || leftMs >= refusalMs) return false
-    if (call.mayHaveHappened) return false // a reply may still reveal the outcome
-    const triedMs = Math.round(timeoutMs - leftMs)
+  #failEarly(call: Call, { code, why }: Failure, nowMs: number): void {
+    const { deadlineMs, timeoutMs } = call
+    const triedMs = Math.round(timeoutMs - (deadlineMs - nowMs))
     const end = `tried for ${triedMs} of ${timeoutMs} ms: too little time is left for another attempt`
-    this.#fail(call, { code: lastFailure.code, why: `${lastFailure.why} (${end})` })
-    return true
+    this.#fail(call, { code, why: `${why} (${end})` })
   }
 
-  #sendUnsent(): void {
+  #sendWaiting(): void {
     const nowMs = this.#io.clock.monotonicMs()
     for (const lane of LANES) {
-      const unsent = this.#unsent[lane]
-      if (unsent.length === 0) continue
-      this.#unsent[lane] = []
-      for (const call of unsent) {
-        if (this.#calls.has(call)) this.#send(call, nowMs)
+      const waiting = this.#waiting[lane]
+      if (waiting.length === 0) continue
+      this.#waiting[lane] = []
+      for (const call of waiting) {
+        if (call.state === 'waiting') this.#send(call, nowMs)
       }
     }
   }
 
-  /** Requeues one connection's unsent calls, which are older than those already queued. */
-  #requeue(calls: readonly Call[]): void {
+  /** Sends the calls of one connection elsewhere. They are older than those that already wait. */
+  #resend(calls: readonly Call[]): void {
+    for (const call of calls) call.become('waiting')
     const [first] = calls
-    if (!first) return
-    const lane = laneOf(first.request)
-    this.#unsent[lane] = [...calls, ...this.#unsent[lane]]
+    if (first) {
+      const lane = laneOf(first.request)
+      this.#waiting[lane] = [...calls, ...this.#waiting[lane]]
+    }
+    this.#sendWaiting()
   }
 
   /** Schedules a retry after a backoff delay. */
   #backOff(call: Call, failure: Failure): void {
     const nowMs = this.#io.clock.monotonicMs()
+    call.become('backingOff')
     call.lastFailure = failure
     call.failureCount++
     call.dueMs = nowMs + backoffMs(call.failureCount, this.#io.random)
     this.#backingOff.push(call)
     this.#alarm.schedule(call.dueMs, nowMs)
-    this.#refreshSoon(nowMs)
+    this.#route.refresher.soon()
   }
 
   // ------------------------------------------------------------- results
 
-  #onReply(
-    session: Session,
-    call: Call,
+  onReply(
+    { call, connection }: Attempt,
     line: string,
     items: readonly RawItem[],
     statistics: readonly string[],
@@ -267,29 +233,30 @@ export class Caller {
       call.resolve(result)
       return true
     }
-    const refusal = refusalOf(line, call.request, session.server)
-    // Only writes need this accounting: a failed read has no effect.
-    if (!call.request.isRead) {
-      if (refusal.code !== 'unknown' || line === SESSION_OVER) call.inDoubtCount--
-      if (refusal.code === 'notNumber') call.inDoubtCount = 0 // detected when the write was applied
-      call.refusalMs = this.#io.clock.monotonicMs() - call.writtenMs
+    const reply = errorReplyOf(line)
+    if (!reply) {
+      this.#fail(call, mismatchOf(line, connection.server))
+      return false
     }
-    const shard = shardMovedTo(line)
-    if (shard !== undefined) this.#onMoved(call, refusal, shard)
-    else if (line === SESSION_OVER) this.#onSessionExpired(call, refusal)
-    else if (refusal.isTransient || isInDoubt(call, refusal)) this.#backOff(call, refusal)
-    else this.#fail(call, refusal)
-    return refusal.code !== 'protocol' || line.startsWith('ERROR')
+    const failure = failureOf(reply, call.request, connection.server)
+    const decision = afterRefusal(call, reply, this.#io.clock.monotonicMs())
+    if (reply.kind === 'sessionOver' && call.number) this.numbers.onSessionExpired(call.number)
+    if (decision === 'redirect') this.#redirect(call, failure, ownerIn(reply))
+    else if (decision === 'backOff') this.#backOff(call, failure)
+    else if (decision === 'fail') this.#fail(call, failure)
+    else {
+      call.number = null
+      this.#resend([call])
+    }
+    return failure.code !== 'protocol' || reply.kind === 'unknownCommand'
   }
 
-  /**
-   * Handles a reply to an earlier attempt of a write. After a rejection, a later one may succeed.
-   */
-  #onLateReply(call: Call, line: string, items: readonly RawItem[]): void {
+  /** After a refusal, a later attempt may still succeed. */
+  onLateReply(call: Call, line: string, items: readonly RawItem[]): void {
     const result = call.request.readReply(line, items, [])
     if (result === UNEXPECTED) {
-      const { code } = refusalOf(line, call.request, '')
-      if (code !== 'unknown' || line === SESSION_OVER) call.inDoubtCount--
+      const reply = errorReplyOf(line)
+      if (reply) noteRefusal(call, reply)
       return
     }
     this.#end(call)
@@ -297,79 +264,76 @@ export class Caller {
   }
 
   /** The write's sequence number is consumed, and none of its attempts took effect. */
-  #onMoved(call: Call, refusal: Refusal, shard: number | null): void {
+  #redirect(call: Call, failure: Failure, shard: number | null): void {
     const owner = this.#ownerOf(call.request.key, shard)
     this.#end(call)
-    this.#numbers.moved()
-    owner.#reissue(call, refusal, shard !== null && owner !== this)
-    this.#refreshSoon(this.#io.clock.monotonicMs())
+    this.numbers.moved()
+    owner.#reissue(call, failure, shard !== null && owner !== this)
+    this.#route.refresher.soon()
   }
 
-  /**
-   * Resends a write with a new sequence number, unless an earlier attempt may have taken effect.
-   */
-  #onSessionExpired(call: Call, refusal: Refusal): void {
-    if (call.number) this.#numbers.onSessionExpired(call.number)
-    if (call.inDoubtCount > call.outstandingCount) return this.#fail(call, refusal)
-    // A slow server may still report an earlier attempt's outcome, e.g. if its shard was removed.
-    if (call.mayHaveHappened) return this.#backOff(call, refusal)
-    call.number = null
-    this.#requeue([call])
-    this.#sendUnsent()
+  // ---------------------------------------------------------------- connections
+
+  onOpen(): void {}
+
+  onReplies(): void {}
+
+  onRoom(): void {
+    this.#sendWaiting()
   }
 
-  #onLost(
-    session: Session,
-    why: string,
-    isLoginRefused: boolean,
-    unsent: readonly Call[],
-    sent: readonly Call[],
-  ): void {
-    const what = `server ${session.server} ${why}`
-    this.#lastError = what
-    const notRead: Failure = { code: 'notRead', why: what }
-    const unknown: Failure = { code: 'unknown', why: `${what} after it was sent: ${ADVICE}` }
+  onClosed(): void {
+    if (this.#route.servers.connectionCount === 0) this.#onAllClosed?.()
+  }
+
+  onLost(_connection: ServerConnection, { why, error, sent, unsent }: ConnectionLoss): void {
+    const unknown: Failure = { code: 'unknown', why: `${why} after it was sent: ${ADVICE}` }
     const again: Call[] = []
-    for (const call of sent) {
-      if (call.request.isRead) this.#backOff(call, notRead)
-      else if (call.number) again.push(call)
-      else this.#fail(call, unknown)
+    for (const attempt of attemptsIn(sent)) {
+      const { call, state } = attempt
+      call.outstandingCount--
+      if (state === 'superseded') continue
+      if (!call.isWrite) this.#backOff(call, { code: 'notRead', why })
+      else if (!mayRepeat(call)) this.#fail(call, unknown)
+      else {
+        call.lastFailure = unknown
+        again.push(call)
+      }
     }
-    for (const call of again) call.lastFailure = unknown
-    const failure: Failure = { code: isLoginRefused ? 'login' : 'unreachable', why: what }
-    for (const call of unsent) {
-      if (isLoginRefused) this.#fail(call, failure)
-      else call.lastFailure = failure
-    }
-    this.#requeue(isLoginRefused ? again : [...again, ...unsent])
-    if (this.#calls.size > 0) this.#refreshSoon(this.#io.clock.monotonicMs())
-    this.#sendUnsent()
-  }
-
-  /**
-   * Handles an unresponsive server: its reads and unsent calls go elsewhere. So do idempotent
-   * writes, with growing delays, because duplicates would further slow an overloaded cluster.
-   * Writes without a sequence number stay, because they may have taken effect.
-   */
-  #onStall(session: Session, isNew: boolean): void {
-    const failure: Failure = { code: 'notRead', why: `server ${session.server} does not answer` }
-    const again: Call[] = []
-    const nowMs = this.#io.clock.monotonicMs()
-    for (const call of session.written()) {
-      const mustWait = !call.number || nowMs < call.writtenMs + resendDelayMs(call)
-      if (!call.request.isRead && mustWait) continue
-      session.leave(call)
-      if (call.request.isRead) this.#backOff(call, failure)
+    const isLoginRefused = error instanceof LoginError && error.isFinal
+    for (const { call } of attemptsIn(unsent)) {
+      call.lastFailure = { code: isLoginRefused ? 'login' : 'unreachable', why }
+      if (isLoginRefused) this.#fail(call, call.lastFailure)
       else again.push(call)
     }
-    const unknown: Failure = { code: 'unknown', why: `${failure.why}: ${ADVICE}` }
-    for (const call of again) call.lastFailure = unknown
-    if (!isNew && again.length === 0) return
-    this.#lastError = failure.why
-    this.#requeue([...again, ...session.takeUnsent()])
-    this.#sendUnsent()
-    this.#refreshSoon(nowMs)
+    if (this.#calls.size > 0) this.#route.refresher.soon()
+    this.#resend(again)
   }
+
+  /**
+   * An unresponsive server's reads and unsent calls go elsewhere. So do idempotent writes: at once
+   * if another server leads, and otherwise with growing delays, because duplicates would further
+   * slow an overloaded cluster. Writes without a sequence number stay.
+   */
+  onStalled(connection: ServerConnection, isNew: boolean): void {
+    const why = `server ${connection.server} does not answer`
+    const nowMs = this.#io.clock.monotonicMs()
+    const { isDeposed } = connection
+    const again: Call[] = []
+    for (const { call, state } of attemptsIn(connection.sent)) {
+      if (state !== 'sent' || !mayRepeat(call)) continue
+      if (!call.isWrite && !isDeposed) this.#backOff(call, { code: 'notRead', why })
+      else if (isDeposed || nowMs >= call.sentMs + resendDelayMs(call)) again.push(call)
+    }
+    if (!isNew && again.length === 0) return
+    const unknown: Failure = { code: 'unknown', why: `${why}: ${ADVICE}` }
+    for (const call of again) call.lastFailure = call.isWrite ? unknown : { code: 'notRead', why }
+    this.#route.why = why
+    this.#resend([...again, ...attemptsIn(connection.takeUnsent()).map(({ call }) => call)])
+    this.#route.refresher.soon()
+  }
+
+  // --------------------------------------------------------------------------- time
 
   /**
    * Expires overdue calls, but only after the event loop has read pending input: if the program was
@@ -377,132 +341,89 @@ export class Caller {
    */
   #expireSoon(calls: readonly Call[]): void {
     this.#io.timers.soon(() => {
-      for (const call of calls) if (this.#calls.has(call)) this.#expire(call)
+      for (const call of calls) if (call.state !== 'settled') this.#expire(call)
       // Close the connections on which no call waits any more.
       if (!this.#isClosed) this.#onAlarm(this.#io.clock.monotonicMs())
     })
   }
 
   #expire(call: Call): void {
-    const { request, session, timeoutMs, lastFailure } = call
-    if (session && call.isWritten) {
-      const what = `server ${session.server} did not answer within ${timeoutMs} ms`
-      const advice = request.isRead ? '' : `: ${ADVICE}`
+    const { attempt, timeoutMs, lastFailure } = call
+    const route = this.#route
+    const server = `server ${attempt?.connection.server}`
+    if (attempt?.state === 'sent') {
+      const what = `${server} did not answer within ${timeoutMs} ms`
+      const advice = call.isWrite ? `: ${ADVICE}` : ''
       const before = lastFailure ? `; before that: ${lastFailure.why}` : ''
       this.#fail(call, { code: 'timeout', why: `${what}${advice}${before}` })
     } else if (lastFailure) {
-      const why = `${lastFailure.why} (tried for ${timeoutMs} ms)`
+      const why = route.explain(`${lastFailure.why} (tried for ${timeoutMs} ms)`)
       this.#fail(call, { code: lastFailure.code, why })
-    } else if (session) {
-      const why = `server ${session.server} accepted no request within ${timeoutMs} ms`
+    } else if (attempt) {
+      const why = route.explain(`${server} accepted no request within ${timeoutMs} ms`)
       this.#fail(call, { code: 'timeout', why }, true)
     } else {
-      const why = `no server accepted it within ${timeoutMs} ms: ${this.#lastError}`
+      const cause = route.refresher.error?.message ?? route.why ?? 'no server was ready'
+      const why = route.explain(`no server accepted it within ${timeoutMs} ms: ${cause}`)
       this.#fail(call, { code: 'unreachable', why })
     }
   }
 
   #abort(call: Call): void {
-    const isUnknown = call.mayHaveHappened
+    const isUnknown = isInDoubt(call)
     const why = isUnknown ? `aborted after it was sent: ${ADVICE}` : 'aborted by its signal'
     this.#fail(call, { code: 'aborted', why }, !isUnknown)
   }
 
   #fail(call: Call, failure: Failure, definite?: boolean): void {
     this.#end(call)
-    if (!call.mayHaveHappened) return call.reject(errorOf(call.request, failure, definite))
+    if (!isInDoubt(call)) return call.reject(errorOf(call.request, failure, definite))
     const code = ERROR_CODES[failure.code] ? 'unknown' : failure.code
     call.reject(errorOf(call.request, { ...failure, code }, false))
   }
 
   #end(call: Call): void {
-    call.isSettled = true
-    call.session?.leave(call)
-    if (call.number) this.#numbers.end(call.number)
+    call.become('settled')
+    if (call.number) release(call.number)
     call.forgetSignal?.()
     this.#bytes -= call.bytes
     this.#calls.delete(call)
     if (this.#calls.size > 0) return
-    this.#unsent = { reads: [], writes: [] }
+    this.#waiting = { reads: [], writes: [] }
     this.#backingOff = []
     this.#onIdle?.()
   }
 
-  // --------------------------------------------------------------------------- time
-
   #onAlarm(nowMs: number): void {
-    let nextMs = nowMs + WATCH_MS
+    let nextMs = nowMs + SUSPECT_MS
     const overdue: Call[] = []
     for (const call of this.#calls) {
       if (call.deadlineMs <= nowMs) overdue.push(call)
       else nextMs = Math.min(nextMs, call.deadlineMs)
     }
     if (overdue.length > 0) this.#expireSoon(overdue)
-    nextMs = Math.min(
-      nextMs,
-      this.#servers.check(nowMs, (session, isNew) => this.#onStall(session, isNew)),
-    )
+    nextMs = Math.min(nextMs, this.#route.check(nowMs))
     const backingOff = this.#backingOff
     this.#backingOff = []
     for (const call of backingOff) {
-      if (!this.#calls.has(call)) continue
+      if (call.state !== 'backingOff') continue
       if (call.dueMs <= nowMs) this.#send(call, nowMs)
       else {
         this.#backingOff.push(call)
         nextMs = Math.min(nextMs, call.dueMs)
       }
     }
-    this.#sendUnsent()
-    if (this.#calls.size === 0) return
-    if (nowMs >= this.#refreshAtMs) void this.#refresh()
-    else nextMs = Math.min(nextMs, this.#refreshAtMs)
-    this.#alarm.schedule(nextMs, nowMs)
+    this.#sendWaiting()
+    if (this.#calls.size > 0) this.#alarm.schedule(nextMs, nowMs)
   }
+}
 
-  // -------------------------------------------------------------------- finding servers
-
-  #refreshSoon(nowMs: number): void {
-    this.#refreshAtMs = Math.min(this.#refreshAtMs, this.#refreshFromMs)
-    if (nowMs < this.#refreshAtMs) this.#alarm.schedule(this.#refreshAtMs, nowMs)
-    else void this.#refresh()
-  }
-
-  /** Queries the directory for the servers and the leader. @returns the error, if any. */
-  async #refresh(): Promise<Error | null> {
-    if (this.#refreshing || this.#isClosed) return null
-    const refreshing = new AbortController()
-    this.#refreshing = refreshing
-    this.#refreshAtMs = Number.POSITIVE_INFINITY
-    const learned = await this.#directory
-      .refresh(this.#shard, this.#servers.addresses, refreshing.signal)
-      .catch((error: Error) => error)
-    this.#refreshing = null
-    if (this.#isClosed) return null
-    const hasLeader = !(learned instanceof Error) && learned.leader !== null
-    this.#refreshFailureCount = hasLeader ? 0 : this.#refreshFailureCount + 1
-    const nowMs = this.#io.clock.monotonicMs()
-    const pauseMs = hasLeader
-      ? REFRESH_PAUSE_MS
-      : backoffMs(this.#refreshFailureCount, this.#io.random)
-    this.#refreshFromMs = nowMs + pauseMs
-    this.#refreshAtMs = hasLeader ? nowMs + REFRESH_INTERVAL_MS : this.#refreshFromMs
-    if (learned instanceof Error) this.#lastError = learned.message
-    else this.#servers.update(learned)
-    this.#sendUnsent()
-    if (this.#calls.size > 0) this.#alarm.schedule(this.#refreshAtMs, nowMs)
-    return learned instanceof Error ? learned : null
-  }
+/** The other exchanges of a connection are requests for a session. */
+function attemptsIn(exchanges: readonly Exchange[]): Attempt[] {
+  return exchanges.filter((exchange) => exchange instanceof Attempt)
 }
 
 /** How long to wait for the reply to an idempotent write before also sending it elsewhere. */
 function resendDelayMs({ inDoubtCount, bytes }: Call): number {
   return STALL_MS * 2 ** (inDoubtCount - 1) + Math.floor(bytes / SLOW_BYTES_PER_MS)
-}
-
-/**
- * Whether to retry because an attempt of this write may have taken effect despite the rejection.
- */
-function isInDoubt(call: Call, { code }: Refusal): boolean {
-  const isPermanent = code === 'tooLarge' || code === 'invalid'
-  return call.number !== null && call.mayHaveHappened && !isPermanent
 }

@@ -29,7 +29,7 @@ import type {
   WriteOptions,
 } from './api.ts'
 import { Caller } from './caller.ts'
-import { Directory } from './directory.ts'
+import { Directory } from './cluster/directory.ts'
 import { StoreError } from './errors.ts'
 import { INSPECT, type Inspector, type ItemState, inspectRequest } from './inspect.ts'
 import { listKeys } from './list-keys.ts'
@@ -104,7 +104,7 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
   const serversIo = withLogin(io, options.login ?? null)
   const directory = new Directory(io, serversIo, balancers, servers)
   const shards = new ShardedCaller(io, directory, (shard, ownerOf) => {
-    return new Caller(io, serversIo, directory, shard, ownerOf)
+    return new Caller(serversIo, directory, shard, ownerOf)
   })
   try {
     await shards.start()

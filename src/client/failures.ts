@@ -1,5 +1,5 @@
-/** Maps a server's error line (docs/reference/protocol.md) to an error code and a retry decision. Pure. */
-import { DENIED } from '../protocol/memcached/replies.ts'
+/** Words the library's errors. Pure. */
+import type { ErrorKind, ErrorReply } from '../protocol/memcached/error-replies.ts'
 import { type ErrorCode, StoreError } from './errors.ts'
 import { type Request, shownKey } from './requests.ts'
 
@@ -10,62 +10,45 @@ export interface Failure {
   readonly why: string
 }
 
-export interface Refusal extends Failure {
-  /** Whether the request certainly had no effect, and may succeed if retried. */
-  readonly isTransient: boolean
+type Meaning = readonly [code: ErrorCode, advice: string]
+
+const NOT_STORED: Meaning = ['notStored', 'try again later']
+const NOT_READ: Meaning = ['notRead', 'try again later']
+const UNKNOWN: Meaning = ['unknown', 'read the key before you repeat it']
+const INVALID: Meaning = ['invalid', 'change the call']
+
+const MEANINGS: Partial<Record<ErrorKind, Meaning>> = {
+  sessionOver: UNKNOWN,
+  unknown: UNKNOWN,
+  noMemory: ['noRoom', 'delete items, or raise --memory-limit on the leader (see store status)'],
+  noDisk: ['noRoom', 'free disk space on the servers'],
+  tooLarge: ['tooLarge', 'store less, or raise the limit: store config item-size'],
+  replyTooLarge: ['tooLarge', 'ask for fewer keys at once'],
+  notNumber: ['notNumber', 'store a decimal number below 2^64 first'],
+  unauthenticated: ['login', 'give a login'],
+  denied: ['denied', 'log in as another user, or change --auth-file of the servers'],
 }
 
-/** Per reply prefix: the error code, whether a retry may succeed, and advice for the user. */
-const MEANINGS: readonly (readonly [
-  start: string,
-  code: ErrorCode,
-  isTransient: boolean,
-  advice: string,
-])[] = [
-  ['SERVER_ERROR not stored', 'notStored', true, 'try again later'],
-  ['SERVER_ERROR session over', 'unknown', false, 'read the key before you repeat it'],
-  ['SERVER_ERROR outcome unknown', 'unknown', false, 'read the key before you repeat it'],
-  [
-    'SERVER_ERROR out of memory storing object',
-    'noRoom',
-    false,
-    'delete items, or raise --memory-limit on the leader (see store status)',
-  ],
-  ['SERVER_ERROR out of disk space', 'noRoom', false, 'free disk space on the servers'],
-  [
-    'SERVER_ERROR object too large',
-    'tooLarge',
-    false,
-    'store less, or raise the limit: store config item-size',
-  ],
-  ['SERVER_ERROR out of memory writing', 'tooLarge', false, 'ask for fewer keys at once'],
-  [
-    'CLIENT_ERROR cannot increment or decrement',
-    'notNumber',
-    false,
-    'store a decimal number below 2^64 first',
-  ],
-  ['CLIENT_ERROR unauthenticated', 'login', false, 'give a login'],
-  [DENIED, 'denied', false, 'log in as another user, or change --auth-file of the servers'],
-  ['CLIENT_ERROR', 'invalid', false, 'change the call'],
-]
+function meaningOf(reply: ErrorReply, { isRead }: Request): Meaning | undefined {
+  if (reply.isNotStored) return NOT_STORED
+  const isTransient = isRead && (reply.kind === 'unavailable' || reply.kind === 'exhausted')
+  return (
+    MEANINGS[reply.kind] ?? (reply.isClientError ? INVALID : isTransient ? NOT_READ : undefined)
+  )
+}
+
+export function failureOf(reply: ErrorReply, request: Request, server: string): Failure {
+  const meaning = meaningOf(reply, request)
+  if (!meaning) return mismatchOf(reply.line, server)
+  const [code, advice] = meaning
+  return { code, why: `${reply.message}, says server ${server}: ${advice}` }
+}
 
 /** @param line A line that is not one of the expected replies to the request. */
-export function refusalOf(line: string, request: Request, server: string): Refusal {
-  const meaning = MEANINGS.find(([start]) => line.startsWith(start))
-  const what = line.replace(/^(SERVER|CLIENT)_ERROR /, '')
-  if (meaning) {
-    const [, code, isTransient, advice] = meaning
-    return { code, isTransient, why: `${what}, says server ${server}: ${advice}` }
-  }
-  // A failed read has no effect, so it can always be retried.
-  if (request.isRead && line.startsWith('SERVER_ERROR ')) {
-    const why = `${what}, says server ${server}: try again later`
-    return { code: 'notRead', isTransient: true, why }
-  }
+export function mismatchOf(line: string, server: string): Failure {
   const shown = JSON.stringify(line.slice(0, 100))
   const why = `server ${server} answered ${shown}: check that it runs a compatible version`
-  return { code: 'protocol', isTransient: false, why }
+  return { code: 'protocol', why }
 }
 
 /** @param definite Overrides what the code implies. Reads are always definite. */

@@ -12,6 +12,8 @@
 
 import { type Io, type Stream, type StreamHandler, TLS_WANTED } from '../io/io.ts'
 import { textOf } from '../protocol/latin1.ts'
+import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
+import { FORMAT_ERROR } from '../protocol/memcached/replies.ts'
 
 export interface Login {
   /** The user name, without spaces. */
@@ -37,7 +39,7 @@ export class LoginError extends Error {
 
 /** @param line The server's "access denied" reply. */
 export function deniedBy(server: string, line: string): LoginError {
-  const why = textOf(line).replace('CLIENT_ERROR ', '')
+  const why = textOf(errorReplyOf(line)?.message ?? line)
   return new LoginError(`${server}: ${why}: check --auth-file`, true)
 }
 
@@ -86,7 +88,7 @@ function awaitLogin(
   let head: Buffer | null = Buffer.alloc(0)
   let failure: LoginError | null = null
   const fail = (why: string, line = '') => {
-    failure = new LoginError(why, line.startsWith('CLIENT_ERROR'), line)
+    failure = new LoginError(why, errorReplyOf(line)?.isClientError === true, line)
     destroy()
   }
   return {
@@ -116,15 +118,13 @@ function awaitLogin(
 
 /** @returns why the server rejected the client; null if the reply means that it was accepted. */
 function refusal(line: string, login: Login | null): string | null {
-  switch (line) {
-    case 'STORED':
-    case 'CLIENT_ERROR bad command line format': // the server requires no login
-      return login ? null : `answered ${line}`
-    case 'CLIENT_ERROR authentication failure':
+  // A server that requires no login rejects the format of the line.
+  if (line === 'STORED' || line === FORMAT_ERROR) return login ? null : `answered ${line}`
+  if (line === TLS_WANTED) return WANTS_TLS
+  switch (errorReplyOf(line)?.kind) {
+    case 'wrongLogin':
       return `refused user ${login?.user}: check --auth-file (library option: login)`
-    case TLS_WANTED:
-      return WANTS_TLS
-    case 'CLIENT_ERROR unauthenticated':
+    case 'unauthenticated':
       return 'wants a login: add --auth-file <path> (library option: login)'
   }
   return !login && line.startsWith('VERSION ') ? null : `answered ${line}`

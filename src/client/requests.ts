@@ -8,12 +8,12 @@
  * for many requests is the cheapest socket write. Long values stay Buffers.
  */
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
-import { OLDER_SERVERS } from '../protocol/memcached/replies.ts'
+import { errorReplyOf, isTooOld } from '../protocol/memcached/error-replies.ts'
 import { UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { CountOptions, Item, Value, WriteOptions } from './api.ts'
 import { StoreError } from './errors.ts'
+import type { RawItem } from './item-collector.ts'
 import { keyBytes, keyString } from './key-strings.ts'
-import type { RawItem } from './reply-parser.ts'
 import { writeOptionsOf } from './write-options.ts'
 
 export interface Request {
@@ -78,15 +78,13 @@ const readFlushed = words({ OK: undefined })
 const readDeletedIf = words({ HD: 'deleted', EX: 'exists', NF: 'notFound' })
 const readKept = words({ HD: 'stored', EX: 'exists', NF: 'notFound' })
 
-/** The errors that mean that the server, its leader or another member is too old for a request. */
-const TOO_OLD = [
-  'CLIENT_ERROR invalid flag',
-  'SERVER_ERROR not stored: not a command',
-  `SERVER_ERROR not stored: ${OLDER_SERVERS}`,
-]
+function saysTooOld(line: string): boolean {
+  const reply = errorReplyOf(line)
+  return reply !== null && isTooOld(reply)
+}
 
 const readKeptOrNot: ReplyReader = (line, items, statistics) =>
-  TOO_OLD.some((start) => line.startsWith(start)) ? 'tooOld' : readKept(line, items, statistics)
+  saysTooOld(line) ? 'tooOld' : readKept(line, items, statistics)
 
 /** Reads the seconds until an item expires from the line `ME <key> exp=<seconds, or -1> …`. */
 const readTimeLeft: ReplyReader = (line) => {
@@ -98,7 +96,7 @@ const readTimeLeft: ReplyReader = (line) => {
 
 /** Reads the token of a lock that was acquired or renewed; null if another client has the key. */
 const readToken: ReplyReader = (line) => {
-  if (TOO_OLD.some((start) => line.startsWith(start))) return 'tooOld'
+  if (saysTooOld(line)) return 'tooOld'
   const [, code, token = ''] = /^(HD|NS|EX|NF) c(\d{1,20})$/.exec(line) ?? []
   if (code === undefined) return UNEXPECTED
   return code === 'HD' ? BigInt(token) : null

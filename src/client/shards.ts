@@ -6,11 +6,10 @@
 import type { Io } from '../io/io.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import type { Caller, OwnerOf } from './caller.ts'
-import type { Directory } from './directory.ts'
+import { type Directory, keyOfShard, UNSHARDED } from './cluster/directory.ts'
 import { failureOfAll, mergeResults, partsOf } from './join.ts'
 import type { Request } from './requests.ts'
 
-const UNSHARDED: ShardPosition = { index: 0, count: 1 }
 /** How long `stats` waits for the shard map. */
 const SHARD_MAP_WAIT_MS = 500
 
@@ -26,7 +25,7 @@ export class ShardedCaller {
    * Callers by shard count and index, created on demand. The count is part of the key because a
    * program may outlive a cluster that is wiped and restarted with different shards.
    */
-  readonly #callers = new Map<number, Map<number, Caller>>()
+  readonly #callers = new Map<number, Caller>()
   /** Pending `stats` calls, which at times are not held by any caller. */
   readonly #pendingStats = new Set<Promise<unknown>>()
 
@@ -35,6 +34,7 @@ export class ShardedCaller {
     this.#directory = directory
     this.#createCaller = createCaller
     this.#unsharded = this.#create(UNSHARDED)
+    directory.onRefreshed = () => this.#followDirectory()
   }
 
   #create(place: ShardPosition): Caller {
@@ -82,13 +82,16 @@ export class ShardedCaller {
     }
     const late = new AbortController()
     const timer = timers.after(Math.min(SHARD_MAP_WAIT_MS, timeoutMs / 2), () => late.abort())
-    const known = this.#directory.newest(UNSHARDED)?.servers ?? []
     // If the query fails, the cached map may suffice.
-    await this.#directory.refresh(UNSHARDED, known, late.signal).catch(() => {})
+    await this.#directory.refresh(UNSHARDED, late.signal).catch(() => {})
     timer.cancel()
-    for (const caller of this.#all) caller.followDirectory()
+    this.#followDirectory()
     const leftMs = Math.max(1, Math.round(endMs - clock.monotonicMs()))
     return this.#callSeveral(request, this.#directory.shardCount, leftMs, signal)
+  }
+
+  #followDirectory(): void {
+    for (const caller of this.#all) caller.followDirectory()
   }
 
   async #callSeveral(
@@ -109,24 +112,17 @@ export class ShardedCaller {
 
   #callerOf(index: number, count: number): Caller {
     if (count === 1) return this.#unsharded
-    let callers = this.#callers.get(count)
-    if (!callers) {
-      callers = new Map()
-      this.#callers.set(count, callers)
-    }
-    let caller = callers.get(index)
+    const key = keyOfShard({ index, count })
+    let caller = this.#callers.get(key)
     if (!caller) {
       caller = this.#create({ index, count })
-      callers.set(index, caller)
+      this.#callers.set(key, caller)
     }
     return caller
   }
 
   get #all(): Caller[] {
-    return [
-      this.#unsharded,
-      ...[...this.#callers.values()].flatMap((callers) => [...callers.values()]),
-    ]
+    return [this.#unsharded, ...this.#callers.values()]
   }
 
   /** Resolves when all calls have settled. */
@@ -139,6 +135,7 @@ export class ShardedCaller {
 
   /** Closes all connections. Call it only when no call is pending. */
   async close(): Promise<void> {
+    this.#directory.close()
     await Promise.all(this.#all.map((caller) => caller.close()))
   }
 }

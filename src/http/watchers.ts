@@ -5,7 +5,7 @@
 import { whyNotOwn } from '../auth/permissions.ts'
 import type { Users } from '../auth/users.ts'
 import type { WatchEvent } from '../client/api.ts'
-import { Directory } from '../client/directory.ts'
+import { Directory } from '../client/cluster/directory.ts'
 import { StoreError } from '../client/errors.ts'
 import { withLogin } from '../client/login.ts'
 import type { Watch } from '../client/watch/watch.ts'

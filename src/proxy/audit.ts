@@ -7,11 +7,9 @@
  */
 import type { Clock, Timers } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
+import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { type Actor, Audit, EntryQuota } from '../server/service/audit.ts'
 
-const DENIAL = /^\w+_ERROR access denied: (.*)/
-/** The proxy reports its own failures in this way too, so such a reply proves no permission. */
-const ERROR = /^(\w+_)?ERROR\b/
 const ADMINS_MAX = 1_000
 
 export class ProxyAudit extends Audit {
@@ -32,11 +30,12 @@ export class ProxyAudit extends Audit {
     if (isLogged) log()
     return (reply) => {
       if (user === null) return
-      const why = DENIAL.exec(reply)?.[1]
-      if (why !== undefined) {
+      // The proxy reports its own failures as errors too, so only success proves a permission.
+      const error = errorReplyOf(reply.split('\r\n', 1)[0] ?? '')
+      if (error?.kind === 'denied') {
         this.#admins.delete(user)
-        this.denied(actor, action, why)
-      } else if (!ERROR.test(reply)) {
+        this.denied(actor, action, error.reason)
+      } else if (!error) {
         if (this.#admins.size >= ADMINS_MAX) this.#admins.clear()
         this.#admins.add(user)
         if (!isLogged) log()

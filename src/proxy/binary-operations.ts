@@ -19,18 +19,12 @@ import {
   valueHeadPacket,
   writePacket,
 } from '../protocol/memcached/binary-replies.ts'
+import { type ErrorKind, errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { type MetaGet, parseMetaGet } from '../protocol/memcached/meta.ts'
-import {
-  DENIED,
-  errorIn,
-  errorLine,
-  type ReplyError,
-  TOO_LARGE,
-} from '../protocol/memcached/replies.ts'
+import type { ReplyError } from '../protocol/memcached/replies.ts'
 import { UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { Reply } from '../server/memcached/slots.ts'
-import { type Data, Operation } from './operation.ts'
-import type { Fragment } from './reply-framer.ts'
+import { type Data, type Fragment, Operation } from './operation.ts'
 import { asLoggedRead, blockOf, MetaRead, withBytes } from './text-operations.ts'
 
 const MODES: Readonly<Record<string, string>> = {
@@ -49,13 +43,23 @@ const CLASSIC_REPLIES: Readonly<Record<string, string>> = {
 /** Longer than any key with the numbers around it. */
 const VALUE_LINE_BYTES_MAX = 512
 
+const CODES: Partial<Record<ErrorKind, ReplyError['code']>> = {
+  denied: 'denied',
+  tooLarge: 'tooLarge',
+  noMemory: 'noRoom',
+  noDisk: 'noRoom',
+  replyTooLarge: 'noRoom',
+  exhausted: 'noRoom',
+  unknown: 'unknown',
+  sessionOver: 'unknown',
+}
+
 /** @returns null if the line is not an error. */
 export function errorOfLine(line: string): ReplyError | null {
-  const error = errorIn(line)
-  if (!error) return null
-  if (line.startsWith(DENIED)) return { ...error, code: 'denied' }
-  if (line === errorLine(TOO_LARGE)) return TOO_LARGE
-  return error.message.startsWith('out of ') ? { ...error, code: 'noRoom' } : error
+  const reply = errorReplyOf(line)
+  if (!reply || reply.kind === 'unknownCommand') return null
+  const { kind, message, isClientError } = reply
+  return { code: CODES[kind] ?? (isClientError ? 'notNumber' : 'notStored'), message }
 }
 
 /** In the text protocol this number means -1, so the second before it stands in for it. */
@@ -74,7 +78,7 @@ class Get extends Operation {
   readonly #packet: Packet
 
   constructor(packet: Packet, verb: string) {
-    super(`${verb} ${packet.key}\r\n`, hashOf(packet.key), false)
+    super(`${verb} ${packet.key}\r\n`, hashOf(packet.key), 'read')
     this.#packet = packet
   }
 
@@ -149,7 +153,7 @@ class Write extends Operation {
   readonly #packet: Packet
 
   constructor(packet: Packet, command: Command) {
-    super(`${lineOf(command)}\r\n`, command.key === '' ? null : hashOf(command.key), true)
+    super(`${lineOf(command)}\r\n`, command.key === '' ? null : hashOf(command.key), 'write')
     this.#packet = packet
   }
 

@@ -19,6 +19,7 @@ import { LINE_BYTES_MAX, RequestDecoder } from '../protocol/memcached/text.ts'
 import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
 import { REFUSALS_MAX } from '../server/memcached/access.ts'
 import { auditedAction } from '../server/memcached/actions.ts'
+import { Arrivals } from '../server/memcached/arrivals.ts'
 import { answerDiscovery } from '../server/memcached/discovery.ts'
 import { Keys } from '../server/memcached/keys.ts'
 import type { Accepted } from '../server/memcached/listener.ts'
@@ -81,6 +82,9 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
   #isLoginPending = false
   #refusalCount = 0
   #user: string | null = null
+  readonly #arrivals: Arrivals
+  /** When the input that is being decoded arrived. */
+  #arrivedMs = 0
   #activeMs = 0
   #isEnded = false
   #isPaused = false
@@ -99,11 +103,12 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     this.#shared = shared
     this.#onClosed = onClosed
     this.#activeMs = upstream.io.clock.monotonicMs()
+    this.#arrivals = new Arrivals(upstream.io.clock)
     this.#replies = new ReplyQueue(this, stream, shared.flushes, upstream.metrics.stats)
     const resume = () => this.onDrain()
     this.budget = new MemoryBudget(shared, this.#replies, this.#activeMs, resume, resume)
     stream.handle(this)
-    if (upstream.needsAuth !== null) this.#begin()
+    if (upstream.isProbed) this.#begin()
     else {
       this.#isLoginPending = true
       this.#cancelWait = upstream.whenProbed(() => {
@@ -139,6 +144,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     if (this.#isDraining) return
     const nowMs = this.#upstream.io.clock.monotonicMs()
     this.#activeMs = nowMs
+    this.#arrivedMs = this.#arrivals.arrivalOf(nowMs)
     this.#upstream.metrics.stats.bytesRead += chunk.length
     if (chunk[0] === LOWER_G && !this.#replies.first && !this.#isPaused && this.#hasRoom()) {
       const key = this.#text.singleGetKey(chunk)
@@ -261,10 +267,13 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         this.#dispatch(request, nowMs)
       }
     }
+    if (isAllTaken && !this.#isPaused && this.#decoder.heldBytes === 0)
+      this.#arrivals.unreadMs = null
     const mayReceive = isAllTaken && this.#mayReceive(nowMs)
     if (!mayReceive || budget.awaitedBytes > 0 || budget.isAnyCounted) this.countMemory()
     if (mayReceive !== this.#isPaused) return
     this.#isPaused = !mayReceive
+    this.#arrivals.pausedMs = mayReceive ? null : nowMs
     if (mayReceive) this.#stream.resume()
     else if (!this.#isDraining) this.#stream.pause()
     if (this.#isEnded) this.#replies.scheduleFlush()
@@ -300,7 +309,10 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         return this.#add(new MetaRead(request.get), nowMs)
       case 'metaDebug':
         if (this.#isLineTooLong()) return
-        return this.#add(new Operation(`${this.#text.line}\r\n`, hashOf(request.key), false), nowMs)
+        return this.#add(
+          new Operation(`${this.#text.line}\r\n`, hashOf(request.key), 'read'),
+          nowMs,
+        )
       case 'packetGet':
       case 'packetTouch': {
         const { packet } = request
@@ -312,8 +324,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
       case 'sets':
         return this.#add(packetWrite(request.packets?.[0] as Packet, request.commands), nowMs)
       case 'binary':
-        this.#decoder = new BinaryDecoder({ ...LIMITS, needsAuth: this.#text.needsAuth })
-        return this.#decoder.push(request.rest)
+        return this.#switchToBinary(request.rest)
       case 'auth':
         this.#held = () => this.#logIn(request)
         return
@@ -337,6 +348,15 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         this.#held = () => this.#startRelay(request, line.replaceAll('\n', '?'))
       }
     }
+  }
+
+  #switchToBinary(rest: Buffer): void {
+    const { needsAuth } = this.#text
+    // Until a server has answered, SASL is offered: clients take its refusal as final.
+    const offersLogin = needsAuth || this.#upstream.needsAuth !== false
+    this.#decoder = new BinaryDecoder({ ...LIMITS, needsAuth: offersLogin })
+    this.#decoder.needsAuth = needsAuth
+    this.#decoder.push(rest)
   }
 
   /** @returns a function to call with the reply; null if the request is not audited. */
@@ -369,7 +389,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
 
   #add(operation: Operation, nowMs: number): void {
     this.#replies.push(operation)
-    this.#pipeline?.add(operation, nowMs)
+    this.#pipeline?.add(operation, this.#arrivedMs, nowMs)
   }
 
   // ---------------------------------------------------------------- the pipeline
@@ -384,6 +404,10 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     replies.writeReady()
     replies.writePart(typeof reply === 'string' ? [reply] : reply)
     replies.scheduleFlush()
+  }
+
+  onTimeout(): void {
+    this.#arrivals.noteFailure()
   }
 
   wantsValues(): boolean {
@@ -445,7 +469,9 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
 
   #startRelay(request: Request, line: string): void {
     const replies = this.#replies
-    const { metrics, requestTimeoutMs: timeoutMs } = this.#upstream
+    const { metrics, requestTimeoutMs, io } = this.#upstream
+    const wasBehindFailure = this.#arrivals.failedMs > this.#arrivedMs
+    const waitedMs = wasBehindFailure ? io.clock.monotonicMs() - this.#arrivedMs : 0
     const packet = request.kind === 'stats' ? request.packet : undefined
     const encoder = encoderOf({ packet })
     if (metrics.relayCount >= RELAYS_MAX) {
@@ -460,7 +486,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     metrics.relayCount++
     this.#relay = new Relay(this.#pool as Pool, {
       line: noreply ? line.replace(/( +noreply)+ *$/, '') : line,
-      timeoutMs,
+      timeoutMs: requestTimeoutMs - waitedMs,
       isRepeatable: request.kind === 'stats' || request.kind === 'cluster',
       onData: (chunk) => {
         audit?.(chunk.toString('latin1', 0, AUDITED_BYTES_MAX))
@@ -471,6 +497,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
       },
       onEnd: (failure, isAnyRelayed) => {
         this.#endRelay()
+        if (failure !== null) this.onTimeout()
         // The client could mistake an error line for a part of the reply.
         if (failure !== null && isAnyRelayed && !packet) return this.#stream.destroy()
         if (failure !== null) return replies.fill(slot, failureOf(request, failure))

@@ -1,5 +1,6 @@
 /** The proxy's counters since it started. A request with several keys counts once per part. */
 import { Durations } from '../io/durations.ts'
+import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { Stats } from '../server/service/stats.ts'
 
 export class ProxyMetrics {
@@ -18,8 +19,9 @@ export class ProxyMetrics {
   settled(isWrite: boolean, line: string, elapsedMs: number): void {
     const durations = isWrite ? this.writes : this.reads
     durations.add(1000 * elapsedMs)
-    if (!line.startsWith('SERVER_ERROR ')) return
-    if (line.startsWith('SERVER_ERROR outcome unknown')) this.unknownCount++
+    const error = errorReplyOf(line)
+    if (!error || error.isClientError || error.kind === 'unknownCommand') return
+    if (error.kind === 'unknown') this.unknownCount++
     else this.failedCount++
   }
 }

@@ -1,70 +1,94 @@
 /** One request to a server, with the state of its attempts. Subclasses build the client's reply. */
-import type { CallNumber } from '../client/numbers.ts'
+import type { Exchange, RequestOutput, ServerConnection } from '../client/cluster/connection.ts'
+import type { ValueHeader } from '../client/cluster/reply-parser.ts'
+import { noteSent, type Retryable } from '../client/cluster/retry.ts'
+import type { WriteNumber } from '../client/cluster/sequencer.ts'
 import { type Reply, Slot } from '../server/memcached/slots.ts'
-import type { Exchange, Link } from './link.ts'
-import type { Fragment } from './reply-framer.ts'
-import type { Route } from './route.ts'
+import type { SharedRoute } from './shared-route.ts'
+import type { Charge, Share } from './window.ts'
 
+export type Fragment = string | Buffer
+/**
+ * The values of a reply. For a `get`, these are its `VALUE` blocks, each line of which is within
+ * one fragment. For a `VA` line, it is the value and its line ending.
+ */
 export type Data = string | readonly Fragment[]
 
 /** The state that the operations of one connection share per shard. */
 export interface Lane {
+  readonly share: Share
   /** The operation that was sent last. */
   last: Operation | null
-  /** Whether a reply from the shard is outstanding, and since when. */
-  isWaiting: boolean
-  sinceMs: number
+  /** When the shard last answered an operation, and when one last timed out. */
+  answeredMs: number
+  failedMs: number
 }
 
 export interface OperationOwner {
-  onFragment(operation: Operation, fragment: Fragment): void
+  onValueStart(operation: Operation, header: ValueHeader): void
+  onValuePart(operation: Operation, bytes: Buffer, start: number, end: number): void
   onReply(operation: Operation, line: string): void
-  onLost(operation: Operation, why: string, isSent: boolean): void
+  onLost(operation: Operation, why: string): void
 }
 
-export class Operation extends Slot implements Exchange {
+/**
+ * An operation is `waiting` for its turn, a link or the end of a backoff, then `attempting` on its
+ * link, and `settled` once it has a reply for the client. A failed attempt makes it wait again, and
+ * the settled reads behind it too.
+ */
+export type OperationState = 'waiting' | 'attempting' | 'settled'
+
+/**
+ * A `loggedRead` is a `gat` or `mg` that is sent as a write, and an `unnumberedRead` one that the
+ * servers are too old to number.
+ */
+export type OperationKind = 'read' | 'write' | 'loggedRead' | 'unnumberedRead'
+
+export class Operation extends Slot implements Exchange, Retryable, Charge {
   /** The request, in the text protocol: `text` followed by `body`. */
   text: string
   body: Buffer | null = null
   /** The hash of its key; null if it concerns all shards. */
   hash: number | null
-  isWrite: boolean
-  /** Whether it is a `gat` or `mg` that is sent as a write. */
-  isLoggedRead = false
+  kind: OperationKind
+  keyCount = 1
   /** Whether it has no slot of its own in the reply order, but is a part of the next one. */
   isInserted = false
-  /** Its share of the connection's window. */
-  weight = 1
   /** Passes the reply to the audit trail; null for most operations. */
   audit: ((line: string) => void) | null = null
 
+  state: OperationState = 'waiting'
   owner: OperationOwner | null = null
   /** The connection's next operation. */
   later: Operation | null = null
-  lane: Lane | null = null
   arrivedMs = 0
-  /** The link of the attempt in flight; null if there is none. */
-  link: Link | null = null
-  sentMs = 0
+  /** Its shard's lane, and when its timeout began. Both are set when its turn comes. */
+  lane: Lane | null = null
+  startedMs = 0
+
   /** Where it was sent last. Its number belongs to that route's session. */
-  route: Route | null = null
-  number: CallNumber | null = null
-  /** Whether the last attempt named its predecessor. */
+  route: SharedRoute | null = null
+  /** The link of the attempt; null unless it is `attempting`. */
+  link: ServerConnection | null = null
+  /** The attempt's `once` line, and whether that names a predecessor. */
+  onceLine = ''
   isChained = false
-  /** Whether the servers cannot number it. */
-  isUnnumbered = false
-  /** Whether an earlier attempt may have been applied, or may still be. */
-  isInDoubt = false
+  largeBytes = 0
+  followingBytes = 0
+  number: WriteNumber | null = null
+  inDoubtCount = 0
+  outstandingCount = 0
+  sentMs = 0
+  refusalMs = 0
   /** The shard that a server named as the key's owner. */
   redirect: number | null = null
-  /** The error line of the last failed attempt, and how long that attempt took to be refused. */
+  /** The error line of the last failed attempt, and when the backoff after it ends. */
   failure: string | null = null
-  refusalMs = 0
   failureCount = 0
   dueMs = 0
 
-  /** The server's reply (reply-framer.ts); `line` is null until the operation has settled. */
-  line: string | null = null
+  /** The server's reply, once it is `settled`. */
+  line = ''
   data: Data = ''
   /** The size of the data of the last attempt, including what was dropped for lack of memory. */
   dataBytes = 0
@@ -72,23 +96,50 @@ export class Operation extends Slot implements Exchange {
   /** The memory that it has reserved for its data. */
   heldBytes = 0
 
-  constructor(text: string, hash: number | null, isWrite: boolean) {
+  constructor(text: string, hash: number | null, kind: OperationKind) {
     super(text.length)
     this.text = text
     this.hash = hash
-    this.isWrite = isWrite
+    this.kind = kind
   }
 
-  onFragment(fragment: Fragment): void {
-    if (this.link) this.owner?.onFragment(this, fragment)
+  get isWrite(): boolean {
+    return this.kind !== 'read'
   }
+
+  /** Whether its reply may have values of any size. */
+  get readsValues(): boolean {
+    return this.kind !== 'write'
+  }
+
+  isAwaited(link: ServerConnection): boolean {
+    return this.link === link
+  }
+
+  writeTo(output: RequestOutput, nowMs: number): void {
+    noteSent(this, nowMs)
+    output.add(this.onceLine + this.text, this.body)
+  }
+
+  onValueStart(header: ValueHeader): void {
+    if (this.link) this.owner?.onValueStart(this, header)
+  }
+
+  onValuePart(bytes: Buffer, start: number, end: number): void {
+    if (this.link) this.owner?.onValuePart(this, bytes, start, end)
+  }
+
+  onStatistic(): void {}
 
   onReply(line: string): void {
+    this.outstandingCount--
     if (this.link) this.owner?.onReply(this, line)
   }
 
+  /** @param isSent Whether the server may have received the request. */
   onLost(why: string, isSent: boolean): void {
-    if (this.link) this.owner?.onLost(this, why, isSent)
+    if (isSent) this.outstandingCount--
+    if (this.link) this.owner?.onLost(this, why)
   }
 
   /** Whether it is a read that likely changes its item, so that it must not be resent blindly. */

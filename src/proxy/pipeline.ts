@@ -1,6 +1,6 @@
 /**
  * Sends the operations of one client connection, and retries them, so that each takes effect once
- * and, within a shard, in the order sent.
+ * and, within a shard, in the order sent. client/cluster/retry.ts decides what may be retried.
  *
  * - Reads overlap only with reads, and writes only with writes.
  * - Operations that overlap in one shard use one link, on which the server keeps their order.
@@ -8,22 +8,32 @@
  *   that one was applied. Where that is not possible, it waits.
  * - After any failure, nothing is sent until every attempt has ended. Then all unsettled operations
  *   are sent again in order, and so are the reads behind them, which may have seen an older state.
- * - A write keeps its number for as long as an attempt of it may be applied.
+ *
+ * As at a server, timeouts do not add up. An operation that waited behind a failed one, and whose
+ * own shard is unavailable too, gets only the rest of the timeout since its arrival. Any other gets
+ * the full timeout when its turn comes, so that a long pipeline does not fail for its length.
  */
-import { backoffMs } from '../client/backoff.ts'
-import { lineOf } from '../client/numbers.ts'
+import { quickBackoffMs } from '../client/backoff.ts'
+import type { ServerConnection } from '../client/cluster/connection.ts'
+import type { ValueHeader } from '../client/cluster/reply-parser.ts'
+import { afterRefusal, isInDoubt, isTooLate, mayRepeat } from '../client/cluster/retry.ts'
+import { lineOf, release } from '../client/cluster/sequencer.ts'
 import type { Io } from '../io/io.ts'
-import { shardMovedTo } from '../protocol/commands/migration-lines.ts'
-import { OUT_OF_ORDER, SESSION_OVER } from '../protocol/commands/session-lines.ts'
-import { WOULD_CHANGE } from '../protocol/memcached/meta.ts'
-import { DENIED, OLDER_SERVERS } from '../protocol/memcached/replies.ts'
-import { TOO_LARGE_LINE } from '../protocol/memcached/text.ts'
-import type { Link } from './link.ts'
+import {
+  type ErrorReply,
+  errorReplyOf,
+  isTooOld,
+  NOT_STORED,
+  OUTCOME_UNKNOWN,
+  ownerIn,
+} from '../protocol/memcached/error-replies.ts'
+import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
 import type { ProxyMetrics } from './metrics.ts'
-import { joined, type Lane, type Operation, type OperationOwner } from './operation.ts'
+import type { Lane, Operation, OperationOwner } from './operation.ts'
 import type { Pool } from './pool.ts'
-import type { Fragment } from './reply-framer.ts'
-import { BACKOFF_STEPS_MAX, type Route } from './route.ts'
+import { ReplyData, type ReplyMemory } from './reply-data.ts'
+import type { SharedRoute } from './shared-route.ts'
+import { Share, WINDOW_BYTES, type Window } from './window.ts'
 
 /** What all pipelines of a proxy share. */
 export interface PipelineContext {
@@ -36,26 +46,22 @@ export interface PipelineContext {
   watch(pipeline: Pipeline): void
 }
 
-export interface PipelineOwner {
+export interface PipelineOwner extends ReplyMemory {
   /** Called for each operation, in order. */
   onSettled(operation: Operation, line: string, nowMs: number): void
+  /** Called before an operation that timed out is settled. */
+  onTimeout(): void
   /** Whether the client has read enough of its replies for more values to be requested. */
   wantsValues(): boolean
-  /**
-   * Whether the data of undelivered replies may grow to `bytes`. If not, `advance` is called later.
-   * @param isNext Whether the data is a single value that the client is waiting for.
-   */
-  mayHold(bytes: number, isNext: boolean, isWrite: boolean): boolean
-  onHeld(bytes: number): void
 }
 
-/** The total weight of operations in flight. It falls to 1 on a failure, and grows on success. */
-const WINDOW = { initial: 256, max: 1_024 } as const
+/** The limit of keys in flight. It falls to 1 on a failure, and grows on success. */
+const KEYS_IN_FLIGHT = { initial: 256, max: 1_024 } as const
+/** A link is congested if an unexpectedly large value begins this long after its request. */
+const CONGESTED_MS = 100
 
-const NOT_STORED = 'SERVER_ERROR not stored'
-const UNKNOWN = 'SERVER_ERROR outcome unknown'
 const NOT_READ = 'SERVER_ERROR no leader confirmed the read'
-const NO_MEMORY_FOR_VALUE = `${UNKNOWN}: the proxy has no memory for the value: read it again`
+const NO_MEMORY_FOR_VALUE = `${OUTCOME_UNKNOWN}: the proxy has no memory for the value: read it again`
 
 export class Pipeline implements OperationOwner {
   /** Whether the context is checking it. */
@@ -65,35 +71,39 @@ export class Pipeline implements OperationOwner {
   readonly #context: PipelineContext
   readonly #pool: Pool
   readonly #owner: PipelineOwner
+  readonly #data: ReplyData
   /** The undelivered operations form a linked list. The first one has not settled. */
   #first: Operation | null = null
   #last: Operation | null = null
   /** The next operation to send. */
   #next: Operation | null = null
   readonly #lanes: Lane[] = []
-  #window: number = WINDOW.initial
-  /** Of the operations in flight: their weight, their kind, and the map that routed them. */
-  #weight = 0
+  #keyCountMax: number = KEYS_IN_FLIGHT.initial
+  /** Of the operations in flight: their keys, their kind, and the map that routed them. */
+  #keyCount = 0
   #isWriting = false
   #isExclusive = false
   #mapVersion = 0
   /** Whether an attempt has failed, so that the operations must be sent again. */
   #isBroken = false
-  #heldBytes = 0
+  /** When an operation last timed out, and when one last waited for the client to read. */
+  #failedMs = Number.NEGATIVE_INFINITY
+  #blockedMs = Number.NEGATIVE_INFINITY
 
   constructor(context: PipelineContext, pool: Pool, owner: PipelineOwner) {
     this.#context = context
     this.#pool = pool
     this.#owner = owner
+    this.#data = new ReplyData(owner)
   }
 
   get isIdle(): boolean {
     return this.#first === null
   }
 
-  add(operation: Operation, nowMs: number): void {
+  add(operation: Operation, arrivedMs: number, nowMs: number): void {
     operation.owner = this
-    operation.arrivedMs = nowMs
+    operation.arrivedMs = arrivedMs
     if (this.#last) this.#last.later = operation
     else this.#first = operation
     this.#last = operation
@@ -105,11 +115,12 @@ export class Pipeline implements OperationOwner {
 
   /** Fails the operations that are overdue, and retries those whose backoff has ended. */
   check(nowMs: number): void {
-    while (this.#first?.lane?.isWaiting && this.#leftMs(this.#first, nowMs) <= 0) {
-      this.#giveUp(this.#first)
-      this.#deliver(nowMs)
-    }
     this.#advance(nowMs)
+    while (this.#first?.lane && this.#leftMs(this.#first, nowMs) <= 0) {
+      this.#giveUp(this.#first, nowMs)
+      this.#deliver(nowMs)
+      this.#advance(nowMs)
+    }
   }
 
   /** Sends what may be sent now. */
@@ -120,8 +131,8 @@ export class Pipeline implements OperationOwner {
   /** Forgets all operations. Their replies are never delivered. */
   abort(): void {
     for (let operation = this.#first; operation; operation = operation.later) {
-      operation.link = null
-      this.#releaseNumber(operation)
+      if (operation.state === 'attempting') this.#endAttempt(operation)
+      releaseNumber(operation)
     }
     this.#first = this.#last = this.#next = null
   }
@@ -130,100 +141,124 @@ export class Pipeline implements OperationOwner {
 
   #advance(nowMs: number): void {
     if (this.#isBroken) {
-      if (this.#weight > 0) return
+      if (this.#keyCount > 0) return
       this.#restart()
     }
     for (let operation = this.#next; operation; operation = this.#next) {
-      if (operation.line === null && !this.#start(operation, nowMs)) break
-      this.#next = operation.later
+      if (operation.state === 'waiting' && this.#needsSplit(operation)) this.#split(operation)
+      else if (operation.state === 'waiting' && !this.#start(operation, nowMs)) break
+      else this.#next = operation.later
     }
     this.#deliver(nowMs)
   }
 
   #restart(): void {
     this.#isBroken = false
-    let before: Operation | null = null
     for (let operation = this.#first; operation; operation = operation.later) {
-      if (!operation.isWrite) {
-        operation.line = null
-        this.#dropData(operation)
-        if (operation.isDropped) this.#split(operation, before)
-      }
-      before = operation
+      if (operation !== this.#first) operation.lane = null // its turn comes again
+      if (operation.isWrite) continue
+      operation.state = 'waiting'
+      this.#data.drop(operation)
     }
     this.#next = this.#first
   }
 
-  /** Replaces a read whose values did not fit in memory by one read per key. */
-  #split(operation: Operation, before: Operation | null): void {
-    let last = before
+  /** Whether a read's values did not fit in memory, or would fill its link's window. */
+  #needsSplit(operation: Operation): boolean {
+    if (operation.keyCount === 1) return false
+    return operation.isDropped || this.#data.expectedBytes(operation) > WINDOW_BYTES
+  }
+
+  /** Replaces the next operation by one read per key. */
+  #split(operation: Operation): void {
+    let last = this.#first === operation ? null : this.#first
+    while (last && last.later !== operation) last = last.later
+    const { owner, arrivedMs } = operation
     for (const part of operation.split()) {
-      const { owner, arrivedMs } = operation
       Object.assign(part, { owner, arrivedMs, isInserted: true, later: operation })
+      if (this.#next === operation) this.#next = part
       if (last) last.later = part
       else this.#first = part
       last = part
-      operation.isDropped = false
     }
+    operation.isDropped = false
+    operation.lane = null
   }
 
   /** Sends an operation, or settles it. @returns false if it must wait. */
   #start(operation: Operation, nowMs: number): boolean {
     const { mapVersion } = this.#context
     const { isWrite, hash } = operation
-    const isBusy = this.#weight > 0
+    const isBusy = this.#keyCount > 0
     if (isBusy && (isWrite !== this.#isWriting || this.#isExclusive)) return false
-    if (isBusy && (mapVersion !== this.#mapVersion || this.#weight >= this.#window)) return false
+    if (isBusy && (mapVersion !== this.#mapVersion || this.#keyCount >= this.#keyCountMax))
+      return false
     const isUseless = this.isAbandoned && !isWrite && !operation.mayChange
     if (isUseless || operation.isObsolete) return this.#settle(operation, 'END')
-    if ((!isWrite || operation.isLoggedRead) && !this.#owner.wantsValues()) return false
     const neededBytes = operation.isDropped && !isWrite ? operation.dataBytes : 0
-    if (neededBytes > 0 && !this.#mayHold(operation, neededBytes)) return false
+    if (operation.readsValues && !this.#hasRoomForValues(operation, neededBytes)) {
+      this.#blockedMs = nowMs
+      return false
+    }
 
     const home = this.#pool.shardOf(hash)
+    if (!operation.number) operation.route = this.#pool.routeTo(operation.redirect ?? home)
+    const shared = operation.route as SharedRoute
     const lane = this.#laneOf(home)
-    operation.lane ??= lane
-    if (!operation.lane.isWaiting) {
-      operation.lane.isWaiting = true
-      operation.lane.sinceMs = nowMs
-    }
-    // An attempt that would time out before it is refused would make a definite failure indefinite.
-    const neededMs = operation.isInDoubt ? 0 : operation.refusalMs
-    if (this.#leftMs(operation, nowMs) <= neededMs) return this.#giveUp(operation)
+    if (!operation.lane) operation.startedMs = this.#startOf(operation, lane, nowMs)
+    operation.lane = lane
+    const leftMs = this.#leftMs(operation, nowMs)
+    if (leftMs <= 0 || isTooLate(operation, leftMs)) return this.#giveUp(operation, nowMs)
     if (operation.dueMs > nowMs) return false
 
-    if (!operation.number) operation.route = this.#pool.routeTo(operation.redirect ?? home)
-    const route = operation.route as Route
     // Later operations for its key would take another route, and could overtake it.
-    const isExclusive = hash === null || route.position.index !== home
+    const isExclusive = hash === null || shared.route.position.index !== home
     if (isBusy && isExclusive) return false
-    const link = route.linkFor(isWrite, nowMs, this.advance)
-    const before = lane.last?.link ? lane.last : null
+    const link = shared.linkFor(isWrite, nowMs, this.advance)
+    const before = lane.last?.state === 'attempting' ? lane.last : null
     if (!link || (before && before.link !== link)) return false
     if (!isWrite && operation.mayChange && !link.isCurrent) {
       operation.becomeWrite()
       return this.#start(operation, nowMs)
     }
+    const window = windowOf(operation)
+    const cost = this.#data.costOf(operation, before !== null)
+    if (!window.admits(lane.share, cost)) return false
     if (isWrite && !this.#number(operation, link, before, nowMs)) return false
 
-    const { number, text, body } = operation
-    link.send(operation, number ? lineOf(number, before?.number?.number) + text : text, body, nowMs)
+    const { number } = operation
+    operation.onceLine = number ? lineOf(number, before?.number?.number) : ''
+    operation.state = 'attempting'
     operation.link = link
-    operation.sentMs = nowMs
     operation.isChained = before !== null
     operation.isDropped = false
     operation.dataBytes = 0
-    if (neededBytes > 0) this.#hold(operation, neededBytes)
+    link.send(operation)
+    window.take(lane.share, cost, operation)
+    if (neededBytes > 0) this.#data.hold(operation, neededBytes)
     lane.last = operation
-    this.#weight += operation.weight
+    this.#keyCount += operation.keyCount
     this.#isWriting = isWrite
     this.#isExclusive = isExclusive
     this.#mapVersion = mapVersion
     return true
   }
 
+  /** @param neededBytes The size of values that were dropped before; 0 if there were none. */
+  #hasRoomForValues(operation: Operation, neededBytes: number): boolean {
+    if (!this.#owner.wantsValues()) return false
+    return (
+      neededBytes === 0 || this.#data.mayHold(operation, neededBytes, operation === this.#first)
+    )
+  }
+
   #laneOf(shard: number): Lane {
-    this.#lanes[shard] ??= { last: null, isWaiting: false, sinceMs: 0 }
+    this.#lanes[shard] ??= {
+      share: new Share(this.advance),
+      last: null,
+      answeredMs: Number.NEGATIVE_INFINITY,
+      failedMs: Number.NEGATIVE_INFINITY,
+    }
     return this.#lanes[shard]
   }
 
@@ -232,140 +267,159 @@ export class Pipeline implements OperationOwner {
    * @param before The write in flight that it must not overtake.
    * @returns false if it must wait.
    */
-  #number(write: Operation, link: Link, before: Operation | null, nowMs: number): boolean {
-    const route = write.route as Route
-    const canNumber =
-      !write.isUnnumbered && (write.isLoggedRead ? link.isCurrent : link.hasSessions)
+  #number(
+    write: Operation,
+    link: ServerConnection,
+    before: Operation | null,
+    nowMs: number,
+  ): boolean {
+    const shared = write.route as SharedRoute
+    const { numbers } = shared.route
+    const { kind } = write
+    const canNumber = kind === 'write' ? link.hasSessions : kind === 'loggedRead' && link.isCurrent
     if (!canNumber) return !write.number && !before
-    if (!write.number && !route.mayNumber(link, nowMs, this.advance)) return false
+    if (!write.number && !shared.mayNumber(link, nowMs, this.advance)) return false
     if (before) {
       if (!before.number || !link.isCurrent) return false
       const isSameSession = write.number
         ? write.number.session === before.number.session
-        : route.numbers.continues(before.number)
+        : numbers.continues(before.number)
       if (!isSameSession) return false
     }
-    write.number ??= route.numbers.next(nowMs)
+    write.number ??= numbers.next(nowMs)
     return true
   }
 
   // ---------------------------------------------------------------- replies
 
-  onFragment(operation: Operation, fragment: Fragment): void {
-    operation.dataBytes += fragment.length
-    if (operation.isDropped || this.isAbandoned) return
-    const { dataBytes, heldBytes } = operation
-    if (dataBytes > heldBytes && !this.#mayHold(operation, dataBytes)) {
-      operation.isDropped = true
-      return this.#dropData(operation)
+  onValueStart(operation: Operation, header: ValueHeader): void {
+    const { length } = header
+    if (operation.readsValues) this.#data.noteValue(length)
+    if (length > LITTLE_BYTES && this.#isCongesting(operation, length)) {
+      return operation.link?.reset('was sending more than one client may have in flight')
     }
-    operation.data = joined(operation.data, fragment)
-    if (dataBytes > heldBytes) this.#hold(operation, dataBytes)
+    if (this.isAbandoned) operation.isDropped = true
+    this.#data.startValue(operation, header, operation === this.#first)
   }
 
-  #mayHold(operation: Operation, bytes: number): boolean {
-    if (operation.isWrite && !operation.isLoggedRead) return true // its data is only a number
-    const isNext = operation === this.#first && operation.weight === 1
-    const total = this.#heldBytes - operation.heldBytes + bytes
-    return this.#owner.mayHold(total, isNext, operation.isWrite)
+  /**
+   * Whether this client's reads hold up a link, because their values are far larger than they were
+   * charged for. Replies cannot be cancelled, so the link is replaced, and all its reads repeated.
+   */
+  #isCongesting(operation: Operation, valueBytes: number): boolean {
+    const { isWrite, lane, largeBytes, followingBytes, keyCount, sentMs } = operation
+    const chargedBytes = (largeBytes + followingBytes) / keyCount
+    if (isWrite || valueBytes <= 2 * chargedBytes) return false
+    const keysLeft = keyCount + (lane?.share.count ?? 1) - 2
+    if (keysLeft * valueBytes < WINDOW_BYTES) return false
+    return this.#context.io.clock.monotonicMs() - sentMs > CONGESTED_MS
   }
 
-  #hold(operation: Operation, bytes: number): void {
-    if (bytes === operation.heldBytes) return
-    this.#heldBytes += bytes - operation.heldBytes
-    operation.heldBytes = bytes
-    this.#owner.onHeld(this.#heldBytes)
-  }
-
-  #dropData(operation: Operation): void {
-    operation.data = ''
-    this.#hold(operation, 0)
+  onValuePart(operation: Operation, bytes: Buffer, start: number, end: number): void {
+    this.#data.addPart(operation, bytes, start, end)
   }
 
   onReply(operation: Operation, line: string): void {
     const nowMs = this.#context.io.clock.monotonicMs()
-    this.#land(operation)
-    if (!line.startsWith('SERVER_ERROR ') && !line.startsWith(DENIED)) {
+    const error = errorReplyOf(line)
+    this.#endAttempt(operation)
+    if (error) this.#onError(operation, error, nowMs)
+    else {
       this.#answered(operation, nowMs)
-      if (!operation.isDropped) this.#settle(operation, line)
+      this.#data.noteReply(operation)
+      if (!operation.isDropped || this.isAbandoned) this.#settle(operation, line)
       else if (operation.isWrite) this.#settle(operation, NO_MEMORY_FOR_VALUE)
       else this.#retry(operation, null, 0) // it is read again once there is memory
-    } else if (operation.isWrite) this.#onWriteError(operation, line, nowMs)
-    else if (line === WOULD_CHANGE) {
+    }
+    this.#advance(nowMs)
+  }
+
+  #onError(operation: Operation, reply: ErrorReply, nowMs: number): void {
+    const { line, kind } = reply
+    if (kind === 'wouldChange' && !operation.isWrite) {
       this.#answered(operation, nowMs)
       operation.becomeWrite()
-      this.#retry(operation, null, 0)
-    } else if (line.startsWith(DENIED)) this.#fail(operation, line, nowMs)
-    else this.#backOff(operation, line, nowMs)
-    this.#advance(nowMs)
-  }
-
-  #onWriteError(write: Operation, line: string, nowMs: number): void {
-    const route = write.route as Route
-    const shard = shardMovedTo(line)
-    if (shard !== undefined) {
-      // This outcome is recorded under its number, so no attempt was or will be applied.
-      write.isInDoubt = false
-      route.numbers.moved()
-      route.refreshSoon()
+      return this.#retry(operation, null, 0)
+    }
+    const { numbers, refresher } = (operation.route as SharedRoute).route
+    const { refusalMs, number } = operation
+    const decision = afterRefusal(operation, reply, nowMs)
+    if (kind === 'sessionOver' && number) numbers.onSessionExpired(number)
+    if (decision === 'redirect') {
+      const shard = ownerIn(reply)
       // Two shards may briefly redirect to each other.
-      const isFirst = shard !== null && write.redirect === null
-      write.redirect = shard
-      return isFirst ? this.#retry(write, line, 0) : this.#backOff(write, line, nowMs)
+      const isFirst = shard !== null && operation.redirect === null
+      numbers.moved()
+      refresher.soon()
+      operation.redirect = shard
+      return isFirst ? this.#retry(operation, line, 0) : this.#backOff(operation, line, nowMs)
     }
-    if (line === SESSION_OVER && write.number) {
-      route.numbers.onSessionExpired(write.number)
-      route.refreshSoon()
-      if (write.isInDoubt) return this.#fail(write, line, nowMs)
-      write.redirect = null
-      return this.#backOff(write, `${NOT_STORED}: its session has expired`, nowMs)
+    if (decision === 'renumber') {
+      operation.redirect = null
+      return this.#backOff(operation, `${NOT_STORED}: its session has expired`, nowMs)
     }
-    if (line.startsWith(UNKNOWN)) {
-      write.isInDoubt = true
-      return write.number ? this.#backOff(write, line, nowMs) : void this.#settle(write, line)
+    if (decision === 'fail') return this.#fail(operation, reply, nowMs)
+    if (kind !== 'outOfOrder' && !isTooOld(reply)) return this.#backOff(operation, line, nowMs)
+    // The server refused only what the proxy had added to the request.
+    operation.refusalMs = refusalMs
+    if (kind === 'outOfOrder' || operation.isChained) return this.#retry(operation, line, 0)
+    if (operation.kind !== 'loggedRead' || !number || isInDoubt(operation)) {
+      return this.#fail(operation, reply, nowMs)
     }
-    if (!line.startsWith(NOT_STORED)) return this.#fail(write, line, nowMs)
-    if (line === OUT_OF_ORDER) return this.#retry(write, line, 0)
-    if (line.includes(OLDER_SERVERS) || line.endsWith('not a command')) {
-      if (write.isChained) return this.#retry(write, line, 0)
-      if (!write.isLoggedRead || !write.number || write.isInDoubt) {
-        return this.#fail(write, line, nowMs)
-      }
-      write.isUnnumbered = true
-      return this.#retry(write, line, 0)
-    }
-    write.refusalMs = nowMs - write.sentMs
-    this.#backOff(write, line, nowMs)
+    operation.kind = 'unnumberedRead'
+    this.#retry(operation, line, 0)
   }
 
-  onLost(operation: Operation, why: string, isSent: boolean): void {
-    const nowMs = this.#context.io.clock.monotonicMs()
-    this.#land(operation)
-    if (operation.isWrite && isSent) operation.isInDoubt = true
-    const line = `${this.#errorFor(operation)}: ${why}`
-    if (operation.isInDoubt && !operation.number) this.#settle(operation, line)
-    else this.#retry(operation, line, 0)
-    this.#advance(nowMs)
+  onLost(operation: Operation, why: string): void {
+    this.#endAttempt(operation)
+    const line = `${errorOf(operation)}: ${why}`
+    if (mayRepeat(operation)) this.#retry(operation, line, 0)
+    else this.#settle(operation, line)
+    this.#advance(this.#context.io.clock.monotonicMs())
+  }
+
+  // ---------------------------------------------------------------- deadlines
+
+  /** When the timeout begins for an operation whose turn has come. */
+  #startOf({ arrivedMs, route }: Operation, lane: Lane, nowMs: number): number {
+    if (this.#failedMs <= arrivedMs) return nowMs
+    const hasFailed = lane.failedMs > arrivedMs && lane.failedMs > lane.answeredMs
+    return hasFailed || !route?.route.servers.isLeaderResponsive ? arrivedMs : nowMs
+  }
+
+  /** The time does not count while the shard makes progress, or the client does not read. */
+  #leftMs({ startedMs, lane }: Operation, nowMs: number): number {
+    const sinceMs = Math.max(startedMs, (lane as Lane).answeredMs, this.#blockedMs)
+    return sinceMs + this.#context.requestTimeoutMs - nowMs
+  }
+
+  /** Settles an operation whose time is up. */
+  #giveUp(operation: Operation, nowMs: number): true {
+    const { link, failure } = operation
+    const { route } = operation.route as SharedRoute
+    const lane = operation.lane as Lane
+    if (link) this.#endAttempt(operation)
+    lane.failedMs = this.#failedMs = nowMs
+    this.#owner.onTimeout()
+    const error = errorOf(operation)
+    if (failure?.startsWith(error)) return this.#settle(operation, route.explain(failure))
+    const why = link ? `server ${link.server} did not answer` : (route.why ?? 'no server answers')
+    const waited = `waited ${this.#context.requestTimeoutMs} ms`
+    return this.#settle(operation, route.explain(`${error}: ${why}, ${waited}`))
   }
 
   // ---------------------------------------------------------------- outcomes
 
-  /** Ends the attempt in flight. */
-  #land(operation: Operation): void {
+  #endAttempt(operation: Operation): void {
+    operation.state = 'waiting'
     operation.link = null
-    this.#weight -= operation.weight
+    this.#keyCount -= operation.keyCount
+    windowOf(operation).release((operation.lane as Lane).share, operation)
   }
 
-  /** The shard has made progress, so the operations behind this one get their full time. */
-  #answered({ lane, weight }: Operation, nowMs: number): void {
-    this.#window = Math.min(WINDOW.max, this.#window + weight)
-    if (!lane) return
-    lane.sinceMs = nowMs
-    lane.isWaiting = Boolean(lane.last?.link)
-  }
-
-  #leftMs({ arrivedMs, lane }: Operation, nowMs: number): number {
-    return Math.max(arrivedMs, lane?.sinceMs ?? nowMs) + this.#context.requestTimeoutMs - nowMs
+  #answered({ lane, keyCount }: Operation, nowMs: number): void {
+    this.#keyCountMax = Math.min(KEYS_IN_FLIGHT.max, this.#keyCountMax + keyCount)
+    if (lane) lane.answeredMs = nowMs
   }
 
   /** @param failure null if the attempt did not fail, but must be repeated. */
@@ -373,66 +427,63 @@ export class Pipeline implements OperationOwner {
     if (failure !== null) this.#context.metrics.retryCount++
     operation.failure = failure
     operation.dueMs = dueMs
-    this.#dropData(operation)
-    if (!operation.isInDoubt) this.#releaseNumber(operation)
+    this.#data.drop(operation)
+    if (!isInDoubt(operation)) releaseNumber(operation)
     this.#isBroken = true
-    this.#window = 1
+    this.#keyCountMax = 1
   }
 
   #backOff(operation: Operation, failure: string, nowMs: number): void {
-    const steps = Math.min(++operation.failureCount, BACKOFF_STEPS_MAX)
-    operation.route?.refreshSoon()
-    this.#retry(operation, failure, nowMs + backoffMs(steps, this.#context.io.random))
+    const delayMs = quickBackoffMs(++operation.failureCount, this.#context.io.random)
+    operation.route?.route.refresher.soon()
+    this.#retry(operation, failure, nowMs + delayMs)
   }
 
   /** Settles an operation with a refusal that a retry would get too. */
-  #fail(operation: Operation, line: string, nowMs: number): void {
-    const isUnknown = operation.isInDoubt && line !== TOO_LARGE_LINE
-    const why = line.slice(line.indexOf(' ') + 1)
-    this.#answered(operation, nowMs)
-    this.#settle(operation, isUnknown ? `${UNKNOWN}: its retry was refused: ${why}` : line)
-  }
-
-  /** Settles an operation whose time is up. */
-  #giveUp(operation: Operation): true {
-    const { link, failure, route } = operation
-    if (link) {
-      this.#land(operation)
-      if (operation.isWrite) operation.isInDoubt = true
-    }
-    const error = this.#errorFor(operation)
-    if (failure?.startsWith(error)) return this.#settle(operation, failure)
-    const why = link ? `server ${link.server} did not answer` : (route?.why ?? 'no server answers')
-    return this.#settle(operation, `${error}: ${why}, waited ${this.#context.requestTimeoutMs} ms`)
-  }
-
-  #errorFor({ isWrite, isInDoubt }: Operation): string {
-    if (!isWrite) return NOT_READ
-    return isInDoubt ? UNKNOWN : NOT_STORED
+  #fail(operation: Operation, { kind, line, message }: ErrorReply, nowMs: number): void {
+    const isUnknown = isInDoubt(operation) && kind !== 'tooLarge' && kind !== 'unknown'
+    if (kind !== 'unknown') this.#answered(operation, nowMs)
+    this.#data.drop(operation)
+    this.#settle(
+      operation,
+      isUnknown ? `${OUTCOME_UNKNOWN}: its retry was refused: ${message}` : line,
+    )
   }
 
   #settle(operation: Operation, line: string): true {
+    operation.state = 'settled'
     operation.line = line
-    if (line.startsWith('SERVER_ERROR ')) this.#dropData(operation)
-    this.#releaseNumber(operation)
+    if (operation.data !== '' && errorReplyOf(line)) this.#data.drop(operation)
+    releaseNumber(operation)
     return true
   }
 
-  #releaseNumber(operation: Operation): void {
-    if (operation.number) operation.route?.numbers.end(operation.number)
-    operation.number = null
-  }
-
   #deliver(nowMs: number): void {
-    for (let first = this.#first; first && first.line !== null; first = this.#first) {
+    for (let first = this.#first; first?.state === 'settled'; first = this.#first) {
       this.#first = first.later
       if (!first.later) this.#last = null
       if (this.#next === first) this.#next = first.later
-      this.#hold(first, 0)
+      this.#data.hold(first, 0)
       this.#owner.onSettled(first, first.line, nowMs)
       // A lane or a link may refer to it for long.
       first.later = first.body = null
       first.data = first.text = ''
     }
   }
+}
+
+function windowOf({ route, isWrite }: Operation): Window {
+  const { windows } = route as SharedRoute
+  return isWrite ? windows.writes : windows.reads
+}
+
+/** The start of the error for an operation that got no reply. */
+function errorOf(operation: Operation): string {
+  if (!operation.isWrite) return NOT_READ
+  return isInDoubt(operation) ? OUTCOME_UNKNOWN : NOT_STORED
+}
+
+function releaseNumber(operation: Operation): void {
+  if (operation.number) release(operation.number)
+  operation.number = null
 }

@@ -1,17 +1,16 @@
 /** The routes of one login. All clients with the same user and password share them. */
-import type { Directory } from '../client/directory.ts'
+import { type Directory, keyOfShard } from '../client/cluster/directory.ts'
 import { type Login, LoginError, withLogin } from '../client/login.ts'
 import { ownerOfHash } from '../client/placing.ts'
 import { type Io, TLS_WANTED } from '../io/io.ts'
-import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
 import type { ShardStatus } from '../protocol/cluster/status.ts'
-import { IDS_PER_SHARD } from '../protocol/commands/session-lines.ts'
-import { Route, type RouteOwner } from './route.ts'
+import { SharedRoute, type SharedRouteOwner } from './shared-route.ts'
+import type { Standby } from './standby.ts'
 
 export interface PoolOwner {
   readonly directory: Directory
+  readonly standby: Standby
   readonly shards: readonly Pick<ShardStatus, 'ranges'>[]
-  refreshSoon(position: ShardPosition): void
   onReplies(): void
   /** A server refused the pool's login. The pool is closed. */
   onRefused(pool: Pool): void
@@ -20,10 +19,12 @@ export interface PoolOwner {
 /** An unused route is closed after this long. */
 const UNUSED_MS = 60_000
 
-export class Pool implements RouteOwner {
+export class Pool implements SharedRouteOwner {
   readonly login: Login | null
   /** Its streams log in. */
   readonly io: Io
+  readonly directory: Directory
+  readonly standby: Standby
   /** Everyone who uses the pool. Each is called if a server refuses the login. */
   readonly users = new Set<() => void>()
   /** Whether a server has accepted the login. */
@@ -31,11 +32,13 @@ export class Pool implements RouteOwner {
   isClosed = false
   readonly #owner: PoolOwner
   /** By shard count and index: a session is valid only for the count that it was opened with. */
-  readonly #routes = new Map<number, Route>()
+  readonly #routes = new Map<number, SharedRoute>()
 
   constructor(io: Io, login: Login | null, owner: PoolOwner) {
     this.login = login
     this.io = withLogin(io, login)
+    this.directory = owner.directory
+    this.standby = owner.standby
     this.#owner = owner
   }
 
@@ -44,7 +47,9 @@ export class Pool implements RouteOwner {
   }
 
   get linkCount(): number {
-    return [...this.#routes.values()].reduce((sum, { linkCount }) => sum + linkCount, 0)
+    return [...this.#routes.values()].reduce((sum, { route }) => {
+      return sum + route.servers.connectionCount
+    }, 0)
   }
 
   /** The shard that owns a hash. Requests without a key go to shard 0. */
@@ -53,30 +58,19 @@ export class Pool implements RouteOwner {
     return hash === null || shards.length < 2 ? 0 : ownerOfHash(hash, shards)
   }
 
-  routeTo(index: number): Route {
-    const count = Math.max(this.#owner.directory.shardCount, index + 1)
-    const key = count * IDS_PER_SHARD + index
-    let route = this.#routes.get(key)
+  routeTo(index: number): SharedRoute {
+    const position = { index, count: Math.max(this.directory.shardCount, index + 1) }
+    let route = this.#routes.get(keyOfShard(position))
     if (!route) {
-      route = new Route(this.io, { index, count }, this)
-      this.#routes.set(key, route)
-      this.#update(route)
+      route = new SharedRoute(this.io, position, this)
+      this.#routes.set(keyOfShard(position), route)
     }
     return route
   }
 
   /** Applies the directory's latest reply. */
   followDirectory(): void {
-    for (const route of [...this.#routes.values()]) this.#update(route)
-  }
-
-  #update(route: Route): void {
-    const { directory } = this.#owner
-    route.update(directory.newest(route.position) ?? directory.seeds)
-  }
-
-  refreshSoon(position: ShardPosition): void {
-    if (!this.isClosed) this.#owner.refreshSoon(position)
+    for (const route of [...this.#routes.values()]) route.followDirectory()
   }
 
   onReplies(): void {
@@ -92,14 +86,32 @@ export class Pool implements RouteOwner {
     this.close()
   }
 
-  /** @param busyMs How long a request may be in progress after it last used its route. */
-  check(nowMs: number, busyMs: number): void {
-    for (const [key, route] of this.#routes) {
-      route.check(nowMs)
-      if (nowMs - route.usedMs < UNUSED_MS + busyMs) continue
+  /**
+   * @param busyMs How long a request may be in progress after it last used its route.
+   * @returns when to check again.
+   */
+  check(nowMs: number, busyMs: number): number {
+    let nextMs = Number.POSITIVE_INFINITY
+    for (const [key, shared] of this.#routes) {
+      nextMs = Math.min(nextMs, shared.route.check(nowMs))
+      if (this.#staysReady(shared) || nowMs - shared.usedMs < UNUSED_MS + busyMs) continue
       this.#routes.delete(key)
-      route.close()
+      shared.close()
     }
+    return nextMs
+  }
+
+  /** See standby.ts. */
+  prepareFailover(): void {
+    for (const shared of this.#routes.values()) {
+      if (this.#staysReady(shared)) shared.prepareFailover()
+    }
+  }
+
+  /** Whether connected clients would have to wait for a password check if the route were closed. */
+  #staysReady({ route }: SharedRoute): boolean {
+    const isCurrent = route.position.count === this.directory.shardCount
+    return isCurrent && this.login !== null && this.isVerified && this.users.size > 0
   }
 
   close(): void {

@@ -6,11 +6,11 @@
  * The proxy need not know the format of the reply. It sends `mn` and `quit` after the request, so
  * the reply is complete if the server's stream ends with `MN`.
  */
-import { backoffMs } from '../client/backoff.ts'
+import { quickBackoffMs } from '../client/backoff.ts'
+import { whyClosed } from '../client/cluster/connection.ts'
 import { addressText, type Stream, type Timer } from '../io/io.ts'
-import { whyClosed } from './link.ts'
 import type { Pool } from './pool.ts'
-import { BACKOFF_STEPS_MAX, SILENCE_MS_MAX } from './route.ts'
+import { SILENCE_MS_MAX } from './shared-route.ts'
 
 export interface RelayOptions {
   /** The request, without its line ending. */
@@ -62,9 +62,9 @@ export class Relay {
   }
 
   #connect(): void {
-    const { io } = this.#pool
+    const { io, directory } = this.#pool
     const { line, isRepeatable } = this.#options
-    const { addresses } = this.#pool.routeTo(0)
+    const { addresses } = this.#pool.routeTo(0).route.servers
     const address = addresses[this.#attemptCount++ % addresses.length]
     if (!address) return this.#after(0, () => this.#retry('no server is known'))
     let isSent = false
@@ -88,7 +88,7 @@ export class Relay {
         this.#attemptCount = 0
         this.#connect()
       })
-    const stream: Stream = io.network.connect(address, {
+    const stream: Stream = directory.withClusterCheck(io).network.connect(address, {
       onOpen: () => {
         isSent = true
         stream.write(`${line}\r\nmn\r\nquit\r\n`)
@@ -112,7 +112,7 @@ export class Relay {
 
   /** The address of shard 0's leader, as far as it is known. */
   #leader(): string | undefined {
-    return this.#pool.routeTo(0).addresses.map(addressText)[0]
+    return this.#pool.routeTo(0).route.servers.addresses.map(addressText)[0]
   }
 
   #take(chunk: Buffer): void {
@@ -130,9 +130,12 @@ export class Relay {
 
   #retry(failure: string): void {
     const { clock, random } = this.#pool.io
-    if (clock.monotonicMs() >= this.#deadlineMs) return this.#options.onEnd(failure, false)
-    const steps = Math.min(this.#attemptCount, BACKOFF_STEPS_MAX)
-    this.#after(backoffMs(steps, random), () => this.#connect())
+    const { route } = this.#pool.routeTo(0)
+    if (clock.monotonicMs() >= this.#deadlineMs) {
+      return this.#options.onEnd(route.explain(failure), false)
+    }
+    route.refresher.soon()
+    this.#after(quickBackoffMs(this.#attemptCount, random), () => this.#connect())
   }
 
   #after(ms: number, run: () => void): void {

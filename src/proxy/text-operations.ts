@@ -4,8 +4,8 @@
  */
 import { hashOfCommand } from '../protocol/commands/command-shard.ts'
 import { hashOf, hashOfBytes } from '../protocol/key-hash.ts'
+import { errorReplyOf, OUTCOME_UNKNOWN } from '../protocol/memcached/error-replies.ts'
 import { type MetaGet, type MetaRequest, PEEK_FLAG } from '../protocol/memcached/meta.ts'
-import { errorIn } from '../protocol/memcached/replies.ts'
 import type { Keys } from '../server/memcached/keys.ts'
 import type { Reply } from '../server/memcached/slots.ts'
 import { type Data, joined, Operation } from './operation.ts'
@@ -15,8 +15,6 @@ const LF = 10
 const SPACE = 32
 /** The maximum number of keys in one `get` to a server. */
 const PART_KEYS = 100
-/** A logged read takes this much of the window, because its value cannot be read again. */
-const LOGGED_READ_WEIGHT = 64
 /** Shorter data blocks are kept as strings, which are cheaper to join and to write. */
 const BODY_BYTES_MIN = 4 * 1024
 
@@ -29,8 +27,7 @@ export function withBytes(operation: Operation, bytes: Buffer): Operation {
 }
 
 export function asLoggedRead(operation: Operation): Operation {
-  operation.isWrite = operation.isLoggedRead = true
-  operation.weight = LOGGED_READ_WEIGHT
+  operation.kind = 'loggedRead'
   return operation
 }
 
@@ -48,7 +45,7 @@ class Unanswered extends Operation {
 /** @param command A canonical command without options, which is valid in the text protocol too. */
 export function classicWrite(command: Buffer, noreply: boolean): Operation {
   const hash = hashOfCommand(command)
-  const write = noreply ? new Unanswered('', hash, true) : new Operation('', hash, true)
+  const write = noreply ? new Unanswered('', hash, 'write') : new Operation('', hash, 'write')
   withBytes(write, command)
   // The server would take this key for the option, and not reply.
   if (write.text === 'delete noreply\r\n') write.text = 'delete noreply 0\r\n'
@@ -60,7 +57,7 @@ export function plainSet(command: Buffer): Operation {
   const keyStart = 'set '.length
   let keyEnd = keyStart
   while (command[keyEnd] !== SPACE) keyEnd++
-  return withBytes(new Operation('', hashOfBytes(command, keyStart, keyEnd), true), command)
+  return withBytes(new Operation('', hashOfBytes(command, keyStart, keyEnd), 'write'), command)
 }
 
 // ---------------------------------------------------------------- get, gat
@@ -75,7 +72,7 @@ interface Retrieval {
 
 export class SingleGet extends Operation {
   constructor(verb: string, key: string) {
-    super(`${verb} ${key}\r\n`, hashOf(key), false)
+    super(`${verb} ${key}\r\n`, hashOf(key), 'read')
   }
 
   override encode(line: string): Reply {
@@ -90,11 +87,11 @@ class Part extends Operation {
   #keys: readonly string[]
 
   constructor(retrieval: Retrieval, keys: readonly string[], isLast: boolean) {
-    super(`${retrieval.verb} ${keys.join(' ')}\r\n`, hashOf(keys[0] as string), false)
+    super(`${retrieval.verb} ${keys.join(' ')}\r\n`, hashOf(keys[0] as string), 'read')
     this.#retrieval = retrieval
     this.#isLast = isLast
     this.#keys = keys
-    this.weight = keys.length
+    this.keyCount = keys.length
     this.bytes *= 2 // the keys are kept too
   }
 
@@ -105,7 +102,7 @@ class Part extends Operation {
   override split(): Operation[] {
     const parts = this.#keys.map((key) => new Part(this.#retrieval, [key], false))
     const { text, hash } = parts.pop() as Part
-    Object.assign(this, { text, hash, weight: 1 })
+    Object.assign(this, { text, hash, keyCount: 1 })
     this.#keys = this.#keys.slice(-1)
     return parts
   }
@@ -120,9 +117,9 @@ class Part extends Operation {
 
 /** A request that may have been applied in part must not be reported as not stored. */
 function partlyTouched(line: string): string {
-  const isRefusal = line.startsWith('SERVER_ERROR ') && errorIn(line)?.code === 'notStored'
-  const why = line.slice('SERVER_ERROR '.length)
-  return isRefusal ? `SERVER_ERROR outcome unknown: not all keys were touched: ${why}` : line
+  const error = errorReplyOf(line)
+  if (!error || error.isClientError || error.kind === 'unknown') return line
+  return `${OUTCOME_UNKNOWN}: not all keys were touched: ${error.message}`
 }
 
 /** The parts of a `get` with several keys, created as they are needed. */
@@ -166,7 +163,7 @@ export class MetaRead extends Operation {
   readonly #get: MetaGet
 
   constructor(get: MetaGet) {
-    super(`${metaLine(get.meta)} ${PEEK_FLAG}\r\n`, hashOf(get.meta.key), false)
+    super(`${metaLine(get.meta)} ${PEEK_FLAG}\r\n`, hashOf(get.meta.key), 'read')
     this.#get = get
   }
 
@@ -189,7 +186,7 @@ class MetaWrite extends Operation {
   readonly #isQuiet: boolean
 
   constructor(meta: MetaRequest) {
-    super(`${metaLine(meta)}\r\n`, hashOf(meta.key), true)
+    super(`${metaLine(meta)}\r\n`, hashOf(meta.key), 'write')
     this.#isQuiet = meta.isQuiet
   }
 

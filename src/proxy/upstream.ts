@@ -3,17 +3,18 @@
  * in, and the pool of each login. One timer drives all retries and timeouts.
  */
 import { Alarm } from '../client/alarm.ts'
-import { backoffMs } from '../client/backoff.ts'
-import { Directory } from '../client/directory.ts'
+import { Directory, UNSHARDED } from '../client/cluster/directory.ts'
+import type { Refresher } from '../client/cluster/refresher.ts'
 import { type Login, withLogin } from '../client/login.ts'
 import type { Address, Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
-import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
+import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { ProxyAudit } from './audit.ts'
 import { ProxyMetrics } from './metrics.ts'
 import { Operation } from './operation.ts'
 import { Pipeline, type PipelineContext } from './pipeline.ts'
 import { Pool, type PoolOwner } from './pool.ts'
+import { Standby } from './standby.ts'
 
 export interface UpstreamOptions {
   /** Connects to the cluster's client ports, with TLS if they require it. */
@@ -31,9 +32,10 @@ export type Verdict = Pool | 'refused' | { readonly why: string }
 /** How often waiting requests are checked, and how often everything else is. */
 const BUSY_TICK_MS = 25
 const IDLE_TICK_MS = 500
-/** The maximum and minimum delay between directory queries. */
+/** The interval between directory queries, and between probes. */
 const REFRESH_INTERVAL_MS = 5_000
-const REFRESH_PAUSE_MS = 100
+/** The interval between checks for missing standby links. */
+const STANDBY_MS = 100
 /** Limits on distinct logins: in all, and those that no server has accepted yet. */
 const POOLS_MAX = 1_000
 const UNVERIFIED_MAX = 64
@@ -44,11 +46,14 @@ export class Upstream implements PipelineContext, PoolOwner {
   readonly requestTimeoutMs: number
   readonly metrics = new ProxyMetrics()
   readonly directory: Directory
+  readonly standby: Standby
   /** Changes only together with `mapVersion`, unlike the directory's, which follows every reply. */
   shards: PoolOwner['shards'] = []
   mapVersion = 0
-  /** Whether the servers require a login; null until the first probe has ended. */
+  /** Whether the servers require a login; null until one has answered. */
   needsAuth: boolean | null = null
+  /** Whether the first probe has ended. */
+  isProbed = false
   /** Called after each chunk of replies. */
   onReplies: () => void = () => {}
   readonly audit: ProxyAudit
@@ -62,13 +67,12 @@ export class Upstream implements PipelineContext, PoolOwner {
   #probeAtMs = 0
   /** Why no server answered the last probe; null if one did. */
   #whyUnreachable: string | null = 'no server has answered yet'
-  /** The shard whose leader the next query looks for. */
-  #wanted: ShardPosition = { index: 0, count: 1 }
-  #refreshing: AbortController | null = null
-  #refreshFromMs = 0
-  #refreshAtMs = 0
-  #refreshFailureCount = 0
-  #refreshError: string | null = null
+  readonly #refresher: Refresher
+  /** The version of the directory that the pools follow. */
+  #directoryVersion = 0
+  /** The last warning that another cluster has answered. */
+  #whyStaying: string | null = null
+  #standbyAtMs = 0
   #isClosed = false
 
   constructor({ io, logger, balancers, servers, requestTimeoutMs }: UpstreamOptions) {
@@ -83,7 +87,10 @@ export class Upstream implements PipelineContext, PoolOwner {
       return withLogin(io, login).network.connect(address, handler)
     }
     const serversIo = { ...io, network: { ...io.network, connect } }
-    this.directory = new Directory(io, serversIo, balancers, servers)
+    this.directory = new Directory(io, serversIo, balancers, servers, REFRESH_INTERVAL_MS)
+    this.directory.onRefreshed = () => this.#followDirectory()
+    this.#refresher = this.directory.refresherOf(UNSHARDED)
+    this.standby = new Standby(io.clock)
   }
 
   start(): void {
@@ -93,14 +100,17 @@ export class Upstream implements PipelineContext, PoolOwner {
   close(): void {
     this.#isClosed = true
     this.#alarm.cancel()
-    this.#refreshing?.abort()
+    this.directory.close()
     for (const pipeline of this.#pipelines) pipeline.abort()
     for (const pool of this.#pools.values()) pool.close()
   }
 
   /** Why requests would fail now; null if a server answers and some shard has a leader. */
   get whyNotReady(): string | null {
-    if (this.#whyUnreachable !== null) return this.#refreshError ?? this.#whyUnreachable
+    const { whyStaying } = this.directory
+    if (this.#whyUnreachable !== null) {
+      return whyStaying ?? this.#refresher.error?.message ?? this.#whyUnreachable
+    }
     const count = this.directory.shardCount
     const shards = Array.from({ length: count }, (_, index) => ({ index, count }))
     const isLeaderless = shards.every((shard) => this.directory.newest(shard)?.leader === null)
@@ -125,8 +135,9 @@ export class Upstream implements PipelineContext, PoolOwner {
     this.io.timers.soon(() => {
       if (this.#isClosed) return
       const nowMs = this.io.clock.monotonicMs()
+      let nextMs = this.#refresher.poll(nowMs)
       for (const [key, pool] of this.#pools) {
-        pool.check(dueMs, this.requestTimeoutMs)
+        nextMs = Math.min(nextMs, pool.check(dueMs, this.requestTimeoutMs))
         if (pool.isUnused) this.#pools.delete(key)
       }
       for (const pipeline of this.#pipelines) {
@@ -134,49 +145,43 @@ export class Upstream implements PipelineContext, PoolOwner {
         pipeline.isWatched = !pipeline.isIdle
         if (!pipeline.isWatched) this.#pipelines.delete(pipeline)
       }
-      if (nowMs >= this.#refreshAtMs) void this.#refresh()
+      if (nowMs >= this.#standbyAtMs) this.#prepareFailover(nowMs)
       if (nowMs >= this.#probeAtMs) this.#probe()
       const tickMs = this.#pipelines.size > 0 ? BUSY_TICK_MS : IDLE_TICK_MS
-      this.#alarm.schedule(Math.min(nowMs + tickMs, this.#refreshAtMs), nowMs)
+      this.#alarm.schedule(Math.min(nowMs + tickMs, nextMs), nowMs)
     })
   }
 
   // ---------------------------------------------------------------- finding servers
 
-  refreshSoon(position: ShardPosition): void {
-    this.#wanted = position
-    this.#refreshAtMs = this.#refreshing ? this.#refreshAtMs : this.#refreshFromMs
-  }
-
-  async #refresh(): Promise<void> {
-    const { directory, io } = this
-    this.#refreshing = new AbortController()
-    this.#refreshAtMs = Number.POSITIVE_INFINITY
-    const { servers = [], others = [] } = directory.newest(this.#wanted) ?? {}
-    const learned = await directory
-      .refresh(this.#wanted, [...servers, ...others], this.#refreshing.signal)
-      .catch((error: Error) => error)
-    this.#refreshing = null
-    if (this.#isClosed) return
-    this.#refreshError = learned instanceof Error ? learned.message : null
-    const hasLeader = !(learned instanceof Error) && learned.leader !== null
-    this.#refreshFailureCount = hasLeader ? 0 : this.#refreshFailureCount + 1
-    const nowMs = io.clock.monotonicMs()
-    const pauseMs = hasLeader ? REFRESH_PAUSE_MS : backoffMs(this.#refreshFailureCount, io.random)
-    this.#refreshFromMs = nowMs + pauseMs
-    this.#refreshAtMs = hasLeader ? nowMs + REFRESH_INTERVAL_MS : this.#refreshFromMs
-    this.#alarm.schedule(this.#refreshAtMs, nowMs)
+  #followDirectory(): void {
+    const { directory } = this
+    const { whyStaying, version } = directory
+    if (whyStaying !== null && whyStaying !== this.#whyStaying) this.#logger.warn({}, whyStaying)
+    this.#whyStaying = whyStaying ?? this.#whyStaying
+    const nowMs = this.io.clock.monotonicMs()
+    this.#alarm.schedule(nowMs + BUSY_TICK_MS, nowMs)
+    if (version === this.#directoryVersion) return
+    this.#directoryVersion = version
     const [before, after] = [this.shards, directory.shards].map((shards) =>
       JSON.stringify(shards.map(({ ranges }) => ranges)),
     )
     if (before !== after) this.mapVersion++
     this.shards = directory.shards
     for (const pool of [...this.#pools.values()]) pool.followDirectory()
+    // A link to a deposed leader is given up at once.
+    this.#alarm.schedule(nowMs, nowMs)
+  }
+
+  #prepareFailover(nowMs: number): void {
+    this.#standbyAtMs = nowMs + STANDBY_MS
+    for (const pool of this.#pools.values()) pool.prepareFailover()
+    this.standby.run()
   }
 
   // ---------------------------------------------------------------- logins
 
-  /** Calls back once `needsAuth` is not null. @returns a function that cancels the call. */
+  /** Calls back once `isProbed`. @returns a function that cancels the call. */
   whenProbed(done: () => void): () => void {
     this.#awaitingProbe.add(done)
     return () => void this.#awaitingProbe.delete(done)
@@ -190,12 +195,16 @@ export class Upstream implements PipelineContext, PoolOwner {
       this.#isProbing = false
       const why = typeof verdict === 'object' && 'why' in verdict ? verdict.why : null
       this.#probeAtMs = why === null ? this.io.clock.monotonicMs() + REFRESH_INTERVAL_MS : 0
-      const wasReachable = this.#whyUnreachable === null || this.needsAuth === null
+      const wasReachable = this.#whyUnreachable === null || !this.isProbed
       if (why !== null && wasReachable) {
-        this.#logger.warn({}, `the proxy reaches no server: ${this.#refreshError ?? why}`)
+        this.#logger.warn(
+          {},
+          `the proxy reaches no server: ${this.#refresher.error?.message ?? why}`,
+        )
       } else if (why === null && !wasReachable) this.#logger.info({}, 'the proxy reaches a server')
       this.#whyUnreachable = why
-      this.needsAuth = why === null ? verdict === 'refused' : (this.needsAuth ?? false)
+      this.isProbed = true
+      if (why === null) this.needsAuth = verdict === 'refused'
       const waiting = [...this.#awaitingProbe]
       this.#awaitingProbe.clear()
       for (const done of waiting) done()
@@ -218,8 +227,9 @@ export class Upstream implements PipelineContext, PoolOwner {
    */
   logIn(login: Login | null, done: (verdict: Verdict) => void): void {
     if (login && !this.#pools.has(keyOf(login))) {
-      const unverified = [...this.#pools.values()].filter(({ isVerified }) => !isVerified)
-      const isFull = this.#pools.size >= POOLS_MAX || unverified.length >= UNVERIFIED_MAX
+      const logins = [...this.#pools.values()].filter((pool) => pool.login !== null)
+      const unverified = logins.filter(({ isVerified }) => !isVerified)
+      const isFull = logins.length >= POOLS_MAX || unverified.length >= UNVERIFIED_MAX
       if (isFull) return done({ why: TOO_MANY_LOGINS })
     }
     const pool = this.poolOf(login)
@@ -232,14 +242,16 @@ export class Upstream implements PipelineContext, PoolOwner {
         pool.users.delete(onRefused)
         if (line === 'MN') pool.isVerified = true
         else if (!pool.isVerified && pool.users.size === 0) this.#forget(pool)
-        done(line === 'MN' ? pool : { why: line.replace(/^SERVER_ERROR [^:]*: /, '') })
+        done(line === 'MN' ? pool : { why: errorReplyOf(line)?.reason ?? line })
       },
+      onTimeout: () => {},
       wantsValues: () => true,
       mayHold: () => true,
       onHeld: () => {},
     })
     pool.users.add(onRefused)
-    pipeline.add(new Operation('mn\r\n', null, false), this.io.clock.monotonicMs())
+    const nowMs = this.io.clock.monotonicMs()
+    pipeline.add(new Operation('mn\r\n', null, 'read'), nowMs, nowMs)
   }
 
   onRefused(pool: Pool): void {

@@ -32,12 +32,22 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'proxy-renumbered',
     what: 'the proxy gives a write a new number although an earlier attempt may have been applied',
-    edits: [['proxy/pipeline.js', 'if (!operation.isInDoubt)\n', 'if (true)\n']],
+    edits: [['proxy/pipeline.js', 'if (!isInDoubt(operation))\n', 'if (true)\n']],
   },
   {
     name: 'proxy-unchained',
     what: "the proxy's pipelined writes do not name their predecessors",
     edits: [['proxy/pipeline.js', 'before?.number?.number', '0']],
+  },
+  {
+    name: 'proxy-unfair',
+    what: 'a small request waits for the memory that stalled clients of the proxy hold',
+    edits: [['proxy/reply-data.js', 'isFirst && operation.keyCount === 1', 'false']],
+  },
+  {
+    name: 'cluster-switched',
+    what: 'a client follows a load balancer to another cluster',
+    edits: [['client/cluster/identity.js', '2 * knownCount <= this.#addresses.size', 'false']],
   },
   {
     name: 'shard-unconfirmed',

@@ -16,7 +16,15 @@ import type { Turn } from './turns.ts'
 import type { World } from './world.ts'
 
 /** The additional kinds come from shards/moving-run.ts. */
-export type FaultKind = DrawnKind | 'flush at a step' | 'out of memory' | 'recovery' | 'lost shard'
+export type FaultKind =
+  | DrawnKind
+  | 'flush at a step'
+  | 'out of memory'
+  | 'recovery'
+  | 'lost shard'
+  | 'greedy clients'
+  | 'stalled clients'
+  | 'second cluster'
 
 type DrawnKind =
   | 'kill'

@@ -9,6 +9,7 @@ import {
 } from '../../io/io.ts'
 import type { HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import { textOf } from '../../protocol/latin1.ts'
+import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
 import {
   decodeKey,
   FOLLOW_FAILURES,
@@ -16,9 +17,10 @@ import {
   UNCONFIRMED_MS_MAX,
 } from '../../protocol/memcached/follow.ts'
 import type { WatchedItem } from '../api.ts'
+import { ProtocolError, ReplyParser } from '../cluster/reply-parser.ts'
 import { type ErrorCode, StoreError } from '../errors.ts'
+import { ItemCollector, type RawItem } from '../item-collector.ts'
 import { LoginError } from '../login.ts'
-import { ProtocolError, type RawItem, ReplyParser } from '../reply-parser.ts'
 
 /** Silence is counted in ticks, so that a pause of this process is not blamed on the server. */
 const TICK_MS = 500
@@ -35,7 +37,7 @@ export interface Receiver {
   onFailed(error: StoreError): void
 }
 
-export class Link {
+export class Link extends ItemCollector {
   readonly server: string
   readonly #io: Io
   readonly #stream: Stream
@@ -53,10 +55,11 @@ export class Link {
 
   /** @param io Its streams log in to servers. */
   constructor(io: Io, address: Address, onClosed: () => void) {
+    super()
     this.server = addressText(address)
     this.#io = io
     this.#onClosed = onClosed
-    const parser = new ReplyParser((line, [item]) => this.#receive(line, item))
+    const parser = new ReplyParser(this)
     this.#timer = io.timers.after(TICK_MS, this.#tick)
     this.#stream = io.network.connect(address, {
       onOpen: () => {
@@ -113,7 +116,7 @@ export class Link {
   }
 
   /** @throws ProtocolError */
-  #receive(line: string, raw: RawItem | undefined): void {
+  protected onItems(line: string, [raw]: readonly RawItem[]): void {
     if (this.#isClosed) return
     const [verb, id, word = '', ...rest] = line.split(' ')
     // Messages may still arrive for a subscription that was removed.
@@ -138,11 +141,12 @@ export class Link {
       case 'ALIVE':
         this.#confirmedMs = this.#io.clock.monotonicMs()
         return
-      case 'ERROR':
-        return this.#lose('protocol', 'is too old to support watches: upgrade it')
-      default:
-        return this.#lose('notRead', `answered: ${textOf(line).replace(/^\w+_ERROR /, '')}`)
     }
+    const error = errorReplyOf(line)
+    if (error?.kind === 'unknownCommand') {
+      return this.#lose('protocol', 'is too old to support watches: upgrade it')
+    }
+    this.#lose('notRead', `answered: ${textOf(error?.message ?? line)}`)
   }
 
   #lose(code: ErrorCode, why: string): void {

@@ -13,7 +13,7 @@ import { rangeOf } from '../../protocol/cluster/shard-map.ts'
 import type { ShardStatus } from '../../protocol/cluster/status.ts'
 import type { WatchTarget } from '../../protocol/memcached/follow.ts'
 import { backoffMs } from '../backoff.ts'
-import type { Directory } from '../directory.ts'
+import { type Directory, UNSHARDED } from '../cluster/directory.ts'
 import { StoreError } from '../errors.ts'
 import { LoginError } from '../login.ts'
 import { Link } from './link.ts'
@@ -24,7 +24,6 @@ export const WATCH_TIMEOUT_MS = 5_000
 const MEMORY_BYTES = 1024 * 1024 * 1024
 /** A server that failed is the last choice for this long. */
 const AVOID_MS = 30_000
-const WHOLE_CLUSTER = { index: 0, count: 1 } as const
 
 /** The memory of the fingerprints and pending changes of a group of watches. */
 export class WatchMemory {
@@ -58,7 +57,7 @@ export class Watcher {
 
   /** @param io Its streams log in to servers. */
   constructor(io: Io, directory: Directory, memory = new WatchMemory()) {
-    this.#io = io
+    this.#io = directory.withClusterCheck(io)
     this.#directory = directory
     this.#memory = memory
   }
@@ -135,11 +134,8 @@ export class Watcher {
   }
 
   async #refreshAndAssign(signal: AbortSignal): Promise<void> {
-    const known = this.#directory.newest(WHOLE_CLUSTER)?.servers ?? []
     // If the query fails, the cached map may suffice.
-    const error = await this.#directory
-      .refresh(WHOLE_CLUSTER, known, signal)
-      .then(() => null, asError)
+    const error = await this.#directory.refresh(UNSHARDED, signal).then(() => null, asError)
     if (signal.aborted) return
     this.#retry = null
     const waiting = [...this.#waiting]

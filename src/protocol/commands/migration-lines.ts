@@ -24,12 +24,6 @@ export const MOVED_REPLY = 'MOVED'
  */
 export const KEY_MOVED_ERROR = 'SERVER_ERROR not stored: its key has moved to another shard'
 
-/** @returns the shard to retry at; null if it is not known yet; undefined for any other reply. */
-export function shardMovedTo(reply: string): number | null | undefined {
-  if (!reply.startsWith(KEY_MOVED_ERROR)) return undefined
-  const shard = reply.slice(KEY_MOVED_ERROR.length + 1)
-  return /^\d{1,2}$/.test(shard) ? Number(shard) : null
-}
 /** The maximum number of items that one `wipe` deletes. */
 export const WIPED_MAX = 1_000
 

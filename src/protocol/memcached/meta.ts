@@ -84,7 +84,6 @@ const HOLD = 'H'
  * memcached and earlier releases ignore it, like every `P` flag.
  */
 export const PEEK_FLAG = 'Ppeek'
-export const WOULD_CHANGE = 'SERVER_ERROR not stored: it would change the item'
 
 /** Whether these words can be flags. If not, memcached ignores even the data block's length. */
 export function areFlags(words: readonly string[]): boolean {

@@ -6,6 +6,9 @@ export const FORMAT_ERROR = 'CLIENT_ERROR bad command line format'
 /** The error for a command that some members do not support. The client library matches it. */
 export const OLDER_SERVERS = 'the cluster has servers of an older version'
 
+/** The reply to an `mg` with `PEEK_FLAG` that would change its item. */
+export const WOULD_CHANGE = 'SERVER_ERROR not stored: it would change the item'
+
 export interface CommandReply {
   /** The unterminated classic reply: a word, a number or an error. Empty for internal entries. */
   readonly line: string

@@ -223,8 +223,6 @@ export class RequestDecoder {
     if (request.kind === 'answer' || request.kind === 'quit') return request
     const read = loggedRead(request)
     if (!read) return answer(FORMAT_ERROR)
-    // The size of its reply is not known yet. Charging a share of the largest limits their number.
-    this.lineBytes += this.#limits.itemSizeMax / 4
     return { ...read, once }
   }
 

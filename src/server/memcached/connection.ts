@@ -16,6 +16,7 @@ import { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import { DUMPS, type Request } from '../../protocol/memcached/requests.ts'
 import { RequestDecoder, TOO_LARGE_LINE } from '../../protocol/memcached/text.ts'
+import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
@@ -48,6 +49,8 @@ const BATCH_MAX = 64
 /** The memory that must be available before a `stats` reply is built. */
 const STATS_BYTES = 256 * 1024
 const TOO_MANY_LOGINS = 'too many passwords wait to be checked: try again'
+/** A value that is not on this server is assumed to have this fraction of the largest size. */
+const UNKNOWN_VALUE_SHARE = 1 / 4
 const LOWER_G = 103
 const LOWER_S = 115
 const PLAIN_TEXT: Framing = {}
@@ -613,8 +616,9 @@ export class Connection implements StreamHandler, Context {
     const { command: asked, noreply, meta, packet } = request
     const { stats } = this.store
     const command = commandOf(request)
-    const bytes = this.#decoder.lineBytes + command.length
     const kind = stats.kindOf(asked)
+    const replyBytes = meta?.readReply ? this.#expectedValueBytes(meta.key) : 0
+    const bytes = this.#decoder.lineBytes + command.length + replyBytes
     const slot = new WriteSlot(this, this.client, bytes, kind, noreply, meta, packet)
     this.replies.push(slot)
     if (kind.verb === 'flush_all')
@@ -632,6 +636,13 @@ export class Connection implements StreamHandler, Context {
       })
     }
     this.store.write(command, slot)
+  }
+
+  /** The size of the value that a numbered read will return, which limits how many are in flight. */
+  #expectedValueBytes(key: string): number {
+    const items = this.store.localView.itemsFor(key)
+    if (!items) return this.store.itemSizeMax * UNKNOWN_VALUE_SHARE
+    return this.writes.sizeAfter(items.find(key)?.valueBytes ?? 0)
   }
 
   beforeApply({ number }: WriteSlot | SetsSlot): void {
@@ -660,8 +671,20 @@ export class Connection implements StreamHandler, Context {
     if (line === 'TOUCHED' || line === 'VALUE')
       localView.itemsFor(kind.key)?.get(kind.key, this.nowS())
     if (outcome.kind === 'notStored' && outcome.lacks) stats.add('store_no_memory')
-    slot.reply = encoderOf(slot).written(slot, outcome, line)
+    if (slot.meta?.readReply) this.#fillNumberedRead(slot, outcome, line)
+    else slot.reply = encoderOf(slot).written(slot, outcome, line)
     this.#endWrite(slot, outcome)
+  }
+
+  /** Another client may have enlarged the value. If it does not fit, the reply says that it is lost. */
+  #fillNumberedRead(slot: WriteSlot, outcome: WriteOutcome, line: string): void {
+    let kept = outcome
+    if (outcome.kind === 'applied' && outcome.item) {
+      const { valueBytes } = outcome.item
+      const fits = valueBytes <= slot.bytes + LITTLE_BYTES || this.budget.hasRoomToGrow(valueBytes)
+      if (!fits) kept = { ...outcome, item: { ...outcome.item, value: undefined } }
+    }
+    this.replies.fill(slot, encoderOf(slot).written(slot, kept, line))
   }
 
   /**

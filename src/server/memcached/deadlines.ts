@@ -12,49 +12,30 @@ import { commandsIn } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { ClientStore } from '../service/client-store.ts'
+import { Arrivals } from './arrivals.ts'
 
 /** How often a waiting request checks whether its shard has become available. */
 const POLL_MS = 20
-/** Input that follows a failure this closely may have waited in the socket. */
-const UNREAD_MS = 250
 
-export class Deadlines {
+export class Deadlines extends Arrivals {
   readonly #store: ClientStore
-  readonly #clock: Clock
   readonly #timers: Timers
   readonly #retry: () => void
   /** When the connection began to process its present input. */
   inputMs = 0
-  /** Since when the connection has stopped reading; null while it reads. */
-  pausedMs: number | null = null
-  /** `pausedMs` as of a failure, until the input that was left in the socket has been read. */
-  unreadMs: number | null = null
-  #failedMs = 0
   #isTimerSet = false
 
   /** @param retry Called when a request that had to wait should be checked again. */
   constructor(store: ClientStore, clock: Clock, timers: Timers, retry: () => void) {
+    super(clock)
     this.#store = store
-    this.#clock = clock
     this.#timers = timers
     this.#retry = retry
   }
 
-  noteFailure(): void {
-    const nowMs = this.#clock.monotonicMs()
-    if (nowMs >= this.#failedMs + UNREAD_MS) this.unreadMs = null
-    this.unreadMs ??= this.pausedMs
-    this.#failedMs = nowMs
-  }
-
-  /** When the input that is read now may have arrived. */
-  arrivalOf(nowMs: number): number {
-    return this.unreadMs !== null && nowMs < this.#failedMs + UNREAD_MS ? this.unreadMs : nowMs
-  }
-
   /** Whether the timeout has passed for a request that was started at this time. */
   isOver(startedMs: number): boolean {
-    return this.#clock.monotonicMs() >= startedMs + this.#store.requestTimeoutMs
+    return this.clock.monotonicMs() >= startedMs + this.#store.requestTimeoutMs
   }
 
   get whyNotRead(): string {
@@ -63,9 +44,9 @@ export class Deadlines {
 
   /** Decides about a request whose turn has come. */
   verdict(request: Request, arrivedMs: number): 'start' | 'wait' | 'refuse' {
-    if (this.#failedMs <= arrivedMs) return 'start'
+    if (this.failedMs <= arrivedMs) return 'start'
     if (hashesOf(request).every((hash) => this.#store.whyUnavailable(hash) === null)) return 'start'
-    const leftMs = arrivedMs + this.#store.requestTimeoutMs - this.#clock.monotonicMs()
+    const leftMs = arrivedMs + this.#store.requestTimeoutMs - this.clock.monotonicMs()
     if (leftMs <= 0) return 'refuse'
     if (!this.#isTimerSet) {
       this.#isTimerSet = true

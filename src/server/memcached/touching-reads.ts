@@ -16,8 +16,8 @@ import {
   metaGetReply,
   PEEK_FLAG,
   type Usage,
-  WOULD_CHANGE,
 } from '../../protocol/memcached/meta.ts'
+import { WOULD_CHANGE } from '../../protocol/memcached/replies.ts'
 import { PINNED, type StoredItem } from '../keystore/arena.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'

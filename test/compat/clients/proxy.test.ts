@@ -1,6 +1,6 @@
 /**
- * Stock clients with default settings and a proxy as their only address, while each server is
- * killed in turn: twice, or ten times with LONG=1.
+ * Stock clients with a proxy as their only address, while each server is killed in turn: twice, or
+ * ten times with LONG=1. They have their default settings, except for a timeout that covers a failover.
  *
  * A program in defaults/ prints `ready`, and runs rounds until it reads a line. Each round updates a
  * session or a counter and checks its exact value. Then the program prints its `Report`.
@@ -14,8 +14,6 @@ import { PYTHON } from './libraries.ts'
 import { Program } from './program.ts'
 
 const KILLS = process.env.LONG ? 10 : 2
-/** A busy machine can stall a client for longer than its timeout. That client then runs again. */
-const ATTEMPTS = 4
 
 interface Report {
   readonly rounds: number
@@ -25,17 +23,12 @@ interface Report {
 
 const file = (name: string) => join(import.meta.dirname, 'defaults', name)
 
-/** `timeoutMs` is how long the library waits for a reply by default. */
 const CLIENTS = [
-  { name: 'Django sessions', command: [PYTHON, '-B', file('sessions.py')], timeoutMs: Infinity },
-  { name: 'PHP sessions', command: ['php', file('sessions.php')], timeoutMs: 5_000 },
-  { name: 'dalli', command: ['ruby', file('counter.rb')], timeoutMs: 1_000 },
-  { name: 'memjs', command: [process.execPath, file('counter.mjs'), 'memjs'], timeoutMs: 500 },
-  {
-    name: 'memcached (npm)',
-    command: [process.execPath, file('counter.mjs'), 'memcached'],
-    timeoutMs: 5_000,
-  },
+  { name: 'Django sessions', command: [PYTHON, '-B', file('sessions.py')] },
+  { name: 'PHP sessions', command: ['php', file('sessions.php')] },
+  { name: 'dalli', command: ['ruby', file('counter.rb')] },
+  { name: 'memjs', command: [process.execPath, file('counter.mjs'), 'memjs'] },
+  { name: 'memcached (npm)', command: [process.execPath, file('counter.mjs'), 'memcached'] },
 ]
 
 let cluster: TestCluster
@@ -58,8 +51,8 @@ async function killInTurn(): Promise<void> {
   }
 }
 
-async function run(clients: typeof CLIENTS): Promise<void> {
-  const started = clients.map(({ name, command: [command = '', ...args] }) => {
+async function runClients(): Promise<void> {
+  const started = CLIENTS.map(({ name, command: [command = '', ...args] }) => {
     const prefix = `client${programs.length}-`
     const program = new Program(command, [...args, `127.0.0.1:${proxy?.port}`, prefix])
     programs.push(program)
@@ -75,19 +68,10 @@ async function run(clients: typeof CLIENTS): Promise<void> {
   }
 }
 
-function hasTimedOut({ name, timeoutMs }: (typeof CLIENTS)[number]): boolean {
-  const { errors, slowestMs } = reports.get(name) as Report
-  return errors.length > 0 && slowestMs >= timeoutMs
-}
-
 beforeAll(async () => {
   cluster = await TestCluster.start()
   proxy = await startProxy(cluster)
-  let clients = CLIENTS
-  for (let attempt = 0; attempt < ATTEMPTS && clients.length > 0; attempt++) {
-    await run(clients)
-    clients = clients.filter(hasTimedOut)
-  }
+  await runClients()
 }, 500_000)
 
 afterAll(async () => {

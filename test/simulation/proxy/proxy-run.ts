@@ -4,19 +4,25 @@
  *
  * In a calm run, one server at a time is killed, stopped or paused, and in the end the load balancer
  * dies for good: the streaming clients must see no error at all. In the other runs anything may
- * fail. In both, histories must be linearizable and ordered.
+ * fail. In both, histories must be linearizable and ordered, and polite clients get no error from a
+ * healthy shard, whatever their neighbours do. No client may write to a second cluster.
  */
+import { connect } from '../../../src/client/client.ts'
 import * as faults from '../calls/faults.ts'
-import { heal } from '../calls/world-of-calls.ts'
+import { within } from '../calls/in-sim.ts'
+import { heal, ProgramIo } from '../calls/world-of-calls.ts'
 import { fail } from '../checkers.ts'
 import { type ClientStats, SimClient } from '../clients.ts'
-import { Violation } from '../cluster.ts'
+import { BALANCER_CLIENT_PORT, type ServerProcess, Violation } from '../cluster.ts'
 import { reshardRandomly } from '../faults/move-keys.ts'
 import type { FaultKind } from '../faults.ts'
 import { byKey, findViolation, type HistoryEntry, UndecidedError } from '../linearizability.ts'
 import { describe, describeReply } from '../operation.ts'
 import type { SimulationResult } from '../simulation.ts'
 import { SmallCluster } from '../small-cluster.ts'
+import { Health } from './health.ts'
+import { Neighbours, SECOND_BALANCER, startSecondCluster } from './neighbours.ts'
+import { POLITE_KEYS, PoliteClient, throughLibrary, throughProxy } from './polite.ts'
 import { ProxyProcess } from './process.ts'
 import { Streamer } from './streamer.ts'
 
@@ -27,6 +33,9 @@ const ROUNDS = 6
 const HEAL_MS = 60_000
 /** Simulated elections take twice as long as real ones. */
 const CALM_TIMEOUT_MS = 15_000
+/** Small enough for a few stalled clients to fill it. */
+const CLIENT_MEMORY_BYTES = 8 * 1024 * 1024
+const BALANCERS = ['lb', SECOND_BALANCER].map((host) => ({ host, port: BALANCER_CLIENT_PORT }))
 const KEYS = ['n1', 'k2', 'k3', 'k4', 'k5', 'k6']
 
 const HARSH_FAULTS = [
@@ -52,6 +61,9 @@ export class ProxyRun {
   readonly #cluster: SmallCluster
   readonly #isCalm: boolean
   readonly #isOneShard: boolean
+  readonly #isOld: boolean
+  readonly #health: Health
+  readonly #neighbours: Neighbours
   readonly #counts = new Map<FaultKind, number>()
   readonly #history: HistoryEntry[] = []
   readonly #batches = new Set<string>()
@@ -59,6 +71,7 @@ export class ProxyRun {
     ...{ operationCount: 0, storedCount: 0, refusedCount: 0, unknownCount: 0 },
     surprises: [],
   }
+  #secondCluster: readonly ServerProcess[] = []
   #faultMs = 0
   #wrong: readonly [checker: string, what: string] | null = null
 
@@ -68,14 +81,19 @@ export class ProxyRun {
     this.#isCalm = nth % 2 === 0
     this.#isOneShard = nth % 3 === 2
     // Before all servers are upgraded, a write may lack a number, and then fail with its server.
-    const isOld = this.#isOneShard && !this.#isCalm && nth % 4 === 3
-    const settings = { oldRatio: isOld ? 0.5 : 0, oldProtocol: nth % 8 === 3 ? 10 : 6 }
+    this.#isOld = this.#isOneShard && !this.#isCalm && nth % 4 === 3
+    const settings = { oldRatio: this.#isOld ? 0.5 : 0, oldProtocol: nth % 8 === 3 ? 10 : 6 }
     const prepare = ({ world }: SmallCluster) => Object.assign(world, { onTrace })
     this.#cluster = new SmallCluster(prepare, settings, seed, this.#isOneShard ? 1 : 2)
+    this.#health = new Health(this.#cluster, POLITE_KEYS)
+    this.#neighbours = new Neighbours(this.#cluster)
     this.#cluster.world.onEvent = () => {
       const [surprise] = this.#stats.surprises
       if (surprise) fail('every reply is one of memcached to its request', surprise)
       if (this.#wrong) fail(...this.#wrong)
+      for (const { replica, host } of this.#secondCluster) {
+        if (replica?.machine.items.count) fail('a client stays with its cluster', host.name)
+      }
       for (const { replica, group } of this.#cluster.servers) {
         const batch = replica?.machine.config.shard?.moves?.gift
         if (batch && replica.raft.role === 'leader') this.#batches.add(`${group} ${batch.range}`)
@@ -107,10 +125,11 @@ export class ProxyRun {
   async #run(): Promise<void> {
     const cluster = this.#cluster
     const { world, network, servers } = cluster
-    const proxy = new ProxyProcess(
-      cluster,
-      this.#isCalm ? { requestTimeoutMs: CALM_TIMEOUT_MS } : {},
-    )
+    const proxy = new ProxyProcess(cluster, {
+      balancers: BALANCERS,
+      memoryBytes: world.chance(0.5) ? CLIENT_MEMORY_BYTES : undefined,
+      ...(this.#isCalm && { requestTimeoutMs: CALM_TIMEOUT_MS }),
+    })
     await cluster.settle()
     await cluster.pass(3_000)
     const mix = world.pick(['plain', 'all', 'all'] as const)
@@ -121,19 +140,19 @@ export class ProxyRun {
       )
     })
     const streamers = ['w1', 'w2', 'w3'].map((name) => {
-      return new Streamer(cluster, name, {
-        ...{ mayVanish: mix === 'all', isOneShard: this.#isOneShard },
-        onWrong: (...wrong) => {
-          this.#wrong ??= wrong
-        },
-      })
+      const options = { mayVanish: mix === 'all', isOneShard: this.#isOneShard }
+      return new Streamer(cluster, name, { ...options, onWrong: this.#onWrong })
     })
+    const polite = await this.#startPoliteClients()
+    const outageRound = !this.#isCalm && world.chance(0.5) ? world.integer(1, ROUNDS) : 0
     for (let round = 1; round <= ROUNDS; round++) {
+      this.#drawNeighbours()
+      if (round === outageRound) await this.#outageWithSecondCluster()
       await (this.#isCalm ? this.#calmRound(round) : this.#harshRound())
     }
     heal(cluster)
-    for (const client of [...clients, ...streamers]) client.isStopped = true
-    const areIdle = () => streamers.every(({ isIdle }) => isIdle)
+    for (const client of [...clients, ...streamers, ...polite]) client.isStopped = true
+    const areIdle = () => [...streamers, ...polite].every(({ isIdle }) => isIdle)
     await this.#until('replies', areIdle)
     const [error] = streamers.flatMap(({ errors }) => errors)
     if (this.#isCalm && error) fail("the proxy's clients notice only a pause", error)
@@ -146,8 +165,47 @@ export class ProxyRun {
       hasRead = true
       return areIdle()
     })
-    for (const { replyCount } of streamers) this.#stats.operationCount += replyCount
+    for (const { replyCount } of [...streamers, ...polite]) this.#stats.operationCount += replyCount
     this.#checkHistory()
+  }
+
+  readonly #onWrong = (...wrong: [checker: string, what: string]): void => {
+    this.#wrong ??= wrong
+  }
+
+  async #startPoliteClients(): Promise<PoliteClient[]> {
+    const cluster = this.#cluster
+    const { io } = new ProgramIo(cluster.world, cluster, 'library')
+    const library = await within(cluster, 5_000, connect(BALANCERS, { io }))
+    const options = { health: this.#health, mayLackNumber: this.#isOld, onWrong: this.#onWrong }
+    return [
+      new PoliteClient(cluster, 'library', throughLibrary(library), options),
+      new PoliteClient(cluster, 'proxy', throughProxy(cluster, 'polite'), options),
+    ]
+  }
+
+  #drawNeighbours(): void {
+    const { world } = this.#cluster
+    if (world.chance(0.2)) {
+      this.#count('greedy clients')
+      // The largest flood needs more sequence numbers than a session has.
+      if (world.chance(0.1)) this.#neighbours.flood(48, 256)
+      else this.#neighbours.flood(world.integer(1, 6), 200)
+    }
+    if (world.chance(0.2)) {
+      this.#count('stalled clients')
+      this.#neighbours.stall(world.integer(1, 8), world.pick([5, 40]))
+    }
+  }
+
+  /** Every process of the cluster is down while empty servers form another one. */
+  async #outageWithSecondCluster(): Promise<void> {
+    const { world, servers, balancer } = this.#cluster
+    const downMs = world.between(5_000, 9_000)
+    this.#count('second cluster')
+    for (const process of [balancer, ...servers]) if (process.host.isUp) process.kill(downMs)
+    this.#secondCluster = startSecondCluster(this.#cluster)
+    await this.#cluster.pass(downMs)
   }
 
   async #calmRound(round: number): Promise<void> {
@@ -192,7 +250,8 @@ export class ProxyRun {
       }
       const [kind, inject] = world.pick(HARSH_FAULTS)
       this.#count(kind)
-      inject(cluster, ['proxy'])
+      inject(cluster, ['proxy', 'library'])
+      if (kind === 'stream break') this.#health.disturb()
     }
   }
 

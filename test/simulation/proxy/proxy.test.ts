@@ -273,13 +273,14 @@ test('a write that was applied is not reported as refused when reply memory is f
   const replies: string[] = []
   const pipeline = new Pipeline(upstream, upstream.poolOf(null), {
     onSettled: ({ data }, line) => void replies.push(`${line}/${data}`),
+    onTimeout: () => {},
     wantsValues: () => true,
     mayHold: () => false,
     onHeld: () => {},
   })
   const nowMs = upstream.io.clock.monotonicMs()
-  pipeline.add(new Operation('ma n v\r\n', 0, true), nowMs)
-  pipeline.add(asLoggedRead(new Operation('gat 100 n\r\n', 0, false)), nowMs)
+  pipeline.add(new Operation('ma n v\r\n', 0, 'write'), nowMs, nowMs)
+  pipeline.add(asLoggedRead(new Operation('gat 100 n\r\n', 0, 'read')), nowMs, nowMs)
   await cluster.pass(2_000)
   expect(replies).toEqual(['VA 1/2\r\n', expect.stringMatching(/^SERVER_ERROR outcome unknown/)])
 })

@@ -2,9 +2,11 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { afterRefusal } from '../../../src/client/cluster/retry.ts'
 import { ERROR_CODES, type ErrorCode, StoreError } from '../../../src/client/errors.ts'
-import { errorOf, refusalOf } from '../../../src/client/failures.ts'
-import { getRequest, storeRequest } from '../../../src/client/requests.ts'
+import { errorOf, failureOf } from '../../../src/client/failures.ts'
+import { getRequest, type Request, storeRequest } from '../../../src/client/requests.ts'
+import { type ErrorReply, errorReplyOf } from '../../../src/protocol/memcached/error-replies.ts'
 import { ROOT } from '../../support/root.ts'
 
 const DOCS = join(ROOT, 'docs', 'reference', 'errors.md')
@@ -21,6 +23,15 @@ test('an error is definite according to its code, unless overridden', () => {
   }
   expect(new StoreError('timeout', 'x', true).definite).toBe(true)
 })
+
+/** The failure that a line means, and whether a request without a sequence number is retried. */
+function refusalOf(line: string, request: Request, server: string) {
+  const reply = errorReplyOf(line) as ErrorReply
+  const isWrite = !request.isRead
+  const attempts = { inDoubtCount: isWrite ? 1 : 0, outstandingCount: 0, sentMs: 0, refusalMs: 0 }
+  const decision = afterRefusal({ ...attempts, isWrite, number: null }, reply, 0)
+  return { ...failureOf(reply, request, server), isTransient: decision !== 'fail' }
+}
 
 describe('the meaning of a server reply', () => {
   const write = storeRequest('set', 'k', 'v', {}, () => 0)

@@ -1,7 +1,7 @@
 /** The addresses that the library and the commands take from a status reply. */
 import { expect, test } from 'vitest'
 import { fetchRoutedStatus, fetchStatus } from '../../../src/admin/fetch-status.ts'
-import { Directory } from '../../../src/client/directory.ts'
+import { Directory } from '../../../src/client/cluster/directory.ts'
 import { type Address, addressText } from '../../../src/io/io.ts'
 import { member, status } from '../../support/bin/sightings.ts'
 import { type Answer, FakeCluster } from '../../support/client/fake-cluster.ts'
@@ -21,7 +21,7 @@ async function addressesFrom(cluster: FakeCluster, asked: Address): Promise<stri
   const { members } = await cluster.run(fetchRoutedStatus(io, addresses, 'load balancer'))
   const { signal } = new AbortController()
   const directory = new Directory(io, io, [asked], [])
-  const { servers } = await cluster.run(directory.refresh({ index: 0, count: 1 }, [], signal))
+  const { servers } = await cluster.run(directory.refresh({ index: 0, count: 1 }, signal))
   expect(servers).toEqual(members.map(({ cip, cport }) => ({ host: cip, port: cport })))
   return servers.map(addressText).join(' ')
 }

@@ -1,12 +1,22 @@
 /** Replies parse the same, wherever they are split. */
 import { expect, test } from 'vitest'
-import { ProtocolError, type RawItem, ReplyParser } from '../../../src/client/reply-parser.ts'
+import { ProtocolError, ReplyParser } from '../../../src/client/cluster/reply-parser.ts'
+import { ItemCollector, type RawItem } from '../../../src/client/item-collector.ts'
 
 type Reply = [line: string, items: readonly RawItem[], statistics: readonly string[]]
 
+class Collector extends ItemCollector {
+  readonly replies: Reply[] = []
+
+  protected onItems(...reply: Reply): void {
+    this.replies.push(reply)
+  }
+}
+
 function parse(chunks: readonly Buffer[]): Reply[] {
-  const replies: Reply[] = []
-  const parser = new ReplyParser((...reply) => replies.push(reply))
+  const collector = new Collector()
+  const { replies } = collector
+  const parser = new ReplyParser(collector)
   for (const chunk of chunks) parser.push(Buffer.from(chunk))
   return replies
 }
@@ -72,9 +82,9 @@ test('a retained value pins no more memory than a small buffer of its own', () =
   const reply = `VALUE k 0 20\r\n${'x'.repeat(20)}\r\nEND\r\n`
   for (const count of [1, 2, 1_000]) {
     const chunk = Buffer.alloc(count * reply.length, reply)
-    const replies: Reply[] = []
-    new ReplyParser((...one) => replies.push(one)).push(chunk)
-    const values = replies.map(([, items]) => items[0]?.value)
+    const collector = new Collector()
+    new ReplyParser(collector).push(chunk)
+    const values = collector.replies.map(([, items]) => items[0]?.value)
     expect(values.map(String)).toEqual(Array(count).fill('x'.repeat(20)))
     for (const value of values)
       expect(value?.buffer.byteLength).toBeLessThanOrEqual(Buffer.poolSize)

@@ -209,7 +209,7 @@ test('a re-created cluster may have a different number of shards', async () => {
   expect(await leaders()).toEqual([2, 0, 1, 0])
   balancer.answer = divided
   await cluster.advance(11_000)
-  expect(await leaders()).toEqual([2, 0, 1, 0])
+  expect(await leaders()).toEqual([1, 0, 2, 0])
 })
 
 test('close waits for calls to all shards, and closes all connections', async () => {

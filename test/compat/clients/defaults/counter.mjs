@@ -8,7 +8,8 @@ const [library, address, prefix] = process.argv.slice(2)
 
 const LIBRARIES = {
   memjs({ Client }) {
-    const client = Client.create(address)
+    // The default of 0.5 s is too short for a failover on a busy machine.
+    const client = Client.create(address, { timeout: 5 })
     return {
       set: (key, value) => client.set(key, value, {}),
       get: async (key) => (await client.get(key)).value,

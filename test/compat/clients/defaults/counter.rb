@@ -4,7 +4,8 @@ require 'json'
 
 address, prefix = ARGV
 $stdout.sync = true
-client = Dalli::Client.new(address)
+# The default of 1 s is too short for a failover on a busy machine.
+client = Dalli::Client.new(address, socket_timeout: 5)
 client.set(prefix, '0', 0, raw: true)
 now_ms = -> { Process.clock_gettime(Process::CLOCK_MONOTONIC, :millisecond) }
 rounds, errors, slowest_ms = 0, [], 0

@@ -1,0 +1,306 @@
+/**
+ * One pipelined connection to one server. Replies are matched to requests by order, so every
+ * request must have exactly one reply.
+ *
+ * Nothing is written before the server has accepted this client. The requests of one event loop
+ * turn share one socket write. Under backpressure, further requests queue here and can be
+ * withdrawn. When the connection is lost, the owner gets back the unsent requests, which certainly
+ * had no effect, separately from the sent ones.
+ */
+import { type Address, addressText, type Io, type Stream, TlsError } from '../../io/io.ts'
+import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
+import { LoginError } from '../login.ts'
+import { ProtocolError, type ReplyHandler, ReplyParser, type ValueHeader } from './reply-parser.ts'
+
+export interface RequestOutput {
+  /** @param body Follows the text, and must not change afterwards. */
+  add(text: string, body: Buffer | null): void
+}
+
+/** One request and its reply. */
+export interface Exchange extends ReplyHandler {
+  /** Whether the request is still to be written, or its reply still matters. */
+  isAwaited(connection: ServerConnection): boolean
+  /** Called when its turn comes, if it is awaited. */
+  writeTo(output: RequestOutput, nowMs: number): void
+  /** For an owner that handles the requests of a lost connection one by one. */
+  onLost?(why: string, isSent: boolean): void
+}
+
+export interface ConnectionLoss {
+  /** Begins with `server` and its address. */
+  readonly why: string
+  readonly error: Error | null
+  /** In request order. The server may have received those that were sent. */
+  readonly sent: readonly Exchange[]
+  readonly unsent: readonly Exchange[]
+}
+
+export interface ConnectionOwner {
+  /** Whether to find out before the first request which features the server has. */
+  readonly probes: boolean
+  /** Asked before queued requests are written. If it refuses, it calls `scheduleFlush` later. */
+  mayWrite(connection: ServerConnection, nowMs: number): boolean
+  onOpen(connection: ServerConnection): void
+  /** Called after all replies of a chunk. @param wasBlocked Whether it had accepted no requests. */
+  onReplies(wasBlocked: boolean): void
+  onLost(connection: ServerConnection, loss: ConnectionLoss): void
+  /** The stream is closed completely. */
+  onClosed(connection: ServerConnection): void
+}
+
+/** `reset`: the client closed a healthy connection, to drop the replies that were still to come. */
+export type ConnectionState = 'connecting' | 'open' | 'unreachable' | 'lost' | 'reset'
+
+/** Logs nothing. Old servers reply with an error to the first line, and all reply to the second. */
+const PROBE = 'once 0 0 0 after 1\r\nmn\r\n'
+/** Approximate size of one socket write. Requests that stay queued can still be withdrawn. */
+const WRITE_BYTES = 256 * 1024
+/** At most this many replies may be outstanding, including those that are no longer awaited. */
+const OUTSTANDING_MAX = 100_000
+/** Answered exchanges are removed from `#sent` once there are this many. */
+const SLACK_MAX = 4_096
+
+export class ServerConnection implements ReplyHandler, RequestOutput {
+  readonly server: string
+  readonly startedMs: number
+  state: ConnectionState = 'connecting'
+  /** Whether replies are outstanding and none has come for too long. */
+  isStalled = false
+  /** Whether its server was the leader, and has sent nothing since another was named. */
+  isDeposed = false
+  /** According to the probe: whether the server knows `once`. */
+  hasSessions = true
+  /** Whether it also knows `after`, numbered reads and `PEEK_FLAG`. */
+  isCurrent = true
+  readonly #io: Io
+  readonly #owner: ConnectionOwner
+  readonly #stream: Stream
+  readonly #parser = new ReplyParser(this)
+  #unsent: Exchange[] = []
+  /** In request order. Those before `#head` are answered. */
+  #sent: (Exchange | null)[] = []
+  #head = 0
+  /** The bytes of the next socket write, `#text` last. */
+  #chunks: Buffer[] = []
+  #chunkBytes = 0
+  #text = ''
+  #isWritable = true
+  #isFlushDue = false
+  #wasFull = false
+  #progressMs: number
+
+  /** @param io Its streams log in. */
+  constructor(io: Io, address: Address, owner: ConnectionOwner) {
+    this.server = addressText(address)
+    this.#io = io
+    this.#owner = owner
+    this.startedMs = io.clock.monotonicMs()
+    this.#progressMs = this.startedMs
+    this.#stream = io.network.connect(address, {
+      onOpen: () => (owner.probes ? void this.#stream.write(PROBE) : this.#open()),
+      onData: (chunk) => this.#onChunk(chunk),
+      onDrain: () => {
+        this.#isWritable = true
+        this.#progressMs = io.clock.monotonicMs()
+        this.#flush()
+      },
+      onEnd: () => this.abandon('closed the connection'),
+      onClose: (error) => {
+        this.abandon(whyClosed(error, this.isOpen), error)
+        owner.onClosed(this)
+      },
+    })
+  }
+
+  get isOpen(): boolean {
+    return this.state === 'open'
+  }
+
+  get isLost(): boolean {
+    return this.state !== 'open' && this.state !== 'connecting'
+  }
+
+  /** Since when the server has been silent; null if it owes no reply. */
+  get silentSinceMs(): number | null {
+    if (this.state === 'connecting') return this.startedMs
+    return this.#sent.length > this.#head ? this.#progressMs : null
+  }
+
+  /** Whether no request needs this connection any more. */
+  get isIdle(): boolean {
+    const isAwaited = (exchange: Exchange | null) => exchange?.isAwaited(this)
+    return !this.#sent.some(isAwaited) && !this.#unsent.some(isAwaited)
+  }
+
+  /** The written requests whose replies have not arrived. */
+  get sent(): Exchange[] {
+    return this.#sent.slice(this.#head) as Exchange[]
+  }
+
+  /** If not, `onReplies` tells when it may. */
+  acceptsRequests(): boolean {
+    this.#wasFull = this.#sent.length - this.#head + this.#unsent.length >= OUTSTANDING_MAX
+    return !this.isLost && !this.isStalled && !this.#wasFull
+  }
+
+  send(exchange: Exchange): void {
+    this.#unsent.push(exchange)
+    this.scheduleFlush()
+  }
+
+  /** Writes a request at once, ahead of those that are queued. The connection must be open. */
+  sendFirst(exchange: Exchange, nowMs: number): void {
+    this.#begin(exchange, nowMs)
+    this.#write()
+  }
+
+  /** Removes and returns the requests that were not written. */
+  takeUnsent(): Exchange[] {
+    const unsent = this.#unsent.filter((exchange) => exchange.isAwaited(this))
+    this.#unsent = []
+    return unsent
+  }
+
+  /** Closes the connection, and returns its requests to the owner. @param why Follows the address. */
+  abandon(why: string, error: Error | null = null): void {
+    this.#close(this.isOpen ? 'lost' : 'unreachable', why, error)
+  }
+
+  /** Like `abandon`, but the server is not at fault. */
+  reset(why: string): void {
+    this.#close('reset', why, null)
+  }
+
+  #close(state: ConnectionState, why: string, error: Error | null): void {
+    if (this.isLost) return
+    const { sent } = this
+    const unsent = this.takeUnsent()
+    this.state = state
+    this.#sent = []
+    this.#head = 0
+    this.#stream.destroy()
+    this.#owner.onLost(this, { why: `server ${this.server} ${why}`, error, sent, unsent })
+  }
+
+  #open(): void {
+    this.state = 'open'
+    this.#owner.onOpen(this)
+    this.#flush()
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  scheduleFlush(): void {
+    if (this.#isFlushDue || !this.isOpen) return
+    this.#isFlushDue = true
+    this.#io.timers.soon(this.#flushDue)
+  }
+
+  readonly #flushDue = (): void => {
+    this.#isFlushDue = false
+    this.#flush()
+  }
+
+  #flush(): void {
+    if (!this.isOpen || !this.#isWritable || this.#unsent.length === 0) return
+    const nowMs = this.#io.clock.monotonicMs()
+    if (!this.#owner.mayWrite(this, nowMs)) return
+    const unsent = this.#unsent
+    let at = 0
+    while (at < unsent.length && this.#isWritable) {
+      const exchange = unsent[at++] as Exchange
+      if (exchange.isAwaited(this)) this.#begin(exchange, nowMs)
+      if (at === unsent.length || this.#chunkBytes + this.#text.length >= WRITE_BYTES) this.#write()
+    }
+    this.#unsent = at === unsent.length ? [] : unsent.slice(at)
+  }
+
+  #begin(exchange: Exchange, nowMs: number): void {
+    if (this.#sent.length === this.#head) this.#progressMs = nowMs
+    this.#sent.push(exchange)
+    exchange.writeTo(this, nowMs)
+  }
+
+  add(text: string, body: Buffer | null): void {
+    this.#text += text
+    if (!body) return
+    this.#chunks.push(Buffer.from(this.#text, 'latin1'), body)
+    this.#chunkBytes += this.#text.length + body.length
+    this.#text = ''
+  }
+
+  #write(): void {
+    const text = this.#text
+    this.#text = ''
+    if (this.#chunks.length > 0) {
+      const chunks = this.#chunks
+      this.#chunks = []
+      this.#chunkBytes = 0
+      if (text !== '') chunks.push(Buffer.from(text, 'latin1'))
+      this.#isWritable = this.#stream.writeAll(chunks)
+    } else if (text !== '') this.#isWritable = this.#stream.write(text)
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  #onChunk(chunk: Buffer): void {
+    if (this.isLost) return
+    this.#progressMs = this.#io.clock.monotonicMs()
+    const wasBlocked = this.isStalled || this.#wasFull
+    this.isStalled = false
+    this.isDeposed = false
+    this.#wasFull = false
+    try {
+      this.#parser.push(chunk)
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error
+      this.abandon(`does not speak this protocol: ${error.message}`)
+    }
+    this.#owner.onReplies(wasBlocked && !this.isLost)
+  }
+
+  onValueStart(header: ValueHeader): void {
+    this.#current('a value')?.onValueStart(header)
+  }
+
+  onValuePart(bytes: Buffer, start: number, end: number): void {
+    this.#current('a value')?.onValuePart(bytes, start, end)
+  }
+
+  onStatistic(line: string): void {
+    this.#current(line)?.onStatistic(line)
+  }
+
+  onReply(line: string): void {
+    if (this.state === 'connecting') return this.#onProbeReply(line)
+    const exchange = this.#current(line)
+    if (!exchange) return
+    this.#sent[this.#head++] = null
+    if (this.#head === this.#sent.length || this.#head > SLACK_MAX) {
+      this.#sent = this.#sent.slice(this.#head)
+      this.#head = 0
+    }
+    exchange.onReply(line)
+  }
+
+  /** The exchange whose reply is arriving; null if the connection was closed in this chunk. */
+  #current(received: string): Exchange | null {
+    const exchange = this.#sent[this.#head]
+    if (exchange || this.isLost) return exchange ?? null
+    throw new ProtocolError(`unsolicited reply ${JSON.stringify(received.slice(0, 100))}`)
+  }
+
+  #onProbeReply(line: string): void {
+    if (line === 'MN') return this.#open()
+    this.isCurrent = false
+    this.hasSessions = errorReplyOf(line)?.kind !== 'unknownCommand'
+  }
+}
+
+/** Why a stream closed, worded to follow the server's address. */
+export function whyClosed(error: Error | null, wasOpen: boolean): string {
+  if (error instanceof LoginError || error instanceof TlsError) return error.message
+  const code = error && 'code' in error ? ` (${error.code})` : ''
+  return wasOpen ? `was lost${code}` : `can't be reached${code}`
+}
