@@ -33,15 +33,27 @@ export function routeOfCommand(command: Buffer): CommandRoute {
 /** @param command Without a `once` line. @returns the hash of its key; null if it has no key. */
 export function hashOfCommand(command: Buffer): number | null {
   if (!hasKey(command, 0)) return null
-  const start = command.indexOf(SPACE) + 1
+  const start = offsetAfter(command, SPACE, 0)
   let end = start
   while (command[end] !== SPACE && command[end] !== LF) end++
   if (command[end] === LF) return hashOfBytes(command, start, end - 1)
-  const lineEnd = command.indexOf(LF, end) + 1
-  const isBase64 = command.subarray(lineEnd - BASE64.length, lineEnd).equals(BASE64)
-  if (!isBase64) return hashOfBytes(command, start, end)
+  if (!endsWithBase64(command, offsetAfter(command, LF, end)))
+    return hashOfBytes(command, start, end)
   const encoded = command.toString('latin1', start, end)
   return hashOf(Buffer.from(encoded, 'base64').toString('latin1'))
+}
+
+/** For short distances, a loop is faster than `indexOf`. */
+function offsetAfter(bytes: Buffer, byte: number, start: number): number {
+  let at = start
+  while (at < bytes.length && bytes[at] !== byte) at++
+  return at + 1
+}
+
+function endsWithBase64(command: Buffer, lineEnd: number): boolean {
+  const start = lineEnd - BASE64.length
+  for (let at = 0; at < BASE64.length; at++) if (command[start + at] !== BASE64[at]) return false
+  return true
 }
 
 function hasKey(bytes: Buffer, start: number): boolean {

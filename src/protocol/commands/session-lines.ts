@@ -154,20 +154,29 @@ export function readOnce(bytes: Buffer, start: number): Once & { readonly end: n
 }
 
 /**
- * The fast path for the usual `once` line, which has three numbers. Allocates nothing.
- * @returns the offset after such a line at `start`; -1 if there is none before `end`.
+ * The fast path for a client's `once` line. Allocates nothing.
+ * @returns the offset after a valid line at `start`; -1 if there is none before `end`.
  */
 export function plainOnceEnd(bytes: Buffer, start: number, end: number): number {
   if (!isOnceAt(bytes, start)) return -1
-  cursor = start + 'once'.length
-  for (let count = 0; count < 3; count++) {
-    const first = cursor + 1
-    if (bytes[cursor] !== SPACE) return -1
-    nextNumber(bytes)
-    const digits = cursor - first
-    if (digits < 1 || digits > 16 || (digits > 1 && bytes[first] === ZERO)) return -1
+  let at = start + 'once'.length
+  for (let count = 0; count < 3 && at !== -1; count++) at = numberEnd(bytes, at)
+  if (at !== -1 && bytes[at] === SPACE) {
+    for (let each = 0; each < AFTER.length; each++) {
+      if (bytes[at++] !== AFTER.charCodeAt(each)) return -1
+    }
+    at = bytes[at + 1] === ZERO ? -1 : numberEnd(bytes, at)
   }
-  return cursor + 2 <= end && bytes[cursor] === CR && bytes[cursor + 1] === LF ? cursor + 2 : -1
+  return at !== -1 && at + 2 <= end && bytes[at] === CR && bytes[at + 1] === LF ? at + 2 : -1
+}
+
+/** The offset after a space and a number in canonical form; -1 if they are not at `start`. */
+function numberEnd(bytes: Buffer, start: number): number {
+  if (bytes[start] !== SPACE) return -1
+  let at = start + 1
+  while (at < bytes.length && (bytes[at] as number) >= ZERO && (bytes[at] as number) <= NINE) at++
+  const digits = at - start - 1
+  return digits < 1 || digits > 16 || (digits > 1 && bytes[start + 1] === ZERO) ? -1 : at
 }
 
 /** Whether this is a `by` or `void` line, which only servers write. */

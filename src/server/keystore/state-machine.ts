@@ -30,6 +30,7 @@ import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
 import { bucketsIn, victimsIn } from '../../protocol/commands/removal-lines.ts'
 import {
   isOnceAt,
+  type Once,
   OPEN,
   ownerIn,
   type Run,
@@ -304,15 +305,19 @@ export class StateMachine {
       if (count === 0 && RAFT_VERBS.includes(verbAt(memory, at))) {
         at = end
       } else {
-        const commandStart = at
-        at = commandEnd(memory, at, end)
+        const once = isOnceAt(memory, at) ? readOnce(memory, at) : null
+        const start = once ? once.end : at
+        const plain = this.#plains[0] as PlainCommand
+        const isPlain = once !== null && plain.readFirst(memory, start, end)
+        at = isPlain ? plain.end : commandEnd(memory, start, end)
         if (at === -1) throw new Error(`entry ${entry.index} does not end with a command`)
-        const command = memory.subarray(commandStart, at)
-        if (isOnceAt(command, 0)) {
-          const outcome = this.#applyOnce(command, replySequence)
+        if (isPlain) plain.hash = hashOfBytes(memory, plain.keyStart, plain.keyEnd)
+        if (once) {
+          const command = isPlain ? plain : memory.subarray(start, at)
+          const outcome = this.#applyOnce(once, command, replySequence)
           reply = outcome.reply
           replySequence = outcome.place
-        } else reply = this.#applyOther(command, replySequence)
+        } else reply = this.#applyOther(memory.subarray(start, at), replySequence)
         this.#noteInRun(reply, replySequence)
       }
       count++
@@ -430,25 +435,20 @@ export class StateMachine {
   }
 
   /** Applies a client's idempotent write, unless it is a duplicate. @returns its outcome. */
-  #applyOnce(bytes: Buffer, place: number): Outcome {
-    const once = readOnce(bytes, 0)
+  #applyOnce(once: Once, command: PlainCommand | Buffer, place: number): Outcome {
     const before = this.sessions.beginOnce(once)
     if (typeof before === 'string') return { reply: { line: before }, place }
     if (before) return before
-    if (hasVerb(bytes, 'open', once.end) || hasVerb(bytes, 'void', once.end)) {
-      return { reply: NOT_A_COMMAND, place }
-    }
-    const outcome = { reply: this.#applyNumbered(bytes, once.end, place), place }
-    this.sessions.noteOnce(once, outcome)
+    const outcome = { reply: this.#applyNumbered(command, place), place }
+    if (outcome.reply !== NOT_A_COMMAND) this.sessions.noteOnce(once, outcome)
     return outcome
   }
 
-  #applyNumbered(bytes: Buffer, start: number, place: number): CommandReply {
-    if (hasVerb(bytes, 'moved', start)) return { line: KEY_MOVED_ERROR }
-    const isPlain = this.#readPlain(bytes, start, bytes.length) === 1
-    return isPlain
-      ? this.#applyPlain(this.#plains[0] as PlainCommand, place)
-      : this.#applyCommand(parseCommand(bytes.subarray(start)), place)
+  #applyNumbered(command: PlainCommand | Buffer, place: number): CommandReply {
+    if (command instanceof PlainCommand) return this.#applyPlain(command, place)
+    if (hasVerb(command, 'open') || hasVerb(command, 'void')) return NOT_A_COMMAND
+    if (hasVerb(command, 'moved')) return { line: KEY_MOVED_ERROR }
+    return this.#applyCommand(parseCommand(command), place)
   }
 
   /** Stores an item that is migrating from another shard. */

@@ -742,7 +742,12 @@ function isLocalRead(request: Request): boolean {
 }
 
 function commandOf({ command, once }: WriteRequest): Buffer {
-  return once ? Buffer.concat([once, command]) : command
+  if (!once) return command
+  // Cheaper than `Buffer.concat`, which matters for a proxy's writes.
+  const numbered = Buffer.allocUnsafe(once.length + command.length)
+  numbered.set(once)
+  numbered.set(command, once.length)
+  return numbered
 }
 
 /** The number of bytes that `withOwnBytes` copies. */
