@@ -41,8 +41,8 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'proxy-unfair',
-    what: 'a small request waits for the memory that stalled clients of the proxy hold',
-    edits: [['proxy/reply-data.js', 'isFirst && operation.keyCount === 1', 'false']],
+    what: 'a large request never gets its turn behind pipelining clients of the proxy',
+    edits: [['proxy/window.js', 'this.#largeBytes < WINDOW_BYTES', 'this.#followerCount === 0']],
   },
   {
     name: 'cluster-switched',

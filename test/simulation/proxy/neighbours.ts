@@ -31,7 +31,7 @@ export class Neighbours {
     const store = `set large 0 0 ${LARGE_BYTES}\r\n${'x'.repeat(LARGE_BYTES)}\r\n`
     const read = world.pick(['get large\r\n', 'mg large v\r\n', 'get large large large\r\n'])
     for (let client = 0; client < clientCount; client++) {
-      const stream = this.#connect(world.between(2_000, 15_000))
+      const stream = this.#connect(world.between(6_000, 20_000))
       stream.pause()
       stream.write((client === 0 ? store : 'mn\r\n') + read.repeat(readCount))
     }

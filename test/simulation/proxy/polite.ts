@@ -7,6 +7,9 @@ import { ReplyReader } from '../replies.ts'
 import type { SmallCluster } from '../small-cluster.ts'
 import type { Health } from './health.ts'
 
+/** The default timeout of the library and of the proxy. */
+const PATIENCE_MS = 5_000
+
 export const POLITE_KEYS = ['polite-a', 'polite-b', 'polite-c']
 
 /** Stores the value, or reads the key if it is null. @param done Gets the error, if any. */
@@ -41,10 +44,12 @@ export class PoliteClient {
     const { health, mayLackNumber, onWrong } = this.#options
     if (this.isStopped) return
     const key = world.pick(POLITE_KEYS)
-    const value = world.chance(0.5) ? 'v'.repeat(world.chance(0.05) ? 30_000 : 10) : null
+    const value = world.chance(0.5) ? 'v'.repeat(world.chance(0.2) ? 30_000 : 10) : null
     const startMs = world.nowMs
     this.isIdle = false
-    this.#send(key, value, (error) => {
+    this.#send(key, value, (failure) => {
+      const tookMs = world.nowMs - startMs
+      const error = failure ?? (tookMs > PATIENCE_MS ? `it took ${tookMs.toFixed(0)} ms` : null)
       this.isIdle = true
       this.replyCount++
       const isExcused = value !== null && mayLackNumber

@@ -194,7 +194,7 @@ export class ProxyRun {
     }
     if (world.chance(0.2)) {
       this.#count('stalled clients')
-      this.#neighbours.stall(world.integer(1, 8), world.pick([5, 40]))
+      this.#neighbours.stall(world.integer(2, 8), 40)
     }
   }
 
