@@ -3,7 +3,8 @@
  * second cluster, in which the client would miss its keys and store new ones.
  *
  * The client follows a recovery, which keeps the cluster's original ID. It follows a new ID only if
- * most of the server addresses that it knew report that ID, as after a restore in place.
+ * most of the server addresses that it knew report that ID, as after a restore in place. That
+ * cluster must have a leader, because a server on its own also lists members that have left it.
  */
 import { addressText, type Io, type Stream, type StreamHandler } from '../../io/io.ts'
 import { parseObject } from '../../protocol/cluster/shape.ts'
@@ -37,7 +38,8 @@ export class ClusterIdentity {
       const running = members.filter(({ alive }) => alive !== false)
       const addresses = new Set(running.map((member) => addressText(addressOf(member))))
       const knownCount = [...addresses].filter((address) => this.#addresses.has(address)).length
-      if (cluster === null || 2 * knownCount <= this.#addresses.size) return this.#refuse(cluster)
+      const isSuccessor = cluster !== null && 2 * knownCount > this.#addresses.size
+      if (!isSuccessor || !status.leader) return this.#refuse(cluster)
     }
     this.#cluster = cluster
     if (status.leader) this.#refused = null
