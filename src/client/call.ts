@@ -81,6 +81,8 @@ export class Attempt extends ItemCollector implements Exchange {
   readonly connection: ServerConnection
   state: AttemptState = 'queued'
   readonly #owner: AttemptOwner
+  /** The sequence number that it was sent with. */
+  #number: WriteNumber | null = null
 
   /** Queues the call on the connection. */
   constructor(call: Call, connection: ServerConnection, owner: AttemptOwner) {
@@ -93,11 +95,11 @@ export class Attempt extends ItemCollector implements Exchange {
     connection.send(this)
   }
 
-  /** For a numbered write, the reply to any attempt is valid. */
+  /** For a numbered write, the reply to any attempt with its current number is valid. */
   isAwaited(): boolean {
     const { state, call } = this
-    if (state === 'superseded') return call.number !== null && call.state !== 'settled'
-    return state !== 'ended'
+    if (state !== 'superseded') return state !== 'ended'
+    return call.number !== null && call.number === this.#number && call.state !== 'settled'
   }
 
   writeTo(output: RequestOutput, nowMs: number): void {
@@ -106,6 +108,7 @@ export class Attempt extends ItemCollector implements Exchange {
     this.state = 'sent'
     noteSent(call, nowMs)
     if (call.isWrite) call.number ??= this.#owner.numbers.next(nowMs)
+    this.#number = call.number
     // Copy the body: the program may modify it once the call settles, which can happen before the
     // socket has sent it.
     output.add(call.number ? lineOf(call.number) + text : text, body && Buffer.from(body))

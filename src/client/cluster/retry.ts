@@ -52,7 +52,8 @@ export function noteSent(request: Retryable, nowMs: number): void {
 export function noteRefusal(request: Retryable, { kind }: ErrorReply): void {
   if (!request.isWrite || kind === 'unknown') return
   // These two outcomes are recorded under the write's number, so they hold for all attempts.
-  request.inDoubtCount = kind === 'notNumber' || kind === 'moved' ? 0 : request.inDoubtCount - 1
+  const isFinal = kind === 'notNumber' || kind === 'moved'
+  request.inDoubtCount = isFinal ? 0 : Math.max(0, request.inDoubtCount - 1)
 }
 
 /** Records the refusal of the latest attempt, and decides what follows. */
