@@ -137,7 +137,9 @@ export class Directory {
    */
   async #search(shard: ShardPosition, suspect: string, signal: AbortSignal): Promise<ShardServers> {
     const known = this.newest(shard) ?? this.seeds
-    const servers = known.servers.filter((address) => addressText(address) !== suspect)
+    // A seed may be another name of the leader, which would hold up the search.
+    const members = known.voters.length > 1 ? known.voters : known.servers
+    const servers = members.filter((address) => addressText(address) !== suspect)
     const count = ++this.#searchCount
     const first = count % (servers.length || 1)
     const followers = this.#serverCandidates([...servers.slice(first), ...servers.slice(0, first)])

@@ -149,12 +149,18 @@ export class Servers {
     return connection
   }
 
-  /** Prefers an open connection, then a server that has not failed, then any that may be tried. */
+  /**
+   * Prefers an open connection, then a server that has not failed, then any that may be tried. The
+   * last leader's connection comes first: a server that reports no leader may itself be cut off.
+   */
   #chooseAny(name: LaneName, nowMs: number): ServerConnection | null {
     const own = this.#own.map((server) => server[name])
     const isOwnGone = own.every(({ isUnreachable }) => isUnreachable)
     const lanes = isOwnGone ? [...this.#servers.values()].map((server) => server[name]) : own
-    const open = lanes.find(({ connection }) => connection?.isOpen && connection.acceptsRequests())
+    const usable = lanes.filter(
+      ({ connection }) => connection?.isOpen && connection.acceptsRequests(),
+    )
+    const open = usable.find((lane) => lane === this.#lastLeader?.[name]) ?? usable[0]
     if (open) return open.connection
     const fresh = lanes.filter((lane) => lane.failureCount === 0)
     const opening = lanes.filter(({ connection }) => connection !== null)
