@@ -1,10 +1,12 @@
 /** A route that many clients share: those that wait for it, and the windows of its links. */
-import type { ConnectionLoss, ServerConnection } from '../client/cluster/connection.ts'
+import type { ConnectionLoss, Exchange, ServerConnection } from '../client/cluster/connection.ts'
 import type { Directory } from '../client/cluster/directory.ts'
+import { mayRepeat } from '../client/cluster/retry.ts'
 import { Route, type RouteOwner, STALL_MS } from '../client/cluster/route.ts'
 import { LANES, type LaneName } from '../client/cluster/servers.ts'
 import type { Io } from '../io/io.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
+import { Operation } from './operation.ts'
 import type { Standby } from './standby.ts'
 import { Window } from './window.ts'
 
@@ -62,8 +64,12 @@ export class SharedRoute implements RouteOwner {
 
   /** Whether a write may get a number. If not, `retry` is called when it may. */
   mayNumber(link: ServerConnection, nowMs: number, retry: () => void): boolean {
-    if (this.route.numbers.prepare(link, nowMs)) return true
-    this.route.why ??= `server ${link.server} has not opened a session`
+    const { route } = this
+    if (route.numbers.prepare(link, nowMs)) {
+      route.why = null
+      return true
+    }
+    route.why ??= `server ${link.server} has not opened a session`
     this.#waiting.add(retry)
     return false
   }
@@ -102,7 +108,7 @@ export class SharedRoute implements RouteOwner {
     const nowMs = this.#io.clock.monotonicMs()
     const silentMs = nowMs - (link.silentSinceMs ?? nowMs)
     const isReplaced = servers.hasLeader && !servers.isLeader(link)
-    const mayLeave = isReplaced && link.isDeposed && link.isCurrent
+    const mayLeave = isReplaced && link.isDeposed && link.sent.every(isRepeatable)
     const hasSuccessor = () => isReplaced && servers.isLeader(servers.choose(READ, nowMs))
     refresher.soon()
     if (mayLeave || silentMs > SILENCE_MS_MAX || (silentMs >= STALL_MS && hasSuccessor())) {
@@ -127,4 +133,9 @@ export class SharedRoute implements RouteOwner {
     this.#waiting.clear()
     this.route.close()
   }
+}
+
+/** Whether the loss of its link would fail no client's request. */
+function isRepeatable(exchange: Exchange): boolean {
+  return !(exchange instanceof Operation) || exchange.link === null || mayRepeat(exchange)
 }
