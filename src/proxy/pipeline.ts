@@ -141,6 +141,7 @@ export class Pipeline implements OperationOwner {
 
   #advance(nowMs: number): void {
     if (this.#isBroken) {
+      this.#deliver(nowMs) // the operations before the failed one
       if (this.#keyCount > 0) return
       this.#restart()
     }
@@ -205,7 +206,7 @@ export class Pipeline implements OperationOwner {
     if (!operation.number) operation.route = this.#pool.routeTo(operation.redirect ?? home)
     const shared = operation.route as SharedRoute
     const lane = this.#laneOf(home)
-    if (!operation.lane) operation.startedMs = this.#startOf(operation, lane, nowMs)
+    if (!operation.lane) operation.startedMs = this.#startOf(operation, nowMs)
     operation.lane = lane
     const leftMs = this.#leftMs(operation, nowMs)
     if (leftMs <= 0 || isTooLate(operation, leftMs)) return this.#giveUp(operation, nowMs)
@@ -381,15 +382,16 @@ export class Pipeline implements OperationOwner {
   // ---------------------------------------------------------------- deadlines
 
   /** When the timeout begins for an operation whose turn has come. */
-  #startOf({ arrivedMs, route }: Operation, lane: Lane, nowMs: number): number {
+  #startOf({ arrivedMs, route }: Operation, nowMs: number): number {
     if (this.#failedMs <= arrivedMs) return nowMs
-    const hasFailed = lane.failedMs > arrivedMs && lane.failedMs > lane.answeredMs
-    return hasFailed || !route?.route.servers.isLeaderResponsive ? arrivedMs : nowMs
+    return route?.route.servers.isLeaderResponsive ? nowMs : arrivedMs
   }
 
   /** The time does not count while the shard makes progress, or the client does not read. */
-  #leftMs({ startedMs, lane }: Operation, nowMs: number): number {
-    const sinceMs = Math.max(startedMs, (lane as Lane).answeredMs, this.#blockedMs)
+  #leftMs({ arrivedMs, startedMs, lane }: Operation, nowMs: number): number {
+    const { answeredMs, failedMs } = lane as Lane
+    const isBehindTimeout = failedMs > arrivedMs && failedMs > answeredMs
+    const sinceMs = Math.max(isBehindTimeout ? arrivedMs : startedMs, answeredMs, this.#blockedMs)
     return sinceMs + this.#context.requestTimeoutMs - nowMs
   }
 
@@ -417,9 +419,12 @@ export class Pipeline implements OperationOwner {
     windowOf(operation).release((operation.lane as Lane).share, operation)
   }
 
-  #answered({ lane, keyCount }: Operation, nowMs: number): void {
+  #answered(operation: Operation, nowMs: number): void {
+    const { lane, keyCount } = operation
     this.#keyCountMax = Math.min(KEYS_IN_FLIGHT.max, this.#keyCountMax + keyCount)
-    if (lane) lane.answeredMs = nowMs
+    // A read behind a failed one is repeated with it, so its reply is no progress.
+    const isBehindFailure = operation !== this.#first && lane === this.#first?.lane
+    if (lane && !isBehindFailure) lane.answeredMs = nowMs
   }
 
   /** @param failure null if the attempt did not fail, but must be repeated. */
