@@ -131,6 +131,13 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
   }
 
   readonly #onRevoked = (): void => {
+    const isUnused = this.#pipeline?.isIdle && !this.#held && !this.#relay
+    if (isUnused && this.#pool?.login === null && !this.#pool.isVerified) {
+      // It connected before any server had answered, and may be about to log in.
+      this.#pool = this.#pipeline = null
+      this.#decoder.needsAuth = true
+      return
+    }
     this.#pipeline?.abort()
     this.#parts = this.#held = null
     this.#isDraining = true

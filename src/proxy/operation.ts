@@ -1,7 +1,7 @@
 /** One request to a server, with the state of its attempts. Subclasses build the client's reply. */
 import type { Exchange, RequestOutput, ServerConnection } from '../client/cluster/connection.ts'
 import type { ValueHeader } from '../client/cluster/reply-parser.ts'
-import { noteSent, type Retryable } from '../client/cluster/retry.ts'
+import { mayRepeat, noteSent, type Retryable } from '../client/cluster/retry.ts'
 import type { WriteNumber } from '../client/cluster/sequencer.ts'
 import { type Reply, Slot } from '../server/memcached/slots.ts'
 import type { SharedRoute } from './shared-route.ts'
@@ -110,6 +110,10 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
   /** Whether its reply may have values of any size. */
   get readsValues(): boolean {
     return this.kind !== 'write'
+  }
+
+  get needsConnection(): boolean {
+    return this.link !== null && !mayRepeat(this)
   }
 
   isAwaited(link: ServerConnection): boolean {

@@ -1,12 +1,10 @@
 /** A route that many clients share: those that wait for it, and the windows of its links. */
-import type { ConnectionLoss, Exchange, ServerConnection } from '../client/cluster/connection.ts'
+import type { ConnectionLoss, ServerConnection } from '../client/cluster/connection.ts'
 import type { Directory } from '../client/cluster/directory.ts'
-import { mayRepeat } from '../client/cluster/retry.ts'
 import { Route, type RouteOwner, STALL_MS } from '../client/cluster/route.ts'
 import { LANES, type LaneName } from '../client/cluster/servers.ts'
 import type { Io } from '../io/io.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
-import { Operation } from './operation.ts'
 import type { Standby } from './standby.ts'
 import { Window } from './window.ts'
 
@@ -108,7 +106,7 @@ export class SharedRoute implements RouteOwner {
     const nowMs = this.#io.clock.monotonicMs()
     const silentMs = nowMs - (link.silentSinceMs ?? nowMs)
     const isReplaced = servers.hasLeader && !servers.isLeader(link)
-    const mayLeave = isReplaced && link.isDeposed && link.sent.every(isRepeatable)
+    const mayLeave = isReplaced && link.isDeposed && !link.sent.some((each) => each.needsConnection)
     const hasSuccessor = () => isReplaced && servers.isLeader(servers.choose(READ, nowMs))
     refresher.soon()
     if (mayLeave || silentMs > SILENCE_MS_MAX || (silentMs >= STALL_MS && hasSuccessor())) {
@@ -133,9 +131,4 @@ export class SharedRoute implements RouteOwner {
     this.#waiting.clear()
     this.route.close()
   }
-}
-
-/** Whether the loss of its link would fail no client's request. */
-function isRepeatable(exchange: Exchange): boolean {
-  return !(exchange instanceof Operation) || exchange.link === null || mayRepeat(exchange)
 }

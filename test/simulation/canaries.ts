@@ -47,7 +47,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'cluster-switched',
     what: 'a client follows a load balancer to another cluster',
-    edits: [['client/cluster/identity.js', '2 * knownCount <= this.#addresses.size', 'false']],
+    edits: [['client/cluster/identity.js', '2 * knownCount > this.#addresses.size', 'true']],
   },
   {
     name: 'shard-unconfirmed',

@@ -23,6 +23,8 @@ export interface Exchange extends ReplyHandler {
   isAwaited(connection: ServerConnection): boolean
   /** Called when its turn comes, if it is awaited. */
   writeTo(output: RequestOutput, nowMs: number): void
+  /** Whether it would fail with its connection, because it cannot be sent again. */
+  readonly needsConnection?: boolean
   /** For an owner that handles the requests of a lost connection one by one. */
   onLost?(why: string, isSent: boolean): void
 }

@@ -82,3 +82,21 @@ test('SASL is offered before any server has answered, and a login then fails tem
   const replies = replyPackets(await connect().ask(requests, null))
   expect(replies.map(({ status }) => status)).toEqual([0, 0, 0])
 })
+
+test.each([1, 2, 3, 4])(
+  'a login that waits for the first server succeeds: seed %d',
+  async (seed) => {
+    const users = usersOf('users 2', 'app write * secret')
+    const prepare = ({ servers }: SmallCluster) => {
+      for (const server of servers) server.overrides = { users }
+    }
+    const cluster = new SmallCluster(prepare, {}, seed)
+    await cluster.settle()
+    for (const server of cluster.servers) server.kill(8_000)
+    const { connect } = new Scenario(cluster)
+    await cluster.pass(6_500)
+    const login = requestPacket(OPCODE.authenticate, { key: 'PLAIN', value: '\0app\0secret' })
+    const replies = replyPackets(await connect().ask(login + requestPacket(OPCODE.quit, {}), null))
+    expect(replies.map(({ status }) => status)).toEqual([0, 0])
+  },
+)
