@@ -8,6 +8,7 @@
  */
 import { quickBackoffMs } from '../client/backoff.ts'
 import { whyClosed } from '../client/cluster/connection.ts'
+import { SUSPECT_MS } from '../client/cluster/route.ts'
 import { addressText, type Stream, type Timer } from '../io/io.ts'
 import type { Pool } from './pool.ts'
 import { SILENCE_MS_MAX } from './shared-route.ts'
@@ -26,6 +27,7 @@ export interface RelayOptions {
 
 const TRAILER = Buffer.from('MN\r\n')
 const CONNECT_MS = 1_000
+const POLL_MS = 10
 /** How long a server may be silent. Before it sends a backup, it writes a snapshot. */
 const SILENT_MS_MAX = 600_000
 const BACKUP = /^ *backup( |$)/
@@ -84,16 +86,27 @@ export class Relay {
         if (io.clock.monotonicMs() >= this.#deadlineMs + SILENT_MS_MAX)
           return end('does not answer')
         if (this.#leader() === leader) return awaitBackup()
-        this.cancel()
-        this.#attemptCount = 0
-        this.#connect()
+        this.#followLeader()
+      })
+    // While the request may still go elsewhere, a silent leader is left for its successor.
+    const awaitLeader = (untilMs: number, delayMs = SUSPECT_MS): void =>
+      this.#after(delayMs, () => {
+        const nowMs = io.clock.monotonicMs()
+        const { refresher, servers } = this.#pool.routeTo(0).route
+        if (nowMs >= untilMs) return end('does not answer')
+        const hasSuccessor = servers.hasLeader && this.#leader() !== leader
+        if (hasSuccessor && nowMs < this.#deadlineMs) return this.#followLeader()
+        if (addressText(address) === leader) refresher.suspect(leader, nowMs)
+        refresher.poll(nowMs)
+        awaitLeader(untilMs, POLL_MS)
       })
     const stream: Stream = directory.withClusterCheck(io).network.connect(address, {
       onOpen: () => {
         isSent = true
         stream.write(`${line}\r\nmn\r\nquit\r\n`)
         if (BACKUP.test(line)) awaitBackup()
-        else awaitData(isRepeatable ? SILENCE_MS_MAX : SILENT_MS_MAX)
+        else if (isRepeatable) awaitLeader(io.clock.monotonicMs() + SILENCE_MS_MAX)
+        else awaitData(SILENT_MS_MAX)
       },
       onData: (chunk) => {
         awaitData(SILENT_MS_MAX)
@@ -107,7 +120,13 @@ export class Relay {
     })
     this.#stream = stream
     this.#tail = EMPTY
-    awaitData(CONNECT_MS)
+    awaitLeader(io.clock.monotonicMs() + CONNECT_MS)
+  }
+
+  #followLeader(): void {
+    this.cancel()
+    this.#attemptCount = 0
+    this.#connect()
   }
 
   /** The address of shard 0's leader, as far as it is known. */

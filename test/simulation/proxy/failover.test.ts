@@ -26,7 +26,7 @@ test.each(Object.entries(FAILURES))(
   async (_, fail) => {
     const scenario = await new Scenario().ready()
     const { cluster, connect } = scenario
-    const [reader, writer] = [connect(), connect()]
+    const [reader, writer, monitor] = [connect(), connect(), connect()]
     const library = await clientOf(cluster, 'program')
     await writer.ask(set('n', '0') + set('k', 'v'), 'STORED\r\nSTORED\r\n')
     await reader.ask('mg k v\r\n', 'v\r\n')
@@ -37,13 +37,15 @@ test.each(Object.entries(FAILURES))(
     writer.send('incr n 1\r\n'.repeat(3))
     fail(leader)
     reader.send('mg k v\r\n')
+    monitor.send('stats\r\n')
     const call = library.incr('m').then((count) => [count, cluster.world.nowMs - startMs])
     const limitMs = (await ownFailoverMs(scenario, leader)) + EXTRA_MS_MAX
     expect(await writer.reply('3\r\n')).toBe('1\r\n2\r\n3\r\n')
     expect(await reader.reply('v\r\n')).toBe('VA 1\r\nv\r\n')
     const [count, libraryMs] = await within(cluster, 5_000, call)
     expect(count).toBe(1n)
-    for (const tookMs of [writer.tookMs, reader.tookMs, libraryMs]) {
+    expect(await monitor.reply('END\r\n')).toContain('STAT pid')
+    for (const tookMs of [writer.tookMs, reader.tookMs, monitor.tookMs, libraryMs]) {
       expect(tookMs).toBeLessThan(limitMs)
     }
   },
