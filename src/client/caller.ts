@@ -181,7 +181,7 @@ export class Caller implements RouteOwner, AttemptOwner {
     const { deadlineMs, timeoutMs } = call
     const triedMs = Math.round(timeoutMs - (deadlineMs - nowMs))
     const end = `tried for ${triedMs} of ${timeoutMs} ms: too little time is left for another attempt`
-    this.#fail(call, { code, why: `${why} (${end})` })
+    this.#fail(call, { code, why: this.#route.explain(`${why} (${end})`) })
   }
 
   #sendWaiting(): void {

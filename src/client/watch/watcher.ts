@@ -76,7 +76,11 @@ export class Watcher {
   }
 
   readonly #owner: WatchOwner = {
-    onUnassigned: (watch) => this.#retryLater(watch),
+    onUnassigned: (watch) => {
+      const { whyStaying } = this.#directory
+      if (whyStaying !== null) watch.lastError = new StoreError('unreachable', whyStaying)
+      this.#retryLater(watch)
+    },
     onUseless: (server) => this.#failedAtMs.set(server, this.#io.clock.monotonicMs()),
     onProgress: () => {
       this.#retryCount = 0
