@@ -73,6 +73,8 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
   /** The attempt's `once` line, and whether that names a predecessor. */
   onceLine = ''
   isChained = false
+  chargedBytes = 0
+  blindKeyCount = 0
   largeBytes = 0
   followingBytes = 0
   number: WriteNumber | null = null

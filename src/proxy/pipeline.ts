@@ -27,7 +27,6 @@ import {
   OUTCOME_UNKNOWN,
   ownerIn,
 } from '../protocol/memcached/error-replies.ts'
-import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
 import type { ProxyMetrics } from './metrics.ts'
 import type { Lane, Operation, OperationOwner } from './operation.ts'
 import type { Pool } from './pool.ts'
@@ -75,8 +74,9 @@ export class Pipeline implements OperationOwner {
   /** The undelivered operations form a linked list. The first one has not settled. */
   #first: Operation | null = null
   #last: Operation | null = null
-  /** The next operation to send. */
+  /** The next operation to send, and its predecessor unless it is the first. */
   #next: Operation | null = null
+  #beforeNext: Operation | null = null
   readonly #lanes: Lane[] = []
   #keyCountMax: number = KEYS_IN_FLIGHT.initial
   /** Of the operations in flight: their keys, their kind, and the map that routed them. */
@@ -104,6 +104,7 @@ export class Pipeline implements OperationOwner {
   add(operation: Operation, arrivedMs: number, nowMs: number): void {
     operation.owner = this
     operation.arrivedMs = arrivedMs
+    if (!this.#next) this.#beforeNext = this.#last
     if (this.#last) this.#last.later = operation
     else this.#first = operation
     this.#last = operation
@@ -148,7 +149,10 @@ export class Pipeline implements OperationOwner {
     for (let operation = this.#next; operation; operation = this.#next) {
       if (operation.state === 'waiting' && this.#needsSplit(operation)) this.#split(operation)
       else if (operation.state === 'waiting' && !this.#start(operation, nowMs)) break
-      else this.#next = operation.later
+      else {
+        this.#beforeNext = operation
+        this.#next = operation.later
+      }
     }
     this.#deliver(nowMs)
   }
@@ -166,14 +170,14 @@ export class Pipeline implements OperationOwner {
 
   /** Whether a read's values did not fit in memory, or would fill its link's window. */
   #needsSplit(operation: Operation): boolean {
-    if (operation.keyCount === 1) return false
-    return operation.isDropped || this.#data.expectedBytes(operation) > WINDOW_BYTES
+    if (operation.keyCount === 1 || this.isAbandoned || operation.isObsolete) return false
+    const { guessBytes } = this.#pool.routeTo(this.#pool.shardOf(operation.hash)).windows.reads
+    return operation.isDropped || this.#data.expectedBytes(operation, guessBytes) > WINDOW_BYTES
   }
 
   /** Replaces the next operation by one read per key. */
   #split(operation: Operation): void {
-    let last = this.#first === operation ? null : this.#first
-    while (last && last.later !== operation) last = last.later
+    let last = this.#first === operation ? null : this.#beforeNext
     const { owner, arrivedMs } = operation
     for (const part of operation.split()) {
       Object.assign(part, { owner, arrivedMs, isInserted: true, later: operation })
@@ -223,7 +227,7 @@ export class Pipeline implements OperationOwner {
       return this.#start(operation, nowMs)
     }
     const window = windowOf(operation)
-    const cost = this.#data.costOf(operation, before !== null)
+    const cost = this.#data.costOf(operation, before !== null, window.guessBytes)
     if (!window.admits(lane.share, cost)) return false
     if (isWrite && !this.#number(operation, link, before, nowMs)) return false
 
@@ -235,6 +239,7 @@ export class Pipeline implements OperationOwner {
     operation.isDropped = false
     operation.dataBytes = 0
     link.send(operation)
+    operation.blindKeyCount = this.#data.isBlind(operation) ? operation.keyCount : 0
     window.take(lane.share, cost, operation)
     if (neededBytes > 0) this.#data.hold(operation, neededBytes)
     lane.last = operation
@@ -296,7 +301,8 @@ export class Pipeline implements OperationOwner {
   onValueStart(operation: Operation, header: ValueHeader): void {
     const { length } = header
     if (operation.readsValues) this.#data.noteValue(length)
-    if (length > LITTLE_BYTES && this.#isCongesting(operation, length)) {
+    if (this.#isCongesting(operation, length)) {
+      windowOf(operation).guess(length)
       return operation.link?.reset('was sending more than one client may have in flight')
     }
     if (this.isAbandoned) operation.isDropped = true
@@ -308,11 +314,12 @@ export class Pipeline implements OperationOwner {
    * charged for. Replies cannot be cancelled, so the link is replaced, and all its reads repeated.
    */
   #isCongesting(operation: Operation, valueBytes: number): boolean {
-    const { isWrite, lane, largeBytes, followingBytes, keyCount, sentMs } = operation
-    const chargedBytes = (largeBytes + followingBytes) / keyCount
-    if (isWrite || valueBytes <= 2 * chargedBytes) return false
-    const keysLeft = keyCount + (lane?.share.count ?? 1) - 2
-    if (keysLeft * valueBytes < WINDOW_BYTES) return false
+    const { isWrite, lane, chargedBytes, keyCount, blindKeyCount, sentMs } = operation
+    if (isWrite || valueBytes * keyCount <= 2 * chargedBytes) return false
+    const ownKeyCount = keyCount + (lane?.share.count ?? 1) - 2
+    // Many new clients may be asking for the same values.
+    const otherKeyCount = blindKeyCount && windowOf(operation).blindKeyCount - blindKeyCount
+    if ((ownKeyCount + otherKeyCount) * valueBytes < WINDOW_BYTES) return false
     return this.#context.io.clock.monotonicMs() - sentMs > CONGESTED_MS
   }
 

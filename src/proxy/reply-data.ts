@@ -37,15 +37,23 @@ export class ReplyData {
     this.#memory = memory
   }
 
-  /** The size that the values of an operation are expected to have in all. */
-  expectedBytes(operation: Operation): number {
-    return operation.readsValues ? operation.keyCount * (this.#valueBytes ?? 0) : 0
+  /** Whether nothing is known about the size of an operation's values. */
+  isBlind(operation: Operation): boolean {
+    return operation.readsValues && this.#valueBytes === null
+  }
+
+  /**
+   * The size that the values of an operation are expected to have in all.
+   * @param guessBytes The size of each value if the operation is blind.
+   */
+  expectedBytes(operation: Operation, guessBytes: number): number {
+    return operation.readsValues ? operation.keyCount * (this.#valueBytes ?? guessBytes) : 0
   }
 
   /** What an operation takes from its link's window. */
-  costOf(operation: Operation, isFollowing: boolean): number {
+  costOf(operation: Operation, isFollowing: boolean, guessBytes: number): number {
     const { bytes, isWrite, readsValues, keyCount } = operation
-    const expectedBytes = this.expectedBytes(operation)
+    const expectedBytes = this.expectedBytes(operation, guessBytes)
     if (!isFollowing) return bytes + expectedBytes
     if (!isWrite || !readsValues) return bytes + expectedBytes + keyCount * KEY_BYTES
     const { least, unknown } = LOGGED_VALUE_BYTES

@@ -42,7 +42,7 @@ export class SharedRoute implements RouteOwner {
     this.#owner = owner
     this.usedMs = io.clock.monotonicMs()
     this.route = new Route(io, owner.directory, position, this)
-    this.windows = { reads: new Window(io.timers), writes: new Window(io.timers) }
+    this.windows = { reads: new Window(io), writes: new Window(io) }
   }
 
   followDirectory(): void {

@@ -7,13 +7,16 @@
  * - Requests that follow others of the same client are limited to an equal share of the window.
  *   Such a client continues when it gets a reply, so it needs no turn.
  */
-import type { Timers } from '../io/io.ts'
+import type { Clock, Io, Timers } from '../io/io.ts'
 import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
 
 /** The limit of the large requests in flight, and the total of all shares. */
 export const WINDOW_BYTES = 4 * 1024 * 1024
 /** Shares shrink only as replies arrive, so for a moment they can exceed the window. */
 const FOLLOWING_BYTES_MAX = 2 * WINDOW_BYTES
+
+/** How long after congestion new clients are expected to read large values too. */
+const GUESS_MS = 5_000
 
 /** What one client has in flight to one shard. */
 export class Share {
@@ -27,14 +30,22 @@ export class Share {
   }
 }
 
-/** What one request in flight takes from the window. At most one of the numbers is not 0. */
+/** What one request in flight takes from the window. */
 export interface Charge {
+  chargedBytes: number
+  /** The keys that it reads, if its client has not read any value yet. */
+  readonly blindKeyCount: number
+  /** Its charge as a large or as a following request. A small request on its own is neither. */
   largeBytes: number
   followingBytes: number
 }
 
 export class Window {
+  /** The total of the requests in flight. */
+  blindKeyCount = 0
   readonly #timers: Timers
+  readonly #clock: Clock
+  #guess: { readonly bytes: number; readonly untilMs: number } | null = null
   #largeBytes = 0
   #followingBytes = 0
   /** The number of shares with following requests. */
@@ -43,8 +54,20 @@ export class Window {
   readonly #waiting = new Set<Share>()
   #turn: Share | null = null
 
-  constructor(timers: Timers) {
+  constructor({ timers, clock }: Io) {
     this.#timers = timers
+    this.#clock = clock
+  }
+
+  /** The size of value to expect for a client that has not read any. */
+  get guessBytes(): number {
+    if (this.#guess && this.#clock.monotonicMs() > this.#guess.untilMs) this.#guess = null
+    return this.#guess?.bytes ?? 0
+  }
+
+  /** Call when values of this size have congested the link. */
+  guess(bytes: number): void {
+    this.#guess = { bytes, untilMs: this.#clock.monotonicMs() + GUESS_MS }
   }
 
   /** Whether a client may send a request. @param bytes With those expected in its reply. */
@@ -63,6 +86,8 @@ export class Window {
 
   take(share: Share, bytes: number, charge: Charge): void {
     const isFollowing = share.count++ > 0
+    charge.chargedBytes = bytes
+    this.blindKeyCount += charge.blindKeyCount
     charge.followingBytes = isFollowing ? bytes : 0
     charge.largeBytes = isFollowing || bytes <= LITTLE_BYTES ? 0 : bytes
     if (isFollowing && share.followingBytes === 0) this.#followerCount++
@@ -71,7 +96,8 @@ export class Window {
     this.#largeBytes += charge.largeBytes
   }
 
-  release(share: Share, { largeBytes, followingBytes }: Charge): void {
+  release(share: Share, { largeBytes, followingBytes, blindKeyCount }: Charge): void {
+    this.blindKeyCount -= blindKeyCount
     share.count--
     share.followingBytes -= followingBytes
     if (followingBytes > 0 && share.followingBytes === 0) this.#followerCount--

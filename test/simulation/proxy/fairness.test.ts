@@ -45,6 +45,29 @@ test('clients that do not read their large values delay other reads only briefly
   }
 })
 
+test.each([500_000, 15_000])(
+  'many new clients that ask for many values of %d bytes delay other reads only briefly',
+  async (bytes) => {
+    const { cluster, connect } = await new Scenario().ready()
+    const polite = connect()
+    await polite.ask(set('large', 'x'.repeat(bytes)))
+    await polite.ask(set('small', 'v'))
+    await polite.ask('get small\r\n', 'END\r\n')
+    cluster.network.thinTo.set('proxy', 20_000)
+    const stalled = Array.from({ length: 60 }, () => connect())
+    for (const client of stalled) {
+      client.stream.pause()
+      client.send(`get${' large'.repeat(100)}\r\n`.repeat(20))
+    }
+    for (let round = 0; round < 4; round++) {
+      if (round === 2) for (const client of stalled) client.stream.destroy()
+      await cluster.pass(50)
+      expect(await polite.ask('get small\r\n', 'END\r\n')).toBe('VALUE small 0 1\r\nv\r\nEND\r\n')
+      expect(polite.tookMs).toBeLessThan(1_000)
+    }
+  },
+)
+
 test('pipelined gats of small values share their syncs', async () => {
   const { cluster, connect } = await new Scenario().ready()
   const [client, leader] = [connect(), connect(cluster.leader as ServerProcess)]
