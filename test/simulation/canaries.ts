@@ -41,8 +41,8 @@ export const CANARIES: readonly Canary[] = [
   },
   {
     name: 'proxy-unfair',
-    what: 'a large request never gets its turn behind pipelining clients of the proxy',
-    edits: [['proxy/window.js', 'this.#largeBytes < WINDOW_BYTES', 'this.#followerCount === 0']],
+    what: "the proxy keeps the charge of a client's large request, which in the end blocks others",
+    edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
   },
   {
     name: 'cluster-switched',

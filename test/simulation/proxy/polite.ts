@@ -47,16 +47,19 @@ export class PoliteClient {
     const value = world.chance(0.5) ? 'v'.repeat(world.chance(0.2) ? 30_000 : 10) : null
     const startMs = world.nowMs
     this.isIdle = false
-    this.#send(key, value, (failure) => {
-      const tookMs = world.nowMs - startMs
-      const error = failure ?? (tookMs > PATIENCE_MS ? `it took ${tookMs.toFixed(0)} ms` : null)
+    const judge = (error: string): void => {
+      if ((value !== null && mayLackNumber) || !health.isHealthySince(key, startMs)) return
+      const request = `${value === null ? 'get' : 'set'} ${key} at ${startMs.toFixed(1)}`
+      onWrong('a healthy shard serves polite clients', `${this.#name}: ${request}: ${error}`)
+    }
+    const { replyCount } = this
+    world.after(PATIENCE_MS, () => {
+      if (this.replyCount === replyCount) judge(`no reply within ${PATIENCE_MS} ms`)
+    })
+    this.#send(key, value, (error) => {
       this.isIdle = true
       this.replyCount++
-      const isExcused = value !== null && mayLackNumber
-      if (error !== null && !isExcused && health.isHealthySince(key, startMs)) {
-        const request = `${value === null ? 'get' : 'set'} ${key} at ${startMs.toFixed(1)}`
-        onWrong('a healthy shard serves polite clients', `${this.#name}: ${request}: ${error}`)
-      }
+      if (error !== null) judge(error)
       world.after(world.between(0, 400), () => this.#next())
     })
   }

@@ -30,6 +30,7 @@ import { Streamer } from './streamer.ts'
 export const PROXY_SEEDS = { first: 14, step: 16 } as const
 
 const ROUNDS = 6
+const HEALTHY_MS = 8_000
 const HEAL_MS = 60_000
 /** Simulated elections take twice as long as real ones. */
 const CALM_TIMEOUT_MS = 15_000
@@ -146,11 +147,12 @@ export class ProxyRun {
     const polite = await this.#startPoliteClients()
     const outageRound = !this.#isCalm && world.chance(0.5) ? world.integer(1, ROUNDS) : 0
     for (let round = 1; round <= ROUNDS; round++) {
-      this.#drawNeighbours()
+      this.#drawNeighbours(0.1)
       if (round === outageRound) await this.#outageWithSecondCluster()
       await (this.#isCalm ? this.#calmRound(round) : this.#harshRound())
     }
     heal(cluster)
+    await this.#healthyRound()
     for (const client of [...clients, ...streamers, ...polite]) client.isStopped = true
     const areIdle = () => [...streamers, ...polite].every(({ isIdle }) => isIdle)
     await this.#until('replies', areIdle)
@@ -184,15 +186,24 @@ export class ProxyRun {
     ]
   }
 
-  #drawNeighbours(): void {
+  /** Faults excuse errors, so the neighbours also get a period without any. */
+  async #healthyRound(): Promise<void> {
+    const cluster = this.#cluster
+    const isHealthy = (key: string) => this.#health.isHealthySince(key, cluster.world.nowMs - 100)
+    await this.#until('healthy shards', () => POLITE_KEYS.every(isHealthy))
+    this.#drawNeighbours(0.7)
+    await cluster.pass(HEALTHY_MS)
+  }
+
+  #drawNeighbours(ratio: number): void {
     const { world } = this.#cluster
-    if (world.chance(0.2)) {
+    if (world.chance(ratio)) {
       this.#count('greedy clients')
       // The largest flood needs more sequence numbers than a session has.
       if (world.chance(0.1)) this.#neighbours.flood(48, 256)
       else this.#neighbours.flood(world.integer(1, 6), 200)
     }
-    if (world.chance(0.2)) {
+    if (world.chance(ratio)) {
       this.#count('stalled clients')
       this.#neighbours.stall(world.integer(2, 8), 40)
     }
