@@ -34,6 +34,9 @@ export class Call implements Retryable {
   lastFailure: Failure | null = null
   /** When its backoff ends. */
   dueMs = 0
+  /** Its neighbours in `PendingCalls`. */
+  older: Call | null = null
+  newer: Call | null = null
 
   constructor(
     request: Request,

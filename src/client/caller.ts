@@ -25,6 +25,7 @@ import { errorOf, type Failure, failureOf, mismatchOf } from './failures.ts'
 import type { RawItem } from './item-collector.ts'
 import { LoginError } from './login.ts'
 import { onAbort } from './on-abort.ts'
+import { PendingCalls } from './pending-calls.ts'
 import { type Request, UNEXPECTED } from './requests.ts'
 
 /** Limits on the count and size of pending calls; further calls fail with `busy`. */
@@ -49,8 +50,7 @@ export class Caller implements RouteOwner, AttemptOwner {
   readonly #ownerOf: OwnerOf
   readonly #route: Route
   readonly #alarm: Alarm
-  readonly #calls = new Set<Call>()
-  #bytes = 0
+  readonly #calls = new PendingCalls()
   /** Per lane, the calls in the state `waiting`, in call order. */
   #waiting: Record<LaneName, Call[]> = { reads: [], writes: [] }
   #backingOff: Call[] = []
@@ -113,13 +113,12 @@ export class Caller implements RouteOwner, AttemptOwner {
       reject(errorOf(request, { code: 'aborted', why: 'aborted before it was sent' }, true))
       return false
     }
-    if (this.#calls.size >= CALLS_MAX || this.#bytes + call.bytes > CALL_BYTES_MAX) {
-      const why = `${this.#calls.size} calls of ${this.#bytes} bytes are already pending: await some first`
+    if (this.#calls.size >= CALLS_MAX || this.#calls.bytes + call.bytes > CALL_BYTES_MAX) {
+      const why = `${this.#calls.size} calls of ${this.#calls.bytes} bytes are already pending: await some first`
       reject(errorOf(request, { code: 'busy', why }))
       return false
     }
     this.#calls.add(call)
-    this.#bytes += call.bytes
     if (signal) call.forgetSignal = onAbort(signal, () => this.#abort(call))
     this.#alarm.schedule(Math.min(call.deadlineMs, nowMs + SUSPECT_MS), nowMs)
     return true
@@ -383,10 +382,10 @@ export class Caller implements RouteOwner, AttemptOwner {
   }
 
   #end(call: Call): void {
+    if (call.state === 'settled') return
     call.become('settled')
     if (call.number) release(call.number)
     call.forgetSignal?.()
-    this.#bytes -= call.bytes
     this.#calls.delete(call)
     if (this.#calls.size > 0) return
     this.#waiting = { reads: [], writes: [] }
