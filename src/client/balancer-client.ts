@@ -80,10 +80,9 @@ export function query(
           if (text.length > ANSWER_BYTES_MAX) fail(`does not speak this protocol`)
           return
         }
-        const kind = errorReplyOf(lines[0] ?? '')?.kind
-        if (kind === 'connectionsFull' || kind === 'unknownCommand') {
-          return fail(`answered ${lines[0]}`)
-        }
+        const { kind, message } = errorReplyOf(lines[0] ?? '') ?? {}
+        const isExplained = kind === 'unknownCommand' && message !== lines[0]
+        if (kind === 'connectionsFull' || isExplained) return fail(`answered ${lines[0]}`)
         const { isLocal = isLoopback(address.host), localHost } = stream
         finish()
         if (kind === 'denied') return reject(deniedBy(where, lines[0] ?? ''))
