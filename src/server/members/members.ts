@@ -170,12 +170,14 @@ export class Members {
     return this.#healthOf(id).isLive
   }
 
-  /** Members whose process runs, although it may be too busy loading data to answer the leader. */
+  /** Whether a member's process runs, although a slow disk may keep it from answering the leader. */
+  isRunning(id: ServerId): boolean {
+    const isRegistered = (server: Registration) => server.id === id && server.silentMs < SILENT_MS
+    return this.isLive(id) || this.#registeredNow().some(isRegistered)
+  }
+
   get runningCount(): number {
-    const registered = this.#registeredNow().filter(({ silentMs }) => silentMs < SILENT_MS)
-    return this.#raft.config.members.filter(({ id }) => {
-      return this.#healthOf(id).isLive || registered.some((server) => server.id === id)
-    }).length
+    return this.#raft.config.members.filter(({ id }) => this.isRunning(id)).length
   }
 
   /** Members below this version, including those that are down and may return with any version. */

@@ -113,6 +113,7 @@ export class ShardRouter implements CrossShardRouter {
       ...{ clock: io.clock, self: self.id, replica, send, flush, own: place.index },
       gossip: this.gossip,
       plan: () => this.#plan,
+      requestTimeoutMs: options.requestTimeoutMs,
       zones: options.zones,
       hasBalancer: options.hasBalancer,
     })

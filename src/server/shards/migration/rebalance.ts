@@ -30,8 +30,8 @@ import { type ReshardResult, WHY_NO_BALANCER } from './reshard.ts'
 
 /** How long shards may be uneven: a server may be restarting, or about to join. */
 const GRACE_MS = { urgent: 500, otherwise: 10_000 } as const
-/** A server that is not ready within this time stays in its shard. */
-const READY_MS = 5_000
+/** A server stays in its shard if it is not ready this long after its requests have timed out. */
+const READY_MS = 3_000
 /** How often `prepare` is repeated. The server holds new requests only while that continues. */
 const PREPARE_MS = 250
 /** A batch ends if none of its servers has arrived for this long. */
@@ -40,6 +40,7 @@ const TRANSIT_MS = 15_000
 export interface RebalancerOptions {
   readonly clock: Clock
   readonly self: ServerId
+  readonly requestTimeoutMs: number
   readonly own: number
   readonly replica: Replica
   readonly gossip: Pick<Gossip, 'views' | 'isLive'>
@@ -118,7 +119,9 @@ export class Rebalancer {
     const [plan, zones] = [this.#options.plan(), this.#options.zones()]
     return gossip.views.map((view, shard) => {
       const { members = [], leader = null, state = null } = view ?? {}
-      const live = members.filter(({ id }) => (shard === own ? replica.members : gossip).isLive(id))
+      const live = members.filter(({ id }) => {
+        return shard === own ? replica.members.isRunning(id) : gossip.isLive(id)
+      })
       const servers = live.map(({ id, sip, voter: isVoter }) => {
         return { id, zone: zones.get(id) ?? sip, isVoter, isFixed: (leader ?? id) === id }
       })
@@ -224,21 +227,26 @@ export class Rebalancer {
     if (!hasBalancer()) return WHY_NO_BALANCER
     // The removal checks this too, but by then the server would be holding its clients' requests.
     const voters = voterIds(replica.raft.config).filter((other) => other !== id)
-    const liveCount = voters.filter((other) => replica.members.isLive(other)).length
+    const { members } = replica
+    // A slow reply must not undo a move that has begun.
+    const isBegun = this.#leaving?.id === id
+    const isLive = (other: ServerId) => (isBegun ? members.isRunning(other) : members.isLive(other))
+    const liveCount = voters.filter(isLive).length
     const isSafe = liveCount >= Math.max(this.#sizeMin, quorumSize(voters.length))
     return isSafe ? null : 'too few other servers are reachable'
   }
 
   /** @returns what the move is waiting for. */
   #start(id: ServerId, shard: number): string {
-    const { clock, replica, self } = this.#options
+    const { clock, replica, self, requestTimeoutMs } = this.#options
     if (id === self) {
       replica.admin.transferLeadershipFrom(id, `moving to shard ${shard}`)
       return 'the server is the leader: transferring leadership first'
     }
     if (!this.#leaving) {
       const nowMs = clock.monotonicMs()
-      this.#leaving = { id, shard, untilMs: nowMs + READY_MS, isReady: false, sentMs: nowMs }
+      const untilMs = nowMs + requestTimeoutMs + READY_MS
+      this.#leaving = { id, shard, untilMs, isReady: false, sentMs: nowMs }
       this.#send(id, 'prepare')
     }
     return 'the server is finishing its in-flight requests'
@@ -247,11 +255,13 @@ export class Rebalancer {
   #advance(leaving: Leaving, nowMs: number): void {
     const { replica } = this.#options
     const { id, untilMs, isReady, shard } = leaving
-    if (memberOf(replica.raft.config, id) && this.#whyNot(id, shard) !== null) this.#leaving = null
+    // Once its removal is proposed, the server must learn where to go, however long the commit takes.
+    const isMember = memberOf(replica.raft.config, id) !== undefined
+    if (isMember && this.#whyNot(id, shard) !== null) this.#leaving = null
     else if (isReady && replica.admin.removeForReassignment(id)) {
       this.#send(id, 'done', shard)
       this.#leaving = null
-    } else if (nowMs > untilMs) this.#leaving = null
+    } else if (nowMs > untilMs && (isMember || !isReady)) this.#leaving = null
     else if (nowMs - leaving.sentMs >= PREPARE_MS) {
       leaving.sentMs = nowMs
       this.#send(id, 'prepare')

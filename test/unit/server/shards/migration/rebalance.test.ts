@@ -1,4 +1,4 @@
-/** When the leader of shard 0 decides to move servers. */
+/** Moves of servers between shards, when disks are slow. */
 import { expect, test } from 'vitest'
 import { PROTOCOL } from '../../../../../src/protocol/cluster/versions.ts'
 import {
@@ -27,7 +27,11 @@ function firstMoveMs(others: string[]): number | null {
     own: 0,
     replica: {
       raft: { role: 'leader', config },
-      members: { isLive: (id: string) => id < 'c' || nowMs % 4_000 < 3_000 },
+      // Their disks are so slow that they never answer within an election timeout.
+      members: {
+        isLive: (id: string) => id === 'a',
+        isRunning: (id: string) => id < 'c' || nowMs % 4_000 < 3_000,
+      },
       admin: { changeConfig },
     },
     gossip: { views, isLive: () => true },
@@ -45,4 +49,36 @@ test('a shard that is too small to accept writes gets a server although others f
 
 test('shards that are merely uneven wait until the servers are steady', () => {
   expect(firstMoveMs(['x', 'y'])).toBeNull()
+})
+
+test('a move outlasts slow requests, a silent follower and a slow commit', () => {
+  let nowMs = 0
+  const all = membersOf('a', 'b', 'c')
+  const config = { members: all, floor: 3, protocol: PROTOCOL }
+  const steps = new Set<string>()
+  const removeForReassignment = () => {
+    config.members = all.slice(0, 2)
+    return nowMs >= 20_000
+  }
+  const rebalancer = new Rebalancer({
+    clock: { monotonicMs: () => nowMs },
+    self: 'a',
+    own: 1,
+    requestTimeoutMs: 10_000,
+    replica: {
+      raft: { role: 'leader', config },
+      members: { isLive: () => nowMs < 1_000, isRunning: () => true },
+      admin: { removeForReassignment },
+    },
+    gossip: { views: [{ group: 'g', leader: 'x', members: membersOf('x') }] },
+    hasBalancer: () => true,
+    send: ({ step }: { step: string }) => steps.add(step),
+    flush: () => {},
+  } as unknown as RebalancerOptions)
+  rebalancer.reassign('c', 0)
+  for (; nowMs < 30_000; nowMs += 100) {
+    if (nowMs === 9_000) rebalancer.receive({ type: 'release', from: 'c', to: 'a', step: 'ready' })
+    rebalancer.poll()
+  }
+  expect([...steps]).toEqual(['prepare', 'done'])
 })
