@@ -343,7 +343,7 @@ describe('retries', () => {
     expect(call.isOver).toBe(false)
     await cluster.advance(1)
     expect([call.isOver, call.error]).toEqual([true, undefined])
-    expect(follower.requests).toHaveLength(1)
+    expect(follower.calls).toHaveLength(1)
     await end(played)
   })
 
@@ -447,7 +447,7 @@ describe('retries', () => {
     expect((call.error as StoreError).message).toMatch(
       /^set k: not stored: no leader, says server host:1\d: try again later \(tried for 40\d\d of 5000 ms: too little time is left for another attempt\)$/,
     )
-    expect([...leader.requests, ...follower.requests]).toHaveLength(2)
+    expect([...leader.calls, ...follower.calls]).toHaveLength(2)
     await cluster.advance(1_000)
     await end(played)
   })
@@ -620,7 +620,7 @@ describe('timeouts and abort signals', () => {
     expect(String(read.value)).toBe('read')
     expect(write.isOver).toBe(false)
     await cluster.run(client.set('other', ''))
-    expect(follower.requests.map((request) => request.split(' ')[1])).toEqual(['read', 'other'])
+    expect(follower.calls.map((request) => request.split(' ')[1])).toEqual(['read', 'other'])
     // It wakes: its answers count, and it gets calls again.
     leader.connection.send('STORED\r\n')
     await cluster.settle()
@@ -682,7 +682,7 @@ describe('timeouts and abort signals', () => {
     await cluster.advance(1_000)
     expect([sent.isOver, unsent.isOver]).toEqual([false, true])
     expect(unsent.error).toBeUndefined()
-    expect(follower.requests).toEqual(['set unsent 0 0 0\r\n'])
+    expect(follower.calls).toEqual(['set unsent 0 0 0\r\n'])
     await cluster.advance(4_000)
     expect(sent.error).toMatchObject({ code: 'timeout', definite: false })
     await end(played)

@@ -160,6 +160,11 @@ export class FakeNode {
     this.answer = answer
   }
 
+  /** The requests without the status queries that a client sends while the leader is silent. */
+  get calls(): string[] {
+    return this.requests.filter((request) => request !== 'status')
+  }
+
   accept(connection: FakeConnection): void {
     this.connectCount++
     if (this.onConnect === 'refuses') return connection.lose('ECONNREFUSED')

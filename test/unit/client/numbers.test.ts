@@ -44,8 +44,7 @@ test('a server that is unresponsive for a second does not delay writes', async (
   const call = watch(client.incr('a'))
   await cluster.advance(1_100)
   expect(call).toEqual({ isOver: true, value: 1n })
-  const calls = follower.requests.filter((request) => request !== 'status')
-  expect(calls).toEqual(['once 513 1 0 incr a 1'])
+  expect(follower.calls).toEqual(['once 513 1 0 incr a 1'])
 })
 
 test('a write with an unknown outcome is retried', async () => {
