@@ -430,8 +430,8 @@ describe('retries', () => {
 
   /** As a server that has no leader: it waits for one. */
   function refuseLate({ cluster, leader, follower }: Played, afterMs: number): void {
-    leader.answer = (_, connection) => {
-      cluster.io.timers.after(afterMs, () => connection.send(NO_LEADER))
+    leader.answer = (request, connection) => {
+      if (request !== 'status') cluster.io.timers.after(afterMs, () => connection.send(NO_LEADER))
       return null
     }
     follower.answer = leader.answer
