@@ -11,7 +11,7 @@ export interface PlacedServer {
   readonly zone: string
   /** A voter moves only if no other server spreads the zones as well. */
   readonly isVoter?: boolean
-  /** It cannot move: it leads its shard, or that shard has no leader. */
+  /** It cannot move: it leads its shard, does not answer the leader, or there is no leader. */
   readonly isFixed?: boolean
 }
 

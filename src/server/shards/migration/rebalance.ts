@@ -123,7 +123,10 @@ export class Rebalancer {
         return shard === own ? replica.members.isRunning(id) : gossip.isLive(id)
       })
       const servers = live.map(({ id, sip, voter: isVoter }) => {
-        return { id, zone: zones.get(id) ?? sip, isVoter, isFixed: (leader ?? id) === id }
+        // A server that does not answer its leader would never be ready to leave.
+        const isSilent = shard === own && !replica.members.isLive(id)
+        const isFixed = (leader ?? id) === id || isSilent
+        return { id, zone: zones.get(id) ?? sip, isVoter, isFixed }
       })
       // A shard that is being retired needs only enough servers to migrate its keys.
       if (plan && !plan.isHeld && shard >= plan.firsts.length)

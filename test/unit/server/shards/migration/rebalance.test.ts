@@ -27,9 +27,9 @@ function firstMoveMs(others: string[]): number | null {
     own: 0,
     replica: {
       raft: { role: 'leader', config },
-      // Their disks are so slow that they never answer within an election timeout.
+      // Two have disks so slow that they never answer within an election timeout.
       members: {
-        isLive: (id: string) => id === 'a',
+        isLive: (id: string) => id < 'c',
         isRunning: (id: string) => id < 'c' || nowMs % 4_000 < 3_000,
       },
       admin: { changeConfig },
