@@ -123,7 +123,7 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
     return this.state !== 'open' && this.state !== 'connecting'
   }
 
-  /** Since when the server has been silent; null if it owes no reply. */
+  /** Since when the server has been silent; null if no reply is outstanding. */
   get silentSinceMs(): number | null {
     if (this.state === 'connecting') return this.startedMs
     return this.#sent.length > this.#head ? this.#progressMs : null
