@@ -149,13 +149,18 @@ export class ShardTable {
     return isMoved
   }
 
-  /** Adds a server reported by a load balancer, until the shard's own configuration is known. */
+  /**
+   * Adds a server reported by a load balancer, until the shard's own configuration is known. While
+   * the shard has no known leader, corrects the address: a recovered group logs a placeholder first.
+   */
   hint({ cluster: group, hport: _, zone: __, ...address }: Neighbour): boolean {
     const shard = shardOfGroup(group)
     const before = this.view(shard)
     const known = before && isSuccessor(group, before.group) ? null : before
+    if (known?.members.some(({ id }) => id === address.id)) {
+      return known.leader === null && this.setAddress(address.id, address.sip, address.sport)
+    }
     if (known && known.configIndex > 0) return false
-    if (known?.members.some(({ id }) => id === address.id)) return false
     const members = [...(known?.members ?? []), { ...address, voter: true }]
     const nothing = { term: 0, leader: null, configIndex: 0, state: null, stateIndex: 0, flush: 0 }
     if (!known) return this.learn({ group, members, ...nothing })

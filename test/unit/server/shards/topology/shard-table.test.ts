@@ -112,6 +112,16 @@ describe('the members', () => {
     expect(table.shardOf('b')).toBe(null)
     expect(table.hint({ ...address, cluster: 'c-1' })).toBe(false)
   })
+
+  test('get the address that a load balancer reports while their shard has no known leader', () => {
+    const table = tableWith(view({ members: [member('a', 1)] }))
+    const { voter: _, ...address } = member('a')
+    expect(table.hint({ ...address, cluster: 'c-1' })).toBe(false)
+    table.leaderGone(1)
+    expect(table.hint({ ...address, cluster: 'c-1' })).toBe(true)
+    expect(table.addresses().get('a')).toEqual({ host: 'a', port: 6001 })
+    expect(table.hint({ ...address, cluster: 'c-1' })).toBe(false)
+  })
 })
 
 describe('a recovered shard', () => {
