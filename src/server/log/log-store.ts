@@ -756,7 +756,6 @@ export class LogStore {
 
   /** Starts a segment with `entries`, which are either new or a rewrite of the log's tail. */
   async #startSegment(entries: readonly LogEntry[]): Promise<void> {
-    if (this.#preallocation) await this.#awaitPreallocation(this.#preallocation)
     const { disk, directory, clusterId, group } = this.#options
     const sequence = (this.#segments.at(-1)?.sequence ?? 0) + 1
     const path = `${directory}/${segmentName(sequence)}`
@@ -767,6 +766,8 @@ export class LogStore {
     const firstLine = encodeSegmentHeader(header)
     const chunks = [firstLine, ...coalesce(entries)]
     const file = await this.withRoom(() => this.#createSegment(path, chunks))
+    // Only now, so that a rotation does not wait for two syncs in sequence.
+    if (this.#preallocation) await this.#awaitPreallocation(this.#preallocation)
     await this.withRoom(() => disk.rename(`${path}.tmp`, path))
     await disk.syncDirectory(directory)
     const durableFile = await disk.open(path, { create: false, isDurable: true })

@@ -116,6 +116,26 @@ describe('preallocated space in the newest segment', () => {
     }
   })
 
+  test('delays only the renaming of the next segment, not its creation', async () => {
+    const { harness, mutations } = await opened()
+    let release = (): void => {}
+    harness.disk.onMutation = (mutation) => {
+      mutations.push(mutation)
+      if (isRoom(mutation)) release = harness.disk.hold('write')
+    }
+    harness.append(400)
+    await settle()
+    const ended = harness.log.endSegment()
+    await settle()
+    const kinds = () => mutations.map(({ kind }) => kind)
+    expect(kinds()).toContain('create')
+    expect(kinds()).not.toContain('rename')
+    release()
+    await ended
+    expect(kinds()).toContain('rename')
+    await harness.checkRead(1, 1)
+  })
+
   test('is neither corruption nor a torn tail, to startup and to offline readers', async () => {
     const { harness } = await opened()
     harness.append(400, 10)
