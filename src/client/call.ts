@@ -74,6 +74,8 @@ export interface AttemptOwner {
   ): boolean
   /** A reply to a numbered write that was also sent elsewhere, or is about to be. */
   onLateReply(call: Call, line: string, items: readonly RawItem[]): void
+  /** The reply to a read was not confirmed. */
+  onDiscarded(call: Call): void
 }
 
 /** An attempt is `superseded` if its call moved on after it was sent, and before its reply. */
@@ -103,6 +105,18 @@ export class Attempt extends ItemCollector implements Exchange {
     const { state, call } = this
     if (state !== 'superseded') return state !== 'ended'
     return call.number !== null && call.number === this.#number && call.state !== 'settled'
+  }
+
+  get needsConfirmation(): boolean {
+    const { isRead, isLocal, verb } = this.call.request
+    return isRead && !isLocal && verb !== 'stats'
+  }
+
+  onDiscarded(): void {
+    const { call, state } = this
+    call.outstandingCount--
+    this.state = 'ended'
+    if (state === 'sent') this.#owner.onDiscarded(call)
   }
 
   writeTo(output: RequestOutput, nowMs: number): void {

@@ -16,6 +16,7 @@ import { backoffMs } from './backoff.ts'
 import { Attempt, type AttemptOwner, Call } from './call.ts'
 import type { ConnectionLoss, Exchange, ServerConnection } from './cluster/connection.ts'
 import type { Directory } from './cluster/directory.ts'
+import { ReadCounts } from './cluster/read-gate.ts'
 import { afterRefusal, isInDoubt, isTooLate, mayRepeat, noteRefusal } from './cluster/retry.ts'
 import { Route, type RouteOwner, STALL_MS, SUSPECT_MS } from './cluster/route.ts'
 import { release, type WriteSequencer } from './cluster/sequencer.ts'
@@ -45,6 +46,7 @@ export type OwnerOf = (key: string, shard: number | null) => Caller
 
 export class Caller implements RouteOwner, AttemptOwner {
   readonly ordersWrites = false
+  readonly readCounts = new ReadCounts()
   readonly numbers: WriteSequencer
   readonly #io: Io
   readonly #ownerOf: OwnerOf
@@ -262,6 +264,10 @@ export class Caller implements RouteOwner, AttemptOwner {
     call.resolve(result)
   }
 
+  onDiscarded(call: Call): void {
+    this.#resend([call])
+  }
+
   /** The write's sequence number is consumed, and none of its attempts took effect. */
   #redirect(call: Call, failure: Failure, shard: number | null): void {
     const owner = this.#ownerOf(call.request.key, shard)
@@ -272,6 +278,10 @@ export class Caller implements RouteOwner, AttemptOwner {
   }
 
   // ---------------------------------------------------------------- connections
+
+  connectVoters(nowMs: number): void {
+    this.#route.servers.connectVoters(nowMs)
+  }
 
   onOpen(): void {}
 
@@ -417,7 +427,7 @@ export class Caller implements RouteOwner, AttemptOwner {
   }
 }
 
-/** The other exchanges of a connection are requests for a session. */
+/** The other exchanges of a connection are the route's own requests. */
 function attemptsIn(exchanges: readonly Exchange[]): Attempt[] {
   return exchanges.filter((exchange) => exchange instanceof Attempt)
 }

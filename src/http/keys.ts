@@ -127,7 +127,7 @@ class Keys {
     if (why !== null) return call.fail('notRead', why)
     const items = store.localView.itemsFor(call.parameter)
     const needsNoBarrier = isLocal && !store.isExpiryOverdue
-    if (items && (needsNoBarrier || store.canReadNow())) return this.#answer(call, items)
+    if (items && (needsNoBarrier || store.canReadNow(call.client))) return this.#answer(call, items)
     whenReadable(store, call.parameter, call.client, (result) => this.#answer(call, result))
   }
 

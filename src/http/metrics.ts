@@ -162,6 +162,12 @@ function writeRequests(out: Exposition, { metrics, info }: Replica): void {
     "Latency of writes by this server's clients, from arrival to outcome.",
     metrics.writeTimes,
   )
+  const confirmed = Object.entries(metrics.readsConfirmedBy).map(([who, count]): Sample => {
+    return [{ confirmed_by: who }, count]
+  })
+  const reads =
+    'Linearizable reads, by who confirmed the leader. Reads that arrive together count once.'
+  out.add('counter', 'raftcached_reads_total', reads, confirmed)
   out.histogram('raftcached_log_sync_seconds', 'Latency of log syncs.', info.logSyncTimes)
   const reasons = Object.entries(metrics.refused) as [RefusalReason, number][]
   const refused = reasons.map(([reason, count]): Sample => [{ reason }, count])

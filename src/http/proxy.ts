@@ -31,7 +31,7 @@ export async function withProxyHttp(proxy: ProxyServer, parts: ListenParts) {
 }
 
 export function proxyMetricsText(proxy: ProxyFacts): string {
-  const { reads, writes, retryCount, failedCount, unknownCount, stats } = proxy.metrics
+  const { reads, writes, readCounts, retryCount, failedCount, unknownCount, stats } = proxy.metrics
   const out = new Exposition()
   const isReady = proxy.whyNotReady === null
   out.gauge(
@@ -57,6 +57,20 @@ export function proxyMetricsText(proxy: ProxyFacts): string {
   )
   out.histogram('raftcached_proxy_read_seconds', 'Read latency, including retries.', reads)
   out.histogram('raftcached_proxy_write_seconds', 'Write latency, including retries.', writes)
+  out.add(
+    'counter',
+    'raftcached_proxy_reads_total',
+    'Linearizable reads, by who confirmed the leader: the proxy in one round trip, or the server.',
+    [
+      [{ confirmed_by: 'client' }, readCounts.byClient],
+      [{ confirmed_by: 'server' }, readCounts.byServer],
+    ],
+  )
+  out.counter(
+    'raftcached_proxy_discarded_reads_total',
+    'Replies that the proxy could not confirm, and read again.',
+    readCounts.discarded,
+  )
   out.counter(
     'raftcached_proxy_retries_total',
     'Attempts that failed and were repeated.',

@@ -12,6 +12,7 @@ import { hashOf } from '../protocol/key-hash.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { BinaryDecoder } from '../protocol/memcached/binary.ts'
 import { missPacket, type Packet } from '../protocol/memcached/binary-replies.ts'
+import { NOT_A_VOTER, SERVER_CONFIRMS } from '../protocol/memcached/client-confirmation.ts'
 import type { Discovered } from '../protocol/memcached/discovery.ts'
 import { FORMAT_ERROR } from '../protocol/memcached/replies.ts'
 import type { Request } from '../protocol/memcached/requests.ts'
@@ -343,6 +344,10 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         return replies.add(
           'SERVER_ERROR watches ended: this is a proxy, so connect to a server\r\n',
         )
+      case 'confirmReads':
+        return replies.add(`${SERVER_CONFIRMS}\r\n`)
+      case 'term':
+        return replies.add(`${NOT_A_VOTER}\r\n`)
       case 'shutdown':
         return replies.add(request.noreply ? '' : 'SERVER_ERROR: shutdown not enabled\r\n')
       case 'quit':

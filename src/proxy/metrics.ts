@@ -1,4 +1,5 @@
 /** The proxy's counters since it started. A request with several keys counts once per part. */
+import { ReadCounts } from '../client/cluster/read-gate.ts'
 import { Durations } from '../io/durations.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { Stats } from '../server/service/stats.ts'
@@ -8,6 +9,7 @@ export class ProxyMetrics {
   readonly stats = new Stats()
   readonly reads = new Durations()
   readonly writes = new Durations()
+  readonly readCounts = new ReadCounts()
   retryCount = 0
   /** Requests that failed without effect, and writes whose outcome is unknown. */
   failedCount = 0

@@ -29,6 +29,7 @@ export interface OperationOwner {
   onValuePart(operation: Operation, bytes: Buffer, start: number, end: number): void
   onReply(operation: Operation, line: string): void
   onLost(operation: Operation, why: string): void
+  onDiscarded(operation: Operation): void
 }
 
 /**
@@ -118,6 +119,10 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
     return this.link !== null && !mayRepeat(this)
   }
 
+  get needsConfirmation(): boolean {
+    return this.kind === 'read' && this.hash !== null && !this.text.startsWith('get-local ')
+  }
+
   isAwaited(link: ServerConnection): boolean {
     return this.link === link
   }
@@ -140,6 +145,11 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
   onReply(line: string): void {
     this.outstandingCount--
     if (this.link) this.owner?.onReply(this, line)
+  }
+
+  onDiscarded(): void {
+    this.outstandingCount--
+    if (this.link) this.owner?.onDiscarded(this)
   }
 
   /** @param isSent Whether the server may have received the request. */

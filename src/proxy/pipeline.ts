@@ -386,6 +386,12 @@ export class Pipeline implements OperationOwner {
     this.#advance(this.#context.io.clock.monotonicMs())
   }
 
+  onDiscarded(operation: Operation): void {
+    this.#endAttempt(operation)
+    this.#retry(operation, null, 0)
+    this.#advance(this.#context.io.clock.monotonicMs())
+  }
+
   // ---------------------------------------------------------------- deadlines
 
   /** When the timeout begins for an operation whose turn has come. */

@@ -1,5 +1,6 @@
 /** The routes of one login. All clients with the same user and password share them. */
 import { type Directory, keyOfShard } from '../client/cluster/directory.ts'
+import type { ReadCounts } from '../client/cluster/read-gate.ts'
 import { type Login, LoginError, withLogin } from '../client/login.ts'
 import { ownerOfHash } from '../client/placing.ts'
 import { type Io, TLS_WANTED } from '../io/io.ts'
@@ -10,6 +11,7 @@ import type { Standby } from './standby.ts'
 export interface PoolOwner {
   readonly directory: Directory
   readonly standby: Standby
+  readonly metrics: { readonly readCounts: ReadCounts }
   readonly shards: readonly Pick<ShardStatus, 'ranges'>[]
   onReplies(): void
   /** A server refused the pool's login. The pool is closed. */
@@ -25,6 +27,7 @@ export class Pool implements SharedRouteOwner {
   readonly io: Io
   readonly directory: Directory
   readonly standby: Standby
+  readonly readCounts: ReadCounts
   /** Everyone who uses the pool. Each is called if a server refuses the login. */
   readonly users = new Set<() => void>()
   /** Whether a server has accepted the login. */
@@ -39,6 +42,7 @@ export class Pool implements SharedRouteOwner {
     this.io = withLogin(io, login)
     this.directory = owner.directory
     this.standby = owner.standby
+    this.readCounts = owner.metrics.readCounts
     this.#owner = owner
   }
 

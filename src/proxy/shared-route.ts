@@ -1,6 +1,7 @@
 /** A route that many clients share: those that wait for it, and the windows of its links. */
 import type { ConnectionLoss, ServerConnection } from '../client/cluster/connection.ts'
 import type { Directory } from '../client/cluster/directory.ts'
+import type { ReadCounts } from '../client/cluster/read-gate.ts'
 import { Route, type RouteOwner, STALL_MS } from '../client/cluster/route.ts'
 import { LANES, type LaneName } from '../client/cluster/servers.ts'
 import type { Io } from '../io/io.ts'
@@ -11,6 +12,7 @@ import { Window } from './window.ts'
 export interface SharedRouteOwner {
   readonly directory: Directory
   readonly standby: Standby
+  readonly readCounts: ReadCounts
   onReplies(): void
   /** @param error Why a link was closed. */
   onLinkLost(error: Error | null): void
@@ -26,6 +28,7 @@ export const SILENCE_MS_MAX = 3_000
 
 export class SharedRoute implements RouteOwner {
   readonly ordersWrites = true
+  readonly readCounts: ReadCounts
   readonly route: Route
   readonly windows: Readonly<Record<LaneName, Window>>
   usedMs: number
@@ -40,6 +43,7 @@ export class SharedRoute implements RouteOwner {
   constructor(io: Io, position: ShardPosition, owner: SharedRouteOwner) {
     this.#io = io
     this.#owner = owner
+    this.readCounts = owner.readCounts
     this.usedMs = io.clock.monotonicMs()
     this.route = new Route(io, owner.directory, position, this)
     this.windows = { reads: new Window(io), writes: new Window(io) }
@@ -74,13 +78,20 @@ export class SharedRoute implements RouteOwner {
 
   /** Asks for a link to each voter, for the kinds of requests that the clients have sent. */
   prepareFailover(): void {
+    for (const name of LANES) if (this.#isUsed[name]) this.#wantVoters(name)
+  }
+
+  connectVoters(): void {
+    this.#wantVoters('reads')
+    this.#owner.standby.run()
+  }
+
+  #wantVoters(name: LaneName): void {
     const { servers } = this.route
-    for (const name of LANES.filter((each) => this.#isUsed[each])) {
-      for (const lane of servers.unconnectedVoters(name)) {
-        this.#owner.standby.want(lane, (nowMs) => {
-          return this.#isClosed || lane.connection ? null : servers.connect(lane, nowMs)
-        })
-      }
+    for (const lane of servers.unconnectedVoters(name)) {
+      this.#owner.standby.want(lane, (nowMs) => {
+        return this.#isClosed || lane.connection ? null : servers.connect(lane, nowMs)
+      })
     }
   }
 

@@ -1,5 +1,6 @@
 /**
- * Opens links to the voters that do not lead, so that a failover costs no login.
+ * Opens links to the voters that do not lead, so that they can confirm reads and a failover costs no
+ * login.
  *
  * A server verifies one hashed password at a time, in about 0.1 s. So only one link per server is
  * being opened at a time, and the login of a new client waits behind at most one other.

@@ -45,6 +45,31 @@ export const CANARIES: readonly Canary[] = [
     edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
   },
   {
+    name: 'reads-old-probe',
+    what: "a voter's reply confirms reads that began after it was asked",
+    edits: [
+      ['client/cluster/term-probes.js', 'Math.max(covered, requestCount)', 'requestCount + 3'],
+    ],
+  },
+  {
+    name: 'reads-non-voter',
+    what: "a learner's reply counts toward the quorum that confirms a read",
+    edits: [
+      ['server/replica/replica.js', 'if (!isVoter || log.needsRepair', 'if (log.needsRepair'],
+      [
+        'server/requests/delegation.js',
+        'ids.flatMap((id) =>',
+        'leader.config.members.flatMap(({ id }) =>',
+      ],
+      ['client/cluster/status-reply.js', 'own.filter(({ voter }) => voter)', 'own'],
+    ],
+  },
+  {
+    name: 'reads-delivered-early',
+    what: 'a client delivers a value before the voters have confirmed it',
+    edits: [['client/cluster/read-gate.js', 'if (number <= probes.confirmedCount)', 'if (true)']],
+  },
+  {
     name: 'cluster-switched',
     what: 'a client follows a load balancer to another cluster',
     edits: [['client/cluster/identity.js', '2 * knownCount > this.#addresses.size', 'true']],

@@ -9,6 +9,7 @@ import { scaleDown } from './faults/scale-down.ts'
 import { setClocks } from './faults/set-clocks.ts'
 import type { Setting } from './faults/setting.ts'
 import { loadSlowly } from './faults/slow-loading.ts'
+import { strandReaders } from './faults/stranded-readers.ts'
 import { silenceNames } from './faults/unanswered-names.ts'
 import type { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'
@@ -25,6 +26,7 @@ export type FaultKind =
   | 'greedy clients'
   | 'stalled clients'
   | 'second cluster'
+  | 'stranded readers'
 
 type DrawnKind =
   | 'kill'
@@ -223,6 +225,16 @@ export class Faults {
     this.#world.after(this.#world.between(500, 4_000), () => this.#next())
     if (this.#hasLeases) this.#askForLeases()
     if (this.#movesKeys) this.#moveKeys()
+  }
+
+  /** Adds a fault for the runs with readers.ts. */
+  startStranding(): void {
+    this.#world.after(this.#world.between(2_000, 12_000), () => {
+      if (this.#isStopped) return
+      this.#world.trace('!', () => 'stranded readers')
+      if (strandReaders(this.#setting)) this.#count('stranded readers')
+      this.startStranding()
+    })
   }
 
   /** Keeps a migration in progress for most of a sharded run. */

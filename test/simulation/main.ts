@@ -17,6 +17,7 @@ import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import { Command } from 'commander'
 import { CANARIES, type Canary, plant } from './canaries.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
+import { READER_SEEDS } from './readers.ts'
 import { SHARDS_EVERY, type SimulationResult, simulate } from './simulation.ts'
 
 const LAST_EVENTS = 80
@@ -126,7 +127,10 @@ async function findBugs(canaries: readonly Canary[]): Promise<number> {
   process.stdout.write('| bug | what | found after seeds | in | by |\n|---|---|---|---|---|\n')
   for (const canary of canaries) {
     const kind = { shards: needsShards(canary), proxy: canary.name.startsWith('proxy-') }
-    const seeds = { ...seedsFor(kind), count: BUG_SEEDS_MAX }
+    const seeds = {
+      ...(canary.name.startsWith('reads-') ? READER_SEEDS : seedsFor(kind)),
+      count: BUG_SEEDS_MAX,
+    }
     const { results, failed, seconds } = await runSeeds(seeds, plant(canary, COMPILED))
     const checker = failed?.violation?.split(':')[0] ?? ''
     if (failed === null) missedCount++

@@ -72,6 +72,8 @@ export class SimNetwork {
     spikeMs: 0,
     voteDelayMs: 0,
   }
+  /** The share of deliveries on streams that are split in two. */
+  splitRatio = 0.1
   /** `from>to` for each direction that is cut. */
   readonly cuts = new Set<string>()
   /** Extra delay of datagrams to these hosts. */
@@ -497,7 +499,8 @@ export class SimStream implements Stream {
       throw new Error(`${this.host.name} changed a buffer that a stream had not sent yet`)
     }
     const all = Buffer.concat(this.#queue)
-    const cut = all.length > 1 && world.chance(0.1) ? world.integer(1, all.length - 1) : all.length
+    const isSplit = all.length > 1 && world.chance(this.#network.splitRatio)
+    const cut = isSplit ? world.integer(1, all.length - 1) : all.length
     this.#queue = cut < all.length ? [all.subarray(cut)] : []
     this.#queuedBytes = all.length - cut
     if (cut > 0) peer.#deliver(all.subarray(0, cut))

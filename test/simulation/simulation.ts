@@ -43,6 +43,7 @@ import { describe, describeReply } from './operation.ts'
 import { Ownership } from './ownership.ts'
 import { Program } from './program.ts'
 import { isProxyRun, ProxyRun } from './proxy/proxy-run.ts'
+import { hasReaders, READER_HOSTS, Readers } from './readers.ts'
 import { KnownKeys } from './shards/known-keys.ts'
 import { MovingRun } from './shards/moving-run.ts'
 import { Turns } from './turns.ts'
@@ -78,6 +79,8 @@ const PLAIN_RATIO = 0.4
 const RELEASED_PROTOCOLS = [6, 10, 11]
 /** Fraction of seeds that enable lease reads. */
 const LEASE_RATIO = 0.5
+/** The same for seeds with readers, which confirm reads only without a lease. */
+const READERS_LEASE_RATIO = 0.15
 /** Fraction of seeds with a client that pipelines hundreds of sets. */
 const FILLER_RATIO = 0.3
 /** Fraction of seeds with a program that uses the client library. */
@@ -134,6 +137,7 @@ class Simulation {
   readonly #lifetimes: Lifetimes
   readonly #pipelines: DeepPipelines | null
   readonly #program: Program | null
+  readonly #readers: Readers | null
   readonly #watchers: Watchers | null
   readonly #faults: Faults
   readonly #evicting: Evicting | null
@@ -212,7 +216,8 @@ class Simulation {
     )
     for (const { host } of this.#servers) host.snapshotLoadMs = world.pick([0, 30, 500])
     for (const { host } of this.#servers) equip(host, this.#network, this.#hardware)
-    const mix: Mix = world.chance(PLAIN_RATIO) ? 'plain' : 'all'
+    // A flush would reset the readers' counters.
+    const mix: Mix = world.chance(PLAIN_RATIO) || hasReaders(seed) ? 'plain' : 'all'
     const countKeys = mix === 'all' ? world.integer(0, 1) : 0
     const keys = Array.from(
       { length: world.integer(2, 6) },
@@ -225,18 +230,26 @@ class Simulation {
       this.#network,
       this.#servers,
       this.#balancers,
-      [...clientNames, 'program', ...(hasWatchers(seed) ? [WATCHERS_HOST] : [])],
-      world.chance(LEASE_RATIO),
+      [
+        ...clientNames,
+        'program',
+        ...(hasWatchers(seed) ? [WATCHERS_HOST] : []),
+        ...(hasReaders(seed) ? READER_HOSTS : []),
+      ],
+      world.chance(hasReaders(seed) ? READERS_LEASE_RATIO : LEASE_RATIO),
       this.#limits.diskReserveBytes,
       isSharded,
     )
+    this.#readers = hasReaders(seed)
+      ? new Readers(world, this.#network, this.#servers, balancerNames)
+      : null
     this.#clients = clientNames.map(
       (name) =>
         new SimClient(
           world,
           this.#network,
           name,
-          this.#servers,
+          this.#readers && name === 'c1' ? [this.#readers.proxy] : this.#servers,
           balancerNames,
           keys,
           this.#history,
@@ -297,6 +310,7 @@ class Simulation {
       this.#couriers.check()
       this.#check()
       this.#watchers?.check()
+      this.#readers?.check()
       votes.checkPending()
       turns.check()
       failures.check(world.nowMs, this.#stats, this.#servers)
@@ -346,6 +360,7 @@ class Simulation {
     }
     for (const balancer of this.#balancers) balancer.startAfter(world.between(0, 500))
     this.#faults.start()
+    if (this.#readers) this.#faults.startStranding()
     await world.runUntil(FAULTS_MS)
 
     this.#faults.stop()
@@ -356,6 +371,7 @@ class Simulation {
     this.#couriers.isStopped = true
     if (this.#network.keyring) this.#network.keyring.isStopped = true
     if (this.#program) this.#program.isStopped = true
+    if (this.#readers) this.#readers.isStopped = true
     this.#limits.memoryBytes = Number.POSITIVE_INFINITY
     for (const { server } of this.#servers) server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
     world.trace('!', () => 'faults stop')

@@ -27,6 +27,51 @@ export interface Exchange extends ReplyHandler {
   readonly needsConnection?: boolean
   /** For an owner that handles the requests of a lost connection one by one. */
   onLost?(why: string, isSent: boolean): void
+  /** Whether it is a linearizable read. Its values must not be used before `onReply`. */
+  readonly needsConfirmation?: boolean
+  /** Called in place of `onReply` if such a read was not confirmed. It may be sent again at once. */
+  onDiscarded?(): void
+}
+
+/** A request of the cluster client itself, for `sendFirst`. Its reply is one line. */
+export class LineExchange implements Exchange {
+  readonly #text: string
+  readonly onReply: (line: string) => void
+
+  constructor(text: string, onReply: (line: string) => void) {
+    this.#text = text
+    this.onReply = onReply
+  }
+
+  /** It gives no reason to keep a connection. */
+  isAwaited(): boolean {
+    return false
+  }
+
+  writeTo(output: RequestOutput): void {
+    output.add(this.#text, null)
+  }
+
+  onValueStart(): void {
+    throw new ProtocolError('a value does not match its request')
+  }
+
+  onValuePart(): void {}
+
+  onStatistic(): void {}
+}
+
+/** Holds back the replies to exchanges that need confirmation; see read-gate.ts. */
+export interface ReplyGate {
+  /** The exchanges whose replies it holds, in order. */
+  readonly held: readonly Exchange[]
+  onReadsWritten(nowMs: number): void
+  /**
+   * Whether to deliver a reply now. If not, the gate delivers or discards it.
+   * @param number The position of its request on the connection, from 1.
+   */
+  passes(exchange: Exchange, line: string, number: number): boolean
+  close(): void
 }
 
 export interface ConnectionLoss {
@@ -75,6 +120,9 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
   hasSessions = true
   /** Whether it also knows `after`, numbered reads and `PEEK_FLAG`. */
   isCurrent = true
+  /** The number of requests that were written. */
+  requestCount = 0
+  gate: ReplyGate | null = null
   readonly #io: Io
   readonly #owner: ConnectionOwner
   readonly #stream: Stream
@@ -132,12 +180,13 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
   /** Whether no request needs this connection any more. */
   get isIdle(): boolean {
     const isAwaited = (exchange: Exchange | null) => exchange?.isAwaited(this)
-    return !this.#sent.some(isAwaited) && !this.#unsent.some(isAwaited)
+    const isAnyHeld = this.gate?.held.some(isAwaited)
+    return !isAnyHeld && !this.#sent.some(isAwaited) && !this.#unsent.some(isAwaited)
   }
 
-  /** The written requests whose replies have not arrived. */
+  /** The written requests whose replies have not been delivered. */
   get sent(): Exchange[] {
-    return this.#sent.slice(this.#head) as Exchange[]
+    return (this.gate?.held ?? []).concat(this.#sent.slice(this.#head) as Exchange[])
   }
 
   /** If not, `onReplies` tells when it may. */
@@ -181,6 +230,7 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
     this.state = state
     this.#sent = []
     this.#head = 0
+    this.gate?.close()
     this.#stream.destroy()
     this.#owner.onLost(this, { why: `server ${this.server} ${why}`, error, sent, unsent })
   }
@@ -210,17 +260,21 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
     if (!this.#owner.mayWrite(this, nowMs)) return
     const unsent = this.#unsent
     let at = 0
+    let needsConfirmation = false
     while (at < unsent.length && this.#isWritable) {
       const exchange = unsent[at++] as Exchange
       if (exchange.isAwaited(this)) this.#begin(exchange, nowMs)
+      needsConfirmation ||= exchange.needsConfirmation === true
       if (at === unsent.length || this.#chunkBytes + this.#text.length >= WRITE_BYTES) this.#write()
     }
     this.#unsent = at === unsent.length ? [] : unsent.slice(at)
+    if (needsConfirmation) this.gate?.onReadsWritten(nowMs)
   }
 
   #begin(exchange: Exchange, nowMs: number): void {
     if (this.#sent.length === this.#head) this.#progressMs = nowMs
     this.#sent.push(exchange)
+    this.requestCount++
     exchange.writeTo(this, nowMs)
   }
 
@@ -256,10 +310,23 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
     try {
       this.#parser.push(chunk)
     } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error
-      this.abandon(`does not speak this protocol: ${error.message}`)
+      this.#onReplyError(error)
     }
     this.#owner.onReplies(wasBlocked && !this.isLost)
+  }
+
+  /** Delivers a reply that the gate has held. */
+  deliver(exchange: Exchange, line: string): void {
+    try {
+      exchange.onReply(line)
+    } catch (error) {
+      this.#onReplyError(error)
+    }
+  }
+
+  #onReplyError(error: unknown): void {
+    if (!(error instanceof ProtocolError)) throw error
+    this.abandon(`does not speak this protocol: ${error.message}`)
   }
 
   onValueStart(header: ValueHeader): void {
@@ -283,7 +350,9 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
       this.#sent = this.#sent.slice(this.#head)
       this.#head = 0
     }
-    exchange.onReply(line)
+    const number = this.requestCount - (this.#sent.length - this.#head)
+    const gate = exchange.needsConfirmation ? this.gate : null
+    if (!gate || gate.passes(exchange, line, number)) exchange.onReply(line)
   }
 
   /** The exchange whose reply is arriving; null if the connection was closed in this chunk. */

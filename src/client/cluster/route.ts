@@ -8,6 +8,7 @@ import type { Io } from '../../io/io.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
 import type { ConnectionLoss, ConnectionOwner, ServerConnection } from './connection.ts'
 import type { Directory } from './directory.ts'
+import { type ReadCounts, ReadGate, type ReadGateOwner } from './read-gate.ts'
 import type { Refresher } from './refresher.ts'
 import { WriteSequencer } from './sequencer.ts'
 import { type Destination, type LaneName, Servers } from './servers.ts'
@@ -24,6 +25,9 @@ export interface RouteOwner {
    * and waits for a number where a route would send a write without one.
    */
   readonly ordersWrites: boolean
+  readonly readCounts: ReadCounts
+  /** Opens the missing read connections to the voters, which confirm reads (read-gate.ts). */
+  connectVoters(nowMs: number): void
   onOpen(connection: ServerConnection): void
   /** Requests that had to wait may be accepted now. */
   onRoom(): void
@@ -35,13 +39,15 @@ export interface RouteOwner {
   onClosed(): void
 }
 
-export class Route {
+export class Route implements ReadGateOwner {
   readonly position: ShardPosition
   readonly servers: Servers
   readonly numbers: WriteSequencer
   readonly refresher: Refresher
   /** The last reason why a server could not be used. */
   why: string | null = null
+  readonly counts: ReadCounts
+  readonly #io: Io
   readonly #directory: Directory
   readonly #owner: RouteOwner
   /** The version of the directory that `servers` reflects. */
@@ -50,6 +56,8 @@ export class Route {
   /** @param io Its streams log in. */
   constructor(io: Io, directory: Directory, position: ShardPosition, owner: RouteOwner) {
     this.position = position
+    this.counts = owner.readCounts
+    this.#io = io
     this.#directory = directory
     this.#owner = owner
     this.refresher = directory.refresherOf(position)
@@ -80,6 +88,7 @@ export class Route {
       probes: owner.ordersWrites,
       mayWrite: (connection, nowMs) => !needsSession || this.numbers.prepare(connection, nowMs),
       onOpen: (connection) => {
+        if (lane === 'reads') connection.gate = new ReadGate(this.#io, connection, this)
         this.servers.onOpen(connection)
         owner.onOpen(connection)
       },
@@ -114,6 +123,20 @@ export class Route {
     const isSecondBest = request.isLocal ? !connection : !this.servers.isLeader(connection)
     if (isSecondBest) this.refresher.soon()
     return connection
+  }
+
+  votersBeside(connection: ServerConnection): ServerConnection[] {
+    return this.servers.votersBeside(connection)
+  }
+
+  prepareVoters(connection: ServerConnection, nowMs: number): boolean {
+    const { servers } = this
+    if (servers.isLeader(connection)) this.#owner.connectVoters(nowMs)
+    return servers.hasQuorumWith(connection, nowMs - SUSPECT_MS)
+  }
+
+  onDeposed(): void {
+    this.refresher.soon()
   }
 
   /** Adds to the reason for a failure that this client has refused another cluster, if it has. */

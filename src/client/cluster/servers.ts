@@ -47,6 +47,8 @@ export function laneOf({ isRead }: Destination): LaneName {
 
 /** How long a server is avoided after it has stalled. */
 const AVOID_MS = 1_000
+/** The additional pause before `connectVoters` tries a server again: per failure, and at most. */
+const VOTER_PAUSE_MS = { step: 500, most: 30_000 } as const
 
 export class Servers {
   readonly #io: Io
@@ -183,6 +185,35 @@ export class Servers {
   /** The voters' lanes of this name that have no connection. */
   unconnectedVoters(name: LaneName): Lane[] {
     return this.#voters.map((server) => server[name]).filter(({ connection }) => !connection)
+  }
+
+  /** The other voters' read connections that accept requests. */
+  votersBeside(connection: ServerConnection): ServerConnection[] {
+    const open: ServerConnection[] = []
+    for (const { reads } of this.#voters) {
+      const other = reads.connection
+      if (other?.isOpen && other !== connection && other.acceptsRequests()) open.push(other)
+    }
+    return open
+  }
+
+  /**
+   * Whether this connection leads to the leader, and enough voters for a quorum are responsive.
+   * @param overdueMs A voter that has been silent since this time is not.
+   */
+  hasQuorumWith(connection: ServerConnection, overdueMs: number): boolean {
+    const isResponsive = ({ silentSinceMs }: ServerConnection) =>
+      (silentSinceMs ?? Number.POSITIVE_INFINITY) > overdueMs
+    const count = this.votersBeside(connection).filter(isResponsive).length
+    return this.isLeader(connection) && count > 0 && 2 * (count + 1) > this.#voters.length
+  }
+
+  /** Opens the voters' read connections. No request waits for them, so failures pause for long. */
+  connectVoters(nowMs: number): void {
+    for (const lane of this.unconnectedVoters('reads')) {
+      const pauseMs = Math.min(lane.failureCount * VOTER_PAUSE_MS.step, VOTER_PAUSE_MS.most)
+      if (nowMs >= lane.retryAtMs + pauseMs) this.connect(lane, nowMs)
+    }
   }
 
   onOpen(connection: ServerConnection): void {

@@ -58,4 +58,6 @@ export const SINCE = {
   lostServers: 12,
   /** The configuration records when its client addresses last changed. */
   membersVersion: 12,
+  /** Voters answer `term`, so that clients can confirm reads. */
+  clientConfirmation: 12,
 } as const

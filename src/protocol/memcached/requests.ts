@@ -9,6 +9,7 @@ import { shardToOpenIn } from '../commands/session-lines.ts'
 import { COMMANDS, type Operand } from '../commands/table.ts'
 import { canonicalExptime, canonicalUint32, canonicalUint64 } from '../numbers.ts'
 import type { Packet } from './binary-replies.ts'
+import { CONFIRMERS, type Confirmer } from './client-confirmation.ts'
 import { type FollowRequest, parseFollow } from './follow.ts'
 import type { KeyLine } from './key-line.ts'
 import {
@@ -91,6 +92,9 @@ export type Request =
       readonly packet?: Packet
     }
   | FollowRequest
+  /** See client-confirmation.ts. */
+  | { readonly kind: 'confirmReads'; readonly confirmer: Confirmer }
+  | { readonly kind: 'term' }
   /** From here to `backup`: cluster commands, which extend memcached's protocol. */
   | { readonly kind: 'cluster'; readonly question: 'get-servers' | 'status' }
   | {
@@ -167,6 +171,12 @@ export function parseLine(words: readonly string[]): Request | null {
       return parseMetaDebug(words)
     case 'mn':
       return answer('MN')
+    case 'term':
+      return { kind: 'term' }
+    case 'confirm-reads': {
+      const confirmer = CONFIRMERS.find((each) => each === words[1])
+      return confirmer ? { kind: 'confirmReads', confirmer } : answer(FORMAT_ERROR)
+    }
     case 'version':
       return answer(`VERSION ${PROTOCOL_VERSION}`)
     case 'stats':

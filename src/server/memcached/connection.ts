@@ -14,10 +14,15 @@ import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
+import {
+  clientConfirmsLine,
+  SERVER_CONFIRMS,
+} from '../../protocol/memcached/client-confirmation.ts'
 import { DUMPS, type Request } from '../../protocol/memcached/requests.ts'
 import { RequestDecoder, TOO_LARGE_LINE } from '../../protocol/memcached/text.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { Delegation } from '../requests/delegation.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
 import { ClientState } from '../requests/writes.ts'
@@ -36,7 +41,14 @@ import { Deadlines, keysToRead } from './deadlines.ts'
 import { answerDiscovery } from './discovery.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { pinningOf } from './pinned-reads.ts'
-import { answerGet, answerStats, requestCountOf, startRead, valueReply } from './read-commands.ts'
+import {
+  answerGet,
+  answerStats,
+  mayChangeItem,
+  requestCountOf,
+  startRead,
+  valueReply,
+} from './read-commands.ts'
 import { ReadQueue } from './read-queue.ts'
 import { encoderOf, type Framing, setsReply } from './reply-encoders.ts'
 import { ReplyQueue } from './reply-queue.ts'
@@ -402,6 +414,8 @@ export class Connection implements StreamHandler, Context {
       case 'backup':
       case 'shutdown':
         return this.replies.first !== null
+      case 'confirmReads': // no earlier read may be executed under the new delegation
+        return request.confirmer === 'client' && this.replies.first !== null
       case 'answer':
         return this.#access?.isRefusalDelayed === true
       default:
@@ -437,7 +451,18 @@ export class Connection implements StreamHandler, Context {
       case 'metaDebug':
       case 'packetGet':
       case 'packetTouch':
+        // The client may discard a reply that it confirms itself, and with it the news of a change.
+        if (this.client.delegation && mayChangeItem(request)) this.#setDelegation(null)
         return startRead(this.#readQueue(), request, this.#decoder.lineBytes)
+      case 'confirmReads': {
+        const delegation = request.confirmer === 'client' ? this.store.delegate() : null
+        this.#setDelegation(delegation)
+        return replies.add(
+          `${delegation ? clientConfirmsLine(delegation.terms) : SERVER_CONFIRMS}\r\n`,
+        )
+      }
+      case 'term':
+        return replies.add(`${this.store.termReply}\r\n`)
       case 'write':
         return this.#write(request)
       case 'sets':
@@ -538,6 +563,11 @@ export class Connection implements StreamHandler, Context {
     return this.isFastGetWaiting() || this.#reads?.isAnyWaiting() === true
   }
 
+  #setDelegation(delegation: Delegation | null): void {
+    this.#reads?.endInput() // later reads must not share the barrier of earlier reads
+    this.client.delegation = delegation
+  }
+
   #readQueue(): ReadQueue {
     this.#reads ??= new ReadQueue(this)
     return this.#reads
@@ -560,7 +590,7 @@ export class Connection implements StreamHandler, Context {
     const { store } = this
     store.stats.requestCount++
     const items = this.shared.replies.isAmple ? store.localView.itemsFor(key) : null
-    if (items && store.canReadNow()) this.#answerAlone(key, items)
+    if (items && store.canReadNow(this.client)) this.#answerAlone(key, items)
     else {
       this.replies.push(this.#fastGet.begin(key, chunk.length))
       store.barrier(this.#fastGet)

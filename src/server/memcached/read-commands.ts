@@ -1,5 +1,6 @@
 /** The lookup and the reply of each read command. `ReadQueue` decides when they run. */
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
+import { PEEK_FLAG } from '../../protocol/memcached/meta.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { FoundItem } from '../keystore/arena.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
@@ -25,6 +26,12 @@ type ReadRequest = RequestOf<
 /** The number of the client's requests that a read stands for. */
 export function requestCountOf(request: Request): number {
   return request.kind === 'get' && request.isBatch ? request.keys.length : 1
+}
+
+/** Any `mg` may change its item, because the first reader of a stale item wins its refresh. */
+export function mayChangeItem(request: ReadRequest): boolean {
+  if (request.kind === 'metaGet') return !request.get.meta.flags.includes(PEEK_FLAG)
+  return request.kind === 'gat' || request.kind === 'packetTouch'
 }
 
 /** @param bytes The length of the request. */

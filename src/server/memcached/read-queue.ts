@@ -105,7 +105,7 @@ export class ReadQueue {
     if (this.isAnyWaiting() || context.isFastGetWaiting()) return null
     if (context.writes.inFlightCount > 0) return null
     if (!context.replies.hasRoom() || !context.shared.replies.isAmple) return null
-    this.#canReadNow ??= context.store.canReadNow()
+    this.#canReadNow ??= context.store.canReadNow(context.client)
     return this.#canReadNow ? context.store.localView.itemsFor(key) : null
   }
 

@@ -102,7 +102,7 @@ export class Duplicates {
     return { isWelcome: !areTwo || !isLast, stop: areTwo ? (lives.at(-1)?.life ?? null) : null }
   }
 
-  /** The incarnation that greeted this server last; null if none has. */
+  /** The incarnation that greeted this server last; null if none has, or if it was replaced. */
   lifeOf(id: ServerId): string | null {
     return this.#known.get(id)?.speaking || null
   }
@@ -125,6 +125,7 @@ export class Duplicates {
     if (settledMs <= known.settledMs) return
     known.settledMs = settledMs
     known.lives = []
+    known.speaking = ''
     known.returnCount = 0
     this.#askerCount -= known.askers.length
     known.askers = []

@@ -311,6 +311,11 @@ export class Raft<E extends Entry> {
     return this.#transfer !== null
   }
 
+  /** Whether this server's commit index is the highest in the group, unless a later leader exists. */
+  get knowsCommitIndex(): boolean {
+    return this.#role === 'leader' && this.#hasCommittedOwn
+  }
+
   /**
    * Whether a lease guarantees that the local commit index is the highest in the group. If so, a
    * read that arrived before the clocks were read may be served at the commit index.

@@ -2,6 +2,7 @@ import type { Io, Timer } from '../../io/io.ts'
 import { asError } from '../../io/io.ts'
 import { ownsHash } from '../../protocol/cluster/shard-map.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { NOT_A_VOTER, termLine, voterName } from '../../protocol/memcached/client-confirmation.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { keepEntry, type LogEntry } from '../log/record.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
@@ -10,9 +11,12 @@ import type { Members } from '../members/members.ts'
 import type { BootstrapParams } from '../peers/balancer-link.ts'
 import type { ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
 import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
+import { voterCount } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, LogRead, Message, Role, ServerId, Snapshot } from '../raft/types.ts'
+import type { ClientPace } from '../requests/batch-delay.ts'
 import { Batching } from '../requests/batching.ts'
+import { Delegation } from '../requests/delegation.ts'
 import { ForwardServer } from '../requests/forward-server.ts'
 import { Forwarder } from '../requests/forwarder.ts'
 import { Lag } from '../requests/lag.ts'
@@ -36,6 +40,8 @@ import { Proposer } from './proposer.ts'
 export interface CrossShardRouter {
   /** Whether any request is held back only by the batching delay. */
   readonly isAnyWaiting: boolean
+  /** Whether all of those requests have been answered. */
+  readonly isIdle: boolean
   send(nowMs: number): void
   /** Until a new member has caught up, the router also forwards the writes for this group. */
   receive(message: ForwardResp): void
@@ -115,7 +121,12 @@ export class Replica {
     this.#accessHints = new AccessHints(parts)
     this.#expiryBarrier = new ExpiryBarrier(parts)
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
-    this.batching = new Batching({ timers: io.timers, nowMs: () => this.#nowMs, wake })
+    this.batching = new Batching({
+      timers: io.timers,
+      nowMs: () => this.#nowMs,
+      wake,
+      isIdle: () => this.isIdle && (this.router?.isIdle ?? true),
+    })
     const forwarder = new Forwarder({
       leadership: raft,
       local: {
@@ -267,7 +278,27 @@ export class Replica {
     // V8 stores whole numbers in place, and allocates an object for each fraction.
     reader.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
     reader.arrivedUs = this.metrics.at(nowMs)
-    this.#reads.add(reader)
+    if (!reader.pace.delegation?.holdsFor(this.raft) || this.#expiryBarrier.isClosed) {
+      this.metrics.readsConfirmedBy.server++
+      return this.#reads.add(reader)
+    }
+    this.metrics.readsConfirmedBy.client++
+    this.#reads.addAt(this.raft.log.commitIndex, reader)
+    this.#wake()
+  }
+
+  /** Lets a client confirm this leader's term itself; null if that is not possible or not needed. */
+  delegate(): Delegation | null {
+    const { clusterId, lifeOf = () => null } = this.#options
+    return Delegation.offer(this.raft, clusterId, lifeOf)
+  }
+
+  /** The reply to `term`. Only a server that is sure of its vote and its log may confirm a leader. */
+  get termReply(): string {
+    const { id, term, isVoter, log } = this.raft
+    const { clusterId, life = '' } = this.#options
+    if (!isVoter || log.needsRepair || this.#parts.isStopped) return NOT_A_VOTER
+    return termLine(clusterId, term, voterName(id, life))
   }
 
   #requestReadIndex(id: number): boolean {
@@ -276,15 +307,24 @@ export class Replica {
     return true
   }
 
-  /** Whether reads need no barrier: the lease is valid, and all committed entries are applied. */
-  canReadNow(): boolean {
-    if (this.raft.config.reads !== 'lease' || this.machine.appliedIndex < this.raft.log.commitIndex)
-      return false
-    const { clock } = this.#io
-    const holdsLease = this.raft.holdsLease(clock.monotonicMs(), clock.wallMs())
-    if (!holdsLease || this.#expiryBarrier.isClosed) return false
+  /** Whether reads need no barrier: they need no round, and all committed entries are applied. */
+  canReadNow(client?: ClientPace): boolean {
+    const { raft } = this
+    if (!raft.knowsCommitIndex || this.machine.appliedIndex < raft.log.commitIndex) return false
+    const isDelegated = client?.delegation?.holdsFor(raft) === true
+    if (!(isDelegated || this.#isOnlyLeader) || this.#expiryBarrier.isClosed) return false
+    if (isDelegated) this.metrics.readsConfirmedBy.client++
+    else this.metrics.readsConfirmedBy.server++
     this.metrics.readTimes.add(0)
     return true
+  }
+
+  /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
+  get #isOnlyLeader(): boolean {
+    const { config, isVoter } = this.raft
+    if (isVoter && voterCount(config) === 1) return true
+    const { clock } = this.#io
+    return config.reads === 'lease' && this.raft.holdsLease(clock.monotonicMs(), clock.wallMs())
   }
 
   /** Whether this server leads, and must apply a later time before even its local reads. */
@@ -510,6 +550,8 @@ export class Replica {
         if (!this.#reads.isIdle) this.metrics.at(this.#nowMs)
         if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       }
+      // Reads that their clients confirm may have arrived without causing any other work.
+      if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       if (this.#expiryBarrier.release()) this.#wake()
       // After applying, so that one step of evictions leads to the next on an idle server.
       if (this.machine.items.evictable) this.#maintainEviction(nowMs)

@@ -7,9 +7,13 @@
  * Otherwise it is sent in the first turn without new activity. A leader treats followers as clients
  * too, because they forward writes; local reads do not wait for followers.
  *
+ * A lone request never waits. It finds the server idle and at most one client awaited, which may be
+ * another connection of the same application: there is nothing to batch it with.
+ *
  * No request waits longer than `CLIENT_MS`, or `FOLLOWER_MS` if a follower is awaited. Clients that
  * were answered longer ago than that, or that are usually slow, are not awaited.
  */
+import type { Delegation } from './delegation.ts'
 
 /** The maximum delay, and the time within which a client's next request counts as prompt. */
 const CLIENT_MS = 2
@@ -35,6 +39,8 @@ export class ClientPace {
   awaitedFor = 0
   /** How often the leader has answered its reads for this server; see leader-reads.ts. */
   fetchCount = 0
+  /** Set while the client confirms the leader's term itself. */
+  delegation: Delegation | null = null
 
   constructor(isFollower = false) {
     this.isFollower = isFollower
@@ -46,8 +52,10 @@ export class BatchDelay {
   #activity = 0
   /** The number of the current batch. */
   #batch = 1
-  /** Whether this batch awaits any clients, and how many of them have not returned. */
-  #isAnyAwaited = false
+  /** Whether this batch began with a lone request. */
+  #isLone = false
+  /** How many clients this batch awaits, and how many of them have not returned. */
+  #awaitedCount = 0
   #absentCount = 0
   /** How many of those are followers. */
   #absentFollowerCount = 0
@@ -55,8 +63,10 @@ export class BatchDelay {
   /** When the oldest request started waiting. */
   #sinceMs = Number.POSITIVE_INFINITY
 
-  came(pace: ClientPace, nowMs: number): void {
+  /** @param isIdle Whether no other request is in progress. */
+  came(pace: ClientPace, nowMs: number, isIdle = false): void {
     this.#activity++
+    if (isIdle && this.#awaitedCount <= 1 && this.#absentFollowerCount === 0) this.#isLone = true
     if (this.#sinceMs > nowMs) this.#sinceMs = nowMs
     const isPrompt = nowMs - pace.answeredMs < (pace.isFollower ? FOLLOWER_MS : CLIENT_MS)
     const { promptCount } = pace
@@ -73,7 +83,7 @@ export class BatchDelay {
     pace.answeredMs = nowMs
     if (pace.promptCount < PROMPT_COUNT || pace.awaitedFor === this.#batch) return
     pace.awaitedFor = this.#batch
-    this.#isAnyAwaited = true
+    this.#awaitedCount++
     this.#absentCount++
     if (pace.isFollower) this.#absentFollowerCount++
   }
@@ -84,10 +94,11 @@ export class BatchDelay {
     this.#activity = 0
     if (isAnyWaiting && this.#sinceMs > nowMs) this.#sinceMs = nowMs
     if (this.isAwaitingAt(nowMs)) return 'clients'
-    const areAllBack = this.#isAnyAwaited && this.#absentCount === 0
-    if (isBusy && !areAllBack && nowMs < this.#sinceMs + CLIENT_MS) return 'turn'
+    const isComplete = this.#isLone || (this.#awaitedCount > 0 && this.#absentCount === 0)
+    if (isBusy && !isComplete && nowMs < this.#sinceMs + CLIENT_MS) return 'turn'
     this.#batch++
-    this.#isAnyAwaited = false
+    this.#isLone = false
+    this.#awaitedCount = 0
     this.#absentCount = 0
     this.#absentFollowerCount = 0
     this.#sinceMs = Number.POSITIVE_INFINITY
@@ -96,12 +107,12 @@ export class BatchDelay {
 
   /** Whether new requests must wait for awaited clients. */
   isAwaitingAt(nowMs: number): boolean {
-    return this.#absentCount > 0 && nowMs < this.untilMs
+    return !this.#isLone && this.#absentCount > 0 && nowMs < this.untilMs
   }
 
   /** Whether reads may be sent ahead of writes, because only followers are still awaited. */
   mayReadsLeave(): boolean {
-    return this.#isAnyAwaited && this.#absentCount === this.#absentFollowerCount
+    return this.#awaitedCount > 0 && this.#absentCount === this.#absentFollowerCount
   }
 
   /** The deadline for awaited clients. */

@@ -8,6 +8,8 @@ export interface BatchingOptions {
   readonly nowMs: () => number
   /** Schedules a turn of the loop, after all pending input has been processed. */
   readonly wake: () => void
+  /** Whether no request is in progress. */
+  readonly isIdle: () => boolean
 }
 
 export class Batching {
@@ -26,7 +28,7 @@ export class Batching {
   /** Records a client's request. Returns the current time. */
   requestArrived(pace: ClientPace): number {
     const nowMs = this.#options.nowMs()
-    this.#delay.came(pace, nowMs)
+    this.#delay.came(pace, nowMs, this.#options.isIdle())
     this.#wakeUnlessMoreComes(nowMs)
     return nowMs
   }
@@ -38,7 +40,7 @@ export class Batching {
   followerRequestArrived(id: ServerId, hasMore: boolean): void {
     const pace = this.#followers.get(id) ?? new ClientPace(true)
     this.#followers.set(id, pace)
-    this.#delay.came(pace, this.#options.nowMs())
+    this.#delay.came(pace, this.#options.nowMs(), this.#options.isIdle())
     if (hasMore) this.#answered.push(pace)
   }
 

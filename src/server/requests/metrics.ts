@@ -12,6 +12,8 @@ export class RequestMetrics {
   readonly writeTimes = new Durations()
   /** How long reads waited to be confirmed. Reads that arrive together count once. */
   readonly readTimes = new Durations()
+  /** Who confirmed the leader's term for those reads. */
+  readonly readsConfirmedBy = { client: 0, server: 0 }
   readonly #refused = { memory: 0, disk: 0, no_leader: 0, outcome_unknown: 0, other: 0 }
   readonly #refusedAtMs = new Map<RefusalReason, number>()
   #nowMs = 0

@@ -90,6 +90,13 @@ export class Reads {
     this.#new.push(read)
   }
 
+  /** Adds a read whose index is known without a request. */
+  addAt(index: number, read: Reader): void {
+    const last = this.#unapplied.at(-1)
+    if (last?.index === index) last.reads.push(read)
+    else this.#unapplied.push({ index, reads: [read] })
+  }
+
   get isIdle(): boolean {
     return this.#new.length === 0 && this.#asked.size === 0 && this.#unapplied.length === 0
   }

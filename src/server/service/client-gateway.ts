@@ -31,12 +31,15 @@ import {
 } from '../../protocol/cluster/status.ts'
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
+import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { ClientPace } from '../requests/batch-delay.ts'
+import type { Delegation } from '../requests/delegation.ts'
 import { RequestMetrics } from '../requests/metrics.ts'
 import type { OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
@@ -230,8 +233,16 @@ export class ClientGateway implements ClientStore {
     return retrying
   }
 
-  canReadNow(): boolean {
-    return !this.#mustWait && (this.replica?.canReadNow() ?? false)
+  canReadNow(client?: ClientPace): boolean {
+    return !this.#mustWait && (this.replica?.canReadNow(client) ?? false)
+  }
+
+  delegate(): Delegation | null {
+    return this.#mustWait ? null : (this.replica?.delegate() ?? null)
+  }
+
+  get termReply(): string {
+    return this.#mustWait || !this.replica ? NOT_A_VOTER : this.replica.termReply
   }
 
   overlapView(client: ClientState): OverlapView | null {

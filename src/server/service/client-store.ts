@@ -6,6 +6,7 @@ import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
+import type { Delegation } from '../requests/delegation.ts'
 import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
@@ -41,7 +42,11 @@ export interface ClientStore {
    */
   barrier(reader: Reader): void
   /** Whether reads are linearizable now. The result holds until more input is accepted. */
-  canReadNow(): boolean
+  canReadNow(client: ClientPace): boolean
+  /** Lets a client confirm the leader's term itself; null if this server confirms its reads. */
+  delegate(): Delegation | null
+  /** The reply to `term`, without its line ending. */
+  readonly termReply: string
   /** null if this connection's reads and writes cannot overlap now. */
   overlapView(client: ClientState): OverlapView | null
   readonly requestTimeoutMs: number

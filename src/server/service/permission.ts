@@ -22,6 +22,8 @@ export function whyDenied(user: User, request: Request): string | null {
     case 'cluster':
     case 'follow': // checked for as long as it lasts, see connection-watches.ts
     case 'discovery':
+    case 'confirmReads':
+    case 'term':
       return null
     case 'get':
     case 'getLocal':
@@ -92,4 +94,6 @@ const ONE_LINE_REPLIES: readonly Request['kind'][] = [
   'sets',
   'stats',
   'backup',
+  'confirmReads',
+  'term',
 ]

@@ -9,7 +9,10 @@ export class ProxyProcess extends Process {
   proxy: ProxyServer | null = null
   readonly #options: Partial<ProxyOptions>
 
-  constructor({ world, network }: SmallCluster, options: Partial<ProxyOptions> = {}) {
+  constructor(
+    { world, network }: Pick<SmallCluster, 'world' | 'network'>,
+    options: Partial<ProxyOptions> = {},
+  ) {
     super(world, network, 'proxy')
     this.#options = options
     this.startAfter(0)

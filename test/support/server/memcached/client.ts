@@ -109,6 +109,12 @@ export class ReplicaStore implements ClientStore {
     return this.isLeased
   }
 
+  delegate(): null {
+    return null
+  }
+
+  readonly termReply = 'TERM c 1 a/1'
+
   get isSharded(): boolean {
     return this.#remoteKey !== null
   }

@@ -28,6 +28,8 @@ test('no request in flight fails when another key becomes the primary', async ()
   keys.get(owner)?.replace(['new', 'old'])
   cluster.connect(owner).send('get a b c d e f\r\n') // for this it opens a new stream
   const { world } = cluster
-  await world.runUntil(world.nowMs + 3_000, () => writer.replies !== '' && reader.replies !== '')
+  await world.runUntil(world.nowMs + 3_000, () =>
+    [writer, reader].every(({ replies }) => replies.includes('\r\n')),
+  )
   expect([writer.replies, reader.replies.slice(0, 7)]).toEqual(['STORED\r\n', 'VALUE k'])
 })

@@ -23,6 +23,20 @@ test('a tick that added requests is followed by another before the batch is sent
   expect(gathering.turn(0.2, true)).toBe(null)
 })
 
+test('a lone request waits neither for another turn nor for the client that was answered last', () => {
+  for (const gathering of [new BatchDelay(), answered(prompt())]) {
+    gathering.came(new ClientPace(), 0.1, true)
+    expect(gathering.isAwaitingAt(0.1)).toBe(false)
+    expect(gathering.turn(0.1, true)).toBe(null)
+  }
+})
+
+test('a request is not lone while several clients are awaited', () => {
+  const gathering = answered(prompt(), prompt())
+  gathering.came(new ClientPace(), 0.1, true)
+  expect(gathering.turn(0.1, true)).toBe('clients')
+})
+
 test('a continuous flow of requests delays a batch for 2 ms', () => {
   const gathering = new BatchDelay()
   for (let nowMs = 0; nowMs < 2; nowMs += 0.5) {
