@@ -1,6 +1,6 @@
 /**
  * Compares raftcached with etcd, Redis, memcached and bare Node on loopback: throughput, latency
- * and resource use. A default run takes under ten minutes. See docs/benchmarks.md.
+ * and resource use. A default run takes about fifteen minutes. See docs/benchmarks.md.
  *
  *     npm run bench -- --help
  */
@@ -39,10 +39,16 @@ const PEERS: readonly SystemName[] = [
   'shards',
   'key',
   'tls',
+  'serve',
   'proxy',
+  'library',
+  'lease',
+  'lease proxy',
+  'lease library',
   'twemproxy',
   'etcd',
   'redis',
+  'redis alone',
   'memcached',
   'bare',
 ]

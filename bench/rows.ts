@@ -48,9 +48,21 @@ const SECURED: Partial<Row> = { against: ['key', 'tls'] }
 const MIX: Partial<Row> = { kind: 'mix', against: ['etcd', 'redis'] }
 const ONE_CONNECTION: Partial<Row> = { connectionCount: 1, inFlight: 64, against: [] }
 
+/** The ways in which an application can reach raftcached, besides the leader. */
+const PATHS = ['serve', 'proxy'] as const
+
 /** The rows of the chart of throughput against value size. */
 export const SIZE_ROWS: readonly Row[] = (['read', 'write'] as const).flatMap((kind) => [
-  row(`${kind} 50`, { kind, against: STORES }),
+  row(`${kind} 50`, {
+    kind,
+    against: [
+      ...PATHS,
+      ...(kind === 'read' ? (['lease', 'lease proxy'] as const) : []),
+      'twemproxy',
+      ...STORES,
+      'redis alone',
+    ],
+  }),
   ...[4, 16, 64].map((kib) =>
     row(`${kind} 50 ${kib}KiB`, {
       ...{ kind, valueBytes: kib * KIB, keyCount: DATA_KIB / kib, against: STORES },
@@ -60,23 +72,32 @@ export const SIZE_ROWS: readonly Row[] = (['read', 'write'] as const).flatMap((k
 
 /** The rows of a run without `--rows`, from the simplest requests to the most varied. */
 export const DEFAULT_ROWS: readonly Row[] = [
+  row('read 1', {
+    kind: 'read',
+    connectionCount: 1,
+    against: [
+      ...PATHS,
+      'library',
+      'lease',
+      'lease proxy',
+      'lease library',
+      ...STORES,
+      'redis alone',
+    ],
+  }),
+  row('write 1', { connectionCount: 1, against: [...PATHS, 'library', ...STORES, 'redis alone'] }),
   ...SIZE_ROWS.toSorted((a, b) => a.valueBytes - b.valueBytes),
-  row('mix 50x16', { ...MIX, inFlight: 16, against: ['redis'] }),
-  row('write 50x16', { inFlight: 16, against: ['etcd', 'redis'] }),
+  row('mix 50x16', { ...MIX, inFlight: 16, against: ['proxy', 'redis'] }),
+  row('write 50x16', { inFlight: 16, against: ['proxy', 'etcd', 'redis'] }),
   row('mix 1x64', { ...ONE_CONNECTION, kind: 'mix' }),
   row('even 1x64', { ...ONE_CONNECTION, kind: 'even' }),
-  row('write 50 proxy', { against: ['proxy', 'twemproxy'] }),
-  row('read 50 proxy', { kind: 'read', against: ['proxy', 'twemproxy'] }),
-  row('write 50x16 proxy', { inFlight: 16, against: ['proxy'] }),
-  row('mix 50x16 proxy', { ...MIX, inFlight: 16, against: ['proxy'] }),
 ]
 
 export const ROWS: readonly Row[] = [
   ...DEFAULT_ROWS,
-  ...[1, 400].flatMap((connectionCount) => [
-    row(`write ${connectionCount}`, { connectionCount }),
-    row(`read ${connectionCount}`, { ...READ, connectionCount }),
-  ]),
+  row('write 400', { connectionCount: 400 }),
+  row('read 400', { ...READ, connectionCount: 400 }),
+  row('lease 1 proxy', { ...LEASE, connectionCount: 1, against: ['proxy'] }),
   row('write 1 other', { connectionCount: 1, to: 'other', against: ['etcd'] }),
   row('read 50x16', { ...READ, inFlight: 16 }),
   ...[1, 50, 400].map((connectionCount) =>

@@ -12,6 +12,8 @@ import { type RowResult, summarize } from './results.ts'
 import type { Row } from './rows.ts'
 import { startSystem } from './systems/start.ts'
 import {
+  FRONTS,
+  isFront,
   type SubjectName,
   type System,
   type SystemName,
@@ -32,14 +34,22 @@ const WARM_SHARE = 0.15
  */
 const HALF_RATE_LEAD_IN_MS = 3_000
 
+/** The same for the library, which runs in the load generator. */
+const LIBRARY_LEAD_IN_MS = 2_500
+
 /** Compiled ahead of time, so they need no warm-up. */
-const NATIVE: readonly SystemName[] = ['etcd', 'redis', 'memcached', 'twemproxy']
+const NATIVE: readonly SystemName[] = ['etcd', 'redis', 'redis alone', 'memcached', 'twemproxy']
 
-/** These start after raftcached, and share its data. */
-const PROXIES: readonly SystemName[] = ['proxy', 'twemproxy']
-
-/** The systems that stay up between rows. */
-const KEPT: readonly SystemName[] = ['raftcached', 'build', 'proxy']
+/** The systems that stay up for as long as a later row needs them. */
+const KEPT: readonly SystemName[] = [
+  'raftcached',
+  'build',
+  'serve',
+  'lease',
+  'proxy',
+  'lease proxy',
+  'build proxy',
+]
 
 export interface RowOptions extends Plan {
   /** For each newly started Node.js system, before the first round. */
@@ -88,8 +98,10 @@ export async function runRows(
           rounds.set(name, [...(rounds.get(name) ?? []), ...more])
         }
         const next = options.starts === 1 ? rows[at + 1] : undefined
-        const isNeeded = (name: SystemName) => name !== 'proxy' || next?.against.includes(name)
-        await stopExcept(next?.reads === row.reads ? KEPT.filter(isNeeded) : [])
+        const needed = rows.slice(at + 1).flatMap((later) => systemsOf(later, options))
+        await stopExcept(
+          next?.reads === row.reads ? KEPT.filter((name) => needed.includes(name)) : [],
+        )
       }
       if (rounds.size === 0) continue
       onResult({ row, subjects: Array.from(rounds, ([name, all]) => summarize(name, all)) })
@@ -97,6 +109,14 @@ export async function runRows(
   } finally {
     await stopExcept([])
   }
+}
+
+/** The other build gets a proxy wherever this build has one. */
+function systemsOf(row: Row, { peers, build }: RowOptions): SystemName[] {
+  const names: SystemName[] = peers.filter((name) => row.against.includes(name))
+  if (build && names.includes('proxy')) names.unshift('build proxy')
+  if (build) names.unshift('build')
+  return ['raftcached', ...names]
 }
 
 /**
@@ -109,27 +129,29 @@ async function runStart(
   running: Map<SystemName, System>,
   options: RowOptions,
 ): Promise<Rounds> {
-  const peers = options.peers.filter((name) => row.against.includes(name))
-  const names: SystemName[] = ['raftcached', ...(options.build ? ['build' as const] : []), ...peers]
+  const names = systemsOf(row, options)
   const warm = [...running.keys()]
   const startAll = async (wanted: readonly SystemName[]) => {
-    const servers = running.get('raftcached')?.endpoints() ?? []
     const starts = await Promise.allSettled(
       wanted.map(async (name) => {
+        const servers = isFront(name) ? running.get(FRONTS[name])?.endpoints() : []
+        if (!servers) return
         const system = running.get(name) ?? (await start(name, row, servers, options))
         if (system) running.set(name, system)
-        if (system && name !== 'bare' && !PROXIES.includes(name)) await fill(system, row)
+        if (system && name !== 'bare' && !isFront(name)) await fill(system, row)
       }),
     )
     for (const each of starts) if (each.status === 'rejected') throw each.reason
   }
-  await startAll(names.filter((name) => !PROXIES.includes(name)))
+  await startAll(names.filter((name) => !isFront(name)))
   if (!running.has('raftcached')) return new Map()
-  await startAll(names.filter((name) => PROXIES.includes(name)))
+  await startAll(names.filter(isFront))
   const systems = names.flatMap((name) => running.get(name) ?? [])
   const subjects = subjectsOf(row, systems)
-  const warmUpMsOf = ({ system: { name } }: Subject) =>
-    NATIVE.includes(name) ? 0 : options.warmUpMs * (warm.includes(name) ? WARM_SHARE : 1)
+  const warmUpMsOf = ({ system: { name, protocol } }: Subject) =>
+    NATIVE.includes(name) || protocol === 'library'
+      ? 0
+      : options.warmUpMs * (warm.includes(name) ? WARM_SHARE : 1)
   await warmUpInTurn(subjects, warmUpMsOf)
   const leadInMs = row.isHalfRate ? HALF_RATE_LEAD_IN_MS : options.leadInMs
   return measureInTurn(subjects, { ...options, leadInMs: Math.min(leadInMs, options.warmUpMs) })
@@ -209,10 +231,12 @@ async function measureOnce(
   options: RowOptions,
   rate: number | null,
 ): Promise<Measurement> {
-  let best = await measure(system, row, options, rate)
+  const libraryLeadInMs = Math.min(LIBRARY_LEAD_IN_MS, options.warmUpMs)
+  const plan = system.protocol === 'library' ? { ...options, leadInMs: libraryLeadInMs } : options
+  let best = await measure(system, row, plan, rate)
   for (let attempt = 1; attempt < ATTEMPTS_MAX; attempt++) {
     if (best.othersShare <= options.othersShareMax) break
-    const next = await measure(system, row, options, rate)
+    const next = await measure(system, row, plan, rate)
     if (next.othersShare < best.othersShare) best = next
   }
   return best

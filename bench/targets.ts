@@ -49,17 +49,18 @@ function forwardingCost(row: string, target: number): Target {
   return { row, unit: 'CPU time of two shards / one', target, isAtMost: true, figure }
 }
 
-function proxyRate(row: string, target: number): Target {
-  const figure = (result: RowResult) => ratioTo(result, 'twemproxy', undefined, 'proxy')
-  return { row, unit: 'rate of proxy / twemproxy', target, isAtMost: false, figure }
-}
-
-function pipelinedProxyRate(row: string, target: number): Target {
-  const figure = (result: RowResult) => ratioTo(result, 'raftcached', undefined, 'proxy')
-  return { row, unit: 'rate of proxy / leader', target, isAtMost: false, figure }
+function rateOf(row: string, subject: SubjectName, peer: SubjectName, target: number): Target {
+  const figure = (result: RowResult) => ratioTo(result, peer, undefined, subject)
+  return { row, unit: `rate of ${subject} / ${peer}`, target, isAtMost: false, figure }
 }
 
 const TARGETS: readonly Target[] = [
+  rateOf('read 1', 'proxy', 'lease proxy', 0.85),
+  rateOf('read 50', 'proxy', 'lease proxy', 0.9),
+  rateOf('read 1', 'library', 'lease library', 0.75),
+  rateOf('write 1', 'serve', 'redis alone', 0.9),
+  rate('write 1', 'redis', 0.6),
+  rateOf('lease 1 proxy', 'proxy', 'build proxy', 1),
   rate('read 50', 'memcached', 0.92),
   rate('read 50', 'etcd', 5),
   ...[4, 16, 64].map((kib) => rate(`read 50 ${kib}KiB`, 'memcached', 0.85)),
@@ -72,10 +73,10 @@ const TARGETS: readonly Target[] = [
   rate('mix 50x16', 'redis', 0.7),
   rate('mix 1x64', 'sets', 0.8),
   rate('even 1x64', 'sets', 0.7),
-  proxyRate('write 50 proxy', 0.8),
-  proxyRate('read 50 proxy', 0.8),
-  pipelinedProxyRate('write 50x16 proxy', 0.5),
-  pipelinedProxyRate('mix 50x16 proxy', 0.5),
+  rateOf('write 50', 'proxy', 'twemproxy', 0.8),
+  rateOf('read 50', 'proxy', 'twemproxy', 0.8),
+  rateOf('write 50x16', 'proxy', 'raftcached', 0.5),
+  rateOf('mix 50x16', 'proxy', 'raftcached', 0.5),
   rate('write 1', 'etcd', 2),
   rate('write 1 other', 'etcd', 1.3),
   ...['write 1', 'write 1 other'].map((row) =>

@@ -14,6 +14,7 @@ import type net from 'node:net'
 import { connectTo } from './connect.ts'
 import { Histogram } from './histogram.ts'
 import type { Endpoint, Job, LoadMessage, LoadResult } from './job.ts'
+import { LibraryConnection } from './library.ts'
 import { type ProtocolOfJob, protocolOf } from './protocols.ts'
 import { createRandom, createScript, type Script } from './script.ts'
 import type { Session } from './session.ts'
@@ -33,7 +34,7 @@ class Load {
   readonly #job: Job
   readonly #script: Script
   readonly #protocol: ProtocolOfJob
-  readonly #connections: Connection[] = []
+  readonly #connections: (Connection | LibraryConnection)[] = []
   readonly latencies = new Histogram()
   readonly #done: Promise<void>
   isCounting = false
@@ -94,7 +95,9 @@ class Load {
       if (!endpoint) throw new Error('nothing to connect to')
       const startAt = this.#job.isFill ? 0 : dice(this.#script.length)
       this.#connections.push(
-        new Connection(this, this.#protocol, this.#script, startAt, endpoint, this.#job),
+        this.#job.protocol === 'library'
+          ? new LibraryConnection(this, this.#script, startAt, this.#job)
+          : new Connection(this, this.#protocol, this.#script, startAt, endpoint, this.#job),
       )
     }
     await Promise.race([Promise.all(this.#connections.map(({ ready }) => ready)), this.#done])
@@ -110,15 +113,16 @@ class Load {
     const startMs = performance.now()
     const { inFlight } = this.#job
     const intervalMs = (1_000 * inFlight) / ratePerS
-    const { length } = this.#connections
+    const connections = this.#connections.filter((each) => each instanceof Connection)
+    const { length } = connections
     let sent = 0
     const timer = setInterval(() => {
       if (this.isOver) return clearInterval(timer)
       const due = Math.floor((performance.now() - startMs) / intervalMs)
       for (; sent < due; sent++) {
-        this.#connections[sent % length]?.schedule(startMs + (sent + 1) * intervalMs, inFlight)
+        connections[sent % length]?.schedule(startMs + (sent + 1) * intervalMs, inFlight)
       }
-      for (const connection of this.#connections) connection.requestScheduled()
+      for (const connection of connections) connection.requestScheduled()
     }, PACE_MS)
   }
 

@@ -12,6 +12,8 @@ const TEXT_PROTOCOLS = {
   memcached: memcachedProtocol,
   binary: binaryProtocol,
   redis: redisProtocol,
+  /** Only its script is used; see library.ts. */
+  library: memcachedProtocol,
 } as const
 
 export interface ProtocolOfJob {

@@ -1,20 +1,42 @@
-/** Proxies in front of a running raftcached cluster: its own, and twemproxy (Debian's nutcracker). */
+/** The fronts of a running cluster: its proxy, its library, and twemproxy (Debian's nutcracker). */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Place } from '../../test/support/cluster.ts'
 import { freePorts } from '../../test/support/ports.ts'
 import { commandPath } from '../../test/support/processes.ts'
 import type { Endpoint } from '../load/job.ts'
 import { FixedSystem } from './fixed-system.ts'
 import { ask, findProgram, Programs } from './programs.ts'
-import { type StartOptions, type System, UnavailableError } from './system.ts'
+import { type FrontName, type StartOptions, type System, UnavailableError } from './system.ts'
 
 const HOST = '127.0.0.1'
 
-export async function startProxy({ servers = [] }: StartOptions): Promise<System> {
+/** @param place How to run another build's proxy. */
+export async function startProxy(
+  name: FrontName,
+  { servers = [] }: StartOptions,
+  place?: Place | null,
+): Promise<System> {
   const port = await freePorts(1)
   const list = servers.map(addressOf).join(',')
-  const args = [commandPath('store'), 'proxy', '--server', list, '--cport', port, '--hport', 0]
-  return start('proxy', process.execPath, port, () => args)
+  const [path = '', ...words] = [...(place?.command ?? []), process.execPath, commandPath('store')]
+  const args = [...words, 'proxy', '--server', list, '--cport', port, '--hport', 0]
+  return start(name, path, port, () => args)
+}
+
+/** The library runs in the load generator, so it has no process of its own. */
+export async function startLibrary(
+  name: FrontName,
+  { servers = [] }: StartOptions,
+): Promise<System> {
+  const endpoints = [servers[0] as Endpoint] as const
+  return new FixedSystem({
+    name,
+    protocol: 'library',
+    programs: new Programs(),
+    endpoints,
+    roles: {},
+  })
 }
 
 /** It hashes keys over all servers, as it would for memcached: it cannot know which one leads. */
@@ -31,7 +53,7 @@ export async function startTwemproxy({ servers = [] }: StartOptions): Promise<Sy
 }
 
 async function start(
-  name: 'proxy' | 'twemproxy',
+  name: FrontName,
   path: string,
   port: number,
   args: (directory: string) => readonly (string | number)[],

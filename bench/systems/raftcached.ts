@@ -29,6 +29,10 @@ export async function startBuild(options: StartOptions): Promise<System> {
   return start('build', options.build, options)
 }
 
+export function startLease(options: StartOptions): Promise<System> {
+  return start('lease', OWN, { ...options, reads: 'lease' })
+}
+
 /** Starts two shards of three servers each. */
 export function startShards(options: StartOptions): Promise<System> {
   return start('shards', OWN, options, 2)

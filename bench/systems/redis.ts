@@ -1,5 +1,5 @@
 /**
- * Redis with `appendfsync always` and two asynchronous replicas. Snapshots and the delay before the
+ * Redis with `appendfsync always`, alone or with two asynchronous replicas. Snapshots and the delay before the
  * initial replica sync are disabled; other settings are the defaults.
  */
 
@@ -11,15 +11,16 @@ import { type System, UnavailableError } from './system.ts'
 
 const HOST = '127.0.0.1'
 const ROLES = { master: 'master', 'replica-1': 'replica', 'replica-2': 'replica' }
-const NAMES = Object.keys(ROLES)
 
-export async function startRedis(): Promise<System> {
+export async function startRedis(system: 'redis' | 'redis alone'): Promise<System> {
+  const roles = system === 'redis' ? ROLES : { master: ROLES.master }
+  const names = Object.keys(roles)
   const path = findProgram('redis-server')
   if (path === null) throw new UnavailableError('redis-server is not installed')
-  const firstPort = await freePorts(NAMES.length)
+  const firstPort = await freePorts(names.length)
   const programs = new Programs('SIGTERM')
   try {
-    for (const [k, name] of NAMES.entries()) {
+    for (const [k, name] of names.entries()) {
       programs.start(name, path, (directory) => [
         ...['--bind', HOST, '--port', firstPort + k, '--dir', directory, '--save', ''],
         ...['--appendonly', 'yes', '--appendfsync', 'always', '--repl-diskless-sync-delay', 0],
@@ -27,11 +28,12 @@ export async function startRedis(): Promise<System> {
       ])
     }
     const master = { host: HOST, port: firstPort }
-    const replicas = [1, 2].map((k) => ({ host: HOST, port: firstPort + k }))
-    await programs.ready('Redis and two replicas', () => areFollowing(replicas))
+    const replicas = names.slice(1).map((_, k) => ({ host: HOST, port: firstPort + 1 + k }))
+    await programs.ready('Redis', () => ask(master, 'PING\r\n', /PONG\r\n/))
+    await programs.ready('the replicas of Redis', () => areFollowing(replicas))
     return new SyncingSystem({
-      ...{ name: 'redis', protocol: 'redis', programs, endpoints: [master, ...replicas] },
-      roles: ROLES,
+      ...{ name: system, protocol: 'redis', programs, endpoints: [master, ...replicas] },
+      roles,
     })
   } catch (error) {
     await programs.stop()

@@ -2,9 +2,10 @@
 import { startBare } from './bare.ts'
 import { startEtcd } from './etcd.ts'
 import { startMemcached } from './memcached.ts'
-import { startProxy, startTwemproxy } from './proxies.ts'
-import { startBuild, startRaftcached, startSecured, startShards } from './raftcached.ts'
+import { startLibrary, startProxy, startTwemproxy } from './proxies.ts'
+import { startBuild, startLease, startRaftcached, startSecured, startShards } from './raftcached.ts'
 import { startRedis } from './redis.ts'
+import { startServe } from './serve.ts'
 import type { StartOptions, System, SystemName } from './system.ts'
 
 const STARTS: Readonly<Record<SystemName, (options: StartOptions) => Promise<System>>> = {
@@ -13,10 +14,17 @@ const STARTS: Readonly<Record<SystemName, (options: StartOptions) => Promise<Sys
   shards: startShards,
   key: (options) => startSecured('key', options),
   tls: (options) => startSecured('tls', options),
-  proxy: startProxy,
+  lease: startLease,
+  serve: startServe,
+  proxy: (options) => startProxy('proxy', options),
+  'lease proxy': (options) => startProxy('lease proxy', options),
+  'build proxy': (options) => startProxy('build proxy', options, options.build),
+  library: (options) => startLibrary('library', options),
+  'lease library': (options) => startLibrary('lease library', options),
   twemproxy: startTwemproxy,
   etcd: startEtcd,
-  redis: startRedis,
+  redis: () => startRedis('redis'),
+  'redis alone': () => startRedis('redis alone'),
   memcached: () => startMemcached(),
   bare: startBare,
 }

@@ -8,19 +8,40 @@ import type { Endpoint, Kind, Protocol } from '../load/job.ts'
 /** raftcached again: queried at its `leader`, with the `text` protocol, or with `sets` alone. */
 export type SubjectName = SystemName | 'leader' | 'text' | 'sets'
 
-/** Variants of raftcached: another `build`, two `shards`, a cluster `key`, and key plus `tls`. */
+/**
+ * Variants of raftcached: another `build`, two `shards`, a cluster `key`, key plus `tls`, `lease`
+ * reads, and `store serve`. `redis` has two replicas.
+ */
 export type SystemName =
   | 'raftcached'
+  | 'serve'
+  | 'lease'
   | 'shards'
   | 'key'
   | 'tls'
   | 'build'
-  | 'proxy'
-  | 'twemproxy'
+  | FrontName
   | 'etcd'
   | 'redis'
+  | 'redis alone'
   | 'memcached'
   | 'bare'
+
+/** The systems that stand in front of a cluster, and that cluster. */
+export const FRONTS = {
+  proxy: 'raftcached',
+  twemproxy: 'raftcached',
+  library: 'raftcached',
+  'lease proxy': 'lease',
+  'lease library': 'lease',
+  'build proxy': 'build',
+} as const
+
+export type FrontName = keyof typeof FRONTS
+
+export function isFront(name: SystemName): name is FrontName {
+  return name in FRONTS
+}
 
 export interface NamedProcess {
   /** The current role, such as leader. */
@@ -49,7 +70,7 @@ export interface StartOptions {
   readonly reads: 'quorum' | 'lease'
   /** How to run the other build, if any. */
   readonly build?: Place | null
-  /** For a proxy: the servers behind it. */
+  /** For a front: the servers behind it. */
   readonly servers?: readonly Endpoint[]
 }
 
