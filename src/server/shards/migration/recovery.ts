@@ -70,6 +70,7 @@ export function withRecoveryLogged({
   group,
   others,
   place,
+  wallMs,
 }: Situation): MigrationState | null {
   const before = own.moves?.heard?.groups ?? []
   const recovering = others.find(
@@ -81,7 +82,10 @@ export function withRecoveryLogged({
   // Record where the recovered log starts: the clock of its next recovery may be behind.
   const start =
     recovering.stateIndex * GROUP_COMMANDS_MAX + (recovering.state?.moves?.firstPlace ?? 0)
-  const highest = Math.max(place, start, own.moves?.heard?.place ?? 0)
+  // An earlier recovery continued above the recorded place, and may have passed its uniques on.
+  const recorded = own.moves?.heard?.place ?? 0
+  const earlier = before.map((each) => placeAfterGap(recorded, each, wallMs))
+  const highest = Math.max(place, start, recorded, ...earlier)
   return { ...migrationStateOf(own), heard: { groups, place: highest } }
 }
 
@@ -129,15 +133,11 @@ export function recoveredOwnership(situation: Situation): MigrationState | null 
   }
   const epochs = all.flatMap((their) => [their.epoch, their.taken[self]?.id ?? 0])
   const epoch = Math.max(moves.epoch, ...epochs) + 1
-  // The lost data may have continued from the CAS uniques of any shard, and from the gaps of
-  // earlier recoveries. A log recovered with a correct clock is already above all of these, and a
-  // gap would take it past the clock, where a later restore would issue its uniques again.
+  // The lost data may have continued from the CAS uniques of any shard.
   // Flush numbers count too: other shards would skip a flush_all with a lower one.
   const flushes = others.map((other) => other?.flush ?? 0)
   const theirs = Math.max(0, ...flushes, ...all.map(({ heard }) => heard?.place ?? 0))
-  const index = theirs / GROUP_COMMANDS_MAX
-  const isClockless = index < CLOCKLESS_INDEX_MAX || index > clockIndex(wallMs)
-  const highest = theirs + (isClockless ? 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX : 0)
+  const highest = placeAfterGap(theirs, group, wallMs)
   return {
     ...moves,
     epoch,
@@ -151,6 +151,17 @@ export function recoveredOwnership(situation: Situation): MigrationState | null 
     plan: own.index === 0 ? planAfterGap(own, [self, ...answers.keys()]) : moves.plan,
     isUnsure: undefined,
   }
+}
+
+/**
+ * Where a recovered group continues if the other shards know of sequence numbers up to `place`. A
+ * log recovered with a correct clock is already above all of them, and a gap would take it past the
+ * clock, where a later restore would issue its uniques again.
+ */
+function placeAfterGap(place: number, group: string, wallMs: number): number {
+  const index = place / GROUP_COMMANDS_MAX
+  const isClockless = index < CLOCKLESS_INDEX_MAX || index > clockIndex(wallMs)
+  return place + (isClockless ? 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX : 0)
 }
 
 /** Returns a plan that supersedes all lost plans. If none survived, it keeps `groups`. */

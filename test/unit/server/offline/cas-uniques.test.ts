@@ -176,6 +176,30 @@ test('with a slow clock, a shard that is lost again continues above its last rec
   expect(await survivor.recoverOther(START_MS - HOUR_MS)).toBeGreaterThan(issued)
 })
 
+test('without a clock, a lost shard skips the uniques that it had from another recovered shard', async () => {
+  const place = await recoveredLost(0)
+  const stateIndex = Math.floor(place / GROUP_COMMANDS_MAX)
+  let survivor: ShardState = { index: 0, count: 3 }
+  const recoverShard = (index: number): number => {
+    const group = `c-${index}.1-a`
+    const own = { ...stateOf(index, { isUnsure: true }), count: index + 1 }
+    const others = [{ group, state: own, stateIndex, flush: 0 }]
+    const moves = withRecoveryLogged({ own: survivor, group: 'c', place: 1_000, wallMs: 0, others })
+    survivor = { ...survivor, moves: moves ?? undefined }
+    // Shard 1 is paused for shard 2 in the same way, and is lost after shard 2 has been retired.
+    const reports = ['c', 'c-1'].map((each) => ({
+      group: each,
+      state: survivor,
+      stateIndex: 1,
+      flush: 0,
+    }))
+    const claimed = recoveredOwnership({ own, group, others: reports, place, wallMs: 0 })
+    return place + (claimed?.firstPlace ?? Number.NaN)
+  }
+  const issued = recoverShard(2) + MINUTE_UNIQUES
+  expect(recoverShard(1)).toBeGreaterThan(issued)
+})
+
 test('with a slow clock, shard 0 does not reuse the number of a flush_all', async () => {
   const survivor = new Survivor()
   survivor.flush = (await survivor.recoverOther(START_MS)) + 10 * MINUTE_UNIQUES
