@@ -20,6 +20,7 @@ export const READER_HOSTS = ['proxy', 'library'] as const
 
 const KEYS = ['read-a', 'read-b']
 const READ_PAUSES_MS = [30, 300, 1_000]
+const PIPELINED_MAX = 20
 const WRITE_PAUSE_MS = 200
 const WRITE_TIMEOUT_MS = 1_000
 
@@ -95,13 +96,22 @@ export class Readers {
     this.#world.after(WRITE_TIMEOUT_MS, () => stream.destroy())
   }
 
-  /** Pipelines reads on one connection. Among them, a counter must not go back either. */
   #readThroughProxy(): void {
-    const world = this.#world
+    let read: ((key: string) => void) | null = null
+    const onLost = () => {
+      read = null
+    }
+    this.#every(this.#world.pick(READ_PAUSES_MS), () => {
+      read ??= this.#connectToProxy(onLost)
+      read(this.#world.pick(KEYS))
+    })
+  }
+
+  /** Pipelines reads on one connection. Among them, a counter must not go back either. */
+  #connectToProxy(onLost: () => void): (key: string) => void {
     const replies = new ReplyReader()
     const pending: { readonly key: string; readonly least: number }[] = []
     const lastRead = new Map<string, number>()
-    let stream: Stream | null = null
     const onData = (chunk: Buffer) => {
       replies.push(chunk)
       for (let reply = replies.next(); reply; reply = replies.next()) {
@@ -112,16 +122,12 @@ export class Readers {
         lastRead.set(key, value)
       }
     }
-    const onLost = () => {
-      this.#wrong ??= 'the proxy closed a connection'
-    }
-    this.#every(world.pick(READ_PAUSES_MS), () => {
-      if (!this.proxy.proxy || pending.length > 20) return
-      stream ??= this.#connect('proxy', onData, onLost)
-      const key = world.pick(KEYS)
+    const stream = this.#connect('proxy', onData, onLost)
+    return (key) => {
+      if (pending.length >= PIPELINED_MAX) return
       pending.push({ key, least: this.#knownOf(key) })
-      stream.write(world.chance(0.8) ? `get ${key}\r\n` : `mg ${key} v\r\n`)
-    })
+      stream.write(this.#world.chance(0.8) ? `get ${key}\r\n` : `mg ${key} v\r\n`)
+    }
   }
 
   async #readThroughLibrary(io: Io, balancers: Parameters<typeof connect>[0]): Promise<void> {

@@ -25,6 +25,10 @@ export interface Machine {
   readonly number: number
 }
 
+function addressOn({ place }: Machine, link: LinkName): string {
+  return link === 'p0' ? place.sip : place.cip
+}
+
 export class Network {
   readonly #prefix = `rc${process.pid}`
   readonly #third: number
@@ -100,14 +104,23 @@ export class Network {
   }
 
   /** Drops traffic in one direction, by sending it to a nonexistent MAC address. */
-  async mute(from: Machine, to: Machine): Promise<void> {
+  async mute(from: Machine, to: Machine, link: LinkName = 'p0'): Promise<void> {
     const blackhole = ['lladdr', '02:00:00:00:00:01', 'nud', 'permanent']
-    await ip('-n', from.namespace, 'neigh', 'replace', to.place.sip, 'dev', 'p0', ...blackhole)
+    await ip(
+      '-n',
+      from.namespace,
+      'neigh',
+      'replace',
+      addressOn(to, link),
+      'dev',
+      link,
+      ...blackhole,
+    )
   }
 
-  async unmute(from: Machine, to: Machine): Promise<void> {
+  async unmute(from: Machine, to: Machine, link: LinkName = 'p0'): Promise<void> {
     // Use flush, which succeeds even if an interface restart has already removed the entry.
-    const muted = ['to', to.place.sip, 'dev', 'p0', 'nud', 'permanent']
+    const muted = ['to', addressOn(to, link), 'dev', link, 'nud', 'permanent']
     await ip('-n', from.namespace, 'neigh', 'flush', ...muted)
   }
 
