@@ -4,12 +4,12 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { type Client, connect } from '../../../src/client/client.ts'
 
 const sockets = new Set<net.Socket>()
-let connectCount = 0
+/** The connections that have carried a read. A slow reply adds others, which ask for the status. */
+const readers = new Set<net.Socket>()
 let port = 0
 
 /** Both in one: it knows itself, lets everybody in, and has what it is asked for. */
 const server = net.createServer({ allowHalfOpen: true }, (socket) => {
-  connectCount++
   sockets.add(socket)
   socket.on('close', () => sockets.delete(socket))
   socket.on('error', () => {})
@@ -18,7 +18,10 @@ const server = net.createServer({ allowHalfOpen: true }, (socket) => {
     for (const line of String(chunk).split('\r\n')) {
       if (line === 'status') socket.write(`${status()}\r\nend\r\n`)
       else if (line === 'version') socket.write('VERSION 1.6.45\r\n')
-      else if (line.startsWith('get ')) socket.write('VALUE k 0 1\r\nv\r\nEND\r\n')
+      else if (line.startsWith('get ')) {
+        readers.add(socket)
+        socket.write('VALUE k 0 1\r\nv\r\nEND\r\n')
+      }
     }
   })
 })
@@ -52,7 +55,7 @@ test('a thousand short-lived clients leak nothing', async () => {
     expect(values.map(String)).toEqual(Array(50).fill('v'))
     await Promise.all(clients.map((client) => client.close()))
   }
-  expect(connectCount).toBe(2_000)
+  expect(readers.size).toBe(1_000)
   // The server's side hears of it a little later.
   while (sockets.size > 0) await new Promise((resolve) => setImmediate(resolve))
   expect(resources().length).toBeLessThanOrEqual(before)

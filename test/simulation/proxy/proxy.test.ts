@@ -145,8 +145,8 @@ test('replies in all three protocols are those of a server', async () => {
   expect(await packetsFrom(process)).toEqual(packets)
   const config = 'CONFIG cluster 0 19\r\n1\nproxy|proxy|7001\n\r\nEND\r\n'
   expect(await connect().ask('config get cluster\n', 'END\r\n')).toBe(config)
-  // Each request went straight to its shard's leader: two links each, for all clients.
-  expect(process.proxy?.upstreamCount).toBeLessThanOrEqual(6)
+  // All clients share two links to each leader, one to each follower, and the first probe's links.
+  expect(process.proxy?.upstreamCount).toBeLessThanOrEqual(2 * (2 + 2) + 2)
   expect(process.proxy?.metrics.unknownCount).toBe(0)
 })
 
