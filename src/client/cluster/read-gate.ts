@@ -16,6 +16,7 @@ import {
   readConfirmationTerms,
   SERVER_CONFIRMS,
 } from '../../protocol/memcached/client-confirmation.ts'
+import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
 import { Alarm } from '../alarm.ts'
 import { type Exchange, LineExchange, type ReplyGate, type ServerConnection } from './connection.ts'
 import { ProtocolError } from './reply-parser.ts'
@@ -64,7 +65,7 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
   readonly #connection: ServerConnection
   readonly #owner: ReadGateOwner
   readonly #alarm: Alarm
-  /** The last reply to `confirm-reads`. */
+  /** The last reply to `confirm-reads` that was no error. */
   #mode = SERVER_CONFIRMS
   /** null while the server confirms reads. */
   #probes: TermProbes | null = null
@@ -134,7 +135,10 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
   #onMode(line: string): void {
     if (line === this.#mode) return
     const terms = readConfirmationTerms(line)
-    if (terms === undefined) throw new ProtocolError('a reply to confirm-reads is malformed')
+    if (!terms && line !== SERVER_CONFIRMS) {
+      if (errorReplyOf(line)) return // such as that of an old server: the mode has not changed
+      throw new ProtocolError('a reply to confirm-reads is malformed')
+    }
     this.#mode = line
     this.#probes = terms && new TermProbes(terms, this)
     this.#discardHeld()
@@ -196,8 +200,8 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
     if (this.#held.length > 0) this.#startWaiting()
   }
 
-  onUnconfirmed(isDeposed: boolean): void {
-    if (!this.#probes || this.#hasFallenBack) return
+  onUnconfirmed(probes: TermProbes, isDeposed: boolean): void {
+    if (probes !== this.#probes || this.#hasFallenBack) return
     const nowMs = this.nowMs()
     if (!isDeposed) return this.#probeQuorum(nowMs)
     this.#owner.onDeposed()

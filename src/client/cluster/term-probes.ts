@@ -22,7 +22,7 @@ export interface TermProbesOwner {
   /** `confirmedCount` has grown. */
   onConfirmed(): void
   /** A voter did not confirm the term. @param isDeposed Whether it reported a higher term. */
-  onUnconfirmed(isDeposed: boolean): void
+  onUnconfirmed(probes: TermProbes, isDeposed: boolean): void
 }
 
 interface VoterHistory {
@@ -85,7 +85,7 @@ export class TermProbes {
     history.isConfirming = covered !== undefined
     if (covered === undefined) {
       const isDeposed = (termIn(line, this.#terms.group) ?? 0) > this.#terms.term
-      if (isDeposed || wasConfirming) this.#owner.onUnconfirmed(isDeposed)
+      if (isDeposed || wasConfirming) this.#owner.onUnconfirmed(this, isDeposed)
       return
     }
     this.#covered.set(line, Math.max(covered, requestCount))

@@ -47,13 +47,9 @@ export function clientConfirmsLine({ group, term, count, voters }: ConfirmationT
   return `CLIENT ${group} ${term} ${count} ${voters.join(' ')}`
 }
 
-/**
- * Reads the reply to `confirm-reads`.
- * @returns null if the server confirms reads, as old servers do; undefined if it is malformed.
- */
-export function readConfirmationTerms(line: string): ConfirmationTerms | null | undefined {
-  if (!line.startsWith('CLIENT ')) return null
+/** Reads a reply to `confirm-reads`; null unless it leaves the confirmation to the client. */
+export function readConfirmationTerms(line: string): ConfirmationTerms | null {
   const [, group, term, count, voters] = /^CLIENT (\S+) (\d+) ([1-9]\d*) (.+)$/.exec(line) ?? []
-  if (group === undefined || voters === undefined) return undefined
+  if (group === undefined || voters === undefined) return null
   return { group, term: Number(term), count: Number(count), voters: voters.split(' ') }
 }

@@ -17,8 +17,8 @@ import type { ServerId } from '../raft/types.ts'
 const RETURNS_MAX = 3
 /** Maximum number of incarnations remembered per server ID. */
 const LIVES_MAX = 4
-/** Maximum number of server IDs remembered; more than a cluster has. */
-const IDS_MAX = 64
+/** Maximum number of server IDs remembered; far more than all shards have together. */
+const IDS_MAX = 4_096
 
 /** `listening`: not decided yet, ask again. */
 export const VERDICTS = ['listening', 'alone', 'another'] as const

@@ -278,7 +278,7 @@ export class Replica {
     // V8 stores whole numbers in place, and allocates an object for each fraction.
     reader.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
     reader.arrivedUs = this.metrics.at(nowMs)
-    if (!reader.pace.delegation?.holdsFor(this.raft) || this.#expiryBarrier.isClosed) {
+    if (!this.#isDelegatedTo(reader.pace) || this.#expiryBarrier.isClosed) {
       this.metrics.readsConfirmedBy.server++
       return this.#reads.add(reader)
     }
@@ -289,8 +289,11 @@ export class Replica {
 
   /** Lets a client confirm this leader's term itself; null if that is not possible or not needed. */
   delegate(): Delegation | null {
-    const { clusterId, lifeOf = () => null } = this.#options
-    return Delegation.offer(this.raft, clusterId, lifeOf)
+    return Delegation.offer(this.raft, this.#options)
+  }
+
+  #isDelegatedTo({ delegation }: ClientPace): boolean {
+    return delegation?.holdsFor(this.raft, this.#options) === true
   }
 
   /** The reply to `term`. Only a server that is sure of its vote and its log may confirm a leader. */
@@ -311,11 +314,12 @@ export class Replica {
   canReadNow(client?: ClientPace): boolean {
     const { raft } = this
     if (!raft.knowsCommitIndex || this.machine.appliedIndex < raft.log.commitIndex) return false
-    const isDelegated = client?.delegation?.holdsFor(raft) === true
+    const isDelegated = client !== undefined && this.#isDelegatedTo(client)
     if (!(isDelegated || this.#isOnlyLeader) || this.#expiryBarrier.isClosed) return false
     if (isDelegated) this.metrics.readsConfirmedBy.client++
     else this.metrics.readsConfirmedBy.server++
     this.metrics.readTimes.add(0)
+    if (client) this.batching.readAnswered(client)
     return true
   }
 

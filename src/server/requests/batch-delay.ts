@@ -71,10 +71,16 @@ export class BatchDelay {
     const isPrompt = nowMs - pace.answeredMs < (pace.isFollower ? FOLLOWER_MS : CLIENT_MS)
     const { promptCount } = pace
     pace.promptCount = isPrompt ? Math.min(promptCount + 1, PROMPT_COUNT_MAX) : promptCount >> 1
-    if (pace.awaitedFor !== this.#batch) return
+    this.stopAwaiting(pace)
+  }
+
+  /** Call for a request that needs no batch too. @returns whether its client was awaited. */
+  stopAwaiting(pace: ClientPace): boolean {
+    if (pace.awaitedFor !== this.#batch) return false
     pace.awaitedFor = 0
     this.#absentCount--
     if (pace.isFollower) this.#absentFollowerCount--
+    return true
   }
 
   answered(pace: ClientPace, nowMs: number): void {

@@ -33,6 +33,12 @@ export class Batching {
     return nowMs
   }
 
+  /** Records a read that was answered at once. Its client may not write again for long. */
+  readAnswered(pace: ClientPace): void {
+    if (!this.#delay.stopAwaiting(pace) || this.#options.isIdle()) return
+    this.#wakeUnlessMoreComes(this.#options.nowMs())
+  }
+
   /**
    * Records a follower's request, so that local proposals are batched with what it forwards next.
    * @param hasMore Whether it has earlier requests pending; only then can it send more soon.

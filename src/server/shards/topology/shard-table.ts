@@ -158,7 +158,8 @@ export class ShardTable {
     const before = this.view(shard)
     const known = before && isSuccessor(group, before.group) ? null : before
     if (known?.members.some(({ id }) => id === address.id)) {
-      return known.leader === null && this.setAddress(address.id, address.sip, address.sport)
+      const isLost = known.leader === null && known.group === group
+      return isLost && this.setAddress(address.id, address.sip, address.sport)
     }
     if (known && known.configIndex > 0) return false
     const members = [...(known?.members ?? []), { ...address, voter: true }]

@@ -1,5 +1,7 @@
 /** Detection of two processes with one server ID, and cases that only resemble it. */
 import { expect, test } from 'vitest'
+import { SHARDS_MAX } from '../../../../src/protocol/cluster/shard-map.ts'
+import { MEMBERS_MAX } from '../../../../src/protocol/cluster/status.ts'
 import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
 
 const TIMEOUT_MS = 600
@@ -70,4 +72,19 @@ test('of two processes that ask, the first counts as the only one', () => {
     ['first', 'alone'],
     ['second', 'another'],
   ])
+})
+
+test('the incarnations of all servers of the largest cluster are remembered', () => {
+  const duplicates = new Duplicates(600)
+  for (let at = 0; at < SHARDS_MAX * MEMBERS_MAX; at++) {
+    duplicates.greet(`s${at}`, { life: `life${at}`, stream: 1, settledMs: 0 })
+  }
+  expect(duplicates.lifeOf('s0')).toBe('life0')
+})
+
+test('an incarnation that a confirmed copy has replaced is forgotten', () => {
+  const duplicates = new Duplicates(600)
+  duplicates.greet('a', { life: 'original', stream: 1, settledMs: 0 })
+  duplicates.settled('a', 5)
+  expect(duplicates.lifeOf('a')).toBe(null)
 })

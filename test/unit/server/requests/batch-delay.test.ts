@@ -37,6 +37,15 @@ test('a request is not lone while several clients are awaited', () => {
   expect(gathering.turn(0.1, true)).toBe('clients')
 })
 
+test('a client whose next request needs no batch is not awaited any longer', () => {
+  const [writer, reader] = [prompt(), prompt()]
+  const gathering = answered(writer, reader)
+  gathering.came(writer, 0.1)
+  expect(gathering.turn(0.1, true)).toBe('clients')
+  expect([gathering.stopAwaiting(reader), gathering.stopAwaiting(reader)]).toEqual([true, false])
+  expect(gathering.turn(0.2, true)).toBe(null)
+})
+
 test('a continuous flow of requests delays a batch for 2 ms', () => {
   const gathering = new BatchDelay()
   for (let nowMs = 0; nowMs < 2; nowMs += 0.5) {
