@@ -74,7 +74,8 @@ function count(value: number): string {
 }
 
 function times(ratio: number | null): string {
-  return ratio === null ? '' : `${ratio.toFixed(2)} x`
+  // The library runs in the load generator, and has no CPU time of its own to divide by.
+  return ratio === null || !Number.isFinite(ratio) ? '' : `${ratio.toFixed(2)} x`
 }
 
 function percent(share: number): string {

@@ -249,6 +249,7 @@ export class Faults {
     this.#isStopped = true
     this.#network.cuts.clear()
     this.#network.slowTo.clear()
+    this.#network.slowLinks.clear()
     Object.assign(this.#network.weather, {
       lossRatio: 0,
       doubleRatio: 0,

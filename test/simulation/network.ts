@@ -78,6 +78,8 @@ export class SimNetwork {
   readonly cuts = new Set<string>()
   /** Extra delay of datagrams to these hosts. */
   readonly slowTo = new Map<string, number>()
+  /** Extra delay of streams, by `from>to`. */
+  readonly slowLinks = new Map<string, number>()
   /** Bandwidth of each stream to these hosts, in bytes per millisecond. */
   readonly thinTo = new Map<string, number>()
   /** Hosts that have run an older version. Only their datagrams may exceed the size limit. */
@@ -448,7 +450,8 @@ export class SimStream implements Stream {
     const isIdle = this.#queue.length === 0 && !this.#isEnding
     if (this.#isSending || isIdle || this.isClosed || !this.#isOpen) return
     this.#isSending = true
-    this.#network.world.after(this.#network.delayMs(), () => this.#arrive())
+    const slowMs = this.#network.slowLinks.get(`${this.host.name}>${this.peer?.host.name}`) ?? 0
+    this.#network.world.after(this.#network.delayMs() + slowMs, () => this.#arrive())
   }
 
   /** Dequeues the first `count` bytes. */

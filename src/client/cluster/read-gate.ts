@@ -26,6 +26,8 @@ import { TermProbes, type TermProbesOwner } from './term-probes.ts'
 const ASK_ALL_MS = 5
 /** After this much longer, the replies are discarded. */
 const GIVE_UP_MS = 50
+/** After this many such waits in a row, the voters are too far away: the server is faster. */
+const LONG_WAITS_MAX = 8
 /** How often the leader is asked for its terms, which change with its voters. */
 const RENEW_MS = 1_000
 /** How soon to look again for connections to the voters. */
@@ -82,6 +84,8 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
   /** Since when replies are held without progress, and whether all voters were asked since. */
   #waitingSinceMs = 0
   #hasAskedAll = false
+  /** The consecutive waits in which all voters had to be asked. */
+  #longWaitCount = 0
 
   constructor(io: Io, connection: ServerConnection, owner: ReadGateOwner) {
     this.#io = io
@@ -164,6 +168,7 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
     if (!this.#probes || this.#hasFallenBack) return
     const { least, most } = FALLBACK_MS
     this.#renewAtMs = nowMs + Math.min(most, least * 2 ** this.#fallbackCount++)
+    this.#longWaitCount = 0
     this.#request('server', nowMs)
     this.#discardHeld()
   }
@@ -178,6 +183,7 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
       return true
     }
     if (number <= probes.confirmedCount) {
+      this.#longWaitCount = 0
       counts.byClient++
       return true
     }
@@ -197,7 +203,9 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
     }
     if (this.#deliveredCount === before) return
     this.#held = this.#takeHeld()
-    if (this.#held.length > 0) this.#startWaiting()
+    this.#longWaitCount = this.#hasAskedAll ? this.#longWaitCount + 1 : 0
+    if (this.#longWaitCount >= LONG_WAITS_MAX) this.#fallBack(this.nowMs())
+    else if (this.#held.length > 0) this.#startWaiting()
   }
 
   onUnconfirmed(probes: TermProbes, isDeposed: boolean): void {

@@ -98,6 +98,18 @@ describe.each(Object.entries(READERS))('a read through the %s', (name, createRea
     expect(new Set(await tripsOf(scenario, read))).toEqual(new Set([1]))
   })
 
+  test('is confirmed by the server while the followers are far from the client', async () => {
+    const [scenario, read] = await warmed()
+    const { slowLinks } = scenario.cluster.network
+    for (const follower of followersOf(scenario)) slowLinks.set(`${host}>${follower.host.name}`, 30)
+    await tripsOf(scenario, read, 200)
+    const trips = await tripsOf(scenario, read, 200)
+    expect(trips.filter((count) => count > 2).length).toBeLessThanOrEqual(10)
+    slowLinks.clear()
+    await tripsOf(scenario, read, 500)
+    expect(new Set(await tripsOf(scenario, read))).toEqual(new Set([1]))
+  })
+
   test('takes one round trip again after a follower restarts, and after a failover', async () => {
     const [scenario, read] = await warmed()
     for (const server of [followersOf(scenario)[0], scenario.cluster.leader]) {
