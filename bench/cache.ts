@@ -13,7 +13,7 @@ import { TestCluster } from '../test/support/cluster.ts'
 import { runCli } from '../test/support/run-cli.ts'
 import { type Overflow, overflow, type Sizes } from './cache/overflow.ts'
 import { type Misses, readThrough } from './cache/read-through.ts'
-import { readTrace, type Workload, zipf } from './cache/workloads.ts'
+import { mixedSizes, readTrace, shifting, type Workload, zipf } from './cache/workloads.ts'
 import { endOnSignals } from './ending.ts'
 import { mib, say } from './measure.ts'
 import { runCommand } from './run-command.ts'
@@ -37,7 +37,7 @@ interface Flags {
 
 const command = new Command('bench:cache')
   .description('Measures eviction on three servers, beside memcached.')
-  .argument('[trace...]', 'trace files to replay after the built-in Zipf workload')
+  .argument('[trace...]', 'trace files to replay after the built-in workloads')
   .addOption(
     new Option('--only <part>', 'one part; memory is writes without the comparison').choices([
       'misses',
@@ -59,7 +59,8 @@ endOnSignals()
 await runCommand('bench:cache', async () => {
   const { only, requests } = flags
   if (!only || only === 'misses') {
-    await compareMisses([zipf(requests), ...command.args.map((path) => readTrace(path, requests))])
+    const traces = command.args.map((path) => readTrace(path, requests))
+    await compareMisses([zipf(requests), mixedSizes(requests), shifting(requests), ...traces])
   }
   if (only !== 'misses') await compareWrites()
   if (errors.length > 0)
@@ -83,7 +84,9 @@ async function compareMisses(workloads: readonly Workload[]): Promise<void> {
     rows.push([workload.name, ...counts, (ours.missCount / theirs.missCount).toFixed(3)])
   }
   const killed = killLeader ? ', leader killed halfway' : ''
-  say(`Read-through cache of ${limitMib} MiB, values of ${valueBytes} bytes${killed}\n`)
+  say(
+    `Read-through cache of ${limitMib} MiB, values of ${valueBytes} bytes unless mixed${killed}\n`,
+  )
   say(`${alignRight(rows)}\n`)
 }
 

@@ -6,6 +6,7 @@ import type { Workload } from './workloads.ts'
 
 /** Requests in flight. Within a batch, a key misses at most once. */
 const BATCH = 100
+const PREFIX = 'key:'
 
 export interface Misses {
   readonly missCount: number
@@ -19,12 +20,13 @@ export interface Misses {
  */
 export async function readThrough(
   endpoints: readonly Endpoint[],
-  { keys }: Workload,
+  { keys, valueBytesOf }: Workload,
   valueBytes: number,
   halfway?: () => Promise<void>,
 ): Promise<Misses> {
   const connections = endpoints.map((endpoint) => new Connection(endpoint))
-  const value = 'v'.repeat(valueBytes)
+  const valueFor = (name: string) =>
+    'v'.repeat(valueBytesOf?.(Number(name.slice(PREFIX.length))) ?? valueBytes)
   const errors: string[] = []
   let missCount = 0
 
@@ -46,11 +48,11 @@ export async function readThrough(
   let interruption: Promise<void> | undefined
   for (let at = 0; at < keys.length; at += BATCH) {
     if (at === middle) interruption = halfway?.()
-    const names = Array.from(keys.subarray(at, at + BATCH), (key) => `key:${key}`)
+    const names = Array.from(keys.subarray(at, at + BATCH), (key) => `${PREFIX}${key}`)
     // Without `v`, the reply has no value. The item counts as read all the same.
     const missing = [...new Set(await ask(names, (key) => `mg ${key}\r\n`, 'EN'))]
     missCount += missing.length
-    await ask(missing, (key) => setRequest(key, value), 'STORED')
+    await ask(missing, (key) => setRequest(key, valueFor(key)), 'STORED')
   }
   await interruption
   for (const connection of connections) connection.close()

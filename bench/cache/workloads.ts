@@ -5,11 +5,14 @@ import { basename } from 'node:path'
 
 const ZIPF_KEYS = 100_000
 const ZIPF_EXPONENT = 0.99
+const SHIFT_REQUESTS = 40_000
 const TRACE_BYTES_MAX = 2 ** 30
 
 export interface Workload {
   readonly name: string
   readonly keys: Int32Array
+  /** The size of each key's value, if the sizes differ. */
+  readonly valueBytesOf?: (key: number) => number
 }
 
 /** A repeatable sequence of numbers from 0 to 1 (Park and Miller's generator). */
@@ -39,6 +42,19 @@ export function zipf(count: number): Workload {
     return low
   })
   return { name: `Zipf ${ZIPF_EXPONENT}`, keys }
+}
+
+/** Zipf with values from 100 bytes to 100 kB, spread evenly over the orders of magnitude. */
+export function mixedSizes(count: number): Workload {
+  const random = randomSequence()
+  const sizes = Array.from({ length: ZIPF_KEYS }, () => Math.round(100 * 1_000 ** random()))
+  return { ...zipf(count), name: 'mixed sizes', valueBytesOf: (key) => sizes[key] as number }
+}
+
+/** Zipf over keys that are all replaced by new keys at regular intervals. */
+export function shifting(count: number): Workload {
+  const keys = zipf(count).keys.map((key, at) => key + ZIPF_KEYS * Math.floor(at / SHIFT_REQUESTS))
+  return { name: 'shifting popularity', keys }
 }
 
 /** Reads up to `count` keys, which are big-endian 32-bit integers. The file may end in `.xz`. */

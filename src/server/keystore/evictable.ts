@@ -47,8 +47,8 @@ export class Evictable {
     if (hash >= this.countedHashes || before + after === 0) return false
     this.bytes += after - before
     if (after === 0) return !this.policy.remove(hash)
-    if (before === 0) this.policy.add(hash)
-    else this.policy.written(hash)
+    if (before === 0) this.policy.add(hash, after, this.bytes)
+    else this.policy.written(hash, after)
     return false
   }
 }

@@ -2,24 +2,32 @@
  * Ranks the evictable items, by key hash. This is advice and is not replicated: every server keeps
  * its own table, so that any of them can choose victims as the leader.
  *
- * An item's rank is the time of its last use plus a bonus for each read, so items that were never
- * read go first, as in S3-FIFO. A removed item leaves a ghost entry for a while; if its key returns,
- * it keeps its read count. The victim is the lowest of the next few entries under a clock hand.
- * Kept items have no entries, so their number does not affect the cost.
+ * The victim is the item with the least use per byte: its idle time, multiplied by its size and
+ * divided by a weight that grows with each use. So any item goes once it has been idle for long
+ * enough, and a new one is not evicted before it could be read. A removed item leaves a ghost entry
+ * for a while; if its key returns, it keeps its use count. The victim is chosen among the next
+ * entries under a clock hand. Kept items have no entries, so their number does not affect the cost.
  *
- * Time is counted in turnovers: one passes while as many items are added as the table has. That
+ * Time is counted in turnovers: one passes while as many bytes are added as the items have. That
  * suits any request rate and does not depend on a server's clock. The constants were tuned on the
  * workloads of `npm run bench:cache`.
  */
 
 /** Clock ticks per turnover. */
 const TURNOVER = 1024
-/** Reads within this time of the last use count as one. This also limits the access hints. */
+/** Uses within this time of the last count as one. This also limits the access hints. */
 const BURST = TURNOVER / 32
-const FIRST_READ_BONUS = TURNOVER
-const READ_BONUS = (3 / 4) * TURNOVER
-const GHOST_LIFETIME = TURNOVER
-const SAMPLE_SIZE = 16
+/** Idle time begins this long after a use, so that even the largest item can be read again. */
+const GRACE = TURNOVER / 16
+/** By use count: how many times longer an item may be idle than an unused item of its size. */
+const WEIGHTS = [1, 6, 10, 14, 18, 22, 26, 30]
+const GHOST_LIFETIME = 2 * TURNOVER
+/**
+ * How many entries are compared. The search continues until one is nearly as idle as recent victims,
+ * because a few large items can hide among many small ones.
+ */
+const SAMPLE_SIZE = { least: 16, most: 256 } as const
+const NEARLY_AS_IDLE = 0.7
 /** Further hints are dropped until the collected ones have been taken. */
 const HINTS_MAX = 4096
 
@@ -33,14 +41,23 @@ const LOAD_MAX = 0.8
 /** A part shrinks once it has this many slots per live entry. */
 const SPARSE = 16
 
-/** A slot is a hash and a word: time of last use or of removal | read count | flags; 0 if empty. */
+/** A slot is a hash and a word: time of last use or removal | size class | uses | flags; 0 if empty. */
 const LIVE = 1
 const GHOST = 2
 const FETCHED = 4
-const READS_SHIFT = 3
-const READS_MAX = 7
-const TIME_SHIFT = 6
+const USES_SHIFT = 3
+const USES_MAX = 7
+const SIZE_SHIFT = 6
+const SIZE_MASK = 31
+const TIME_SHIFT = 11
 const TIME_MASK = 2 ** (32 - TIME_SHIFT) - 1
+
+/** Three size classes span a factor of four, from 32 bytes on. */
+const SIZE_MIN = 32
+const CLASSES_PER_DOUBLING = 1.5
+const CLASS_SIZES = Array.from({ length: SIZE_MASK + 1 }, (_, sizeClass) => {
+  return SIZE_MIN * 2 ** (sizeClass / CLASSES_PER_DOUBLING)
+})
 
 interface Part {
   slots: Uint32Array
@@ -54,6 +71,10 @@ export class EvictionPolicy {
     return { slots: new Uint32Array(2 * SLOTS_MIN), liveCount: 0, usedCount: 0 }
   })
   #liveCount = 0
+  /** The size of the items, as of the last addition. */
+  #totalBytes = 1
+  /** The score of recent victims. */
+  #usualScore = 0
   #clock = 0
   /** `#clock` as stored in a word. */
   #now = 0
@@ -61,10 +82,15 @@ export class EvictionPolicy {
   #handSlot = 0
   #hints: number[] = []
 
-  /** Adds an item. Items with the same hash have one entry each. */
-  add(hash: number): void {
+  /**
+   * Adds an item. Items with the same hash have one entry each.
+   * @param totalBytes The size of all items, with this one.
+   */
+  add(hash: number, bytes: number, totalBytes: number): void {
     const part = this.#partOf(hash)
-    this.#clock = (this.#clock + TURNOVER / ++this.#liveCount) % (TIME_MASK + 1)
+    this.#liveCount++
+    this.#totalBytes = totalBytes
+    this.#clock = (this.#clock + (TURNOVER * bytes) / totalBytes) % (TIME_MASK + 1)
     this.#now = Math.floor(this.#clock)
     if (part.usedCount + 1 > (LOAD_MAX * part.slots.length) / 2) this.#resize(part)
     const { slots } = part
@@ -72,7 +98,7 @@ export class EvictionPolicy {
     const ghost = slots[slot + 1] as number
     const isRemembered = ghost !== 0 && this.#ageOf(ghost) < GHOST_LIFETIME
     slots[slot] = hash
-    slots[slot + 1] = this.#word(isRemembered ? readsOf(ghost) + 1 : 0, LIVE)
+    slots[slot + 1] = this.#word(classOfSize(bytes), isRemembered ? usesOf(ghost) + 1 : 0, LIVE)
     part.liveCount++
     if (ghost === 0) part.usedCount++
   }
@@ -83,19 +109,30 @@ export class EvictionPolicy {
     const { slots } = part
     const slot = find(slots, hash, LIVE)
     const word = slots[slot + 1] as number
-    slots[slot + 1] = this.#word(readsOf(word), GHOST)
+    slots[slot + 1] = this.#word(0, usesOf(word), GHOST)
     this.#liveCount--
     if (SPARSE * (--part.liveCount + 1) < slots.length / 2) this.#resize(part)
     return (word & FETCHED) !== 0
   }
 
-  /** Records that an item which was added has been changed. */
-  written(hash: number): void {
+  /** Records that an item which was added has been changed, and now has this size. */
+  written(hash: number, bytes: number): void {
     const { slots } = this.#partOf(hash)
     const slot = find(slots, hash, LIVE)
     const word = slots[slot + 1] as number
+    const sizeClass = classOfSize(bytes)
     // The next read counts again, but at most once per burst.
-    if (this.#ageOf(word) >= BURST) slots[slot + 1] = this.#word(readsOf(word), LIVE)
+    if (this.#ageOf(word) >= BURST) slots[slot + 1] = this.#word(sizeClass, usesOf(word) + 1, LIVE)
+    else slots[slot + 1] = (word & ~(SIZE_MASK << SIZE_SHIFT)) | (sizeClass << SIZE_SHIFT)
+  }
+
+  /** Records a logged command for any key. It is a use even if it changes nothing. */
+  used(hash: number): void {
+    const { slots } = this.#partOf(hash)
+    const slot = find(slots, hash, LIVE)
+    const word = slots[slot + 1] as number
+    if (word === 0 || this.#ageOf(word) < BURST) return
+    slots[slot + 1] = this.#word(classOf(word), usesOf(word) + 1, LIVE)
   }
 
   /** Records a read at this server. If it counts, it becomes a hint for the others. */
@@ -109,7 +146,7 @@ export class EvictionPolicy {
     const slot = find(slots, hash, LIVE)
     const word = slots[slot + 1] as number
     if (word === 0 || ((word & FETCHED) !== 0 && this.#ageOf(word) < BURST)) return false
-    slots[slot + 1] = this.#word(readsOf(word) + 1, LIVE | FETCHED)
+    slots[slot + 1] = this.#word(classOf(word), usesOf(word) + 1, LIVE | FETCHED)
     return true
   }
 
@@ -131,9 +168,13 @@ export class EvictionPolicy {
    */
   chooseVictim(chosen: ReadonlySet<number>): number | null {
     let victim: number | null = null
+    let victimWord = 0
     let highest = Number.NEGATIVE_INFINITY
     if (chosen.size >= this.#liveCount) return null
-    for (let seen = 0; seen < this.#liveCount && (seen < SAMPLE_SIZE || victim === null); ) {
+    const enough = NEARLY_AS_IDLE * this.#usualScore
+    for (let seen = 0; seen < this.#liveCount; ) {
+      const sampleSize = highest >= enough ? SAMPLE_SIZE.least : SAMPLE_SIZE.most
+      if (victim !== null && seen >= sampleSize) break
       const { slots, liveCount } = this.#parts[this.#handPart] as Part
       if (liveCount === 0 || this.#handSlot >= slots.length) {
         this.#handPart = (this.#handPart + 1) % this.#parts.length
@@ -145,22 +186,35 @@ export class EvictionPolicy {
       this.#handSlot += 2
       if ((word & LIVE) === 0) continue
       seen++
-      const reads = readsOf(word)
-      const bonus = reads === 0 ? 0 : FIRST_READ_BONUS + (reads - 1) * READ_BONUS
-      const idle = this.#ageOf(word) - bonus
-      if (idle <= highest || chosen.has((slots[slot] as number) | 0)) continue
-      highest = idle
+      const score = this.#scoreOf(word)
+      if (score <= highest || chosen.has((slots[slot] as number) | 0)) continue
+      highest = score
       victim = slots[slot] as number
+      victimWord = word
     }
+    if (victim !== null) this.#noteVictim(victimWord, highest)
     return victim
+  }
+
+  /** The item with the highest score is evicted first. */
+  #scoreOf(word: number): number {
+    const idle = this.#ageOf(word) - GRACE
+    return idle <= 0 ? idle : (idle * sizeOf(word)) / (WEIGHTS[usesOf(word)] as number)
+  }
+
+  /** Averages the scores of the bytes that were evicted in about the last burst. */
+  #noteVictim(word: number, score: number): void {
+    const share = Math.min(1, (sizeOf(word) / this.#totalBytes) * (TURNOVER / BURST))
+    this.#usualScore += share * (Math.max(0, score) - this.#usualScore)
   }
 
   #partOf(hash: number): Part {
     return this.#parts[hash >>> (32 - PART_BITS)] as Part
   }
 
-  #word(reads: number, flags: number): number {
-    return (this.#now << TIME_SHIFT) | (Math.min(reads, READS_MAX) << READS_SHIFT) | flags
+  #word(sizeClass: number, uses: number, flags: number): number {
+    const counted = Math.min(uses, USES_MAX) << USES_SHIFT
+    return (this.#now << TIME_SHIFT) | (sizeClass << SIZE_SHIFT) | counted | flags
   }
 
   #ageOf(word: number): number {
@@ -189,8 +243,21 @@ export class EvictionPolicy {
   }
 }
 
-function readsOf(word: number): number {
-  return (word >>> READS_SHIFT) & READS_MAX
+function usesOf(word: number): number {
+  return (word >>> USES_SHIFT) & USES_MAX
+}
+
+function classOf(word: number): number {
+  return (word >>> SIZE_SHIFT) & SIZE_MASK
+}
+
+function sizeOf(word: number): number {
+  return CLASS_SIZES[classOf(word)] as number
+}
+
+function classOfSize(bytes: number): number {
+  const sizeClass = Math.round(CLASSES_PER_DOUBLING * Math.log2(bytes / SIZE_MIN))
+  return Math.min(SIZE_MASK, Math.max(0, sizeClass))
 }
 
 /** The offset of the first slot with this hash and flag, or else of the empty slot for the hash. */

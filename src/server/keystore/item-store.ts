@@ -174,6 +174,13 @@ export class ItemStore {
     return this.#found
   }
 
+  /** Records a logged command for this key, which protects its item from eviction like a read. */
+  noteUse(key: string): void {
+    if (!this.#evictable) return
+    this.#key.is(key)
+    this.#evictable.policy.used(this.#key.hash)
+  }
+
   /** Stores a copy of `item`. */
   set(key: string, item: StoredItem): void {
     this.#key.is(key)

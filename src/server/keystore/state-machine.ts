@@ -461,6 +461,7 @@ export class StateMachine {
   }
 
   #applyCommand(command: Command, place: number): CommandReply {
+    this.#items.noteUse(command.key)
     switch (command.verb) {
       case 'delete':
         return this.#applyDelete(command, place)

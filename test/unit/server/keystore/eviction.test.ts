@@ -77,7 +77,7 @@ test('after a change of the settings, items are counted in steps while they chan
 
 test('the policy offers each entry once, also if hashes collide', () => {
   const policy = new EvictionPolicy()
-  for (const hash of [7, 7, 2 ** 32 - 1]) policy.add(hash)
+  for (const hash of [7, 7, 2 ** 32 - 1]) policy.add(hash, 100, 300)
   expect(policy.chooseVictim(new Set([7]))).toBe(2 ** 32 - 1)
   policy.remove(2 ** 32 - 1)
   policy.remove(7)
@@ -90,7 +90,7 @@ test('the policy offers each entry once, also if hashes collide', () => {
 test('neighbouring hashes are spread over the table, because snapshots are in hash order', () => {
   // The hand visits the slots in order. In one run of slots, each insertion would scan all of it.
   const policy = new EvictionPolicy()
-  for (let hash = 0; hash < 500; hash++) policy.add(hash)
+  for (let hash = 0; hash < 500; hash++) policy.add(hash, 100, 100 * (hash + 1))
   const chosen = new Set<number>()
   while (chosen.size < 20) chosen.add(policy.chooseVictim(chosen) ?? 0)
   const hashes = [...chosen]
@@ -100,7 +100,7 @@ test('neighbouring hashes are spread over the table, because snapshots are in ha
 test('a scan of unread keys displaces no key that is read, and repeated reads make one hint', () => {
   const policy = new EvictionPolicy()
   const hot = Array.from({ length: 300 }, (_, at) => hashOf(`hot${at}`))
-  for (const hash of hot) policy.add(hash)
+  for (const hash of hot) policy.add(hash, 100, 100_000)
   const victims: (number | null)[] = []
   for (let at = 0; at < 10_000; at++) {
     // Least recently used would lose them all: 1,200 keys are added between reads, and 1,000 fit.
@@ -108,7 +108,7 @@ test('a scan of unread keys displaces no key that is read, and repeated reads ma
       for (const hash of [...hot, ...hot]) policy.read(hash)
       expect(policy.takeHints()).toEqual(hot)
     }
-    policy.add(hashOf(`cold${at}`))
+    policy.add(hashOf(`cold${at}`), 100, 100_000)
     if (at < 700) continue
     victims.push(policy.chooseVictim(new Set()))
     policy.remove(victims.at(-1) ?? 0)
@@ -123,4 +123,62 @@ test('prefix lists are escaped, and invalid ones are explained', () => {
   expect(() => parsePrefixList(['session:*'])).toThrow('not a pattern')
   expect(() => parsePrefixList([''])).toThrow('cannot be empty')
   expect(() => parsePrefixList(['x'.repeat(1_001)])).toThrow('at most 32 prefixes and 1000 bytes')
+})
+
+/** A read-through cache of 1 MB on `machine`, which evicts as a leader would. */
+function use(key: string, valueBytes: number): boolean {
+  const { items } = machine
+  if (machine.look(key, 0)) return true
+  set(key, Buffer.alloc(valueBytes))
+  while (items.bytes > 1_000_000) {
+    const hash = items.evictable?.policy.chooseVictim(new Set()) ?? 0
+    apply(evictLine([victimOf(items.findEvictable(hash)?.key ?? '')]))
+  }
+  return false
+}
+
+function names(prefix: string, count: number): string[] {
+  return Array.from({ length: count }, (_, at) => `${prefix}${at}`)
+}
+
+test.each(['incr KEY 1', 'touch KEY 0', 'add KEY 0 0 1\r\n1', 'set KEY 0 0 1\r\n1'])(
+  'counters outlast idle items if their only use is %j',
+  (command) => {
+    for (let round = 0; round < 4; round++) for (const key of names('old', 2_000)) use(key, 400)
+    const busy = names('busy', 50)
+    for (const key of busy) set(key, Buffer.from('1'))
+    for (let round = 0; round < 30; round++) {
+      for (const key of names(`new${round}:`, 200)) use(key, 400) || use(key, 400)
+      expect(busy.filter((key) => !machine.look(key))).toEqual([])
+      for (const key of busy) apply(`${command.replace('KEY', key)}\r\n`)
+    }
+  },
+)
+
+test.each([20, 1_000])(
+  '%d small items that were read once survive three turnovers of large ones that are read twice',
+  (count) => {
+    const small = names('login', count)
+    for (const key of small) use(key, 100) || use(key, 100)
+    for (const key of names('page', 150)) for (let read = 0; read < 3; read++) use(key, 20_000)
+    expect(small.filter((key) => machine.look(key)).length).toBeGreaterThan(0.9 * count)
+  },
+)
+
+test('new items displace those that were once popular', () => {
+  for (let round = 0; round < 10; round++) {
+    for (const key of names('old', 900)) use(key, 1_000)
+    for (const key of names(`scan${round}:`, 100)) use(key, 1_000)
+  }
+  const hitCounts = [1, 2, 3, 4, 5, 6].map(
+    () => names('new', 700).filter((key) => use(key, 1_000)).length,
+  )
+  expect(hitCounts.at(-1)).toBeGreaterThan(650)
+})
+
+test('a large item among small ones stays long enough to be read', () => {
+  for (const key of names('small', 20_000)) use(key, 10) || use(key, 10)
+  use('large', 20_000)
+  for (const key of names('more', 400)) use(key, 10)
+  expect(use('large', 20_000)).toBe(true)
 })
