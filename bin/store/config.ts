@@ -1,4 +1,5 @@
 /** `store config`: shows and changes cluster-wide settings, which each shard stores in its log. */
+
 import { Argument, type Command } from 'commander'
 import { askAllLeaders, changeAllShards } from '../../src/admin/ask-leader.ts'
 import { changeEviction } from '../../src/admin/change-eviction.ts'
@@ -9,13 +10,15 @@ import {
   parsePrefixList,
   statOfList,
 } from '../../src/protocol/cluster/eviction-settings.ts'
-import { READ_MODES, type ReadMode } from '../../src/protocol/cluster/status.ts'
+import { SETTINGS, type Setting } from '../../src/protocol/cluster/settings.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { parseCount, parseItemSize } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
+
+const NAME_COLUMNS = 11
 
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
@@ -28,12 +31,7 @@ export function register(program: Command): void {
       `
 Settings apply to all servers, and persist across restarts.
 
-  item-size  Maximum size of a value, from 1k to 16m (default: 1m). Lowering it does not
-             affect stored items.
-  reads      quorum (default): the leader confirms its leadership with a quorum before it
-             serves a read. This does not depend on clocks.
-             lease: the leader serves reads locally, which is faster. Clock rates must agree
-             within 10 %, and failover takes up to 600 ms longer.
+${SETTINGS.flatMap(helpOf).join('\n')}
   evict      The keys that may be evicted when memory is full: none (default), all, or a
              list of key prefixes.
   keep       Prefixes of keys that are never evicted, whatever evict says; or none (default).
@@ -47,7 +45,7 @@ Examples:
     )
     .action(
       async (
-        setting: SettingName | undefined,
+        setting: string | undefined,
         values: string[],
         flags: ClusterFlags & { timeout: number },
       ) => {
@@ -58,7 +56,8 @@ Examples:
     )
 }
 
-interface Setting {
+/** A setting as this command handles it. */
+interface Entry {
   /** The setting's name in `stats settings`. */
   readonly stat: string
   /** Whether `stats settings` omits it while it is not set. Its value is then ''. */
@@ -68,20 +67,22 @@ interface Setting {
   readonly describe: (value: string) => string
 }
 
-/**
- * Changes a setting that has one value.
- * @param parse Converts a typed value to its form in the request, or throws.
- */
-function changeWith(request: string, parse: (text: string) => string): Setting['change'] {
-  return async (cluster, [text = '', ...more], timeoutMs) => {
-    if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
-    const value = parse(text)
-    await changeAllShards(cluster, `${request} ${value}`, timeoutMs, printProgress)
-    return value
-  }
+function helpOf({ name, help }: Setting): string[] {
+  return help.map((line, at) => `  ${(at === 0 ? name : '').padEnd(NAME_COLUMNS)}${line}`)
 }
 
-function prefixSetting(name: keyof EvictionLists): Setting {
+function entryOf({ request, stat, isSize, canonical, rule, describe }: Setting): Entry {
+  const change: Entry['change'] = async (cluster, [text = '', ...more], timeoutMs) => {
+    if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
+    const word = canonical(isSize ? String(parseItemSize(text)) : text)
+    if (word === null) throw new Error(rule)
+    await changeAllShards(cluster, `${request} ${word}`, timeoutMs, printProgress)
+    return word
+  }
+  return { stat, change, describe }
+}
+
+function prefixSetting(name: keyof EvictionLists): Entry {
   return {
     stat: `${name}_prefixes`,
     isOptional: true,
@@ -96,38 +97,24 @@ function prefixSetting(name: keyof EvictionLists): Setting {
   }
 }
 
-const READS: Readonly<Record<ReadMode, string>> = {
-  quorum: 'quorum, a majority confirms that the leader leads',
-  lease: 'lease, the leader answers alone for as long as nobody else can be elected',
+const ENTRIES = new Map<string, Entry>([
+  ...SETTINGS.map((setting) => [setting.name, entryOf(setting)] as const),
+  ['evict', prefixSetting('evict')],
+  ['keep', prefixSetting('keep')],
+])
+
+const SETTING_NAMES = [...ENTRIES.keys()]
+
+/** @param name One of `SETTING_NAMES`. */
+function entryNamed(name: string): Entry {
+  return ENTRIES.get(name) as Entry
 }
 
-const SETTINGS = {
-  'item-size': {
-    stat: 'item_size_max',
-    change: changeWith('item-size-max', (text) => String(parseItemSize(text))),
-    describe: (bytes) => `values may have up to ${bytes} bytes`,
-  },
-  reads: {
-    stat: 'read_mode',
-    change: changeWith('read-mode', (text) => {
-      if (isReadMode(text)) return text
-      throw new Error(`reads are one of ${READ_MODES.join(', ')}`)
-    }),
-    describe: (mode) => (isReadMode(mode) ? READS[mode] : mode),
-  },
-  evict: prefixSetting('evict'),
-  keep: prefixSetting('keep'),
-} satisfies Readonly<Record<string, Setting>>
-
-type SettingName = keyof typeof SETTINGS
-
-const SETTING_NAMES = Object.keys(SETTINGS) as SettingName[]
-
 /** @param only The setting to print; all of them by default. */
-async function printConfig(cluster: Cluster, only?: SettingName): Promise<void> {
+async function printConfig(cluster: Cluster, only?: string): Promise<void> {
   const names = only ? [only] : SETTING_NAMES
   const shards = await askAllLeaders(cluster, 'stats settings', (lines) =>
-    names.map((name) => valueIn(lines, SETTINGS[name])),
+    names.map((name) => valueIn(lines, entryNamed(name))),
   )
   await printing(async (out) => {
     for (const [at, name] of names.entries()) {
@@ -143,25 +130,21 @@ async function printConfig(cluster: Cluster, only?: SettingName): Promise<void> 
 /** @throws Error with the reason why the setting is not changed. */
 async function changeConfig(
   cluster: Cluster,
-  name: SettingName,
+  name: string,
   texts: string[],
   timeoutMs: number,
 ): Promise<void> {
-  const value = await SETTINGS[name].change(cluster, texts, timeoutMs)
+  const value = await entryNamed(name).change(cluster, texts, timeoutMs)
   process.stdout.write(`${lineOf(name, value)}\n`)
 }
 
-function isReadMode(text: string): text is ReadMode {
-  return READ_MODES.some((mode) => mode === text)
-}
-
 /** @param shard The shard with this value, if the shards differ. */
-function lineOf(name: SettingName, value: string, shard?: number): string {
+function lineOf(name: string, value: string, shard?: number): string {
   const where = shard === undefined ? '' : ` in shard ${shard}`
-  return printableMessage(`${name}${where}: ${SETTINGS[name].describe(value)}`)
+  return printableMessage(`${name}${where}: ${entryNamed(name).describe(value)}`)
 }
 
-function valueIn(lines: readonly string[], { stat, isOptional }: Setting): string {
+function valueIn(lines: readonly string[], { stat, isOptional }: Entry): string {
   const prefix = `STAT ${stat} `
   const line = lines.find((candidate) => candidate.startsWith(prefix))
   if (!line && isOptional) return ''

@@ -150,7 +150,8 @@ export async function lead(
     if (!isDone) admin.changeConfig({ ...config, members, protocol: PROTOCOL })
     return { isDone, why: 'the configuration is not current' }
   })
-  if (itemSizeMax !== undefined) await complete(() => admin.changeItemSizeMax(itemSizeMax))
+  if (itemSizeMax !== undefined)
+    await complete(() => admin.changeSetting('item-size', String(itemSizeMax)))
   await complete(() => {
     const isDone = replica.machine.appliedIndex >= raft.log.lastIndex
     return { isDone, why: 'the log is not applied yet' }

@@ -90,7 +90,7 @@ test('store config and store status show the read mode, and store config changes
 
   await expect(store('config', 'reads', 'local')).rejects.toMatchObject({
     code: 1,
-    stderr: 'store config: reads are one of quorum, lease\n',
+    stderr: 'store config: the read mode is one of quorum, lease\n',
   })
   await expect(store('config', 'write', 'lease')).rejects.toMatchObject({
     code: 1,

@@ -613,14 +613,14 @@ export class Faults {
   #changeReadMode(): boolean {
     if (!this.#hasLeases) return false
     this.#later(() => this.#askForLeases())
-    return this.#onLeader(({ replica }) => replica?.admin.changeReadMode('quorum'))
+    return this.#onLeader(({ replica }) => replica?.admin.changeSetting('reads', 'quorum'))
   }
 
   /** Enables lease reads, retrying until that succeeds. */
   #askForLeases(): void {
     let isDone = this.#isStopped
     this.#onLeader(({ replica }) => {
-      isDone ||= replica?.admin.changeReadMode('lease').isDone ?? false
+      isDone ||= replica?.admin.changeSetting('reads', 'lease').isDone ?? false
     })
     if (!isDone) this.#world.after(300, () => this.#askForLeases())
   }

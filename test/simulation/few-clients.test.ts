@@ -50,7 +50,7 @@ async function leaseHolder(): Promise<[SmallCluster, Replica]> {
   await cluster.settle()
   const replica = cluster.leader?.replica as Replica
   await cluster.pass(2_000)
-  replica.admin.changeReadMode('lease')
+  replica.admin.changeSetting('reads', 'lease')
   await cluster.pass(2_000)
   Object.assign(cluster.network.weather, { delayMsMin: 0.05, delayMsMax: 0.05 })
   for (const host of cluster.hosts) host.syncDelayMs = [0.1, 0.1]

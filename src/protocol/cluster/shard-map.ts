@@ -15,6 +15,7 @@
 
 import { hashOf } from '../key-hash.ts'
 import { HASHES, type HashRange, isIn } from './hash-ranges.ts'
+import type { SettingValues } from './settings.ts'
 
 /** A shard's index and the total shard count. */
 export interface ShardPosition {
@@ -103,17 +104,11 @@ export interface Plan extends Layout {
   /** An operator has paused migration. */
   readonly isHeld: boolean
   /** The settings of shard 0, which new shards inherit. */
-  readonly settings: PlanSettings
-}
-
-/** Cluster-wide settings, as stored in each group's `Config`. */
-export interface PlanSettings {
-  readonly itemSizeMax?: number
-  readonly reads?: 'lease'
+  readonly settings: SettingValues
 }
 
 /** The settings that a shard inherits from its first plan; none for the initial shards. */
-export function initialSettings(before: ShardState, next: ShardState): PlanSettings {
+export function initialSettings(before: ShardState, next: ShardState): SettingValues {
   const { plan, had } = before.moves ?? {}
   return plan === null && had?.length === 0 ? (next.moves?.plan?.settings ?? {}) : {}
 }

@@ -4,6 +4,7 @@
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
 
+import { SETTINGS, type SettingName } from '../cluster/settings.ts'
 import { canonicalLine, KEY_BYTES_MAX, type Options, parseOptions } from '../commands/commands.ts'
 import { shardToOpenIn } from '../commands/session-lines.ts'
 import { COMMANDS, type Operand } from '../commands/table.ts'
@@ -105,8 +106,8 @@ export type Request =
     }
   /** Transfers leadership away from this server. */
   | { readonly kind: 'transferLeadership'; readonly server: string }
-  | { readonly kind: 'itemSizeMax'; readonly bytes: number }
-  | { readonly kind: 'readMode'; readonly mode: string }
+  /** Changes a setting of the table in cluster/settings.ts. The word is not validated yet. */
+  | { readonly kind: 'setting'; readonly name: SettingName; readonly word: string }
   /** `evict` or `keep` and the new list, or `version` and the version to wait for. */
   | { readonly kind: 'eviction'; readonly words: readonly string[] }
   /** Reassigns a server to another shard. */
@@ -196,10 +197,6 @@ export function parseLine(words: readonly string[]): Request | null {
       }
     case 'hand-over':
       return { kind: 'transferLeadership', server: words[1] ?? '' }
-    case 'item-size-max':
-      return { kind: 'itemSizeMax', bytes: Number(canonicalUint32(words[1] ?? '') ?? Number.NaN) }
-    case 'read-mode':
-      return { kind: 'readMode', mode: words[1] ?? '' }
     case 'eviction':
       return { kind: 'eviction', words: words.slice(1) }
     case 'move-server': {
@@ -222,7 +219,9 @@ export function parseLine(words: readonly string[]): Request | null {
       if (words.join(' ') === 'config get cluster') return { kind: 'discovery' }
   }
   const [first, operand] = COMMANDS.get(words[0] ?? '')?.operands ?? []
-  return first === 'key' ? parseWrite(words, operand) : parseOther(words)
+  if (first === 'key') return parseWrite(words, operand)
+  const setting = SETTINGS.find(({ request }) => request === words[0])
+  return setting ? { kind: 'setting', name: setting.name, word: words[1] ?? '' } : parseOther(words)
 }
 
 /** `noreply` suppresses even errors. */

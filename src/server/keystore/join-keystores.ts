@@ -10,7 +10,7 @@ import { crc32 } from 'node:zlib'
 import type { Disk } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { isNewer } from '../../protocol/cluster/eviction-settings.ts'
-import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
+import { joinedSettings } from '../../protocol/cluster/settings.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import {
@@ -132,8 +132,6 @@ function wallFlushOf(header: KeystoreHeader): number {
 }
 
 function joinedConfig(configs: readonly Config[]): Config {
-  const isLeased = configs.every(({ reads }) => reads === 'lease')
-  const isSized = configs.some(({ itemSizeMax }) => itemSizeMax !== undefined)
   const eviction = configs
     .map((each) => each.eviction)
     .reduce((newest, each) => (isNewer(each, newest) ? each : newest), undefined)
@@ -141,10 +139,7 @@ function joinedConfig(configs: readonly Config[]): Config {
     members: configs.flatMap(({ members }) => members),
     floor: Math.max(...configs.map(({ floor }) => floor)),
     protocol: Math.max(...configs.map(configProtocol)),
-    ...(isSized
-      ? { itemSizeMax: Math.max(...configs.map((each) => each.itemSizeMax ?? ITEM_SIZE_MAX)) }
-      : {}),
-    ...(isLeased ? { reads: 'lease' } : {}),
+    ...joinedSettings(configs),
     ...(eviction ? { eviction } : {}),
   }
 }

@@ -1,4 +1,5 @@
 /** Describes memcached requests for the audit trail, without their values. Pure. */
+import { settingNamed } from '../../protocol/cluster/settings.ts'
 import { parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen } from '../../protocol/commands/session-lines.ts'
 import { verbAt } from '../../protocol/commands/table.ts'
@@ -24,10 +25,8 @@ export function auditedAction(request: Request): string | null {
       return `remove-server ${request.server}${request.isForced ? ' anyway' : ''}`
     case 'transferLeadership':
       return `hand-over ${request.server}`
-    case 'itemSizeMax':
-      return `item-size-max ${request.bytes}`
-    case 'readMode':
-      return `read-mode ${request.mode}`
+    case 'setting':
+      return `${settingNamed(request.name).request} ${request.word}`
     case 'eviction':
       return request.words[0] === 'version' ? null : `eviction ${request.words.join(' ')}`
     case 'recordBackup':

@@ -11,8 +11,7 @@ type Kind =
   | 'memoryLimit'
   | 'remove'
   | 'transferLeadership'
-  | 'itemSizeMax'
-  | 'readMode'
+  | 'setting'
   | 'eviction'
   | 'recordBackup'
   | 'reshard'
@@ -60,10 +59,8 @@ function answerAtOnce(request: AdminRequest, store: ClientStore): string {
       return store.remove(request.server, request.isForced)
     case 'transferLeadership':
       return store.transferLeadership(request.server)
-    case 'itemSizeMax':
-      return store.changeItemSizeMax(request.bytes)
-    case 'readMode':
-      return store.changeReadMode(request.mode)
+    case 'setting':
+      return store.changeSetting(request.name, request.word)
     case 'eviction':
       return store.changeEviction(request.words)
     case 'recordBackup':

@@ -1,6 +1,8 @@
 /** Validates shard state received from peers. shard-map.ts explains the serialized field names. */
+
 import { SHARD } from '../../protocol/cluster/balancer.ts'
 import { isRange, RANGES_MAX } from '../../protocol/cluster/hash-ranges.ts'
+import { areSettingValues } from '../../protocol/cluster/settings.ts'
 import {
   type Check,
   countWithin,
@@ -31,7 +33,7 @@ const isPlan = shaped({
   ended: listOf(isName, ENDED_MAX),
   flush: isCount,
   isHeld: isBoolean,
-  settings: shaped({ itemSizeMax: optional(isCount), reads: optional((mode) => mode === 'lease') }),
+  settings: areSettingValues,
 })
 const isMigrationOutcome = shaped({ id: isCount, isTaken: isBoolean })
 const recordOf =

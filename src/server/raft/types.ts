@@ -1,5 +1,6 @@
 /** The inputs and outputs of the Raft core: entries, configurations, messages and `Ready`. */
 
+import type { SettingValues } from '../../protocol/cluster/settings.ts'
 import type { ShardState } from '../../protocol/cluster/shard-map.ts'
 
 export type ServerId = string
@@ -48,7 +49,7 @@ export interface LostServer extends Omit<Member, 'voter'> {
   readonly clusterSize: number
 }
 
-export interface Config {
+export interface Config extends SettingValues {
   readonly members: readonly Member[]
   /** The minimum voter count; never decreases. The name is part of the disk and wire formats. */
   readonly floor: number
@@ -56,10 +57,6 @@ export interface Config {
   readonly protocol?: number
   /** When the members' client addresses last changed, in Unix seconds (members-version.ts). */
   readonly membersVersion?: number
-  /** Maximum value size in bytes; absent for the default. */
-  readonly itemSizeMax?: number
-  /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms all reads. */
-  readonly reads?: 'lease'
   /** Which items may be evicted (eviction-settings.ts); absent if that was never set. */
   readonly eviction?: {
     readonly version: number

@@ -6,9 +6,13 @@ import {
   NO_EVICTION,
   wordsOfList,
 } from '../../protocol/cluster/eviction-settings.ts'
-import type { ReadMode } from '../../protocol/cluster/status.ts'
+import {
+  type SettingName,
+  settingNamed,
+  withSetting,
+  wordOf,
+} from '../../protocol/cluster/settings.ts'
 import { OLDEST_PEER_PROTOCOL, PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
-import { ITEM_SIZE_MAX } from '../../protocol/commands/commands.ts'
 import type { LogEntry } from '../log/record.ts'
 import { withMembersVersion } from '../members/members-version.ts'
 import { refusalText, WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
@@ -28,10 +32,12 @@ export interface Changed {
   readonly isRefused?: boolean
 }
 
-interface SettingChange {
+interface ConfigChange {
   readonly isCurrent: boolean
   readonly value: string
   readonly next: Config
+  /** The peer protocol version that all members need. */
+  readonly since?: number
   readonly logMessage: string
 }
 
@@ -77,23 +83,17 @@ export class Admin {
     return !('refused' in raft.proposeConfig(config))
   }
 
-  changeItemSizeMax(bytes: number): Changed {
+  /** @param word The value in canonical form. */
+  changeSetting(name: SettingName, word: string): Changed {
     const { config } = this.#parts.raft
-    return this.#changeSetting({
-      isCurrent: (config.itemSizeMax ?? ITEM_SIZE_MAX) === bytes,
-      value: `${bytes} bytes`,
-      next: { ...config, itemSizeMax: bytes },
-      logMessage: `item size limit set to ${bytes} bytes`,
-    })
-  }
-
-  changeReadMode(mode: ReadMode): Changed {
-    const { reads = 'quorum', ...rest } = this.#parts.raft.config
-    return this.#changeSetting({
-      isCurrent: reads === mode,
-      value: mode,
-      next: mode === 'lease' ? { ...rest, reads: mode } : rest,
-      logMessage: `read mode set to ${mode}`,
+    const setting = settingNamed(name)
+    const value = setting.isSize ? `${word} bytes` : word
+    return this.#changeConfigTo({
+      isCurrent: wordOf(setting, config) === word,
+      value,
+      next: withSetting(config, setting, word),
+      since: setting.since,
+      logMessage: `${setting.title} set to ${value}`,
     })
   }
 
@@ -114,7 +114,7 @@ export class Admin {
     const isCurrent = describeEviction(eviction) === describeEviction(current)
     const tooOld = isCurrent ? null : this.#whyUnsupported(SINCE.eviction)
     if (tooOld) return tooOld
-    return this.#changeSetting({
+    return this.#changeConfigTo({
       isCurrent,
       value: String(current.version),
       next: { ...config, eviction },
@@ -151,7 +151,7 @@ export class Admin {
     const backup = withResult(config.backup ?? {}, result, latestMs)
     return (
       this.#whyUnsupported(SINCE.backupRecord) ??
-      this.#changeSetting({
+      this.#changeConfigTo({
         isCurrent: backup === null,
         value: String(result.atMs),
         next: backup ? { ...config, backup } : config,
@@ -171,12 +171,13 @@ export class Admin {
     return { isDone: false, isRefused, why: WHY_OLDER }
   }
 
-  #changeSetting({ isCurrent, value, next, logMessage }: SettingChange): Changed {
+  #changeConfigTo(change: ConfigChange): Changed {
+    const { isCurrent, value, next, since = OLDEST_PEER_PROTOCOL, logMessage } = change
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     const isCommitted = (raft.log.config?.index ?? 0) <= raft.log.commitIndex
     if (isCurrent) return { isDone: isCommitted, why: isCommitted ? value : 'not committed yet' }
-    if (configProtocol(raft.config) < OLDEST_PEER_PROTOCOL) return { isDone: false, why: WHY_OLDER }
+    if (configProtocol(raft.config) < since) return { isDone: false, why: WHY_OLDER }
     const proposed = raft.proposeConfig(next)
     if ('refused' in proposed) return { isDone: false, why: refusalText(proposed.refused) }
     this.#parts.options.logger.info({ term: raft.term }, logMessage)

@@ -22,14 +22,10 @@ import {
   whyNoPrefixList,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
+import { type SettingName, settingNamed, settingsOf } from '../../protocol/cluster/settings.ts'
 import type { Layout } from '../../protocol/cluster/shard-map.ts'
-import {
-  type ClientAccess,
-  type ClusterStatus,
-  READ_MODES,
-  type ReadMode,
-} from '../../protocol/cluster/status.ts'
-import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
+import type { ClientAccess, ClusterStatus } from '../../protocol/cluster/status.ts'
+import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
@@ -347,13 +343,12 @@ export class ClientGateway implements ClientStore {
     return this.replica?.raft.config.itemSizeMax ?? this.#itemSizeMaxBefore
   }
 
-  changeItemSizeMax(bytes: number): string {
-    const { min, max } = ITEM_SIZE_BOUNDS
-    if (!(bytes >= min && bytes <= max)) {
-      return `SERVER_ERROR the maximum item size must be at least ${min} and at most ${max} bytes\r\nend\r\n`
-    }
+  changeSetting(name: SettingName, given: string): string {
+    const { canonical, rule } = settingNamed(name)
+    const word = canonical(given)
+    if (word === null) return `SERVER_ERROR ${rule}\r\nend\r\n`
     if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
-    const { isDone, why } = this.replica.admin.changeItemSizeMax(bytes)
+    const { isDone, why } = this.replica.admin.changeSetting(name, word)
     return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
@@ -361,18 +356,6 @@ export class ClientGateway implements ClientStore {
     if (words[0] === 'recent' && this.recent)
       return recentReply(this.recent(words[1] === 'all', words.includes('audit')))
     return statsReply(words, this.stats, this.#facts(prefix))
-  }
-
-  get #readMode(): ReadMode {
-    return this.replica?.info.readMode ?? 'quorum'
-  }
-
-  changeReadMode(word: string): string {
-    const mode = READ_MODES.find((known) => known === word)
-    if (!mode) return `SERVER_ERROR the read mode is one of ${READ_MODES.join(', ')}\r\nend\r\n`
-    if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
-    const { isDone, why } = this.replica.admin.changeReadMode(mode)
-    return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
   }
 
   changeEviction([name, ...words]: readonly string[]): string {
@@ -492,8 +475,7 @@ export class ClientGateway implements ClientStore {
       logSyncCount: this.replica?.info.logSyncCount ?? 0,
       disk: this.replica?.info.diskFacts ?? null,
       memoryLimitBytes: this.memoryLimitBytes,
-      itemSizeMax: this.itemSizeMax,
-      readMode: this.#readMode,
+      settings: { ...settingsOf(this.replica?.raft.config ?? {}), itemSizeMax: this.itemSizeMax },
       eviction: this.replica?.raft.config.eviction,
       connectionsMax,
       idleTimeoutS: idleTimeoutMs / 1000,

@@ -1,6 +1,8 @@
 /** The interface through which client connections use the server. See `ClientGateway`. */
+
 import type { Users } from '../../auth/users.ts'
 import type { LocalEnd } from '../../io/io.ts'
+import type { SettingName } from '../../protocol/cluster/settings.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { Item } from '../keystore/arena.ts'
@@ -86,10 +88,8 @@ export interface ClientStore {
   remove(server: string, isForced?: boolean): string
   /** Transfers leadership from `server` to another voter. */
   transferLeadership(server: string): string
-  /** Changes the cluster's maximum value size. */
-  changeItemSizeMax(bytes: number): string
-  /** Changes how the cluster confirms reads: by a quorum each time, or under a lease. */
-  changeReadMode(mode: string): string
+  /** Changes a setting of this shard. */
+  changeSetting(name: SettingName, word: string): string
   /** Replaces an eviction list, or reports whether a version of the settings has arrived. */
   changeEviction(words: readonly string[]): string
   /** Records the result of a backup; without words, replies with the cluster's time. */

@@ -14,7 +14,7 @@ import {
   isEvicting,
   statOfList,
 } from '../../protocol/cluster/eviction-settings.ts'
-import type { ReadMode } from '../../protocol/cluster/status.ts'
+import { SETTINGS, type SettingValues, wordOf } from '../../protocol/cluster/settings.ts'
 import { bytesOf } from '../../protocol/latin1.ts'
 import { DUMPS, PROTOCOL_VERSION } from '../../protocol/memcached/requests.ts'
 import type { Removals } from '../keystore/item-store.ts'
@@ -46,8 +46,7 @@ export interface ServerFacts extends ItemLists {
   readonly disk: DiskFacts | null
   /** Infinity if there is no limit. */
   readonly memoryLimitBytes: number
-  readonly itemSizeMax: number
-  readonly readMode: ReadMode
+  readonly settings: SettingValues
   readonly eviction?: EvictionLists | undefined
   readonly connectionsMax: number
   readonly idleTimeoutS: number
@@ -248,8 +247,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ['binding_protocol', 'ascii'],
     ['auth_enabled_sasl', 'no'],
     ['auth_enabled_ascii', yesNo(facts.isAuthNeeded)],
-    ['item_size_max', facts.itemSizeMax],
-    ['read_mode', facts.readMode],
+    ...SETTINGS.map((setting): Line => [setting.stat, wordOf(setting, facts.settings)]),
     ...evictionLists(facts),
     ['maxconns_fast', 'yes'],
     ['flush_enabled', 'yes'],

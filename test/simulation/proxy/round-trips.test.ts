@@ -122,7 +122,7 @@ describe.each(Object.entries(READERS))('a read through the %s', (name, createRea
   test('asks no follower under a lease', async () => {
     const [scenario, read] = await warmed()
     const { cluster } = scenario
-    cluster.leader?.replica?.admin.changeReadMode('lease')
+    cluster.leader?.replica?.admin.changeSetting('reads', 'lease')
     await tripsOf(scenario, read)
     let probeCount = 0
     cluster.network.onSent = (bytes) => {

@@ -130,7 +130,8 @@ export class ReshardingRun {
     const { world, servers } = cluster
     await this.#until(() => this.#whyNotAllMembers)
     await cluster.pass(3_000)
-    if (shape.hasLeases) for (const { replica } of servers) replica?.admin.changeReadMode('lease')
+    if (shape.hasLeases)
+      for (const { replica } of servers) replica?.admin.changeSetting('reads', 'lease')
     const stock = new Stock(scene, shape.stock, shape.trouble === 'all')
     await this.#until(() => (stock.isStored ? null : 'the first keys are not stored'))
     if (shape.hardware === 'tight') this.#limitMemory(world.between(0.6, 1.5) * this.#itemBytes)

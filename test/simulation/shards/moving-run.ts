@@ -151,7 +151,7 @@ export class MovingRun {
     const [world, keys] = [this.#world, this.#keys]
     await this.#until('a cluster', () => this.#areAllMembers)
     if (world.chance(0.3))
-      for (const { replica } of this.#servers) replica?.admin.changeReadMode('lease')
+      for (const { replica } of this.#servers) replica?.admin.changeSetting('reads', 'lease')
     keys.writeAll()
     await this.#until('answers', () => keys.isIdle)
     this.#hasFaults = true

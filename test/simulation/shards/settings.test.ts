@@ -8,7 +8,7 @@ longTest('a server that changes shards accepts large values throughout', async (
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
   const bytes = 2 * 1024 * 1024
   await cluster.pass(4_000)
-  leaderOf(cluster, 0)?.server?.gateway.changeItemSizeMax(bytes)
+  leaderOf(cluster, 0)?.server?.gateway.changeSetting('item-size', String(bytes))
   await cluster.pass(1_000)
   const seen = new Set<number | undefined>()
   const look = () => {

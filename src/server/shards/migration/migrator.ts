@@ -2,10 +2,12 @@
  * Runs on a shard's leader and carries out the migration steps that planner.ts decides: it logs
  * ownership changes and pulls items from source shards. A new leader can rebuild all of its state.
  */
+
 import type { Io, Timer } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import { type HashRange, overlap } from '../../../protocol/cluster/hash-ranges.ts'
+import { settingsOf } from '../../../protocol/cluster/settings.ts'
 import {
   initialSettings,
   isUnused,
@@ -166,8 +168,8 @@ export class Migrator {
   #nextStep(others: readonly (KnownShard | null)[]): Step | null {
     const { replica, group, io } = this.#options
     const { config, items, appliedSequence: place } = replica.machine
-    const { shard: own = UNSHARDED, itemSizeMax, reads } = config
-    const settings = { ...(itemSizeMax && { itemSizeMax }), ...(reads && { reads }) }
+    const { shard: own = UNSHARDED } = config
+    const settings = settingsOf(config)
     const nowMs = io.clock.monotonicMs()
     if (own.moves?.ranges.length !== 0) this.#ownedMs = nowMs
     const outgoing = own.moves?.gift

@@ -10,6 +10,7 @@
  * A target that is out of space logs that it declines, and the source owns the range again. Every
  * step is idempotent, and none depends on a clock. See recovery.ts for recovered shards.
  */
+
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import {
   ALL_HASHES,
@@ -22,6 +23,7 @@ import {
   withRange,
 } from '../../../protocol/cluster/hash-ranges.ts'
 import { baseOf, isContiguous, layoutOf, movesOf } from '../../../protocol/cluster/layout.ts'
+import { areSameSettings, type SettingValues } from '../../../protocol/cluster/settings.ts'
 import {
   ENDED_MAX,
   groupsOf,
@@ -32,7 +34,6 @@ import {
   migrationStateOf,
   type OutgoingMigration,
   type Plan,
-  type PlanSettings,
   rangesOf,
   type ShardState,
   shardOfGroup,
@@ -66,7 +67,7 @@ export interface MigrationSituation {
   /** As committed and applied. */
   readonly own: ShardState
   readonly group: string
-  readonly settings: PlanSettings
+  readonly settings: SettingValues
   /** The other shards, by index; null if unknown. */
   readonly others: readonly (KnownShard | null)[]
   /** Known groups whose index is beyond the shard count. */
@@ -299,13 +300,11 @@ function updatedPlan(plan: Plan, situation: MigrationSituation): Plan {
     groups.pop()
     if (last !== null) ended.push(last)
   }
-  const { itemSizeMax, reads } = plan.settings
   const isSame =
     `${groups}` === `${plan.groups}` &&
     groups.length === plan.groups.length &&
     ended.length === plan.ended.length &&
-    settings.itemSizeMax === itemSizeMax &&
-    settings.reads === reads
+    areSameSettings(settings, plan.settings)
   if (isSame) return plan
   const layout = groups.length < plan.firsts.length ? layoutOf(groups.length, baseOf(plan)) : plan
   return {

@@ -144,9 +144,12 @@ describe('a server of an older version among the members', () => {
       }
     }
     const refused = { isDone: false, why: expect.stringMatching(WHY) }
-    expect(leader(world).admin.changeItemSizeMax(2_048)).toEqual(refused)
-    expect(leader(world).admin.changeReadMode('lease')).toEqual(refused)
-    expect(leader(world).admin.changeReadMode('quorum')).toEqual({ isDone: true, why: 'quorum' })
+    expect(leader(world).admin.changeSetting('item-size', '2048')).toEqual(refused)
+    expect(leader(world).admin.changeSetting('reads', 'lease')).toEqual(refused)
+    expect(leader(world).admin.changeSetting('reads', 'quorum')).toEqual({
+      isDone: true,
+      why: 'quorum',
+    })
     await world.advance(2_000)
     expect(configProtocol(leader(world).raft.config)).toBe(2)
     expect(leader(world).machine.get('n')?.value.toString()).toBe('1')
@@ -193,19 +196,19 @@ describe('the value size limit', () => {
   test('is the same on all servers, and survives a restart', async () => {
     const world = await start()
     const follower = world.node(followerId(world))
-    expect(follower.admin.changeItemSizeMax(2_048)).toEqual({
+    expect(follower.admin.changeSetting('item-size', '2048')).toEqual({
       isDone: false,
       why: `server ${leader(world).raft.leaderId} leads`,
     })
-    expect(leader(world).admin.changeItemSizeMax(2_048)).toEqual({
+    expect(leader(world).admin.changeSetting('item-size', '2048')).toEqual({
       isDone: false,
       why: 'not committed yet',
     })
-    expect(leader(world).admin.changeItemSizeMax(4_096)).toEqual({
+    expect(leader(world).admin.changeSetting('item-size', '4096')).toEqual({
       isDone: false,
       why: 'another change of the configuration is under way',
     })
-    await world.until(() => leader(world).admin.changeItemSizeMax(2_048).isDone)
+    await world.until(() => leader(world).admin.changeSetting('item-size', '2048').isDone)
     await world.until(() => IDS.every((id) => world.node(id).raft.config.itemSizeMax === 2_048))
 
     await write(world, 'a', `set k 0 0 2000\r\n${'x'.repeat(2_000)}\r\n`)
@@ -224,8 +227,8 @@ describe('the value size limit', () => {
 
   test('can be set to its current value', async () => {
     const world = await start()
-    await world.until(() => leader(world).admin.changeItemSizeMax(1_048_576).isDone)
-    expect(leader(world).admin.changeItemSizeMax(1_048_576)).toEqual({
+    await world.until(() => leader(world).admin.changeSetting('item-size', '1048576').isDone)
+    expect(leader(world).admin.changeSetting('item-size', '1048576')).toEqual({
       isDone: true,
       why: '1048576 bytes',
     })

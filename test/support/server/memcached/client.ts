@@ -225,8 +225,8 @@ export class ReplicaStore implements ClientStore {
     this.barriers.push(done)
   }
 
-  changeItemSizeMax(bytes: number): string {
-    return `item size ${bytes}\r\nend\r\n`
+  changeSetting(name: string, word: string): string {
+    return `${name} ${word}\r\nend\r\n`
   }
 
   moveServer(server: string, shard: number): string {
@@ -243,10 +243,6 @@ export class ReplicaStore implements ClientStore {
 
   recordBackup(words: readonly string[]): string {
     return `done ${words.join(' ')}\r\nend\r\n`
-  }
-
-  changeReadMode(mode: string): string {
-    return `read mode ${mode}\r\nend\r\n`
   }
 
   openBackup(): Promise<Backup> {

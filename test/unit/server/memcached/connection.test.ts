@@ -618,7 +618,7 @@ describe('server commands', () => {
     const client = new ConnectionHarness()
     const text =
       'verbosity 2\r\ncache_memlimit 64\r\ncache_memlimit 65 noreply\r\nitem-size-max 2048\r\n'
-    expect(client.say(text)).toBe('OK\r\nOK\r\nitem size 2048\r\nend\r\n')
+    expect(client.say(text)).toBe('OK\r\nOK\r\nitem-size 2048\r\nend\r\n')
     expect(client.store.calls).toEqual([
       'verbosity 2',
       `memory limit ${64 * 2 ** 20}`,

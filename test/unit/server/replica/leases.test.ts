@@ -9,7 +9,7 @@ const LEASE_OVER_MS = 600
 async function start(): Promise<ThreeNodes> {
   const world = new ThreeNodes(await createDisks())
   for (const id of IDS) await world.start(id)
-  await world.until(() => world.leader?.admin.changeReadMode('lease').isDone === true)
+  await world.until(() => world.leader?.admin.changeSetting('reads', 'lease').isDone === true)
   await world.until(() => world.leader?.canReadNow() === true)
   return world
 }
@@ -61,7 +61,7 @@ test('the read mode is the same on all servers, and survives a restart', async (
   for (const id of IDS) await world.start(id)
   expect(IDS.map((id) => world.node(id).info.status().reads)).toEqual(['lease', 'lease', 'lease'])
   await world.until(() => world.leader?.canReadNow() === true)
-  await world.until(() => leaderOf(world).admin.changeReadMode('quorum').isDone)
+  await world.until(() => leaderOf(world).admin.changeSetting('reads', 'quorum').isDone)
   expect(leaderOf(world).canReadNow()).toBe(false)
   expect(leaderOf(world).raft.config).not.toHaveProperty('reads')
 })
@@ -69,10 +69,13 @@ test('the read mode is the same on all servers, and survives a restart', async (
 test('the leader reports whether a mode was accepted; other servers name the leader', async () => {
   const world = await start()
   const leader = leaderOf(world)
-  expect(leader.admin.changeReadMode('lease')).toEqual({ isDone: true, why: 'lease' })
-  expect(leader.admin.changeReadMode('quorum')).toEqual({ isDone: false, why: 'not committed yet' })
+  expect(leader.admin.changeSetting('reads', 'lease')).toEqual({ isDone: true, why: 'lease' })
+  expect(leader.admin.changeSetting('reads', 'quorum')).toEqual({
+    isDone: false,
+    why: 'not committed yet',
+  })
   const follower = world.node(IDS.find((id) => id !== leader.raft.id) as string)
-  expect(follower.admin.changeReadMode('quorum')).toEqual({
+  expect(follower.admin.changeSetting('reads', 'quorum')).toEqual({
     isDone: false,
     why: `server ${leader.raft.id} leads`,
   })

@@ -6,10 +6,10 @@ import { type ServerFacts, statsReply } from '../../../../src/server/service/sta
 
 const FACTS: ServerFacts = {
   ...{ pid: 42, uptimeS: 100, wallMs: 1_700_000_000_999, userCpuMs: 1_500, systemCpuMs: 0.25 },
-  ...{ itemCount: 3, itemBytes: 240, memoryLimitBytes: 2 ** 30, itemSizeMax: 2 ** 20 },
+  ...{ itemCount: 3, itemBytes: 240, memoryLimitBytes: 2 ** 30 },
   logSyncCount: 7,
   disk: { freeBytes: 5e9, keptBytes: 3e8, logBytes: 1_000, keystoreBytes: 2_000 },
-  readMode: 'lease',
+  settings: { reads: 'lease' },
   ...{ connectionsMax: 10_000, idleTimeoutS: 0, verbosity: 1 },
   client: { host: '127.0.0.1', port: 11_211 },
   ...{ isAuthNeeded: false, mayShutDown: false, version: '0.2.0' },

@@ -1,0 +1,138 @@
+/**
+ * The cluster settings that have one value. Pure. Each group stores them in its configuration, and
+ * new shards inherit those of shard 0. The eviction lists are versioned: see eviction-settings.ts.
+ *
+ * A row defines a setting's request, audit record, statistic, validation and `store config` entry.
+ */
+import { ITEM_SIZE_BOUNDS } from '../bounds.ts'
+import { ITEM_SIZE_MAX } from '../commands/commands.ts'
+import { canonicalUint32 } from '../numbers.ts'
+import { type Check, isCount, oneOf, optional, shaped } from './shape.ts'
+import { READ_MODES } from './status.ts'
+import { OLDEST_PEER_PROTOCOL } from './versions.ts'
+
+/** The field names are disk and wire format. An absent field has its default value. */
+export interface SettingValues {
+  /** Maximum value size in bytes. */
+  readonly itemSizeMax?: number
+  /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms all reads. */
+  readonly reads?: 'lease'
+}
+
+type Field = keyof SettingValues
+
+export interface Setting {
+  /** Its names in `store config`, in the protocol, in `stats settings` and in the log. */
+  readonly name: string
+  readonly request: string
+  readonly stat: string
+  readonly title: string
+  readonly field: Field
+  /** The peer protocol version that all members need. */
+  readonly since: number
+  /** A value is one word in requests and statistics. */
+  readonly defaultWord: string
+  /** Whether the word is a number of bytes, which an operator may type with a unit. */
+  readonly isSize?: boolean
+  /** @returns the word in canonical form; null if it is invalid. */
+  readonly canonical: (word: string) => string | null
+  /** The error for an invalid word. */
+  readonly rule: string
+  readonly stored: (word: string) => SettingValues[Field]
+  readonly isStored: Check
+  /** The value for one group that is restored from the data of several shards. */
+  readonly joined: (words: readonly string[]) => string
+  readonly describe: (word: string) => string
+  readonly help: readonly string[]
+}
+
+export const SETTINGS = [
+  {
+    name: 'item-size',
+    request: 'item-size-max',
+    stat: 'item_size_max',
+    title: 'item size limit',
+    field: 'itemSizeMax',
+    since: OLDEST_PEER_PROTOCOL,
+    defaultWord: String(ITEM_SIZE_MAX),
+    isSize: true,
+    canonical: (word) => {
+      const bytes = Number(canonicalUint32(word) ?? Number.NaN)
+      return bytes >= ITEM_SIZE_BOUNDS.min && bytes <= ITEM_SIZE_BOUNDS.max ? String(bytes) : null
+    },
+    rule: `the maximum item size must be at least ${ITEM_SIZE_BOUNDS.min} and at most ${ITEM_SIZE_BOUNDS.max} bytes`,
+    stored: Number,
+    isStored: isCount,
+    joined: (words) => String(Math.max(...words.map(Number))),
+    describe: (bytes) => `values may have up to ${bytes} bytes`,
+    help: [
+      'Maximum size of a value, from 1k to 16m (default: 1m). Lowering it does not',
+      'affect stored items.',
+    ],
+  },
+  {
+    name: 'reads',
+    request: 'read-mode',
+    stat: 'read_mode',
+    title: 'read mode',
+    field: 'reads',
+    since: OLDEST_PEER_PROTOCOL,
+    defaultWord: 'quorum',
+    canonical: (word) => READ_MODES.find((mode) => mode === word) ?? null,
+    rule: `the read mode is one of ${READ_MODES.join(', ')}`,
+    stored: (word) => (word === 'lease' ? word : undefined),
+    isStored: oneOf('lease'),
+    joined: (words) => (words.every((word) => word === 'lease') ? 'lease' : 'quorum'),
+    describe: (mode) =>
+      mode === 'lease'
+        ? 'lease, the leader answers alone for as long as nobody else can be elected'
+        : `${mode}, a majority confirms that the leader leads`,
+    help: [
+      'quorum (default): a quorum confirms the leader for every read. This does not',
+      'depend on clocks.',
+      'lease: the leader serves reads locally, which is faster. Clock rates must agree',
+      'within 10 %, and failover takes up to 600 ms longer.',
+    ],
+  },
+] as const satisfies readonly Setting[]
+
+export type SettingName = (typeof SETTINGS)[number]['name']
+
+export function settingNamed(name: SettingName): Setting {
+  return SETTINGS.find((setting) => setting.name === name) as Setting
+}
+
+export function wordOf({ field, defaultWord }: Setting, values: SettingValues | undefined): string {
+  return String(values?.[field] ?? defaultWord)
+}
+
+/** @param word In canonical form. */
+export function withSetting<T extends SettingValues>(values: T, setting: Setting, word: string): T {
+  const { [setting.field]: _, ...rest } = values
+  const stored = setting.stored(word)
+  return (stored === undefined ? rest : { ...rest, [setting.field]: stored }) as T
+}
+
+/** Only the settings of a configuration. */
+export function settingsOf(config: SettingValues): SettingValues {
+  const present = SETTINGS.filter(({ field }) => config[field] !== undefined)
+  return Object.fromEntries(present.map(({ field }) => [field, config[field]]))
+}
+
+export function areSameSettings(a: SettingValues, b: SettingValues): boolean {
+  return SETTINGS.every(({ field }) => a[field] === b[field])
+}
+
+/** The settings of one group that is restored from the data of several shards. */
+export function joinedSettings(all: readonly SettingValues[]): SettingValues {
+  let values: SettingValues = {}
+  for (const setting of SETTINGS) {
+    if (all.every((each) => each[setting.field] === undefined)) continue
+    values = withSetting(values, setting, setting.joined(all.map((each) => wordOf(setting, each))))
+  }
+  return values
+}
+
+export const areSettingValues = shaped(
+  Object.fromEntries(SETTINGS.map(({ field, isStored }) => [field, optional(isStored)])),
+)
