@@ -8,6 +8,12 @@ import { parseCount, parseSeconds } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { type Command as ClientCommand, COMMANDS, OPTIONS } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'
+import {
+  checkDeleteTarget,
+  DELETE_PREFIX_HELP,
+  type DeleteFlags,
+  runDeletePrefix,
+} from './delete-prefix.ts'
 import { History, historyPath } from './history.ts'
 import { openInput } from './input.ts'
 import { LOCK_HELP, type LockFlags, runLock } from './lock.ts'
@@ -96,7 +102,10 @@ Examples:
       }),
     )
 
-  for (const word of COMMANDS) addCommand(program, word)
+  for (const word of COMMANDS) {
+    if (word.name === 'delete') addDelete(program, word)
+    else addCommand(program, word)
+  }
 
   addFlags(program.command('watch [key]'))
     .description('print the state of a key or a prefix, and then its changes')
@@ -216,6 +225,25 @@ function addCommand(program: Command, word: ClientCommand): void {
         withClient(io, flags, (context) => runSingle(word, typed, flags, context)),
       )
     })
+}
+
+/** On the command line, `delete` takes a prefix too. */
+function addDelete(program: Command, word: ClientCommand): void {
+  addFlags(program.command('delete [key]'))
+    .description('remove a key, or all keys with a prefix')
+    .option('--prefix <prefix>', 'remove all keys with this prefix')
+    .option('--dry-run', 'with --prefix: print the keys instead of removing them')
+    .addHelpText('after', `${DELETE_PREFIX_HELP}\n\nExample:\n  client ${word.example}`)
+    .action((key: string | undefined, flags: ClientFlags & DeleteFlags) =>
+      run(flags, () => {
+        checkDeleteTarget(key, flags)
+        return withClient(io, flags, (context) =>
+          key === undefined
+            ? runDeletePrefix(io, context, flags)
+            : runSingle(word, [key], flags, context),
+        )
+      }),
+    )
 }
 
 /** Exits when standard output can't be written. */

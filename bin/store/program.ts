@@ -12,6 +12,7 @@ const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): 
   ['proxy', () => import('./proxy.ts')],
   ['node', () => import('./node.ts')],
   ['status', () => import('./status/command.ts')],
+  ['usage', () => import('./usage.ts')],
   ['shards', () => import('./shards/command.ts')],
   ['remove', () => import('./remove.ts')],
   ['transfer-leadership', () => import('./transfer-leadership.ts')],

@@ -1,5 +1,9 @@
-/** Finds settings in which servers differ. They may be intended, so they are not problems. Pure. */
+/**
+ * Finds settings in which servers differ, or that have no effect. They may be intended, so they are
+ * not problems. Pure.
+ */
 import { addressText } from '../io/io.ts'
+import { describeList } from '../protocol/cluster/eviction-settings.ts'
 import { describeAccessDifferences, type NamedAccess } from './access-differences.ts'
 import { limitText } from './format.ts'
 import { type Observation, ownStatusOf } from './observation.ts'
@@ -26,7 +30,30 @@ export function differencesOf(
   const texts = versions.map(([version, those]) => `${ids(those)} ${version}`)
   const mixed = versions.length < 2 ? [] : [`versions differ: ${texts.join('; ')}`]
   const general = (text: string): Difference => ({ server: null, text })
-  return [...access.map(general), ...limits, ...mixed.map(general)]
+  return [
+    ...access.map(general),
+    ...limits,
+    ...mixed.map(general),
+    ...unmatchedKeep(observation, shards).map(general),
+  ]
+}
+
+/** A prefix of `keep` that no shard has a key for may be mistyped, which matters once items are evicted. */
+function unmatchedKeep({ samples }: Observation, shards: readonly ObservedShard[]): string[] {
+  const reports = shards.map(({ members }) =>
+    members.flatMap(({ id }) => samples.get(id)?.stats ?? []),
+  )
+  const isEvicting = reports.flat().some((stats) => Number(stats.get('evictions')) > 0)
+  if (!isEvicting || reports.some(({ length }) => length === 0)) return []
+  const [first = [], ...others] = reports
+    .flat()
+    .map((stats) => stats.get('unmatched_keep_prefixes')?.split(',') ?? [])
+  return first
+    .filter((prefix) => others.every((list) => list.includes(prefix)))
+    .map(
+      (prefix) =>
+        `the keep prefix ${describeList([prefix])} matches no key, while items are being evicted: compare it with store usage`,
+    )
 }
 
 /** Load balancers also report the access settings of servers that refused the login. */

@@ -14,6 +14,7 @@ import { shardsMap } from './shards.ts'
 import type { Snapshot } from './snapshot.ts'
 import { Sources } from './sources.ts'
 import { type Tree, tag } from './tree.ts'
+import { setUpUsage } from './usage.ts'
 import { Watch } from './watch.ts'
 import { timeText } from './words.ts'
 
@@ -25,13 +26,17 @@ const sources = new Sources(location.host, others, send)
 const watch = new Watch(sources, drawAll)
 const drawLogin = setUpLogin(sources, watch)
 const forgetKeys = setUpKeys(sources, watch)
+const forgetUsage = setUpUsage(sources)
 const search = byId<HTMLInputElement>('search')
 
 function drawAll(): void {
   const { snapshot, state } = watch
   drawVerdict()
   // Close the editor first: the login form cannot receive focus behind a dialog.
-  if (state === 'login' && snapshot) forgetKeys()
+  if (state === 'login' && snapshot) {
+    forgetKeys()
+    forgetUsage()
+  }
   drawLogin()
   show('cluster', snapshot !== null && state !== 'login')
   byId('cluster').classList.toggle('stale', state === 'lost')
@@ -106,6 +111,7 @@ function drawCluster(snapshot: Snapshot): void {
   show('new-key', whyOnlyReading(access) === null)
   draw('shards', shardsMap(snapshot))
   for (const id of ['cache', 'figures']) show(id, access.right !== 'login')
+  show('usage', access.right === 'admin' || access.right === 'noUsers')
   show('reshard', access.right === 'admin')
   show('stop-move', access.right === 'admin' && move?.isStopped === false)
   drawEvents()

@@ -5,6 +5,7 @@ import type { Cluster } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { isLoginRequired } from '../../admin/observation.ts'
 import { overviewOf, shardsOf } from '../../admin/overview.ts'
+import { fetchUsage } from '../../admin/usage.ts'
 import { ask } from '../../client/balancer-client.ts'
 import { type Address, addressText, type Io } from '../../io/io.ts'
 import type { Balancer } from '../../lb/lb.ts'
@@ -65,8 +66,19 @@ export function pageOfServer(server: Server, parts: PageParts) {
   const routes = [
     ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [], hasMoved }),
     ...changeRoutes({ ...parts, plan: () => planOf(server), audit: gateway.audit }),
+    usageRoute(parts),
   ]
   return { routes, origins: originsNow }
+}
+
+/** It needs the role `admin`, because it shows the keys of all users. */
+function usageRoute({ clusterFor }: PageParts): Route {
+  const handle = (call: Call) =>
+    fetchUsage(clusterFor(call)).then(
+      (usage) => call.json(usage),
+      (error: Error) => call.fail('notRead', error.message),
+    )
+  return { method: 'GET', path: '/v1/usage', query: [], needs: 'admin', handle }
 }
 
 /** A load balancer has no users, so its page sends key requests and changes to servers. */

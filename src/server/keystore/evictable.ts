@@ -2,7 +2,11 @@
  * Which items may be evicted, how much memory they take, and their ranking. It exists only while
  * eviction is on. After the settings change, the stored items are counted gradually, in hash order.
  */
-import { type EvictionLists, prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
+import {
+  type EvictionLists,
+  type PrefixList,
+  prefixesOf,
+} from '../../protocol/cluster/eviction-settings.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { PINNED } from './arena.ts'
 import { EvictionPolicy } from './eviction-policy.ts'
@@ -17,11 +21,26 @@ export class Evictable {
   countedHashes = 0
   readonly #evict: readonly string[]
   readonly #keep: readonly string[]
+  /** The prefixes of `keep` that no key has had since the items were first counted. */
+  #unmatched: readonly string[]
 
   constructor(lists: EvictionLists) {
     this.lists = lists
     this.#evict = prefixesOf(lists.evict)
     this.#keep = prefixesOf(lists.keep)
+    this.#unmatched = this.#keep
+  }
+
+  /** The part of `lists.keep` that protects nothing, and may be mistyped. Empty while counting. */
+  get unmatchedKeep(): PrefixList {
+    if (this.isCounting) return []
+    return this.lists.keep.filter((_, at) => this.#unmatched.includes(this.#keep[at] as string))
+  }
+
+  /** Call for each key that is counted or stored. */
+  noteKey(key: ItemKey): void {
+    if (!hasPrefix(key, this.#unmatched)) return
+    this.#unmatched = this.#unmatched.filter((prefix) => !hasPrefix(key, [prefix]))
   }
 
   get isCounting(): boolean {

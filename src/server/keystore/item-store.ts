@@ -36,6 +36,13 @@ export {
 
 export type KeyedItem = readonly [key: string, item: Item]
 
+export interface SampledItem {
+  readonly key: string
+  readonly valueBytes: number
+  /** Whether it may not be evicted. */
+  readonly isKept: boolean
+}
+
 /** The position of a key in a buffer. */
 export interface KeyPosition {
   readonly bytes: Buffer
@@ -291,6 +298,7 @@ export class ItemStore {
     evictable.countedHashes = Math.min(HASHES, first + width)
     this.#index.forEachIn([first, evictable.countedHashes - 1], (location, hash) => {
       this.#pointKeyAt(location, hash)
+      evictable.noteKey(this.#key)
       evictable.change(this.#key, 0, this.#evictableBytesAt(location))
     })
   }
@@ -340,6 +348,26 @@ export class ItemStore {
     return locations.map((location) => [this.#arena.key(location), this.#arena.stored(location)])
   }
 
+  /** All items if there are at most `count`; otherwise about that many, chosen by their hashes. */
+  sample(count: number): SampledItem[] {
+    const sample: SampledItem[] = []
+    const visit = (location: number, hash: number): void => {
+      this.#pointKeyAt(location, hash)
+      const { key, valueBytes } = this.#found
+      sample.push({ key, valueBytes, isKept: this.#evictableBytesAt(location) === 0 })
+    }
+    if (this.#count <= count) this.#index.forEachIn(ALL_HASHES, visit)
+    // A shard has no items in the buckets of other shards, which therefore cost little.
+    for (
+      let bucket = 0;
+      bucket < BUCKETS && sample.length < Math.min(count, this.#count);
+      bucket++
+    ) {
+      this.#index.forEachIn(rangeOfBucket(bucket), visit)
+    }
+    return sample
+  }
+
   /** Keys whose hashes are in this range, in the order of `itemsAfter`. */
   keysIn(range: HashRange, countMax: number): string[] {
     return this.#index
@@ -364,6 +392,7 @@ export class ItemStore {
     this.observer?.changed(key)
     const before = this.#index.get(key)
     if (this.#evictable) {
+      this.#evictable.noteKey(key)
       const after = this.#evictable.allows(key, fields.marks) ? size + INDEX_BYTES : 0
       this.#evictable.change(key, this.#evictableBytesAt(before), after)
     }

@@ -25,6 +25,7 @@ import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import { type SettingName, settingNamed, settingsOf } from '../../protocol/cluster/settings.ts'
 import type { Layout } from '../../protocol/cluster/shard-map.ts'
 import type { ClientAccess, ClusterStatus } from '../../protocol/cluster/status.ts'
+import { usageReply } from '../../protocol/cluster/usage.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
@@ -54,6 +55,7 @@ import { ownConditions } from './own-conditions.ts'
 import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
+import { usageOf } from './usage.ts'
 
 export interface ClientGatewayOptions {
   readonly io: Io
@@ -355,7 +357,14 @@ export class ClientGateway implements ClientStore {
   statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {
     if (words[0] === 'recent' && this.recent)
       return recentReply(this.recent(words[1] === 'all', words.includes('audit')))
+    if (words[0] === 'usage') return this.#usageReply()
     return statsReply(words, this.stats, this.#facts(prefix))
+  }
+
+  #usageReply(): string {
+    const { replica } = this
+    if (replica && !replica.isLoadingSnapshot) return usageReply(usageOf(replica.machine.items))
+    return `SERVER_ERROR ${replica ? LOADING : this.#options.whyNoReplica()}\r\n`
   }
 
   changeEviction([name, ...words]: readonly string[]): string {
@@ -470,6 +479,7 @@ export class ClientGateway implements ClientStore {
       itemCount: items?.count ?? 0,
       itemBytes: items?.bytes ?? 0,
       unevictableBytes: items?.evictable ? items.keptBytes : undefined,
+      unmatchedKeep: items?.evictable?.unmatchedKeep,
       removals: items?.removals,
       ...listsWithin(prefix, this.lists),
       logSyncCount: this.replica?.info.logSyncCount ?? 0,

@@ -12,6 +12,7 @@ import { type Address, addressText, type SocketFile } from '../../io/io.ts'
 import {
   type EvictionLists,
   isEvicting,
+  type PrefixList,
   statOfList,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { SETTINGS, type SettingValues, wordOf } from '../../protocol/cluster/settings.ts'
@@ -39,6 +40,8 @@ export interface ServerFacts extends ItemLists {
   readonly itemBytes: number
   /** The part of `itemBytes` that cannot be evicted; absent while eviction is off. */
   readonly unevictableBytes?: number | undefined
+  /** The prefixes of `keep` that have matched no key here. */
+  readonly unmatchedKeep?: PrefixList | undefined
   /** Absent before the server belongs to a cluster. */
   readonly removals?: Removals | undefined
   readonly logSyncCount: number
@@ -132,6 +135,7 @@ export function statsReply(
 /** Whether the subcommand reveals other users' keys, connections or actions, or changes the counters. */
 export function isAboutOthers([word, ...rest]: readonly string[]): boolean {
   if (word === 'recent') return rest.includes('audit')
+  if (word === 'usage') return true
   return word !== undefined && ['reset', 'detail', 'conns'].includes(subcommandOf(word) ?? '')
 }
 
@@ -163,7 +167,7 @@ function detailReply(word: string, stats: Stats): string {
 }
 
 function general(stats: Stats, facts: ServerFacts): Line[] {
-  const { unevictableBytes } = facts
+  const { unevictableBytes, unmatchedKeep = [] } = facts
   const { total_items, ...counts } = stats.counts
   const { total_connections, rejected_connections, ...commands } = counts
   return [
@@ -209,6 +213,9 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ['load_balancers', facts.balancers.map(addressText).join() || '-'],
     ...(facts.isAuthNeeded ? ([['access_denied', stats.deniedCount]] as const) : []),
     ...(unevictableBytes === undefined ? [] : ([['unevictable_bytes', unevictableBytes]] as const)),
+    ...(unmatchedKeep.length === 0
+      ? []
+      : ([['unmatched_keep_prefixes', statOfList(unmatchedKeep)]] as const)),
     ['log_syncs', facts.logSyncCount],
     ...disk(facts.disk),
   ]

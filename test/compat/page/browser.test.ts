@@ -226,6 +226,12 @@ describe('with users', () => {
     }).toMatch(/^Hit rate\d\d\.\d %Evictions0\/sRead latency[\d.,]+ msWrite latency[\d.,]+ ms$/)
   })
 
+  test('the usage is measured by prefix, and keys stay text', async () => {
+    await press(page, 'Measure')
+    await expectText(page, '#usage-note').toMatch(/^\d+ items in [\d,]+ bytes\.$/)
+    await expectText(page, '#usage-tables').toContain(KEY)
+  })
+
   test('the TTL field shows the expiry, and Save applies a typed TTL, also on a phone', async () => {
     await page.setViewportSize({ width: 360, height: 480 })
     await openKey(page, 'new/', 'new/1')

@@ -1,0 +1,76 @@
+/**
+ * Groups a sample of the items by key prefix. Pure.
+ *
+ * Applications build keys from names and IDs, as in `wiki:pcache:1842`. A key's prefix is the part
+ * before its first ID, or a longer prefix from the eviction settings.
+ */
+import { prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
+import { largestOf, mergedPrefixes, type Usage } from '../../protocol/cluster/usage.ts'
+import { escapeKey } from '../../protocol/escaped-key.ts'
+import { type ItemStore, itemBytes, type SampledItem } from '../keystore/item-store.ts'
+
+/** Examining this many items blocks a server for some tens of milliseconds. */
+const SAMPLE_ITEMS = 10_000
+const DEPTH_MAX = 4
+/** A segment of a key ends with a separator. */
+const SEGMENT = /[:/._|#-]*[^:/._|#-]+[:/._|#-]+/y
+/** More different words in one position are IDs, such as user names. */
+const NAMES_MAX = 32
+/** A segment with digits is a name, such as a version, if this share of the keys has it. */
+const COMMON_SHARE = 1 / 5
+
+export function usageOf(items: ItemStore): Usage {
+  const sample = items.sample(SAMPLE_ITEMS)
+  const scale = items.count / (sample.length || 1)
+  const { evict = [], keep = [] } = items.evictable?.lists ?? {}
+  const configured = prefixesOf([...evict, ...keep]).sort((a, b) => b.length - a.length)
+  const rows = groupsOf(sample, '', 0).flatMap(([shared, members]) => {
+    return members.map(({ key, valueBytes, isKept }) => {
+      const longer = configured.find((each) => each.length > shared.length && key.startsWith(each))
+      return {
+        prefix: longer ?? shared,
+        items: 1,
+        bytes: itemBytes(key.length, valueBytes),
+        isKept,
+      }
+    })
+  })
+  return {
+    items: items.count,
+    bytes: items.bytes,
+    examinedItems: sample.length,
+    prefixes: mergedPrefixes(rows).map((row) => ({
+      prefix: escapeKey(row.prefix),
+      items: Math.round(scale * row.items),
+      bytes: Math.round(scale * row.bytes),
+      isKept: row.isKept,
+    })),
+    largest: largestOf(sample).map((item) => ({ ...item, key: escapeKey(item.key) })),
+  }
+}
+
+type Group = readonly [prefix: string, members: readonly SampledItem[]]
+
+/** Divides items whose keys begin with `prefix` by the names that follow it. */
+function groupsOf(items: readonly SampledItem[], prefix: string, depth: number): Group[] {
+  if (depth === DEPTH_MAX) return [[prefix, items]]
+  const bySegment = new Map<string, SampledItem[]>()
+  for (const item of items) {
+    SEGMENT.lastIndex = prefix.length
+    const segment = SEGMENT.exec(item.key)?.[0] ?? ''
+    const same = bySegment.get(segment)
+    if (same) same.push(item)
+    else bySegment.set(segment, [item])
+  }
+  const isWord = (segment: string) => !/\d/.test(segment)
+  const areWordsNames = [...bySegment.keys()].filter(isWord).length <= NAMES_MAX
+  const groups: Group[] = []
+  const rest: SampledItem[][] = []
+  for (const [segment, members] of bySegment) {
+    const isCommon = members.length >= COMMON_SHARE * items.length
+    const isName = depth === 0 || isCommon || (areWordsNames && isWord(segment))
+    if (segment === '' || members.length < 2 || !isName) rest.push(members)
+    else groups.push(...groupsOf(members, prefix + segment, depth + 1))
+  }
+  return [...groups, [prefix, rest.flat()]]
+}
