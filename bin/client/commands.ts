@@ -37,6 +37,7 @@ export const OPTIONS = {
   cas: { value: '<unique>', help: 'store only if the item still has this CAS unique (see gets)' },
   local: { value: null, help: 'read from one server without the leader; may be stale' },
   delay: { value: '<seconds>', help: 'flush after this delay' },
+  all: { value: null, help: 'remove kept keys and locks too, even in cache mode' },
 } as const satisfies Readonly<Record<string, Option>>
 
 export type OptionName = keyof typeof OPTIONS
@@ -185,12 +186,12 @@ export const COMMANDS: readonly Command[] = [
   {
     name: 'flush',
     params: '',
-    options: ['delay'],
-    help: 'remove all items',
+    options: ['delay', 'all'],
+    help: 'remove all items; in cache mode, only the evictable ones',
     example: 'flush --delay 60',
-    run: async (context, _args, { delay }) => {
+    run: async (context, _args, { delay, all }) => {
       const delayS = delay === undefined ? {} : { delayS: wholeNumber('--delay', delay) }
-      await context.client.flushAll({ ...callOptions(context), ...delayS })
+      await context.client.flushAll({ ...callOptions(context), ...delayS, all: all !== undefined })
       return [done('OK', { flushed: true })]
     },
   },

@@ -31,7 +31,8 @@ export function checkDeleteTarget(key: string | undefined, { prefix, dryRun }: D
     throw new UsageError('delete takes either a key or --prefix; see client delete --help')
   }
   if (prefix === undefined && dryRun) throw new UsageError('--dry-run is for --prefix')
-  if (prefix === '') throw new UsageError('the prefix is empty: client flush removes all items')
+  if (prefix === '')
+    throw new UsageError('the prefix is empty: client flush --all removes all items')
   if (prefix?.endsWith('*')) throw new UsageError('a prefix is not a pattern: remove the *')
   assertIntact(prefix ?? '')
 }

@@ -11,6 +11,7 @@ import {
   statOfList,
 } from '../../src/protocol/cluster/eviction-settings.ts'
 import { SETTINGS, type Setting } from '../../src/protocol/cluster/settings.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
@@ -41,7 +42,8 @@ Examples:
   store config item-size 4m
   store config reads lease
   store config keep session: lock:
-  store config evict all`,
+  store config evict all
+  store config cache-mode on`,
     )
     .action(
       async (
@@ -60,8 +62,8 @@ Examples:
 interface Entry {
   /** The setting's name in `stats settings`. */
   readonly stat: string
-  /** Whether `stats settings` omits it while it is not set. Its value is then ''. */
-  readonly isOptional?: boolean
+  /** Its value while it is not set, if a leader may then omit it. The list omits it too. */
+  readonly unset?: string | undefined
   /** Changes it in all shards. @returns the new value. @throws Error if that fails. */
   readonly change: (cluster: Cluster, texts: string[], timeoutMs: number) => Promise<string>
   readonly describe: (value: string) => string
@@ -71,7 +73,8 @@ function helpOf({ name, help }: Setting): string[] {
   return help.map((line, at) => `  ${(at === 0 ? name : '').padEnd(NAME_COLUMNS)}${line}`)
 }
 
-function entryOf({ request, stat, isSize, canonical, rule, describe }: Setting): Entry {
+function entryOf(setting: Setting): Entry {
+  const { request, stat, isSize, canonical, rule, describe, since, defaultWord } = setting
   const change: Entry['change'] = async (cluster, [text = '', ...more], timeoutMs) => {
     if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
     const word = canonical(isSize ? String(parseItemSize(text)) : text)
@@ -79,13 +82,13 @@ function entryOf({ request, stat, isSize, canonical, rule, describe }: Setting):
     await changeAllShards(cluster, `${request} ${word}`, timeoutMs, printProgress)
     return word
   }
-  return { stat, change, describe }
+  return { stat, change, describe, unset: since > OLDEST_PEER_PROTOCOL ? defaultWord : undefined }
 }
 
 function prefixSetting(name: keyof EvictionLists): Entry {
   return {
     stat: `${name}_prefixes`,
-    isOptional: true,
+    unset: '',
     change: async (cluster, texts, timeoutMs) => {
       const list = parsePrefixList(texts)
       const joined = texts.find((text) => text.includes(','))
@@ -119,7 +122,7 @@ async function printConfig(cluster: Cluster, only?: string): Promise<void> {
   await printing(async (out) => {
     for (const [at, name] of names.entries()) {
       const values = shards.map((told) => told[at] ?? '')
-      if (!only && values.every((value) => value === '')) continue
+      if (!only && values.every((value) => value === entryNamed(name).unset)) continue
       if (new Set(values).size === 1) out.line(lineOf(name, values[0] ?? ''))
       // A change is in progress, or was abandoned.
       else for (const [shard, value] of values.entries()) out.line(lineOf(name, value, shard))
@@ -144,10 +147,10 @@ function lineOf(name: string, value: string, shard?: number): string {
   return printableMessage(`${name}${where}: ${entryNamed(name).describe(value)}`)
 }
 
-function valueIn(lines: readonly string[], { stat, isOptional }: Entry): string {
+function valueIn(lines: readonly string[], { stat, unset }: Entry): string {
   const prefix = `STAT ${stat} `
   const line = lines.find((candidate) => candidate.startsWith(prefix))
-  if (!line && isOptional) return ''
+  if (!line && unset !== undefined) return unset
   if (!line) throw new Error(`the leader does not report ${stat}: it may run an older version`)
   return line.slice(prefix.length)
 }

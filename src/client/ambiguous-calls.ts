@@ -34,19 +34,19 @@ export function checkWrite(
 
 /**
  * Checks a call that covers all keys by default, where any unknown option may be a restriction.
- * @param own The call's only option besides those of every call.
+ * @param own The call's options besides those of every call.
  * @throws StoreError `invalid`
  */
 export function checkAllKeys(
   verb: string,
   options: unknown,
   surplus: readonly unknown[],
-  own: string,
+  own: readonly string[],
 ): void {
   checkPositions(verb, options, surplus)
   for (const [name] of givenIn(options)) {
-    if (name === own || CALL_OPTIONS.includes(name)) continue
-    throw invalid(verb, `there is no option ${name}: use ${own}, timeoutMs or signal`)
+    if (own.includes(name) || CALL_OPTIONS.includes(name)) continue
+    throw invalid(verb, `there is no option ${name}: use ${own.join(', ')}, timeoutMs or signal`)
   }
 }
 

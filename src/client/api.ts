@@ -88,6 +88,13 @@ export interface DeleteOptions extends CallOptions {
 }
 
 /** Options of `keys`. The timeout applies to each wait for a server that has failed. */
+export interface FlushOptions extends CallOptions {
+  /** Flushes after this many seconds, instead of immediately. */
+  readonly delayS?: number
+  /** Removes kept keys and locks too, even in cache mode. */
+  readonly all?: boolean
+}
+
 export interface KeysOptions extends CallOptions {
   /** Default: all keys. */
   readonly prefix?: string
@@ -294,8 +301,8 @@ export interface Client {
    * @returns the key's resulting value, or null.
    */
   update(key: string, change: Change, options?: WriteOptions | number): Promise<Buffer | null>
-  /** Removes all items, immediately or after `delayS` seconds. */
-  flushAll(options?: CallOptions & { readonly delayS?: number }): Promise<void>
+  /** Removes all items. In cache mode it removes only the evictable ones, unless `all` is set. */
+  flushAll(options?: FlushOptions): Promise<void>
   /**
    * Reads the statistics of the leader, or of another server if the leader is unreachable. In a
    * sharded cluster, counters are summed over all shards and a group comes from shard 0.

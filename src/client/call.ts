@@ -1,7 +1,7 @@
 /** One API call until it settles, and its attempts. A call may be sent several times. */
 import type { Exchange, RequestOutput, ServerConnection } from './cluster/connection.ts'
 import { ProtocolError } from './cluster/reply-parser.ts'
-import { noteSent, type Retryable } from './cluster/retry.ts'
+import { acceptedReply, noteSent, type Retryable } from './cluster/retry.ts'
 import { lineOf, type WriteNumber, type WriteSequencer } from './cluster/sequencer.ts'
 import type { StoreError } from './errors.ts'
 import type { Failure } from './failures.ts'
@@ -132,8 +132,9 @@ export class Attempt extends ItemCollector implements Exchange {
     if (body) output.add('\r\n', null)
   }
 
-  protected onItems(line: string, items: readonly RawItem[], statistics: readonly string[]): void {
+  protected onItems(reply: string, items: readonly RawItem[], statistics: readonly string[]): void {
     const { call, state } = this
+    const line = acceptedReply(call, reply)
     const isAwaited = this.isAwaited()
     call.outstandingCount--
     this.state = 'ended'

@@ -16,6 +16,7 @@ import type {
   ConnectOptions,
   CountOptions,
   DeleteOptions,
+  FlushOptions,
   Item,
   KeysOptions,
   KeyWatchOptions,
@@ -69,6 +70,7 @@ export type {
   ConnectOptions,
   CountOptions,
   DeleteOptions,
+  FlushOptions,
   Item,
   KeysOptions,
   KeyWatchOptions,
@@ -319,22 +321,19 @@ class ShardsClient implements Client, Inspector {
     if (this.#closing) throw closedError('keys')
     // Plain JavaScript may pass the prefix itself; ignoring it would list all keys.
     const options: KeysOptions = typeof given === 'string' ? { prefix: given } : given
-    checkAllKeys('keys', options, surplus, 'prefix')
+    checkAllKeys('keys', options, surplus, ['prefix'])
     const prefix = options.prefix ?? ''
     const timeoutMs = checkedTimeout('keys', options.timeoutMs, this.#timeoutMs)
     const start = () => this.#watcher.watch({ ...targetOf({ prefix }), isKeysOnly: true })
     yield* listKeys(start, this.#io.timers, timeoutMs, options.signal)
   }
 
-  flushAll(
-    given?: CallOptions & { readonly delayS?: number },
-    ...surplus: unknown[]
-  ): Promise<void> {
+  flushAll(given?: FlushOptions, ...surplus: unknown[]): Promise<void> {
     // Plain JavaScript may pass the delay itself; ignoring it would flush at once.
-    const options = typeof given === 'number' ? { delayS: given } : given
+    const options: FlushOptions | undefined = typeof given === 'number' ? { delayS: given } : given
     return this.#call('flushAll', given, () => {
-      checkAllKeys('flushAll', options, surplus, 'delayS')
-      return flushRequest(options?.delayS ?? 0, this.#wallMs)
+      checkAllKeys('flushAll', options, surplus, ['delayS', 'all'])
+      return flushRequest(options?.delayS ?? 0, options?.all === true, this.#wallMs)
     })
   }
 

@@ -8,6 +8,7 @@
  * for many requests is the cheapest socket write. Long values stay Buffers.
  */
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
+import { ALL } from '../protocol/commands/flush-lines.ts'
 import { errorReplyOf, isTooOld } from '../protocol/memcached/error-replies.ts'
 import { UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { CountOptions, Item, Value, WriteOptions } from './api.ts'
@@ -240,14 +241,10 @@ export function touchRequest(key: string, expiresInS: number, wallMs: () => numb
   return write('touch', key, `touch ${keyText('touch', key)} ${exptime}\r\n`, readTouched)
 }
 
-export function flushRequest(delayS: number, wallMs: () => number): Request {
+export function flushRequest(delayS: number, isOfAll: boolean, wallMs: () => number): Request {
   const delay = exptimeOf('flushAll', '', delayS, wallMs)
-  return write(
-    'flushAll',
-    '',
-    delay === 0 ? 'flush_all\r\n' : `flush_all ${delay}\r\n`,
-    readFlushed,
-  )
+  const operands = isOfAll ? ` ${delay} ${ALL}` : delay === 0 ? '' : ` ${delay}`
+  return write('flushAll', '', `flush_all${operands}\r\n`, readFlushed)
 }
 
 export function statsRequest(about: string): Request {

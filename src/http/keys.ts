@@ -352,7 +352,7 @@ export function writeKey(
     if (error) onError(error)
     else if (outcome.kind === 'applied') onReply(outcome)
   }
-  store.write(command, waiterOf(call.client, done))
+  store.write(command, { ...waiterOf(call.client, done), mayBeProvisional: true })
 }
 
 function verbFor(condition: Condition): StoreVerb {

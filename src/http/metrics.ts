@@ -168,6 +168,8 @@ function writeRequests(out: Exposition, { metrics, info }: Replica): void {
   const reads =
     'Linearizable reads, by who confirmed the leader. Reads that arrive together count once.'
   out.add('counter', 'raftcached_reads_total', reads, confirmed)
+  const fills = 'Fills that were acknowledged before they were durable, in cache mode.'
+  out.add('counter', 'raftcached_early_fills_total', fills, [[{}, metrics.earlyFillCount]])
   out.histogram('raftcached_log_sync_seconds', 'Latency of log syncs.', info.logSyncTimes)
   const reasons = Object.entries(metrics.refused) as [RefusalReason, number][]
   const refused = reasons.map(([reason, count]): Sample => [{ reason }, count])

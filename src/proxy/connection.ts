@@ -344,6 +344,8 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
         return replies.add(
           'SERVER_ERROR watches ended: this is a proxy, so connect to a server\r\n',
         )
+      case 'acceptProvisional':
+        return replies.add('OK\r\n')
       case 'confirmReads':
         return replies.add(`${SERVER_CONFIRMS}\r\n`)
       case 'term':

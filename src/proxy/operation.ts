@@ -1,7 +1,7 @@
 /** One request to a server, with the state of its attempts. Subclasses build the client's reply. */
 import type { Exchange, RequestOutput, ServerConnection } from '../client/cluster/connection.ts'
 import type { ValueHeader } from '../client/cluster/reply-parser.ts'
-import { mayRepeat, noteSent, type Retryable } from '../client/cluster/retry.ts'
+import { acceptedReply, mayRepeat, noteSent, type Retryable } from '../client/cluster/retry.ts'
 import type { WriteNumber } from '../client/cluster/sequencer.ts'
 import { type Reply, Slot } from '../server/memcached/slots.ts'
 import type { SharedRoute } from './shared-route.ts'
@@ -144,7 +144,7 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
 
   onReply(line: string): void {
     this.outstandingCount--
-    if (this.link) this.owner?.onReply(this, line)
+    if (this.link) this.owner?.onReply(this, acceptedReply(this, line))
   }
 
   onDiscarded(): void {

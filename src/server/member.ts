@@ -363,7 +363,10 @@ export class Member {
         onLeave,
         onRelease: (message) => this.#onRelease(message),
         onAnswered: () => this.#clients.flushes.runIfMany(),
-        onSettled: () => this.#clients.flushes.run(),
+        onSettled: () => {
+          this.#clients.flushes.run()
+          this.#gateway.cacheFlushes.runDue()
+        },
         onChange: () => this.#onReplicaChange(),
         onFailure,
       },

@@ -47,6 +47,8 @@ export interface StandaloneSettings {
   /** Whether the operator chose the memory limit. */
   readonly hasOwnLimit?: boolean
   readonly keep?: PrefixList | undefined
+  /** Turns cache mode on. It is turned off together with eviction. */
+  readonly isCacheMode?: boolean
 }
 
 /**
@@ -123,7 +125,7 @@ export async function lead(
   { clock, timers }: Io,
   replica: Replica,
   self: ServerAddress,
-  { itemSizeMax, evicts, hasOwnLimit, keep }: StandaloneSettings,
+  { itemSizeMax, evicts, hasOwnLimit, keep, isCacheMode }: StandaloneSettings,
 ): Promise<void> {
   const { raft, admin, proposer } = replica
   const complete = async (step: () => Changed): Promise<void> => {
@@ -161,6 +163,13 @@ export async function lead(
   const mayTurnOn = count === 0 || (hasOwnLimit && bytes <= memoryLimitBytes)
   const evictable = !isEvicting(before) && mayTurnOn ? parsePrefixList(['all']) : before.evict
   const lists = { evict: evicts ? evictable : [], keep: keep ?? before.keep }
+  if (isCacheMode && lists.evict.length === 0) {
+    throw new Error(
+      'cache mode needs eviction, but the stored items were not evictable: restart with an -m that holds all items, or without --cache-mode',
+    )
+  }
+  if (!evicts) await complete(() => admin.changeSetting('cache-mode', 'off'))
   await complete(() => admin.changeEviction(lists))
+  if (isCacheMode) await complete(() => admin.changeSetting('cache-mode', 'on'))
   proposer.memoryLimitBytes = memoryLimitBytes
 }

@@ -10,7 +10,11 @@ import { ROOT } from '../support/root.ts'
 
 /** Folder -> folders and packages its files may import besides their own folder. */
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
-  'src/server/raft': ['src/protocol/cluster/versions.ts', 'src/protocol/cluster/shard-map.ts'],
+  'src/server/raft': [
+    'src/protocol/cluster/versions.ts',
+    'src/protocol/cluster/shard-map.ts',
+    'src/protocol/cluster/settings.ts',
+  ],
   'src/protocol': ['node:zlib'],
   'src/io': [
     'node:child_process',

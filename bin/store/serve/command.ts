@@ -60,12 +60,12 @@ export function register(program: Command): void {
 memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
 override the options in --config. A -d in that file is ignored, as in Debian's scripts.
 
--I and --keep change the settings of store config, which persist. -M turns eviction off. Without
--M, a list from store config evict stays in force. If eviction was off, it is turned on only if
-the store is empty, or if -m is given and the items fit.
+-I, --keep and --cache-mode change the settings of store config, which persist. -M turns eviction
+and cache mode off. Without -M, a list from store config evict stays in force. If eviction was
+off, it is turned on only if the store is empty, or if -m is given and the items fit.
 
 Examples:
-  store serve -p 11211 -m 64 --keep session:
+  store serve -p 11211 -m 64 --keep session: --cache-mode
   store serve --config /etc/memcached.conf`,
     )
     .action((_, command: Command) =>
@@ -91,6 +91,9 @@ async function withConfigFile(command: Command): Promise<ServeFlags> {
 /** Starts the server. @returns the message that it logged. */
 async function serve(flags: ServeFlags): Promise<string> {
   const { unixSocket, authFile, user } = flags
+  if (flags.cacheMode && flags.disableEvictions) {
+    throw new Error('cache mode needs eviction: remove either -M or --cache-mode')
+  }
   const listen = tcpAddresses(flags)
   const path = unixSocket === undefined ? null : resolve(unixSocket)
   const socket = path === null ? null : { path, mode: flags.unixMask }
@@ -125,6 +128,7 @@ async function serve(flags: ServeFlags): Promise<string> {
         evicts: !flags.disableEvictions,
         hasOwnLimit: flags.hasOwnLimit === true,
         keep: flags.keep && parsePrefixList(flags.keep),
+        isCacheMode: flags.cacheMode === true,
       },
       timing: STANDALONE_TIMING,
       peer: UNUSED_PEER,

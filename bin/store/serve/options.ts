@@ -29,6 +29,7 @@ export interface ServeFlags extends TlsFlags {
   readonly hasOwnLimit?: boolean
   readonly disableEvictions?: boolean
   readonly keep?: readonly string[]
+  readonly cacheMode?: boolean
   readonly connLimit: number
   readonly maxItemSize?: number
   readonly authFile?: string
@@ -123,6 +124,10 @@ export function addServeOptions(command: Command): Command {
       '--keep <prefix...>',
       'never evict keys with these prefixes; none clears the list (default: unchanged)',
       parseKeep,
+    )
+    .option(
+      '--cache-mode',
+      'do not wait for the disk to store absent evictable keys; flush_all spares kept keys',
     )
     .option('-c, --conn-limit <count>', 'maximum number of connections', parseCount, 1024)
     .option(

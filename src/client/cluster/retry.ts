@@ -8,7 +8,12 @@
  *   number (sequencer.ts), which makes it idempotent. It keeps that number while it is in doubt.
  * - A write that fails while it is in doubt has an unknown outcome. Any other failure is definite.
  */
-import type { ErrorKind, ErrorReply } from '../../protocol/memcached/error-replies.ts'
+import {
+  type ErrorKind,
+  type ErrorReply,
+  OUTCOME_UNKNOWN,
+} from '../../protocol/memcached/error-replies.ts'
+import { PROVISIONAL } from '../../protocol/memcached/provisional.ts'
 import type { WriteNumber } from './sequencer.ts'
 
 /** What is known about the attempts of one request. */
@@ -46,6 +51,16 @@ export function noteSent(request: Retryable, nowMs: number): void {
   request.sentMs = nowMs
   request.outstandingCount++
   if (request.isWrite) request.inDoubtCount++
+}
+
+/**
+ * The reply without the mark of a provisional one. Such a reply counts only if no other attempt may
+ * be applied: the fill could be lost, and that attempt could then replace a newer value.
+ */
+export function acceptedReply(request: Retryable, line: string): string {
+  if (!line.startsWith(PROVISIONAL)) return line
+  if (request.inDoubtCount === 1) return line.slice(PROVISIONAL.length)
+  return `${OUTCOME_UNKNOWN}: it was sent twice, and is not durable yet`
 }
 
 /** Records what a refusal proves, even if a later attempt has begun. */

@@ -6,7 +6,13 @@
  */
 import type { Io } from '../../io/io.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
-import type { ConnectionLoss, ConnectionOwner, ServerConnection } from './connection.ts'
+import { ACCEPT_PROVISIONAL } from '../../protocol/memcached/provisional.ts'
+import {
+  type ConnectionLoss,
+  type ConnectionOwner,
+  LineExchange,
+  type ServerConnection,
+} from './connection.ts'
 import type { Directory } from './directory.ts'
 import { type ReadCounts, ReadGate, type ReadGateOwner } from './read-gate.ts'
 import type { Refresher } from './refresher.ts'
@@ -89,6 +95,7 @@ export class Route implements ReadGateOwner {
       mayWrite: (connection, nowMs) => !needsSession || this.numbers.prepare(connection, nowMs),
       onOpen: (connection) => {
         if (lane === 'reads') connection.gate = new ReadGate(this.#io, connection, this)
+        else this.#acceptProvisional(connection)
         this.servers.onOpen(connection)
         owner.onOpen(connection)
       },
@@ -106,6 +113,12 @@ export class Route implements ReadGateOwner {
         owner.onClosed()
       },
     }
+  }
+
+  /** The reply does not matter: a server that refuses sends no provisional replies. */
+  #acceptProvisional(connection: ServerConnection): void {
+    const exchange = new LineExchange(`${ACCEPT_PROVISIONAL}\r\n`, () => {})
+    connection.sendFirst(exchange, this.#io.clock.monotonicMs())
   }
 
   /** Applies the directory's latest reply. @returns whether it was new. */

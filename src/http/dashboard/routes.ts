@@ -72,7 +72,7 @@ export function pageOfServer(server: Server, parts: PageParts) {
 }
 
 /** It needs the role `admin`, because it shows the keys of all users. */
-function usageRoute({ clusterFor }: PageParts): Route {
+export function usageRoute({ clusterFor }: PageParts): Route {
   const handle = (call: Call) =>
     fetchUsage(clusterFor(call)).then(
       (usage) => call.json(usage),

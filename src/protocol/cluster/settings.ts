@@ -4,12 +4,12 @@
  *
  * A row defines a setting's request, audit record, statistic, validation and `store config` entry.
  */
-import { ITEM_SIZE_BOUNDS } from '../bounds.ts'
-import { ITEM_SIZE_MAX } from '../commands/commands.ts'
+import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX } from '../bounds.ts'
 import { canonicalUint32 } from '../numbers.ts'
+import { type EvictionLists, isEvicting } from './eviction-settings.ts'
 import { type Check, isCount, oneOf, optional, shaped } from './shape.ts'
 import { READ_MODES } from './status.ts'
-import { OLDEST_PEER_PROTOCOL } from './versions.ts'
+import { OLDEST_PEER_PROTOCOL, SINCE } from './versions.ts'
 
 /** The field names are disk and wire format. An absent field has its default value. */
 export interface SettingValues {
@@ -17,6 +17,8 @@ export interface SettingValues {
   readonly itemSizeMax?: number
   /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms all reads. */
   readonly reads?: 'lease'
+  /** `on`: fills do not wait for the disk, and `flush_all` removes only evictable items. */
+  readonly cacheMode?: 'on'
 }
 
 type Field = keyof SettingValues
@@ -38,6 +40,8 @@ export interface Setting {
   readonly canonical: (word: string) => string | null
   /** The error for an invalid word. */
   readonly rule: string
+  /** Why a valid word is refused under these eviction settings; null if it is not. */
+  readonly whyRefused?: (word: string, eviction: EvictionLists | undefined) => string | null
   readonly stored: (word: string) => SettingValues[Field]
   readonly isStored: Check
   /** The value for one group that is restored from the data of several shards. */
@@ -92,6 +96,31 @@ export const SETTINGS = [
       'depend on clocks.',
       'lease: the leader serves reads locally, which is faster. Clock rates must agree',
       'within 10 %, and failover takes up to 600 ms longer.',
+    ],
+  },
+  {
+    name: 'cache-mode',
+    request: 'cache-mode',
+    stat: 'cache_mode',
+    title: 'cache mode',
+    field: 'cacheMode',
+    since: SINCE.cacheMode,
+    defaultWord: 'off',
+    canonical: (word) => (word === 'on' || word === 'off' ? word : null),
+    rule: 'cache mode is either on or off',
+    whyRefused: (word, eviction) =>
+      word === 'on' && !isEvicting(eviction)
+        ? 'cache mode needs eviction: run store config evict first'
+        : null,
+    stored: (word) => (word === 'on' ? word : undefined),
+    isStored: oneOf('on'),
+    // Only the setting of shard 0 decides what a flush removes.
+    joined: (words) => (words.includes('on') ? 'on' : 'off'),
+    describe: (word) =>
+      word === 'on' ? 'on, fills do not wait for the disk and a flush spares kept keys' : word,
+    help: [
+      'on: storing an absent evictable key does not wait for the disk, and flush_all',
+      'removes only evictable items. It needs evict. The default is off.',
     ],
   },
 ] as const satisfies readonly Setting[]

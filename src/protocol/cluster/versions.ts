@@ -60,4 +60,6 @@ export const SINCE = {
   membersVersion: 12,
   /** Voters answer `term`, so that clients can confirm reads. */
   clientConfirmation: 12,
+  /** The setting `cacheMode`, and the log lines of flush-lines.ts. */
+  cacheMode: 12,
 } as const

@@ -1,6 +1,7 @@
 /** Routes canonical commands to shards. Pure. */
 
 import { hashOf, hashOfBytes } from '../key-hash.ts'
+import { isFlushRange, rangeToFlush } from './flush-lines.ts'
 import { isOnceAt, isOpen, readOnce, shardOfSession, shardToOpenIn } from './session-lines.ts'
 import { specAt } from './table.ts'
 
@@ -30,9 +31,12 @@ export function routeOfCommand(command: Buffer): CommandRoute {
   return hash === null ? TO_ALL : { hash }
 }
 
-/** @param command Without a `once` line. @returns the hash of its key; null if it has no key. */
+/**
+ * @param command Without a `once` line.
+ * @returns the hash of its key, or the first hash of a `flush_range`; null if it has neither.
+ */
 export function hashOfCommand(command: Buffer): number | null {
-  if (!hasKey(command, 0)) return null
+  if (!hasKey(command, 0)) return isFlushRange(command) ? rangeToFlush(command)[0] : null
   const start = offsetAfter(command, SPACE, 0)
   let end = start
   while (command[end] !== SPACE && command[end] !== LF) end++

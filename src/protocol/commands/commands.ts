@@ -36,6 +36,7 @@ import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../bounds.ts'
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import { FIRST_PROTOCOL, SINCE } from '../cluster/versions.ts'
 import { type CanonicalNumber, canonicalUint64 } from '../numbers.ts'
+import { ALL, isFlushRange } from './flush-lines.ts'
 import { PlainCommand } from './plain-commands.ts'
 import {
   isOnceAt,
@@ -86,6 +87,8 @@ export interface Command {
   readonly delta: CasUnique
   /** Lets each shard apply a `flush_all` once; 0 if shard 0 is to assign it. */
   readonly number: number
+  /** Whether a `flush_all` removes all items even in cache mode. */
+  readonly isOfAll: boolean
   readonly options: Options
   /** A view of the command's buffer, not a copy. */
   readonly value: Buffer
@@ -159,8 +162,9 @@ export function protocolFor(command: Buffer): number {
   }
   if (plain.readFirst(command, 0, command.length)) return FIRST_PROTOCOL
   const spec = specAt(command)
-  if (!spec) return SINCE.commands
-  const { options, number } = parseCommand(command)
+  if (!spec) return isFlushRange(command) ? SINCE.cacheMode : SINCE.commands
+  const { options, number, isOfAll } = parseCommand(command)
+  if (isOfAll) return SINCE.cacheMode
   if (options.has('pin')) return SINCE.eviction
   if (options.has('replaced')) return Math.max(spec.since, SINCE.replaced)
   if (options.has('keep')) return Math.max(spec.since, SINCE.keep)
@@ -207,7 +211,7 @@ function isOperand(operand: Operand, word: string | undefined): boolean {
     case 'delta':
       return canonicalUint64(word) === word
     case 'number':
-      return /^[1-9]\d{0,15}$/.test(word)
+      return word === ALL || /^[1-9]\d{0,15}$/.test(word)
   }
 }
 
@@ -270,6 +274,7 @@ export function parseCommand(command: Buffer): Command {
     operands.includes(operand) ? (words[1 + operands.indexOf(operand)] ?? '') : ''
   const options = parseOptions(words, 1 + operands.length)
   const valueBytes = Number(word('bytes'))
+  const isOfAll = word('number') === ALL
   return {
     verb: verb as Verb,
     key: options.has('base64') ? fromBase64(word('key')) : word('key'),
@@ -277,7 +282,8 @@ export function parseCommand(command: Buffer): Command {
     exptime: Number(word('exptime')),
     casUnique: parseNumber(word('casUnique')),
     delta: parseNumber(word('delta')),
-    number: Number(word('number')),
+    number: isOfAll ? 0 : Number(word('number')),
+    isOfAll,
     options,
     value: valueBytes > 0 ? command.subarray(valueStart, valueStart + valueBytes) : NO_VALUE,
   }

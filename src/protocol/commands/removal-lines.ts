@@ -19,6 +19,13 @@ export interface Victim {
   readonly expiresAtMs: number
 }
 
+const LINE = /^(?:evict(?: [!-~]+ \d+ \d+)+|sweep(?: \d+)+|flush_range \d+ \d+|flushed \d+)\r\n$/
+
+/** Whether this is one of these lines, or of those in flush-lines.ts. */
+export function isRemovalLine(command: Buffer): boolean {
+  return LINE.test(command.toString('latin1'))
+}
+
 export function evictLine(victims: readonly Victim[]): Buffer {
   let line = 'evict'
   for (const { key, casUnique, expiresAtMs } of victims) {

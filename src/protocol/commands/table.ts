@@ -28,7 +28,7 @@ export type OptionName = keyof typeof OPTIONS
 /**
  * A word between the verb and the options. `key` comes first and selects the shard; a command
  * without it goes to all shards. `exptime` is the expiry, `bytes` the length of a value that
- * follows the line, and `number` the optional sequence number of a `flush_all`.
+ * follows the line, and `number` the optional sequence number of a `flush_all`, or `all`.
  */
 export type Operand = 'key' | 'flags' | 'exptime' | 'bytes' | 'casUnique' | 'delta' | 'number'
 
@@ -123,7 +123,7 @@ export const INTERNAL_VERBS = [
   ...(['noop', 'time', 'config'] as const),
   ...(['open', 'once', 'by', 'void'] as const),
   ...(['moved', 'wipe', 'load'] as const),
-  ...(['evict', 'sweep'] as const),
+  ...(['evict', 'sweep', 'flush_range', 'flushed'] as const),
 ]
 export type LogVerb = Verb | (typeof INTERNAL_VERBS)[number]
 

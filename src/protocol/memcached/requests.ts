@@ -6,6 +6,7 @@
 
 import { SETTINGS, type SettingName } from '../cluster/settings.ts'
 import { canonicalLine, KEY_BYTES_MAX, type Options, parseOptions } from '../commands/commands.ts'
+import { ALL } from '../commands/flush-lines.ts'
 import { shardToOpenIn } from '../commands/session-lines.ts'
 import { COMMANDS, type Operand } from '../commands/table.ts'
 import { canonicalExptime, canonicalUint32, canonicalUint64 } from '../numbers.ts'
@@ -22,6 +23,7 @@ import {
   parseMetaDelete,
   parseMetaGet,
 } from './meta.ts'
+import { ACCEPT_PROVISIONAL } from './provisional.ts'
 import { FORMAT_ERROR } from './replies.ts'
 
 /** The emulated memcached version. Client libraries expect three numbers, the first at least 1. */
@@ -94,6 +96,7 @@ export type Request =
     }
   | FollowRequest
   /** See client-confirmation.ts. */
+  | { readonly kind: 'acceptProvisional' }
   | { readonly kind: 'confirmReads'; readonly confirmer: Confirmer }
   | { readonly kind: 'term' }
   /** From here to `backup`: cluster commands, which extend memcached's protocol. */
@@ -174,6 +177,8 @@ export function parseLine(words: readonly string[]): Request | null {
       return answer('MN')
     case 'term':
       return { kind: 'term' }
+    case ACCEPT_PROVISIONAL:
+      return { kind: 'acceptProvisional' }
     case 'confirm-reads': {
       const confirmer = CONFIRMERS.find((each) => each === words[1])
       return confirmer ? { kind: 'confirmReads', confirmer } : answer(FORMAT_ERROR)
@@ -288,7 +293,8 @@ function parseFlush(words: readonly string[], noreply: boolean): Request {
   const isNow = words.length === (noreply ? 2 : 1)
   const exptime = isNow ? '0' : canonicalExptime(words[1] ?? '')
   if (exptime === null) return answer(EXPTIME_ERROR)
-  return { kind: 'write', command: canonicalLine('flush_all', exptime), noreply }
+  const all = words[2] === ALL ? [ALL] : []
+  return { kind: 'write', command: canonicalLine('flush_all', exptime, ...all), noreply }
 }
 
 /**

@@ -10,6 +10,7 @@
 import type { Disk } from '../../io/io.ts'
 import { commandsIn, isCanonical } from '../../protocol/commands/commands.ts'
 import { isKnownMigrationLine } from '../../protocol/commands/migration-lines.ts'
+import { isRemovalLine } from '../../protocol/commands/removal-lines.ts'
 import { isRunLine } from '../../protocol/commands/session-lines.ts'
 import {
   KeystoreCorruptError,
@@ -311,7 +312,7 @@ function describeGap({ base, before }: Beginning): string {
 function checkEntry({ body, config }: LogEntry): string | null {
   if (config || isRaftEntry(body)) return null
   const isKnown = (part: Buffer) =>
-    isCanonical(part) || isRunLine(part) || isKnownMigrationLine(part)
+    isCanonical(part) || isRunLine(part) || isKnownMigrationLine(part) || isRemovalLine(part)
   const unknown = commandsIn(body).find((part) => !isKnown(part))
   if (!unknown) return null
   const text = unknown.toString('latin1', 0, 20)

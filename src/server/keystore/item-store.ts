@@ -20,7 +20,7 @@ import {
 } from './arena.ts'
 import { Evictable } from './evictable.ts'
 import { isExpired } from './expiry.ts'
-import { BUCKETS, ExpiryBounds, rangeOfBucket } from './expiry-bounds.ts'
+import { BUCKETS, bucketOf, ExpiryBounds, rangeOfBucket } from './expiry-bounds.ts'
 import { HashIndex, locationsIn, type Page } from './hash-index.ts'
 import { ItemKey } from './item-key.ts'
 
@@ -72,6 +72,8 @@ export const SLICES = 256
 const SLICE_BUCKETS = BUCKETS / SLICES
 /** How many items are examined in one step after the eviction settings have changed. */
 const COUNTED_AT_ONCE = 8_192
+/** A step of a flush in cache mode ends with the bucket in which it has examined this many items. */
+const FLUSHED_AT_ONCE = 1_000
 /** A sweep is already costly, so it compacts no more than a write of this size would. */
 const SWEEP_CLEAN_BYTES = 64 * 1024
 /** Average index memory per item; the actual amount depends on how full the pages are. */
@@ -245,6 +247,31 @@ export class ItemStore {
     if (this.#evictable) this.#startCounting(this.#evictable.lists)
   }
 
+  /** Removes the evictable items at the start of the range. @returns the first hash that is left. */
+  flushEvictable([first, last]: HashRange): number {
+    const bytesBefore = this.#bytes
+    let examinedCount = 0
+    const isGone = (location: number, hash: number): boolean => {
+      examinedCount++
+      this.#pointKeyAt(location, hash)
+      const bytes = this.#evictableBytesAt(location)
+      if (bytes === 0) return false
+      this.#evictable?.change(this.#key, bytes, 0)
+      this.observer?.changed(this.#key)
+      this.#forget(location)
+      return true
+    }
+    let next = first
+    while (next <= last && examinedCount < FLUSHED_AT_ONCE) {
+      const isSmall = this.#count <= FLUSHED_AT_ONCE
+      const end = isSmall ? last : Math.min(last, rangeOfBucket(bucketOf(next))[1])
+      this.#index.sweep(next, end, isGone)
+      next = end + 1
+    }
+    this.#arena.clean(Math.min(bytesBefore - this.#bytes, SWEEP_CLEAN_BYTES), this.#index)
+    return next
+  }
+
   /** Removes the items in one slice of the hash space that have expired by `timeMs`. */
   sweep(slice: number, timeMs: number): void {
     this.sweepBuckets(slice * SLICE_BUCKETS, SLICE_BUCKETS, timeMs)
@@ -301,6 +328,12 @@ export class ItemStore {
       evictable.noteKey(this.#key)
       evictable.change(this.#key, 0, this.#evictableBytesAt(location))
     })
+  }
+
+  /** Whether an item with this key may be evicted, unless it is pinned. */
+  isEvictableKey(key: string): boolean {
+    this.#key.is(key)
+    return this.#evictable?.allows(this.#key, 0) ?? false
   }
 
   /** An evictable item with this hash. The result is valid only until the next call or change. */

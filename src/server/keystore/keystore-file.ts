@@ -60,6 +60,8 @@ const CR = 13
 const BLANK = 32
 const ZERO = 48
 
+import type { CacheState } from './cache-state.ts'
+
 type Format = 1 | 2 | 3
 
 export interface KeystoreHeader {
@@ -77,6 +79,8 @@ export interface KeystoreHeader {
   readonly flushAtMs: number
   /** Absent if no numbered flush has occurred. */
   readonly flushes?: Flushes | undefined
+  /** Absent if cache mode has never changed it. */
+  readonly cache?: CacheState | undefined
   /** The configuration in force at that entry. */
   readonly config: Config
 }
@@ -193,7 +197,7 @@ function* encode(
 export function firstLine(header: KeystoreHeader, count: number): Buffer {
   const { format, clusterId, group, index, term, timeMs, wallMs, flushAtMs, flushes } = header
   // Earlier versions ignore fields of the configuration that they don't know, such as `wallMs`.
-  const config = { ...header.config, wallMs, flushes }
+  const config = { ...header.config, wallMs, flushes, cache: header.cache }
   if (format === 1 && flushAtMs !== 0) throw unsupportedInFormat1('a pending flush')
   const flush = format === 1 ? [] : [flushAtMs]
   const fields = [format, clusterId, group, index, term, timeMs, ...flush, count]
@@ -320,9 +324,9 @@ class Reader {
     if (format === 1) numbers.splice(4, 0, 0)
     if (numbers.length !== 6) throw this.#corrupt('first line damaged')
     const [group = 0, index = 0, term = 0, timeMs = 0, flushAtMs = 0, count = 0] = numbers
-    const { wallMs, flushes, ...config } = JSON.parse(configJson) as Config &
-      Pick<KeystoreHeader, 'wallMs' | 'flushes'>
-    const times = { timeMs, wallMs, flushAtMs, flushes }
+    const { wallMs, flushes, cache, ...config } = JSON.parse(configJson) as Config &
+      Pick<KeystoreHeader, 'wallMs' | 'flushes' | 'cache'>
+    const times = { timeMs, wallMs, flushAtMs, flushes, cache }
     return { header: { format, clusterId, group, index, term, ...times, config }, count }
   }
 
@@ -475,6 +479,7 @@ class Reader {
 }
 
 /** The index at which an unsharded log would have issued all of this file's CAS uniques. */
-export function indexOfUniques({ index, config }: KeystoreHeader): number {
-  return index + Math.ceil((config.shard?.moves?.firstPlace ?? 0) / GROUP_COMMANDS_MAX)
+export function indexOfUniques({ index, config, cache }: KeystoreHeader): number {
+  const imported = Math.ceil((config.shard?.moves?.firstPlace ?? 0) / GROUP_COMMANDS_MAX)
+  return index + imported + (cache?.skippedIndexes ?? 0)
 }

@@ -212,10 +212,17 @@ export class Sessions {
     if (known) return known
     if (number <= session.heard) return ALREADY_ACKNOWLEDGED
     if (number > session.heard + NUMBERS_AHEAD_MAX) return TOO_FAR_AHEAD
-    if (!after) return null
-    // A write whose key had migrated has an outcome, but is still to be applied by another shard.
-    const [before] = session.outcomes.get(after) ?? []
-    return before && before.reply.line !== KEY_MOVED_ERROR ? null : OUT_OF_ORDER
+    return isInOrder(session, after) ? null : OUT_OF_ORDER
+  }
+
+  /** Whether `beginOnce` would let this write be applied. It changes nothing. */
+  isNext({ session: id, number, heard, after, owner }: Once): boolean {
+    const session = this.#sessions.get(id)
+    if (!session?.isClient || (owner !== undefined && owner !== session.owner)) return false
+    const ahead = number - Math.max(heard, session.heard)
+    const isNew = ahead > 0 && ahead <= NUMBERS_AHEAD_MAX && !session.outcomes.has(number)
+    // An acknowledged predecessor is forgotten before the order is checked.
+    return isNew && (!after || after > heard) && isInOrder(session, after)
   }
 
   noteOnce({ session: id, number }: Once, outcome: Outcome): void {
@@ -274,6 +281,14 @@ export class Sessions {
     }
     this.#add({ id: Number(id), isClient, owner, run, heard, usedMs, valueBytes, outcomes })
   }
+}
+
+/** Whether the write numbered `after`, if there is one, has been applied. */
+function isInOrder({ outcomes }: Session, after: number | undefined): boolean {
+  if (!after) return true
+  // A write whose key had migrated has an outcome, but is still to be applied by another shard.
+  const [before] = outcomes.get(after) ?? []
+  return before !== undefined && before.reply.line !== KEY_MOVED_ERROR
 }
 
 interface EncodedSession {

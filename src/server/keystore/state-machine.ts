@@ -9,7 +9,8 @@
  * The rules follow memcached's doc/protocol.txt and the behaviour of version 1.6.45.
  */
 
-import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import { ALL_HASHES, type HashRange, isIn } from '../../protocol/cluster/hash-ranges.ts'
+import { rangesOf } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
   type Command,
@@ -19,6 +20,13 @@ import {
   type Options,
   parseCommand,
 } from '../../protocol/commands/commands.ts'
+import {
+  FLUSH_IS_SCHEDULED,
+  FLUSH_IS_SELECTIVE,
+  flushedTimeIn,
+  nextHashReply,
+  rangeToFlush,
+} from '../../protocol/commands/flush-lines.ts'
 import {
   itemToLoad,
   KEY_MOVED_ERROR,
@@ -47,6 +55,14 @@ import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { type FoundItem, type Item, PINNED, STALE, type StoredItem } from './arena.ts'
 import { addDelta, mayBeNumber, parseNumber } from './arithmetic.ts'
+import {
+  atTime,
+  type CacheState,
+  inNewTerm,
+  NO_CACHE_STATE,
+  withFlushComplete,
+  withPendingFlush,
+} from './cache-state.ts'
 import { type GetResult, getItem } from './changing-get.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 import { BUCKETS } from './expiry-bounds.ts'
@@ -81,6 +97,7 @@ export interface MachineState {
   readonly timeMs: number
   readonly flushAtMs: number
   readonly flushes?: Flushes | undefined
+  readonly cache?: CacheState | undefined
   readonly config: Config
 }
 
@@ -116,6 +133,8 @@ const NOT_FOUND: CommandReply = { line: 'NOT_FOUND' }
 const DELETED: CommandReply = { line: 'DELETED' }
 const TOUCHED: CommandReply = { line: 'TOUCHED' }
 const MOVED_AWAY: CommandReply = { line: MOVED_REPLY }
+const SELECTIVE: CommandReply = { line: FLUSH_IS_SELECTIVE }
+const SCHEDULED: CommandReply = { line: FLUSH_IS_SCHEDULED }
 const OPENED: CommandReply = { line: 'OPEN' }
 const TOO_MANY_SESSIONS: CommandReply = { line: 'SERVER_ERROR too many sessions' }
 const VOID_REPLY: CommandReply = { line: VOIDED }
@@ -149,6 +168,7 @@ export class StateMachine {
   /** Log time at which all items stored before it are removed; 0 if no flush is pending. */
   #flushAtMs = 0
   #flushes: Flushes = NO_FLUSHES
+  #cache = NO_CACHE_STATE
   #config = EMPTY_CONFIG
   #configIndex = 0
   #itemSizeMax = ITEM_SIZE_MAX
@@ -179,6 +199,15 @@ export class StateMachine {
     return this.#flushes
   }
 
+  /** A new shard inherits the setting, possibly before all of its members support it. */
+  get isCacheMode(): boolean {
+    return this.#config.cacheMode === 'on' && configProtocol(this.#config) >= SINCE.cacheMode
+  }
+
+  get cache(): CacheState {
+    return this.#cache
+  }
+
   /** The last applied configuration. The log may hold newer ones, or have compacted this one. */
   get config(): Config {
     return this.#config
@@ -195,7 +224,7 @@ export class StateMachine {
 
   /** Whether the passage of time alone can change the state. */
   get hasExpiring(): boolean {
-    return this.#items.hasExpiring || this.#flushAtMs !== 0
+    return this.#items.hasExpiring || this.#flushAtMs !== 0 || this.#cache.flushAtMs !== 0
   }
 
   /**
@@ -236,12 +265,13 @@ export class StateMachine {
   }
 
   /** Restores the state from a keystore file, except for the items: see `restoreItem`. */
-  restore({ index, timeMs, flushAtMs, flushes, config }: MachineState): void {
+  restore({ index, timeMs, flushAtMs, flushes, cache, config }: MachineState): void {
     this.#appliedIndex = index
     this.#timeMs = timeMs
     this.#timeS = Math.floor(timeMs / 1000)
     this.#flushAtMs = flushAtMs
     this.#flushes = flushes ?? NO_FLUSHES
+    this.#cache = cache ?? NO_CACHE_STATE
     this.#configure(config, index)
   }
 
@@ -270,6 +300,9 @@ export class StateMachine {
     if (entry.timeMs !== this.#timeMs) this.#advanceTime(entry.timeMs)
     if (entry.config) this.#configure(entry.config, entry.index)
     const { memory, bodyStart, end } = entry
+    if (this.isCacheMode && hasVerb(memory, 'noop', bodyStart)) {
+      this.#cache = inNewTerm(this.#cache)
+    }
     let reply = NOTHING
     let replySequence = 0
     let count = 0
@@ -284,7 +317,7 @@ export class StateMachine {
       }
       if (this.#run && !this.#run.isNew) {
         at = commandEnd(memory, at, end)
-        const before = this.#outcomeBefore(this.#run, this.#sequenceOf(entry.index, count++))
+        const before = this.#outcomeBefore(this.#run, this.sequenceOf(entry.index, count++))
         reply = before.reply
         onReply?.(reply, before.place)
         this.#endCommand()
@@ -293,7 +326,7 @@ export class StateMachine {
       const plainCount = this.#readPlain(memory, at, end)
       for (let each = 0; each < plainCount; each++) {
         const plain = this.#plains[each] as PlainCommand
-        const place = this.#sequenceOf(entry.index, count++)
+        const place = this.sequenceOf(entry.index, count++)
         reply = this.#applyPlain(plain, place)
         at = plain.end
         this.#noteInRun(reply, place)
@@ -301,7 +334,7 @@ export class StateMachine {
         this.#endCommand()
       }
       if (plainCount > 0) continue
-      replySequence = this.#sequenceOf(entry.index, count)
+      replySequence = this.sequenceOf(entry.index, count)
       if (count === 0 && RAFT_VERBS.includes(verbAt(memory, at))) {
         at = end
       } else {
@@ -330,15 +363,16 @@ export class StateMachine {
 
   /** Upper bound on the sequence numbers of the commands applied so far. */
   get appliedSequence(): number {
-    return this.#sequenceOf(this.#appliedIndex + 1, 0) - 1
+    return this.sequenceOf(this.#appliedIndex + 1, 0) - 1
   }
 
   /**
    * A command's unique, increasing sequence number. While the cluster has members of earlier
    * versions, each entry holds one command, whose sequence number is the entry's index.
    */
-  #sequenceOf(index: number, count: number): number {
-    return this.#firstPlace + (this.#hasGroups ? index * GROUP_COMMANDS_MAX + count : index)
+  sequenceOf(index: number, count: number): number {
+    if (!this.#hasGroups) return this.#firstPlace + index
+    return this.#firstPlace + (index + this.#cache.skippedIndexes) * GROUP_COMMANDS_MAX + count
   }
 
   /** Parses consecutive fast-path commands into `#plains`. @returns their count. */
@@ -417,6 +451,11 @@ export class StateMachine {
         return OK
       case 'sweep':
         for (const bucket of bucketsIn(command)) this.#items.sweepBuckets(bucket, 1, this.#timeMs)
+        return OK
+      case 'flush_range':
+        return this.#applyFlushRange(rangeToFlush(command))
+      case 'flushed':
+        this.#cache = withFlushComplete(this.#cache, flushedTimeIn(command))
         return OK
       case 'open':
         return this.#applyOpen(command, place)
@@ -610,7 +649,9 @@ export class StateMachine {
    * Replaces any pending flush. An exptime of 0 or less removes all items now; an absolute time in
    * the past only cancels the pending flush.
    */
-  #applyFlush({ exptime, number: given }: Command, place: number): CommandReply {
+  #applyFlush({ exptime, number: given, isOfAll }: Command, place: number): CommandReply {
+    if (given === 0) this.#cache = withPendingFlush(this.#cache, 0)
+    if (given === 0 && !isOfAll && this.isCacheMode) return this.#applyCacheFlush(exptime)
     const { done, next } = this.#flushes
     const number = given || (this.#numbersFlushes ? place : 0)
     // Skip a duplicate, or a flush that a later one has superseded.
@@ -623,6 +664,22 @@ export class StateMachine {
     this.#flushAtMs = atMs > this.#timeMs ? atMs : 0
     this.#flushes = { done, next: number }
     return OK
+  }
+
+  /** A pending flush of all items stays. See service/cache-flushes.ts for the rest. */
+  #applyCacheFlush(exptime: number): CommandReply {
+    if (exptime <= 0) return SELECTIVE
+    const atMs = expiryOf(exptime, this.#timeMs)
+    if (atMs > this.#timeMs) this.#cache = withPendingFlush(this.#cache, atMs)
+    return SCHEDULED
+  }
+
+  /** Stops at the first hash that this shard does not own, because its items may be migrating. */
+  #applyFlushRange([first, last]: HashRange): CommandReply {
+    const { shard } = this.#config
+    const owned = shard ? rangesOf(shard).find((range) => isIn(range, first)) : ALL_HASHES
+    if (!owned) return MOVED_AWAY
+    return { line: nextHashReply(this.#items.flushEvictable([first, Math.min(last, owned[1])])) }
   }
 
   get #knowsShards(): boolean {
@@ -702,7 +759,7 @@ export class StateMachine {
     this.#firstPlace = firstPlace
     // A flush pending since before sharding needs a number, so that it applies to migrated keys.
     if (this.#numbersFlushes && this.#flushAtMs !== 0 && this.#flushes.next === 0) {
-      this.#flushes = { done: this.#flushes.done, next: this.#sequenceOf(index, 0) }
+      this.#flushes = { done: this.#flushes.done, next: this.sequenceOf(index, 0) }
     }
     // A newly bootstrapped shard has not seen the earlier flushes.
     if (plan && plan.flush > this.#flushes.done) this.#flush(plan.flush)
@@ -723,6 +780,7 @@ export class StateMachine {
     if (this.#flushAtMs !== 0 && this.#flushAtMs <= timeMs) {
       this.#flush(this.#flushes.next)
     }
+    this.#cache = atTime(this.#cache, timeMs)
     if (toSecond !== fromSecond) this.sessions.expire()
     if (!this.#items.hasExpiring) return
     if (configProtocol(this.#config) >= SINCE.eviction) return this.#sweepSince(fromMs)

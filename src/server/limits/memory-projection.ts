@@ -15,6 +15,8 @@ const NUMBER_BYTES_MAX = 20
 /** The items before the first command. */
 export interface StoredValues {
   readonly bytes: number
+  /** Whether `flush_all` may leave them in place. */
+  readonly isCacheMode?: boolean
   /** The key's value; undefined if there is none. */
   lookUp(key: string): Buffer | undefined
 }
@@ -60,7 +62,8 @@ export class MemoryProjection {
     this.#changed.set(command.key, after)
   }
 
-  #addFlush({ exptime, number }: Command): void {
+  #addFlush({ exptime, number, isOfAll }: Command): void {
+    if (this.#stored.isCacheMode && !isOfAll) return
     if (exptime !== 0 || number !== 0) return // it is delayed, or may be a duplicate
     this.#isFlushed = true
     this.#changed.clear()

@@ -279,7 +279,10 @@ class Membership {
     })
     const spoken = Math.min(...members, ...this.#nonMembers.map(protocolOf))
     // A new shard's servers are still arriving from other shards, which may not be upgraded yet.
-    const protocol = isUnused(this.#config.shard) ? Math.min(spoken, SINCE.placement) : spoken
+    // In cache mode they are, and it gets no keys before it has recorded that.
+    const { shard } = this.#config
+    const isLimited = isUnused(shard) && !shard?.moves?.plan?.settings.cacheMode
+    const protocol = isLimited ? Math.min(spoken, SINCE.placement) : spoken
     if (protocol <= configProtocol(this.#config)) return null
     return this.#change({ ...this.#config, protocol }, `every server speaks protocol ${protocol}`)
   }

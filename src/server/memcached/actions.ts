@@ -41,8 +41,8 @@ export function auditedAction(request: Request): string | null {
 }
 
 export function flushAction(command: Buffer): string {
-  const [, exptime] = command.toString('latin1').trimEnd().split(' ')
-  return exptime === '0' ? 'flush_all' : `flush_all ${exptime}`
+  const line = command.toString('latin1').trimEnd()
+  return line === 'flush_all 0' ? 'flush_all' : line
 }
 
 /** Only these subcommands change something. They may be abbreviated. */

@@ -12,12 +12,14 @@ import { endStream } from '../../io/end-stream.ts'
 import type { Clock, Stream, StreamHandler, Timers } from '../../io/io.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
 import { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import {
   clientConfirmsLine,
   SERVER_CONFIRMS,
 } from '../../protocol/memcached/client-confirmation.ts'
+import { PROVISIONAL } from '../../protocol/memcached/provisional.ts'
 import { DUMPS, type Request } from '../../protocol/memcached/requests.ts'
 import { RequestDecoder, TOO_LARGE_LINE } from '../../protocol/memcached/text.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
@@ -110,8 +112,8 @@ export class Connection implements StreamHandler, Context {
   readonly #onClosed: () => void
   /** Created by the first `follow`. */
   #watches: ConnectionWatches | null = null
-  /** The barrier of the held request, if that is a local read after a pause. */
-  #expiryBarrier: 'pending' | 'passed' | null = null
+  /** The barrier of the held request, if that is a local read that needs one. */
+  #localBarrier: 'pending' | 'passed' | null = null
 
   constructor(
     stream: Stream,
@@ -277,7 +279,7 @@ export class Connection implements StreamHandler, Context {
         break
       }
       this.#held = null
-      this.#expiryBarrier = null
+      this.#localBarrier = null
       if (verdict === 'start') this.#dispatch(request)
       else this.#refuseLate(request)
     }
@@ -394,7 +396,8 @@ export class Connection implements StreamHandler, Context {
   }
 
   #mustWait(request: Request): boolean {
-    if (isLocalRead(request) && this.#awaitsExpiry()) return true
+    if (this.writes.isFlushing) return true
+    if (isLocalRead(request) && this.#awaitsLocalBarrier(request)) return true
     switch (request.kind) {
       case 'get':
       case 'getLocal':
@@ -406,7 +409,8 @@ export class Connection implements StreamHandler, Context {
         if (this.writes.inFlightCount === 0) return this.#reads?.isChanging === true
         return pinningOf(request) === null || !this.#readQueue().admits(keysToRead(request))
       case 'write':
-        return this.#isAnyReadWaiting() && !this.#pinReads(commandOf(request), 1)
+        if (!this.#isAnyReadWaiting()) return false
+        return hasVerb(request.command, 'flush_all') || !this.#pinReads(commandOf(request), 1)
       case 'sets':
         return this.#isAnyReadWaiting() && !this.#pinReads(request.commands, request.count)
       case 'stats':
@@ -423,18 +427,23 @@ export class Connection implements StreamHandler, Context {
     }
   }
 
-  /** Whether a local read must wait until overdue items have expired. It runs even if that fails. */
-  #awaitsExpiry(): boolean {
-    if (this.#expiryBarrier === null && this.store.isExpiryOverdue) {
-      this.#expiryBarrier = 'pending'
+  /**
+   * Whether a local read must wait until overdue items have expired, or a listing until the pending
+   * fills are applied. It runs even if that fails.
+   */
+  #awaitsLocalBarrier({ kind }: Request): boolean {
+    const { store } = this
+    const isOutdated = store.isExpiryOverdue || (kind === 'stats' && store.hasPendingFills)
+    if (this.#localBarrier === null && isOutdated) {
+      this.#localBarrier = 'pending'
       const done = () => {
-        if (this.#expiryBarrier !== 'pending') return
-        this.#expiryBarrier = 'passed'
+        if (this.#localBarrier !== 'pending') return
+        this.#localBarrier = 'passed'
         this.#timers.soon(() => this.#takeRequests())
       }
       this.store.barrier(readerOf(done))
     }
-    return this.#expiryBarrier === 'pending'
+    return this.#localBarrier === 'pending'
   }
 
   #pinReads(commands: Buffer, count: number): boolean {
@@ -461,6 +470,9 @@ export class Connection implements StreamHandler, Context {
           `${delegation ? clientConfirmsLine(delegation.terms) : SERVER_CONFIRMS}\r\n`,
         )
       }
+      case 'acceptProvisional':
+        this.writes.acceptsProvisional = true
+        return replies.add('OK\r\n')
       case 'term':
         return replies.add(`${this.store.termReply}\r\n`)
       case 'write':
@@ -651,8 +663,13 @@ export class Connection implements StreamHandler, Context {
     const bytes = this.#decoder.lineBytes + command.length + replyBytes
     const slot = new WriteSlot(this, this.client, bytes, kind, noreply, meta, packet)
     this.replies.push(slot)
-    if (kind.verb === 'flush_all')
-      slot.audit = this.store.audit.begin(this.#actor, flushAction(asked))
+    const isFlush = kind.verb === 'flush_all'
+    if (isFlush) slot.audit = this.store.audit.begin(this.#actor, flushAction(asked))
+    if (isFlush) this.writes.isFlushing = true
+    if (request.once) {
+      slot.isNumbered = true
+      slot.mayBeProvisional = this.writes.acceptsProvisional && !noreply && !meta?.isQuiet
+    }
     slot.hasPinnedReads = this.#isAnyReadWaiting()
     slot.number = this.writes.begin(asked.length, kind.verb === 'append' || kind.verb === 'prepend')
     if (meta?.flags.includes('I')) this.writes.hasInvalidated = true
@@ -665,7 +682,8 @@ export class Connection implements StreamHandler, Context {
         why: `${why}, waited ${this.store.requestTimeoutMs} ms`,
       })
     }
-    this.store.write(command, slot)
+    if (isFlush) this.store.flush(command, slot)
+    else this.store.write(command, slot)
   }
 
   /** The size of the value that a numbered read will return, which limits how many are in flight. */
@@ -702,7 +720,11 @@ export class Connection implements StreamHandler, Context {
       localView.itemsFor(kind.key)?.get(kind.key, this.nowS())
     if (outcome.kind === 'notStored' && outcome.lacks) stats.add('store_no_memory')
     if (slot.meta?.readReply) this.#fillNumberedRead(slot, outcome, line)
-    else slot.reply = encoderOf(slot).written(slot, outcome, line)
+    else {
+      const isMarked = slot.isNumbered && outcome.kind === 'applied' && outcome.isProvisional
+      slot.reply = (isMarked ? PROVISIONAL : '') + encoderOf(slot).written(slot, outcome, line)
+    }
+    if (kind.verb === 'flush_all') this.writes.isFlushing = false
     this.#endWrite(slot, outcome)
   }
 
@@ -722,8 +744,8 @@ export class Connection implements StreamHandler, Context {
    * @returns false, with no effect, if it does not apply.
    */
   #takeSets(chunk: Buffer): boolean {
-    if (chunk[0] !== LOWER_S || this.#held || this.#isAnyReadWaiting() || !this.#hasRoom())
-      return false
+    if (chunk[0] !== LOWER_S || this.#held || this.writes.isFlushing) return false
+    if (this.#isAnyReadWaiting() || !this.#hasRoom()) return false
     const count = this.#text?.countSets(chunk, BATCH_MAX) ?? 0
     if (count > 0) this.#writeSets(chunk, count)
     return count > 0
@@ -749,6 +771,7 @@ export class Connection implements StreamHandler, Context {
     const { stats } = this.store
     if (stats.isDetailed) return false
     const slot = this.replies.first ? new SetsSlot(this, this.client) : this.#fastSets
+    slot.mayBeProvisional = !this.#isAnyReadWaiting()
     if (!this.store.writeSets(commands, slot.begin(commands.length, count, packets))) return false
     this.replies.push(slot)
     slot.number = this.writes.begin(commands.length, false)

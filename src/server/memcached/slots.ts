@@ -42,6 +42,9 @@ export class WriteSlot extends Slot implements Waiter {
   /** Its number in the connection's `WriteOrder`. */
   number = 0
   hasPinnedReads = false
+  mayBeProvisional = true
+  /** Whether it has a `once` line. Its reply then says whether it is provisional. */
+  isNumbered = false
   /** Records the reply in the audit trail; null for most writes. */
   audit: ((line: string) => void) | null = null
   readonly kind: WriteKind
@@ -83,6 +86,8 @@ export class SetsSlot extends Slot implements Waiter {
   deadlineMs = 0
   arrivedUs = 0
   number = 0
+  /** False if reads are pinned to it. */
+  mayBeProvisional = true
   /** Present if the sets arrived in the binary protocol. */
   packets: readonly Packet[] | undefined
   readonly #owner: SlotOwner

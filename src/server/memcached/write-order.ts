@@ -11,6 +11,10 @@ export class WriteOrder {
   reached = 0
   /** Whether any write could mark an item as stale. */
   hasInvalidated = false
+  /** Whether a `flush_all` is in flight. In cache mode it takes many entries, so nothing overlaps. */
+  isFlushing = false
+  /** Whether numbered fills may be acknowledged before they are durable. */
+  acceptsProvisional = false
   /** Writes that ended before an earlier one. */
   #doneEarly: Set<number> | null = null
   /** Of the writes since the connection last had none in flight. */

@@ -31,21 +31,23 @@ export interface GroupBeginning {
   /** As in the keystore file's header. */
   readonly flushAtMs: number
   readonly flushes?: KeystoreHeader['flushes']
+  readonly cache?: KeystoreHeader['cache']
   readonly config: Config
 }
 
 /** @returns the first log entry, which starts a new term. */
 export async function beginGroup(
   io: Io,
-  { directory, clusterId, group, last, timeMs, nowMs, flushAtMs, flushes, config }: GroupBeginning,
+  { directory, last, nowMs, ...applied }: GroupBeginning,
   items: ItemStore,
 ): Promise<EntryId> {
   const { disk, timers } = io
+  const { clusterId, group, config } = applied
   const at = groupDirectory(directory, group, clusterId)
   await disk.makeDirectory(`${at}/log`)
   await clear(disk, `${at}/log`)
   const format = formatFor(config)
-  const state = { format, clusterId, group, ...last, timeMs, flushAtMs, flushes, config }
+  const state = { format, ...applied, ...last }
   const gap = indexGap(indexOfUniques(state), io.clock.wallMs())
   const base: EntryId = { term: last.term, index: last.index + gap }
   const header = { ...state, ...base }

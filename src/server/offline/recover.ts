@@ -77,16 +77,18 @@ export async function recover(
       const { lost: _lost, ...settings } = config
       const alone: Config = { ...settings, ...unsure, members, floor: 2 }
       await applyAll(restored)
+      const { cache } = restored.machine
       const beginning = {
         directory,
         clusterId: newClusterId,
         group: GROUP,
         config: alone,
-        last: { term: lastTerm, index: lastIndex },
+        last: { term: lastTerm, index: lastIndex + cache.skippedIndexes },
         timeMs: lastTimeMs,
         nowMs: Math.max(lastTimeMs, logTimeAt(await readClock(disk, directory), readingOf(io))),
         flushAtMs: restored.machine.flushAtMs,
         flushes: restored.machine.flushes,
+        cache: config.cacheMode || cache.flushAtMs ? { ...cache, skippedIndexes: 0 } : undefined,
       }
       const { term } = await beginGroup(io, beginning, restored.machine.items)
       const shards = await readShardFile(io, directory, clusterId)

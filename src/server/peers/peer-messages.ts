@@ -49,6 +49,8 @@ export type WriteOutcome =
       readonly item?: ItemReply | undefined
       /** The command's sequence number, which is also the CAS unique that it assigns. */
       readonly index: number
+      /** A fill that is not durable yet; see replica/fills.ts. Never sent between servers. */
+      readonly isProvisional?: true
     }
   /** The write will never be applied. If `lacks` is set, `why` is memcached's own error text. */
   | {

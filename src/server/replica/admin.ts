@@ -88,8 +88,13 @@ export class Admin {
     const { config } = this.#parts.raft
     const setting = settingNamed(name)
     const value = setting.isSize ? `${word} bytes` : word
+    const isCurrent = wordOf(setting, config) === word
+    const why = isCurrent ? null : setting.whyRefused?.(word, config.eviction)
+    if (why && this.#parts.raft.role === 'leader') return { isDone: false, isRefused: true, why }
+    const tooOld = isCurrent ? null : this.#whyUnsupported(setting.since)
+    if (tooOld?.isRefused) return tooOld
     return this.#changeConfigTo({
-      isCurrent: wordOf(setting, config) === word,
+      isCurrent,
       value,
       next: withSetting(config, setting, word),
       since: setting.since,
@@ -114,6 +119,10 @@ export class Admin {
     const isCurrent = describeEviction(eviction) === describeEviction(current)
     const tooOld = isCurrent ? null : this.#whyUnsupported(SINCE.eviction)
     if (tooOld) return tooOld
+    if (config.cacheMode && eviction.evict.length === 0) {
+      const why = 'cache mode needs eviction: run store config cache-mode off first'
+      return { isDone: false, isRefused: true, why }
+    }
     return this.#changeConfigTo({
       isCurrent,
       value: String(current.version),

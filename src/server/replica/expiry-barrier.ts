@@ -5,25 +5,18 @@
  * time would let them reappear after a failover, so the reads wait for such an entry instead.
  * Followers need no check of their own: their read index then includes that entry.
  */
+import { DelayedRequests } from './delayed-requests.ts'
 import type { Parts } from './parts.ts'
 
 /** Reads are delayed if the applied log time is older than this. */
 const AGE_MAX_MS = 2_000
 /** An entry that is not applied yet serves as the awaited entry if it is at most this old. */
 const RECENT_MS = 1_000
-/** The maximum number of delayed requests. The oldest is dropped; its sender repeats it. */
-const WAITING_MAX = 1_000
 const NO_BUCKETS: ReadonlySet<number> = new Set()
-
-interface Waiting {
-  /** The entry that must be applied first. */
-  readonly index: number
-  readonly proceed: () => void
-}
 
 export class ExpiryBarrier {
   readonly #parts: Parts
-  #waiting: Waiting[] = []
+  readonly #waiting = new DelayedRequests()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -47,16 +40,13 @@ export class ExpiryBarrier {
     if (!isRecent()) raft.propose({ kind: 'time' })
     // If the proposal was refused, any later entry will do.
     const index = raft.log.lastIndex + (isRecent() ? 0 : 1)
-    if (this.#waiting.push({ index, proceed }) > WAITING_MAX) this.#waiting.shift()
+    this.#waiting.add(index, proceed)
   }
 
   /** Continues the requests that need not wait any longer. @returns whether there were any. */
   release(): boolean {
-    if (this.#waiting.length === 0) return false
+    if (this.#waiting.isEmpty) return false
     const reachedIndex = this.isClosed ? this.#parts.machine.appliedIndex : Number.POSITIVE_INFINITY
-    const released = this.#waiting.filter(({ index }) => index <= reachedIndex)
-    this.#waiting = this.#waiting.filter(({ index }) => index > reachedIndex)
-    for (const { proceed } of released) proceed()
-    return released.length > 0
+    return this.#waiting.release(reachedIndex)
   }
 }

@@ -29,9 +29,10 @@ export class PendingWrites {
 
   /** A projection from the applied state alone. */
   withoutLog(): MemoryProjection {
-    const { machine } = this.#parts
+    const { machine, raft } = this.#parts
     return new MemoryProjection({
       bytes: machine.items.bytes,
+      isCacheMode: (machine.config.cacheMode ?? raft.config.cacheMode) === 'on',
       lookUp: (key) => machine.look(key)?.value,
     })
   }

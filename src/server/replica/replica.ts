@@ -30,6 +30,7 @@ import { adoptSnapshot } from '../snapshots/restore.ts'
 import { AccessHints } from './access-hints.ts'
 import { Admin } from './admin.ts'
 import { ExpiryBarrier } from './expiry-barrier.ts'
+import { Fills } from './fills.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recover } from './open.ts'
@@ -65,6 +66,7 @@ export class Replica {
   readonly members: Members
   readonly keystore: KeystoreFiles
   readonly proposer: Proposer
+  readonly fills: Fills
   readonly clocks: GroupClocks
   readonly batching: Batching
   readonly metrics: RequestMetrics
@@ -133,9 +135,11 @@ export class Replica {
         raft,
         machine,
         propose: (command, waiter, epoch) => {
+          const fill = this.fills.recognize(command, waiter, epoch)
           const id = proposer.propose(command, epoch)
           if ('refused' in id || 'kind' in id) return id
           proposals.trackOwn(id, waiter)
+          if (fill) this.fills.proposed(fill, id)
           return null
         },
         receive: (message) => this.#forwardServer.receive(message),
@@ -158,6 +162,7 @@ export class Replica {
       onAnswered: options.onAnswered,
     })
     this.proposer = proposer
+    this.fills = new Fills(parts, proposals)
     this.#forwarder = forwarder
     this.#proposals = proposals
     this.#forwardServer = new ForwardServer({
@@ -175,6 +180,10 @@ export class Replica {
     this.#reads = new Reads({
       firstId,
       ask: (id) => this.#requestReadIndex(id),
+      confirm: (reader) => {
+        this.#confirm(reader)
+        wake()
+      },
       onServed: ({ pace, arrivedUs = 0 }) => {
         this.metrics.read(arrivedUs)
         this.batching.clientAnswered(pace)
@@ -248,10 +257,12 @@ export class Replica {
     const { client, count } = waiter
     if (this.raft.role !== 'leader' || this.#forwarder.mustFollow(client)) return false
     this.#accountForPause()
+    const fill = this.fills.recognize(commands, waiter)
     const id = this.proposer.proposeSets(commands, count)
     if (id === null) return false
     this.#forwarder.accept(waiter, this.batching.requestArrived(client))
     this.#proposals.trackOwn(id, waiter)
+    if (fill) this.fills.proposed(fill, id)
     return true
   }
 
@@ -259,8 +270,8 @@ export class Replica {
     if (this.raft.role === 'leader') this.raft.accountForPause(this.#io.clock.passedMs())
   }
 
-  /** As the leader: proposes migration commands. Returns false, with no effect, if refused. */
-  proposeMigration(lines: Buffer, count: number): boolean {
+  /** As the leader: proposes lines that no client waits for. Returns false, with no effect, if refused. */
+  proposeInternal(lines: Buffer, count: number): boolean {
     const id = this.raft.propose({ kind: 'command', command: lines, count })
     if ('refused' in id) return false
     this.#proposals.track(id, { count })
@@ -278,6 +289,12 @@ export class Replica {
     // V8 stores whole numbers in place, and allocates an object for each fraction.
     reader.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
     reader.arrivedUs = this.metrics.at(nowMs)
+    const fillIndex = this.fills.indexFor(reader)
+    if (fillIndex > 0) this.#reads.delay(fillIndex, reader)
+    else this.#confirm(reader)
+  }
+
+  #confirm(reader: Reader): void {
     if (!this.#isDelegatedTo(reader.pace) || this.#expiryBarrier.isClosed) {
       this.metrics.readsConfirmedBy.server++
       return this.#reads.add(reader)
@@ -310,9 +327,13 @@ export class Replica {
     return true
   }
 
-  /** Whether reads need no barrier: they need no round, and all committed entries are applied. */
+  /**
+   * Whether reads need no barrier: they need no round, and all committed entries are applied.
+   * @param client Given if the reads use a `ReadView`, which leaves out the keys of pending fills.
+   */
   canReadNow(client?: ClientPace): boolean {
     const { raft } = this
+    if (!client && this.fills.isAnyPending) return false
     if (!raft.knowsCommitIndex || this.machine.appliedIndex < raft.log.commitIndex) return false
     const isDelegated = client !== undefined && this.#isDelegatedTo(client)
     if (!(isDelegated || this.#isOnlyLeader) || this.#expiryBarrier.isClosed) return false
@@ -403,8 +424,10 @@ export class Replica {
       case 'readIndex':
         this.batching.followerRequestArrived(message.from, true)
         this.#parts.tick()
-        if (this.#expiryBarrier.isClosed) this.#expiryBarrier.delay(() => this.raft.step(message))
-        else this.raft.step(message)
+        this.fills.afterCommit(() => {
+          if (this.#expiryBarrier.isClosed) this.#expiryBarrier.delay(() => this.raft.step(message))
+          else this.raft.step(message)
+        })
         break
       case 'forwardResp':
         this.#forwarder.receiveOutcomes(message)
@@ -546,6 +569,7 @@ export class Replica {
         this.#apply(ready.committed)
         for (const { id, index } of ready.readStates) {
           this.#reads.indexKnown(id, index)
+          this.fills.confirmed(id)
           if (this.raft.role !== 'leader') this.#noteCommitted(index)
         }
         if (ready.readStates.length > 0 && this.#reads.mayAsk) this.#wake()
@@ -557,6 +581,7 @@ export class Replica {
       // Reads that their clients confirm may have arrived without causing any other work.
       if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       if (this.#expiryBarrier.release()) this.#wake()
+      if (this.fills.release()) this.#wake()
       // After applying, so that one step of evictions leads to the next on an idle server.
       if (this.machine.items.evictable) this.#maintainEviction(nowMs)
       if (!mayWait) this.#forwarder.sendForwards()
@@ -689,6 +714,7 @@ export class Replica {
     }
     this.#announced = { appliedConfig, role, term, leaderId, configIndex }
     this.#maintenance.checkClocks(this.#nowMs)
+    if (role !== 'leader' || term !== before?.term) this.#reads.endDelays()
     this.#reads.forgetAsked()
     this.#forwarder.retrySoon()
     this.#parts.conditions.refresh()

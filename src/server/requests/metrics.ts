@@ -14,6 +14,8 @@ export class RequestMetrics {
   readonly readTimes = new Durations()
   /** Who confirmed the leader's term for those reads. */
   readonly readsConfirmedBy = { client: 0, server: 0 }
+  /** Fills that were acknowledged before they were durable. */
+  earlyFillCount = 0
   readonly #refused = { memory: 0, disk: 0, no_leader: 0, outcome_unknown: 0, other: 0 }
   readonly #refusedAtMs = new Map<RefusalReason, number>()
   #nowMs = 0
@@ -33,7 +35,10 @@ export class RequestMetrics {
   /** @param arrivedUs What `at` returned when these writes arrived. */
   wrote(arrivedUs: number, count: number, outcome: WriteOutcome, knowsLeader: boolean): void {
     this.writeTimes.add((this.#nowUs - arrivedUs) >>> 0, count)
-    if (outcome.kind === 'applied') return
+    if (outcome.kind === 'applied') {
+      if (outcome.isProvisional) this.earlyFillCount += count
+      return
+    }
     const code = retryCode(outcome)
     // A healthy cluster gives these, for example during an upgrade, so they are only counted.
     if (code === 'unsupported' || code === 'unaware') this.#refused.other += count

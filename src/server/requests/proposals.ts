@@ -20,7 +20,7 @@ export interface RemoteWrite {
   readonly refusal: WriteOutcome | null
 }
 
-/** Commands that no client waits for: a write that has timed out, or part of a migration. */
+/** Commands that no client waits for: a write that was answered already, or internal lines. */
 interface Unawaited {
   readonly count: number
 }
@@ -73,6 +73,25 @@ export class Proposals {
     // That one may still be in another server's log, so its outcome is not known.
     this.#giveUp(index)
     this.#proposals.set(index, { term, writes: [write], commandCount: write.count })
+  }
+
+  /** How many commands the entry has so far. */
+  commandCountOf({ index }: EntryId): number {
+    return this.#proposals.get(index)?.commandCount ?? 0
+  }
+
+  /** Whether this write is in the entry, and has no outcome yet. */
+  isAwaiting({ index, term }: EntryId, waiter: Waiter): boolean {
+    const proposed = this.#proposals.get(index)
+    return proposed?.term === term && proposed.writes.includes(waiter)
+  }
+
+  /** Reports the outcome of a write that `isAwaiting`, without waiting for its entry. */
+  answerEarly({ index }: EntryId, waiter: Waiter, outcome: WriteOutcome): void {
+    const { writes } = this.#proposals.get(index) as Proposed
+    writes[writes.indexOf(waiter)] = { count: waiter.count }
+    this.#options.forwarder.tell(waiter, outcome)
+    this.#options.onAnswered?.()
   }
 
   /** Times out local clients' writes. Forwarded writes time out on the server that sent them. */

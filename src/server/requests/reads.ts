@@ -55,6 +55,8 @@ export function readerOf(
 export interface UnappliedReads {
   readonly index: number
   reads: Reader[]
+  /** Set if the index is that of a fill: once it is applied, the reads still need confirmation. */
+  readonly isDelayed?: true
 }
 
 interface AskedReads {
@@ -69,6 +71,8 @@ export interface ReadsOptions {
   readonly firstId: number
   /** Requests a read index. Returns false if that is not possible now. */
   readonly ask: (id: number) => boolean
+  /** Receives a read of `delay` once its wait is over. */
+  readonly confirm: (read: Reader) => void
   readonly onServed: (read: Reader) => void
 }
 
@@ -93,8 +97,20 @@ export class Reads {
   /** Adds a read whose index is known without a request. */
   addAt(index: number, read: Reader): void {
     const last = this.#unapplied.at(-1)
-    if (last?.index === index) last.reads.push(read)
+    if (last?.index === index && !last.isDelayed) last.reads.push(read)
     else this.#unapplied.push({ index, reads: [read] })
+  }
+
+  /** Holds a read until an entry of this leader is applied, or `endDelays` is called. */
+  delay(index: number, read: Reader): void {
+    this.#unapplied.push({ index, reads: [read], isDelayed: true })
+  }
+
+  /** Call when this server's leadership has ended: its entries may never be applied. */
+  endDelays(): void {
+    const delayed = this.#unapplied.filter(({ isDelayed }) => isDelayed)
+    this.#unapplied = this.#unapplied.filter(({ isDelayed }) => !isDelayed)
+    for (const read of delayed.flatMap(({ reads }) => reads)) this.#options.confirm(read)
   }
 
   get isIdle(): boolean {
@@ -138,12 +154,17 @@ export class Reads {
     const served = this.#unapplied.filter(({ index }) => index <= appliedIndex)
     if (served.length === 0) return
     this.#unapplied = this.#unapplied.filter(({ index }) => index > appliedIndex)
-    for (const { reads } of served) {
+    for (const { reads, isDelayed } of served) {
       for (const read of reads) {
-        read.done(null)
-        this.#options.onServed(read)
+        if (isDelayed) this.#options.confirm(read)
+        else this.#serve(read)
       }
     }
+  }
+
+  #serve(read: Reader): void {
+    read.done(null)
+    this.#options.onServed(read)
   }
 
   get unapplied(): readonly UnappliedReads[] {

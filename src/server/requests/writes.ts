@@ -49,6 +49,8 @@ export interface Waiter {
   arrivedUs: number
   /** Whether reads are pinned to it: its outcome then waits until this server has applied it. */
   readonly hasPinnedReads?: boolean
+  /** Whether it may be acknowledged before it is durable, if it is a fill. */
+  readonly mayBeProvisional?: boolean
   /**
    * Called when this server has applied everything before the write's position in the log. Not
    * called if the outcome arrives first, or if a snapshot covers that position.

@@ -23,16 +23,17 @@ import {
 } from '../../protocol/cluster/eviction-settings.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import { type SettingName, settingNamed, settingsOf } from '../../protocol/cluster/settings.ts'
-import type { Layout } from '../../protocol/cluster/shard-map.ts'
+import { isUnused, type Layout } from '../../protocol/cluster/shard-map.ts'
 import type { ClientAccess, ClusterStatus } from '../../protocol/cluster/status.ts'
 import { usageReply } from '../../protocol/cluster/usage.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { Item } from '../keystore/arena.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
-import { whyNotLeader } from '../peers/refusals.ts'
+import { WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
@@ -48,6 +49,7 @@ import { Watches } from '../watch/watches.ts'
 import type { Admission } from './admission.ts'
 import { Audit } from './audit.ts'
 import { type Backup, Backups } from './backup.ts'
+import { CacheFlushes } from './cache-flushes.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
 import { type ClientAddress, MemberList } from './member-list.ts'
@@ -101,6 +103,7 @@ export class ClientGateway implements ClientStore {
   readonly metrics = new RequestMetrics()
   readonly watches: Watches
   readonly audit: Audit
+  readonly cacheFlushes: CacheFlushes
   replica: Replica | null = null
   /** Routes requests for other shards' keys; null in an unsharded cluster. */
   shards: ShardRouter | null = null
@@ -125,6 +128,12 @@ export class ClientGateway implements ClientStore {
     this.memoryLimitBytes = memoryLimitBytes
     this.watches = new Watches({ io, replica: () => this.replica ?? options.whyNoReplica() })
     this.audit = new Audit(io, logger)
+    this.cacheFlushes = new CacheFlushes({
+      io,
+      requestTimeoutMs: options.requestTimeoutMs,
+      replica: () => this.replica,
+      write: (command, waiter) => this.write(command, waiter),
+    })
     this.#backups = new Backups({
       disk: io.disk,
       barrier: (done) => this.barrier(readerOf(done)),
@@ -197,14 +206,19 @@ export class ClientGateway implements ClientStore {
     return this.replica?.writeSets(commands, waiter) ?? false
   }
 
-  barrier(reader: Reader): void {
+  flush(command: Buffer, waiter: Waiter): void {
+    this.cacheFlushes.flush(command, waiter)
+  }
+
+  /** @param isRetrying Whether the reader comes from `#acrossShardChange`. */
+  barrier(reader: Reader, isRetrying = false): void {
     if (this.shards && !this.#mustWait) {
-      const hasKeys = reader.key !== undefined || reader.keys !== undefined
-      return this.shards.reads.barrier(hasKeys ? reader : this.#acrossShardChange(reader))
+      const isReady = isRetrying || reader.key !== undefined || reader.keys !== undefined
+      return this.shards.reads.barrier(isReady ? reader : this.#acrossShardChange(reader))
     }
     if (this.replica && !this.#mustWait) return this.replica.barrier(reader)
     this.#whenJoined(
-      () => this.barrier(reader),
+      () => this.barrier(reader, isRetrying),
       (why) => reader.done(why),
     )
   }
@@ -224,10 +238,9 @@ export class ClientGateway implements ClientStore {
       }
       shards = this.shards
       askedMs = nowMs
-      this.barrier(retrying)
+      this.barrier(retrying, true)
     }
-    // The empty list of keys keeps `barrier` from wrapping it again.
-    const retrying = readerOf(done, reader.pace, () => [], reader.turn)
+    const retrying = readerOf(done, reader.pace, undefined, reader.turn)
     return retrying
   }
 
@@ -282,6 +295,10 @@ export class ClientGateway implements ClientStore {
     return this.replica?.isExpiryOverdue ?? false
   }
 
+  get hasPendingFills(): boolean {
+    return this.replica?.fills.isAnyPending ?? false
+  }
+
   get isSharded(): boolean {
     return this.shards !== null || this.#isChangingShard
   }
@@ -289,7 +306,7 @@ export class ClientGateway implements ClientStore {
   readonly localView: ReadView = {
     itemsFor: (key) => {
       const { replica, shards } = this
-      if (!replica || replica.isLoadingSnapshot) return null
+      if (!replica || replica.isLoadingSnapshot || replica.fills.isPending(key)) return null
       return (shards ? shards.reads.isLocal(key) : !this.#isChangingShard) ? replica.machine : null
     },
     failureOf: () => null,
@@ -346,12 +363,19 @@ export class ClientGateway implements ClientStore {
   }
 
   changeSetting(name: SettingName, given: string): string {
-    const { canonical, rule } = settingNamed(name)
+    const { canonical, rule, since, defaultWord } = settingNamed(name)
     const word = canonical(given)
     if (word === null) return `SERVER_ERROR ${rule}\r\nend\r\n`
     if (!this.replica) return `SERVER_ERROR ${this.#options.whyNoReplica()}\r\nend\r\n`
-    const { isDone, why } = this.replica.admin.changeSetting(name, word)
-    return `${isDone ? 'done' : 'waiting'} ${why}\r\nend\r\n`
+    const isNew = since > OLDEST_PEER_PROTOCOL && word !== defaultWord
+    const views = isNew ? (this.shards?.gossip.views ?? []) : []
+    // Any server of any shard may receive a request that the setting affects.
+    const older = views.filter((view) => (view?.protocol ?? 0) < since)
+    if (older.some((view) => view && !isUnused(view.state)))
+      return `refused ${WHY_OLDER}\r\nend\r\n`
+    if (older.length > 0) return 'waiting a shard is unreachable, or has no keys yet\r\nend\r\n'
+    const { isDone, isRefused, why } = this.replica.admin.changeSetting(name, word)
+    return `${isDone ? 'done' : isRefused ? 'refused' : 'waiting'} ${why}\r\nend\r\n`
   }
 
   statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {

@@ -36,6 +36,10 @@ export interface ClientStore {
    * @returns false, with no effect, if they cannot be written as one batch.
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean
+  /** Like `write`, for a `flush_all`. Later requests of its connection must wait for the outcome. */
+  flush(command: Buffer, waiter: Waiter): void
+  /** Whether any fill is acknowledged and not applied yet. */
+  readonly hasPendingFills?: boolean
   /** This server's own items. May be stale unless confirmed by `canReadNow` or a barrier. */
   readonly localView: ReadView
   /**

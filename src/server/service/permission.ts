@@ -22,6 +22,7 @@ export function whyDenied(user: User, request: Request): string | null {
     case 'cluster':
     case 'follow': // checked for as long as it lasts, see connection-watches.ts
     case 'discovery':
+    case 'acceptProvisional':
     case 'confirmReads':
     case 'term':
       return null
@@ -94,6 +95,7 @@ const ONE_LINE_REPLIES: readonly Request['kind'][] = [
   'sets',
   'stats',
   'backup',
+  'acceptProvisional',
   'confirmReads',
   'term',
 ]

@@ -9,6 +9,7 @@ import { type Io, isOutOfSpace } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
 import { APART_MS } from '../../protocol/commands/absolute-times.ts'
+import { NO_CACHE_STATE } from '../keystore/cache-state.ts'
 import { formatFor, type KeystoreHeader, writeKeystore } from '../keystore/keystore-file.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
@@ -262,6 +263,7 @@ export class KeystoreFiles {
       wallMs: wallMsOf(machine.timeMs, this.#options.aheadMs()),
       flushAtMs: machine.flushAtMs,
       flushes: machine.flushes.done + machine.flushes.next > 0 ? machine.flushes : undefined,
+      cache: machine.cache === NO_CACHE_STATE ? undefined : machine.cache,
       config,
     }
     const view = machine.items.view()

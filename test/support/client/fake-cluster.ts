@@ -279,6 +279,10 @@ export class FakeConnection {
         this.send(node.session)
         continue
       }
+      if (request === 'accept-provisional') {
+        this.send('OK\r\n')
+        continue
+      }
       if (request.startsWith('once ')) {
         this.#number = `${request} `
         continue

@@ -77,8 +77,9 @@ describe('request encoding', () => {
       'decr k 18446744073709551615\r\n',
     ],
     ['touch', touchRequest('k', 0, wallMs), 'touch k 0\r\n'],
-    ['flush', flushRequest(0, wallMs), 'flush_all\r\n'],
-    ['flush later', flushRequest(5, wallMs), 'flush_all 5\r\n'],
+    ['flush', flushRequest(0, false, wallMs), 'flush_all\r\n'],
+    ['flush all', flushRequest(0, true, wallMs), 'flush_all 0 all\r\n'],
+    ['flush later', flushRequest(5, false, wallMs), 'flush_all 5\r\n'],
     ['get', getRequest('get', 'k', false), 'get k\r\n'],
     ['gets', getRequest('gets', 'k', false), 'gets k\r\n'],
     ['get here', getRequest('get', 'k', true), 'get-local k\r\n'],
@@ -104,7 +105,11 @@ describe('request encoding', () => {
     expect(getRequest('get', 'k', true)).toMatchObject({ isRead: true, isLocal: true })
     expect(getRequest('gets', 'k', false)).toMatchObject({ isRead: true, isLocal: false })
     expect(statsRequest('')).toMatchObject({ isRead: true, isLocal: false })
-    for (const request of [deleteRequest('k'), deleteIfRequest('k', 1n), flushRequest(0, wallMs)]) {
+    for (const request of [
+      deleteRequest('k'),
+      deleteIfRequest('k', 1n),
+      flushRequest(0, false, wallMs),
+    ]) {
       expect(request).toMatchObject({ isRead: false, isLocal: false })
     }
     for (const request of [
@@ -138,7 +143,7 @@ describe('reply decoding', () => {
     ['incr', arithmeticRequest('incr', 'k', 1, {}, wallMs), 'STORED', UNEXPECTED],
     ['touch', touchRequest('k', 1, wallMs), 'TOUCHED', true],
     ['touch', touchRequest('k', 1, wallMs), 'NOT_FOUND', false],
-    ['flush', flushRequest(0, wallMs), 'OK', undefined],
+    ['flush', flushRequest(0, false, wallMs), 'OK', undefined],
     ['get of none', getRequest('get', 'k', false), 'END', null],
     ['gets of none', getRequest('gets', 'k', false), 'END', null],
     ['get', getRequest('get', 'k', false), 'SERVER_ERROR x', UNEXPECTED],

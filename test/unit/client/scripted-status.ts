@@ -23,10 +23,11 @@ export function statusOf({ ports, leader, cluster = 'a', shards }: StatusScript)
   return `${JSON.stringify(status)}\r\nend\r\n`
 }
 
-/** Answers `status` and `mn`, and passes other requests on. */
+/** Answers `status`, `mn` and `confirm-reads`, and passes other requests on. */
 export function serving(script: StatusScript, answer: Answer = () => 'END\r\n'): Answer {
   return (request, connection) => {
     if (request === 'status') return statusOf(script)
+    if (request.startsWith('confirm-reads')) return 'SERVER\r\n'
     return request === 'mn' ? 'MN\r\n' : answer(request, connection)
   }
 }

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { serverRoutes } from '../../../src/http/app.ts'
 import { changeRoutes } from '../../../src/http/dashboard/changes.ts'
-import { pageRoutes } from '../../../src/http/dashboard/routes.ts'
+import { pageRoutes, usageRoute } from '../../../src/http/dashboard/routes.ts'
 import { EventLog } from '../../../src/http/events.ts'
 import { FAILURES, type Failure } from '../../../src/http/failures.ts'
 import document from '../../../src/http/openapi.json' with { type: 'json' }
@@ -42,6 +42,7 @@ const parts = { io, events, pageFiles: new Map(), clusterFor: unasked, observed:
 routes.push(
   ...pageRoutes(parts, { id: unasked, servers: unasked, ownEvents: unasked }),
   ...changeRoutes({ ...parts, plan: unasked, audit: store.audit }),
+  usageRoute(parts),
 )
 
 test('routes', () => {

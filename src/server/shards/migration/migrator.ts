@@ -160,7 +160,7 @@ export class Migrator {
   #flushUpTo(flush: number): boolean {
     const { replica } = this.#options
     if (flush <= Math.max(replica.machine.flushes.done, this.#flushed)) return true
-    if (!replica.proposeMigration(flushLine(0, flush), 1)) return false
+    if (!replica.proposeInternal(flushLine(0, flush), 1)) return false
     this.#flushed = flush
     return true
   }
@@ -247,7 +247,7 @@ export class Migrator {
 
   #logLines(lines: Buffer, count: number): boolean {
     const { replica } = this.#options
-    if (!replica.proposeMigration(lines, count)) return false
+    if (!replica.proposeInternal(lines, count)) return false
     this.#loggedIndex = replica.raft.log.lastIndex
     return true
   }
@@ -339,7 +339,7 @@ export class Migrator {
     const { done, next } = replica.machine.flushes
     if (nextFlush > Math.max(done, next)) {
       const exptime = exptimeIn(nextFlushMs, replica.raft.logTimeMs)
-      if (!replica.proposeMigration(flushLine(exptime, nextFlush), 1)) return false
+      if (!replica.proposeInternal(flushLine(exptime, nextFlush), 1)) return false
     }
     for (const { part, count } of entries) {
       incoming.isDeclined = !replica.proposer.hasRoomFor(part, count)

@@ -12,6 +12,7 @@
 import type { Io, Timer } from '../../../io/io.ts'
 import { ALL_HASHES, difference, type HashRange } from '../../../protocol/cluster/hash-ranges.ts'
 import { rangesOf } from '../../../protocol/cluster/shard-map.ts'
+import { withoutAll } from '../../../protocol/commands/flush-lines.ts'
 import { withoutNumber } from '../../../protocol/commands/session-lines.ts'
 import type { ShardView, WriteOutcome } from '../../peers/peer-messages.ts'
 import { retryCode } from '../../peers/refusals.ts'
@@ -112,7 +113,7 @@ export class FlushAll {
   #spread(original: Buffer, number: number, done: Flush['done']): void {
     if (this.#isStopped) return done('this server is stopping')
     const { io, requestTimeoutMs, groups } = this.#options
-    const line = withoutNumber(original).toString('latin1').trimEnd()
+    const line = withoutAll(withoutNumber(original)).toString('latin1').trimEnd()
     const known = groups()
     const flush: Flush = {
       number,

@@ -110,9 +110,9 @@ export class WriteRouter {
       if (shard === null) waiter.done(outcome)
       else waiter.done({ ...outcome, reply: `${KEY_MOVED_ERROR} ${shard}` } as WriteOutcome)
     }
-    const { client, count, hasPinnedReads = false } = waiter
+    const { client, count, hasPinnedReads = false, mayBeProvisional = false } = waiter
     const beforeApply = () => waiter.beforeApply?.()
-    return { client, count, deadlineMs: 0, arrivedUs: 0, hasPinnedReads, beforeApply, done }
+    return { ...waiterOf(client, done, count), hasPinnedReads, mayBeProvisional, beforeApply }
   }
 
   /**

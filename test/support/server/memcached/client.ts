@@ -81,6 +81,10 @@ export class ReplicaStore implements ClientStore {
     })
   }
 
+  flush(command: Buffer, waiter: Waiter): void {
+    this.write(command, waiter)
+  }
+
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     if (!this.takesSets) return false
     const lineCount = commands.toString('latin1').split('\r\n').length - 1

@@ -100,6 +100,7 @@ const ABSENT = {
   casUnique: 0,
   delta: 0,
   number: 0,
+  isOfAll: false,
   options: new Map(),
   value: Buffer.alloc(0),
 }

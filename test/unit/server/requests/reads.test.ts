@@ -16,6 +16,7 @@ function setUp() {
       if (hasLeader) asked.push(id)
       return hasLeader
     },
+    confirm: () => {},
     onServed: () => {},
   })
   const add = (name: string, nowMs: number) => {

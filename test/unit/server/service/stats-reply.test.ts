@@ -152,7 +152,8 @@ describe('stats settings', () => {
   })
 
   test('reports the actual settings', () => {
-    const facts = { isAuthNeeded: true, mayShutDown: true, itemSizeMax: 2_048, idleTimeoutS: 60 }
+    const settings = { itemSizeMax: 2_048 }
+    const facts = { isAuthNeeded: true, mayShutDown: true, settings, idleTimeoutS: 60 }
     expect(Object.fromEntries(listOf(reply('settings', facts)))).toMatchObject({
       ...{ auth_enabled_ascii: 'yes', shutdown_command: 'yes' },
       ...{ item_size_max: '2048', idle_timeout: '60' },

@@ -13,7 +13,12 @@ const SENT = { value: Buffer.from('x'), leftMs: 50 } as SentItem
 
 /** A finished read that found `remote` and missed `missing`; the local shard owns every other key. */
 function finishedRead(isOvertaken = false) {
-  const replica = { machine: { timeMs: 1_000 }, isLoadingSnapshot: false, hasHash: () => true }
+  const replica = {
+    machine: { timeMs: 1_000 },
+    isLoadingSnapshot: false,
+    hasHash: () => true,
+    fills: { isPending: () => false },
+  }
   const options = { replica, destinations: { routes: new Routes() }, isStopped: false }
   const typed = options as unknown as AnyReadsOptions
   const read = new AnyRead(

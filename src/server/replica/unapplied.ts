@@ -1,0 +1,72 @@
+/** What the leader's log holds beyond the applied entries. */
+import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
+import { commandsIn } from '../../protocol/commands/commands.ts'
+import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import type { Parts } from './parts.ts'
+
+/** Values that each belong to a log entry. They must be added in the order of the log. */
+export class ByEntry<T> {
+  readonly #indexes = new Map<T, number>()
+
+  get isEmpty(): boolean {
+    return this.#indexes.size === 0
+  }
+
+  add(value: T, index: number): void {
+    this.#indexes.delete(value)
+    this.#indexes.set(value, index)
+  }
+
+  /** @returns 0 if the value is absent. */
+  indexOf(value: T): number {
+    return this.#indexes.get(value) ?? 0
+  }
+
+  dropThrough(lastIndex: number): void {
+    for (const [value, index] of this.#indexes) {
+      if (index > lastIndex) return
+      this.#indexes.delete(value)
+    }
+  }
+}
+
+/** The hashes of the keys that unapplied entries write. Each command is parsed once, on demand. */
+export class UnappliedKeys {
+  readonly #parts: Parts
+  #hashes = new ByEntry<number>()
+  #term = 0
+  /** The last entry that was read, and how much of its body; commands may still be added to it. */
+  #index = 0
+  #offset = 0
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Valid only on the leader. */
+  hasAny(hashes: readonly number[]): boolean {
+    this.#update()
+    return hashes.some((hash) => this.#hashes.indexOf(hash) > 0)
+  }
+
+  #update(): void {
+    const { raft, machine } = this.#parts
+    if (this.#term !== raft.term || this.#index <= machine.appliedIndex) {
+      this.#hashes = new ByEntry()
+      this.#term = raft.term
+      this.#index = machine.appliedIndex + 1
+      this.#offset = 0
+    }
+    this.#hashes.dropThrough(machine.appliedIndex)
+    const entries = raft.log.slice(this.#index, raft.log.lastIndex, Number.POSITIVE_INFINITY)
+    for (const { index, body, config } of entries) {
+      const unread = index === this.#index ? body.subarray(this.#offset) : body
+      for (const line of config ? [] : commandsIn(unread)) {
+        const hash = hashOfCommand(withoutNumber(line))
+        if (hash !== null) this.#hashes.add(hash, index)
+      }
+      this.#index = index
+      this.#offset = body.length
+    }
+  }
+}

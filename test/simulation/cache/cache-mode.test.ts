@@ -1,0 +1,308 @@
+/** Cache mode in a simulated cluster: early fills, and flushes that spare the kept keys. */
+import { describe, expect, test } from 'vitest'
+import { SINCE } from '../../../src/protocol/cluster/versions.ts'
+import { hashOf } from '../../../src/protocol/key-hash.ts'
+import { clientOf, within } from '../calls/in-sim.ts'
+import type { ServerProcess } from '../cluster.ts'
+import { Scenario, set } from '../proxy/scenario.ts'
+import { leaderOf as leaderOfShard, reshard } from '../shards/dividing.ts'
+import { SmallCluster } from '../small-cluster.ts'
+
+const SYNC_MS = 100
+
+async function configure(cluster: SmallCluster, request: string, shard = 0): Promise<string> {
+  for (let tries = 0; tries < 100; tries++) {
+    const reply = await cluster.ask(
+      `${request}\r\n`,
+      cluster.leaderOf(shard) ?? undefined,
+      'end\r\n',
+    )
+    if (!reply.startsWith('waiting')) return reply.split('\r\n')[0] ?? ''
+    await cluster.pass(20)
+  }
+  throw new Error(`${request} is still pending`)
+}
+
+async function started(shards = 1, serverCount = 3 * shards): Promise<Scenario> {
+  const scenario = await new Scenario(
+    new SmallCluster(() => {}, {}, 1, shards, serverCount),
+  ).ready()
+  const { cluster } = scenario
+  await configure(cluster, 'eviction keep session:')
+  await configure(cluster, 'eviction evict all')
+  await cluster.pass(2_000)
+  for (let shard = 0; shard < shards; shard++) {
+    expect(await configure(cluster, 'cache-mode on', shard)).toBe('done on')
+  }
+  return scenario
+}
+
+async function withSlowDisks(shards = 1): Promise<Scenario> {
+  const scenario = await started(shards)
+  for (const host of scenario.cluster.hosts) host.syncDelayMs = [SYNC_MS, SYNC_MS]
+  return scenario
+}
+
+function leaderOf({ cluster }: Scenario): ServerProcess {
+  return cluster.leaderOf(0) as ServerProcess
+}
+
+function followerOf(scenario: Scenario): ServerProcess {
+  return scenario.cluster.servers.find((each) => each !== leaderOf(scenario)) as ServerProcess
+}
+
+function keys(prefix: string, count: number): string[] {
+  return Array.from({ length: count }, (_, at) => `${prefix}${at}`)
+}
+
+async function store(scenario: Scenario, names: readonly string[]): Promise<void> {
+  const sets = names.map((key) => set(key, 'v')).join('')
+  const stored = 'STORED\r\n'.repeat(names.length)
+  expect((await scenario.connect(leaderOf(scenario)).ask(sets, stored)) === stored).toBe(true)
+}
+
+async function hits(scenario: Scenario, names: readonly string[]): Promise<number> {
+  const reply = await scenario.cluster.ask(`get ${names.join(' ')}\r\n`, undefined, 'END\r\n')
+  expect(reply).toMatch(/END\r\n$/)
+  return reply.match(/^VALUE /gm)?.length ?? 0
+}
+
+describe('the setting', () => {
+  test('is refused while eviction is off, and keeps eviction on', async () => {
+    const { cluster } = await new Scenario().ready()
+    expect(await configure(cluster, 'cache-mode on')).toMatch(/^refused cache mode needs eviction/)
+    await configure(cluster, 'eviction evict all')
+    expect(await configure(cluster, 'cache-mode on')).toBe('done on')
+    expect(await configure(cluster, 'eviction evict none')).toMatch(/^refused .*cache-mode off/)
+  })
+
+  test('is refused while a member is older, and a flush of all items still works', async () => {
+    const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 })
+    await cluster.settle()
+    await cluster.pass(1_000)
+    await configure(cluster, 'eviction evict all')
+    expect(await configure(cluster, 'cache-mode on')).toMatch(/^refused /)
+    expect(await cluster.ask('flush_all 0 all\r\n')).toBe('OK\r\n')
+  })
+})
+
+describe('a fill', () => {
+  test.each([
+    ['set', set('page', 'v'), 'STORED\r\n'],
+    ['add', 'add page 0 0 1\r\nv\r\n', 'STORED\r\n'],
+    ['ms', 'ms page 1 T60\r\nv\r\n', 'HD\r\n'],
+    ['pipeline', set('a', 'v') + set('b', 'v') + set('c', 'v'), 'STORED\r\n'.repeat(3)],
+  ])('by %s does not wait for the disk, at the leader or a proxy', async (_, request, reply) => {
+    const scenario = await withSlowDisks()
+    for (const client of [scenario.connect(leaderOf(scenario)), scenario.connect()]) {
+      expect(await client.ask('flush_all 0 all\r\n')).toBe('OK\r\n')
+      expect(await client.ask(request, reply)).toBe(reply)
+      expect(client.tookMs).toBeLessThan(SYNC_MS / 4)
+    }
+  })
+
+  test.each([1, 2])('by the library does not wait for the disk, with %d shards', async (shards) => {
+    const { cluster } = await withSlowDisks(shards)
+    const client = await clientOf(cluster, 'program')
+    for (const key of keys('warm', 8)) await within(cluster, 5_000, client.set(key, 'v'))
+    for (const key of keys('page', 8)) {
+      const startMs = cluster.world.nowMs
+      const filled = client.set(key, 'v').then(() => cluster.world.nowMs)
+      expect((await within(cluster, 5_000, filled)) - startMs).toBeLessThan(SYNC_MS / 4)
+      expect(String(await within(cluster, 5_000, client.get(key)))).toBe('v')
+    }
+  })
+
+  test.each([
+    ['an overwrite', set('page', 'new')],
+    ['a kept key', set('session:1', 'v')],
+    ['a delete', 'delete page\r\n'],
+  ])('is not %s, which waits for the disk', async (_, request) => {
+    const scenario = await withSlowDisks()
+    const client = scenario.connect(leaderOf(scenario))
+    await client.ask(set('page', 'old'))
+    await client.ask(request)
+    expect(client.tookMs).toBeGreaterThan(SYNC_MS)
+  })
+
+  test('waits for the disk at a follower, and if it is numbered and its sender has not agreed', async () => {
+    const scenario = await withSlowDisks()
+    const forwarded = scenario.connect(followerOf(scenario))
+    await forwarded.ask(set('a', 'v'))
+    expect(forwarded.tookMs).toBeGreaterThan(SYNC_MS)
+    const client = scenario.connect(leaderOf(scenario))
+    const session = (await client.ask('session\r\n')).trimEnd().split(' ')[1]
+    expect(await client.ask(`once ${session} 1 0\r\n${set('b', 'v')}`)).toBe('STORED\r\n')
+    expect(client.tookMs).toBeGreaterThan(SYNC_MS)
+    expect(await client.ask('accept-provisional\r\n')).toBe('OK\r\n')
+    const numbered = `once ${session} 2 1\r\n${set('c', 'v')}`
+    expect(await client.ask(numbered)).toBe('PROVISIONAL STORED\r\n')
+    expect(await client.ask(numbered)).toBe('STORED\r\n')
+  })
+
+  test.each([
+    ['get page\r\n', 'END\r\n'],
+    ['get other page\r\n', 'END\r\n'],
+    ['gat 0 page\r\n', 'END\r\n'],
+    ['mg page k\r\n', '\r\n'],
+  ])('is seen by %j on every path', async (request, end) => {
+    for (const pathOf of [leaderOf, followerOf, () => undefined]) {
+      const scenario = await withSlowDisks()
+      const reader = scenario.connect(pathOf(scenario))
+      for (let count = 0; count < 20; count++) await reader.ask('get other\r\n', 'END\r\n')
+      await scenario.connect(leaderOf(scenario)).ask(set('page', 'v'))
+      expect(await reader.ask(request, end)).toMatch(/^(VALUE |HD k)page/)
+    }
+  })
+
+  test('is seen by a listing and by a watch', async () => {
+    const scenario = await withSlowDisks()
+    const { cluster } = scenario
+    const library = await clientOf(cluster, 'program')
+    const client = scenario.connect(leaderOf(scenario))
+    await client.ask(set('dumped', 'v'))
+    expect(await client.ask('lru_crawler metadump all\r\n', 'END\r\n')).toContain('key=dumped')
+    await client.ask(set('listed', 'v'))
+    const first = await within(cluster, 5_000, library.keys({ prefix: 'listed' }).next())
+    expect(first.value).toBe('listed')
+  })
+
+  test('does not delay the reads of other keys on its connection', async () => {
+    const scenario = await withSlowDisks()
+    const client = scenario.connect(leaderOf(scenario))
+    await client.ask(`set a 0 0 1 noreply\r\nv\r\nget b\r\n`, 'END\r\n')
+    expect(client.tookMs).toBeLessThan(SYNC_MS / 4)
+    await client.ask('get c\r\n', 'END\r\n')
+    expect(client.tookMs).toBeLessThan(SYNC_MS / 4)
+    const replies = await client.ask(`${set('d', 'v')}get d\r\n`, 'END\r\n')
+    expect(replies).toBe('STORED\r\nVALUE d 0 1\r\nv\r\nEND\r\n')
+  })
+
+  test('does not fail the reads before it on its connection', async () => {
+    const scenario = await withSlowDisks()
+    const client = scenario.connect(leaderOf(scenario))
+    for (const key of keys('page', 10)) {
+      const replies = await client.ask(
+        `get ${key}\r\n${set(key, 'v')}${set(`${key}b`, 'v')}mn\r\n`,
+        'MN\r\n',
+      )
+      expect(replies).toBe('END\r\nSTORED\r\nSTORED\r\nMN\r\n')
+    }
+  })
+
+  test('reports the CAS unique that the item gets', async () => {
+    const scenario = await withSlowDisks()
+    const client = scenario.connect(leaderOf(scenario))
+    const replies = await client.ask('ms a 1 c\r\nv\r\nms b 1 c\r\nv\r\nmn\r\n', 'MN\r\n')
+    expect(await client.ask('mg a c\r\nmg b c\r\nmn\r\n', 'MN\r\n')).toBe(replies)
+  })
+
+  test('that is lost leaves the key absent, and its CAS unique is never used again', async () => {
+    const scenario = await withSlowDisks()
+    const { cluster } = scenario
+    const client = scenario.connect(leaderOf(scenario))
+    const uniqueIn = (reply: string) => Number(/ c(\d+)/.exec(reply)?.[1])
+    let lost = 0
+    for (const key of keys('page', 12)) lost = uniqueIn(await client.ask(`ms ${key} 1 c\r\nv\r\n`))
+    for (const server of cluster.servers) server.losePower({ contents: 'lose', names: 'keep' }, 100)
+    await cluster.pass(5_000)
+    expect(await hits(scenario, ['page11'])).toBe(0)
+    expect(uniqueIn(await cluster.ask('ms page11 1 c\r\nw\r\n'))).toBeGreaterThan(lost + 256 * 100)
+  })
+
+  test('waits for the disk once the unapplied entries are old', async () => {
+    const scenario = await started()
+    for (const host of scenario.cluster.hosts) host.syncDelayMs = [900, 900]
+    const client = scenario.connect(leaderOf(scenario))
+    await client.ask(set('a', 'v'))
+    await scenario.cluster.pass(700)
+    await client.ask(set('b', 'v'))
+    expect(client.tookMs).toBeGreaterThan(SYNC_MS)
+  })
+})
+
+describe('a flush', () => {
+  const sessions = keys('session:', 200)
+  const pages = keys('page:', 3_000)
+
+  test.each([1, 2])('removes only the evictable items of %d shards', async (shards) => {
+    const scenario = await started(shards)
+    const { cluster } = scenario
+    const library = await clientOf(cluster, 'program')
+    const lock = await within(cluster, 5_000, library.lock('job'))
+    await store(scenario, sessions)
+    for (const to of [leaderOf(scenario), followerOf(scenario), undefined]) {
+      await store(scenario, pages)
+      const replies = await scenario.connect(to).ask(`flush_all\r\n${set('page:0', 'v')}`, 'D\r\n')
+      expect(replies).toBe('OK\r\nSTORED\r\n')
+      expect([await hits(scenario, pages), await hits(scenario, [...sessions, 'job'])]).toEqual([
+        1, 201,
+      ])
+    }
+    await within(cluster, 5_000, lock.release())
+    await within(cluster, 5_000, library.flushAll({ all: true }))
+    expect(await hits(scenario, [...sessions, ...pages])).toBe(0)
+  })
+
+  test('misses no key that is migrating', async () => {
+    const scenario = await started(1, 6)
+    const { cluster } = scenario
+    await store(scenario, [...sessions, ...pages])
+    const isMigrating = () =>
+      Boolean(leaderOf(scenario)?.replica?.machine.config.shard?.moves?.gift)
+    leaderOf(scenario).server?.gateway.reshard(2)
+    await cluster.world.runUntil(cluster.world.nowMs + 30_000, isMigrating)
+    const [first = 0, last = 0] =
+      leaderOf(scenario).replica?.machine.config.shard?.moves?.gift?.range ?? []
+    expect(pages.some((key) => hashOf(key) >= first && hashOf(key) <= last)).toBe(true)
+    expect(await scenario.connect(leaderOf(scenario)).ask('flush_all\r\n')).toBe('OK\r\n')
+    expect(await hits(scenario, pages)).toBe(0)
+    expect(await reshard(cluster, 2)).toBe('done')
+    expect([await hits(scenario, pages), await hits(scenario, sessions)]).toEqual([0, 200])
+    expect(leaderOfShard(cluster, 1)?.replica?.machine.config.cacheMode).toBe('on')
+  })
+
+  test('needs no upgrade of a new shard after its first keys', async () => {
+    const scenario = await started(1, 6)
+    const { cluster } = scenario
+    await store(scenario, pages)
+    leaderOf(scenario).server?.gateway.reshard(2)
+    const configOfNew = () => leaderOfShard(cluster, 1)?.replica?.raft.config
+    const hasKeys = () => Boolean(configOfNew()?.shard?.moves?.ranges.length)
+    await cluster.world.runUntil(cluster.world.nowMs + 30_000, hasKeys)
+    expect(configOfNew()?.protocol).toBeGreaterThanOrEqual(SINCE.cacheMode)
+  })
+
+  test('that takes long does not hold up the other clients of a proxy', async () => {
+    const scenario = await started()
+    await store(scenario, keys('page:', 40_000))
+    const [flusher, other] = [scenario.connect(), scenario.connect()]
+    await other.ask(set('session:1', 'v'))
+    for (const host of scenario.cluster.hosts) host.syncDelayMs = [SYNC_MS, SYNC_MS]
+    flusher.send('flush_all\r\n')
+    await scenario.cluster.pass(10)
+    expect(await other.ask(set('session:1', 'v'))).toBe('STORED\r\n')
+    expect(flusher.text).toBe('')
+    expect(await flusher.reply()).toBe('OK\r\n')
+    expect(leaderOf(scenario).replica?.machine.items.count).toBe(1)
+  })
+
+  test('with a delay survives restarts, and keeps its meaning when cache mode ends', async () => {
+    const scenario = await started(2)
+    const { cluster } = scenario
+    await store(scenario, [...sessions, ...pages])
+    expect(await cluster.ask('flush_all 20\r\n')).toBe('OK\r\n')
+    for (const shard of [0, 1]) await configure(cluster, 'cache-mode off', shard)
+    for (const server of cluster.shards[0] ?? []) {
+      server.stopCleanly(200)
+      await cluster.pass(3_000)
+    }
+    expect(await hits(scenario, pages)).toBe(pages.length)
+    await cluster.pass(13_000)
+    expect([await hits(scenario, pages), await hits(scenario, sessions)]).toEqual([0, 200])
+    await store(scenario, pages)
+    leaderOf(scenario).kill(200)
+    await cluster.pass(5_000)
+    expect(await hits(scenario, pages)).toBe(pages.length)
+  })
+})
