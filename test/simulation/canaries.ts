@@ -45,6 +45,42 @@ export const CANARIES: readonly Canary[] = [
     edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
   },
   {
+    name: 'fill-overwrites',
+    what: 'an overwrite is acknowledged before it is durable',
+    edits: [['server/replica/fills.js', ' && machine.look(key) === undefined', '']],
+  },
+  {
+    name: 'fill-unconfirmed',
+    what: 'a leader acknowledges a fill without confirming its term',
+    edits: [
+      [
+        'server/replica/fills.js',
+        'raft.readIndex(this.#lastId);',
+        'const readId = this.#lastId; this.#parts.options.io.timers.soon(() => this.confirmed(readId));',
+      ],
+    ],
+  },
+  {
+    name: 'fill-resent',
+    what: 'a client accepts a provisional reply to a write that it has sent twice',
+    edits: [['client/cluster/retry.js', 'request.inDoubtCount === 1', 'true']],
+  },
+  {
+    name: 'fill-passed-by-read',
+    what: 'a read at the leader does not wait for a pending fill of its key',
+    edits: [['server/replica/fills.js', 'this.#pending.add(hash, id.index);', ';']],
+  },
+  {
+    name: 'fill-passed-by-follower',
+    what: 'a follower gets a read index before the pending fills are committed',
+    edits: [['server/replica/fills.js', 'if (mustWait)', 'if (false)']],
+  },
+  {
+    name: 'cache-flush-migrating',
+    what: "a flush in cache mode passes over the hashes that have left a step's shard",
+    edits: [['server/keystore/state-machine.js', 'Math.min(last, owned[1])', 'last']],
+  },
+  {
     name: 'reads-old-probe',
     what: "a voter's reply confirms reads that began after it was asked",
     edits: [

@@ -85,7 +85,11 @@ export class Evicting {
   #request(lists: EvictionLists): void {
     if (this.isStopped) return
     const world = this.#world
-    const isDone = this.#servers.some(({ replica }) => replica?.admin.changeEviction(lists).isDone)
+    const isDone = this.#servers.some(({ replica }) => {
+      // Cache mode refuses to turn eviction off.
+      if (replica?.raft.config.cacheMode && lists.evict.length === 0) return true
+      return replica?.admin.changeEviction(lists).isDone
+    })
     if (isDone) world.after(world.between(100, 4_000), () => this.#changeSettings())
     else world.after(100, () => this.#request(lists))
   }

@@ -27,6 +27,7 @@ export type FaultKind =
   | 'stalled clients'
   | 'second cluster'
   | 'stranded readers'
+  | 'power loss after a fill'
 
 type DrawnKind =
   | 'kill'

@@ -15,6 +15,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import { Command } from 'commander'
+import { CACHE_SEEDS, SHARDED_CACHE_SEEDS } from './cache/clients.ts'
 import { CANARIES, type Canary, plant } from './canaries.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { READER_SEEDS } from './readers.ts'
@@ -84,6 +85,14 @@ function seedsFor({ shards, proxy }: Flags): Omit<Seeds, 'count'> {
   return proxy ? PROXY_SEEDS : { first: step, step }
 }
 
+function seedsToFind(canary: Canary): Omit<Seeds, 'count'> {
+  const { name } = canary
+  if (name.startsWith('reads-')) return READER_SEEDS
+  if (name.startsWith('fill-')) return CACHE_SEEDS
+  if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
+  return seedsFor({ shards: needsShards(canary), proxy: name.startsWith('proxy-') })
+}
+
 function needsShards({ name }: Canary): boolean {
   return /^(shard|move)-/.test(name)
 }
@@ -126,11 +135,7 @@ async function findBugs(canaries: readonly Canary[]): Promise<number> {
   let missedCount = 0
   process.stdout.write('| bug | what | found after seeds | in | by |\n|---|---|---|---|---|\n')
   for (const canary of canaries) {
-    const kind = { shards: needsShards(canary), proxy: canary.name.startsWith('proxy-') }
-    const seeds = {
-      ...(canary.name.startsWith('reads-') ? READER_SEEDS : seedsFor(kind)),
-      count: BUG_SEEDS_MAX,
-    }
+    const seeds = { ...seedsToFind(canary), count: BUG_SEEDS_MAX }
     const { results, failed, seconds } = await runSeeds(seeds, plant(canary, COMPILED))
     const checker = failed?.violation?.split(':')[0] ?? ''
     if (failed === null) missedCount++

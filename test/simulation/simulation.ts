@@ -6,6 +6,7 @@
  */
 
 import { newestPlan } from '../../src/server/shards/migration/planner.ts'
+import { CacheClients, hasCacheMode } from './cache/clients.ts'
 import { Checkers, fail, voteIn } from './checkers.ts'
 import { type ClientStats, SimClient } from './clients.ts'
 import {
@@ -141,6 +142,7 @@ class Simulation {
   readonly #watchers: Watchers | null
   readonly #faults: Faults
   readonly #evicting: Evicting | null
+  readonly #cache: CacheClients | null
   readonly #couriers: Couriers
   /** One per Raft group. */
   readonly #checkers: Checkers[] = []
@@ -179,8 +181,11 @@ class Simulation {
     for (const balancer of this.#balancers) balancer.shards = shardCount
     // Enough for only some of the two to six items.
     if (world.chance(0.2)) this.#limits.memoryBytes = world.integer(150, 500)
-    const hasEviction = seed % EVICTION_EVERY === 0
-    if (hasEviction) this.#limits.memoryBytes = world.integer(600, 2_000)
+    const hasEviction = seed % EVICTION_EVERY === 0 || hasCacheMode(seed)
+    // Constant eviction would hide most old values.
+    const isFull = hasEviction && (!hasCacheMode(seed) || world.chance(0.3))
+    if (hasCacheMode(seed)) this.#limits.memoryBytes = Number.POSITIVE_INFINITY
+    if (isFull) this.#limits.memoryBytes = world.integer(600, 2_000)
     const hasFiller = this.#limits.memoryBytes === Infinity && world.chance(FILLER_RATIO)
     this.#hardware = drawHardware(world)
     const { valueBytesMax, moreRequestMs, diskBytes } = this.#hardware
@@ -216,8 +221,9 @@ class Simulation {
     )
     for (const { host } of this.#servers) host.snapshotLoadMs = world.pick([0, 30, 500])
     for (const { host } of this.#servers) equip(host, this.#network, this.#hardware)
-    // A flush would reset the readers' counters.
-    const mix: Mix = world.chance(PLAIN_RATIO) || hasReaders(seed) ? 'plain' : 'all'
+    // A flush would reset the readers' counters, and in cache mode would leave these keys.
+    const mayFlush = !hasReaders(seed) && !hasCacheMode(seed)
+    const mix: Mix = world.chance(PLAIN_RATIO) || !mayFlush ? 'plain' : 'all'
     const countKeys = mix === 'all' ? world.integer(0, 1) : 0
     const keys = Array.from(
       { length: world.integer(2, 6) },
@@ -292,6 +298,9 @@ class Simulation {
     const lists = { evict: ['c:', 'k', 'n'], keep: ['k', 'n'] }
     this.#evicting = hasEviction ? new Evicting(world, this.#servers, lists) : null
     if (this.#evicting) this.#useCache(this.#evicting)
+    this.#cache = hasCacheMode(seed)
+      ? new CacheClients(world, this.#network, this.#servers, balancerNames, hasReaders(seed))
+      : null
     this.#couriers = new Couriers(world, this.#servers)
     const votes = new Checkers(this.#servers)
     const turns = new Turns(this.#servers, (server, turn) => this.#faults.atTurn(server, turn))
@@ -311,6 +320,7 @@ class Simulation {
       this.#check()
       this.#watchers?.check()
       this.#readers?.check()
+      this.#cache?.check()
       votes.checkPending()
       turns.check()
       failures.check(world.nowMs, this.#stats, this.#servers)
@@ -334,6 +344,8 @@ class Simulation {
       else if (error instanceof Violation) violation = error.message
       else throw error
     }
+    const { powerLossCount = 0 } = this.#cache?.faults ?? {}
+    if (powerLossCount > 0) this.#faults.counts.set('power loss after a fill', powerLossCount)
     return {
       seed: this.#seed,
       violation,
@@ -360,7 +372,7 @@ class Simulation {
     }
     for (const balancer of this.#balancers) balancer.startAfter(world.between(0, 500))
     this.#faults.start()
-    if (this.#readers) this.#faults.startStranding()
+    if (this.#readers || this.#cache) this.#faults.startStranding()
     await world.runUntil(FAULTS_MS)
 
     this.#faults.stop()
@@ -372,6 +384,7 @@ class Simulation {
     if (this.#network.keyring) this.#network.keyring.isStopped = true
     if (this.#program) this.#program.isStopped = true
     if (this.#readers) this.#readers.isStopped = true
+    this.#cache?.stop()
     this.#limits.memoryBytes = Number.POSITIVE_INFINITY
     for (const { server } of this.#servers) server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
     world.trace('!', () => 'faults stop')
