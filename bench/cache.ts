@@ -1,6 +1,7 @@
 /**
  * Measures eviction on three servers: the misses of a read-through cache beside memcached with the
- * same memory, the write rate with and without eviction, and resident memory.
+ * same memory, the write rate with and without eviction, and resident memory. `--only fills` measures
+ * cache mode with slow syncs instead, and needs a C compiler.
  *
  *     npm run bench:cache -- --kill-leader web07.trace.xz orm-busy.trace.xz
  *     npm run bench:cache -- --only memory --write-limit 1g
@@ -11,6 +12,7 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 import { parseCapacity, parseCount } from '../bin/lib/flags.ts'
 import { TestCluster } from '../test/support/cluster.ts'
 import { runCli } from '../test/support/run-cli.ts'
+import { measureFills, SYNC_MS } from './cache/fills.ts'
 import { type Overflow, overflow, type Sizes } from './cache/overflow.ts'
 import { type Misses, readThrough } from './cache/read-through.ts'
 import { mixedSizes, readTrace, shifting, type Workload, zipf } from './cache/workloads.ts'
@@ -26,7 +28,7 @@ const MIB = 2 ** 20
 const OVERFLOW = 10
 
 interface Flags {
-  readonly only?: 'misses' | 'writes' | 'memory'
+  readonly only?: 'misses' | 'writes' | 'memory' | 'fills'
   readonly limitMib: number
   readonly valueBytes: number
   readonly requests: number
@@ -43,6 +45,7 @@ const command = new Command('bench:cache')
       'misses',
       'writes',
       'memory',
+      'fills',
     ]),
   )
   .option('--limit-mib <count>', 'misses: memory for items', parseCount, 8)
@@ -58,6 +61,7 @@ const errors: string[] = []
 endOnSignals()
 await runCommand('bench:cache', async () => {
   const { only, requests } = flags
+  if (only === 'fills') return compareFills()
   if (!only || only === 'misses') {
     const traces = command.args.map((path) => readTrace(path, requests))
     await compareMisses([zipf(requests), mixedSizes(requests), shifting(requests), ...traces])
@@ -88,6 +92,14 @@ async function compareMisses(workloads: readonly Workload[]): Promise<void> {
     `Read-through cache of ${limitMib} MiB, values of ${valueBytes} bytes unless mixed${killed}\n`,
   )
   say(`${alignRight(rows)}\n`)
+}
+
+async function compareFills(): Promise<void> {
+  const rows = (await measureFills()).map(({ name, fast, slow, ratio }) => {
+    return [name, '', countText(fast), countText(slow), ratio.toFixed(2)]
+  })
+  say('Misses and fills of new keys per second, by one client\n')
+  say(alignRight([['', '', 'this disk', `syncs of ${SYNC_MS} ms`, 'ratio'], ...rows]))
 }
 
 async function compareWrites(): Promise<void> {
