@@ -13,7 +13,7 @@ Run it:
   up, serve               run a local cluster; run one server like memcached
   addlb, addsrv, proxy    run one load balancer, one server, or a failover proxy
   node                    run a load balancer and a server, with a JSON API
-  status, shards          show problems, members and leaders; reshard
+  status, usage, shards   show problems and members; what is stored; reshard
   config, keygen, passwd  change a setting; create a cluster key or a user
   transfer-leadership     make another voter the leader (alias: hand-over)
   backup, restore         save all items; restore a cluster or some keys

@@ -1,6 +1,8 @@
 /** Runs `client delete --prefix`, which lists the keys with a prefix and deletes each. */
+import { InvalidArgumentError } from 'commander'
 import { StoreError } from '../../src/client/errors.ts'
 import { keyBytes } from '../../src/client/key-strings.ts'
+import { IS_LISTED } from '../../src/client/list-keys.ts'
 import type { Io } from '../../src/io/io.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
 import { printableKey } from '../lib/inspect.ts'
@@ -17,13 +19,19 @@ export interface DeleteFlags {
 
 export const DELETE_PREFIX_HELP = `
 With --prefix, every key that begins with it is deleted, including kept keys and locks. That is not
-atomic: a key that is written meanwhile may remain. If it fails, run it again.
+atomic: a key that is written meanwhile may remain. If it fails, run it again. The exit status
+is 1 if no key has the prefix. The keys are listed with a watch, which needs read access.
 
   client delete --prefix page: --dry-run`
 
 /** Deletes in flight. */
 const BATCH_KEYS = 500
 const PROGRESS_MS = 2_000
+
+export function onlyPrefix(prefix: string, previous: string | undefined): string {
+  if (previous !== undefined) throw new InvalidArgumentError('Delete one prefix at a time.')
+  return prefix
+}
 
 /** @throws UsageError unless there is either a key or a prefix. */
 export function checkDeleteTarget(key: string | undefined, { prefix, dryRun }: DeleteFlags): void {
@@ -68,9 +76,10 @@ async function listKeys(keys: AsyncIterable<string>, isJson: boolean): Promise<n
 async function deleteKeys(io: Io, context: Context, keys: AsyncIterable<string>): Promise<number> {
   let count = 0
   let shownMs = io.clock.monotonicMs()
+  const options = { ...callOptions(context), [IS_LISTED]: true }
   const deleteAll = async (batch: readonly string[]): Promise<void> => {
     const deletes = batch.map(async (key) => {
-      if (await context.client.delete(key, callOptions(context))) count++
+      if (await context.client.delete(key, options)) count++
     })
     const failed = (await Promise.allSettled(deletes)).filter((each) => each.status === 'rejected')
     const worst = failed.find(({ reason }) => !reason.definite) ?? failed[0]

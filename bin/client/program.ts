@@ -12,6 +12,7 @@ import {
   checkDeleteTarget,
   DELETE_PREFIX_HELP,
   type DeleteFlags,
+  onlyPrefix,
   runDeletePrefix,
 } from './delete-prefix.ts'
 import { History, historyPath } from './history.ts'
@@ -231,7 +232,7 @@ function addCommand(program: Command, word: ClientCommand): void {
 function addDelete(program: Command, word: ClientCommand): void {
   addFlags(program.command('delete [key]'))
     .description('remove a key, or all keys with a prefix')
-    .option('--prefix <prefix>', 'remove all keys with this prefix')
+    .option('--prefix <prefix>', 'remove all keys with this prefix', onlyPrefix)
     .option('--dry-run', 'with --prefix: print the keys instead of removing them')
     .addHelpText('after', `${DELETE_PREFIX_HELP}\n\nExample:\n  client ${word.example}`)
     .action((key: string | undefined, flags: ClientFlags & DeleteFlags) =>

@@ -15,9 +15,9 @@ export const VERSION = MANIFEST.version
 
 const PREFIX = 'RAFTCACHED_'
 
-/** Flags without a variable: the first two permit irreversible changes; the rest select actions. */
+/** Flags without a variable: the first three permit irreversible changes; the rest select actions. */
 const TYPED_ONLY = [
-  ...['--force', '--overwrite'],
+  ...['--force', '--overwrite', '--all'],
   ...['--version', '--put', '--val', '--get', '--role', '--live', '--key', '--dry-run'],
 ]
 
@@ -55,7 +55,9 @@ class EnvironmentCommand extends Command {
   }
 
   override addOption(option: Option): this {
-    addVariable(option)
+    // It selects what is deleted, so a variable that was meant for `watch` must not set it.
+    const isTypedOnly = this.name() === 'delete' && option.long === '--prefix'
+    if (!isTypedOnly) addVariable(option)
     return super.addOption(option)
   }
 }

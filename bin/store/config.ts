@@ -1,7 +1,7 @@
 /** `store config`: shows and changes cluster-wide settings, which each shard stores in its log. */
 
 import { Argument, type Command } from 'commander'
-import { askAllLeaders, changeAllShards } from '../../src/admin/ask-leader.ts'
+import { askAllLeaders, changeAllShards, withEndMarker } from '../../src/admin/ask-leader.ts'
 import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { Cluster } from '../../src/admin/cluster.ts'
 import {
@@ -79,7 +79,7 @@ function entryOf(setting: Setting): Entry {
     if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
     const word = canonical(isSize ? String(parseItemSize(text)) : text)
     if (word === null) throw new Error(rule)
-    await changeAllShards(cluster, `${request} ${word}`, timeoutMs, printProgress)
+    await changeAllShards(cluster, withEndMarker(`${request} ${word}`), timeoutMs, printProgress)
     return word
   }
   return { stat, change, describe, unset: since > OLDEST_PEER_PROTOCOL ? defaultWord : undefined }

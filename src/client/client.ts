@@ -33,13 +33,14 @@ import { Caller } from './caller.ts'
 import { Directory } from './cluster/directory.ts'
 import { StoreError } from './errors.ts'
 import { INSPECT, type Inspector, type ItemState, inspectRequest } from './inspect.ts'
-import { listKeys } from './list-keys.ts'
+import { IS_LISTED, listKeys } from './list-keys.ts'
 import { Locker } from './lock.ts'
 import { withLogin } from './login.ts'
 import {
   arithmeticRequest,
   casKeepingRequest,
   deleteIfRequest,
+  deleteListedRequest,
   deleteRequest,
   flushRequest,
   getAndTouchRequest,
@@ -257,6 +258,7 @@ class ShardsClient implements Client, Inspector {
     const cas = options?.casUnique
     const outcome = this.#call<boolean | string>('delete', options, () => {
       checkWrite('delete', options, surplus, cas)
+      if (Object.hasOwn(options || {}, IS_LISTED)) return deleteListedRequest(key)
       return cas === undefined ? deleteRequest(key) : deleteIfRequest(key, cas)
     })
     return cas === undefined

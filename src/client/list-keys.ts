@@ -6,6 +6,12 @@ import { onAbort } from './on-abort.ts'
 import type { Watch } from './watch/watch.ts'
 
 /**
+ * An internal option of `delete`: the key comes from `keys`. Other clients may have stored it with
+ * spaces or control characters, which the library otherwise rejects.
+ */
+export const IS_LISTED = Symbol('isListed')
+
+/**
  * @param start Starts the watch; may throw a StoreError.
  * @param timeoutMs How long a failed scan is retried without progress.
  */

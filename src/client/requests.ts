@@ -74,6 +74,7 @@ const STORE_REPLIES: Readonly<Record<StoreVerb, ReplyReader>> = {
   cas: words({ STORED: 'stored', EXISTS: 'exists', NOT_FOUND: 'notFound' }),
 }
 const readDeleted = words({ DELETED: true, NOT_FOUND: false })
+const readDeletedListed = words({ HD: true, NF: false })
 const readTouched = words({ TOUCHED: true, NOT_FOUND: false })
 const readFlushed = words({ OK: undefined })
 const readDeletedIf = words({ HD: 'deleted', EX: 'exists', NF: 'notFound' })
@@ -181,6 +182,15 @@ export function deleteRequest(key: string): Request {
   // A final `noreply` would suppress the reply. The server ignores the 0 after it.
   const end = key === 'noreply' ? ' 0' : ''
   return write('delete', key, `delete ${keyText('delete', key)}${end}\r\n`, readDeleted)
+}
+
+/** Like `deleteRequest`, for any key that a server has listed. */
+export function deleteListedRequest(key: string): Request {
+  const bytes = keyBytes(key)
+  const encoded = Buffer.from(bytes, 'latin1').toString('base64')
+  // A key that is too long to be encoded was stored as it is.
+  const words = encoded.length <= KEY_BYTES_MAX ? `${encoded} b` : bytes
+  return write('delete', key, `md ${words}\r\n`, readDeletedListed)
 }
 
 /** Deletes the item only if it still has this CAS unique. */

@@ -165,7 +165,7 @@ export async function lead(
   const lists = { evict: evicts ? evictable : [], keep: keep ?? before.keep }
   if (isCacheMode && lists.evict.length === 0) {
     throw new Error(
-      'cache mode needs eviction, but the stored items were not evictable: restart with an -m that holds all items, or without --cache-mode',
+      'cache mode needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit --cache-mode',
     )
   }
   if (!evicts) await complete(() => admin.changeSetting('cache-mode', 'off'))

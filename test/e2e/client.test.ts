@@ -377,6 +377,7 @@ async function silentServer(): Promise<{ member: number; server: net.Server }> {
     const answers: Record<string, string> = {
       version: 'VERSION 1.6.45\r\n',
       session: 'ERROR\r\n',
+      'accept-provisional': 'ERROR\r\n',
       status: `${JSON.stringify({ leader: 'one', members })}\r\nend\r\n`,
     }
     createInterface({ input: socket }).on('line', (line) => {

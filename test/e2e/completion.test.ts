@@ -77,7 +77,13 @@ describe('bash', () => {
     expect(await offered('store', 'addlb', '--discover', '')).toEqual(policies)
     expect(await offered('store', 'addlb', '--discover', '=', 'r')).toEqual(['round-robin'])
     expect(await offered('store', 'addlb', '--discover', '=')).toEqual(policies)
-    expect(await offered('store', 'config', '')).toEqual(['item-size', 'reads', 'evict', 'keep'])
+    expect(await offered('store', 'config', '')).toEqual([
+      'item-size',
+      'reads',
+      'cache-mode',
+      'evict',
+      'keep',
+    ])
     expect(await offered('store', 'config', '--lb', 'h', ':', '1', 'r')).toEqual(['reads'])
     expect(await offered('store', 'config', 'reads', 'r')).toEqual([])
     expect(await offered('store', 'completion', 'f')).toEqual(['fish'])

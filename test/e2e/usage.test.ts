@@ -1,5 +1,5 @@
 /** `store usage` and `client delete --prefix`, against a real server. */
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { tryCli } from '../support/run-cli.ts'
 import { TestStandalone } from '../support/standalone.ts'
 
@@ -35,13 +35,16 @@ test('store usage shows each prefix, whether it is kept, and the largest item', 
   expect((await store('usage')).stdout).toMatch(/ 30 .* kept +session:\n/)
 })
 
-test.each([[[]], [['key', '--prefix', 'p']], [['--prefix', '']], [['--prefix', 'page:*']]])(
-  'client delete %j is a usage error',
-  async (args) => {
-    expect((await client('delete', ...args)).code).toBe(2)
-    expect((await served.stats()).curr_items).toBe('1231')
-  },
-)
+test.each([
+  [[]],
+  [['key', '--prefix', 'p']],
+  [['--prefix', '']],
+  [['--prefix', 'page:*']],
+  [['--prefix', 'x', '--prefix', 'page:']],
+])('client delete %j is a usage error', async (args) => {
+  expect((await client('delete', ...args)).code).toBe(2)
+  expect((await served.stats()).curr_items).toBe('1231')
+})
 
 test('client delete --prefix removes only that prefix, and nothing in a dry run', async () => {
   const dry = await client('delete', '--prefix', 'page:', '--dry-run')
@@ -51,6 +54,34 @@ test('client delete --prefix removes only that prefix, and nothing in a dry run'
   expect(done).toMatchObject({ code: 0, stdout: '1,200 keys deleted\n' })
   expect((await served.stats()).curr_items).toBe('31')
   expect((await client('delete', '--prefix', 'page:')).code).toBe(1)
+})
+
+test('client delete takes no prefix from the environment', async () => {
+  const env = { ...process.env, RAFTCACHED_PREFIX: 'session:' }
+  expect((await tryCli('client', ['delete', '--server', served.address], { env })).code).toBe(2)
+  expect((await served.stats()).curr_items).toBe('31')
+})
+
+test('client delete --prefix removes keys with spaces and control characters too', async () => {
+  const connection = await served.connect()
+  for (const key of ['z:a b', 'z:\n', 'z:\t']) {
+    expect(await connection.request(`ms ${btoa(key)} 1 b\r\nv\r\n`)).toMatch(/^HD/)
+  }
+  expect(await connection.set(`z:${'k'.repeat(248)}`, 'v')).toBe('STORED')
+  connection.close()
+  expect(await client('delete', '--prefix', 'z:')).toMatchObject({ stdout: '4 keys deleted\n' })
+})
+
+test('store verify accepts a log with flushes in cache mode and with evictions', async () => {
+  const other = await TestStandalone.prepare()
+  onTestFinished(() => other.stop())
+  await other.start('-m1', '--cache-mode')
+  const connection = await other.connect()
+  for (let at = 0; at < 30; at++) await connection.set(`page:${at}`, 'v'.repeat(60_000))
+  expect(Number((await other.stats()).evictions)).toBeGreaterThan(0)
+  expect(await connection.request('flush_all\r\n')).toBe('OK')
+  await other.kill()
+  expect(await tryCli('store', ['verify', other.data])).toMatchObject({ code: 0 })
 })
 
 test('status notes a keep prefix without keys once items are evicted, and passes --check', async () => {

@@ -128,10 +128,10 @@ export const CANARIES: readonly Canary[] = [
       ['server/shards/routing/read-router.js', 'view.release();', 'this.kept = view;'],
       [
         'server/service/client-gateway.js',
-        'if (!replica || replica.isLoadingSnapshot)',
+        'if (!replica || replica.isLoadingSnapshot ||',
         `const kept = shards?.reads.kept;
         if (kept && kept.itemsFor(key) === kept) return kept;
-        if (!replica || replica.isLoadingSnapshot)`,
+        if (!replica || replica.isLoadingSnapshot ||`,
       ],
     ],
   },

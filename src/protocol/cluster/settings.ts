@@ -110,7 +110,7 @@ export const SETTINGS = [
     rule: 'cache mode is either on or off',
     whyRefused: (word, eviction) =>
       word === 'on' && !isEvicting(eviction)
-        ? 'cache mode needs eviction: run store config evict first'
+        ? 'cache mode needs eviction: first run store config evict all, or name prefixes to evict'
         : null,
     stored: (word) => (word === 'on' ? word : undefined),
     isStored: oneOf('on'),

@@ -146,7 +146,7 @@ describe('requests', () => {
     ).toEqual([undefined, 'b', 1n, true, 'none-after'])
     const [reads, writes] = [...leader.connections].map(({ writes }) => writes.slice(1))
     expect(reads).toEqual(['get first\r\n', 'get b\r\nget none-after\r\n'])
-    expect(writes?.slice(1)).toEqual(['set a 0 0 1\r\nA\r\nincr c 1\r\ndelete d\r\n'])
+    expect(writes?.slice(2)).toEqual(['set a 0 0 1\r\nA\r\nincr c 1\r\ndelete d\r\n'])
     expect(played.follower.connectCount).toBe(0)
     await end(played)
   })
@@ -893,6 +893,7 @@ describe('a login', () => {
     await cluster.run(client.set('k', 'v'))
     expect(leader.connection.writes).toEqual([
       'set auth - - 11\r\nanna secret\r\n',
+      'accept-provisional\r\n',
       'session\r\n',
       'set k 0 0 1\r\nv\r\n',
     ])

@@ -137,7 +137,11 @@ test('a held lock is not evicted, also after a restart and a migration', async (
   const names = Array.from({ length: 8 }, (_, at) => `lock${at}`)
   const taking = names.map((name) => client.lock(name, { expiresInS: 3_600 }))
   const locks = await within(cluster, 5_000, Promise.all(taking))
-  await within(cluster, 5_000, Promise.all(names.map((name) => client.set(`plain-${name}`, 'v'))))
+  await within(
+    cluster,
+    5_000,
+    Promise.all(names.map((name) => client.set(`plain-${name}`, 'v'.repeat(1_000)))),
+  )
   expect(await reshard(cluster, 1)).toBe('done')
   for (const server of cluster.servers) server.stopCleanly(100)
   await cluster.pass(8_000)

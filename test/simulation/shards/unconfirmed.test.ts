@@ -41,7 +41,7 @@ async function cutOffNewShard(cluster: SmallCluster): Promise<void> {
 async function replyTo(cluster: SmallCluster, server: ServerProcess, line: string) {
   const talk = cluster.connect(server)
   talk.send(`${line}\r\n`)
-  await cluster.world.runUntil(cluster.world.nowMs + 15_000, () => talk.replies !== '')
+  await cluster.world.runUntil(cluster.world.nowMs + 15_000, () => talk.replies.endsWith('\n'))
   return talk.replies
 }
 

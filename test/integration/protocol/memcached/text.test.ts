@@ -967,7 +967,7 @@ describe('canonical commands', () => {
         const casUnique = verb === 'cas' ? cas : 0
         expect(parseCommand(command)).toEqual({
           ...{ verb, key, flags, exptime, casUnique, value, options: NO_OPTIONS },
-          ...{ delta: 0, number: 0 },
+          ...{ delta: 0, number: 0, isOfAll: false },
         })
       }),
     )
@@ -975,7 +975,7 @@ describe('canonical commands', () => {
       fc.property(keyArbitrary(), (key) => {
         expect(parseCommand(canonicalLine('delete', key))).toEqual({
           ...{ verb: 'delete', key, options: NO_OPTIONS, value: Buffer.alloc(0) },
-          ...{ flags: 0, exptime: 0, casUnique: 0, delta: 0, number: 0 },
+          ...{ flags: 0, exptime: 0, casUnique: 0, delta: 0, number: 0, isOfAll: false },
         })
       }),
     )

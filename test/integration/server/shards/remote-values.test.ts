@@ -38,6 +38,8 @@ beforeAll(async () => {
     expect(await cluster.ask(set)).toBe('STORED\r\n')
   }
   await cluster.pass(1_000)
+  // Reads that arrive later cannot use what was fetched before them.
+  cluster.network.splitRatio = 0
   for (const key of KEYS) singleBytes += await trafficOf([[key]])
 })
 
