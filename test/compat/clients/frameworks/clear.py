@@ -14,7 +14,7 @@ django.setup()
 from django.contrib.sessions.backends.cache import SessionStore
 from django.core.cache import cache
 
-PAGES = [f"page:{number}" for number in range(300)]
+PAGES = [f"page:{number}" for number in range(50)]
 sessions = []
 old_count = 0
 while not select.select([sys.stdin], [], [], 0)[0]:

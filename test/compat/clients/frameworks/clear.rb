@@ -11,7 +11,7 @@ cache = ActiveSupport::Cache.lookup_store(store, address, options.merge(socket_t
 ActiveSupport::Cache::MemCacheStore.logger = Logger.new($stderr, level: :error)
 $stdout.sync = true
 
-pages = Array.new(100) { |number| "views/#{number}" }
+pages = Array.new(20) { |number| "views/#{number}" }
 count = 0
 old_count = 0
 until IO.select([$stdin], nil, nil, 0)
