@@ -63,6 +63,8 @@ test('every flag names its variable, except command-line-only flags', () => {
       '--live',
       '--key',
       '--dry-run',
+      '--all',
+      '--prefix',
     ]),
   )
   const status = store.commands.find((command) => command.name() === 'status')
