@@ -69,6 +69,8 @@ const MOVE_MS = 10_000
 const BATCH_MS = 15_000
 /** On slow hardware, leadership must stay stable for this long. */
 const STEADY_MS = 10_000
+/** A new shard may still be holding its first election when the faults are over. */
+const FIRST_LEADER_TERM = 2
 /** A probe's retry interval. */
 const FAIR_MS = 60_000
 const PROBE_MS = 3_000
@@ -541,7 +543,9 @@ class Simulation {
     const before = highest()
     this.#filler?.fill()
     await world.runUntil(world.nowMs + STEADY_MS)
-    const isNewer = [...highest()].some(([group, term]) => term > (before.get(group) ?? term))
+    const isNewer = [...highest()].some(([group, term]) => {
+      return term > Math.max(FIRST_LEADER_TERM, before.get(group) ?? term)
+    })
     if (isNewer) fail('a leader goes on once faults are over', `terms ${terms()}`)
   }
 
