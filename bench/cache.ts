@@ -26,6 +26,11 @@ import { alignRight } from './table.ts'
 const MIB = 2 ** 20
 /** The writes add up to this multiple of the memory limit. */
 const OVERFLOW = 10
+/**
+ * memcached gives each size class a page of 1 MiB, even beyond its limit. With mixed sizes and a
+ * limit of 8 MiB, it stores three times as much.
+ */
+const MIXED_LIMIT_MIB_MIN = 64
 
 interface Flags {
   readonly only?: 'misses' | 'writes' | 'memory' | 'fills'
@@ -72,9 +77,10 @@ await runCommand('bench:cache', async () => {
 })
 
 async function compareMisses(workloads: readonly Workload[]): Promise<void> {
-  const { limitMib, valueBytes, killLeader } = flags
-  const rows = [['workload', 'requests', 'memcached misses', 'raftcached misses', 'ratio']]
+  const { valueBytes, killLeader } = flags
+  const rows = [['workload', 'MiB', 'requests', 'memcached misses', 'raftcached misses', 'ratio']]
   for (const workload of workloads) {
+    const limitMib = Math.max(flags.limitMib, workload.valueBytesOf ? MIXED_LIMIT_MIB_MIN : 0)
     const memcached = await startMemcached(limitMib)
     const theirs = await readThrough(memcached.endpoints(), workload, valueBytes).finally(() =>
       memcached.stop(),
@@ -83,14 +89,14 @@ async function compareMisses(workloads: readonly Workload[]): Promise<void> {
       const kill = async (): Promise<void> => cluster.killServer(await cluster.leader())
       return readThrough(system.endpoints(), workload, valueBytes, killLeader ? kill : undefined)
     })
-    for (const error of [...theirs.errors, ...ours.errors]) errors.push(error)
-    const counts = [workload.keys.length, theirs.missCount, ours.missCount].map(countText)
+    errors.push(...ours.errors)
+    if (theirs.errors.length > 0)
+      say(`${workload.name}: memcached refused ${theirs.errors.length} writes: ${theirs.errors[0]}`)
+    const counts = [limitMib, workload.keys.length, theirs.missCount, ours.missCount].map(countText)
     rows.push([workload.name, ...counts, (ours.missCount / theirs.missCount).toFixed(3)])
   }
   const killed = killLeader ? ', leader killed halfway' : ''
-  say(
-    `Read-through cache of ${limitMib} MiB, values of ${valueBytes} bytes unless mixed${killed}\n`,
-  )
+  say(`Read-through cache, values of ${valueBytes} bytes unless mixed${killed}\n`)
   say(`${alignRight(rows)}\n`)
 }
 
