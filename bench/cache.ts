@@ -13,19 +13,21 @@ import { parseCapacity, parseCount } from '../bin/lib/flags.ts'
 import { TestCluster } from '../test/support/cluster.ts'
 import { runCli } from '../test/support/run-cli.ts'
 import { measureFills, SYNC_MS } from './cache/fills.ts'
-import { type Overflow, overflow, type Sizes } from './cache/overflow.ts'
+import { OVERFLOW, overflow, type Sizes } from './cache/overflow.ts'
 import { type Misses, readThrough } from './cache/read-through.ts'
+import { measureResident, type Resident } from './cache/resident.ts'
 import { mixedSizes, readTrace, shifting, type Workload, zipf } from './cache/workloads.ts'
 import { endOnSignals } from './ending.ts'
-import { mib, say } from './measure.ts'
+import { mib, say, seconds } from './measure.ts'
 import { runCommand } from './run-command.ts'
 import { startMemcached } from './systems/memcached.ts'
 import { Raftcached } from './systems/raftcached.ts'
+import { startRedis } from './systems/redis.ts'
+import { startServe } from './systems/serve.ts'
+import type { System } from './systems/system.ts'
 import { alignRight } from './table.ts'
 
 const MIB = 2 ** 20
-/** The writes add up to this multiple of the memory limit. */
-const OVERFLOW = 10
 /**
  * memcached gives each size class a page of 1 MiB, even beyond its limit. With mixed sizes and a
  * limit of 8 MiB, it stores three times as much.
@@ -40,25 +42,25 @@ interface Flags {
   readonly killLeader?: boolean
   readonly writeLimit: number
   readonly writeBytes: Sizes
+  readonly systems: string
 }
 
 const command = new Command('bench:cache')
   .description('Measures eviction on three servers, beside memcached.')
   .argument('[trace...]', 'trace files to replay after the built-in workloads')
   .addOption(
-    new Option('--only <part>', 'one part; memory is writes without the comparison').choices([
-      'misses',
-      'writes',
-      'memory',
-      'fills',
-    ]),
+    new Option('--only <part>', 'one part').choices(['misses', 'writes', 'memory', 'fills']),
   )
   .option('--limit-mib <count>', 'misses: memory for items', parseCount, 8)
   .option('--value-bytes <count>', 'misses: size of each value', parseCount, 2_000)
   .option('--requests <count>', 'misses: the most requests of each workload', parseCount, 500_000)
   .option('--kill-leader', 'misses: kill the leader halfway through each workload')
-  .option('--write-limit <size>', 'writes: memory for items', parseCapacity, 64 * MIB)
-  .option('--write-bytes <min-max>', 'writes: value sizes', parseSizes, { min: 100, max: 100_000 })
+  .option('--write-limit <size>', 'writes, memory: the limit', parseCapacity, 64 * MIB)
+  .option('--write-bytes <min-max>', 'writes, memory: value sizes', parseSizes, {
+    min: 100,
+    max: 100_000,
+  })
+  .option('--systems <names>', 'memory: what to measure', 'serve,cluster,memcached,redis')
   .parse()
 const flags = command.opts<Flags>()
 const errors: string[] = []
@@ -71,7 +73,8 @@ await runCommand('bench:cache', async () => {
     const traces = command.args.map((path) => readTrace(path, requests))
     await compareMisses([zipf(requests), mixedSizes(requests), shifting(requests), ...traces])
   }
-  if (only !== 'misses') await compareWrites()
+  if (!only || only === 'writes') await compareWrites()
+  if (!only || only === 'memory') await compareMemory()
   if (errors.length > 0)
     throw new Error(`${errors.length} requests failed, the first with ${errors[0]}`)
 })
@@ -109,22 +112,49 @@ async function compareFills(): Promise<void> {
 }
 
 async function compareWrites(): Promise<void> {
-  const { writeLimit, writeBytes, only } = flags
-  const measure = async (limitBytes: number): Promise<Overflow> => {
-    const result = await withCluster(limitBytes, (cluster) =>
-      overflow(cluster, OVERFLOW * writeLimit, writeBytes),
-    )
-    for (const error of result.errors) errors.push(error)
-    return result
+  const { writeLimit, writeBytes } = flags
+  const measure = async (limitBytes: number): Promise<number> => {
+    const result = await withCluster(limitBytes, (_, system) => {
+      return overflow(system, writeLimit, writeBytes)
+    })
+    errors.push(...result.errors)
+    return result.writesPerSecond
   }
-  const { writesPerSecond: rate, residentBytes, peakBytes } = await measure(writeLimit)
+  const [rate, unlimited] = [await measure(writeLimit), await measure(0)]
+  sayOverflow()
+  say(`with eviction: ${countText(rate)} writes/s`)
+  say(`without a limit: ${countText(unlimited)} writes/s; ratio ${(rate / unlimited).toFixed(2)}\n`)
+}
+
+async function compareMemory(): Promise<void> {
+  const { writeLimit, writeBytes, systems } = flags
+  const measure = (system: System) => measureResident(system, writeLimit, writeBytes)
+  const measureAndStop = (system: System) => measure(system).finally(() => system.stop())
+  const limitMib = Math.ceil(writeLimit / MIB)
+  const itemSize = ['-I', `${Math.ceil((writeBytes.max + 1_000) / MIB)}m`]
+  const eviction = ['--maxmemory', `${writeLimit}`, '--maxmemory-policy', 'allkeys-lru']
+  const measurements: Record<string, () => Promise<Resident>> = {
+    serve: () => startServe(limitMib, ...itemSize).then(measureAndStop),
+    cluster: () => withCluster(writeLimit, (_, system) => measure(system)),
+    memcached: () => startMemcached(limitMib).then(measureAndStop),
+    redis: () => startRedis('redis alone', ...eviction).then(measureAndStop),
+  }
+  const rows = [['', '', 'typical', 'peak', 'writes/s', 'longest wait', 'errors']]
+  for (const [name, measurement] of Object.entries(measurements)) {
+    if (!systems.split(',').includes(name)) continue
+    const { typicalBytes, peakBytes, writesPerSecond, ...result } = await measurement()
+    if (name === 'serve' || name === 'cluster') errors.push(...result.errors)
+    const speed = [countText(writesPerSecond), seconds(result.longestWaitMs)]
+    rows.push([name, '', mib(typicalBytes), mib(peakBytes), ...speed, `${result.errors.length}`])
+  }
+  sayOverflow()
+  say(`${alignRight(rows)}\n`)
+}
+
+function sayOverflow(): void {
+  const { writeLimit, writeBytes } = flags
   const sizes = `values of ${writeBytes.min} to ${writeBytes.max} bytes`
   say(`Writing ${OVERFLOW} times a limit of ${mib(writeLimit)}, ${sizes}\n`)
-  say(`with eviction: ${countText(rate)} writes/s`)
-  say(`resident memory: ${mib(residentBytes)} between snapshots (median), peak ${mib(peakBytes)}`)
-  if (only === 'memory') return
-  const { writesPerSecond: unlimited } = await measure(0)
-  say(`without a limit: ${countText(unlimited)} writes/s; ratio ${(rate / unlimited).toFixed(2)}`)
 }
 
 /** @param limitBytes The memory limit, at which all keys are evictable; 0 for neither. */

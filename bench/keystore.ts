@@ -224,7 +224,7 @@ try {
     view = machine.items.view()
     return 1
   })
-  await measure('write again, every page copied', () => overwrite(200_000))
+  await measure('write again, while the view is open', () => overwrite(200_000))
   view.close()
   await measure('write a keystore file, and items again', async () => {
     let isWritten = false

@@ -1,16 +1,18 @@
-/** Writes new keys to a cluster as fast as it accepts them, and samples its resident memory. */
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
-import type { ServerProcess, TestCluster } from '../../test/support/cluster.ts'
-import { rssOf } from '../measure.ts'
+/** Overwrites and evicts the items of a full cache as fast as it accepts writes. */
+import type { System } from '../systems/system.ts'
 import { Connection, setRequest } from './connection.ts'
 import { randomSequence } from './workloads.ts'
 
-/** Batches in flight on each server's connection, and the limits of a batch. */
-const WRITERS = 4
-const BATCH_COUNT = 100
-const BATCH_BYTES = 256 * 1024
-const SAMPLE_MS = 50
+const CLIENTS = 50
+/** The limits of a client's batch, which always has at least one request. */
+const BATCH_COUNT = 16
+const BATCH_BYTES = 16 * 1024
+/** The writes add up to this multiple of the memory limit. */
+export const OVERFLOW = 10
+/** The keys would take this multiple of the memory limit, so about half of the writes evict. */
+const KEYS_OVERFLOW = 2
+/** What an item takes besides its value. */
+const ITEM_BYTES = 60
 
 /** Value sizes are spread evenly over the orders of magnitude between these. */
 export interface Sizes {
@@ -20,60 +22,57 @@ export interface Sizes {
 
 export interface Overflow {
   readonly writesPerSecond: number
+  readonly longestWaitMs: number
   readonly errors: readonly string[]
-  /** Resident memory of a server in the second half: the median between snapshots, and the peak. */
-  readonly residentBytes: number
-  readonly peakBytes: number
 }
 
+/** @param onHalfway Called once half of the writes have been sent. */
 export async function overflow(
-  { servers }: TestCluster,
-  totalBytes: number,
+  system: System,
+  limitBytes: number,
   { min, max }: Sizes,
+  onHalfway = (): void => {},
 ): Promise<Overflow> {
-  const connections = servers.map(({ cport }) => new Connection({ host: '127.0.0.1', port: cport }))
+  const endpoints = system.endpoints()
+  const connections = Array.from({ length: CLIENTS }, (_, at) => {
+    return new Connection(endpoints[at % endpoints.length] ?? { host: '', port: 0 })
+  })
+  const [request, stored] =
+    system.protocol === 'redis' ? [redisRequest, '+OK'] : [setRequest, 'STORED']
+  const meanBytes = ITEM_BYTES + (min === max ? min : (max - min) / Math.log(max / min))
+  const keyCount = (KEYS_OVERFLOW * limitBytes) / meanBytes
+  const totalCount = Math.ceil((OVERFLOW * limitBytes) / meanBytes)
   const random = randomSequence()
   const filler = 'v'.repeat(max)
   const errors: string[] = []
-  const samples: number[] = []
-  let [count, bytes, peakBytes] = [0, 0, 0]
+  let [count, longestWaitMs] = [0, 0]
 
   async function write(connection: Connection): Promise<void> {
-    while (bytes < totalBytes) {
+    while (count < totalCount) {
       const requests: string[] = []
-      for (const end = bytes + BATCH_BYTES; bytes < end && requests.length < BATCH_COUNT; ) {
+      for (let bytes = 0; bytes < BATCH_BYTES && requests.length < BATCH_COUNT; ) {
         const value = filler.slice(0, Math.round(min * (max / min) ** random()))
-        const request = setRequest(`key:${count++}`, value)
-        bytes += request.length
-        requests.push(request)
+        requests.push(request(`key:${Math.floor(random() * keyCount)}`, value))
+        bytes += value.length
+        if (++count === totalCount >> 1) onHalfway()
       }
+      const sentMs = performance.now()
       const replies = await connection.ask(requests)
       if (!replies) throw new Error('a server has closed its connection')
-      errors.push(...replies.filter((reply) => reply !== 'STORED'))
+      longestWaitMs = Math.max(longestWaitMs, performance.now() - sentMs)
+      errors.push(...replies.filter((reply) => reply !== stored))
     }
   }
 
-  const sampler = setInterval(() => {
-    for (const server of servers) {
-      const residentBytes = rssOf(server)
-      peakBytes = Math.max(peakBytes, residentBytes)
-      if (bytes > totalBytes / 2 && !isWritingSnapshot(server)) samples.push(residentBytes)
-    }
-  }, SAMPLE_MS)
   const startMs = performance.now()
   try {
-    await Promise.all(
-      connections.flatMap((each) => Array.from({ length: WRITERS }, () => write(each))),
-    )
+    await Promise.all(connections.map(write))
   } finally {
-    clearInterval(sampler)
     for (const connection of connections) connection.close()
   }
-  const writesPerSecond = (1_000 * count) / (performance.now() - startMs)
-  const residentBytes = samples.sort((a, b) => a - b)[samples.length >> 1] ?? peakBytes
-  return { writesPerSecond, errors, residentBytes, peakBytes }
+  return { writesPerSecond: (1_000 * count) / (performance.now() - startMs), longestWaitMs, errors }
 }
 
-function isWritingSnapshot({ directory }: ServerProcess): boolean {
-  return existsSync(join(directory, 'groups', '0', 'keystore.tmp'))
+function redisRequest(key: string, value: string): string {
+  return `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${value.length}\r\n${value}\r\n`
 }

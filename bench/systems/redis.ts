@@ -12,7 +12,10 @@ import { type System, UnavailableError } from './system.ts'
 const HOST = '127.0.0.1'
 const ROLES = { master: 'master', 'replica-1': 'replica', 'replica-2': 'replica' }
 
-export async function startRedis(system: 'redis' | 'redis alone'): Promise<System> {
+export async function startRedis(
+  system: 'redis' | 'redis alone',
+  ...flags: string[]
+): Promise<System> {
   const roles = system === 'redis' ? ROLES : { master: ROLES.master }
   const names = Object.keys(roles)
   const path = findProgram('redis-server')
@@ -25,6 +28,7 @@ export async function startRedis(system: 'redis' | 'redis alone'): Promise<Syste
         ...['--bind', HOST, '--port', firstPort + k, '--dir', directory, '--save', ''],
         ...['--appendonly', 'yes', '--appendfsync', 'always', '--repl-diskless-sync-delay', 0],
         ...(k === 0 ? [] : ['--replicaof', `${HOST} ${firstPort}`]),
+        ...flags,
       ])
     }
     const master = { host: HOST, port: firstPort }

@@ -5,11 +5,11 @@ import { SyncingSystem } from './fixed-system.ts'
 import { ask, Programs } from './programs.ts'
 import type { System } from './system.ts'
 
-export async function startServe(): Promise<System> {
+export async function startServe(memoryMib = 1024, ...flags: string[]): Promise<System> {
   const endpoint = { host: '127.0.0.1', port: await freePorts(1) }
   const programs = new Programs()
   try {
-    const options = ['-p', endpoint.port, '-m', 1024, '--hport', 0]
+    const options = ['-p', endpoint.port, '-m', memoryMib, '--hport', 0, ...flags]
     programs.start('serve', process.execPath, (directory) => {
       return [commandPath('store'), 'serve', ...options, '--data', directory]
     })

@@ -15,7 +15,7 @@ const STARTS: Readonly<Record<SystemName, (options: StartOptions) => Promise<Sys
   key: (options) => startSecured('key', options),
   tls: (options) => startSecured('tls', options),
   lease: startLease,
-  serve: startServe,
+  serve: () => startServe(),
   proxy: (options) => startProxy('proxy', options),
   'lease proxy': (options) => startProxy('lease proxy', options),
   'build proxy': (options) => startProxy('build proxy', options, options.build),

@@ -1,4 +1,3 @@
-import { totalmem } from 'node:os'
 import { resolve } from 'node:path'
 import { explain } from '../../src/admin/explain.ts'
 import type { HttpFlags } from '../../src/http/app.ts'
@@ -8,7 +7,7 @@ import type { Logger } from '../../src/io/logger.ts'
 import { STARTED } from '../store/up/supervisor.ts'
 import { type SecurityFlags, watchKeys, watchTls } from './credentials/security.ts'
 import { explainData } from './data-errors.ts'
-import { io, machineMemoryBytes, openFilesMax } from './io.ts'
+import { io, openFilesMax } from './io.ts'
 import { LossyOutput } from './lossy-output.ts'
 import { readPageFiles } from './page-files.ts'
 import type { AddressFlags } from './service-flags.ts'
@@ -32,25 +31,6 @@ export async function runService(name: string, run: () => Promise<void>): Promis
 const OWN_FILES_MAX = 250
 /** The fraction of connections reserved for HTTP when file descriptors are scarce. */
 const HTTP_PART = 1 / 8
-
-/** What a server needs besides its items. */
-const BASE_BYTES = 128 * 2 ** 20
-/** A snapshot pins the old items while writes replace them, and each copy takes up to 1.5 times. */
-const PEAK_FACTOR = 3
-
-/**
- * The servers share half of a machine's memory. A container is killed as soon as it exceeds its
- * limit, so there the default leaves room for the peak.
- */
-export function defaultMemoryLimit(
-  serverCount: number,
-  memoryBytes = machineMemoryBytes(),
-  isContainer = memoryBytes < totalmem(),
-): number {
-  const share = memoryBytes / serverCount
-  if (!isContainer) return Math.floor(share / 2)
-  return Math.floor(Math.max(share - BASE_BYTES, share / 4) / PEAK_FACTOR)
-}
 
 /**
  * The connection limits, lowered to fit the open file limit: a process that can't open its own

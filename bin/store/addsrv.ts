@@ -18,10 +18,10 @@ import {
   parseVoters,
   parseZone,
 } from '../lib/flags.ts'
-import { io } from '../lib/io.ts'
+import { io, limitHeap } from '../lib/io.ts'
+import { cgroupWarning, defaultMemoryLimit } from '../lib/memory-limit.ts'
 import {
   advertised,
-  defaultMemoryLimit,
   prepareService,
   runService,
   runUntilStopped,
@@ -103,7 +103,11 @@ export function register(program: Command): void {
         const { logger, directory, client } = options
         const peer = { host: sip, port: flags.sport }
         const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
+        const memoryBytes = (flags.memoryLimit ?? defaultMemoryLimit(1)) || Number.POSITIVE_INFINITY
+        const warning = cgroupWarning('--memory-limit', memoryBytes)
+        if (warning) logger.warn({}, warning)
         const stop = () => process.kill(process.pid, 'SIGTERM')
+        limitHeap()
         const { server } = await runUntilStopped(directory, async () => {
           const server = await Server.start({
             ...options,
@@ -120,7 +124,7 @@ export function register(program: Command): void {
             segmentBytes: flags.segmentBytes,
             scrubIntervalMs: flags.scrubInterval,
             limits: {
-              memoryBytes: (flags.memoryLimit ?? defaultMemoryLimit(1)) || Number.POSITIVE_INFINITY,
+              memoryBytes,
               diskReserveBytes: flags.diskReserve ?? null,
             },
             idleTimeoutMs: flags.idleTimeout * 1000,

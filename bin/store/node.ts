@@ -9,12 +9,12 @@ import { moveCommandFor } from '../lib/command-line.ts'
 import { addKeyFlags, type KeyFlags, watchKeys } from '../lib/credentials/security.ts'
 import { VERSION } from '../lib/environment.ts'
 import { parseAddress, parseShards, parseView } from '../lib/flags.ts'
-import { io } from '../lib/io.ts'
+import { io, limitHeap } from '../lib/io.ts'
+import { defaultMemoryLimit } from '../lib/memory-limit.ts'
 import { readPageFiles } from '../lib/page-files.ts'
 import {
   connectionsFor,
   createLogger,
-  defaultMemoryLimit,
   failWith,
   runService,
   runUntilStopped,
@@ -71,6 +71,7 @@ Examples:
         const logger = new EventLog(await createLogger(name), io.clock)
         const connections = await connectionsFor(logger, { maxConnections: CONNECTIONS_MAX })
         const keys = await watchKeys(io, logger, flags)
+        limitHeap()
         await runUntilStopped(directory, () =>
           StoreNode.start({
             ...{ io, logger, keys, plan, directory, shardCount: flags.shardCount, ...connections },

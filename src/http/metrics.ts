@@ -8,6 +8,7 @@ import {
   type DropReason,
   type ShardStatus,
 } from '../protocol/cluster/status.ts'
+import type { MemoryUse } from '../server/replica/info.ts'
 import type { Replica } from '../server/replica/replica.ts'
 import type { RefusalReason } from '../server/requests/metrics.ts'
 import type { Headers } from './call.ts'
@@ -24,6 +25,7 @@ export interface MetricsSource {
   readonly version: string | null
   /** null until this server belongs to a cluster. */
   readonly replica: Replica | null
+  readonly memoryUse?: MemoryUse | undefined
 }
 
 export function metricsRoute(text: () => string): Route {
@@ -76,7 +78,7 @@ export function balancerMetricsText({
 /** @param replies Reply counts of this HTTP port, by status. */
 export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, number>): string {
   const out = new Exposition()
-  const { replica, version } = source
+  const { replica, version, memoryUse } = source
   writeMemcached(out, (words) => source.statsReply(words))
   if (version !== null) {
     const help = 'The raftcached version, as a label.'
@@ -97,6 +99,7 @@ export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, 
     writeRequests(out, replica)
     writeSpace(out, replica)
   }
+  if (memoryUse) writeMemory(out, memoryUse)
   writeDropped(out, source.transport)
   const codes = [...replies].map(([code, count]): Sample => [{ code: String(code) }, count])
   out.add('counter', 'raftcached_http_requests_total', 'HTTP requests by status code.', codes)
@@ -175,6 +178,11 @@ function writeRequests(out: Exposition, { metrics, info }: Replica): void {
   const refused = reasons.map(([reason, count]): Sample => [{ reason }, count])
   const help = 'Rejected requests, and writes with an unknown outcome.'
   out.add('counter', 'raftcached_refused_total', help, refused)
+}
+
+function writeMemory(out: Exposition, memoryUse: MemoryUse): void {
+  const parts = Object.entries(memoryUse).map(([part, bytes]): Sample => [{ part }, bytes])
+  out.add('gauge', 'raftcached_resident_memory_bytes', 'Resident memory, by use.', parts)
 }
 
 function writeSpace(out: Exposition, { machine, proposer, info }: Replica): void {

@@ -28,6 +28,8 @@ export interface ProcessFacts {
   readonly machine: string
   /** The CPU time that this process has used. */
   cpuMs(): { readonly user: number; readonly system: number }
+  /** The resident set size; absent in the simulator. */
+  residentBytes?(): number
   /**
    * Forces a garbage collection, which takes tens of milliseconds. Node frees unused buffers late,
    * and not at all while it is nearly idle.

@@ -72,6 +72,7 @@ export function createNodeIo(): Io {
         const { user, system } = process.cpuUsage()
         return { user: user / 1000, system: system / 1000 }
       },
+      residentBytes: () => process.memoryUsage.rss(),
       freeMemory() {
         collectGarbage ??= garbageCollector()
         collectGarbage()

@@ -17,6 +17,11 @@ const CAPACITY_BITS = 4
 const spares = new Map<number, Loan[]>()
 let spareBytes = 0
 
+/** The unused memory in the pool. */
+export function pooledBytes(): number {
+  return spareBytes
+}
+
 export class Loan {
   /** Exactly the requested length. Initially holds the data of an earlier borrower. */
   bytes: Buffer

@@ -69,6 +69,7 @@ export class Server {
       balancersNow: () => this.#member.balancersNow,
       whyNoReplica: () => this.#member.whyNoReplica,
       connectionCount: () => this.#clients.count,
+      clientBytes: () => this.#clients.heldBytes,
       connections: (nowMs) => this.#clients.facts(nowMs),
     })
     const limits = { connectionsMax, idleTimeoutMs, memoryBytes }

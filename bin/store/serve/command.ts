@@ -17,7 +17,8 @@ import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
 import { VERSION } from '../../lib/environment.ts'
-import { io } from '../../lib/io.ts'
+import { io, limitHeap } from '../../lib/io.ts'
+import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
 import {
   connectionsFor,
@@ -108,6 +109,8 @@ async function serve(flags: ServeFlags): Promise<string> {
   const ignored = ignoredOptions(flags)
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
+  const warning = cgroupWarning('-m', flags.memoryLimit)
+  if (warning) logger.warn({}, warning)
   const { hport = path === null ? undefined : 0, httpHost = [] } = flags
   const httpFlags = { httpHost, ...(hport === undefined ? {} : { hport }) }
   const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
@@ -117,6 +120,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stop)
 
+  limitHeap()
   const { server } = await runUntilStopped(directory, async () => {
     const server = await Server.start({
       ...{ io, logger, directory, client, listen, users, tls, version: VERSION },
@@ -163,7 +167,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const where = path ?? listen.map(addressText).join(', ')
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
-  return isProtected ? `${message}\n${EVICTION_STAYS_OFF}` : message
+  return [message, isProtected && EVICTION_STAYS_OFF, warning].filter(Boolean).join('\n')
 }
 
 /** The server stores its settings before it listens, so a start that must fail has to fail earlier. */

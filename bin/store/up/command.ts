@@ -12,7 +12,8 @@ import {
   parseShards,
 } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
-import { defaultMemoryLimit, runService, throwOf } from '../../lib/service.ts'
+import { cgroupWarning, defaultMemoryLimit } from '../../lib/memory-limit.ts'
+import { runService, throwOf } from '../../lib/service.ts'
 import { addClientsFlags } from '../../lib/service-flags.ts'
 import { up } from './cluster.ts'
 import type { UpOptions } from './options.ts'
@@ -91,6 +92,9 @@ Examples:
     .action((flags: UpOptions) =>
       runService('store up', () => {
         const memoryLimit = flags.memoryLimit ?? defaultMemoryLimit(flags.servers)
+        const limitBytes = memoryLimit || Number.POSITIVE_INFINITY
+        const warning = cgroupWarning('--memory-limit', limitBytes, flags.servers)
+        if (warning) process.stderr.write(`store up: ${warning}\n`)
         warnAbout(flags.authFile)
         warnAbout(flags.clusterKey, 'keys')
         warnAbout(flags.tlsKey, 'key')

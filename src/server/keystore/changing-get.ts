@@ -6,8 +6,8 @@
 import type { CasUnique } from '../../protocol/cas-unique.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
-import { type Item, STALE, WON } from './arena.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
+import { type Item, STALE, WON } from './item.ts'
 
 export interface GetResult {
   /** null if there is no item. */

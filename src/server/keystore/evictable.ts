@@ -8,8 +8,8 @@ import {
   prefixesOf,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
-import { PINNED } from './arena.ts'
 import { EvictionPolicy } from './eviction-policy.ts'
+import { PINNED } from './item.ts'
 import type { ItemKey } from './item-key.ts'
 
 export class Evictable {

@@ -12,6 +12,7 @@
  * suits any request rate and does not depend on a server's clock. The constants were tuned on the
  * workloads of `npm run bench:cache`.
  */
+import { free, mappedBuffer } from '../../protocol/mapped-memory.ts'
 
 /** Clock ticks per turnover. */
 const TURNOVER = 1024
@@ -40,6 +41,8 @@ const LOAD_AFTER_RESIZE = 0.6
 const LOAD_MAX = 0.8
 /** A part shrinks once it has this many slots per live entry. */
 const SPARSE = 16
+/** Larger parts are mapped, so that a large table returns its memory when it shrinks. */
+const UNMAPPED_BYTES_MAX = 64 * 1024
 
 /** A slot is a hash and a word: time of last use or removal | size class | uses | flags; 0 if empty. */
 const LIVE = 1
@@ -150,6 +153,10 @@ export class EvictionPolicy {
     return true
   }
 
+  get heldBytes(): number {
+    return this.#parts.reduce((sum, { slots }) => sum + slots.byteLength, 0)
+  }
+
   get hintCount(): number {
     return this.#hints.length
   }
@@ -233,14 +240,21 @@ export class EvictionPolicy {
     }
     part.usedCount = liveCount + ghostCount
     const slotCount = Math.max(SLOTS_MIN, Math.ceil((part.usedCount + 1) / LOAD_AFTER_RESIZE))
-    part.slots = new Uint32Array(2 * slotCount)
+    part.slots = createSlots(2 * slotCount)
     for (let slot = 0; slot < slots.length; slot += 2) {
       if (slots[slot + 1] === 0) continue
       const empty = find(part.slots, slots[slot] as number, 0)
       part.slots[empty] = slots[slot] as number
       part.slots[empty + 1] = slots[slot + 1] as number
     }
+    if (slots.byteLength > UNMAPPED_BYTES_MAX) free(slots.buffer as ArrayBuffer)
   }
+}
+
+function createSlots(length: number): Uint32Array {
+  const bytes = length * Uint32Array.BYTES_PER_ELEMENT
+  if (bytes <= UNMAPPED_BYTES_MAX) return new Uint32Array(length)
+  return new Uint32Array(mappedBuffer(bytes), 0, length)
 }
 
 function usesOf(word: number): number {

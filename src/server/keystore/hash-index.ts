@@ -4,38 +4,30 @@
  * linear probing. A full page doubles in size up to a limit and then splits, so no operation moves
  * more than one page.
  *
- * Open views share pages with the index, copy-on-write. Full-size pages come from a pool
- * (frames.ts) to avoid garbage collection.
+ * Full-size pages come from a pool (slabs.ts) to avoid garbage collection.
  */
 
 import { ALL_HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
-import { Frames } from './frames.ts'
 import type { ItemKey } from './item-key.ts'
-import { type Allocation, OpenViews } from './open-views.ts'
+import { Slabs } from './slabs.ts'
 
 const PAGE_SLOTS_MIN = 16
 const PAGE_SLOTS_MAX = 512
-const FRAME_LENGTH = 2 * PAGE_SLOTS_MAX
+const POOLED_LENGTH = 2 * PAGE_SLOTS_MAX
 /** A page that has shrunk to this many slots is merged with its neighbour. */
 const MERGE_SLOTS = 64
-/** Pages and slabs freed per step. */
-const FREE_COUNT = 256
-const GIVE_BACK_COUNT = 4
+/** Pages that one step of `shrink` moves out of a slab. */
+const MOVED_AT_ONCE = 1_024
 /** Maximum hash bits that select a page. At this depth, full pages grow instead of splitting. */
 const DEPTH_MAX = 17
 
-export interface Page extends Allocation {
+interface Page {
   /** Pairs of hash and location; location 0 is an empty slot. */
-  readonly slots: Uint32Array
+  slots: Uint32Array
   count: number
   /** Number of upper hash bits shared by all keys in this page. */
   readonly depth: number
-}
-
-/** A directory discarded by `clear`. A page may occupy several consecutive entries. */
-interface Cleared extends Allocation {
-  readonly pages: Page[]
 }
 
 type Visitor<T> = (location: number, hash: number) => T
@@ -52,12 +44,9 @@ export class HashIndex {
   #directory: Page[]
   #depth = 0
   /** Pool for pages of `PAGE_SLOTS_MAX` slots. */
-  readonly #frames = new Frames(FRAME_LENGTH)
+  readonly #slabs = new Slabs(POOLED_LENGTH * Uint32Array.BYTES_PER_ELEMENT)
   /** Memory used by pages of other sizes. */
   #otherBytes = 0
-  readonly #views = new OpenViews<Page | Cleared>((memory) => this.#unneeded.push(memory))
-  /** Pages that neither the index nor a view needs; they are freed gradually. */
-  readonly #unneeded: (Page | Cleared)[][] = []
 
   constructor(keys: Keys) {
     this.#keys = keys
@@ -66,7 +55,7 @@ export class HashIndex {
 
   /** All memory held for pages, in use or not. */
   get heldBytes(): number {
-    return this.#frames.heldBytes + this.#otherBytes
+    return this.#slabs.heldBytes + this.#otherBytes
   }
 
   /** The location of `key`; 0 for none. */
@@ -84,7 +73,7 @@ export class HashIndex {
   /** @returns the previous location of `key`; 0 for none. */
   set(key: ItemKey, location: number): number {
     const { hash } = key
-    let { slots } = this.#ownPageOf(hash)
+    let { slots } = this.#pageOf(hash)
     let slot = this.#find(slots, key)
     const before = slots[slot + 1] as number
     if (before === 0) {
@@ -104,24 +93,18 @@ export class HashIndex {
   /** @returns the removed location; 0 for none. */
   delete(key: ItemKey): number {
     const { hash } = key
-    const shared = this.#pageOf(hash)
-    const slot = this.#find(shared.slots, key)
-    const before = shared.slots[slot + 1] as number
+    const page = this.#pageOf(hash)
+    const slot = this.#find(page.slots, key)
+    const before = page.slots[slot + 1] as number
     if (before === 0) return 0
-    const page = this.#ownPageOf(hash)
     removeSlot(page, slot)
     this.#maybeShrink(page, hash)
     return before
   }
 
-  /** Whether the index refers to this location, meaning that the record is live. */
-  holds(hash: number, location: number): boolean {
-    return findLocation(this.#pageOf(hash).slots, hash, location) !== -1
-  }
-
   /** Updates the location of a moved record. `from` must be in the index. */
   move(hash: number, from: number, to: number): void {
-    const { slots } = this.#ownPageOf(hash)
+    const { slots } = this.#pageOf(hash)
     slots[findLocation(slots, hash, from) + 1] = to
   }
 
@@ -159,23 +142,38 @@ export class HashIndex {
     }
   }
 
-  /** Removes all keys at once. The pages are freed gradually. */
   clear(): void {
-    const cleared = { pages: this.#directory, afterView: 0 }
-    if (!this.#views.pin(cleared)) this.#unneeded.push(cleared.pages)
+    for (const page of this.#pages()) this.#release(page)
     this.#directory = [this.#createPage(PAGE_SLOTS_MIN, 0)]
     this.#depth = 0
   }
 
-  /** Frees some unused pages and slabs. */
-  giveBack(): void {
-    this.#freeSome()
-    this.#frames.giveBack(GIVE_BACK_COUNT)
+  /**
+   * Takes one step in returning unused memory to the operating system.
+   * @returns whether there is more to do at once.
+   */
+  shrink(nowMs: number): boolean {
+    if (!this.#slabs.shrink(nowMs)) return false
+    let left = MOVED_AT_ONCE
+    for (const page of this.#pages()) {
+      if (!this.#slabs.isDraining(page.slots)) continue
+      const slots = this.#slabs.take()
+      slots.set(page.slots)
+      this.#release(page)
+      page.slots = slots
+      if (--left === 0) break
+    }
+    return true
   }
 
   /** All locations; valid only until the next change. */
-  locations(): Iterable<number> {
-    return locationsIn(this.#directory)
+  *locations(): Generator<number> {
+    for (const { slots } of this.#pages()) {
+      for (let at = 1; at < slots.length; at += 2) {
+        const location = slots[at] as number
+        if (location !== 0) yield location
+      }
+    }
   }
 
   /**
@@ -199,16 +197,6 @@ export class HashIndex {
     return locations
   }
 
-  /** Returns the current pages, which stay unchanged until view `number` is closed. */
-  openView(number: number): readonly Page[] {
-    this.#views.open(number)
-    return this.#directory.slice()
-  }
-
-  closeView(number: number): void {
-    this.#views.close(number)
-  }
-
   // ---------------------------------------------------------------- inside
 
   #pageOf(hash: number): Page {
@@ -216,17 +204,9 @@ export class HashIndex {
     return this.#directory[(hash >>> 1) >>> (31 - this.#depth)] as Page
   }
 
-  /** Returns the page of `hash` for writing, after copying it if a view can read it. */
-  #ownPageOf(hash: number): Page {
-    const page = this.#pageOf(hash)
-    if (!this.#views.mayRead(page.afterView)) return page
-    const { count, depth } = page
-    const slots = this.#takeSlots(page.slots.length)
-    slots.set(page.slots)
-    const own = { slots, count, depth, afterView: this.#views.last }
-    this.#replace(hash, depth, own)
-    this.#release(page)
-    return own
+  /** Every page, once. */
+  #pages(): Page[] {
+    return this.#directory.filter((page, at, pages) => at === 0 || page !== pages[at - 1])
   }
 
   /** The offset of the slot that holds `key`, or of the empty slot where it would be inserted. */
@@ -319,39 +299,19 @@ export class HashIndex {
   #createPage(slotCount: number, depth: number): Page {
     const slots = this.#takeSlots(2 * slotCount)
     slots.fill(0)
-    return { slots, count: 0, depth, afterView: this.#views.last }
+    return { slots, count: 0, depth }
   }
 
   /** Allocates memory for a page; it may not be zeroed. */
   #takeSlots(length: number): Uint32Array {
-    if (length !== FRAME_LENGTH) {
-      this.#otherBytes += length * Uint32Array.BYTES_PER_ELEMENT
-      return new Uint32Array(length)
-    }
-    if (!this.#frames.hasUnused) this.#freeSome()
-    return this.#frames.take()
+    if (length === POOLED_LENGTH) return this.#slabs.take()
+    this.#otherBytes += length * Uint32Array.BYTES_PER_ELEMENT
+    return new Uint32Array(length)
   }
 
-  /** Frees a page, unless a view pins it. */
-  #release(page: Page): void {
-    if (!this.#views.pin(page)) this.#free(page)
-  }
-
-  #free({ slots }: Page): void {
-    if (slots.length === FRAME_LENGTH) this.#frames.release(slots)
+  #release({ slots }: Page): void {
+    if (slots.length === POOLED_LENGTH) this.#slabs.release(slots)
     else this.#otherBytes -= slots.byteLength
-  }
-
-  /** Frees some pages. A page that is repeated in a cleared directory is freed once. */
-  #freeSome(): void {
-    for (let left = FREE_COUNT; left > 0; left--) {
-      const list = this.#unneeded.at(-1)
-      if (!list) return
-      const memory = list.pop()
-      if (!memory) this.#unneeded.pop()
-      else if ('pages' in memory) this.#unneeded.push(memory.pages)
-      else if (memory !== list.at(-1)) this.#free(memory)
-    }
   }
 
   /** Stores `page` in all directory entries that share the first `depth` bits of `hash`. */
@@ -363,7 +323,7 @@ export class HashIndex {
   }
 
   #sweepPage(hash: number, first: number, last: number, isGone: Visitor<boolean>): void {
-    let page = this.#pageOf(hash)
+    const page = this.#pageOf(hash)
     for (let slot = 0; slot < page.slots.length; ) {
       const each = page.slots[slot] as number
       const location = page.slots[slot + 1] as number
@@ -372,24 +332,9 @@ export class HashIndex {
         continue
       }
       // Another key may shift into this slot, so check the slot again.
-      page = this.#ownPageOf(hash)
       removeSlot(page, slot)
     }
     this.#maybeShrink(page, hash)
-  }
-}
-
-/** All locations in these pages, skipping consecutive repeats of a page. */
-export function* locationsIn(pages: readonly Page[]): Generator<number> {
-  let last: Page | undefined
-  for (const page of pages) {
-    if (page === last) continue
-    last = page
-    const { slots } = page
-    for (let at = 1; at < slots.length; at += 2) {
-      const location = slots[at] as number
-      if (location !== 0) yield location
-    }
   }
 }
 

@@ -8,31 +8,26 @@
 import { type EvictionLists, isEvicting } from '../../protocol/cluster/eviction-settings.ts'
 import { ALL_HASHES, HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { Victim } from '../../protocol/commands/removal-lines.ts'
-import {
-  Arena,
-  FoundItem,
-  type Item,
-  isLarge,
-  type Records,
-  recordBytes,
-  type StoredFields,
-  type StoredItem,
-} from './arena.ts'
+import { Arena } from './arena.ts'
 import { Evictable } from './evictable.ts'
 import { isExpired } from './expiry.ts'
 import { BUCKETS, bucketOf, ExpiryBounds, rangeOfBucket } from './expiry-bounds.ts'
-import { HashIndex, locationsIn, type Page } from './hash-index.ts'
+import { HashIndex } from './hash-index.ts'
+import { FoundItem, type Item, isLarge, type StoredFields, type StoredItem } from './item.ts'
 import { ItemKey } from './item-key.ts'
+import type { ItemsView } from './items-view.ts'
+import { recordBytes } from './records.ts'
 
+export { SMALL_BYTES_MAX } from './arena.ts'
 export {
   type FoundItem,
   type Item,
-  SMALL_BYTES_MAX,
   STALE,
   type StoredFields,
   type StoredItem,
   WON,
-} from './arena.ts'
+} from './item.ts'
+export type { ItemsView } from './items-view.ts'
 
 export type KeyedItem = readonly [key: string, item: Item]
 
@@ -41,6 +36,15 @@ export interface SampledItem {
   readonly valueBytes: number
   /** Whether it may not be evicted. */
   readonly isKept: boolean
+}
+
+export interface ItemMemory {
+  /** Live records, the index and the eviction ranking. */
+  readonly itemBytes: number
+  /** Dead records and unused space. */
+  readonly deadBytes: number
+  /** Replaced and removed items that a snapshot has not written yet. */
+  readonly retainedBytes: number
 }
 
 /** The position of a key in a buffer. */
@@ -107,7 +111,6 @@ export class ItemStore {
   readonly #found = new FoundItem()
   /** The locations of the keys that are looked up together. */
   readonly #locations = new Uint32Array(PREFETCH_MAX)
-  #viewCount = 0
   #count = 0
   #expiringCount = 0
   #bytes = 0
@@ -123,7 +126,7 @@ export class ItemStore {
     return this.#expiringCount > 0
   }
 
-  /** The sum of `itemBytes` over all items. Actual memory use is up to 50% higher. */
+  /** The sum of `itemBytes` over all items. */
   get bytes(): number {
     return this.#bytes
   }
@@ -142,12 +145,23 @@ export class ItemStore {
 
   /** The part of `bytes` that counts toward `SMALL_BYTES_MAX`. */
   get smallBytes(): number {
-    return this.#bytes - this.#arena.largeBytes
+    return this.#bytes - this.#arena.longBytes
   }
 
-  /** All memory held for records and the index, for tests and measurements. */
+  /** All memory held for records and the index, in use or not. */
   get heldBytes(): number {
     return this.#arena.heldBytes + this.#index.heldBytes
+  }
+
+  get memory(): ItemMemory {
+    const recordsBytes = this.#bytes - this.#count * INDEX_BYTES
+    const rankingBytes = this.#evictable?.policy.heldBytes ?? 0
+    const retainedBytes = this.#arena.view?.retainedBytes ?? 0
+    return {
+      itemBytes: recordsBytes + this.#index.heldBytes + rankingBytes,
+      deadBytes: this.#arena.heldBytes - recordsBytes - retainedBytes,
+      retainedBytes,
+    }
   }
 
   /**
@@ -235,7 +249,7 @@ export class ItemStore {
     return this.#delete()
   }
 
-  /** Removes all items. Their memory is reused or freed during subsequent changes. */
+  /** Removes all items. Their memory is reused, or freed by `shrink`. */
   clear(): void {
     this.observer?.cleared()
     this.#index.clear()
@@ -408,14 +422,26 @@ export class ItemStore {
       .map((location) => this.#arena.key(location))
   }
 
-  /** Opens a point-in-time view of all items, in no particular order. It must be closed. */
+  /** Opens a point-in-time view of all items, in no particular order. Only one can be open. */
   view(): ItemsView {
-    const number = ++this.#viewCount
-    const pages = this.#index.openView(number)
-    return new ItemsView(this.#count, pages, this.#arena.openView(number), () => {
-      this.#index.closeView(number)
-      this.#arena.closeView(number)
-    })
+    return this.#arena.openView(this.#count)
+  }
+
+  /**
+   * Takes one step in returning unused memory to the operating system, which writes alone would not.
+   * @returns whether there is more to do at once.
+   */
+  shrink(nowMs: number): boolean {
+    return this.#arena.shrink(nowMs, this.#index) || this.#index.shrink(nowMs)
+  }
+
+  /** The memory that only the garbage collector can free. */
+  get garbageBytes(): number {
+    return this.#arena.garbageBytes
+  }
+
+  garbageCollected(): void {
+    this.#arena.garbageBytes = 0
   }
 
   #set(fields: StoredFields, value: Buffer, start: number, end: number): void {
@@ -515,42 +541,5 @@ export class ItemStore {
     this.#count--
     this.#bytes -= size + INDEX_BYTES
     return size
-  }
-}
-
-/** A point-in-time view of all items. It pins their memory until it is closed. */
-export class ItemsView implements Iterable<FoundItem> {
-  readonly count: number
-  #pages: readonly Page[]
-  #records: Records | null
-  readonly #onClose: () => void
-
-  constructor(count: number, pages: readonly Page[], records: Records, onClose: () => void) {
-    this.count = count
-    this.#pages = pages
-    this.#records = records
-    this.#onClose = onClose
-  }
-
-  /** Yields one reused object, so each item is valid only until the next. */
-  *[Symbol.iterator](): Generator<FoundItem> {
-    const found = new FoundItem()
-    for (const location of locationsIn(this.#pages)) {
-      this.#open().find(location, found)
-      yield found
-    }
-    this.#open()
-  }
-
-  #open(): Records {
-    if (!this.#records) throw new Error('this view of the items is closed')
-    return this.#records
-  }
-
-  close(): void {
-    if (!this.#records) return
-    this.#records = null
-    this.#pages = []
-    this.#onClose()
   }
 }

@@ -33,8 +33,8 @@ import {
 import { writeNumber } from '../../protocol/digits.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
-import { type FoundItem, type Item, MARKS_MAX } from './arena.ts'
 import { copyBytes, viewOf } from './copier.ts'
+import { type FoundItem, type Item, MARKS_MAX } from './item.ts'
 import type { Flushes } from './state-machine.ts'
 
 const NAME = 'keystore'

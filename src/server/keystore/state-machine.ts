@@ -53,7 +53,6 @@ import { hashOfBytes } from '../../protocol/key-hash.ts'
 import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
 import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
-import { type FoundItem, type Item, PINNED, STALE, type StoredItem } from './arena.ts'
 import { addDelta, mayBeNumber, parseNumber } from './arithmetic.ts'
 import {
   atTime,
@@ -66,6 +65,7 @@ import {
 import { type GetResult, getItem } from './changing-get.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 import { BUCKETS } from './expiry-bounds.ts'
+import { type FoundItem, type Item, PINNED, STALE, type StoredItem } from './item.ts'
 import { ItemStore, PREFETCH_MAX, SLICES } from './item-store.ts'
 import { type Outcome, Sessions } from './sessions.ts'
 

@@ -9,6 +9,8 @@
  * stray reader finds no valid record.
  */
 
+import { free } from '../../protocol/mapped-memory.ts'
+
 export const BUFFER_BYTES = 256 * 1024
 /**
  * Limits on the free and full buffers tracked; the excess is left to the garbage collector. Full
@@ -37,6 +39,11 @@ export class LogMemory {
     this.bytes = Buffer.allocUnsafeSlow(bufferBytes)
   }
 
+  get heldBytes(): number {
+    const buffers = [this.bytes, ...this.#spare, ...this.#full.map(({ bytes }) => bytes)]
+    return buffers.reduce((sum, { length }) => sum + length, 0)
+  }
+
   /** Ensures that `length` bytes are free after `used`, switching buffers if necessary. */
   reserve(length: number): void {
     if (this.used + length <= this.bytes.length) return
@@ -60,6 +67,7 @@ export class LogMemory {
       this.#full.shift()
       const isSpare = bytes.length === this.#bufferBytes && this.#spare.length < SPARE_MAX
       if (isSpare) this.#spare.push(bytes.fill(0))
+      else free(bytes.buffer as ArrayBuffer)
     }
   }
 }

@@ -130,6 +130,7 @@ export class LogStore {
   #size = 0
   #queue: LogEntry[] = []
   #isWriting = false
+  #isPaused = false
   /** The last durable entry, and whether a seal covers it. */
   #last: EntryId = NO_ENTRY
   #isSealed = true
@@ -183,7 +184,14 @@ export class LogStore {
   /** Queues entries to be made durable. */
   append(entries: readonly LogEntry[]): void {
     for (const entry of entries) this.#queue.push(entry)
-    if (!this.#isWriting && !this.#failure) void this.#writeQueue()
+    this.#writeIfReady()
+  }
+
+  /** While the log is paused, it begins no write of queued entries. */
+  setPaused(isPaused: boolean): void {
+    if (isPaused === this.#isPaused) return
+    this.#isPaused = isPaused
+    this.#writeIfReady()
   }
 
   /**
@@ -325,10 +333,15 @@ export class LogStore {
 
   // ---------------------------------------------------------------- writing
 
+  #writeIfReady(): void {
+    if (this.#isWriting || this.#isPaused || this.#failure) return
+    if (this.#queue.length > 0) void this.#writeQueue()
+  }
+
   async #writeQueue(): Promise<void> {
     this.#isWriting = true
     // Yield to waiting operations after each batch.
-    await this.#writeBatches(() => this.#onIdle.length === 0)
+    await this.#writeBatches(() => this.#onIdle.length === 0 && !this.#isPaused)
     this.#becomeIdle()
     this.#sealSoon()
   }
@@ -363,7 +376,7 @@ export class LogStore {
     this.#isWriting = false
     const next = this.#onIdle.shift()
     if (next) next()
-    else if (this.#queue.length > 0 && !this.#failure) void this.#writeQueue()
+    else this.#writeIfReady()
   }
 
   /** Acquires the write lock; `#becomeIdle` releases it. */

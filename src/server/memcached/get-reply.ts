@@ -3,7 +3,7 @@
  * long values stay separate fragments.
  */
 import { Loan } from '../../protocol/buffer-pool.ts'
-import { type Item, isLarge } from '../keystore/arena.ts'
+import { type Item, isLarge } from '../keystore/item.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
 import type { Fragment, ReplyBuffer } from './reply-buffer.ts'
 

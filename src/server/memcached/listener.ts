@@ -134,7 +134,7 @@ export class ClientListener {
   }
 
   /** Approximate memory use of all clients. */
-  get #heldBytes(): number {
+  get heldBytes(): number {
     const { requests, replies } = this.#shared
     return requests.bytes + replies.bytes + this.#connections.size * CONNECTION_BYTES
   }
@@ -151,7 +151,7 @@ export class ClientListener {
         this.#stats.add('idle_kicks')
         connection.destroy()
       }
-      if (this.#garbage.check(this.#heldBytes)) io.process.freeMemory?.()
+      if (this.#garbage.check(this.heldBytes)) io.process.freeMemory?.()
       if (this.#connections.size > 0 || this.#garbage.isAny) this.#checkConnections()
     })
   }

@@ -2,7 +2,7 @@
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import { PEEK_FLAG } from '../../protocol/memcached/meta.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
-import type { FoundItem } from '../keystore/arena.ts'
+import type { FoundItem } from '../keystore/item.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
 import { keysToRead } from './deadlines.ts'

@@ -3,7 +3,7 @@
 import * as binary from '../../protocol/memcached/binary-replies.ts'
 import { type MetaRequest, metaWriteReply } from '../../protocol/memcached/meta.ts'
 import { errorLine, type ReplyError } from '../../protocol/memcached/replies.ts'
-import type { FoundItem } from '../keystore/arena.ts'
+import type { FoundItem } from '../keystore/item.ts'
 import type { WriteOutcome } from '../peers/peer-messages.ts'
 import { errorOf, replyLine, STORED_REPLY, storedReplies } from '../service/outcome-lines.ts'
 import { isShort, stableValue, Values } from './get-reply.ts'

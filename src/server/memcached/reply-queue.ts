@@ -1,6 +1,6 @@
 /** A connection's requests in flight. Writes their replies in request order. */
 import type { Stream } from '../../io/io.ts'
-import type { FoundItem } from '../keystore/arena.ts'
+import type { FoundItem } from '../keystore/item.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { Stats } from '../service/stats.ts'
 import type { FlushQueue } from './flush-queue.ts'

@@ -18,7 +18,7 @@ import {
   type Usage,
 } from '../../protocol/memcached/meta.ts'
 import { WOULD_CHANGE } from '../../protocol/memcached/replies.ts'
-import { PINNED, type StoredItem } from '../keystore/arena.ts'
+import { PINNED, type StoredItem } from '../keystore/item.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'

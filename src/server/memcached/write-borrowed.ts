@@ -1,5 +1,5 @@
 import type { Stream } from '../../io/io.ts'
-import { isLarge } from '../keystore/arena.ts'
+import { isLarge } from '../keystore/item.ts'
 
 /**
  * Writes chunks whose memory may be reused as soon as the call returns: the arena, a pooled buffer

@@ -114,7 +114,7 @@ const JOIN_MS = 10
 /** A leader ticks with each heartbeat, so after this long without a tick it was paused. */
 const TICK_OVERDUE_MS = 250
 /** Maximum size of the entries cached in memory for lagging followers. */
-const TAIL_BYTES_MAX = 64 * 1024 * 1024
+const TAIL_BYTES_MAX = 8 * 1024 * 1024
 
 export interface RaftOptions<E extends Entry> {
   readonly id: ServerId

@@ -1,5 +1,6 @@
 /** A read-only view of a replica, for status reports and metrics. */
 import type { Durations } from '../../io/durations.ts'
+import { pooledBytes } from '../../protocol/buffer-pool.ts'
 import { type BackupStatus, backupStatusOf } from '../../protocol/cluster/backup-record.ts'
 import type { Report, ReshardingPlan } from '../../protocol/cluster/balancer.ts'
 import { noted } from '../../protocol/cluster/conditions.ts'
@@ -11,6 +12,11 @@ import { LeaderHistory } from '../members/leader-history.ts'
 import { lostServerStatuses } from '../members/losses.ts'
 import { SILENT_MS } from '../members/membership.ts'
 import type { Parts } from './parts.ts'
+
+/** The parts of the process's resident memory, in bytes. The names appear in `stats` and metrics. */
+export type MemoryUse = Readonly<
+  Record<'items' | 'dead' | 'snapshot' | 'buffers' | 'other', number>
+>
 
 export class ReplicaInfo {
   readonly leaderHistory = new LeaderHistory()
@@ -48,6 +54,15 @@ export class ReplicaInfo {
 
   get logSyncTimes(): Durations {
     return this.#parts.store.syncTimes
+  }
+
+  memoryUse(clientBytes: number): MemoryUse {
+    const { machine, logMemory, options } = this.#parts
+    const { itemBytes: items, deadBytes: dead, retainedBytes: snapshot } = machine.items.memory
+    const buffers = clientBytes + logMemory.heldBytes + pooledBytes()
+    const residentBytes = options.io.process.residentBytes?.() ?? 0
+    const other = Math.max(0, residentBytes - items - dead - snapshot - buffers)
+    return { items, dead, snapshot, buffers, other }
   }
 
   get diskFacts(): DiskFacts {

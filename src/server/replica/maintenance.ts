@@ -1,3 +1,4 @@
+import { MemoryReturn } from './memory-return.ts'
 import type { Parts } from './parts.ts'
 
 /** How often a leader checks whether the members should change. */
@@ -11,6 +12,7 @@ const CONDITION_MS = 1_000
 
 export class Maintenance {
   readonly #parts: Parts
+  readonly #memoryReturn: MemoryReturn
   #membershipAtMs = 0
   #timeEntryAtMs = 0
   #clocksAtMs = 0
@@ -18,12 +20,14 @@ export class Maintenance {
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.#memoryReturn = new MemoryReturn(parts)
   }
 
   /** @param writtenIndex The last entry that was passed to the log. */
   runDue(nowMs: number, writtenIndex: number): void {
     const { raft, machine, conditions, catchingUp, logDistance, members } = this.#parts
     conditions.watch(nowMs, writtenIndex)
+    this.#memoryReturn.runDue(nowMs)
     if (nowMs >= this.#clocksAtMs) {
       this.checkClocks(nowMs)
       this.#reclaimSpace()

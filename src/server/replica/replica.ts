@@ -648,6 +648,7 @@ export class Replica {
     this.#parts.store.commitIndex = this.machine.appliedIndex
     this.#lag.applied(this.machine.appliedIndex, this.#nowMs)
     this.#forwarder.addValues()
+    this.keystore.paceLog()
     this.keystore.beginIfDue()
   }
 

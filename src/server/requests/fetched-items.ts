@@ -1,5 +1,5 @@
 /** Items that another server has sent for one read. */
-import { FoundItem, type StoredItem } from '../keystore/arena.ts'
+import { FoundItem, type StoredItem } from '../keystore/item.ts'
 import type { SentItem } from '../peers/peer-messages.ts'
 import type { Items } from './read-view.ts'
 

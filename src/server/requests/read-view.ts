@@ -2,7 +2,7 @@
  * The only way for a client's read to reach an item. A view has no items for a key that it cannot
  * answer correctly, so such a key is never mistaken for a miss.
  */
-import type { FoundItem, StoredItem } from '../keystore/arena.ts'
+import type { FoundItem, StoredItem } from '../keystore/item.ts'
 
 export interface Items {
   /** @param nowS If given, the item counts as read at this time. */

@@ -31,10 +31,11 @@ import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
-import type { Item } from '../keystore/arena.ts'
+import type { Item } from '../keystore/item.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
+import type { MemoryUse } from '../replica/info.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
@@ -90,6 +91,8 @@ export interface ClientGatewayOptions {
   readonly balancersNow: () => BalancersNow
   readonly whyNoReplica: () => string
   readonly connectionCount: () => number
+  /** The memory that the clients' connections hold. */
+  readonly clientBytes: () => number
   readonly connections: (nowMs: number) => Iterable<ConnectionFacts>
 }
 
@@ -488,6 +491,11 @@ export class ClientGateway implements ClientStore {
     return this.#options.users ?? null
   }
 
+  /** Undefined until this server belongs to a cluster. */
+  get memoryUse(): MemoryUse | undefined {
+    return this.replica?.info.memoryUse(this.#options.clientBytes())
+  }
+
   #facts(prefix: string): ServerFacts {
     const { io, client, socket, connectionsMax, idleTimeoutMs } = this.#options
     const nowMs = io.clock.monotonicMs()
@@ -509,6 +517,8 @@ export class ClientGateway implements ClientStore {
       logSyncCount: this.replica?.info.logSyncCount ?? 0,
       disk: this.replica?.info.diskFacts ?? null,
       memoryLimitBytes: this.memoryLimitBytes,
+      memory: this.memoryUse,
+      isViewOpen: this.replica?.keystore.isViewOpen,
       settings: { ...settingsOf(this.replica?.raft.config ?? {}), itemSizeMax: this.itemSizeMax },
       eviction: this.replica?.raft.config.eviction,
       connectionsMax,

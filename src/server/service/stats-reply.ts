@@ -3,7 +3,7 @@
  *
  * Names and formats are memcached's, for compatibility with its tools and libraries. LRU
  * statistics are omitted, or 0 where tools sum them. Statistics that memcached lacks come last:
- * those that `store status` shows (version, load balancers, disk) and `log_syncs`.
+ * those that `store status` shows (version, load balancers, disk), `log_syncs` and the memory.
  *
  * Source: memcached's doc/protocol.txt and the replies of 1.6.45.
  */
@@ -20,6 +20,7 @@ import { bytesOf } from '../../protocol/latin1.ts'
 import { DUMPS, PROTOCOL_VERSION } from '../../protocol/memcached/requests.ts'
 import type { Removals } from '../keystore/item-store.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
+import type { MemoryUse } from '../replica/info.ts'
 import type { PartsOfReply } from './client-store.ts'
 import { CLASS, cachedumpReply, dumpReply, type ItemLists } from './dump-reply.ts'
 import type { Stats } from './stats.ts'
@@ -49,6 +50,10 @@ export interface ServerFacts extends ItemLists {
   readonly disk: DiskFacts | null
   /** Infinity if there is no limit. */
   readonly memoryLimitBytes: number
+  /** Absent before the server belongs to a cluster, as is `isViewOpen`. */
+  readonly memory?: MemoryUse | undefined
+  /** Whether a snapshot is being written from memory. */
+  readonly isViewOpen?: boolean | undefined
   readonly settings: SettingValues
   readonly eviction?: EvictionLists | undefined
   readonly connectionsMax: number
@@ -218,7 +223,14 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
       : ([['unmatched_keep_prefixes', statOfList(unmatchedKeep)]] as const)),
     ['log_syncs', facts.logSyncCount],
     ...disk(facts.disk),
+    ...memory(facts),
   ]
+}
+
+function memory({ memory, isViewOpen }: ServerFacts): Line[] {
+  if (!memory) return []
+  const parts = Object.entries(memory).map(([part, bytes]): Line => [`memory_${part}`, bytes])
+  return [...parts, ['snapshot_in_progress', Number(isViewOpen)]]
 }
 
 function disk(facts: DiskFacts | null): Line[] {

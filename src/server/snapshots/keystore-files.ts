@@ -4,12 +4,16 @@
  * Each file is written in the background and replaces the previous one. The next file is due when
  * the log has grown by a random share of the last file's size, or of a minimum for small stores.
  * Files are also written on request and to repair corruption.
+ *
+ * Items that are replaced before the file has them stay in memory. If writes outrun the file, the log
+ * pauses until the file has caught up, which slows the writes down as a slow disk would.
  */
 import { type Io, isOutOfSpace } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
 import { APART_MS } from '../../protocol/commands/absolute-times.ts'
 import { NO_CACHE_STATE } from '../keystore/cache-state.ts'
+import type { ItemsView } from '../keystore/items-view.ts'
 import { formatFor, type KeystoreHeader, writeKeystore } from '../keystore/keystore-file.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
@@ -26,6 +30,10 @@ const LOW_DISK_SPACE = 'this server is running out of disk space'
  * would otherwise write more to its files than to its log.
  */
 const GROWTH_SEGMENTS = { min: 1, max: 8 } as const
+
+/** The memory that a file may retain: a share of the items, plus a constant. */
+const RETAINED_SHARE = 1 / 8
+const RETAINED_BYTES = 4 * 1024 * 1024
 
 export interface KeystoreFilesOptions {
   readonly io: Io
@@ -66,6 +74,8 @@ export class KeystoreFiles {
   #coveredBytes = 0
   readonly #abandoned = new AbortController()
   #inFlight: Promise<void> | null = null
+  /** The view that is being written, and the size of its items. */
+  #open: { readonly view: ItemsView; readonly itemBytes: number } | null = null
   /** Whether the log retains entries only for other servers. */
   #isLogRetained = false
 
@@ -91,6 +101,23 @@ export class KeystoreFiles {
   /** The size of the log since the newest complete file. */
   get logBytes(): number {
     return this.#coveredBytes + this.grownBytes
+  }
+
+  /** Whether a file is being written from memory. */
+  get isViewOpen(): boolean {
+    return this.#open !== null
+  }
+
+  /** Pauses or resumes the log. Call after applying entries. */
+  paceLog(): void {
+    const { store, machine, segmentBytes } = this.#options
+    if (!this.#open) return store.setPaused(false)
+    const { view, itemBytes } = this.#open
+    // Items that were removed and not replaced have not made the process grow.
+    const grownBytes = view.retainedBytes - Math.max(0, itemBytes - machine().items.bytes)
+    // With the short segments of tests, small stores pause too.
+    const baseBytes = Math.min(RETAINED_BYTES, segmentBytes / 4)
+    store.setPaused(grownBytes > RETAINED_SHARE * itemBytes + baseBytes)
   }
 
   /** Retries compaction if entries were retained for other servers. */
@@ -266,15 +293,18 @@ export class KeystoreFiles {
       cache: machine.cache === NO_CACHE_STATE ? undefined : machine.cache,
       config,
     }
-    const view = machine.items.view()
     const sessions = machine.sessions.encoded()
+    const view = machine.items.view()
+    view.onProgress = () => this.paceLog()
+    this.#open = { view, itemBytes: machine.items.bytes }
     this.#coveredBytes = this.grownBytes
     this.grownBytes = 0
     this.#share = drawShare(io)
     const { signal } = this.#abandoned
-    this.bytes = await writeKeystore(to, directory, header, view, sessions, signal).finally(() =>
-      view.close(),
-    )
+    this.bytes = await writeKeystore(to, directory, header, view, sessions, signal).finally(() => {
+      this.#open = null
+      view.close()
+    })
     this.#index = index
     this.#count++
     disk.isSnapshotPending = false

@@ -20,7 +20,7 @@ import {
   rangeWords,
   WINDOW_BYTES,
 } from '../../protocol/memcached/follow.ts'
-import type { Item } from '../keystore/arena.ts'
+import type { Item } from '../keystore/item.ts'
 import type { ItemsPart } from '../keystore/state-machine.ts'
 import type { Topic } from './topics.ts'
 

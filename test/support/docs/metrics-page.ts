@@ -8,7 +8,7 @@ import { type ParsedMetric, parseMetrics } from '../http/parse-metrics.ts'
 import { GENERATED, table } from './markdown.ts'
 
 /** Labels with a short, fixed list of values, which the page spells out. */
-const ENUMERATED = ['reason', 'severity', 'command', 'status']
+const ENUMERATED = ['reason', 'severity', 'command', 'status', 'part']
 
 export async function metricsPage(): Promise<string> {
   const { server, balancer } = await scrape()
@@ -60,8 +60,9 @@ async function scrape(): Promise<{ server: string; balancer: string }> {
   await cluster.ask(`set ${keyOf(0, 'k')} 0 0 1\r\nv\r\n`)
   const gateway = cluster.leaderOf(0)?.server?.gateway
   if (!gateway) throw new Error('shard 0 has no leader')
-  const { transport, replica } = gateway
-  const source = { transport, replica, version: '0', statsReply: gateway.statsReply.bind(gateway) }
+  const { transport, replica, memoryUse } = gateway
+  const statsReply = gateway.statsReply.bind(gateway)
+  const source = { transport, replica, memoryUse, version: '0', statsReply }
   const shards = [{ shard: 0, leader: null }]
   return {
     server: metricsText(source, new Map([[200, 1]])) + problemMetricsText([]),

@@ -10,7 +10,7 @@ import { parseCas } from '../../../protocol/cas-unique.ts'
 import { HASHES, type HashRange } from '../../../protocol/cluster/hash-ranges.ts'
 import { rangesOf } from '../../../protocol/cluster/shard-map.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
-import type { StoredItem } from '../../keystore/arena.ts'
+import type { StoredItem } from '../../keystore/item.ts'
 import {
   LISTED_MAX,
   type List,

@@ -16,7 +16,7 @@ import { seededRandom } from '../../../support/random.ts'
 import { keyedItems } from '../../../support/server/keystore/found-items.ts'
 
 const MIB = 1024 * 1024
-const LARGE = Buffer.alloc(65_537, 'v')
+const LARGE = Buffer.alloc(131_073, 'v')
 
 const NEW = { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, isFetched: false, accessedS: 0 }
 
@@ -40,6 +40,11 @@ function line(key: string, { flags, expiresAtMs, casUnique, marks, value }: Item
 
 function contentsOf(items: Iterable<readonly [string, Item]>): string[] {
   return [...items].map(([key, each]) => line(key, each)).sort()
+}
+
+/** Lets an idle store return its memory, as a server does within a minute. */
+function shrink(store: ItemStore): void {
+  for (let nowMs = 0; nowMs < 60_000; ) if (!store.shrink(nowMs)) nowMs += 250
 }
 
 /** Sets so many keys: prefix0, prefix1, ... */
@@ -136,7 +141,7 @@ describe('items', () => {
 
   test('a large value is not copied if only its expiry changes, and is copied otherwise', () => {
     const store = new ItemStore()
-    const given = Buffer.alloc(100_000, 'x')
+    const given = Buffer.alloc(200_000, 'x')
     store.set('large', item(given))
     const kept = store.look('large') as StoredItem
     expect(kept.value).not.toBe(given)
@@ -193,7 +198,7 @@ describe('items', () => {
 
   test('an item can be set again from its own peeked value', () => {
     const store = new ItemStore()
-    for (const length of [10, 100, 1_000, 65_536]) {
+    for (const length of [10, 100, 1_000, 131_072]) {
       const value = Buffer.alloc(length, 'some value')
       store.set('k', item(value))
       store.set('k', { ...(store.look('k') as StoredItem), flags: 9 })
@@ -252,6 +257,7 @@ describe.each([
     store.get('k', 107)
     const wanted = { flags: 0, expiresAtMs: 0, casUnique: 7, marks: WON, value }
     expect([...keyedItems(before)]).toEqual([['k', wanted]])
+    before.close()
     expect([...keyedItems(store.view())]).toEqual([['k', wanted]])
     expect([...store]).toEqual([['k', wanted]])
   })
@@ -269,7 +275,7 @@ describe('against a Map', () => {
   const size = fc.oneof(
     { weight: 8, arbitrary: fc.nat(200) },
     { weight: 2, arbitrary: fc.nat(5_000) },
-    { weight: 1, arbitrary: fc.constantFrom(65_536, 65_537, 200_000) },
+    { weight: 1, arbitrary: fc.constantFrom(100_000, 131_072, 131_073, 200_000) },
   )
   const keys = fc.record({ first: fc.nat(6_000), count: fc.integer({ min: 1, max: 2_500 }) })
   const action = fc.oneof(
@@ -282,7 +288,7 @@ describe('against a Map', () => {
     fc.record({ kind: fc.constant('close' as const) }),
   )
 
-  test('random operations match, and open views never change', () => {
+  test('random operations match, and the open view never changes', () => {
     const property = fc.property(fc.array(action, { maxLength: 25 }), (actions) => {
       const store = new ItemStore()
       const model = new Map<string, Item>()
@@ -319,7 +325,7 @@ describe('against a Map', () => {
           store.clear()
           model.clear()
         } else if (action.kind === 'view') {
-          views.push({ view: store.view(), contents: contentsOf(model) })
+          if (views.length === 0) views.push({ view: store.view(), contents: contentsOf(model) })
         } else {
           const closed = views.shift()
           if (closed) expect(contentsOf(keyedItems(closed.view))).toEqual(closed.contents)
@@ -386,7 +392,7 @@ describe('memory', () => {
     fill(store, 50_000, VALUE)
     for (let at = 0; at < 500_000; at++) {
       store.set(`k${Math.floor(random() * 50_000)}`, item(lengthened(VALUE, at)))
-      if (at % 1000 === 0) expect(store.heldBytes).toBeLessThan(1.5 * store.bytes + 12 * MIB)
+      if (at % 1000 === 0) expect(store.heldBytes).toBeLessThan(1.25 * store.bytes + 12 * MIB)
     }
     expect(store.count).toBe(50_000)
     for (let at = 0; at < 50_000; at++) {
@@ -394,7 +400,7 @@ describe('memory', () => {
     }
   })
 
-  test.each([0, 40, 1000, 60_000, 300_000])(
+  test.each([0, 40, 1000, 60_000, 100_000, 300_000])(
     'values of %d bytes, written again at random',
     (length) => {
       const store = new ItemStore()
@@ -404,84 +410,90 @@ describe('memory', () => {
       fill(store, count, value)
       for (let at = 0; at < 3 * count; at++) {
         store.set(`k${Math.floor(random() * count)}`, item(lengthened(value, at)))
-        if (at % 100 === 0) expect(store.heldBytes).toBeLessThan(1.6 * store.bytes + 16 * MIB)
+        if (at % 100 === 0) expect(store.heldBytes).toBeLessThan(1.25 * store.bytes + 12 * MIB)
       }
       expect(store.count).toBe(count)
     },
   )
 
-  test('of deleted items is reused, or released during later changes', () => {
+  test('of deleted items is returned by an idle store, and the others stay intact', () => {
     const store = new ItemStore()
-    fill(store, 300_000, VALUE)
+    fill(store, 400_000, VALUE)
     const full = store.heldBytes
-    for (let at = 0; at < 300_000; at++) if (at % 10 !== 0) store.delete(`k${at}`)
-    for (let at = 0; at < 100_000; at++) store.set('k0', item(VALUE))
-    expect(store.heldBytes).toBeLessThan(full / 2)
-    expect(store.count).toBe(30_000)
-    fill(store, 300_000, VALUE)
-    expect(store.heldBytes).toBeLessThan(1.5 * full)
+    // Each slab keeps some items, and the index keeps some of its full-size pages.
+    const isKept = (key: string) => hashOf(key) < 2 ** 32 / 20
+    const kept = contentsOf([...store].filter(([key]) => isKept(key)))
+    for (let at = 0; at < 400_000; at++) if (!isKept(`k${at}`)) store.delete(`k${at}`)
+    shrink(store)
+    expect(store.heldBytes).toBeLessThan(full / 5)
+    expect(contentsOf(store)).toEqual(kept)
+    expect([...store].filter(([key]) => !store.look(key))).toEqual([])
+    fill(store, 400_000, VALUE)
+    expect(store.heldBytes).toBeLessThan(1.2 * full)
   })
 
-  test('for writes during a snapshot is not kept by a large store', () => {
+  test('that is unused only briefly is kept', () => {
     const store = new ItemStore()
-    const value = Buffer.alloc(65_536)
-    fill(store, 2_000, value)
-    const view = store.view()
-    fill(store, 2_000, value)
-    view.close()
-    fill(store, 900, value)
-    expect(store.heldBytes).toBeLessThan(1.5 * store.bytes + 24 * MIB)
-  })
-
-  test('for writes during a snapshot is kept for the next one, but not forever', () => {
-    const store = new ItemStore()
-    const random = seededRandom(3)
-    const value = Buffer.alloc(65_536)
-    let freedBytes = 0
-    const write = (count: number) => {
-      for (let at = 0; at < count; at++) {
-        const before = store.heldBytes
-        store.set(`k${Math.floor(random() * 400)}`, item(value))
-        freedBytes += Math.max(0, before - store.heldBytes)
-      }
-    }
-    fill(store, 400, value)
-    for (let snapshot = 0; snapshot < 10; snapshot++) {
-      const view = store.view()
-      write(100)
-      view.close()
-      write(200)
-    }
-    expect(freedBytes).toBeLessThan(20 * MIB)
+    fill(store, 1_000, Buffer.alloc(60_000))
+    store.clear()
     const { heldBytes } = store
-    write(800)
-    expect(store.heldBytes).toBeLessThan(heldBytes)
+    for (const nowMs of [0, 2_000, 4_000]) expect(store.shrink(nowMs)).toBe(false)
+    expect(store.heldBytes).toBe(heldBytes)
   })
 
-  longTest('with open views is limited to the views plus the current items', () => {
+  test.each([100, 60_000, 300_000])(
+    'that a view has read is reused while the view is open, with values of %d bytes',
+    (length) => {
+      const store = new ItemStore()
+      const count = Math.ceil((40 * MIB) / (length + 60))
+      fill(store, count, Buffer.alloc(length, 'a'))
+      const view = store.view()
+      const newer = item(Buffer.alloc(length, 'b'))
+      let [readCount, oldCount, mostBytes] = [0, 0, 0]
+      // The items are replaced as fast as the view is read, from the last to the first.
+      for (const { bytes, valueStart } of view) {
+        if (bytes[valueStart] === 'a'.charCodeAt(0)) oldCount++
+        store.set(`k${count - ++readCount}`, newer)
+        mostBytes = Math.max(mostBytes, store.heldBytes)
+      }
+      expect([readCount, oldCount, view.retainedBytes]).toEqual([count, count, 0])
+      expect(mostBytes).toBeLessThan(store.bytes + 16 * MIB)
+    },
+  )
+
+  test('is reported by its use', () => {
     const store = new ItemStore()
-    fill(store, 100_000, VALUE)
-    const one = store.heldBytes
-    const views = [store.view(), store.view()]
-    for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
-    expect(store.heldBytes).toBeLessThan(2 * one + 20 * MIB)
-    const later = store.view()
-    for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
-    expect(store.heldBytes).toBeGreaterThan(2.5 * one)
-    expect(store.heldBytes).toBeLessThan(3 * one + 20 * MIB)
-    later.close()
-    later.close()
-    views[0]?.close()
-    for (let round = 0; round < 3; round++) fill(store, 100_000, lengthened(VALUE, round))
-    expect(store.heldBytes).toBeLessThan(2 * one + 20 * MIB)
-    expect([...(views[1] as ItemsView)].length).toBe(100_000)
-    views[1]?.close()
-    for (let round = 0; round < 2; round++) fill(store, 100_000, VALUE)
-    expect(store.heldBytes).toBeLessThan(one + 20 * MIB)
+    fill(store, 1_000, Buffer.alloc(10_000))
+    const view = store.view()
+    fill(store, 100, Buffer.alloc(10_000))
+    const { itemBytes, deadBytes, retainedBytes } = store.memory
+    expect(itemBytes / store.bytes).toBeCloseTo(1, 2)
+    expect(retainedBytes / store.bytes).toBeCloseTo(0.1, 2)
+    expect(itemBytes + deadBytes + retainedBytes).toBe(store.heldBytes)
+    view.close()
+    expect(store.memory.retainedBytes).toBe(0)
   })
 })
 
 describe('views', () => {
+  test('only one view is open at a time, and is read once', () => {
+    const store = new ItemStore()
+    const view = store.view()
+    expect(() => store.view()).toThrow('another view of the items is open')
+    expect([...view]).toEqual([])
+    expect(() => [...view]).toThrow('this view of the items has been read')
+  })
+
+  test('an item that died during an abandoned view is not part of the next', () => {
+    const store = new ItemStore()
+    fill(store, 10, Buffer.alloc(10))
+    const abandoned = store.view()
+    store.delete('k1')
+    store.set('k2', item('longer than the old value'))
+    abandoned.close()
+    expect(contentsOf(keyedItems(store.view()))).toEqual(contentsOf(store))
+  })
+
   test('a closed view cannot be read', () => {
     const store = new ItemStore()
     fill(store, 10, Buffer.alloc(10))
@@ -519,7 +531,9 @@ describe('clearing', () => {
       store.clear()
       expect([store.count, store.bytes, store.hasExpiring]).toEqual([0, 0, false])
       expect([...store]).toEqual([])
-      expect([...store.view()]).toEqual([])
+      const view = store.view()
+      expect([...view]).toEqual([])
+      view.close()
       expect([store.get('k1'), store.get('large')]).toEqual([undefined, undefined])
       expect(store.delete('k1')).toBe(false)
       for (let slice = 0; slice < SLICES; slice++) store.sweep(slice, 1000)
@@ -528,7 +542,7 @@ describe('clearing', () => {
     expect(contentsOf(store)).toEqual([line('k1', item('again'))])
   })
 
-  test('keeps earlier views, and later views see only later items', () => {
+  test('keeps an earlier view, and later views see only later items', () => {
     const random = seededRandom(3)
     const store = new ItemStore()
     const views: { view: ItemsView; contents: string[] }[] = []
@@ -538,8 +552,8 @@ describe('clearing', () => {
       for (let at = first; at < first + count; at++) {
         store.set(`k${at}`, item(`${round} ${at}`.padEnd(300)))
       }
-      store.set('large', item(Buffer.alloc(100_000, `${round} `)))
-      if (random() < 0.6) views.push({ view: store.view(), contents: contentsOf(store) })
+      store.set('large', item(Buffer.alloc(200_000, `${round} `)))
+      if (views.length === 0) views.push({ view: store.view(), contents: contentsOf(store) })
       if (random() < 0.8) store.clear()
       if (random() < 0.4) {
         const closed = views.shift()
@@ -547,7 +561,6 @@ describe('clearing', () => {
         closed?.view.close()
       }
     }
-    expect(views.length).toBeGreaterThan(2)
     for (const { view, contents } of views) expect(contentsOf(keyedItems(view))).toEqual(contents)
   })
 
@@ -564,7 +577,7 @@ describe('clearing', () => {
       change(6000 + 300 * round)
       store.clear()
       change(30_000)
-      // A segment that is begun is as large as all before it, and pages come 64 at a time.
+      // A segment that is begun is as large as all before it.
       expect(store.heldBytes).toBeLessThan(2 * store.bytes + 1.5 * MIB)
     }
   })
@@ -580,30 +593,22 @@ describe('clearing', () => {
     }
   })
 
-  test('memory is released during later changes', () => {
+  test('memory is returned by an idle store', () => {
     const store = new ItemStore()
     fill(store, 200_000, Buffer.alloc(100))
-    const full = store.heldBytes
     store.clear()
-    for (let at = 0; at < 40_000; at++) store.set(`k${at % 10}`, item('x'))
-    expect(store.heldBytes).toBeLessThan(full / 2)
+    shrink(store)
+    expect(store.heldBytes).toBeLessThan(1_000)
   })
 
-  test('large values are released gradually as others are stored', () => {
+  test('large values become garbage', () => {
     const store = new ItemStore()
     fill(store, 200, LARGE)
-    const full = store.heldBytes
+    store.set('k1', { ...(store.look('k1') as StoredItem), expiresAtMs: 5 })
+    expect(store.garbageBytes).toBe(0)
     store.clear()
-    expect(store.heldBytes).toBeGreaterThanOrEqual(full)
-    for (let at = 0; at < 100; at++) {
-      const before = store.heldBytes
-      store.set(`k${at}`, item(LARGE))
-      expect(before - store.heldBytes).toBeLessThan(2.1 * LARGE.length)
-      expect(store.heldBytes).toBeLessThan(full + 1.1 * LARGE.length)
-    }
-    store.clear()
-    fill(store, 150_000, Buffer.alloc(100))
-    expect(store.heldBytes).toBeLessThan(1.5 * store.bytes)
+    expect(store.garbageBytes / LARGE.length).toBeCloseTo(200, 0)
+    expect(store.heldBytes).toBeLessThan(LARGE.length)
   })
 
   test('large values are released once no view holds them', () => {

@@ -1,7 +1,7 @@
 /** Converts between key-item pairs and the `FoundItem`s that views yield. */
 import { highWordOf, lowWordOf } from '../../../../src/protocol/cas-unique.ts'
-import { FoundItem, type Item } from '../../../../src/server/keystore/arena.ts'
 import { viewOf } from '../../../../src/server/keystore/copier.ts'
+import { FoundItem, type Item } from '../../../../src/server/keystore/item.ts'
 import type { Items } from '../../../../src/server/keystore/keystore-file.ts'
 
 export type KeyedItem = readonly [key: string, item: Item]

@@ -2,8 +2,8 @@
  * Checks the item store's contents and memory use against a Map, through random phases of writes,
  * deletes, expiry, clearing and views.
  *
- * The store may hold 1.5 times the size of its items and open views, plus a constant. Memory freed
- * in bulk (by `clear`, a sweep or closing a view) may be held until as much has been written.
+ * The store may hold 1.3 times the size of its items and open view, plus a constant. Memory that
+ * is freed may be held until the store has been idle for a while, as it is between phases.
  */
 import { strictEqual } from 'node:assert/strict'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
@@ -16,7 +16,7 @@ import {
 import { seededRandom } from '../../random.ts'
 
 const MIB = 1024 * 1024
-const RATIO = 1.5
+const RATIO = 1.3
 const FLOOR_BYTES = 24 * MIB
 const EXPIRED_MS = 1000
 
@@ -46,8 +46,9 @@ export class Trial {
   #model: Model = new Map()
   readonly #views: ModelView[] = []
   #viewBytes = 0
-  /** Bytes freed in bulk that the store may still hold. */
-  #freedBytes = 0
+  /** The most that the items and the view have needed since the store was idle. */
+  #neededBytes = 0
+  #nowMs = 0
   #casUnique = 0
   worstRatio = 0
 
@@ -60,6 +61,7 @@ export class Trial {
   run(phaseCount: number): void {
     for (let phase = 0; phase < phaseCount; phase++) {
       this.#phase()
+      this.#idle()
       this.#checkSome()
     }
     while (this.#views.length > 0) this.#closeView()
@@ -77,7 +79,7 @@ export class Trial {
     else if (kind === 7) this.#delete()
     else if (kind === 8) this.#expire()
     else if (kind === 9) this.#clear()
-    else if (kind === 10 && this.#views.length < 3) this.#openView()
+    else if (kind === 10 && this.#views.length === 0) this.#openView()
     else if (this.#views.length > 0) this.#closeView()
     else this.#write()
   }
@@ -111,10 +113,9 @@ export class Trial {
     const share = [0.3, 0.7, 1][this.#below(3)] ?? 0
     for (const key of [...this.#model.keys()]) {
       if (this.#random() >= share) continue
-      const before = this.#store.bytes
       if (!this.#store.delete(key)) throw new Error(`${key} was not there`)
       this.#model.delete(key)
-      this.#changed(before - this.#store.bytes)
+      this.#checkMemory()
     }
   }
 
@@ -124,19 +125,15 @@ export class Trial {
       if (expiresAtMs !== 0) slices[Math.floor((hashOf(key) / 2 ** 32) * SLICES)]?.push(key)
     }
     for (const [slice, keys] of slices.entries()) {
-      const before = this.#store.bytes
       this.#store.sweep(slice, EXPIRED_MS)
       for (const key of keys) if (this.#model.get(key)?.expiresAtMs) this.#model.delete(key)
-      this.#freed(before - this.#store.bytes)
       this.#set(`k${this.#below(1_000)}`, 100, 0)
     }
   }
 
   #clear(): void {
-    const before = this.#store.bytes
     this.#store.clear()
     this.#model = new Map()
-    this.#freed(before)
   }
 
   #openView(): void {
@@ -155,7 +152,6 @@ export class Trial {
     }
     closed.view.close()
     this.#viewBytes -= closed.bytes
-    this.#freed(closed.bytes)
   }
 
   #set(key: string, length: number, expiresAtMs: number): void {
@@ -165,25 +161,23 @@ export class Trial {
     const fields = { flags: 0, expiresAtMs, casUnique, marks: 0, isFetched: false, accessedS: 0 }
     this.#store.set(key, { ...fields, value })
     this.#model.set(key, { start, length, expiresAtMs })
-    this.#changed(itemBytes(key.length, length))
+    this.#checkMemory()
   }
 
-  #freed(bytes: number): void {
-    this.#freedBytes += RATIO * bytes
-    this.#changed(0)
-  }
-
-  #changed(bytes: number): void {
-    this.#freedBytes = Math.max(0, this.#freedBytes - bytes)
-    const { heldBytes } = this.#store
-    const needed = this.#store.bytes + this.#viewBytes
-    const ratio = (heldBytes - FLOOR_BYTES - this.#freedBytes) / needed
-    if (ratio > this.worstRatio) this.worstRatio = ratio
-    if (ratio > RATIO) {
-      throw new Error(
-        `${heldBytes} bytes are held for ${needed}, with ${this.#freedBytes} freed before`,
-      )
+  #idle(): void {
+    for (const endMs = this.#nowMs + 10_000; this.#nowMs < endMs; ) {
+      if (!this.#store.shrink(this.#nowMs)) this.#nowMs += 250
     }
+    if (this.#views.length === 0) this.#neededBytes = 0
+    this.#checkMemory()
+  }
+
+  #checkMemory(): void {
+    const { heldBytes, bytes } = this.#store
+    this.#neededBytes = Math.max(this.#neededBytes, bytes + this.#viewBytes)
+    const ratio = (heldBytes - FLOOR_BYTES) / this.#neededBytes
+    if (ratio > this.worstRatio) this.worstRatio = ratio
+    if (ratio > RATIO) throw new Error(`${heldBytes} bytes are held for ${this.#neededBytes}`)
   }
 
   #checkSome(): void {

@@ -997,16 +997,19 @@ describe('plain commands', () => {
       const generally = new StateMachine()
       let nowMs = START_MS
       let opened: { view: ItemsView; contents: unknown[] } | null = null
+      const closeView = () => {
+        if (opened)
+          expect(new Set(copied(keyedItems(opened.view)))).toEqual(new Set(opened.contents))
+        opened?.view.close()
+        opened = null
+      }
       for (const [at, { key, exptime, length, isDelete, passMs, view }] of steps.entries()) {
         const index = at + 1
         nowMs += passMs
         if (view === 'open' && !opened) {
           opened = { view: plainly.items.view(), contents: copied(plainly.items) }
         }
-        if (view === 'close') {
-          opened?.view.close()
-          opened = null
-        }
+        if (view === 'close') closeView()
         const value = `${index} `.repeat(length).slice(0, length)
         const body = isDelete
           ? `delete ${key}\r\n`
@@ -1020,9 +1023,8 @@ describe('plain commands', () => {
         }
         const { bytes, count, hasExpiring } = generally.items
         expect(plainly.items).toMatchObject({ bytes, count, hasExpiring })
-        if (opened) expect(copied(keyedItems(opened.view))).toEqual(opened.contents)
       }
-      opened?.view.close()
+      closeView()
     })
     fc.assert(property, { seed: 1, numRuns: 300 })
     expect([...seen].sort()).toEqual(['DELETED', 'NOT_FOUND', 'STORED'])

@@ -27,7 +27,7 @@ test('a record longer than a buffer gets a single-use buffer', () => {
   fill(memory, 1)
   memory.release(10, 9)
   expect(fill(memory, 100)).toHaveLength(100)
-  expect(fill(memory, 100)).not.toBe(long)
+  expect(long.length).toBe(0) // it has been freed
 })
 
 test('a buffer is reused once its contents have no readers', () => {

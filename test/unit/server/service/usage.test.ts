@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { PREFIXES_MAX, readUsage, usageReply } from '../../../../src/protocol/cluster/usage.ts'
-import { PINNED } from '../../../../src/server/keystore/arena.ts'
+import { PINNED } from '../../../../src/server/keystore/item.ts'
 import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
 import { usageOf } from '../../../../src/server/service/usage.ts'
 

@@ -1,0 +1,53 @@
+/** How a server's memory limit relates to the memory of its machine or cgroup. */
+import { totalmem } from 'node:os'
+import { machineMemoryBytes } from './io.ts'
+
+const MIB = 2 ** 20
+/** The formula of docs/guides/size.md. */
+const PEAK_FACTOR = 1.6
+const PEAK_BASE_BYTES = 130 * MIB
+/** The default in a cgroup is lower, because earlier versions need this much in the same cluster. */
+const DEFAULT_FACTOR = 3
+const DEFAULT_BASE_BYTES = 128 * MIB
+
+/** The most resident memory that a server with this limit needs. */
+export function peakMemoryBytes(limitBytes: number): number {
+  return PEAK_FACTOR * limitBytes + PEAK_BASE_BYTES
+}
+
+/**
+ * The servers share half of a machine's memory. A container is killed as soon as it exceeds its
+ * limit, so there the default leaves room for the peak.
+ */
+export function defaultMemoryLimit(
+  serverCount: number,
+  memoryBytes = machineMemoryBytes(),
+  isContainer = memoryBytes < totalmem(),
+): number {
+  const share = memoryBytes / serverCount
+  if (!isContainer) return Math.floor(share / 2)
+  return Math.floor(Math.max(share - DEFAULT_BASE_BYTES, share / 4) / DEFAULT_FACTOR)
+}
+
+/**
+ * @param flag The flag that sets the limit of each server.
+ * @param limitBytes Infinity for no limit.
+ * @returns a warning if the servers may outgrow their cgroup; otherwise null.
+ */
+export function cgroupWarning(
+  flag: string,
+  limitBytes: number,
+  serverCount = 1,
+  memoryBytes = machineMemoryBytes(),
+  isContainer = memoryBytes < totalmem(),
+): string | null {
+  const neededBytes = serverCount * peakMemoryBytes(limitBytes)
+  if (!isContainer || neededBytes <= memoryBytes) return null
+  const who = serverCount === 1 ? 'this server' : `the ${serverCount} servers`
+  const need = Number.isFinite(limitBytes)
+    ? `with a memory limit of ${Math.ceil(limitBytes / MIB)} MiB, ${who} may need ${Math.ceil(neededBytes / MIB)} MiB`
+    : `without a memory limit, ${who} may need any amount of memory`
+  const fittingMib = Math.floor((memoryBytes / serverCount - PEAK_BASE_BYTES) / PEAK_FACTOR / MIB)
+  const lower = fittingMib > 0 ? `use ${flag} ${fittingMib}m, or ` : ''
+  return `${need}, but the cgroup allows ${Math.floor(memoryBytes / MIB)} MiB, beyond which Linux kills or throttles the process: ${lower}raise the cgroup's limit`
+}

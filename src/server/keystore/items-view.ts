@@ -1,0 +1,133 @@
+/**
+ * A point-in-time view of all items, which is read once, to write a snapshot.
+ *
+ * The view pins the memory that it has not read yet, so items that are replaced or removed meanwhile
+ * are retained. It reads the arena segment by segment, beginning with those that retain the most, and
+ * unpins each as soon as it has been read.
+ */
+import { FoundItem } from './item.ts'
+import {
+  isInView,
+  type Large,
+  readRecord,
+  type Segment,
+  sizeOfLarge,
+  sizeOfRecord,
+  UNIT_BYTES,
+} from './records.ts'
+
+/** The arena that is viewed. */
+export interface Viewed {
+  /** Called when the view needs this memory no longer. */
+  onUnpinned(memory: Segment | Large): void
+  onClosed(): void
+}
+
+export class ItemsView implements Iterable<FoundItem> {
+  /** Differs from that of every earlier view, and from 0. */
+  readonly number: number
+  readonly count: number
+  /** The memory that only this view needs. */
+  retainedBytes = 0
+  /** Called when the view has read some memory, and when it is closed. */
+  onProgress = (): void => {}
+  readonly #arena: Viewed
+  readonly #segments: Set<Segment>
+  readonly #liveLarges: Set<Large>
+  readonly #nextLarges: Iterator<Large, undefined>
+  readonly #releasedLarges: Large[] = []
+  #isRead = false
+  #isClosed = false
+
+  constructor(arena: Viewed, number: number, count: number, segments: Segment[], larges: Large[]) {
+    this.#arena = arena
+    this.number = number
+    this.count = count
+    this.#segments = new Set(segments)
+    this.#liveLarges = new Set(larges)
+    this.#nextLarges = this.#liveLarges.values()
+    for (const segment of segments) segment.pinnedBytes = segment.usedBytes
+  }
+
+  /** Records that pinned bytes of this segment have died. */
+  retain(segment: Segment, bytes: number): void {
+    segment.retainedBytes += bytes
+    this.retainedBytes += bytes
+  }
+
+  /** Takes over a large record that has died. @returns false if the view does not need it. */
+  retainLarge(large: Large): boolean {
+    if (!this.#liveLarges.delete(large)) return false
+    this.#releasedLarges.push(large)
+    this.retainedBytes += sizeOfLarge(large)
+    return true
+  }
+
+  /**
+   * Yields one reused object, so each item is valid only until the next.
+   * @throws Error if the view is closed, or if the arena is corrupt.
+   */
+  *[Symbol.iterator](): Generator<FoundItem> {
+    if (this.#isRead && !this.#isClosed) throw new Error('this view of the items has been read')
+    this.#isRead = true
+    const found = new FoundItem()
+    let count = 0
+    for (let next = this.#next(); next; next = this.#next()) {
+      if ('key' in next) {
+        found.setAlone(next.key, next.item)
+        count++
+        yield found
+        continue
+      }
+      for (let at = 0; at < next.pinnedBytes; at += sizeOfRecord(next, at / UNIT_BYTES)) {
+        if (!isInView(next, at / UNIT_BYTES, this.number)) continue
+        readRecord(next, at / UNIT_BYTES, found)
+        count++
+        yield found
+        if (this.#isClosed) break
+      }
+      this.#unpin(next)
+      this.onProgress()
+    }
+    if (this.#isClosed) throw new Error('this view of the items is closed')
+    if (count !== this.count) throw new Error(`a view of ${this.count} items has ${count}`)
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#liveLarges.clear()
+    for (const segment of this.#segments) this.#unpin(segment)
+    for (const large of this.#releasedLarges.splice(0)) this.#arena.onUnpinned(large)
+    this.retainedBytes = 0
+    this.#arena.onClosed()
+    this.onProgress()
+  }
+
+  /** Chooses what to read next. A large value is immutable, so it needs no pin while it is read. */
+  #next(): Segment | Large | undefined {
+    const released = this.#releasedLarges.pop()
+    if (released) {
+      this.retainedBytes -= sizeOfLarge(released)
+      this.#arena.onUnpinned(released)
+      this.onProgress()
+      return released
+    }
+    let best: Segment | undefined
+    for (const segment of this.#segments) {
+      if (!best || segment.retainedBytes > best.retainedBytes) best = segment
+    }
+    if (best) return best
+    const large = this.#nextLarges.next().value
+    if (large) this.#liveLarges.delete(large)
+    return large
+  }
+
+  #unpin(segment: Segment): void {
+    if (!this.#segments.delete(segment)) return
+    this.#arena.onUnpinned(segment)
+    this.retainedBytes -= segment.retainedBytes
+    segment.retainedBytes = 0
+    segment.pinnedBytes = 0
+  }
+}

@@ -1,0 +1,35 @@
+/** Returns the memory of removed items to the operating system, also while the server is idle. */
+import type { Parts } from './parts.ts'
+
+const CHECK_MS = 250
+/** A collection is forced once the garbage exceeds this share of the items plus this amount. */
+const GARBAGE_SHARE = 1 / 16
+const GARBAGE_BYTES = 16 * 1024 * 1024
+/** Less garbage, down to the minimum, is collected after this time. */
+const GARBAGE_MS = 10_000
+const GARBAGE_BYTES_MIN = 4 * 1024 * 1024
+
+export class MemoryReturn {
+  readonly #parts: Parts
+  #checkAtMs = 0
+  #collectedAtMs = 0
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  runDue(nowMs: number): void {
+    const { machine, options, wake } = this.#parts
+    const { items } = machine
+    const isRecent = nowMs - this.#collectedAtMs < GARBAGE_MS
+    const bytesMax = isRecent ? GARBAGE_SHARE * items.bytes + GARBAGE_BYTES : GARBAGE_BYTES_MIN
+    if (items.garbageBytes > bytesMax) {
+      options.io.process.freeMemory?.()
+      items.garbageCollected()
+      this.#collectedAtMs = nowMs
+    }
+    if (nowMs < this.#checkAtMs) return
+    if (items.shrink(nowMs)) wake()
+    else this.#checkAtMs = nowMs + CHECK_MS
+  }
+}

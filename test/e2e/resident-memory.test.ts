@@ -1,0 +1,38 @@
+/** The formula of the sizing guide, against real processes that get no Node.js flags. */
+import { readFileSync } from 'node:fs'
+import { expect, onTestFinished, test } from 'vitest'
+import { measureResident, memoryOf, serverPids } from '../../bench/cache/resident.ts'
+import { ask } from '../../bench/systems/programs.ts'
+import { startServe } from '../../bench/systems/serve.ts'
+import { peakMemoryBytes } from '../../bin/lib/memory-limit.ts'
+import { eventually } from '../support/eventually.ts'
+
+const MIB = 2 ** 20
+const guide = readFileSync(new URL('../../docs/guides/size.md', import.meta.url), 'utf8')
+const [, factor, baseMib] = /\| Memory \| ([\d.]+) × the limit, plus (\d+) MiB/.exec(guide) ?? []
+const formula = (limitBytes: number) => Number(factor) * limitBytes + Number(baseMib) * MIB
+
+test('the warning about cgroups uses the formula of the guide', () => {
+  for (const bytes of [MIB, 1_024 * MIB]) expect(peakMemoryBytes(bytes)).toBe(formula(bytes))
+})
+
+test.each([
+  { limitMib: 64, min: 100, max: 100_000 },
+  { limitMib: 64, min: 100_000, max: 100_000 },
+  { limitMib: 8, min: 100, max: 100 },
+])(
+  'store serve -m $limitMib with values of $min to $max bytes stays within the formula, and a flush returns its memory',
+  async ({ limitMib, min, max }) => {
+    const system = await startServe(limitMib)
+    onTestFinished(() => system.stop())
+    const { peakBytes, errors } = await measureResident(system, limitMib * MIB, { min, max })
+    expect(errors).toEqual([])
+    expect(peakBytes).toBeGreaterThan(limitMib * MIB)
+    expect(peakBytes).toBeLessThan(formula(limitMib * MIB))
+
+    const [pid = 0] = await serverPids(system)
+    await ask(await system.leader(), 'flush_all\r\n', /OK\r\n/)
+    await eventually('the memory is returned', () => memoryOf(pid, 'VmRSS') < formula(0), 60_000)
+  },
+  180_000,
+)

@@ -1,0 +1,31 @@
+import { expect, test } from 'vitest'
+import { cgroupWarning, defaultMemoryLimit } from '../../../../bin/lib/memory-limit.ts'
+
+const MIB = 2 ** 20
+
+test('the default memory limit is half of a machine, and safe at the peak in a container', () => {
+  expect(defaultMemoryLimit(2, 4_096 * MIB, false)).toBe(1_024 * MIB)
+  expect(defaultMemoryLimit(1, 2_048 * MIB, true)).toBe(640 * MIB)
+  expect(defaultMemoryLimit(1, 96 * MIB, true)).toBe(8 * MIB) // 0 would mean no limit
+})
+
+test('a limit that does not fit in the cgroup gets a warning with a limit that does', () => {
+  expect(cgroupWarning('-m', 512 * MIB, 1, 512 * MIB, true)).toBe(
+    "with a memory limit of 512 MiB, this server may need 950 MiB, but the cgroup allows 512 MiB, beyond which Linux kills or throttles the process: use -m 238m, or raise the cgroup's limit",
+  )
+  expect(cgroupWarning('-m', 238 * MIB, 1, 512 * MIB, true)).toBeNull()
+  expect(cgroupWarning('-m', 239 * MIB, 1, 512 * MIB, true)).not.toBeNull()
+  expect(cgroupWarning('-m', 512 * MIB, 1, 512 * MIB, false)).toBeNull()
+})
+
+test('the warning covers several servers, no limit, and a cgroup in which nothing fits', () => {
+  expect(cgroupWarning('-m', 200 * MIB, 3, 1_024 * MIB, true)).toMatch(/3 servers .* use -m 132m/)
+  expect(cgroupWarning('-m', Infinity, 1, 512 * MIB, true)).toMatch(/^without .* use -m 238m/)
+  expect(cgroupWarning('-m', MIB, 1, 100 * MIB, true)).toMatch(/process: raise the cgroup's limit$/)
+})
+
+test.each([140, 256, 4_096])('the default limit fits in a cgroup of %d MiB', (mib) => {
+  const limitBytes = defaultMemoryLimit(1, mib * MIB, true)
+  if (mib >= 256) expect(cgroupWarning('-m', limitBytes, 1, mib * MIB, true)).toBeNull()
+  else expect(cgroupWarning('-m', limitBytes, 1, mib * MIB, true)).toContain('use -m 6m')
+})
