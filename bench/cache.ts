@@ -10,8 +10,7 @@
  */
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { parseCapacity, parseCount } from '../bin/lib/flags.ts'
-import { TestCluster } from '../test/support/cluster.ts'
-import { runCli } from '../test/support/run-cli.ts'
+import { withCluster } from './cache/cluster.ts'
 import { measureFills, SYNC_MS } from './cache/fills.ts'
 import { OVERFLOW, overflow, type Sizes } from './cache/overflow.ts'
 import { type Misses, readThrough } from './cache/read-through.ts'
@@ -21,7 +20,6 @@ import { endOnSignals } from './ending.ts'
 import { mib, say, seconds } from './measure.ts'
 import { runCommand } from './run-command.ts'
 import { startMemcached } from './systems/memcached.ts'
-import { Raftcached } from './systems/raftcached.ts'
 import { startRedis } from './systems/redis.ts'
 import { startServe } from './systems/serve.ts'
 import type { System } from './systems/system.ts'
@@ -155,22 +153,6 @@ function sayOverflow(): void {
   const { writeLimit, writeBytes } = flags
   const sizes = `values of ${writeBytes.min} to ${writeBytes.max} bytes`
   say(`Writing ${OVERFLOW} times a limit of ${mib(writeLimit)}, ${sizes}\n`)
-}
-
-/** @param limitBytes The memory limit, at which all keys are evictable; 0 for neither. */
-async function withCluster<T>(
-  limitBytes: number,
-  use: (cluster: TestCluster, system: Raftcached) => Promise<T>,
-): Promise<T> {
-  const cluster = await TestCluster.start(3, '--memory-limit', limitBytes ? `${limitBytes}b` : '0')
-  const system = new Raftcached(cluster)
-  try {
-    const evict = limitBytes ? 'all' : 'none'
-    await runCli('store', ['config', 'evict', evict, '--lbport', `${cluster.lbcport}`])
-    return await use(cluster, system)
-  } finally {
-    await system.stop()
-  }
 }
 
 function parseSizes(text: string): Sizes {

@@ -3,5 +3,5 @@ import { createNodeIo } from '../../src/io/node-js.ts'
 
 export const io = createNodeIo()
 
-export { limitHeap } from '../../src/io/heap-size.ts'
+export { limitHeap } from '../../src/io/heap.ts'
 export { machineMemoryBytes, openFilesMax } from '../../src/io/node-js.ts'

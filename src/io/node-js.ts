@@ -24,11 +24,10 @@ import os from 'node:os'
 import path from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { promisify } from 'node:util'
-import v8 from 'node:v8'
-import vm from 'node:vm'
 import { findAddresses, listenOnEachFamily, lookUpAll } from './addresses.ts'
 import { cgroupMemoryBytes } from './cgroup-memory.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
+import { collectGarbage } from './heap.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
 import { TLS_WANTED } from './io.ts'
 import { lockFile } from './lock.ts'
@@ -73,20 +72,9 @@ export function createNodeIo(): Io {
         return { user: user / 1000, system: system / 1000 }
       },
       residentBytes: () => process.memoryUsage.rss(),
-      freeMemory() {
-        collectGarbage ??= garbageCollector()
-        collectGarbage()
-      },
+      freeMemory: () => collectGarbage('major'),
     },
   }
-}
-
-let collectGarbage: (() => void) | undefined
-
-/** V8 exposes `gc` only in contexts created after this flag is set. */
-function garbageCollector(): () => void {
-  v8.setFlagsFromString('--expose-gc')
-  return vm.runInNewContext('gc')
 }
 
 const nodeDisk: Disk = {

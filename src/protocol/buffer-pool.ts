@@ -49,6 +49,14 @@ export class Loan {
     return loan
   }
 
+  /** Like `Buffer.concat`. */
+  static join(parts: readonly Buffer[]): Loan {
+    const loan = Loan.take(parts.reduce((sum, { length }) => sum + length, 0))
+    let end = 0
+    for (const part of parts) end += part.copy(loan.bytes, end)
+    return loan
+  }
+
   get length(): number {
     return this.bytes.length
   }

@@ -1,6 +1,7 @@
 /** The formula of the sizing guide, against real processes that get no Node.js flags. */
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
+import { withCluster } from '../../bench/cache/cluster.ts'
 import { measureResident, memoryOf, serverPids } from '../../bench/cache/resident.ts'
 import { ask } from '../../bench/systems/programs.ts'
 import { startServe } from '../../bench/systems/serve.ts'
@@ -36,3 +37,12 @@ test.each([
   },
   180_000,
 )
+
+test('every member of a cluster stays within the formula', async () => {
+  const { peakBytes, errors } = await withCluster(64 * MIB, (_, system) => {
+    return measureResident(system, 64 * MIB, { min: 100, max: 100_000 })
+  })
+  expect(errors).toEqual([])
+  expect(peakBytes).toBeGreaterThan(64 * MIB)
+  expect(peakBytes).toBeLessThan(formula(64 * MIB))
+}, 180_000)

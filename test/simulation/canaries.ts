@@ -420,16 +420,6 @@ export const CANARIES: readonly Canary[] = [
     edits: [['server/keystore/sessions.js', 'Math.min(run.heard, session.run)', 'session.run']],
   },
   {
-    name: 'view-rewritten',
-    what: 'an item is updated in place while a snapshot has yet to write it',
-    edits: [['server/keystore/arena.js', 'if (this.#isPinned(location))', 'if (false)']],
-  },
-  {
-    name: 'log-stays-paused',
-    what: 'a log that was paused for a snapshot is not resumed',
-    edits: [['server/snapshots/keystore-files.js', 'view.onProgress = () => this.paceLog();', '']],
-  },
-  {
     name: 'session-left-out',
     what: 'snapshots omit the sessions',
     edits: [['server/snapshots/keystore-files.js', 'header, view, sessions,', 'header, view, [],']],

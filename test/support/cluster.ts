@@ -24,6 +24,8 @@ export interface Place {
   /** Command prefix that runs a process there. */
   readonly command: readonly string[]
   readonly nodeFlags?: readonly string[]
+  /** Omits the Node.js flags of `store up`, as a user of `store addsrv` does. */
+  readonly isPlain?: boolean
 }
 
 export interface Places {
@@ -227,7 +229,7 @@ export class TestCluster {
   }
 
   #spawn(place: Place, args: (string | number)[]): ChildProcess {
-    const nodeFlags = [...MEMBER_NODE_FLAGS, ...(place.nodeFlags ?? [])]
+    const nodeFlags = [...(place.isPlain ? [] : MEMBER_NODE_FLAGS), ...(place.nodeFlags ?? [])]
     const node = [process.execPath, ...nodeFlags, commandPath('store')]
     const command = [...place.command, ...node, ...args.map(String), ...this.sharedFlags]
     const child = spawn(command[0] ?? '', command.slice(1), {

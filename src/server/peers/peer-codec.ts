@@ -341,12 +341,20 @@ export class PeerCodec {
   }
 }
 
+/** Forwarded commands are copied into one buffer if they are no longer than this on average. */
+const JOINED_BYTES_MAX = 4 * 1024
+
 function payloadOf(message: PeerMessage): Buffer[] {
   switch (message.type) {
     case 'append':
       return coalesce(message.entries)
-    case 'forward':
-      return [Buffer.concat(message.requests.map(({ command }) => command))]
+    case 'forward': {
+      const commands = message.requests.map(({ command }) => command)
+      const bytes = commands.reduce((sum, { length }) => sum + length, 0)
+      return bytes > JOINED_BYTES_MAX * commands.length
+        ? commands
+        : [Buffer.concat(commands, bytes)]
+    }
     case 'snap':
       return [message.piece]
     case 'reads':

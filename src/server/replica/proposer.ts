@@ -1,3 +1,4 @@
+import { Loan } from '../../protocol/buffer-pool.ts'
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
@@ -103,9 +104,11 @@ export class Proposer {
     this.#runCommands = []
     this.#runBytes = 0
     if (refusals.length < commands.length) return { id: BUSY, refusals: [] }
-    const command = Buffer.concat(parts)
+    const joined = Loan.join(parts)
     const count = Math.max(1, commands.length)
-    return { id: this.#raft.propose({ kind: 'command', command, count }), refusals }
+    const id = this.#raft.propose({ kind: 'command', command: joined.bytes, count })
+    joined.release() // the entry has a copy
+    return { id, refusals }
   }
 
   /** Whether writes must wait so that a returning follower can catch up. */

@@ -1,0 +1,74 @@
+/**
+ * Keeps a server's garbage small without Node.js flags. The items are not on the JavaScript heap, but
+ * V8 sizes that heap by the machine's memory, and lets dozens of MiB of unused buffers accumulate.
+ */
+import { PerformanceObserver } from 'node:perf_hooks'
+import v8 from 'node:v8'
+import vm from 'node:vm'
+
+const MIB = 2 ** 20
+/** The young generation stops growing at this size, which it reaches on its way to 8 MiB. */
+const YOUNG_BYTES = 6 * MIB
+/** How much the old generation may grow between two collections. */
+const OLD_GROWTH_PERCENT = 30
+/** How much the buffers may grow before the young generation, or the whole heap, is collected. */
+const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 24 * MIB } as const
+const CHECK_MS = 50
+
+let gc: ((options?: { readonly type: 'minor' }) => void) | undefined
+
+export function collectGarbage(type: 'minor' | 'major'): void {
+  if (!gc) {
+    // V8 exposes `gc` only in contexts created after this flag is set.
+    v8.setFlagsFromString('--expose-gc')
+    gc = vm.runInNewContext('gc')
+  }
+  if (type === 'minor') gc?.({ type })
+  else gc?.()
+}
+
+/** Flags that were given to Node.js take precedence. */
+export function limitHeap(): void {
+  const nodeFlags = [...process.execArgv, process.env.NODE_OPTIONS].join()
+  if (!/heap.growing/.test(nodeFlags)) {
+    v8.setFlagsFromString(`--heap-growing-percent=${OLD_GROWTH_PERCENT}`)
+  }
+  if (!/semi.space/.test(nodeFlags)) limitYoungGeneration()
+  limitUnusedBuffers()
+}
+
+/**
+ * The maximum size is fixed at startup, so this stops the growth instead. An idle process shrinks the
+ * young generation, which then has to grow again. It grows only during a collection.
+ */
+function limitYoungGeneration(): void {
+  let mayGrow: boolean | null = null
+  const collections = new PerformanceObserver(check)
+  function check(): void {
+    const young = v8.getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
+    const isSmall = (young?.space_size ?? 0) < YOUNG_BYTES
+    if (isSmall === mayGrow) return
+    mayGrow = isSmall
+    v8.setFlagsFromString(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`)
+    if (mayGrow) collections.observe({ entryTypes: ['gc'] })
+    else collections.disconnect()
+  }
+  check()
+  setInterval(check, 1_000).unref()
+}
+
+/** Long values need few JavaScript objects, so V8 would rarely collect their copies. */
+function limitUnusedBuffers(): void {
+  /** The least memory of all buffers since the last collection of each type. */
+  const lowestBytes = { minor: Infinity, major: Infinity }
+  setInterval(() => {
+    const bytes = v8.getHeapStatistics().external_memory
+    for (const type of ['major', 'minor'] as const) {
+      lowestBytes[type] = Math.min(lowestBytes[type], bytes)
+      if (bytes - lowestBytes[type] < BUFFER_GROWTH_BYTES[type]) continue
+      collectGarbage(type)
+      lowestBytes[type] = bytes
+      return
+    }
+  }, CHECK_MS).unref()
+}
