@@ -6,6 +6,8 @@
  * Release only when nothing refers to the bytes, because the next borrower overwrites them.
  */
 
+import { anyBuffer, ownBuffer } from './mapped-memory.ts'
+
 /** Node.js allocates shorter buffers cheaply, and longer ones are rare. */
 const POOLED_BYTES = { min: 2 * 1024, max: 4 * 1024 * 1024 } as const
 /** The limit on unused memory in the pool. */
@@ -33,11 +35,11 @@ export class Loan {
   }
 
   static take(length: number): Loan {
-    if (!isPooled(length)) return new Loan(Buffer.allocUnsafe(length))
+    if (!isPooled(length)) return new Loan(anyBuffer(length))
     const capacity = capacityFor(length)
     const spare = spares.get(capacity)?.pop()
     if (spare) spareBytes -= capacity
-    const loan = spare ?? new Loan(Buffer.allocUnsafeSlow(capacity))
+    const loan = spare ?? new Loan(ownBuffer(capacity))
     if (loan.length !== length) loan.bytes = loan.#memory.subarray(0, length)
     loan.#isLent = true
     return loan
@@ -102,7 +104,7 @@ export class DecoderMemory {
 
   take(length: number): Buffer {
     const mayBorrow = this.#isInChunk && (this.#loans?.length ?? 0) < LOANS_MAX
-    if (!mayBorrow || !isPooled(length)) return Buffer.allocUnsafe(length)
+    if (!mayBorrow || !isPooled(length)) return anyBuffer(length)
     const loan = Loan.take(length)
     this.#loans ??= []
     this.#loans.push(loan)

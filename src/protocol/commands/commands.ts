@@ -35,6 +35,7 @@
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../bounds.ts'
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import { FIRST_PROTOCOL, SINCE } from '../cluster/versions.ts'
+import { concatBuffers } from '../mapped-memory.ts'
 import { type CanonicalNumber, canonicalUint64 } from '../numbers.ts'
 import { ALL, isFlushRange } from './flush-lines.ts'
 import { PlainCommand } from './plain-commands.ts'
@@ -125,7 +126,7 @@ export function keyCommand(
 ): Buffer {
   const [word, ...mark] = keyWord(key)
   const line = canonicalLine(verb, word, ...words.map(String), ...mark)
-  return value ? Buffer.concat([line, value, LINE_END]) : line
+  return value ? concatBuffers([line, value, LINE_END]) : line
 }
 
 /** @param options Only options that have a value. */

@@ -31,6 +31,7 @@ import {
   needsBase64,
 } from '../../protocol/commands/commands.ts'
 import { writeNumber } from '../../protocol/digits.ts'
+import { anyBuffer } from '../../protocol/mapped-memory.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { copyBytes, viewOf } from './copier.ts'
@@ -158,7 +159,7 @@ function* encode(
       crc = updateCrc(full, crc)
       yield full
       if (chunk.length < bytesMax) {
-        chunk = Buffer.allocUnsafe(bytesMax)
+        chunk = anyBuffer(bytesMax)
         view = viewOf(chunk)
       }
       length = 0

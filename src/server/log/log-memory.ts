@@ -9,7 +9,7 @@
  * stray reader finds no valid record.
  */
 
-import { free } from '../../protocol/mapped-memory.ts'
+import { free, ownBuffer } from '../../protocol/mapped-memory.ts'
 
 export const BUFFER_BYTES = 256 * 1024
 /**
@@ -50,7 +50,7 @@ export class LogMemory {
     this.#full.push({ bytes: this.bytes, lastIndex: null })
     if (this.#full.length > FULL_MAX) this.#full.shift()
     const spare = length <= this.#bufferBytes ? this.#spare.pop() : undefined
-    this.bytes = spare ?? Buffer.allocUnsafeSlow(Math.max(this.#bufferBytes, length))
+    this.bytes = spare ?? ownBuffer(Math.max(this.#bufferBytes, length))
     this.used = 0
   }
 

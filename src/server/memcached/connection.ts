@@ -8,11 +8,13 @@
  * Requests in flight are bounded, and a client that does not read its replies gets backpressure. A
  * client that has half-closed the connection still gets every reply.
  */
+
 import { endStream } from '../../io/end-stream.ts'
 import type { Clock, Stream, StreamHandler, Timers } from '../../io/io.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
+import { anyBuffer } from '../../protocol/mapped-memory.ts'
 import { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import {
@@ -797,7 +799,7 @@ function isLocalRead(request: Request): boolean {
 function commandOf({ command, once }: WriteRequest): Buffer {
   if (!once) return command
   // Cheaper than `Buffer.concat`, which matters for a proxy's writes.
-  const numbered = Buffer.allocUnsafe(once.length + command.length)
+  const numbered = anyBuffer(once.length + command.length)
   numbered.set(once)
   numbered.set(command, once.length)
   return numbered

@@ -9,6 +9,7 @@ import { SINCE } from '../../protocol/cluster/versions.ts'
 import { routeOfCommand } from '../../protocol/commands/command-shard.ts'
 import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
+import { concatBuffers } from '../../protocol/mapped-memory.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
@@ -144,7 +145,7 @@ export class Forwarder {
       number: this.#count++,
       epoch: this.#options.epoch(),
       id: 0,
-      command: Buffer.from(command),
+      command: concatBuffers([command]),
       waiter,
       waitsFor: null,
       isForwarded: false,
