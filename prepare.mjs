@@ -11,10 +11,17 @@ import { existsSync, readFileSync } from 'node:fs'
 const { dependencies, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
 const [purpose] = process.argv.slice(2)
 
+// A global installation passes its settings on to this script, but the build's tools go into the clone.
+const env = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) => {
+    return !/^npm_config_(global|location|prefix|install_links)$/i.test(name)
+  }),
+)
+
 /** @param {string} command */
 function run(command) {
   try {
-    execSync(command, { stdio: 'inherit' })
+    execSync(command, { stdio: 'inherit', env })
   } catch {
     console.error(`raftcached: \`${command}\` failed; fix the error above and try again`)
     process.exit(1)

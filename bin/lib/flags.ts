@@ -37,7 +37,7 @@ export function parseAddress(text: string): Address {
   return { host: address.host, port: parsePort(address.port) }
 }
 
-function parseAddresses(text: string): Address[] {
+export function parseAddresses(text: string): Address[] {
   return text.split(',').map(parseAddress)
 }
 

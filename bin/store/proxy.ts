@@ -7,6 +7,7 @@ import { PROXY_PORT, PROXY_REQUEST_TIMEOUT_MS } from '../../src/proxy/defaults.t
 import { ProxyServer } from '../../src/proxy/proxy.ts'
 import { addTlsFlags, type SecurityFlags, watchTls } from '../lib/credentials/security.ts'
 import { readClientTls } from '../lib/credentials/tls-files.ts'
+import { withInherited } from '../lib/endpoints.ts'
 import {
   addBalancersFlags,
   type BalancersFlags,
@@ -67,6 +68,7 @@ export function register(program: Command): void {
       `
 The proxy keeps no data and needs no cluster key. Clients log in with their own credentials.
 When a server fails, they notice only a pause: each write is applied once, and in order.
+It also accepts clients on the sockets that systemd passes to it.
 
 Examples:
   store proxy --lb lb1.example:5002,lb2.example:5002
@@ -74,22 +76,26 @@ Examples:
     )
     .action((flags: ProxyFlags) => {
       const isGiven = (name: string) => command.getOptionValueSource(name) !== 'default'
-      const hasTcp = flags.socket === undefined || isGiven('cip') || isGiven('cport')
-      return runService('store proxy', () => run(flags, hasTcp))
+      return runService('store proxy', () => run(flags, isGiven('cip') || isGiven('cport')))
     })
 }
 
-async function run(flags: ProxyFlags, hasTcp: boolean): Promise<void> {
-  const { socket: path, socketMode: mode, server: servers } = flags
-  const logger = await createLogger(`proxy-${flags.cport}`, flags.verbose)
+async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
+  const { socketMode: mode, server: servers } = flags
+  const tcp = { host: flags.cip, port: flags.cport }
+  const hasTcp = isTcpGiven || flags.socket === undefined
+  const configured = { addresses: hasTcp ? [tcp] : [], path: flags.socket }
+  const { addresses, path, areSocketsKept } = await withInherited(configured, isTcpGiven)
+  const client = addresses[0] ?? tcp
+  const logger = await createLogger(`proxy-${client.port}`, flags.verbose)
   const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
   const { tls, io: memberIo } = await watchTls(io, logger, flags)
-  const client = { host: flags.cip, port: flags.cport }
   await runUntilStopped('.', async () => {
     const proxy = await ProxyServer.start({
       io: flags.memberTls ? memberIo : await upstreamIo(flags),
       ...{ logger, tls, connectionsMax, advertisedHost: flags.advertiseCip },
-      addresses: hasTcp ? [client] : [],
+      addresses,
+      areSocketsKept,
       socket: path === undefined ? undefined : { path, mode },
       balancers: servers ? [] : balancersOf(flags),
       servers: servers ?? [],
@@ -100,7 +106,7 @@ async function run(flags: ProxyFlags, hasTcp: boolean): Promise<void> {
     return withProxyHttp(proxy, { io, tls, logger, client, flags, httpConnectionsMax })
   })
   answerPings()
-  const places = [...(hasTcp ? [addressText(client)] : []), ...(path === undefined ? [] : [path])]
+  const places = [...addresses.map(addressText), ...(path === undefined ? [] : [path])]
   logger.info({}, `proxy for clients at ${places.join(' and ')}`)
 }
 

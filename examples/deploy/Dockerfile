@@ -13,11 +13,12 @@ RUN npm pack && npm install --global --prefix /package ./raftcached-*.tgz
 
 FROM ${NODE_IMAGE}
 COPY --from=build /package /usr/local
+COPY examples/deploy/image/memcached examples/deploy/image/entrypoint /usr/local/bin/
 # A numeric ID, so that Kubernetes can verify that it is not root. This is the image's node user.
 RUN install --directory --owner=1000 --group=1000 --mode=700 /data
 USER 1000:1000
 WORKDIR /data
 VOLUME /data
 # Node.js runs as PID 1: it receives signals directly, and has no child processes to reap.
-ENTRYPOINT ["store"]
-CMD ["--help"]
+ENTRYPOINT ["entrypoint"]
+EXPOSE 11211

@@ -114,6 +114,12 @@ const DEFINITIONS = {
     summary: '{server} does not answer',
     advice: START_SERVERS,
   },
+  notReplicated: {
+    ...DEGRADED,
+    summary: 'The data is not replicated yet',
+    advice:
+      'Restart store serve with --join, start two more servers, and wait until they catch up.',
+  },
   shardNotReady: {
     ...DEGRADED,
     summary: 'A shard has no keys, and is not ready for any',

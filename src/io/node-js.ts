@@ -28,6 +28,7 @@ import { findAddresses, listenOnEachFamily, lookUpAll } from './addresses.ts'
 import { cgroupMemoryBytes } from './cgroup-memory.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
 import { collectGarbage } from './heap.ts'
+import { isInherited, listenOnInherited } from './inherited-sockets.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
 import { TLS_WANTED } from './io.ts'
 import { lockFile } from './lock.ts'
@@ -262,19 +263,24 @@ const nodeNetwork: Network = {
   bindDatagrams: NodeDatagramSocket.bind,
 
   async listen({ host, port }, onStream, hasSharedReads = false, tls = undefined) {
-    const servers = await listenOnEachFamily({ host, port, backlog: 1024 }, () =>
+    const create = () =>
       createListener(onStream, hasSharedReads, tls, (socket) => ({
         host: socket.remoteAddress ?? '?',
         port: socket.remotePort ?? 0,
-      })),
-    )
-    return listenerOf(servers)
+      }))
+    if (!isInherited({ host, port })) {
+      return listenerOf(await listenOnEachFamily({ host, port, backlog: 1024 }, create))
+    }
+    const server = create()
+    await listenOnInherited(server, { host, port })
+    return listenerOf([server])
   },
 
   async listenAtFile(local, onStream, hasSharedReads = false) {
     const remote = { host: `unix:${local.path}`, port: 0 }
     const server = createListener(onStream, hasSharedReads, undefined, () => remote)
-    await listenAtFile(server, local)
+    if (isInherited(local.path)) await listenOnInherited(server, local.path)
+    else await listenAtFile(server, local)
     server.on('error', () => {}) // a client that left before it was accepted
     return listenerOf([server])
   },

@@ -4,7 +4,7 @@
  * A dead process leaves its socket file behind, which blocks the next listener, so a socket that
  * refuses connections is removed. A live socket, or a file of any other kind, is left alone.
  */
-import { chmodSync, lstatSync, statSync, unlinkSync } from 'node:fs'
+import { accessSync, chmodSync, constants, lstatSync, statSync, unlinkSync } from 'node:fs'
 import net from 'node:net'
 import { dirname } from 'node:path'
 import type { SocketFile } from './io.ts'
@@ -14,11 +14,8 @@ export const SOCKET_PATH_BYTES_MAX = process.platform === 'linux' ? 107 : 103
 
 const BACKLOG = 1024
 
-/**
- * Makes `server` listen at a Unix socket. The file is removed when the server closes.
- * @throws Error with a message that says what to do.
- */
-export async function listenAtFile(server: net.Server, { path, mode }: SocketFile): Promise<void> {
+/** Removes a stale socket. @throws Error if no socket can be created at this path. */
+export async function prepareSocketFile(path: string): Promise<void> {
   const bytes = Buffer.byteLength(path)
   if (bytes > SOCKET_PATH_BYTES_MAX) {
     throw new Error(
@@ -32,10 +29,25 @@ export async function listenAtFile(server: net.Server, { path, mode }: SocketFil
     )
   }
   await removeLeftover(path)
+  try {
+    accessSync(directory, constants.W_OK)
+  } catch (error) {
+    throw creationError(path, error as NodeJS.ErrnoException)
+  }
+}
+
+function creationError(path: string, { code }: NodeJS.ErrnoException): Error {
+  return new Error(`the Unix socket ${path} can't be created (${code}): choose another path`)
+}
+
+/**
+ * Makes `server` listen at a Unix socket. The file is removed when the server closes.
+ * @throws Error with a message that says what to do.
+ */
+export async function listenAtFile(server: net.Server, { path, mode }: SocketFile): Promise<void> {
+  await prepareSocketFile(path)
   await new Promise<void>((resolve, reject) => {
-    server.once('error', ({ code }: NodeJS.ErrnoException) =>
-      reject(new Error(`the Unix socket ${path} can't be created (${code}): choose another path`)),
-    )
+    server.once('error', (error) => reject(creationError(path, error)))
     // Keep other users from connecting before the file has its mode.
     const umask = process.umask(0o077)
     try {

@@ -220,6 +220,11 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     return this.#decoder.needsAuth || this.#pool === null
   }
 
+  quietMs(nowMs: number): number | null {
+    if (this.#held || this.#parts || this.#isPaused || this.#decoder.heldBytes > 0) return null
+    return this.#replies.first ? 0 : nowMs - this.#activeMs
+  }
+
   facts(nowMs: number): ReturnType<Accepted['facts']> {
     return { remote: this.#stream.remote, idleS: Math.floor((nowMs - this.#activeMs) / 1000) }
   }

@@ -665,6 +665,9 @@ export class Member {
     })
     await this.#joining
     if (standalone && this.#replica) await lead(io, this.#replica, this.#self, standalone)
+    // A growing server is the only voter, so its clients need not wait for an election timeout.
+    else if (this.#replica?.raft.config.growth && this.#replica.raft.isVoter)
+      this.#replica.admin.campaign()
   }
 
   /** Stops background activity. In-flight requests are still answered. */

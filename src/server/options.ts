@@ -30,6 +30,13 @@ export interface ServerOptions {
   readonly balancers: readonly Address[]
   /** If present, the server runs alone and opens no peer port; see standalone.ts. */
   readonly standalone?: StandaloneSettings
+  /**
+   * Whether its clients know no other server. It then opens its port only once its data is loaded,
+   * and answers their requests before it stops. A standalone server always does.
+   */
+  readonly isOnlyAddress?: boolean
+  /** Whether a service manager keeps the clients' sockets open during a restart. */
+  readonly areSocketsKept?: boolean
   /** Runs once the directory is locked, before anything in it changes. If it throws, so does the start. */
   readonly beforeOpen?: () => Promise<void>
   readonly requestTimeoutMs: number

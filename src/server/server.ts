@@ -23,6 +23,9 @@ export type { ServerOptions } from './options.ts'
 
 export const CONNECTIONS_MAX = 10_000
 
+/** How long a stop waits for the last replies to be written, after the request timeout. */
+const LAST_REPLY_MS = 500
+
 export class Server {
   readonly #options: ServerOptions
   readonly #lock: Lock
@@ -79,6 +82,7 @@ export class Server {
         io,
         addresses: options.listen ?? [address],
         socket,
+        areSocketsKept: options.areSocketsKept,
         tls: options.tls,
         whyRefused,
         ...limits,
@@ -120,10 +124,13 @@ export class Server {
   }
 
   async #listen(): Promise<void> {
-    // A standalone server has no peer to fail over to, so its port opens once it is ready.
-    if (this.#options.standalone) await this.#member.begin()
+    if (this.#isOnlyAddress) await this.#member.begin()
     await this.#clients.listen()
-    if (!this.#options.standalone) await this.#member.begin()
+    if (!this.#isOnlyAddress) await this.#member.begin()
+  }
+
+  get #isOnlyAddress(): boolean {
+    return this.#options.standalone !== undefined || this.#options.isOnlyAddress === true
   }
 
   #createMember(found: Found, joins?: number, before: MemberOptions['before'] = null): Member {
@@ -224,11 +231,13 @@ export class Server {
     if (this.#isStopped) return
     this.#isStopped = true
     await this.#clients.close()
+    if (this.#isOnlyAddress) await this.#clients.linger(this.#options.requestTimeoutMs)
     await this.#moving
     await this.#member.replica?.admin.transferVote()
     await this.#member.retire()
     await this.#member.replica?.admin.transferLeadership()
-    await Promise.all([this.#clients.drain(), this.drainOthers()])
+    const drainMs = this.#isOnlyAddress ? this.#options.requestTimeoutMs + LAST_REPLY_MS : undefined
+    await Promise.all([this.#clients.drain(drainMs), this.drainOthers()])
     await this.#member.stop()
     this.#clients.destroy()
     await this.#member.close()

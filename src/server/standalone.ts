@@ -110,7 +110,7 @@ export function assertStandalone(
   }
   if (isAlone) return
   throw new Error(
-    `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: start it with store addsrv, or choose another --data`,
+    `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: add --join, start it with store addsrv, or choose another --data`,
   )
 }
 

@@ -4,20 +4,14 @@ import { isAbsolute, join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
-import {
-  type Address,
-  addressText,
-  type Listener,
-  type SocketFile,
-  type Stream,
-} from '../../../src/io/io.ts'
-import { isEvicting, parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
+import { addressText } from '../../../src/io/io.ts'
+import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { Server } from '../../../src/server/server.ts'
-import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
+import { withInherited } from '../../lib/endpoints.ts'
 import { VERSION } from '../../lib/environment.ts'
-import { io, limitHeap } from '../../lib/io.ts'
+import { assertFree, io, limitHeap } from '../../lib/io.ts'
 import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
 import {
@@ -44,12 +38,10 @@ import {
   startInBackground,
   writePidFile,
 } from './process.ts'
+import { roleOf, settingsFlags } from './role.ts'
 
-const REQUEST_TIMEOUT_MS = 2_000
 const EVICTION_STAYS_OFF =
   'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run store config evict all'
-/** Recorded in the configuration but never opened: the default of `store addsrv`. */
-const UNUSED_PEER: Address = { host: '127.0.0.1', port: 6001 }
 
 export function register(program: Command): void {
   addServeOptions(program.command('serve'))
@@ -65,8 +57,11 @@ override the options in --config. A -d in that file is ignored, as in Debian's s
 and cache mode off. Without -M, a list from store config evict stays in force. If eviction was
 off, it is turned on only if the store is empty, or if -m is given and the items fit.
 
+It also accepts clients on the sockets that systemd passes to it. To grow into a cluster, run
+store config growth on, and restart it with --join.
+
 Examples:
-  store serve -p 11211 -m 64 --keep session: --cache-mode
+  store serve -p 11211 -m 64 --keep _session_id: --cache-mode
   store serve --config /etc/memcached.conf`,
     )
     .action((_, command: Command) =>
@@ -95,11 +90,15 @@ async function serve(flags: ServeFlags): Promise<string> {
   if (flags.cacheMode && flags.disableEvictions) {
     throw new Error('cache mode needs eviction: remove either -M or --cache-mode')
   }
-  const listen = tcpAddresses(flags)
-  const path = unixSocket === undefined ? null : resolve(unixSocket)
-  const socket = path === null ? null : { path, mode: flags.unixMask }
+  const configured = { addresses: tcpAddresses(flags), path: unixSocket && resolve(unixSocket) }
+  const endpoints = await withInherited(configured, flags.listen !== undefined)
+  const { addresses: listen, path: socketPath, areSocketsKept } = endpoints
+  const socket = socketPath === undefined ? null : { path: socketPath, mode: flags.unixMask }
+  /** The Unix socket, if there is no TCP. */
+  const path = listen.length === 0 ? (socketPath ?? null) : null
   const client = listen[0] ?? socketAddress(path ?? '')
-  const name = `serve-${path === null ? client.port : path.slice(1).replace(/[^\w.-]+/g, '-')}`
+  // The name selects the data directory, so it depends on the flags alone.
+  const name = `serve-${configured.path?.slice(1).replace(/[^\w.-]+/g, '-') ?? configured.addresses[0]?.port}`
   const directory = resolve(flags.data ?? join(stateDirectory(), 'raftcached', name))
   // Load the program's files first: the user of -u may be unable to read them.
   const logger = new EventLog(await createLogger(name, flags.verbose !== undefined), io.clock)
@@ -108,6 +107,7 @@ async function serve(flags: ServeFlags): Promise<string> {
 
   const ignored = ignoredOptions(flags)
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
+  if (flags.join) ignored.push(...settingsFlags(flags).map((flag) => `${flag} (use store config)`))
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
   const warning = cgroupWarning('-m', flags.memoryLimit)
   if (warning) logger.warn({}, warning)
@@ -116,6 +116,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
   const { tls, io: tcpIo } = await watchTls(io, logger, flags)
   const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
+  const role = await roleOf(flags, listen, client, logger)
   const stop = () => void process.kill(process.pid, 'SIGTERM')
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stop)
@@ -125,21 +126,11 @@ async function serve(flags: ServeFlags): Promise<string> {
     const server = await Server.start({
       ...{ io, logger, directory, client, listen, users, tls, version: VERSION },
       ...(socket ? { socket } : {}),
+      // The server stores its settings before it listens, so a start that must fail fails here.
       beforeOpen: () =>
-        assertFree(hport ? [...listen, { host: flags.hip, port: hport }] : listen, socket),
-      standalone: {
-        itemSizeMax: flags.maxItemSize,
-        evicts: !flags.disableEvictions,
-        hasOwnLimit: flags.hasOwnLimit === true,
-        keep: flags.keep && parsePrefixList(flags.keep),
-        isCacheMode: flags.cacheMode === true,
-      },
-      timing: STANDALONE_TIMING,
-      peer: UNUSED_PEER,
-      advertiseCip: client.host,
-      advertiseSip: UNUSED_PEER.host,
-      balancers: [],
-      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+        assertFree(hport ? [...listen, { host: flags.hip, port: hport }] : listen, socket?.path),
+      areSocketsKept,
+      ...role,
       limits: {
         memoryBytes: flags.memoryLimit,
         diskReserveBytes: flags.diskReserve ?? null,
@@ -158,28 +149,17 @@ async function serve(flags: ServeFlags): Promise<string> {
     })
   })
   server.gateway.setVerbosity(flags.verbose ?? 0)
-  const isProtected = !flags.disableEvictions && !isEvicting(server.replica?.raft.config.eviction)
+  const shouldEvict = role.standalone?.evicts === true
+  const isProtected = shouldEvict && !isEvicting(server.replica?.raft.config.eviction)
   if (isProtected) logger.warn({ directory }, EVICTION_STAYS_OFF)
   if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
 
   const { hport: port } = server.report()
   const page = port && `${tls ? 'https' : 'http'}://${addressText({ host: flags.hip, port })}`
-  const where = path ?? listen.map(addressText).join(', ')
+  const where = [...listen.map(addressText), ...(socket ? [socket.path] : [])].join(', ')
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
   return [message, isProtected && EVICTION_STAYS_OFF, warning].filter(Boolean).join('\n')
-}
-
-/** The server stores its settings before it listens, so a start that must fail has to fail earlier. */
-async function assertFree(addresses: readonly Address[], socket: SocketFile | null): Promise<void> {
-  const refuse = (stream: Stream) => stream.destroy()
-  const listeners: Listener[] = []
-  try {
-    for (const address of addresses) listeners.push(await io.network.listen(address, refuse))
-    if (socket) listeners.push(await io.network.listenAtFile(socket, refuse))
-  } finally {
-    for (const listener of listeners) await listener.close()
-  }
 }
 
 /** Does not depend on the working directory, so that a restart from elsewhere finds the data. */

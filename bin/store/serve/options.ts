@@ -3,8 +3,10 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { splitAddress } from '../../../src/client/where.ts'
 import type { Address } from '../../../src/io/io.ts'
 import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
+import { addKeyFlags, type KeyFlags } from '../../lib/credentials/security.ts'
 import type { TlsFlags } from '../../lib/credentials/tls-files.ts'
 import {
+  parseAddresses,
   parseCapacity,
   parseCount,
   parseHost,
@@ -19,7 +21,7 @@ import { STANDALONE } from '../../lib/standalone.ts'
 
 const MIB = 1024 * 1024
 
-export interface ServeFlags extends TlsFlags {
+export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly port: number
   readonly listen?: readonly Interface[]
   readonly unixSocket?: string
@@ -43,6 +45,9 @@ export interface ServeFlags extends TlsFlags {
   readonly config?: string
   readonly data?: string
   readonly diskReserve?: number
+  readonly join?: readonly Address[]
+  readonly sip: string
+  readonly sport: number
   readonly hip: string
   readonly hport?: number
   readonly httpHost?: readonly string[]
@@ -170,6 +175,14 @@ export function addServeOptions(command: Command): Command {
     .option('--tls-key <path>', 'private key for --tls-cert')
     .option('--tls-ca <path>', 'require client certificates signed by this CA (PEM)')
     .addOption(new Option('-U, --udp-port <port>').argParser(parseUdpPort).hideHelp())
+    .option(
+      '--join <list>',
+      'run as a member of a cluster with these load balancers, as host:port with their ports for servers',
+      parseAddresses,
+    )
+    .option('--sip <host>', 'with --join, address for peers (TCP and UDP)', parseHost, '127.0.0.1')
+    .option('--sport <port>', 'with --join, port for peers (TCP and UDP)', parsePort, 6001)
+  addKeyFlags(command)
   for (const flags of IGNORED) command.addOption(new Option(flags).hideHelp())
   for (const [flags, advice] of Object.entries(REFUSED)) {
     const refused = new Option(flags).hideHelp()
@@ -197,10 +210,11 @@ export function idleTimeoutS({ extended = [] }: ServeFlags): number {
 
 /**
  * The TCP addresses to listen on. As in memcached, `-s` and `-p 0` disable TCP despite any `-l`.
+ * A member of a cluster needs TCP, so it keeps `-l`.
  * @throws Error if clients would have no way to connect.
  */
-export function tcpAddresses({ port, listen, unixSocket }: ServeFlags): Address[] {
-  if (unixSocket !== undefined) return []
+export function tcpAddresses({ port, listen, unixSocket, join }: ServeFlags): Address[] {
+  if (unixSocket !== undefined && !(join && listen)) return []
   if (port === 0) throw new Error('-p 0 disables TCP: add -s with a Unix socket, or choose a port')
   const all = (listen ?? [{ host: STANDALONE.host }]).map((each) => ({ port, ...each }))
   // A socket on `::` accepts IPv4 too, so no other socket can bind its port.

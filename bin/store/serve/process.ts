@@ -1,7 +1,7 @@
 /** The process options of memcached: `-d`, `-u` and `-P`. */
 import { spawn, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Logger } from '../../../src/io/logger.ts'
@@ -86,14 +86,7 @@ export function isRoot(): boolean {
  */
 export async function becomeUser(name: string | undefined, directory: string): Promise<void> {
   const [uid, gid] = name === undefined ? [0, 0] : [idOf('-u', name), idOf('-g', name)]
-  const missing: string[] = []
-  for (let path = directory; !fs.existsSync(path); path = dirname(path)) missing.push(path)
-  await io.disk.makeDirectory(directory).catch(throwOf(directory))
-  for (const path of missing) {
-    // Servers of other users may come to share the parents.
-    if (path !== directory) fs.chmodSync(path, 0o755)
-    else if (uid !== 0) fs.chownSync(path, uid, gid)
-  }
+  if (!fs.existsSync(directory)) await createFor(uid, gid, directory).catch(throwOf(directory))
   if (uid === 0) return
   // Groups come first, because only root may change them.
   process.setgroups?.([])
@@ -105,6 +98,45 @@ export async function becomeUser(name: string | undefined, directory: string): P
     throw new Error(
       `user ${name} can't use ${directory}: run chown -R ${name} on it and make its parents accessible, or choose another --data`,
     )
+  }
+}
+
+/** The directory gets its name last, so that a failure leaves none that the user can't write. */
+async function createFor(uid: number, gid: number, directory: string): Promise<void> {
+  const parent = dirname(directory)
+  const missing: string[] = []
+  for (let path = parent; !fs.existsSync(path); path = dirname(path)) missing.push(path)
+  await io.disk.makeDirectory(parent)
+  // Servers of other users may come to share the parents.
+  for (const path of missing) fs.chmodSync(path, 0o755)
+  if (uid === 0) return io.disk.makeDirectory(directory)
+  // Without CAP_CHOWN and CAP_DAC_OVERRIDE, the user must create the directory, and root needs the
+  // user's group to move it.
+  process.setegid?.(gid)
+  const staging = fs.mkdtempSync(`${directory}.new-`)
+  const created = join(staging, 'data')
+  try {
+    if (fs.statSync(staging).gid !== gid) fs.chownSync(staging, 0, gid) // a set-group-ID parent
+    fs.chmodSync(staging, 0o770)
+    asUser(uid, () => {
+      fs.mkdirSync(created)
+      fs.chmodSync(created, 0o770)
+    })
+    fs.renameSync(created, directory)
+    asUser(uid, () => fs.chmodSync(directory, 0o700))
+  } finally {
+    fs.rmSync(staging, { recursive: true })
+    process.setegid?.(0)
+  }
+  await io.disk.syncDirectory(parent)
+}
+
+function asUser(uid: number, act: () => void): void {
+  process.seteuid?.(uid)
+  try {
+    act()
+  } finally {
+    process.seteuid?.(0)
   }
 }
 

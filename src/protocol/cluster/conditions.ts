@@ -27,6 +27,7 @@ type ProcessCode =
   | 'requestsFailed'
   | 'balancerUnreachable'
   | 'serverNotJoined'
+  | 'notReplicated'
   | 'shardRecovering'
   | 'migrationDeclined'
 

@@ -19,9 +19,16 @@ export interface SettingValues {
   readonly reads?: 'lease'
   /** `on`: fills do not wait for the disk, and `flush_all` removes only evictable items. */
   readonly cacheMode?: 'on'
+  /** `on`: the only voter accepts writes. The entry that adds a second voter removes the field. */
+  readonly growth?: 'on'
 }
 
 type Field = keyof SettingValues
+
+interface Situation {
+  readonly eviction: EvictionLists | undefined
+  readonly isStandalone: boolean
+}
 
 export interface Setting {
   /** Its names in `store config`, in the protocol, in `stats settings` and in the log. */
@@ -40,8 +47,8 @@ export interface Setting {
   readonly canonical: (word: string) => string | null
   /** The error for an invalid word. */
   readonly rule: string
-  /** Why a valid word is refused under these eviction settings; null if it is not. */
-  readonly whyRefused?: (word: string, eviction: EvictionLists | undefined) => string | null
+  /** Why a valid word is refused in this situation; null if it is not. */
+  readonly whyRefused?: (word: string, situation: Situation) => string | null
   readonly stored: (word: string) => SettingValues[Field]
   readonly isStored: Check
   /** The value for one group that is restored from the data of several shards. */
@@ -108,7 +115,7 @@ export const SETTINGS = [
     defaultWord: 'off',
     canonical: (word) => (word === 'on' || word === 'off' ? word : null),
     rule: 'cache mode is either on or off',
-    whyRefused: (word, eviction) =>
+    whyRefused: (word, { eviction }) =>
       word === 'on' && !isEvicting(eviction)
         ? 'cache mode needs eviction: first run store config evict all, or name prefixes to evict'
         : null,
@@ -121,6 +128,32 @@ export const SETTINGS = [
     help: [
       'on: storing an absent evictable key does not wait for the disk, and flush_all',
       'removes only evictable items. It needs evict. The default is off.',
+    ],
+  },
+  {
+    name: 'growth',
+    request: 'growth',
+    stat: 'growth',
+    title: 'growth into a cluster',
+    field: 'growth',
+    since: SINCE.growth,
+    defaultWord: 'off',
+    canonical: (word) => (word === 'on' || word === 'off' ? word : null),
+    rule: 'growth is either on or off',
+    whyRefused: (word, { isStandalone }) =>
+      word === 'on' && !isStandalone
+        ? 'only a standalone server can grow into a cluster: ask store serve before you add --join'
+        : null,
+    stored: (word) => (word === 'on' ? word : undefined),
+    isStored: oneOf('on'),
+    joined: () => 'off',
+    describe: (word) =>
+      word === 'on'
+        ? 'on, this server accepts writes alone until a second voter has its data'
+        : word,
+    help: [
+      'on: store serve keeps accepting writes after a restart with --join, while other',
+      'servers copy its data. It turns itself off when the second server is a voter.',
     ],
   },
 ] as const satisfies readonly Setting[]

@@ -62,4 +62,6 @@ export const SINCE = {
   clientConfirmation: 12,
   /** The setting `cacheMode`, and the log lines of flush-lines.ts. */
   cacheMode: 12,
+  /** The setting `growth`. */
+  growth: 12,
 } as const

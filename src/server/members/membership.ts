@@ -238,8 +238,8 @@ class Membership {
   }
 
   #promote(id: ServerId, floor: number, why: string): Decision {
-    const { members } = this.#with(id, (member) => ({ ...member, voter: true }))
-    return this.#change({ ...this.#config, members, floor }, `server ${id} becomes a voter: ${why}`)
+    const { growth: _, ...config } = this.#with(id, (member) => ({ ...member, voter: true }))
+    return this.#change({ ...config, floor }, `server ${id} becomes a voter: ${why}`)
   }
 
   #tooMany(): Decision | null {

@@ -218,6 +218,12 @@ export class Connection implements StreamHandler, Context {
     return this.#decoder.needsAuth
   }
 
+  /** The time since its last request; 0 while it awaits a reply; null while it has input left. */
+  quietMs(nowMs: number): number | null {
+    if (this.#held || this.#backlog || this.#isPaused || this.#decoder.heldBytes > 0) return null
+    return this.replies.first ? 0 : nowMs - this.#activeMs
+  }
+
   facts(nowMs: number): ConnectionFacts {
     return {
       remote: this.#stream.remote,

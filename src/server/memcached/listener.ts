@@ -3,7 +3,16 @@
  * and drains all of them on shutdown.
  */
 
-import type { Address, Io, Listener, ServerTls, SocketFile, Stream, Timer } from '../../io/io.ts'
+import {
+  type Address,
+  type Io,
+  type Listener,
+  type ServerTls,
+  type SocketFile,
+  type Stream,
+  sleep,
+  type Timer,
+} from '../../io/io.ts'
 import { RefusedStreams } from '../../io/refused-streams.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import type { Stats } from '../service/stats.ts'
@@ -20,12 +29,23 @@ const CHECK_MS = 1_000
 const CONNECTION_BYTES = 16 * 1024
 /** How long shutdown waits for requests in flight. */
 const DRAIN_MS = 1_000
+/** `linger` serves a connection until it has been quiet for a while, or at most for the grace period. */
+const QUIET_MS = 50
+const GRACE_MS = 250
+/**
+ * Django and PHP connect for each page, and do not reconnect within it. While new clients can wait,
+ * `linger` serves a connection until it is this old.
+ */
+const PAGE_MS = 2_000
+const LINGER_POLL_MS = 5
 
 export interface ClientsOptions {
   readonly io: Io
   readonly addresses: readonly Address[]
   /** An additional Unix socket for clients. */
   readonly socket?: SocketFile | undefined
+  /** Whether a service manager keeps the sockets open, so that new clients wait during a restart. */
+  readonly areSocketsKept?: boolean | undefined
   /** Absent if TLS is disabled. */
   readonly tls?: ServerTls | undefined
   /** Why connections are currently refused; null if they are accepted. */
@@ -39,7 +59,7 @@ export interface ClientsOptions {
 /** A client's connection, to a server or to a proxy. */
 export type Accepted = Pick<
   Connection,
-  'isUnauthenticated' | 'facts' | 'check' | 'drain' | 'destroy'
+  'isUnauthenticated' | 'facts' | 'quietMs' | 'check' | 'drain' | 'destroy'
 >
 type Accept = (stream: Stream, shared: Shared, onClosed: () => void) => Accepted
 
@@ -50,6 +70,8 @@ export class ClientListener {
   readonly #stats: Stats
   readonly #createConnection: Accept
   readonly #connections = new Set<Accepted>()
+  /** When each connection was accepted, if the sockets are kept. */
+  readonly #acceptedMs = new WeakMap<Accepted, number>()
   readonly #unauthenticated = new PendingLogins<Accepted>()
   readonly #refused: RefusedStreams
   readonly #listeners: Listener[] = []
@@ -99,6 +121,30 @@ export class ClientListener {
     for (const connection of this.#connections) connection.destroy()
   }
 
+  /**
+   * Keeps serving the open connections for a moment, because their clients have no other server: a
+   * client that has just connected is about to send a request, and may log a user out if that fails.
+   * Resolves once the requests that were received have begun, or after `timeoutMs`.
+   */
+  async linger(timeoutMs: number): Promise<void> {
+    const { clock, timers } = this.#options.io
+    const startMs = clock.monotonicMs()
+    const served = new Set(this.#connections)
+    for (let nowMs = startMs; served.size > 0 && nowMs < startMs + timeoutMs; ) {
+      await sleep(timers, LINGER_POLL_MS)
+      nowMs = clock.monotonicMs()
+      const neededMs = nowMs < startMs + GRACE_MS ? QUIET_MS : 0
+      for (const connection of served) {
+        const isYoung = nowMs < (this.#acceptedMs.get(connection) ?? -PAGE_MS) + PAGE_MS
+        if (!this.#connections.has(connection)) served.delete(connection)
+        else if (!isYoung && (connection.quietMs(nowMs) ?? -1) >= neededMs) {
+          served.delete(connection)
+          void connection.drain()
+        }
+      }
+    }
+  }
+
   /** Closes each connection once its requests are answered. Resolves within `timeoutMs`. */
   drain(timeoutMs = DRAIN_MS): Promise<void> {
     return new Promise((resolve) => {
@@ -130,6 +176,7 @@ export class ClientListener {
     })
     if (this.#connections.size === 0) this.#checkConnections()
     this.#connections.add(connection)
+    if (this.#options.areSocketsKept) this.#acceptedMs.set(connection, io.clock.monotonicMs())
     this.#unauthenticated.add(connection, io.clock.monotonicMs())
   }
 

@@ -74,7 +74,7 @@ export async function recover(
       const unsure = isSharded
         ? { shard: { ...shard, moves: { ...migrationStateOf(shard), isUnsure: true } } }
         : {}
-      const { lost: _lost, ...settings } = config
+      const { lost: _lost, growth: _growth, ...settings } = config
       const alone: Config = { ...settings, ...unsure, members, floor: 2 }
       await applyAll(restored)
       const { cache } = restored.machine

@@ -147,7 +147,7 @@ async function prepareServer(
 
 /** Carries the settings of the backed-up cluster over to the new one. */
 function configFor(
-  { shard: _shard, backup: _backup, lost: _lost, ...settings }: Config,
+  { shard: _shard, backup: _backup, lost: _lost, growth: _growth, ...settings }: Config,
   members: readonly Member[],
   place: ShardPosition | null,
 ): Config {

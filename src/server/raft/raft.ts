@@ -432,10 +432,11 @@ export class Raft<E extends Entry> {
 
   /**
    * Whether one voter accepts commands, although it would lose acknowledged writes with its disk.
-   * A standalone server takes that risk, as does a group with a minimum voter count (`floor`) of 1.
+   * A standalone server takes that risk, also while it grows into a cluster, as does a group with a
+   * minimum voter count (`floor`) of 1.
    */
   get isSingleCopy(): boolean {
-    return this.#isStandalone || this.config.floor === 1
+    return this.#isStandalone || this.config.floor === 1 || this.config.growth === 'on'
   }
 
   /** Proposes the next configuration, which is in force as soon as it is in the log. */

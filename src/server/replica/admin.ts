@@ -89,7 +89,9 @@ export class Admin {
     const setting = settingNamed(name)
     const value = setting.isSize ? `${word} bytes` : word
     const isCurrent = wordOf(setting, config) === word
-    const why = isCurrent ? null : setting.whyRefused?.(word, config.eviction)
+    const { isStandalone = false } = this.#parts.options
+    const situation = { eviction: config.eviction, isStandalone }
+    const why = isCurrent ? null : setting.whyRefused?.(word, situation)
     if (why && this.#parts.raft.role === 'leader') return { isDone: false, isRefused: true, why }
     const tooOld = isCurrent ? null : this.#whyUnsupported(setting.since)
     if (tooOld?.isRefused) return tooOld

@@ -54,7 +54,7 @@ import { CacheFlushes } from './cache-flushes.ts'
 import type { ClientStore, PartsOfReply } from './client-store.ts'
 import { type ItemLists, listsWithin, NO_CLUSTER } from './dump-reply.ts'
 import { type ClientAddress, MemberList } from './member-list.ts'
-import { ownConditions } from './own-conditions.ts'
+import { NOT_REPLICATED, ownConditions } from './own-conditions.ts'
 import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
 import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
@@ -571,6 +571,7 @@ export class ClientGateway implements ClientStore {
     const evicts = isEvicting(this.replica?.machine.config.eviction)
     const own = ownConditions(refusals, heardBalancers(), evicts)
     const conditions = [...(status.conditions ?? []), ...own]
+    if (this.replica?.raft.config.growth) conditions.push(NOT_REPLICATED)
     return {
       ...status,
       server: serverId(),

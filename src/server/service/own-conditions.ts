@@ -17,6 +17,11 @@ const NOTHING_TO_EVICT: HealthCondition = {
   text: `writes were refused for lack of memory ${LATELY}: the remaining items cannot be evicted`,
 }
 
+export const NOT_REPLICATED: HealthCondition = {
+  code: 'notReplicated',
+  text: 'the data is not replicated yet: one server accepts writes until a second has caught up',
+}
+
 export function ownConditions(
   refusals: readonly RefusalReason[],
   balancers: readonly HeardBalancer[],

@@ -19,7 +19,7 @@ import { blocksOf } from '../examples/pages.ts'
 import { PYTHON } from './libraries.ts'
 import { Program } from './program.ts'
 
-const GUIDE = 'docs/guides/replace-memcached.md'
+const GUIDE = 'docs/guides/connect-a-client.md'
 
 async function start(serverCount: number) {
   const cluster = await TestCluster.start(serverCount, '--memory-limit', '512m')

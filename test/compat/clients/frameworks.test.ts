@@ -1,5 +1,5 @@
 /**
- * Web frameworks against `store serve`, with the settings and prefixes of "Replacing memcached".
+ * Web frameworks against `store serve`, with the settings and prefixes of "Connect a memcached client".
  *
  * The programs in frameworks/ cache pages and create sessions. Any error ends them, except at the
  * crash:
@@ -22,7 +22,7 @@ import { blocksOf, commandsOf, readPage } from '../examples/pages.ts'
 import { PYTHON } from './libraries.ts'
 import { Program } from './program.ts'
 
-const GUIDE = 'docs/guides/replace-memcached.md'
+const GUIDE = 'docs/guides/connect-a-client.md'
 const run = promisify(execFile)
 
 let served: TestStandalone
@@ -139,7 +139,7 @@ longTest("the guide's commands copy the items of a running memcached", async () 
   await old.set('forever', 'a')
   await old.request('set session:1 7 1000 1\r\nb\r\n')
   await served.start()
-  const lines = commandsOf('sh manual', GUIDE).map(({ line }) => line)
+  const lines = commandsOf('sh manual', 'docs/guides/replace-memcached.md').map(({ line }) => line)
   const [dump = '', load = ''] = lines.filter((line) => line.includes('items.dump'))
   const script = `${dump.replace('11211', `${port}`)}\n${load.replace('11211', `${served.port}`)}`
   const { stdout } = await run('sh', ['-c', script], { cwd: served.directory })

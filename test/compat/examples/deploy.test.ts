@@ -66,6 +66,9 @@ interface ComposeService {
 const objects: KubernetesObject[] = parseAllDocuments(read('kubernetes.yaml')).map((one) =>
   one.toJS(),
 )
+const serveObjects: KubernetesObject[] = parseAllDocuments(read('kubernetes-serve.yaml')).map(
+  (one) => one.toJS(),
+)
 const kubernetesServices = objects.filter(({ kind }) => kind === 'Service')
 const composeServices: Readonly<Record<string, ComposeService>> = parseAllDocuments(
   read('compose.yaml'),
@@ -95,7 +98,7 @@ describe('types', () => {
     expectTypes(
       'kubernetes',
       '',
-      objects.map((one) => {
+      [...objects, ...serveObjects].map((one) => {
         const group = one.apiVersion === 'v1' ? 'core/v1' : one.apiVersion.replace('.k8s.io', '')
         return [`import('kubernetes-types/${group}').${one.kind}`, one]
       }),
@@ -217,16 +220,20 @@ test('each flag and variable exists', async () => {
     ...objects.flatMap(({ spec }) =>
       (spec.template?.spec.containers ?? []).map(({ args }) => args.join(' ')),
     ),
-    ...Object.entries({ server: 'addsrv', lb: 'addlb', backup: 'backup', proxy: 'proxy' }).map(
-      ([name, command]) => {
-        const variables = read('systemd', `${name}.env`).match(/^#?RAFTCACHED_\w+/gm) ?? []
-        return [command, ...variables].join(' ')
-      },
-    ),
+    ...Object.entries({
+      server: 'addsrv',
+      lb: 'addlb',
+      backup: 'backup',
+      proxy: 'proxy',
+      serve: 'serve',
+    }).map(([name, command]) => {
+      const variables = read('systemd', `${name}.env`).match(/^#?RAFTCACHED_\w+/gm) ?? []
+      return [command, ...variables].join(' ')
+    }),
   ]
-  expect(commands).toHaveLength(13)
+  expect(commands).toHaveLength(14)
   const help = new Map<string, string>()
-  for (const name of ['addsrv', 'addlb', 'backup', 'proxy']) {
+  for (const name of ['addsrv', 'addlb', 'backup', 'proxy', 'serve']) {
     help.set(name, await outputOf(process.execPath, commandPath('store'), name, '--help'))
   }
   for (const command of commands) {
@@ -239,8 +246,8 @@ test('each flag and variable exists', async () => {
 })
 
 test.skipIf(!has('systemd-analyze'))('systemd verifies the units without warnings', async () => {
-  const units = readdirSync(SYSTEMD).filter((name) => name.endsWith('.service'))
-  expect(units).toHaveLength(4)
+  const units = readdirSync(SYSTEMD).filter((name) => /\.(service|socket)$/.test(name))
+  expect(units).toHaveLength(7)
   const paths = units.map((name) => {
     // It looks whether the program is there.
     const text = read('systemd', name).replace('Start=raftcached ', `Start=${process.execPath} `)
@@ -250,8 +257,10 @@ test.skipIf(!has('systemd-analyze'))('systemd verifies the units without warning
   expect(await outputOf('systemd-analyze', 'verify', ...paths)).toBe('')
 })
 
-test.skipIf(!has('docker-compose'))('Compose accepts its file', async () => {
-  expect(await outputOf('docker-compose', '--file', 'compose.yaml', 'config', '--quiet')).toBe('')
+test.skipIf(!has('docker-compose'))('Compose accepts its files', async () => {
+  for (const file of ['compose.yaml', 'compose-serve.yaml']) {
+    expect(await outputOf('docker-compose', '--file', file, 'config', '--quiet')).toBe('')
+  }
 })
 
 describe.skipIf(!has('promtool'))('Prometheus', () => {

@@ -57,6 +57,7 @@ print(Session(session.session_key)["framework"], end="")`,
     probe: 'require "logger"; require "active_support"; require "dalli"',
     program: (block: string) => `require "logger"; require "active_support/all"
 config = ActiveSupport::OrderedOptions.new
+def config.session_store(*) = nil
 ${block}
 cache = ActiveSupport::Cache.lookup_store(*config.cache_store)
 cache.write("framework", "ruby")

@@ -86,6 +86,7 @@ export function reshard(
   const shard = raft.config.shard ?? { index: 0, count: 1 }
   if (shard.index !== 0) return { isDone: false, why: 'only the leader of shard 0 can reshard' }
   const refuse = (why: string) => ({ isDone: false, isRefused: true, why })
+  if (raft.config.growth) return refuse('the cluster is still growing: wait for its second voter')
   const count = typeof wanted === 'number' ? wanted : (wanted?.firsts.length ?? shard.count)
   if (count < 1 || count > SHARDS_MAX) return refuse(`a cluster has 1 to ${SHARDS_MAX} shards`)
   const plan = shard.moves?.plan ?? null

@@ -1,0 +1,117 @@
+/** `raftcached/server`: a standalone server inside another Node.js process, such as a test. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { addressText } from '../src/io/io.ts'
+import type { Logger } from '../src/io/logger.ts'
+import { parsePrefixList } from '../src/protocol/cluster/eviction-settings.ts'
+import { Server } from '../src/server/server.ts'
+import { VERSION } from './lib/environment.ts'
+import { assertFree, freePort, io } from './lib/io.ts'
+import { standaloneRole } from './store/serve/role.ts'
+
+export interface ServeOptions {
+  /** Default: 127.0.0.1. */
+  readonly host?: string
+  /** Default, and with 0: a free port. */
+  readonly port?: number
+  /** The data directory, which is kept. Default: a temporary directory, which `close` removes. */
+  readonly data?: string
+  /** The memory limit for items, in bytes. Default: 64 MiB. */
+  readonly memoryLimit?: number
+  /** Prefixes of keys that are never evicted. */
+  readonly keep?: readonly string[]
+  readonly cacheMode?: boolean
+}
+
+export interface RunningServer {
+  /** `host:port`. */
+  readonly address: string
+  readonly host: string
+  readonly port: number
+  /** Stops the server. Rejects with the error that stopped it earlier, such as a disk failure. */
+  close(): Promise<void>
+}
+
+const OPTIONS = ['host', 'port', 'data', 'memoryLimit', 'keep', 'cacheMode']
+const MIB = 2 ** 20
+/** Another process may take a free port before the server listens on it. */
+const PORT_ATTEMPTS = 5
+const SILENT: Logger = { info: () => {}, warn: () => {}, error: () => {} }
+
+/** Starts a server like `store serve`, without HTTP, a log or signal handlers. */
+export async function serve(options: ServeOptions = {}): Promise<RunningServer> {
+  assertValid(options)
+  const { host = '127.0.0.1', port: wanted = 0, data } = options
+  const directory = data === undefined ? mkdtempSync(join(tmpdir(), 'raftcached-')) : resolve(data)
+  const cleanUp = (): void => {
+    if (data === undefined) rmSync(directory, { recursive: true, force: true })
+  }
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const port = wanted || (await freePort(host))
+      return await start({ ...options, host, port, data: directory }, cleanUp)
+    } catch (error) {
+      const isTaken = wanted === 0 && (error as NodeJS.ErrnoException).code === 'EADDRINUSE'
+      if (isTaken && attempt < PORT_ATTEMPTS) continue
+      cleanUp()
+      throw error
+    }
+  }
+}
+
+function assertValid(options: ServeOptions): void {
+  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name))
+  if (unknown) throw new TypeError(`serve has no option ${unknown}: use ${OPTIONS.join(', ')}`)
+  const { port = 0, memoryLimit = MIB, keep = [] } = options
+  if (!Number.isInteger(port) || port < 0 || port > 65_535) {
+    throw new RangeError('port must be an integer from 0 to 65535')
+  }
+  if (!Number.isSafeInteger(memoryLimit) || memoryLimit < MIB) {
+    throw new RangeError(`memoryLimit is a number of bytes, and must be at least ${MIB}`)
+  }
+  if (!Array.isArray(keep)) throw new TypeError('keep must be an array of prefixes')
+}
+
+async function start(
+  options: ServeOptions & Required<Pick<ServeOptions, 'host' | 'port' | 'data'>>,
+  cleanUp: () => void,
+): Promise<RunningServer> {
+  const { host, port, data: directory, memoryLimit, keep, cacheMode = false } = options
+  const client = { host, port }
+  let server: Server | undefined
+  let failure: Error | undefined
+  let stopped: Promise<void> | undefined
+  const stop = (): Promise<void> | undefined => {
+    stopped ??= server?.stop()
+    return stopped
+  }
+  server = await Server.start({
+    ...standaloneRole(client, {
+      evicts: true,
+      hasOwnLimit: memoryLimit !== undefined,
+      keep: keep && parsePrefixList(keep.length > 0 ? keep : ['none']),
+      isCacheMode: cacheMode,
+    }),
+    io,
+    logger: SILENT,
+    version: VERSION,
+    directory,
+    client,
+    beforeOpen: () => assertFree([client]),
+    limits: { memoryBytes: memoryLimit ?? 64 * MIB, diskReserveBytes: null },
+    onLeave: () => {},
+    onFailure: (error) => {
+      failure ??= error
+      stop()?.catch(() => {}) // `close` reports the first failure
+    },
+  })
+  const close = async (): Promise<void> => {
+    await stop()?.catch((error) => {
+      failure ??= error
+    })
+    cleanUp()
+    if (failure) throw failure
+  }
+  return { address: addressText(client), host, port, close }
+}

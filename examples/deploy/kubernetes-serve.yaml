@@ -1,0 +1,62 @@
+# In place of a memcached workload: only the image and the volume are new. Clients keep connecting to
+# memcached:11211.
+apiVersion: v1
+kind: Service
+metadata:
+  name: memcached
+spec:
+  selector:
+    app.kubernetes.io/name: memcached
+  ports:
+    - name: memcache
+      port: 11211
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: memcached
+spec:
+  # Each replica would be a separate store. For failover, see kubernetes.yaml.
+  replicas: 1
+  serviceName: memcached
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: memcached
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: memcached
+    spec:
+      # The server writes a snapshot on shutdown.
+      terminationGracePeriodSeconds: 60
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 1000
+      containers:
+        - name: memcached
+          image: registry.example/raftcached:0.2.0
+          command: [memcached]
+          # Keep the prefix of your framework's sessions; this one is that of Rails.
+          args: ['-m', '256', '--keep', '_session_id:', '--cache-mode']
+          ports:
+            - name: memcache
+              containerPort: 11211
+          # The port opens once the data is loaded.
+          readinessProbe:
+            tcpSocket:
+              port: memcache
+            periodSeconds: 1
+          resources:
+            limits:
+              memory: 600Mi
+          volumeMounts:
+            - name: data
+              mountPath: /data
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 2Gi

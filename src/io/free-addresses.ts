@@ -1,0 +1,42 @@
+/** Checks addresses before a server listens on them. */
+import net from 'node:net'
+import { bindEachFamily } from './addresses.ts'
+import { isInherited } from './inherited-sockets.ts'
+import type { Address } from './io.ts'
+import { prepareSocketFile } from './socket-file.ts'
+
+/**
+ * Throws the error that listening would. It does not listen itself, because a client that waits for
+ * the port would connect, and then be dropped.
+ * @param path Of a Unix socket.
+ */
+export async function assertFree(addresses: readonly Address[], path?: string): Promise<void> {
+  for (const { host, port } of addresses.filter((address) => !isInherited(address))) {
+    await bindEachFamily(host, async ({ address }) => {
+      await bindOnly(address, port)
+      return { close: () => {} }
+    })
+  }
+  if (path !== undefined && !isInherited(path)) await prepareSocketFile(path)
+}
+
+/** A TCP port of the loopback interface that is free now. */
+export function freePort(host: string): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const server = net.createServer().on('error', reject)
+    server.listen({ host, port: 0 }, () => {
+      const { port } = server.address() as net.AddressInfo
+      server.close(() => resolve(port))
+    })
+  })
+}
+
+/** Node.js binds without listening only for an outgoing connection, so the socket dials itself. */
+function bindOnly(address: string, port: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const socket = net.connect({ host: address, port, localAddress: address, localPort: port })
+    socket.on('connect', () => socket.resetAndDestroy())
+    socket.on('error', (error: NodeJS.ErrnoException) => error.syscall === 'bind' && reject(error))
+    socket.on('close', () => resolve())
+  })
+}
