@@ -1,6 +1,6 @@
 /** Where a server or a proxy accepts clients. */
 import { findIps } from '../../src/io/find-ips.ts'
-import { type Address, isWildcardAddress } from '../../src/io/io.ts'
+import { type Address, addressText } from '../../src/io/io.ts'
 import { inheritSockets, io } from './io.ts'
 
 export interface Endpoints {
@@ -13,6 +13,7 @@ export interface Endpoints {
  * Sockets from the service manager replace the defaults. Endpoints that the operator gave are opened
  * in addition, unless those sockets cover them.
  * @param areAddressesGiven Whether `configured.addresses` are more than a default.
+ * @throws Error if an endpoint cannot be opened beside those sockets.
  */
 export async function withInherited(
   configured: Endpoints,
@@ -23,10 +24,30 @@ export async function withInherited(
   const addresses = [...inherited.addresses]
   for (const address of areAddressesGiven ? configured.addresses : []) {
     const ips = await findIps(io, address.host)
-    const isCovered = inherited.addresses.some(({ host, port }) => {
-      return port === address.port && (isWildcardAddress(host) || ips.includes(host))
-    })
-    if (!isCovered) addresses.push(address)
+    const hosts = inherited.addresses
+      .filter(({ port }) => port === address.port)
+      .map(({ host }) => host)
+    if (hosts.some((host) => ips.some((ip) => covers(host, ip)))) continue
+    if (hosts.some((host) => ips.some((ip) => covers(ip, host)))) {
+      throw conflict(
+        addressText(address),
+        hosts.map((host) => addressText({ ...address, host })).join(),
+      )
+    }
+    addresses.push(address)
+  }
+  if (inherited.path && configured.path && inherited.path !== configured.path) {
+    throw conflict(configured.path, inherited.path)
   }
   return { addresses, path: inherited.path ?? configured.path, areSocketsKept: true }
+}
+
+function covers(host: string, ip: string): boolean {
+  return host === ip || host === '::' || (host === '0.0.0.0' && !ip.includes(':'))
+}
+
+function conflict(configured: string, inherited: string): Error {
+  return new Error(
+    `the options ask for ${configured}, but the service manager has passed ${inherited}: set ListenStream=${configured} in the socket unit, or change the options`,
+  )
 }

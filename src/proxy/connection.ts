@@ -220,8 +220,12 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
     return this.#decoder.needsAuth || this.#pool === null
   }
 
+  get isSending(): boolean {
+    return this.#stream.bufferedBytes > 0
+  }
+
   quietMs(nowMs: number): number | null {
-    if (this.#held || this.#parts || this.#isPaused || this.#decoder.heldBytes > 0) return null
+    if (this.#held || this.#parts || this.#isPaused) return null
     return this.#replies.first ? 0 : nowMs - this.#activeMs
   }
 
@@ -230,7 +234,7 @@ export class Connection implements StreamHandler, PipelineOwner, Accepted {
   }
 
   check(nowMs: number, idleMaxMs: number): void {
-    const isSending = this.#stream.bufferedBytes > 0
+    const { isSending } = this
     if (this.#replies.first || isSending) this.#activeMs = nowMs
     const isIdle = idleMaxMs > 0 && nowMs - this.#activeMs > idleMaxMs
     if (isIdle || this.budget.isStalled(nowMs, this.#activeMs, isSending)) return this.destroy()

@@ -70,7 +70,7 @@ export class ProxyServer {
     if (this.#isStopping) return
     this.#isStopping = true
     await this.#clients.close()
-    await this.#clients.linger(this.#options.requestTimeoutMs)
+    await this.#clients.linger()
     await this.#clients.drain(this.#options.requestTimeoutMs + LINGER_MS)
     this.#clients.destroy()
     this.#upstream.close()

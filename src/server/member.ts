@@ -352,6 +352,7 @@ export class Member {
         ...(slowness ? { slowness } : {}),
         ...(protocol ? { protocol } : {}),
         isStandalone: this.#options.standalone !== undefined,
+        isUnconfirmed: this.#arrival.isUnconfirmed === true,
         protocolOf: (id) => this.#peers.protocolOf(id),
         life: this.#peers.life,
         lifeOf: (id) => this.#duplicates.lifeOf(id),

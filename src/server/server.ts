@@ -231,7 +231,7 @@ export class Server {
     if (this.#isStopped) return
     this.#isStopped = true
     await this.#clients.close()
-    if (this.#isOnlyAddress) await this.#clients.linger(this.#options.requestTimeoutMs)
+    if (this.#isOnlyAddress) await this.#clients.linger()
     await this.#moving
     await this.#member.replica?.admin.transferVote()
     await this.#member.retire()

@@ -63,8 +63,8 @@ export async function identifyStandalone(
   address: Omit<ServerAddress, 'id'>,
 ): Promise<{ readonly identity: Identity; readonly arrival: Arrival }> {
   const found = await loadIdentity(io.disk, directory, io.random)
-  const { settlement } = await checkLocation(io, directory)
-  const arrival = { why: null, settlement }
+  const { why, settlement } = await checkLocation(io, directory)
+  const arrival = { why: null, settlement, isUnconfirmed: why !== null }
   if (found.clusterId === null) {
     const identity = await createCluster(io, directory, { id: found.serverId, ...address })
     return { identity, arrival }

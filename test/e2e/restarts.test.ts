@@ -1,7 +1,15 @@
 /** What clients see of a start, a stop and a restart of `store serve` and of the proxy. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, symlinkSync } from 'node:fs'
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs'
 import net from 'node:net'
 import { delimiter, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -10,6 +18,7 @@ import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
 import { commandPath, kill } from '../support/processes.ts'
 import { ROOT } from '../support/root.ts'
+import { runCli } from '../support/run-cli.ts'
 import { ServiceManager } from '../support/service-manager.ts'
 import { TestStandalone } from '../support/standalone.ts'
 
@@ -85,6 +94,30 @@ describe.each(['serve', 'proxy'])('store %s with inherited sockets', (command) =
     expect([await replies, await stopped]).toEqual(['END\r\nSTORED\r\n', 0])
   })
 
+  test('ends the connections of clients that neither read nor finish their request', async () => {
+    const { manager, port, args } = await prepare()
+    await manager.start(args)
+    await ask(port, `set big 0 0 500000\r\n${'v'.repeat(500_000)}\r\n`)
+    const [deaf, slow] = [dial(port), dial(port)]
+    for (const socket of [deaf, slow]) {
+      socket.on('error', () => {})
+      onTestFinished(() => void socket.destroy())
+    }
+    deaf.write('get big\r\n'.repeat(200))
+    slow.write('set k 0 0 10\r\nhalf')
+    await once(deaf, 'readable')
+    expect(await manager.stop()).toBe(0)
+  })
+
+  test('names the socket unit if the flags ask for more than its socket', async () => {
+    const { manager, port, args } = await prepare()
+    const flags =
+      command === 'proxy' ? ['--cip', '0.0.0.0', '--cport', port] : ['-l', '0.0.0.0', '-p', port]
+    await expect(manager.start([...args, ...flags])).rejects.toThrow(
+      `set ListenStream=0.0.0.0:${port}`,
+    )
+  })
+
   test('also opens an address from its flags, unless a socket covers it', async () => {
     const { manager, port, args } = await prepare()
     const flags = (host: string) => {
@@ -121,6 +154,20 @@ test.runIf(process.getuid?.() === 0)('-u needs only the capabilities of memcache
   const { uid, mode } = statSync(served.data)
   expect([uid, mode & 0o777]).toEqual([Number(spawnSync('id', ['-u', 'nobody']).stdout), 0o700])
   expect(readdirSync(served.directory)).toEqual(['data'])
+})
+
+test('a copied directory can grow only after store moved', async () => {
+  await served.start()
+  await served.kill('SIGTERM')
+  const copy = join(served.directory, 'copy')
+  cpSync(served.data, copy, { recursive: true })
+  await served.start('--data', copy)
+  expect(await ask(served.port, 'growth on\r\n')).toMatch(/^refused .*store moved/)
+  await served.kill('SIGTERM')
+  await runCli('store', ['moved', copy])
+  await served.start('--data', copy)
+  const { stdout } = await runCli('store', ['config', 'growth', 'on', '--server', served.address])
+  expect(stdout).toMatch(/^growth: on/)
 })
 
 test('the image runs store serve for the arguments of memcached, and store for others', async () => {

@@ -40,6 +40,8 @@ import {
 } from './process.ts'
 import { roleOf, settingsFlags } from './role.ts'
 
+const REMOVED =
+  'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
 const EVICTION_STAYS_OFF =
   'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run store config evict all'
 
@@ -75,13 +77,18 @@ Examples:
 
 async function withConfigFile(command: Command): Promise<ServeFlags> {
   const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
-  const flags = { ...command.opts<ServeFlags>(), hasOwnLimit: isGiven('memoryLimit') }
-  if (flags.config === undefined) return flags
-  const bytes = await readSecretFile(io.disk, flags.config, '--config')
-  const inFile = parseConfigFile(bytes, flags.config)
+  const flags = command.opts<ServeFlags>()
+  const { config: path } = flags
+  const bytes = path === undefined ? null : await readSecretFile(io.disk, path, '--config')
+  const inFile = bytes && path ? parseConfigFile(bytes, path) : {}
   const added = Object.entries(inFile).filter(([name]) => !isGiven(name))
-  const hasOwnLimit = flags.hasOwnLimit || 'memoryLimit' in inFile
-  return { ...flags, ...Object.fromEntries(added), hasOwnLimit }
+  const isChosen = (name: string) => isGiven(name) || name in inFile
+  return {
+    ...flags,
+    ...Object.fromEntries(added),
+    hasOwnLimit: isChosen('memoryLimit'),
+    hasOwnAddress: isChosen('listen') || isChosen('port'),
+  }
 }
 
 /** Starts the server. @returns the message that it logged. */
@@ -91,7 +98,7 @@ async function serve(flags: ServeFlags): Promise<string> {
     throw new Error('cache mode needs eviction: remove either -M or --cache-mode')
   }
   const configured = { addresses: tcpAddresses(flags), path: unixSocket && resolve(unixSocket) }
-  const endpoints = await withInherited(configured, flags.listen !== undefined)
+  const endpoints = await withInherited(configured, flags.hasOwnAddress === true)
   const { addresses: listen, path: socketPath, areSocketsKept } = endpoints
   const socket = socketPath === undefined ? null : { path: socketPath, mode: flags.unixMask }
   /** The Unix socket, if there is no TCP. */
@@ -108,10 +115,14 @@ async function serve(flags: ServeFlags): Promise<string> {
   const ignored = ignoredOptions(flags)
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
   if (flags.join) ignored.push(...settingsFlags(flags).map((flag) => `${flag} (use store config)`))
+  else if (flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
   const warning = cgroupWarning('-m', flags.memoryLimit)
   if (warning) logger.warn({}, warning)
   const { hport = path === null ? undefined : 0, httpHost = [] } = flags
+  if (listen.some(({ host, port }) => host === flags.hip && port === hport)) {
+    throw new Error(`--hport ${hport} is the port for clients: choose another`)
+  }
   const httpFlags = { httpHost, ...(hport === undefined ? {} : { hport }) }
   const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
   const { tls, io: tcpIo } = await watchTls(io, logger, flags)
@@ -138,7 +149,10 @@ async function serve(flags: ServeFlags): Promise<string> {
       connectionsMax: limits.connectionsMax,
       idleTimeoutMs: 1_000 * idleTimeoutS(flags),
       ...(flags.enableShutdown ? { onShutdown: stop } : {}),
-      onLeave: stop,
+      onLeave: () => {
+        logger.info({ directory }, REMOVED)
+        stop()
+      },
       onFailure: failWith(logger, directory),
     })
     return withHttp(server, {

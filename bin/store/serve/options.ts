@@ -29,6 +29,8 @@ export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly memoryLimit: number
   /** Whether `-m` was given, as a flag, as a variable or in the file. */
   readonly hasOwnLimit?: boolean
+  /** Likewise for `-l` or `-p`. */
+  readonly hasOwnAddress?: boolean
   readonly disableEvictions?: boolean
   readonly keep?: readonly string[]
   readonly cacheMode?: boolean

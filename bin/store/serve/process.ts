@@ -122,13 +122,24 @@ async function createFor(uid: number, gid: number, directory: string): Promise<v
       fs.mkdirSync(created)
       fs.chmodSync(created, 0o770)
     })
+    fs.chmodSync(staging, 0o700) // from here on, no other member of the group can replace it
+    const found = fs.lstatSync(created)
+    if (!found.isDirectory() || found.uid !== uid) throw new Error(`${created} has been replaced`)
     fs.renameSync(created, directory)
     asUser(uid, () => fs.chmodSync(directory, 0o700))
   } finally {
-    fs.rmSync(staging, { recursive: true })
+    for (const path of [created, staging]) removeIfEmpty(path)
     process.setegid?.(0)
   }
   await io.disk.syncDirectory(parent)
+}
+
+function removeIfEmpty(path: string): void {
+  try {
+    fs.rmdirSync(path)
+  } catch {
+    // It has been renamed, or it has a name that no later start uses.
+  }
 }
 
 function asUser(uid: number, act: () => void): void {

@@ -28,6 +28,8 @@ type Field = keyof SettingValues
 interface Situation {
   readonly eviction: EvictionLists | undefined
   readonly isStandalone: boolean
+  /** Whether the data directory may be a copy, which a member of a cluster would not serve. */
+  readonly isUnconfirmed: boolean
 }
 
 export interface Setting {
@@ -140,10 +142,15 @@ export const SETTINGS = [
     defaultWord: 'off',
     canonical: (word) => (word === 'on' || word === 'off' ? word : null),
     rule: 'growth is either on or off',
-    whyRefused: (word, { isStandalone }) =>
-      word === 'on' && !isStandalone
-        ? 'only a standalone server can grow into a cluster: ask store serve before you add --join'
-        : null,
+    whyRefused: (word, { isStandalone, isUnconfirmed }) => {
+      if (word === 'off') return null
+      if (!isStandalone) {
+        return 'only a standalone server can grow into a cluster: ask store serve before you add --join'
+      }
+      return isUnconfirmed
+        ? 'the data directory has been moved or copied: stop the server, run store moved on the directory, start it, and ask again'
+        : null
+    },
     stored: (word) => (word === 'on' ? word : undefined),
     isStored: oneOf('on'),
     joined: () => 'off',

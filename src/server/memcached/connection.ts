@@ -218,9 +218,14 @@ export class Connection implements StreamHandler, Context {
     return this.#decoder.needsAuth
   }
 
-  /** The time since its last request; 0 while it awaits a reply; null while it has input left. */
+  /** Whether replies wait for the client to read them. */
+  get isSending(): boolean {
+    return this.#stream.bufferedBytes > 0
+  }
+
+  /** The time since its last input; 0 while it awaits a reply; null while requests wait to begin. */
   quietMs(nowMs: number): number | null {
-    if (this.#held || this.#backlog || this.#isPaused || this.#decoder.heldBytes > 0) return null
+    if (this.#held || this.#backlog || this.#isPaused) return null
     return this.replies.first ? 0 : nowMs - this.#activeMs
   }
 
@@ -236,7 +241,7 @@ export class Connection implements StreamHandler, Context {
    * @param idleMaxMs How long a client may send nothing; 0 for no limit.
    */
   check(nowMs: number, idleMaxMs: number): void {
-    const isSending = this.#stream.bufferedBytes > 0
+    const { isSending } = this
     if (this.replies.first || isSending || this.#backup || this.#watches?.isAny)
       this.#activeMs = nowMs
     const isIdle = idleMaxMs > 0 && nowMs - this.#activeMs > idleMaxMs

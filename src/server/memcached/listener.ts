@@ -59,7 +59,7 @@ export interface ClientsOptions {
 /** A client's connection, to a server or to a proxy. */
 export type Accepted = Pick<
   Connection,
-  'isUnauthenticated' | 'facts' | 'quietMs' | 'check' | 'drain' | 'destroy'
+  'isUnauthenticated' | 'facts' | 'quietMs' | 'isSending' | 'check' | 'drain' | 'destroy'
 >
 type Accept = (stream: Stream, shared: Shared, onClosed: () => void) => Accepted
 
@@ -124,13 +124,19 @@ export class ClientListener {
   /**
    * Keeps serving the open connections for a moment, because their clients have no other server: a
    * client that has just connected is about to send a request, and may log a user out if that fails.
-   * Resolves once the requests that were received have begun, or after `timeoutMs`.
+   * Resolves once the requests that were received have begun, or after `PAGE_MS`.
    */
-  async linger(timeoutMs: number): Promise<void> {
+  async linger(): Promise<void> {
     const { clock, timers } = this.#options.io
+    // New clients are waiting, so a client that does not read its replies gets no more time.
+    if (this.#options.areSocketsKept) {
+      timers.after(PAGE_MS, () => {
+        for (const connection of this.#connections) if (connection.isSending) connection.destroy()
+      })
+    }
     const startMs = clock.monotonicMs()
     const served = new Set(this.#connections)
-    for (let nowMs = startMs; served.size > 0 && nowMs < startMs + timeoutMs; ) {
+    for (let nowMs = startMs; served.size > 0 && nowMs < startMs + PAGE_MS; ) {
       await sleep(timers, LINGER_POLL_MS)
       nowMs = clock.monotonicMs()
       const neededMs = nowMs < startMs + GRACE_MS ? QUIET_MS : 0

@@ -49,6 +49,8 @@ export interface Arrival {
   /** Why the directory may be a copy; null if it is not. */
   readonly why: string | null
   readonly settlement: Settlement
+  /** A standalone server has accepted a directory that may be a copy, without any confirmation. */
+  readonly isUnconfirmed?: boolean
 }
 
 /** Checks whether the directory has moved. If not, updates the recorded boot and machine. */

@@ -89,8 +89,8 @@ export class Admin {
     const setting = settingNamed(name)
     const value = setting.isSize ? `${word} bytes` : word
     const isCurrent = wordOf(setting, config) === word
-    const { isStandalone = false } = this.#parts.options
-    const situation = { eviction: config.eviction, isStandalone }
+    const { isStandalone = false, isUnconfirmed = false } = this.#parts.options
+    const situation = { eviction: config.eviction, isStandalone, isUnconfirmed }
     const why = isCurrent ? null : setting.whyRefused?.(word, situation)
     if (why && this.#parts.raft.role === 'leader') return { isDone: false, isRefused: true, why }
     const tooOld = isCurrent ? null : this.#whyUnsupported(setting.since)

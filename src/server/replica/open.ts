@@ -46,6 +46,8 @@ export interface ReplicaOptions {
   readonly protocol?: number
   /** Whether writes are accepted with this server as the only voter. */
   readonly isStandalone?: boolean
+  /** See `Arrival`. */
+  readonly isUnconfirmed?: boolean
   /** Returns a peer's protocol version; null if unknown. */
   readonly protocolOf?: (id: ServerId) => number | null
   /** This process's incarnation ID. */
