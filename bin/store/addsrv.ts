@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { withHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
+import { slabBytes } from '../../src/server/keystore/slabs.ts'
 import { SEGMENT_BYTES } from '../../src/server/log/log-store.ts'
 import { Server } from '../../src/server/server.ts'
 import { SCRUB_INTERVAL_MS } from '../../src/server/snapshots/scrub.ts'
@@ -107,7 +108,7 @@ export function register(program: Command): void {
         const warning = cgroupWarning('--memory-limit', memoryBytes)
         if (warning) logger.warn({}, warning)
         const stop = () => process.kill(process.pid, 'SIGTERM')
-        limitHeap()
+        limitHeap(slabBytes)
         const { server } = await runUntilStopped(directory, async () => {
           const server = await Server.start({
             ...options,

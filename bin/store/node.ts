@@ -4,6 +4,7 @@ import { EventLog } from '../../src/http/events.ts'
 import { planOf } from '../../src/http/node-api/ports.ts'
 import { StoreNode } from '../../src/http/node-api/process.ts'
 import { type Address, addressText } from '../../src/io/io.ts'
+import { slabBytes } from '../../src/server/keystore/slabs.ts'
 import { CONNECTIONS_MAX } from '../../src/server/server.ts'
 import { moveCommandFor } from '../lib/command-line.ts'
 import { addKeyFlags, type KeyFlags, watchKeys } from '../lib/credentials/security.ts'
@@ -71,7 +72,7 @@ Examples:
         const logger = new EventLog(await createLogger(name), io.clock)
         const connections = await connectionsFor(logger, { maxConnections: CONNECTIONS_MAX })
         const keys = await watchKeys(io, logger, flags)
-        limitHeap()
+        limitHeap(slabBytes)
         await runUntilStopped(directory, () =>
           StoreNode.start({
             ...{ io, logger, keys, plan, directory, shardCount: flags.shardCount, ...connections },

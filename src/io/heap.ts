@@ -27,14 +27,17 @@ export function collectGarbage(type: 'minor' | 'major'): void {
   else gc?.()
 }
 
-/** Flags that were given to Node.js take precedence. */
-export function limitHeap(): void {
+/**
+ * Flags that were given to Node.js take precedence.
+ * @param liveBytes The size of buffers that are known not to be garbage.
+ */
+export function limitHeap(liveBytes: () => number): void {
   const nodeFlags = [...process.execArgv, process.env.NODE_OPTIONS].join()
   if (!/heap.growing/.test(nodeFlags)) {
     v8.setFlagsFromString(`--heap-growing-percent=${OLD_GROWTH_PERCENT}`)
   }
   if (!/semi.space/.test(nodeFlags)) limitYoungGeneration()
-  limitUnusedBuffers()
+  limitUnusedBuffers(liveBytes)
 }
 
 /**
@@ -58,11 +61,11 @@ function limitYoungGeneration(): void {
 }
 
 /** Long values need few JavaScript objects, so V8 would rarely collect their copies. */
-function limitUnusedBuffers(): void {
+function limitUnusedBuffers(liveBytes: () => number): void {
   /** The least memory of all buffers since the last collection of each type. */
   const lowestBytes = { minor: Infinity, major: Infinity }
   setInterval(() => {
-    const bytes = v8.getHeapStatistics().external_memory
+    const bytes = v8.getHeapStatistics().external_memory - liveBytes()
     for (const type of ['major', 'minor'] as const) {
       lowestBytes[type] = Math.min(lowestBytes[type], bytes)
       if (bytes - lowestBytes[type] < BUFFER_GROWTH_BYTES[type]) continue

@@ -1,4 +1,5 @@
 /** `store serve`: one process that takes the place of memcached. */
+
 import { homedir } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
 import type { Command } from 'commander'
@@ -6,6 +7,7 @@ import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
+import { slabBytes } from '../../../src/server/keystore/slabs.ts'
 import { Server } from '../../../src/server/server.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
@@ -132,7 +134,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stop)
 
-  limitHeap()
+  limitHeap(slabBytes)
   const { server } = await runUntilStopped(directory, async () => {
     const server = await Server.start({
       ...{ io, logger, directory, client, listen, users, tls, version: VERSION },

@@ -14,6 +14,13 @@ const SPARE_BYTES = 16 * 1024 * 1024
 /** More are kept for this long, because the next snapshot or write may need them. */
 const SURPLUS_MS = 5_000
 
+let slabCount = 0
+
+/** The size of all slabs of this process, as V8 counts them. */
+export function slabBytes(): number {
+  return slabCount * ALWAYS_MAPPED_BYTES
+}
+
 interface Slab {
   readonly buffer: ArrayBuffer
   carvedBytes: number
@@ -82,6 +89,7 @@ export class Slabs {
     const buffer = Buffer.allocUnsafeSlow(ALWAYS_MAPPED_BYTES).buffer as ArrayBuffer
     const slab = { buffer, carvedBytes: 0, unused: [] }
     this.#slabs.set(buffer, slab)
+    slabCount++
     return slab
   }
 
@@ -96,6 +104,7 @@ export class Slabs {
   #free({ buffer, carvedBytes }: Slab): void {
     this.#draining = null
     this.#slabs.delete(buffer)
+    slabCount--
     this.heldBytes -= carvedBytes
     this.spareBytes -= carvedBytes
     free(buffer)
