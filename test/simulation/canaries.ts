@@ -520,7 +520,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'chunk-kept',
     what: 'a write that waits for a leader still points into a reused read buffer',
-    edits: [['server/requests/forwarder.js', 'command: Buffer.from(command),', 'command,']],
+    edits: [['server/requests/forwarder.js', 'command: concatBuffers([command]),', 'command,']],
   },
   {
     name: 'config-on-uncommitted',

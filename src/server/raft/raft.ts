@@ -508,10 +508,27 @@ export class Raft<E extends Entry> {
     if (progress?.logRead !== read) return // the peer was lost or removed meanwhile
     progress.logRead = null
     if (progress.nextIndex <= this.log.base.index) return // the log was compacted meanwhile
-    if (entries[0]?.index === progress.nextIndex) return this.#sendAppend(to, progress, entries)
+    if (entries[0]?.index === progress.nextIndex) return this.#sendRead(to, progress, entries)
     // Do not retry immediately: wait as if a probe were outstanding.
     progress.becomeProbe(progress.nextIndex)
     progress.probeSentMs = this.#nowMs
+  }
+
+  /** Sends entries in appends of the usual size, so that a peer on a slow link answers often. */
+  #sendRead(to: ServerId, progress: Progress, entries: readonly E[]): void {
+    let part: E[] = []
+    let bytes = 0
+    for (const entry of entries) {
+      const isFull = part.length > 0 && bytes + entry.bytes > APPEND_BYTES_MAX
+      if (isFull && progress.state === 'replicate') {
+        this.#sendAppend(to, progress, part)
+        part = []
+        bytes = 0
+      }
+      part.push(entry)
+      bytes += entry.bytes
+    }
+    this.#sendAppend(to, progress, part)
   }
 
   /** Messages to a peer may have been lost. It is probed again when it answers a heartbeat. */
