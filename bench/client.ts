@@ -86,8 +86,12 @@ async function measureAll(cluster: TestCluster): Promise<Map<string, LibraryResu
 
 function start(job: Pick<LibraryJob, 'library' | 'work' | 'servers'>): Promise<LibraryProgram> {
   return LibraryProgram.start({
-    ...{ ...job, inFlight: flags.inFlight, keyCount: KEY_COUNT, valueBytes: VALUE_BYTES },
-    ...{ warmUpMs: 1_000 * flags.warmUp, measureMs: 1_000 * flags.seconds },
+    ...job,
+    inFlight: flags.inFlight,
+    keyCount: KEY_COUNT,
+    valueBytes: VALUE_BYTES,
+    warmUpMs: 1_000 * flags.warmUp,
+    measureMs: 1_000 * flags.seconds,
   })
 }
 

@@ -33,9 +33,18 @@ const BARE = 'bare'
 /** Serves the same reply as raftcached does for `REQUEST`. */
 function serveBare(port: number): void {
   const headers = [
-    ...['X-Content-Type-Options', 'nosniff', 'Cache-Control', 'no-store'],
-    ...['Content-Type', 'application/octet-stream', 'ETag', '"1792"', 'Raftcached-Flags', '0'],
-    ...['Content-Length', String(VALUE.length)],
+    'X-Content-Type-Options',
+    'nosniff',
+    'Cache-Control',
+    'no-store',
+    'Content-Type',
+    'application/octet-stream',
+    'ETag',
+    '"1792"',
+    'Raftcached-Flags',
+    '0',
+    'Content-Length',
+    String(VALUE.length),
   ]
   const value = Buffer.from(VALUE)
   http.createServer((_, response) => response.writeHead(200, headers).end(value)).listen(port)

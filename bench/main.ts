@@ -86,8 +86,12 @@ await runCommand('bench', async () => {
   const warmUpMs = 1_000 * flags.warmUp
   const leadInMs = Math.min(LEAD_IN_MS, warmUpMs)
   const plan = {
-    ...{ warmUpMs, leadInMs, measureMs: 1_000 * flags.seconds },
-    ...{ generatorCount: flags.generators, rounds: flags.rounds, starts: flags.starts },
+    warmUpMs,
+    leadInMs,
+    measureMs: 1_000 * flags.seconds,
+    generatorCount: flags.generators,
+    rounds: flags.rounds,
+    starts: flags.starts,
     othersShareMax: flags.others / 100,
   }
   const results: RowResult[] = []

@@ -61,8 +61,14 @@ async function endpointsOf(system: System, { to }: Row): Promise<readonly Endpoi
 export async function fill(system: System, row: Row): Promise<void> {
   const job: Job = {
     ...jobOf(system, row, [await system.leader()]),
-    ...{ connectionCount: 1, inFlight: Math.min(FILL_IN_FLIGHT, row.keyCount), kind: 'write' },
-    ...{ isFill: true, leadInMs: 0, measureMs: 0, ratePerS: null, seed: 0 },
+    connectionCount: 1,
+    inFlight: Math.min(FILL_IN_FLIGHT, row.keyCount),
+    kind: 'write',
+    isFill: true,
+    leadInMs: 0,
+    measureMs: 0,
+    ratePerS: null,
+    seed: 0,
   }
   const generator = new Generator(job)
   try {
@@ -99,8 +105,12 @@ export async function measure(
   const isSingle = ratePerS !== null && row.comesSingly
   const jobs = Array.from({ length: count }, (_, k) => ({
     ...jobOf(system, isSingle ? { ...row, inFlight: 1 } : row, endpoints),
-    ...{ connectionCount: share(row.connectionCount, k, count), seed: k + 1, isFill: false },
-    ...{ leadInMs, measureMs, ratePerS: ratePerS === null ? null : ratePerS / count },
+    connectionCount: share(row.connectionCount, k, count),
+    seed: k + 1,
+    isFill: false,
+    leadInMs,
+    measureMs,
+    ratePerS: ratePerS === null ? null : ratePerS / count,
   }))
   const generators = jobs.map((job) => new Generator(job))
   const results = Promise.all(generators.map(({ result }) => result)).finally(() => {

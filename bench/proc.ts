@@ -42,7 +42,8 @@ export function readMachine(): MachineCounts {
   const ticks = [user, nice, system, irq, softirq].reduce((sum, text) => sum + Number(text), 0)
   const loopback = /^\s*lo:\s*(\d+)/m.exec(readFileSync('/proc/net/dev', 'latin1'))
   return {
-    ...{ cpuS: ticks / TICKS_PER_S, loopbackBytes: Number(loopback?.[1] ?? 0) },
+    cpuS: ticks / TICKS_PER_S,
+    loopbackBytes: Number(loopback?.[1] ?? 0),
     diskBytes: readDiskBytes(),
   }
 }

@@ -30,8 +30,14 @@ const KIB = 1024
 const STORES = ['etcd', 'redis', 'memcached'] as const
 
 const BASE: Omit<Row, 'name'> = {
-  ...{ kind: 'write', connectionCount: 50, inFlight: 1 },
-  ...{ valueBytes: 100, keyCount: KEY_COUNT, reads: 'quorum', to: 'leader', isHalfRate: false },
+  kind: 'write',
+  connectionCount: 50,
+  inFlight: 1,
+  valueBytes: 100,
+  keyCount: KEY_COUNT,
+  reads: 'quorum',
+  to: 'leader',
+  isHalfRate: false,
   comesSingly: false,
   isBinary: false,
   against: ['etcd', 'redis', 'bare'],
@@ -65,7 +71,10 @@ export const SIZE_ROWS: readonly Row[] = (['read', 'write'] as const).flatMap((k
   }),
   ...[4, 16, 64].map((kib) =>
     row(`${kind} 50 ${kib}KiB`, {
-      ...{ kind, valueBytes: kib * KIB, keyCount: DATA_KIB / kib, against: STORES },
+      kind,
+      valueBytes: kib * KIB,
+      keyCount: DATA_KIB / kib,
+      against: STORES,
     }),
   ),
 ])
@@ -121,7 +130,10 @@ export const ROWS: readonly Row[] = [
   row('write 50 half', { isHalfRate: true, against: ['bare'] }),
   row('write 50x16 half', { inFlight: 16, isHalfRate: true, against: ['bare'] }),
   row('write 50x16 half singly', {
-    ...{ inFlight: 16, isHalfRate: true, comesSingly: true, against: ['bare'] },
+    inFlight: 16,
+    isHalfRate: true,
+    comesSingly: true,
+    against: ['bare'],
   }),
   row('write 400 half', { connectionCount: 400, isHalfRate: true, against: ['bare'] }),
 ]

@@ -70,9 +70,28 @@ async function measure(copies: number): Promise<Result> {
     const cport = await freePorts(2 * SERVERS + 2)
     const balancer = { host: '127.0.0.1', port: cport + 2 * SERVERS }
     programs.start('store', process.execPath, (data) => [
-      ...[commandPath('store'), 'up', '-n', SERVERS, '-k', copies, '--data', data],
-      ...['--cport', cport, '--sport', cport + SERVERS, '--hport', 0, '--lbhport', 0],
-      ...['--lbcport', balancer.port, '--lbsport', balancer.port + 1, '--proxy', 0],
+      commandPath('store'),
+      'up',
+      '-n',
+      SERVERS,
+      '-k',
+      copies,
+      '--data',
+      data,
+      '--cport',
+      cport,
+      '--sport',
+      cport + SERVERS,
+      '--hport',
+      0,
+      '--lbhport',
+      0,
+      '--lbcport',
+      balancer.port,
+      '--lbsport',
+      balancer.port + 1,
+      '--proxy',
+      0,
     ])
     const status = await programs.ready(`${SERVERS} servers with ${copies} copies`, async () => {
       const status = await fetchStatus(io, [balancer])
@@ -138,7 +157,10 @@ function countKeys({ members, shards }: ClusterStatus): Promise<number[]> {
 function describe(results: readonly Result[]): string {
   const servers = Array.from({ length: SERVERS }, (_, at) => `server${at + 1}`)
   const rows = results.map(({ copies, rate, keyCounts }) => [
-    ...[`k = ${copies}`, '', String(Math.round(rate)), ...keyCounts.map(String)],
+    `k = ${copies}`,
+    '',
+    String(Math.round(rate)),
+    ...keyCounts.map(String),
   ])
   return alignRight([['copies', '', 'ops/s', ...servers], ...rows]).trimEnd()
 }

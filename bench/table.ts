@@ -2,21 +2,22 @@
 import { cpuOf, type RowResult, ratioTo, type SubjectResult } from './results.ts'
 
 const TITLES = [
-  ...[
-    '',
-    '',
-    'ops/s',
-    'ours is',
-    'p50 ms',
-    'p99 ms',
-    'p99.9 ms',
-    'CPU s/100k ops',
-    'in all',
-    'ours takes',
-    'load',
-    'others',
-  ],
-  ...['MiB', 'disk B/write', 'syncs/write', 'wire B/op'],
+  '',
+  '',
+  'ops/s',
+  'ours is',
+  'p50 ms',
+  'p99 ms',
+  'p99.9 ms',
+  'CPU s/100k ops',
+  'in all',
+  'ours takes',
+  'load',
+  'others',
+  'MiB',
+  'disk B/write',
+  'syncs/write',
+  'wire B/op',
 ] as const
 
 export const LEGEND = [

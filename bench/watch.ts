@@ -60,9 +60,18 @@ async function libraryClient(leader: Endpoint): Promise<WatchClient> {
 
 async function writeRate(leader: Endpoint, measureMs: number): Promise<number> {
   const generator = new Generator({
-    ...{ protocol: 'memcached', endpoints: [leader], kind: 'write', seed: 1 },
-    ...{ connectionCount: 8, inFlight: 32, valueBytes: VALUE_BYTES, keyCount: 100_000 },
-    ...{ isFill: false, leadInMs: ROUND_MS / 3, measureMs, ratePerS: null },
+    protocol: 'memcached',
+    endpoints: [leader],
+    kind: 'write',
+    seed: 1,
+    connectionCount: 8,
+    inFlight: 32,
+    valueBytes: VALUE_BYTES,
+    keyCount: 100_000,
+    isFill: false,
+    leadInMs: ROUND_MS / 3,
+    measureMs,
+    ratePerS: null,
   })
   const { count, ms, firstError } = await generator.result.finally(() => generator.end())
   if (firstError !== null) throw new Error(firstError)

@@ -2,13 +2,15 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { ContainedIo } from '../src/io/contained.ts'
 import { addressText } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
+import { MIB } from '../src/protocol/bytes.ts'
 import { parsePrefixList } from '../src/protocol/cluster/eviction-settings.ts'
 import { Server } from '../src/server/server.ts'
 import { VERSION } from './lib/environment.ts'
 import { assertFree, freePort, io } from './lib/io.ts'
-import { standaloneRole } from './store/serve/role.ts'
+import { standaloneMode } from './store/serve/role.ts'
 
 export interface ServeOptions {
   /** Default: 127.0.0.1. */
@@ -34,7 +36,6 @@ export interface RunningServer {
 }
 
 const OPTIONS = ['host', 'port', 'data', 'memoryLimit', 'keep', 'cacheMode']
-const MIB = 2 ** 20
 /** Another process may take a free port before the server listens on it. */
 const PORT_ATTEMPTS = 5
 const SILENT: Logger = { info: () => {}, warn: () => {}, error: () => {} }
@@ -79,21 +80,26 @@ async function start(
 ): Promise<RunningServer> {
   const { host, port, data: directory, memoryLimit, keep, cacheMode = false } = options
   const client = { host, port }
-  let server: Server | undefined
   let failure: Error | undefined
-  let stopped: Promise<void> | undefined
-  const stop = (): Promise<void> | undefined => {
-    stopped ??= server?.stop()
-    return stopped
+  let onKilled = (): void => {}
+  /** Resolves once a failure has ended the server. Its own promises never settle after that. */
+  const killed = new Promise<void>((resolve) => {
+    onKilled = resolve
+  })
+  const onFailure = (error: Error): void => {
+    if (failure) return
+    failure = error
+    void contained.kill().then(onKilled)
   }
-  server = await Server.start({
-    ...standaloneRole(client, {
+  const contained = new ContainedIo(io, onFailure)
+  const starting = Server.start({
+    ...standaloneMode(client, {
       evicts: true,
       hasOwnLimit: memoryLimit !== undefined,
       keep: keep && parsePrefixList(keep.length > 0 ? keep : ['none']),
       isCacheMode: cacheMode,
     }),
-    io,
+    io: contained.io,
     logger: SILENT,
     version: VERSION,
     directory,
@@ -101,15 +107,15 @@ async function start(
     beforeOpen: () => assertFree([client]),
     limits: { memoryBytes: memoryLimit ?? 64 * MIB, diskReserveBytes: null },
     onLeave: () => {},
-    onFailure: (error) => {
-      failure ??= error
-      stop()?.catch(() => {}) // `close` reports the first failure
-    },
+    onFailure,
   })
+  const server = await Promise.race([starting, killed])
+  if (!server) throw failure
+  let stopped: Promise<void> | undefined
   const close = async (): Promise<void> => {
-    await stop()?.catch((error) => {
-      failure ??= error
-    })
+    stopped ??= Promise.race([server.stop(), killed]).catch(onFailure)
+    await stopped
+    if (failure) await killed
     cleanUp()
     if (failure) throw failure
   }

@@ -80,9 +80,12 @@ class Load {
 
   #result(ms: number): LoadResult {
     return {
-      ...{ ms, count: this.#count, totalCount: this.#totalCount },
-      ...{ totalWriteCount: this.#totalWriteCount },
-      ...{ errorCount: this.#errorCount, firstError: this.#firstError },
+      ms,
+      count: this.#count,
+      totalCount: this.#totalCount,
+      totalWriteCount: this.#totalWriteCount,
+      errorCount: this.#errorCount,
+      firstError: this.#firstError,
       latencies: Array.from(this.latencies.counts),
     }
   }

@@ -44,7 +44,13 @@ async function startWrites(programs: Programs, { valueBytes }: StartOptions): Pr
   }
   const request = memcachedProtocol.write(keyOf(0), valueFor(0, valueBytes))
   programs.start('leader', process.execPath, (directory) => [
-    ...[LOG, 'leader', join(directory, FILE), port, request.length, port + 1, port + 2],
+    LOG,
+    'leader',
+    join(directory, FILE),
+    port,
+    request.length,
+    port + 1,
+    port + 2,
   ])
   const leader = { host: HOST, port }
   const answers = () => ask(leader, request.toString('latin1'), /STORED\r\n$/)

@@ -32,11 +32,24 @@ export async function startEtcd(): Promise<System> {
     for (const { name, port, peerUrl } of members) {
       const clientUrl = `http://${HOST}:${port}`
       programs.start(name, path, (directory) => [
-        ...['--name', name, '--data-dir', `${directory}/data`],
-        ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
-        ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
-        ...['--initial-cluster', initial, '--initial-cluster-state', 'new'],
-        ...['--quota-backend-bytes', QUOTA_BYTES],
+        '--name',
+        name,
+        '--data-dir',
+        `${directory}/data`,
+        '--listen-client-urls',
+        clientUrl,
+        '--advertise-client-urls',
+        clientUrl,
+        '--listen-peer-urls',
+        peerUrl,
+        '--initial-advertise-peer-urls',
+        peerUrl,
+        '--initial-cluster',
+        initial,
+        '--initial-cluster-state',
+        'new',
+        '--quota-backend-bytes',
+        QUOTA_BYTES,
       ])
     }
     await programs.ready('three healthy etcd members', () => etcd.isHealthy())

@@ -19,7 +19,10 @@ export async function startMemcached(memoryMib = 1024): Promise<System> {
       ask(endpoint, 'version\r\n', /^VERSION .*\r\n$/),
     )
     return new FixedSystem({
-      ...{ name: 'memcached', protocol: 'memcached', programs, endpoints: [endpoint] },
+      name: 'memcached',
+      protocol: 'memcached',
+      programs,
+      endpoints: [endpoint],
       roles: { memcached: 'server' },
     })
   } catch (error) {

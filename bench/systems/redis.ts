@@ -25,8 +25,20 @@ export async function startRedis(
   try {
     for (const [k, name] of names.entries()) {
       programs.start(name, path, (directory) => [
-        ...['--bind', HOST, '--port', firstPort + k, '--dir', directory, '--save', ''],
-        ...['--appendonly', 'yes', '--appendfsync', 'always', '--repl-diskless-sync-delay', 0],
+        '--bind',
+        HOST,
+        '--port',
+        firstPort + k,
+        '--dir',
+        directory,
+        '--save',
+        '',
+        '--appendonly',
+        'yes',
+        '--appendfsync',
+        'always',
+        '--repl-diskless-sync-delay',
+        0,
         ...(k === 0 ? [] : ['--replicaof', `${HOST} ${firstPort}`]),
         ...flags,
       ])
@@ -36,7 +48,10 @@ export async function startRedis(
     await programs.ready('Redis', () => ask(master, 'PING\r\n', /PONG\r\n/))
     await programs.ready('the replicas of Redis', () => areFollowing(replicas))
     return new SyncingSystem({
-      ...{ name: system, protocol: 'redis', programs, endpoints: [master, ...replicas] },
+      name: system,
+      protocol: 'redis',
+      programs,
+      endpoints: [master, ...replicas],
       roles,
     })
   } catch (error) {

@@ -6,14 +6,15 @@
 import type { Client, WriteOptions } from '../../src/client/api.ts'
 import type { Disk } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
+import { decodeUtf8 } from '../../src/protocol/latin1.ts'
 import { printable } from '../../src/protocol/printable.ts'
 import { describeStatus } from '../lib/status-screen.ts'
 import { hashImage } from './image-hash.ts'
 import { UsageError } from './outcome.ts'
-import { done, noSuchKey, notDone, quoted, type Reply, shown, textOf, valueJson } from './reply.ts'
+import { type CliReply, done, noSuchKey, notDone, quotedValue, shown, valueJson } from './reply.ts'
 
 /** What commands need to run. */
-export interface Context {
+export interface CliContext {
   readonly client: Client
   readonly disk: Disk
   readonly status: () => Promise<ClusterStatus>
@@ -28,7 +29,7 @@ export interface Option {
   readonly help: string
 }
 
-export const OPTIONS = {
+export const CLI_OPTIONS = {
   expires: {
     value: '<seconds>',
     help: 'time to live (default: no expiry; cas keeps the current expiry)',
@@ -40,26 +41,30 @@ export const OPTIONS = {
   all: { value: null, help: 'remove kept keys and locks too, even in cache mode' },
 } as const satisfies Readonly<Record<string, Option>>
 
-export type OptionName = keyof typeof OPTIONS
-export type Options = Readonly<Partial<Record<OptionName, string>>>
+export type CliOptionName = keyof typeof CLI_OPTIONS
+export type CliOptions = Readonly<Partial<Record<CliOptionName, string>>>
 
-export interface Command {
+export interface CliCommand {
   readonly name: string
   /** The parameters: `<needed>`, `[optional]`, `<many...>`. Those named `key` are keys. */
   readonly params: string
-  readonly options: readonly OptionName[]
+  readonly options: readonly CliOptionName[]
   readonly help: string
   /** An example of the command, as it is typed after `client` or at the prompt. */
   readonly example: string
   /** Whether the last parameter is the rest of the line, verbatim. */
   readonly takesRest?: boolean
   /** @param args As many as `params` allows. */
-  run(context: Context, args: readonly Buffer[], options: Options): Promise<readonly Reply[]>
+  run(
+    context: CliContext,
+    args: readonly Buffer[],
+    options: CliOptions,
+  ): Promise<readonly CliReply[]>
 }
 
-const WRITE: readonly OptionName[] = ['expires', 'flags']
+const WRITE: readonly CliOptionName[] = ['expires', 'flags']
 
-export const COMMANDS: readonly Command[] = [
+export const CLI_COMMANDS: readonly CliCommand[] = [
   {
     name: 'get',
     params: '<key...>',
@@ -251,8 +256,8 @@ export const COMMANDS: readonly Command[] = [
 function conditionalStore(
   name: 'add' | 'replace' | 'append' | 'prepend',
   whyNot: string,
-  about: Pick<Command, 'options' | 'help' | 'example'>,
-): Command {
+  about: Pick<CliCommand, 'options' | 'help' | 'example'>,
+): CliCommand {
   return {
     name,
     params: '<key> <value>',
@@ -265,7 +270,7 @@ function conditionalStore(
   }
 }
 
-function count(name: 'incr' | 'decr', about: Pick<Command, 'help' | 'example'>): Command {
+function count(name: 'incr' | 'decr', about: Pick<CliCommand, 'help' | 'example'>): CliCommand {
   return {
     name,
     params: '<key> [by]',
@@ -273,16 +278,16 @@ function count(name: 'incr' | 'decr', about: Pick<Command, 'help' | 'example'>):
     ...about,
     run: async (context, args) => {
       const [key, by] = keyAndAmount(args)
-      return [counted(key, await context.client[name](key, by, callOptions(context)))]
+      return [sumReply(key, await context.client[name](key, by, callOptions(context)))]
     },
   }
 }
 
 async function setItem(
-  context: Context,
+  context: CliContext,
   args: readonly Buffer[],
-  options: Options,
-): Promise<Reply[]> {
+  options: CliOptions,
+): Promise<CliReply[]> {
   const [key, value] = keyAndValue(args)
   const { client } = context
   const write = writeOptions(context, options)
@@ -298,10 +303,10 @@ async function setItem(
 
 /** Stores a value if the old value is as expected. memcached's `cas` compares CAS uniques. */
 async function compareAndSwap(
-  context: Context,
+  context: CliContext,
   args: readonly Buffer[],
-  options: Options,
-): Promise<Reply[]> {
+  options: CliOptions,
+): Promise<CliReply[]> {
   const [word, expected = Buffer.alloc(0), value = Buffer.alloc(0)] = args
   const key = wordOf(word)
   let old: Buffer | null = null
@@ -318,29 +323,29 @@ async function compareAndSwap(
   return [swapped(key, isSwapped, old)]
 }
 
-function swapped(key: string, isSwapped: boolean, old: Buffer | null): Reply {
+function swapped(key: string, isSwapped: boolean, old: Buffer | null): CliReply {
   const json = { key, swapped: isSwapped, old: old && valueJson(old) }
   if (!old) return notDone(`not swapped: no such key: ${printable(Buffer.from(key))}`, json)
   return isSwapped
-    ? done(`swapped: it was ${quoted(old)}`, json)
-    : notDone(`not swapped: it is ${quoted(old)}`, json)
+    ? done(`swapped: it was ${quotedValue(old)}`, json)
+    : notDone(`not swapped: it is ${quotedValue(old)}`, json)
 }
 
-function stored(key: string, isStored: boolean, whyNot: string): Reply {
+function stored(key: string, isStored: boolean, whyNot: string): CliReply {
   const json = { key, stored: isStored }
   if (isStored) return done('STORED', json)
   return notDone(`not stored: ${printable(Buffer.from(key))}: ${whyNot}`, json)
 }
 
-function counted(key: string, sum: bigint | null): Reply {
+function sumReply(key: string, sum: bigint | null): CliReply {
   return sum === null ? noSuchKey(key) : done(String(sum), { key, found: true, value: String(sum) })
 }
 
 /** Decodes a non-value argument. @throws UsageError if it is not UTF-8: the key would change. */
 function wordOf(bytes: Buffer = Buffer.alloc(0)): string {
-  const text = textOf(bytes)
+  const text = decodeUtf8(bytes)
   if (text !== null) return text
-  throw new UsageError(`not UTF-8: ${quoted(bytes)}; only a value may be any bytes`)
+  throw new UsageError(`not UTF-8: ${quotedValue(bytes)}; only a value may be any bytes`)
 }
 
 export function keyAndValue(args: readonly Buffer[]): [string, Buffer] {
@@ -352,16 +357,16 @@ function keyAndAmount(args: readonly Buffer[]): [string, bigint] {
   return [key, wholeNumber('amount', by, BigInt)]
 }
 
-export function callOptions({ timeoutMs, signal }: Context) {
+export function callOptions({ timeoutMs, signal }: CliContext) {
   return { ...(timeoutMs === undefined ? {} : { timeoutMs }), ...(signal ? { signal } : {}) }
 }
 
-function readOptions(context: Context, { local }: Options) {
+function readOptions(context: CliContext, { local }: CliOptions) {
   const read = local === undefined ? ('linearizable' as const) : ('local' as const)
   return { ...callOptions(context), read }
 }
 
-function writeOptions(context: Context, { expires, flags }: Options): WriteOptions {
+function writeOptions(context: CliContext, { expires, flags }: CliOptions): WriteOptions {
   return {
     ...callOptions(context),
     ...(expires === undefined ? {} : { expiresInS: wholeNumber('--expires', expires) }),

@@ -1,6 +1,6 @@
 /** Connects the commands of the client to the cluster that their flags name. */
 
-import type { Cluster } from '../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import type { Client } from '../../src/client/api.ts'
 import { connect } from '../../src/client/client.ts'
@@ -12,7 +12,7 @@ import { type ClusterFlags, clusterWith, readCredentials } from '../lib/cluster-
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { balancersOf } from '../lib/flags.ts'
 import { throughSocket } from '../lib/standalone.ts'
-import type { Context } from './commands.ts'
+import type { CliContext } from './commands.ts'
 import { FileError } from './outcome.ts'
 
 export interface ClientFlags extends ClusterFlags {
@@ -23,7 +23,7 @@ export interface ClientFlags extends ClusterFlags {
 export async function withClient<T>(
   io: Io,
   flags: ClientFlags,
-  use: (context: Context, cluster: Cluster) => Promise<T>,
+  use: (context: CliContext, cluster: ClusterAccess) => Promise<T>,
 ): Promise<T> {
   const wayIn = await readCredentials(io.disk, flags, printWarning).catch((error: Error) => {
     throw new FileError(error.message)
@@ -47,7 +47,7 @@ export async function withClient<T>(
 }
 
 /** @throws StoreError if no load balancer or server responds. */
-function statusOf(cluster: Cluster): Promise<ClusterStatus> {
+function statusOf(cluster: ClusterAccess): Promise<ClusterStatus> {
   return fetchStatus(cluster.io, cluster.asked, cluster.whom).catch((error: Error) => {
     throw error instanceof LoginError ? error : new StoreError('unreachable', error.message)
   })

@@ -7,7 +7,7 @@ import type { Io } from '../../src/io/io.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
 import { printableKey } from '../lib/inspect.ts'
 import { printing, printProgress } from '../lib/output.ts'
-import { type Context, callOptions } from './commands.ts'
+import { type CliContext, callOptions } from './commands.ts'
 import { EXIT, UsageError } from './outcome.ts'
 import { assertIntact } from './single.ts'
 
@@ -48,7 +48,7 @@ export function checkDeleteTarget(key: string | undefined, { prefix, dryRun }: D
 /** @returns the exit status. */
 export async function runDeletePrefix(
   io: Io,
-  context: Context,
+  context: CliContext,
   flags: DeleteFlags,
 ): Promise<number> {
   const { prefix = '', dryRun = false, json = false } = flags
@@ -73,7 +73,11 @@ async function listKeys(keys: AsyncIterable<string>, isJson: boolean): Promise<n
   return count
 }
 
-async function deleteKeys(io: Io, context: Context, keys: AsyncIterable<string>): Promise<number> {
+async function deleteKeys(
+  io: Io,
+  context: CliContext,
+  keys: AsyncIterable<string>,
+): Promise<number> {
   let count = 0
   let shownMs = io.clock.monotonicMs()
   const options = { ...callOptions(context), [IS_LISTED]: true }

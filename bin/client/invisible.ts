@@ -1,6 +1,6 @@
 /** Detects invisible characters in a typed line, as in text copied from a web page. Pure. */
 import { printableMessage } from '../../src/protocol/printable.ts'
-import { paramsOf, parseLine } from './parse.ts'
+import { paramsOf, parseInvocation } from './parse.ts'
 import { WORDS } from './session.ts'
 
 const INVISIBLE = /(?![ \t])[\p{Z}\p{Cc}\p{Default_Ignorable_Code_Point}]/u
@@ -26,7 +26,7 @@ export function invisibleWarning(line: string): string | null {
 
 function keysOf(line: string): string[] | null {
   try {
-    const call = parseLine(line, WORDS)
+    const call = parseInvocation(line, WORDS)
     const [param] = call ? paramsOf(call.command) : []
     if (!call || param?.name !== 'key') return []
     return call.args.slice(0, param.isMany ? undefined : 1).map(String)

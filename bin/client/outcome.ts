@@ -72,8 +72,14 @@ export function exitStatusOf(error: unknown): number {
 /** The more severe of two exit statuses. A script exits with the most severe one. */
 export function moreSevere(a: number, b: number): number {
   const order: readonly number[] = [
-    ...[EXIT.done, EXIT.no, EXIT.usage, EXIT.file],
-    ...[EXIT.notDone, EXIT.unreachable, EXIT.unknown, EXIT.interrupted],
+    EXIT.done,
+    EXIT.no,
+    EXIT.usage,
+    EXIT.file,
+    EXIT.notDone,
+    EXIT.unreachable,
+    EXIT.unknown,
+    EXIT.interrupted,
   ]
   return order.indexOf(a) >= order.indexOf(b) ? a : b
 }

@@ -5,7 +5,7 @@
  * the command has no such option, or if it follows `--`. `--name=value` is an option only if the
  * command would otherwise have too many arguments.
  */
-import { type Command, OPTIONS, type OptionName, type Options } from './commands.ts'
+import { CLI_OPTIONS, type CliCommand, type CliOptionName, type CliOptions } from './commands.ts'
 import { UsageError } from './outcome.ts'
 import { splitWords, type Word } from './words.ts'
 
@@ -16,14 +16,14 @@ export interface Param {
   readonly isMany: boolean
 }
 
-export interface Call {
-  readonly command: Command
+export interface Invocation {
+  readonly command: CliCommand
   readonly args: readonly Buffer[]
-  readonly options: Options
+  readonly options: CliOptions
 }
 
-/** Parses the text in `Command.params`. */
-export function paramsOf({ params }: Pick<Command, 'params'>): Param[] {
+/** Parses the text in `CliCommand.params`. */
+export function paramsOf({ params }: Pick<CliCommand, 'params'>): Param[] {
   return [...params.matchAll(/([<[])([\w-]+)(\.\.\.)?[>\]]/g)].map(([, bracket, name, dots]) => ({
     name: name ?? '',
     isNeeded: bracket === '<',
@@ -32,19 +32,19 @@ export function paramsOf({ params }: Pick<Command, 'params'>): Param[] {
 }
 
 /** The command as it is typed, with its parameters and options. */
-export function usageOf({ name, params, options }: Command): string {
+export function synopsisOf({ name, params, options }: CliCommand): string {
   const optional = options.map((option) => {
-    const { value } = OPTIONS[option]
+    const { value } = CLI_OPTIONS[option]
     return value === null ? `[--${option}]` : `[--${option} ${value}]`
   })
   return [name, params, ...optional].filter((part) => part !== '').join(' ')
 }
 
 /** @returns null if the line is empty or a `#` comment. @throws UsageError */
-export function parseLine<C extends Command>(
+export function parseInvocation<C extends CliCommand>(
   line: string,
   commands: readonly C[],
-): (Call & { command: C }) | null {
+): (Invocation & { command: C }) | null {
   if (/^[ \t]*(#|$)/.test(line)) return null
   const name = /^[ \t]*([^ \t]*)/.exec(line)?.[1] ?? ''
   const command = commands.find((command) => command.name === name.toLowerCase())
@@ -59,7 +59,7 @@ export function parseLine<C extends Command>(
 }
 
 /** Parses a command whose last parameter is the rest of the line: verbatim, unless fully quoted. */
-function parseRest<C extends Command>(line: string, command: C): Call & { command: C } {
+function parseRest<C extends CliCommand>(line: string, command: C): Invocation & { command: C } {
   const afterName = line.replace(/^[ \t]*[^ \t]+/, '')
   const first = firstWord(afterName)
   if (!first) throw missing(command)
@@ -96,11 +96,11 @@ function unquotedRest(rest: string): Buffer {
 
 function takeOptions(
   words: readonly Word[],
-  command: Command,
+  command: CliCommand,
   takesEquals: boolean,
-): { args: Word[]; options: Options } {
+): { args: Word[]; options: CliOptions } {
   const args: Word[] = []
-  const options: Partial<Record<OptionName, string>> = {}
+  const options: Partial<Record<CliOptionName, string>> = {}
   for (let at = 0; at < words.length; at++) {
     const word = words[at] as Word
     const text = String(word.bytes)
@@ -109,7 +109,7 @@ function takeOptions(
       break
     }
     const joined = command.options.find((option) => text.startsWith(`--${option}=`))
-    if (takesEquals && joined && OPTIONS[joined].value !== null && !word.isQuoted) {
+    if (takesEquals && joined && CLI_OPTIONS[joined].value !== null && !word.isQuoted) {
       options[joined] = text.slice(`--${joined}=`.length)
       continue
     }
@@ -118,27 +118,27 @@ function takeOptions(
       args.push(word)
       continue
     }
-    if (OPTIONS[name].value === null) {
+    if (CLI_OPTIONS[name].value === null) {
       options[name] = ''
       continue
     }
     const value = words[++at]
-    if (!value) throw new UsageError(`--${name} needs ${OPTIONS[name].value}`)
+    if (!value) throw new UsageError(`--${name} needs ${CLI_OPTIONS[name].value}`)
     options[name] = String(value.bytes)
   }
   return { args, options }
 }
 
-function assertFits(command: Command, count: number): void {
+function assertFits(command: CliCommand, count: number): void {
   const params = paramsOf(command)
   const needed = params.filter(({ isNeeded }) => isNeeded).length
   if (count < needed) throw missing(command)
   const takesMany = params.some(({ isMany }) => isMany)
   if (takesMany || count <= params.length) return
   const hint = params.length > 1 ? '; quote a value that contains spaces' : ''
-  throw new UsageError(`too many words: ${usageOf(command)}${hint}`)
+  throw new UsageError(`too many words: ${synopsisOf(command)}${hint}`)
 }
 
-function missing(command: Command): UsageError {
-  return new UsageError(`too few words: ${usageOf(command)}`)
+function missing(command: CliCommand): UsageError {
+  return new UsageError(`too few words: ${synopsisOf(command)}`)
 }

@@ -6,7 +6,7 @@ import { addClusterFlags } from '../lib/cluster-flags.ts'
 import { createProgram } from '../lib/environment.ts'
 import { parseCount, parseSeconds } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { type Command as ClientCommand, COMMANDS, OPTIONS } from './commands.ts'
+import { CLI_COMMANDS, CLI_OPTIONS, type CliCommand as ClientCommand } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'
 import {
   checkDeleteTarget,
@@ -103,7 +103,7 @@ Examples:
       }),
     )
 
-  for (const word of COMMANDS) {
+  for (const word of CLI_COMMANDS) {
     if (word.name === 'delete') addDelete(program, word)
     else addCommand(program, word)
   }
@@ -204,7 +204,7 @@ function addFlags(command: Command): Command {
 function addCommand(program: Command, word: ClientCommand): void {
   const command = addFlags(program.command(`${word.name} ${word.params}`.trimEnd()))
   for (const name of word.options) {
-    const { value, help } = OPTIONS[name]
+    const { value, help } = CLI_OPTIONS[name]
     command.option(value === null ? `--${name}` : `--${name} ${value}`, help)
   }
   const notes: string[] = []

@@ -5,9 +5,9 @@
 import { shardOf } from '../../src/client/placing.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable } from '../../src/protocol/printable.ts'
-import { type Command, type Context, callOptions, keyAndValue } from './commands.ts'
+import { type CliCommand, type CliContext, callOptions, keyAndValue } from './commands.ts'
 import { UsageError } from './outcome.ts'
-import { done, noSuchKey, type Reply, valueJson } from './reply.ts'
+import { type CliReply, done, noSuchKey, valueJson } from './reply.ts'
 
 export interface PutGetFlags {
   readonly put?: string
@@ -22,7 +22,7 @@ With --put or --get it stores or reads one key, and names a server:
 The server is the leader of the key's shard; server3 is the third cluster member in port
 order. If no leader is known at that moment, the name is omitted.`
 
-const PUT: Command = {
+const PUT: CliCommand = {
   name: '--put',
   params: '<key> <value>',
   options: [],
@@ -36,7 +36,7 @@ const PUT: Command = {
   },
 }
 
-const GET: Command = {
+const GET: CliCommand = {
   name: '--get',
   params: '<key>',
   options: [],
@@ -57,7 +57,7 @@ export function commandOf({
   put,
   val,
   get,
-}: PutGetFlags): { readonly command: Command; readonly words: readonly string[] } | null {
+}: PutGetFlags): { readonly command: CliCommand; readonly words: readonly string[] } | null {
   if (put !== undefined && get !== undefined) {
     throw new UsageError('use either --put or --get, not both')
   }
@@ -72,7 +72,7 @@ export function commandOf({
 }
 
 /** The leader of the key's shard; null if unknown, which is no failure: the call has succeeded. */
-async function ownerOf(key: string, { status }: Context): Promise<string | null> {
+async function ownerOf(key: string, { status }: CliContext): Promise<string | null> {
   const cluster = await status().catch(() => null)
   return cluster && serverNameOf(cluster, key)
 }
@@ -89,7 +89,7 @@ export function serverNameOf(
   return at === -1 ? null : `server${at + 1}`
 }
 
-function found(key: string, value: Buffer, server: string | null): Reply {
+function found(key: string, value: Buffer, server: string | null): CliReply {
   const before = Buffer.from(`${key}, `)
   const suffix = namesOf(server)
     .map((name) => `, ${name}`)

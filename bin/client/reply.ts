@@ -1,7 +1,9 @@
 /** A command's reply in three forms: text for a person, exact bytes for a pipe, and JSON. */
+
+import { decodeUtf8 } from '../../src/protocol/latin1.ts'
 import { onOneLine, printable } from '../../src/protocol/printable.ts'
 
-export interface Reply {
+export interface CliReply {
   /** False for a negative answer, such as a missing key, which is not an error. */
   readonly isDone: boolean
   /** One line, or several for a table. Contains no control characters that affect a terminal. */
@@ -15,16 +17,16 @@ export interface Reply {
   readonly json: object
 }
 
-export function done(text: string, json: object): Reply {
+export function done(text: string, json: object): CliReply {
   return { isDone: true, text, json }
 }
 
-export function notDone(text: string, json: object): Reply {
+export function notDone(text: string, json: object): CliReply {
   return { isDone: false, text, json }
 }
 
 /** A reply that shows a value after a prefix. */
-export function shown(before: string, value: Buffer, json: object): Reply {
+export function shown(before: string, value: Buffer, json: object): CliReply {
   const prefix = before === '' ? '' : `${before} `
   return {
     isDone: true,
@@ -36,28 +38,17 @@ export function shown(before: string, value: Buffer, json: object): Reply {
   }
 }
 
-export function noSuchKey(key: string): Reply {
+export function noSuchKey(key: string): CliReply {
   return notDone(`no such key: ${printable(Buffer.from(key))}`, { key, found: false })
-}
-
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-
-/** @returns the text, or null if the bytes are not UTF-8, since decoding would alter them. */
-export function textOf(bytes: Buffer): string | null {
-  try {
-    return utf8.decode(bytes)
-  } catch {
-    return null
-  }
 }
 
 /** The value in JSON: as text if it is UTF-8, else in base64. */
 export function valueJson(value: Buffer): { value: string } | { base64: string } {
-  const text = textOf(value)
+  const text = decodeUtf8(value)
   return text === null ? { base64: value.toString('base64') } : { value: text }
 }
 
 /** The value in quotes, as it could be typed. */
-export function quoted(value: Buffer): string {
+export function quotedValue(value: Buffer): string {
   return `"${printable(value).replaceAll('"', '\\"')}"`
 }

@@ -1,11 +1,11 @@
 /** Splits a script into lines. It is UTF-8, or UTF-16 with a byte order mark. */
 import split2 from 'split2'
 import { UsageError } from './outcome.ts'
-import { LINE_BYTES_MAX } from './transfer/line-reader.ts'
+import { IMPORT_LINE_BYTES_MAX } from './transfer/line-reader.ts'
 import { streamAsUtf8 } from './transfer/utf16-file.ts'
 
 /** A CR at the end of the input so far may still be followed by its LF. */
-const LINE_END = /\r?\n|\r(?!$)/
+const ANY_LINE_END = /\r?\n|\r(?!$)/
 
 /**
  * Yields lines as latin1 text, one character for each byte, so that invalid UTF-8 stays detectable.
@@ -13,10 +13,10 @@ const LINE_END = /\r?\n|\r(?!$)/
  */
 export async function* scriptLines(
   input: AsyncIterable<Buffer>,
-  bytesMax = LINE_BYTES_MAX,
+  bytesMax = IMPORT_LINE_BYTES_MAX,
 ): AsyncGenerator<string | UsageError> {
   // Fed manually: in a pipeline, its error would discard the complete lines that it buffers.
-  const splitter = split2(LINE_END, { maxLength: bytesMax }).on('error', () => {})
+  const splitter = split2(ANY_LINE_END, { maxLength: bytesMax }).on('error', () => {})
   let pending = ''
   for await (const chunk of streamAsUtf8(input)) {
     const text = chunk.toString('latin1')

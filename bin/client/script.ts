@@ -7,10 +7,10 @@
  */
 import type { Readable, Writable } from 'node:stream'
 import { explain } from '../../src/admin/explain.ts'
+import { decodeUtf8 } from '../../src/protocol/latin1.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
 import { invisibleWarning } from './invisible.ts'
 import { EXIT, errorJson, exitStatusOf, moreSevere, UsageError } from './outcome.ts'
-import { textOf } from './reply.ts'
 import { scriptLines } from './script-lines.ts'
 import type { Session } from './session.ts'
 
@@ -80,7 +80,7 @@ export async function runScript(
 
 /** @param bytes The line as latin1 text, one character for each byte. */
 function decode(bytes: string): string {
-  const line = textOf(Buffer.from(bytes, 'latin1'))
+  const line = decodeUtf8(Buffer.from(bytes, 'latin1'))
   if (line !== null) return line
   throw new UsageError(
     'the line is not UTF-8: keys must be text; in a value, write a byte as \\xHH',

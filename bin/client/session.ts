@@ -1,26 +1,26 @@
 /** Runs and completes typed lines for the prompt and scripts. Remembers keys for completion. */
-import { COMMANDS, type Command, type Context, OPTIONS } from './commands.ts'
+import { CLI_COMMANDS, CLI_OPTIONS, type CliCommand, type CliContext } from './commands.ts'
 import { UsageError } from './outcome.ts'
-import { paramsOf, parseLine, usageOf } from './parse.ts'
-import { done, type Reply } from './reply.ts'
+import { paramsOf, parseInvocation, synopsisOf } from './parse.ts'
+import { type CliReply, done } from './reply.ts'
 
 const KEYS_MAX = 1_000
 
-const HELP: Command = {
+const HELP: CliCommand = {
   name: 'help',
   params: '[command]',
   options: [],
   help: 'list the commands, or describe one',
   example: 'help set',
   run: async (_context, [about]) => {
-    if (about === undefined) return [done(overview(), { commands: WORDS.map(usageOf) })]
+    if (about === undefined) return [done(overview(), { commands: WORDS.map(synopsisOf) })]
     const command = WORDS.find(({ name }) => name === String(about))
     if (!command) throw new UsageError(`no such command: ${about}; help lists them`)
-    return [done(manual(command), { usage: usageOf(command), help: command.help })]
+    return [done(manual(command), { usage: synopsisOf(command), help: command.help })]
   },
 }
 
-const QUIT: Command = {
+const QUIT: CliCommand = {
   name: 'quit',
   params: '',
   options: [],
@@ -29,16 +29,16 @@ const QUIT: Command = {
   run: async () => [],
 }
 
-const EXIT: Command = { ...QUIT, name: 'exit', example: 'exit' }
+const EXIT: CliCommand = { ...QUIT, name: 'exit', example: 'exit' }
 
-export const WORDS: readonly Command[] = [...COMMANDS, HELP, QUIT, EXIT]
+export const WORDS: readonly CliCommand[] = [...CLI_COMMANDS, HELP, QUIT, EXIT]
 
 export class Session {
-  readonly #context: Context
+  readonly #context: CliContext
   /** The keys used so far, most recent last. */
   readonly #keys = new Set<string>()
 
-  constructor(context: Context) {
+  constructor(context: CliContext) {
     this.#context = context
   }
 
@@ -47,8 +47,8 @@ export class Session {
    * @returns the replies, or null if the line ends the session.
    * @throws UsageError, StoreError and others: see outcome.ts.
    */
-  async run(line: string, signal?: AbortSignal): Promise<readonly Reply[] | null> {
-    const call = parseLine(line, WORDS)
+  async run(line: string, signal?: AbortSignal): Promise<readonly CliReply[] | null> {
+    const call = parseInvocation(line, WORDS)
     if (!call) return []
     const { command, args, options } = call
     if (command === QUIT || command === EXIT) return null
@@ -78,7 +78,7 @@ export class Session {
     return param.name === 'key' ? [...this.#keys].filter(matches).sort() : []
   }
 
-  #rememberKeys(command: Command, args: readonly Buffer[]): void {
+  #rememberKeys(command: CliCommand, args: readonly Buffer[]): void {
     const [param] = paramsOf(command)
     if (param?.name !== 'key') return
     for (const arg of param.isMany ? args : args.slice(0, 1)) {
@@ -93,7 +93,7 @@ export class Session {
   }
 }
 
-function namesOf(commands: readonly Command[]): string[] {
+function namesOf(commands: readonly CliCommand[]): string[] {
   return commands.map(({ name }) => name).sort()
 }
 
@@ -108,11 +108,11 @@ function overview(): string {
   ].join('\n')
 }
 
-function manual(command: Command): string {
+function manual(command: CliCommand): string {
   const options = command.options.map((name) => {
-    const { value, help } = OPTIONS[name]
+    const { value, help } = CLI_OPTIONS[name]
     return `  ${`--${name} ${value ?? ''}`.padEnd(20)}  ${help}`
   })
   const example = `example: ${command.example}`
-  return [usageOf(command), `  ${command.help}`, ...options, example].join('\n')
+  return [synopsisOf(command), `  ${command.help}`, ...options, example].join('\n')
 }

@@ -3,13 +3,13 @@
  * standard error. With `--json`, both go to standard output, one object per line.
  */
 import { printableJson } from '../../src/protocol/printable.ts'
-import type { Command, Context, Options } from './commands.ts'
+import type { CliCommand, CliContext, CliOptions } from './commands.ts'
 import { openInput, readValue } from './input.ts'
 import { EXIT, UsageError } from './outcome.ts'
 import { paramsOf } from './parse.ts'
-import type { Reply } from './reply.ts'
+import type { CliReply } from './reply.ts'
 
-export interface SingleFlags extends Options {
+export interface SingleFlags extends CliOptions {
   readonly json?: boolean
   readonly raw?: boolean
 }
@@ -19,10 +19,10 @@ const STDIN = '-'
 
 /** @returns the exit status. */
 export async function runSingle(
-  command: Command,
+  command: CliCommand,
   words: readonly string[],
   flags: SingleFlags,
-  context: Context,
+  context: CliContext,
 ): Promise<number> {
   if (flags.raw && words.length !== 1) throw new UsageError('--raw is for one key')
   for (const word of words) assertIntact(word)
@@ -37,7 +37,7 @@ export async function runSingle(
 }
 
 /** The bytes to print. On a terminal control characters are escaped, unless `--raw` is given. */
-function outputOf({ text, bytes, value }: Reply, isRaw: boolean): Buffer {
+function outputOf({ text, bytes, value }: CliReply, isRaw: boolean): Buffer {
   if (isRaw && value) return value
   const line = process.stdout.isTTY || !bytes ? Buffer.from(text) : bytes
   return Buffer.concat([line, Buffer.from('\n')])
@@ -50,7 +50,7 @@ export function assertIntact(word: string): void {
   throw new UsageError(`not UTF-8, or U+FFFD: ${word}; ${ways}`)
 }
 
-async function argsOf(command: Command, words: readonly string[]): Promise<Buffer[]> {
+async function argsOf(command: CliCommand, words: readonly string[]): Promise<Buffer[]> {
   if (command.takesRest) {
     const [first = '', ...rest] = words
     return [Buffer.from(first), Buffer.from(rest.join(' '))]

@@ -1,9 +1,10 @@
 /** Runs `client watch`, which prints one line for each change until it is interrupted. */
 import type { Client, WatchEvent, WatchOptions } from '../../src/client/api.ts'
 import { keyBytes } from '../../src/client/key-strings.ts'
+import { decodeUtf8 } from '../../src/protocol/latin1.ts'
 import { onOneLine, printableJson, printableMessage } from '../../src/protocol/printable.ts'
 import { EXIT, errorJson, UsageError } from './outcome.ts'
-import { textOf, valueJson } from './reply.ts'
+import { valueJson } from './reply.ts'
 import { assertIntact } from './single.ts'
 
 export interface WatchFlags {
@@ -38,7 +39,8 @@ export async function runWatch(
   { prefix = '', json, timeout }: WatchFlags,
 ): Promise<number> {
   const options: WatchOptions = timeout === undefined ? {} : { timeoutMs: timeout }
-  const show = (event: WatchEvent) => print(json ? printableJson(jsonOf(event)) : lineOf(event))
+  const show = (event: WatchEvent) =>
+    print(json ? printableJson(eventJson(event)) : eventLine(event))
   if (key === undefined) {
     for await (const event of client.watch({ prefix }, options)) await show(event)
     return EXIT.done
@@ -63,14 +65,14 @@ function print(line: string): Promise<void> {
   return new Promise((resolve) => process.stdout.write(`${line}\n`, () => resolve()))
 }
 
-export function lineOf(event: WatchEvent): string {
+export function eventLine(event: WatchEvent): string {
   if (event.type === 'synced') return 'synced'
   if (event.type === 'stale') return `stale: ${printableMessage(event.error.message)}`
   const head = `${event.type} ${onOneLine(bufferOf(event.key))}`
   return event.type === 'put' ? `${head} ${onOneLine(event.item.value)}` : head
 }
 
-export function jsonOf(event: WatchEvent): object {
+export function eventJson(event: WatchEvent): object {
   if (event.type === 'stale')
     return { type: 'stale', ...errorJson(event.error, event.error.message) }
   if (event.type === 'synced') return event
@@ -83,7 +85,7 @@ export function jsonOf(event: WatchEvent): object {
 /** Many JSON parsers replace lone surrogates, so a key that is not UTF-8 is given in Base64 too. */
 function keyJson(key: string): object {
   const bytes = bufferOf(key)
-  return textOf(bytes) === null ? { key, keyBase64: bytes.toString('base64') } : { key }
+  return decodeUtf8(bytes) === null ? { key, keyBase64: bytes.toString('base64') } : { key }
 }
 
 function bufferOf(key: string): Buffer {

@@ -1,6 +1,6 @@
 /** Takes a backup of a running cluster, for `store backup` and `client export`. */
 import { dirname } from 'node:path'
-import type { Cluster } from '../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { fetchRoutedStatus } from '../../src/admin/fetch-status.ts'
 import {
   type BackupSink,
@@ -34,13 +34,13 @@ import { type KeystoreHeader, readKeystore } from '../../src/server/keystore/key
 import { cantWrite, FileError } from '../client/outcome.ts'
 import { fetchFromAny } from './backup-failover.ts'
 import { sharesOf } from './backup-parts.ts'
-import { Progress } from './output.ts'
+import { ProgressLine } from './output.ts'
 import { onStopSignal, type StopSignal } from './signals.ts'
 
 /** The limit on rounds of snapshots. During a migration, one round may miss some keys. */
 const ROUNDS_MAX = 10
 
-export interface Backup {
+export interface SavedBackup {
   readonly bytes: number
   readonly header: KeystoreHeader
   readonly itemCount: number
@@ -66,10 +66,10 @@ interface Source {
  * The snapshots of all shards are fetched in parallel, and then merged into one file.
  */
 export async function takeBackup(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   path: string,
   purpose: Purpose = 'backup',
-): Promise<Backup> {
+): Promise<SavedBackup> {
   const { io, servers } = cluster
   const { disk } = io
   const directory = dirname(path)
@@ -132,7 +132,7 @@ async function join(
   parts: readonly Part[],
   shares: readonly (readonly HashRange[])[],
   path: string,
-): Promise<Backup> {
+): Promise<SavedBackup> {
   const counted: CountedPart[] = []
   for (const [at, part] of parts.entries()) {
     const ranges = shares[at] ?? []
@@ -149,7 +149,7 @@ async function join(
 
 // ---------------------------------------------------------------- choosing servers
 
-async function sourcesOf({ io, asked, whom }: Cluster): Promise<Source[]> {
+async function sourcesOf({ io, asked, whom }: ClusterAccess): Promise<Source[]> {
   if (whom === 'load balancer') {
     const status = await fetchRoutedStatus(io, asked, whom)
     if (status.shards) return sourcesIn(status, status.shards)
@@ -226,7 +226,7 @@ function serversOf({
 
 /** The combined progress of all downloads. */
 class Downloads {
-  readonly progress: Progress
+  readonly progress: ProgressLine
   readonly purpose: Purpose
   /** Aborted with the first shard's failure, which ends the other downloads. */
   readonly failure = new AbortController()
@@ -234,7 +234,7 @@ class Downloads {
 
   constructor(io: Io, purpose: Purpose) {
     this.purpose = purpose
-    this.progress = new Progress(io.clock)
+    this.progress = new ProgressLine(io.clock)
   }
 
   begin(bytes: number): void {

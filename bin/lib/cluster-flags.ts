@@ -1,7 +1,7 @@
 /** The flags that select a command's cluster and credentials. */
 
 import type { Command } from 'commander'
-import type { Cluster } from '../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { type Login, withLogin } from '../../src/client/login.ts'
 import { withTls } from '../../src/client/tls.ts'
 import type { Address, ClientTls, Disk, Io } from '../../src/io/io.ts'
@@ -59,11 +59,11 @@ export function warnAbout(path: string | undefined, what?: string): void {
   if (warning !== null) printWarning(warning)
 }
 
-export async function clusterOf(plain: Io, flags: ClusterFlags): Promise<Cluster> {
+export async function clusterOf(plain: Io, flags: ClusterFlags): Promise<ClusterAccess> {
   return clusterWith(plain, flags, await readCredentials(plain.disk, flags, printWarning))
 }
 
-export interface Credentials {
+export interface ClientSecurity {
   readonly login: Login | null
   readonly tls: ClientTls | null
 }
@@ -72,13 +72,17 @@ export async function readCredentials(
   disk: Disk,
   flags: ClusterFlags,
   warn?: (warning: string) => void,
-): Promise<Credentials> {
+): Promise<ClientSecurity> {
   const { authFile: path } = flags
   const login = path === undefined ? null : firstLogin(await readAuthFile(disk, path, warn), path)
   return { login, tls: await readClientTls(disk, flags) }
 }
 
-export function clusterWith(plain: Io, flags: ClusterFlags, { login, tls }: Credentials): Cluster {
+export function clusterWith(
+  plain: Io,
+  flags: ClusterFlags,
+  { login, tls }: ClientSecurity,
+): ClusterAccess {
   const io = withTls(throughSocket(plain, flags.server), tls && (() => tls))
   const servers = withLogin(io, login)
   if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers }

@@ -39,9 +39,9 @@ export function commandLineOf(name: 'store' | 'client', start: Start = thisStart
   const path = start.path.filter(isOfUser)
   if (isSame(firstIn(path, name), program)) return name
   const beside = join(dirname(start.argv1), name)
-  if (isSame(beside, program)) return quoted(beside)
-  const node = isSame(firstIn(path, 'node'), start.node) ? 'node' : quoted(start.node)
-  return `${node} ${quoted(program)}`
+  if (isSame(beside, program)) return shellWord(beside)
+  const node = isSame(firstIn(path, 'node'), start.node) ? 'node' : shellWord(start.node)
+  return `${node} ${shellWord(program)}`
 }
 
 /** Whether a directory is in the user's own PATH, and was not added by npm or npx. */
@@ -68,11 +68,11 @@ function realPath(file: string): string | null {
 }
 
 /** Quotes a word for a shell, if necessary. */
-export function quoted(word: string): string {
+export function shellWord(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
 /** The `store moved` command line for a data directory. It works from any working directory. */
 export function moveCommandFor(directory: string): string {
-  return `${commandLineOf('store')} moved ${quoted(resolve(directory))}`
+  return `${commandLineOf('store')} moved ${shellWord(resolve(directory))}`
 }

@@ -27,7 +27,7 @@ export function explainData(directory: string, error: unknown): unknown {
   const { syscall = '', path = OF_OPEN_FILES.includes(syscall) ? directory : undefined } =
     error as NodeJS.ErrnoException
   if (path === undefined || !path.startsWith(directory)) return error
-  const code = codeOf(error)
+  const code = errorName(error)
   const reason =
     syscall === 'fsync' && NO_SYNC.includes(code)
       ? "can't be synced, so a power cut could lose what is there: choose a --data on another file system"
@@ -37,6 +37,6 @@ export function explainData(directory: string, error: unknown): unknown {
 }
 
 /** Node gives EDQUOT no name in `code`. */
-function codeOf({ code = '', errno = 0 }: NodeJS.ErrnoException): string {
+function errorName({ code = '', errno = 0 }: NodeJS.ErrnoException): string {
   return errno === -constants.errno.EDQUOT ? 'EDQUOT' : code
 }

@@ -5,11 +5,11 @@
  */
 import { lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
-import type { Cluster } from '../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import type { Disk } from '../../src/io/io.ts'
 import { FileError } from '../client/outcome.ts'
 
-export interface Destination {
+export interface OutputDestination {
   /** A `stream` is a pipe, a device, a socket, or another open file of the process. */
   readonly kind: 'absent' | 'file' | 'directory' | 'stream' | 'stdout'
   /** For a symbolic link to a file or to nothing, where it leads. Otherwise the given path. */
@@ -21,7 +21,7 @@ const DESCRIPTORS = /^\/(dev|proc\/\d+(\/task\/\d+)?)\/fd$/
 const LINKS_MAX = 40
 
 /** @throws Error with a `code` if the path cannot be examined. */
-export function destinationOf(given: string): Destination {
+export function destinationOf(given: string): OutputDestination {
   // The system follows the links first, and so rejects loops and links that it does not trust.
   const stats = statSync(given, { throwIfNoEntry: false })
   let path = given
@@ -43,7 +43,7 @@ export function destinationOf(given: string): Destination {
   return { kind: 'file', path: join(realpathSync.native(dirname(path)), basename(path)) }
 }
 
-export function isStream({ kind }: Destination): boolean {
+export function isStream({ kind }: OutputDestination): boolean {
   return kind === 'stream' || kind === 'stdout'
 }
 
@@ -78,7 +78,7 @@ export function regularFilesOnly(disk: Disk): Disk {
 }
 
 /** Applies `regularFilesOnly` to the files that a backup of the cluster writes. */
-export function withRegularFiles(cluster: Cluster): Cluster {
+export function withRegularFiles(cluster: ClusterAccess): ClusterAccess {
   const { io, servers } = cluster
   const disk = regularFilesOnly(io.disk)
   return { ...cluster, io: { ...io, disk }, servers: { ...servers, disk } }

@@ -17,8 +17,17 @@ const PREFIX = 'RAFTCACHED_'
 
 /** Flags without a variable: the first three permit irreversible changes; the rest select actions. */
 const TYPED_ONLY = [
-  ...['--force', '--overwrite', '--all'],
-  ...['--version', '--put', '--val', '--get', '--role', '--live', '--key', '--dry-run'],
+  '--force',
+  '--overwrite',
+  '--all',
+  '--version',
+  '--put',
+  '--val',
+  '--get',
+  '--role',
+  '--live',
+  '--key',
+  '--dry-run',
 ]
 
 /** Groups of alternative flags, by attribute name. In a group, earlier ones override later ones. */

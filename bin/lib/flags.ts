@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError } from 'commander'
 import { splitAddress } from '../../src/client/where.ts'
 import type { Address } from '../../src/io/io.ts'
 import { ZONE_LENGTH_MAX } from '../../src/protocol/cluster/balancer.ts'
-import { SHARDS_MAX } from '../../src/protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../../src/protocol/cluster/shard-state.ts'
 import { ITEM_SIZE_BOUNDS } from '../../src/protocol/commands/commands.ts'
 import { CLIENT_MEMORY_BYTES_MIN } from '../../src/server/limits/client-memory.ts'
 

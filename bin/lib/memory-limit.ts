@@ -1,8 +1,8 @@
 /** How a server's memory limit relates to the memory of its machine or cgroup. */
 import { totalmem } from 'node:os'
+import { MIB } from '../../src/protocol/bytes.ts'
 import { machineMemoryBytes } from './io.ts'
 
-const MIB = 2 ** 20
 /** The formula of docs/guides/size.md. */
 const PEAK_FACTOR = 1.6
 const PEAK_BASE_BYTES = 130 * MIB

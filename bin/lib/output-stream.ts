@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { promisify } from 'node:util'
 import { cantWrite } from '../client/outcome.ts'
-import { type Destination, destinationOf } from './destination.ts'
+import { destinationOf, type OutputDestination } from './destination.ts'
 
 /** The path that means standard input or output. */
 export const PIPE = '-'
@@ -22,7 +22,7 @@ export interface OutputStream {
 }
 
 /** Like `destinationOf`, for a command's output argument. @throws FileError */
-export function outputDestination(path: string): Destination {
+export function outputDestination(path: string): OutputDestination {
   if (path === PIPE) return { kind: 'stdout', path }
   try {
     return destinationOf(path)
@@ -36,7 +36,7 @@ export function outputDestination(path: string): Destination {
  * input even if `use` fails. What was written to a disk is durable afterwards.
  */
 export async function withOutputStream<T>(
-  { kind, path }: Destination,
+  { kind, path }: OutputDestination,
   use: (output: OutputStream) => Promise<T>,
 ): Promise<T> {
   const isStdout = kind === 'stdout'

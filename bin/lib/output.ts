@@ -1,11 +1,11 @@
 /** Writes long output with backpressure, and shows progress on a terminal. */
 import type { Writable } from 'node:stream'
 import type { Clock } from '../../src/io/io.ts'
+import { MIB } from '../../src/protocol/bytes.ts'
 
 const CHUNK_CHARACTERS = 256 * 1024
 const PROGRESS_AFTER_MS = 1_000
 const PROGRESS_EVERY_MS = 200
-const MIB = 1024 * 1024
 
 /** The reader of the output has closed it, as `| head` does. */
 class ReaderGoneError extends Error {}
@@ -71,7 +71,7 @@ export async function printing(print: (out: Output) => Promise<void>): Promise<v
 const BAR_CHARACTERS = 24
 
 /** Shows progress on a terminal, after the first second. */
-export class Progress {
+export class ProgressLine {
   readonly #clock: Clock
   #startMs: number
   #total: number | null = null

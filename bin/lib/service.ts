@@ -68,7 +68,7 @@ export function advertised(
 }
 
 /** Loads the logger module on demand, so that short commands start faster. */
-export async function createLogger(name: string, isVerbose?: boolean): Promise<Logger> {
+export async function loadLogger(name: string, isVerbose?: boolean): Promise<Logger> {
   return (await import('./logger.ts')).createLogger(name, isVerbose)
 }
 
@@ -95,7 +95,7 @@ export interface ServiceFlags extends SecurityFlags, HttpFlags, AddressFlags {
 /** Opens what servers and load balancers both need, and returns the options that they share. */
 export async function prepareService(name: string, flags: ServiceFlags) {
   const directory = resolve(flags.data ?? `./data/${name}`)
-  const logger = new EventLog(await createLogger(name, flags.verbose), io.clock)
+  const logger = new EventLog(await loadLogger(name, flags.verbose), io.clock)
   const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
   const keys = await watchKeys(io, logger, flags)
   const { tls, io: clientIo } = await watchTls(io, logger, flags)

@@ -7,10 +7,16 @@
 
 import { describeBackup } from '../../src/admin/backup-status.ts'
 import { byVersion } from '../../src/admin/differences.ts'
-import { countText, describeSpan, limitText, sizeText, uptimeText } from '../../src/admin/format.ts'
+import {
+  describeSpan,
+  limitText,
+  shortCountText,
+  shortSizeText,
+  uptimeText,
+} from '../../src/admin/format.ts'
 import { isDiskLow } from '../../src/admin/gauges.ts'
 import {
-  addressOf,
+  clientAddressText,
   isLagging,
   type MemberOverview,
   votesOf,
@@ -21,6 +27,7 @@ import { describeVotes, roleOf } from '../../src/admin/roles.ts'
 import { addressText } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable } from '../../src/protocol/printable.ts'
+import { counted } from '../../src/protocol/words.ts'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
 
@@ -77,7 +84,7 @@ function headline(overview: Overview, look: ScreenOptions): string[] {
   if (shards) return headlineOfShards(cluster, shards, look)
   const { columns, paint } = look
   const member = members.find(({ id }) => id === leader)
-  const where = member ? `, ${addressOf(member)}` : ''
+  const where = member ? `, ${clientAddressText(member)}` : ''
   const who =
     leader === null
       ? `no leader: ${whyNoLeader ?? 'reason unknown'}`
@@ -99,7 +106,7 @@ function headlineOfShards(
       ? 'each has a leader'
       : `no leader in ${leaderless.length === 1 ? 'shard' : 'shards'} ${names}`
   const lines = wrapped(
-    `cluster ${cluster}: ${shards.length} ${shards.length === 1 ? 'shard' : 'shards'}, ${state}`,
+    `cluster ${cluster}: ${counted(shards.length, 'shard')}, ${state}`,
     look.columns,
   )
   return lines.map((line) => look.paint(leaderless.length > 0 ? 'red' : 'bold', line))
@@ -145,7 +152,7 @@ function describeBalancer({ host, port, failure }: Overview['balancers'][number]
 const MEMBER_COLUMNS: readonly Column[] = [
   { title: 'server', cell: ({ id }) => id },
   { title: 'role', cell: roleCell },
-  { title: 'clients', isShortened: true, cell: addressOf },
+  { title: 'clients', isShortened: true, cell: clientAddressText },
   { title: 'position', isNumber: true, cell: ({ lastIndex }) => known(lastIndex, String) },
   { title: 'behind', isNumber: true, cell: behind },
   { title: 'heard', isNumber: true, cell: (member) => known(member.lastHeardMsAgo, describeSpan) },
@@ -173,7 +180,7 @@ function roleCell(member: MemberOverview): Cell {
 
 function behind(member: MemberOverview): Cell {
   return {
-    text: known(member.lag, countText),
+    text: known(member.lag, shortCountText),
     style: isLagging(member) ? 'yellow' : undefined,
   }
 }
@@ -188,20 +195,36 @@ function learnerState({ voter, conditions }: MemberOverview): string {
 
 const STATISTIC_COLUMNS: readonly Column[] = [
   { title: 'server', cell: ({ id }) => id },
-  { title: 'items', isNumber: true, cell: ({ items }) => known(items, countText) },
-  { title: 'memory', isNumber: true, cell: ({ itemBytes }) => known(itemBytes, sizeText) },
+  { title: 'items', isNumber: true, cell: ({ items }) => known(items, shortCountText) },
+  { title: 'memory', isNumber: true, cell: ({ itemBytes }) => known(itemBytes, shortSizeText) },
   { title: 'limit', isNumber: true, cell: ({ memoryLimitBytes: max }) => known(max, limitText) },
   { title: 'disk free', isNumber: true, cell: diskFree },
-  { title: 'log', isNumber: true, cell: ({ logBytes }) => known(logBytes, sizeText) },
-  { title: 'keystore', isNumber: true, cell: ({ keystoreBytes: size }) => known(size, sizeText) },
-  { title: 'reads/s', isNumber: true, cell: (member) => known(member.readsPerSecond, countText) },
-  { title: 'writes/s', isNumber: true, cell: (member) => known(member.writesPerSecond, countText) },
+  { title: 'log', isNumber: true, cell: ({ logBytes }) => known(logBytes, shortSizeText) },
+  {
+    title: 'keystore',
+    isNumber: true,
+    cell: ({ keystoreBytes: size }) => known(size, shortSizeText),
+  },
+  {
+    title: 'reads/s',
+    isNumber: true,
+    cell: (member) => known(member.readsPerSecond, shortCountText),
+  },
+  {
+    title: 'writes/s',
+    isNumber: true,
+    cell: (member) => known(member.writesPerSecond, shortCountText),
+  },
 ]
 
 /** Shown after the limit while eviction is on. */
 const EVICTION_COLUMNS: readonly Column[] = [
-  { title: 'kept', isNumber: true, cell: ({ unevictableBytes: kept }) => known(kept, sizeText) },
-  { title: 'evicted', isNumber: true, cell: ({ evictions }) => known(evictions, countText) },
+  {
+    title: 'kept',
+    isNumber: true,
+    cell: ({ unevictableBytes: kept }) => known(kept, shortSizeText),
+  },
+  { title: 'evicted', isNumber: true, cell: ({ evictions }) => known(evictions, shortCountText) },
 ]
 
 function hasStatistics({ members }: Overview): boolean {
@@ -217,7 +240,7 @@ function statistics(overview: Overview, look: ScreenOptions): string[] {
   )
   const rows = members.map((member) => cellsOf(columns, member))
   // The other columns have no total, because all servers of a shard have the same items.
-  const total = [known(readsPerSecond, countText), known(writesPerSecond, countText)]
+  const total = [known(readsPerSecond, shortCountText), known(writesPerSecond, shortCountText)]
   const blanks = columns.slice(1 + total.length).map(() => '')
   if (rows.length > 1) rows.push(['all', ...blanks, ...total].map(asCell))
   return table(columns, rows, look)
@@ -225,7 +248,7 @@ function statistics(overview: Overview, look: ScreenOptions): string[] {
 
 function diskFree(member: MemberOverview): Cell {
   return {
-    text: known(member.diskFreeBytes, sizeText),
+    text: known(member.diskFreeBytes, shortSizeText),
     style: isDiskLow(member) ? 'red' : undefined,
   }
 }

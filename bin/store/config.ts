@@ -3,7 +3,7 @@
 import { Argument, type Command } from 'commander'
 import { askAllLeaders, changeAllShards, withEndMarker } from '../../src/admin/ask-leader.ts'
 import { changeEviction } from '../../src/admin/change-eviction.ts'
-import type { Cluster } from '../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import {
   describeList,
   type EvictionLists,
@@ -65,7 +65,7 @@ interface Entry {
   /** Its value while it is not set, if a leader may then omit it. The list omits it too. */
   readonly unset?: string | undefined
   /** Changes it in all shards. @returns the new value. @throws Error if that fails. */
-  readonly change: (cluster: Cluster, texts: string[], timeoutMs: number) => Promise<string>
+  readonly change: (cluster: ClusterAccess, texts: string[], timeoutMs: number) => Promise<string>
   readonly describe: (value: string) => string
 }
 
@@ -114,7 +114,7 @@ function entryNamed(name: string): Entry {
 }
 
 /** @param only The setting to print; all of them by default. */
-async function printConfig(cluster: Cluster, only?: string): Promise<void> {
+async function printConfig(cluster: ClusterAccess, only?: string): Promise<void> {
   const names = only ? [only] : SETTING_NAMES
   const shards = await askAllLeaders(cluster, 'stats settings', (lines) =>
     names.map((name) => valueIn(lines, entryNamed(name))),
@@ -132,7 +132,7 @@ async function printConfig(cluster: Cluster, only?: string): Promise<void> {
 
 /** @throws Error with the reason why the setting is not changed. */
 async function changeConfig(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   name: string,
   texts: string[],
   timeoutMs: number,

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
 import { printable, printableMessage } from '../../src/protocol/printable.ts'
 import { findData, isFile } from '../../src/server/inspect/data-directory.ts'
-import { type Item, STALE, WON } from '../../src/server/keystore/item-store.ts'
+import { type KeystoreItem, STALE, WON } from '../../src/server/keystore/item-store.ts'
 import {
   type KeystoreHeader,
   readKeystore,
@@ -46,7 +46,7 @@ Examples:
 function printKeystore(named: string, isFull: boolean): Promise<void> {
   return printing(async (out) => {
     const disk = readOnlyDisk(io.disk, () => out.maybeFlush())
-    const onItem = (key: string, item: Item, header: KeystoreHeader) => {
+    const onItem = (key: string, item: KeystoreItem, header: KeystoreHeader) => {
       const fields = isFull ? itemFields(item, header) : ''
       out.line(`${printableKey(key)} ${fields}${printable(item.value)}`)
     }
@@ -73,7 +73,7 @@ function printKeystore(named: string, isFull: boolean): Promise<void> {
 
 /** The fields of `--full`. State bits are appended to the CAS unique, to keep the field count. */
 function itemFields(
-  { flags, expiresAtMs, casUnique, marks }: Item,
+  { flags, expiresAtMs, casUnique, marks }: KeystoreItem,
   header: KeystoreHeader,
 ): string {
   const stale = marks & STALE ? ',stale' : ''

@@ -14,7 +14,7 @@ import { LogSurvey } from '../../src/server/inspect/log-survey.ts'
 import type { LogEntry } from '../../src/server/log/record.ts'
 import { ESCAPES, isoTime, printableKey } from '../lib/inspect.ts'
 import { io } from '../lib/io.ts'
-import { type Output, Progress, printing } from '../lib/output.ts'
+import { type Output, ProgressLine, printing } from '../lib/output.ts'
 
 export function register(program: Command): void {
   program
@@ -54,7 +54,7 @@ const FOLLOW_MS = 200
 /** @throws Error if the log is corrupt, after printing everything readable. */
 function printLog(directory: string, flags: LogFlags): Promise<void> {
   return printing(async (out) => {
-    const progress = new Progress(io.clock)
+    const progress = new ProgressLine(io.clock)
     let isPrinting = false
     const disk = readOnlyDisk(io.disk, (byteCount) => {
       if (isPrinting) return out.maybeFlush()
@@ -69,7 +69,7 @@ function printLog(directory: string, flags: LogFlags): Promise<void> {
       isPrinting = true
       const newest: string[] = []
       await log.read((entry) => {
-        for (const line of linesOf(entry, flags)) {
+        for (const line of entryLines(entry, flags)) {
           if (!flags.follow) out.line(line)
           else if (newest.push(line) > NEWEST_LINES) newest.shift()
         }
@@ -101,7 +101,7 @@ async function followLog(
   const say = (what: string) => process.stderr.write(`store log: ${what}\n`)
   const follower = new LogFollower(disk, logDirectory, clusterId ?? '', position, {
     onEntry(entry) {
-      for (const line of linesOf(entry, flags)) out.line(line)
+      for (const line of entryLines(entry, flags)) out.line(line)
     },
     onReplaced: (index) => say(`entries from ${index} on are replaced by those of a later leader`),
     onMissing: (first, last) => say(`entries ${first} to ${last} are not in the log any more`),
@@ -117,7 +117,7 @@ async function followLog(
   }
 }
 
-export function linesOf(entry: LogEntry, { full }: LogFlags): string[] {
+export function entryLines(entry: LogEntry, { full }: LogFlags): string[] {
   // The body of a configuration is not made of commands.
   const bodies = entry.config ? [entry.body] : commandsIn(entry.body).flatMap(numberApart)
   return bodies.flatMap((body) => (full ? fullLines(entry, body) : writeLine(entry, body)) ?? [])

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { EventLog } from '../../src/http/events.ts'
-import { planOf } from '../../src/http/node-api/ports.ts'
+import { nodePlanOf } from '../../src/http/node-api/ports.ts'
 import { StoreNode } from '../../src/http/node-api/process.ts'
 import { type Address, addressText } from '../../src/io/io.ts'
 import { slabBytes } from '../../src/server/keystore/slabs.ts'
@@ -15,8 +15,8 @@ import { defaultMemoryLimit } from '../lib/memory-limit.ts'
 import { readPageFiles } from '../lib/page-files.ts'
 import {
   connectionsFor,
-  createLogger,
   failWith,
+  loadLogger,
   runService,
   runUntilStopped,
 } from '../lib/service.ts'
@@ -65,18 +65,26 @@ Examples:
     )
     .action((flags: NodeFlags) =>
       runService('store node', async () => {
-        const plan = planOf(flags.socketAddress, flags.view, flags.shardCount)
+        const plan = nodePlanOf(flags.socketAddress, flags.view, flags.shardCount)
         const address = addressText(flags.socketAddress)
         const name = `node-${address.replace(/[^\w.-]+/g, '-')}`
         const directory = resolve(flags.data ?? `./data/${name}`)
-        const logger = new EventLog(await createLogger(name), io.clock)
+        const logger = new EventLog(await loadLogger(name), io.clock)
         const connections = await connectionsFor(logger, { maxConnections: CONNECTIONS_MAX })
         const keys = await watchKeys(io, logger, flags)
         limitHeap(slabBytes)
         await runUntilStopped(directory, () =>
           StoreNode.start({
-            ...{ io, logger, keys, plan, directory, shardCount: flags.shardCount, ...connections },
-            ...{ version: VERSION, pageFiles: readPageFiles(), moveCommandFor },
+            io,
+            logger,
+            keys,
+            plan,
+            directory,
+            shardCount: flags.shardCount,
+            ...connections,
+            version: VERSION,
+            pageFiles: readPageFiles(),
+            moveCommandFor,
             memoryLimitBytes: defaultMemoryLimit(1),
             onFailure: failWith(logger, directory),
           }),

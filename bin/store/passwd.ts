@@ -57,7 +57,7 @@ async function passwd(name: string, path: string | undefined, flags: PasswdFlags
     throw new Error("a user's name has no blank or colon, and does not begin with #")
   }
   if (/[\s*]/.test(flags.prefix ?? '')) throw new Error('a prefix has no blank and no *')
-  const hash = await hashOf(bytesOf(await readPassword(name)))
+  const hash = await saltedHashOf(bytesOf(await readPassword(name)))
   /** Omitted flags keep the user's current settings. */
   const lineFor = (before?: string) => {
     const old = before === undefined ? null : parseAccount(before, `${path}: user ${name}`)
@@ -96,12 +96,12 @@ async function inNewForm(lines: readonly string[], path: string): Promise<string
     }
     // Commands log in as the first user, so that password stays in plaintext.
     const isKept = index === 0 && /^[!-#%-~]+$/.test(secret)
-    converted[at] = `${text} admin * ${isKept ? secret : await hashOf(secret)}`
+    converted[at] = `${text} admin * ${isKept ? secret : await saltedHashOf(secret)}`
   }
   return converted
 }
 
-function hashOf(password: string): Promise<string> {
+function saltedHashOf(password: string): Promise<string> {
   return hashPassword(password, Buffer.from(io.random.hex(SALT_BYTES), 'hex'))
 }
 

@@ -18,7 +18,7 @@ import {
   parseView,
 } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
-import { connectionsFor, createLogger, runService, runUntilStopped } from '../lib/service.ts'
+import { connectionsFor, loadLogger, runService, runUntilStopped } from '../lib/service.ts'
 import { addConnectionFlags, addHttpFlags, type ClientsFlags } from '../lib/service-flags.ts'
 import { answerPings } from '../lib/watchdog.ts'
 
@@ -87,13 +87,16 @@ async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
   const configured = { addresses: hasTcp ? [tcp] : [], path: flags.socket }
   const { addresses, path, areSocketsKept } = await withInherited(configured, isTcpGiven)
   const client = addresses[0] ?? tcp
-  const logger = await createLogger(`proxy-${client.port}`, flags.verbose)
+  const logger = await loadLogger(`proxy-${client.port}`, flags.verbose)
   const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
   const { tls, io: memberIo } = await watchTls(io, logger, flags)
   await runUntilStopped('.', async () => {
     const proxy = await ProxyServer.start({
       io: flags.memberTls ? memberIo : await upstreamIo(flags),
-      ...{ logger, tls, connectionsMax, advertisedHost: flags.advertiseCip },
+      logger,
+      tls,
+      connectionsMax,
+      advertisedHost: flags.advertiseCip,
       addresses,
       areSocketsKept,
       socket: path === undefined ? undefined : { path, mode },
@@ -106,8 +109,8 @@ async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
     return withProxyHttp(proxy, { io, tls, logger, client, flags, httpConnectionsMax })
   })
   answerPings()
-  const places = [...addresses.map(addressText), ...(path === undefined ? [] : [path])]
-  logger.info({}, `proxy for clients at ${places.join(' and ')}`)
+  const endpoints = [...addresses.map(addressText), ...(path === undefined ? [] : [path])]
+  logger.info({}, `proxy for clients at ${endpoints.join(' and ')}`)
 }
 
 async function upstreamIo(flags: ProxyFlags): Promise<Io> {

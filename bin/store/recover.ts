@@ -1,6 +1,6 @@
 /** `store recover`: explains the effects of recovering from quorum loss; `--force` performs it. */
 import type { Command } from 'commander'
-import type { Cluster } from '../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
@@ -8,7 +8,7 @@ import { recover } from '../../src/server/offline/recover.ts'
 import { recoverLost } from '../../src/server/offline/recover-lost.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { io } from '../lib/io.ts'
-import { createLogger, throwOf } from '../lib/service.ts'
+import { loadLogger, throwOf } from '../lib/service.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('recover'))
@@ -30,7 +30,7 @@ Examples:
       const { data, lost, force = false } = flags
       const recovering =
         lost === undefined
-          ? recoverServer(await createLogger('recover'), data, force)
+          ? recoverServer(await loadLogger('recover'), data, force)
           : recoverShard(await clusterOf(io, flags), lost, data, force)
       return recovering.catch(throwOf(data))
     })
@@ -76,7 +76,7 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
 
 /** `--lost`: recreates a shard without its items. */
 async function recoverShard(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   name: string,
   directory: string,
   isForced: boolean,

@@ -1,7 +1,7 @@
 /** `store remove`: asks the shard's leader to remove a server, and retries until the timeout. */
 import type { Command } from 'commander'
 import { changeShardOf } from '../../src/admin/ask-leader.ts'
-import type { Cluster } from '../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { lostServersOf } from '../../src/admin/missing-servers.ts'
 import { observe } from '../../src/admin/observe.ts'
@@ -25,7 +25,7 @@ export function register(program: Command): void {
 }
 
 /** @throws Error with the reason why the server is still a member. */
-async function removeServer(cluster: Cluster, id: string, timeoutMs: number): Promise<void> {
+async function removeServer(cluster: ClusterAccess, id: string, timeoutMs: number): Promise<void> {
   const { members } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
   const isListed = members.some((member) => member.id === id)
   const formerShard = isListed ? undefined : await shardThatLost(cluster, id)
@@ -34,7 +34,7 @@ async function removeServer(cluster: Cluster, id: string, timeoutMs: number): Pr
 }
 
 /** @throws Error if no shard reports the server as lost. */
-async function shardThatLost(cluster: Cluster, id: string): Promise<number> {
+async function shardThatLost(cluster: ClusterAccess, id: string): Promise<number> {
   const observation = await observe(cluster, new Map())
   const found = observedShards(observation).find((shard) => {
     return lostServersOf(shard, observation).some((server) => server.id === id)

@@ -1,6 +1,6 @@
 /** `store usage`: shows what is stored, by key prefix. */
 import type { Command } from 'commander'
-import { sizeText } from '../../src/admin/format.ts'
+import { shortSizeText } from '../../src/admin/format.ts'
 import { type ClusterUsage, fetchUsage } from '../../src/admin/usage.ts'
 import { keyBytes } from '../../src/client/key-strings.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
@@ -36,7 +36,7 @@ Examples:
 
 function linesOf(usage: ClusterUsage): string[] {
   const { items, bytes, isSampled, examinedItems, prefixes, largest } = usage
-  const total = `${countOf(items)} ${items === 1 ? 'item takes' : 'items take'} ${sizeText(bytes)}.`
+  const total = `${countOf(items)} ${items === 1 ? 'item takes' : 'items take'} ${shortSizeText(bytes)}.`
   if (items === 0) return [total]
   const sampled = ` The figures below are estimated from a sample of ${countOf(examinedItems)}.`
   return [
@@ -45,12 +45,16 @@ function linesOf(usage: ClusterUsage): string[] {
     lineOf(['items', 'memory'], '', 'prefix'),
     ...prefixes.map((row) => {
       const name = row.prefix === '' ? '(other keys)' : printableKey(keyBytes(row.prefix))
-      return lineOf([countOf(row.items), sizeText(row.bytes)], kindOf(row), name)
+      return lineOf([countOf(row.items), shortSizeText(row.bytes)], kindOf(row), name)
     }),
     '',
     lineOf(['', 'value'], '', isSampled ? 'largest items of the sample' : 'largest items'),
     ...largest.map((item) => {
-      return lineOf(['', sizeText(item.valueBytes)], kindOf(item), printableKey(keyBytes(item.key)))
+      return lineOf(
+        ['', shortSizeText(item.valueBytes)],
+        kindOf(item),
+        printableKey(keyBytes(item.key)),
+      )
     }),
   ]
 }

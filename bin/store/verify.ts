@@ -8,7 +8,7 @@ import { describeFinding, type Finding } from '../../src/server/inspect/finding.
 import { checkItems, type FileReport, verify } from '../../src/server/inspect/verify.ts'
 import { INPUT_NAME, inputDisk } from '../lib/backup-pipe.ts'
 import { io } from '../lib/io.ts'
-import { Progress, printing } from '../lib/output.ts'
+import { ProgressLine, printing } from '../lib/output.ts'
 import { PIPE } from '../lib/output-stream.ts'
 
 export function register(program: Command): void {
@@ -39,7 +39,7 @@ Examples:
 /** @param path A data directory, or a snapshot such as a backup. @throws Error on corruption. */
 function verifyPath(path: string): Promise<void> {
   return printing(async (out) => {
-    const progress = new Progress(io.clock)
+    const progress = new ProgressLine(io.clock)
     const disk = readOnlyDisk(io.disk, (byteCount) => {
       progress.add(byteCount)
       if (out.isEmpty) return

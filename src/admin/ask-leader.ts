@@ -5,7 +5,7 @@ import { type Address, sleep } from '../io/io.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { printable } from '../protocol/printable.ts'
-import type { Cluster } from './cluster.ts'
+import type { ClusterAccess } from './cluster.ts'
 import { fetchRoutedStatus } from './fetch-status.ts'
 import { withoutProgressCounters } from './legacy-status.ts'
 
@@ -21,7 +21,7 @@ const DONE = ['done', 'removed']
  * @throws Error on timeout, with the reason for each pending shard.
  */
 export async function changeAllShards(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   request: string,
   timeoutMs: number,
   say: (line: string) => void,
@@ -52,7 +52,7 @@ export async function changeAllShards(
 
 /** Sends the request once. @returns why the change is still pending; null if it is complete. */
 export async function askFirstShard(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   request: string,
   read = whyNotDone,
 ): Promise<string | null> {
@@ -71,7 +71,7 @@ export function withEndMarker(request: string): string {
  * @param formerShard The shard to ask if none lists the server.
  */
 export async function changeShardOf(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   server: string,
   request: string,
   timeoutMs: number,
@@ -96,7 +96,7 @@ export async function changeShardOf(
  * @throws Error with the last reason on timeout; LoginError or RefusedError immediately.
  */
 export async function waitUntil(
-  { io: { clock, timers } }: Cluster,
+  { io: { clock, timers } }: ClusterAccess,
   ask: () => Promise<string | null>,
   timeoutMs: number,
   say: (line: string) => void,
@@ -135,7 +135,7 @@ export function whyNotDone([line = '']: string[]): string | null {
 
 /** @returns the reply of each shard's leader, in shard order. */
 export async function askAllLeaders<T>(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   request: string,
   read: (lines: string[]) => T,
 ): Promise<T[]> {
@@ -153,7 +153,7 @@ export class RefusedError extends Error {}
 type Known = Pick<ShardStatus, 'shard' | 'leader' | 'whyNoLeader' | 'members'>
 
 /** An unsharded cluster counts as one shard. */
-export async function fetchShards({ io, asked, whom }: Cluster) {
+export async function fetchShards({ io, asked, whom }: ClusterAccess) {
   const status = await fetchRoutedStatus(io, asked, whom)
   const { leader, whyNoLeader } = status
   const members = status.members.map(({ id }) => id)
@@ -171,7 +171,7 @@ function leaderAddress(
 }
 
 async function askLeaderOf<T>(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   status: ClusterStatus,
   known: Known,
   request: string,

@@ -3,7 +3,7 @@ import { ALL_HASHES, difference, type HashRange } from '../protocol/cluster/hash
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import type { Observation } from './observation.ts'
 
-export interface Part {
+export interface ShardPart {
   /** null in an unsharded cluster. */
   readonly shard: number | null
   readonly observation: Observation
@@ -11,14 +11,14 @@ export interface Part {
   readonly ranges?: readonly HashRange[]
 }
 
-export function byShard(observation: Observation): readonly Part[] {
+export function byShard(observation: Observation): readonly ShardPart[] {
   const { status, told } = observation
   // Before bootstrap, servers are not yet assigned to shards.
   if (!status.shards || status.cluster === null) return [{ shard: null, observation }]
   const taken = status.shards.flatMap((known) => rangesIn(told, known) ?? [])
   // A bootstrapping shard reports no ranges; it owns none if the other shards cover all hashes.
   const untold = difference([ALL_HASHES], taken).length === 0 ? [] : undefined
-  return status.shards.map((known): Part => {
+  return status.shards.map((known): ShardPart => {
     const { shard } = known
     const inShard = { ...observation, status: statusIn(status, known), told: toldIn(told, known) }
     const ranges = rangesIn(told, known) ?? untold
@@ -39,7 +39,10 @@ function statusIn(status: ClusterStatus, known: ShardStatus): ClusterStatus {
   const { group: cluster, leader, whyNoLeader, membership } = known
   const { isSingle = false } = status
   return {
-    ...{ cluster, leader, whyNoLeader, membership },
+    cluster,
+    leader,
+    whyNoLeader,
+    membership,
     reads: null, // only the shard's own leader knows it
     members: status.members.filter(({ id }) => known.members.includes(id)),
     ...(isSingle ? { isSingle } : {}),

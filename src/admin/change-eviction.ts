@@ -11,14 +11,14 @@ import {
   whyNotDone,
   withEndMarker,
 } from './ask-leader.ts'
-import type { Cluster } from './cluster.ts'
+import type { ClusterAccess } from './cluster.ts'
 
 /**
  * Resolves once every shard has committed the change.
  * @throws Error if a member is too old for eviction, or on timeout.
  */
 export async function changeEviction(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   name: keyof EvictionLists,
   list: PrefixList,
   timeoutMs: number,

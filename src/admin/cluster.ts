@@ -2,7 +2,7 @@
 import type { ProcessKind } from '../client/balancer-client.ts'
 import type { Address, Io } from '../io/io.ts'
 
-export interface Cluster {
+export interface ClusterAccess {
   /** The load balancers to query, or a single server. */
   readonly asked: readonly Address[]
   readonly whom: ProcessKind

@@ -8,11 +8,13 @@
 import { addressText } from '../io/io.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
+import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { withoutShard } from '../protocol/cluster/shard-map.ts'
 import { describeUnusedData, type MemberStatus } from '../protocol/cluster/status.ts'
+import { listed } from '../protocol/words.ts'
 import { backupOf, backupProblems } from './backup-status.ts'
 import { accessOf } from './differences.ts'
-import { describeAgo, describeLag, describeSpan, listed, sizeText, uptimeText } from './format.ts'
+import { describeAgo, describeLag, describeSpan, shortSizeText, uptimeText } from './format.ts'
 import {
   connectionsOf,
   isDiskFull,
@@ -21,11 +23,11 @@ import {
   mayBeStuck,
   memoryOf,
 } from './gauges.ts'
-import { processConditions } from './legacy-status.ts'
+import { memberConditions, processConditions } from './legacy-status.ts'
 import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
 import { isUnresponsive, type Observation, ownStatusOf } from './observation.ts'
 import {
-  addressOf,
+  clientAddressText,
   faultsOf,
   isFarBehind,
   isMember,
@@ -154,7 +156,7 @@ function lostQuorum(shard: ObservedShard): Details {
 }
 
 function startAgain(servers: readonly MemberOverview[], some = ''): string {
-  const names = servers.map((server) => `${server.id} at ${addressOf(server)}`)
+  const names = servers.map((server) => `${server.id} at ${clientAddressText(server)}`)
   const running = servers.length === 1 ? 'it is running' : 'they are running'
   return `Start ${some}${listed(names)} again; if ${running}, check the network.`
 }
@@ -192,23 +194,24 @@ function unusedData({ status }: Observation, shards: readonly ObservedShard[]): 
 
 function memberProblems(member: MemberOverview, observed: ObservedShard): Problem[] {
   const { shard, status, observation } = observed
-  const { id: server, note, lastHeardMsAgo, lag, lagBytes } = member
+  const { id: server, lastHeardMsAgo, lag, lagBytes } = member
   const problems: Problem[] = []
   const add = (code: ProblemCode, text: string, details?: Details): void => {
     problems.push(problem(code, `${nameOf(member)} ${text}`, { server, shard, ...details }))
   }
   if (member.alive === false) {
     const silence = lastHeardMsAgo === null ? observation.silences.get(server)?.text : undefined
+    const note = describeConditions(memberConditions(member))
     const why = note ?? silence ?? `last heard ${describeAgo(lastHeardMsAgo)}`
     add('serverUnreachable', `does not answer: ${why}`, { advice: startAgain([member]) })
     return problems
   }
-  for (const fault of faultsOf(member)) add(codeOf(fault), fault.text)
+  for (const fault of faultsOf(member)) add(problemCodeOf(fault), fault.text)
   if (isDiskLow(member) && !problems.some(({ code }) => code === 'diskFull')) {
     const { diskFreeBytes: free, diskKeptBytes: kept } = member
     add(
       'diskLow',
-      `disk low: ${sizeText(free ?? 0)} free, writes are refused below ${sizeText(kept ?? 0)}`,
+      `disk low: ${shortSizeText(free ?? 0)} free, writes are refused below ${shortSizeText(kept ?? 0)}`,
     )
   }
   const memory = memoryOf(member)
@@ -238,7 +241,7 @@ function foreignData(member: MemberOverview, { shard, status }: ObservedShard): 
 }
 
 /** A later version may report codes that this one does not know. */
-function codeOf({ code }: HealthCondition): ProblemCode {
+function problemCodeOf({ code }: HealthCondition): ProblemCode {
   return Object.hasOwn(PROBLEMS, code) ? (code as ProblemCode) : 'unknownCondition'
 }
 
@@ -259,7 +262,7 @@ function reportedProblems(observation: Observation, shards: readonly ObservedSha
       const key = `${code} ${shard} ${text}`
       const isShared = problems.has(key) && problems.get(key)?.server !== from.server
       const server = isShared ? null : (from.server ?? null)
-      problems.set(key, problem(codeOf(condition), text, { server, shard }))
+      problems.set(key, problem(problemCodeOf(condition), text, { server, shard }))
     }
   }
   return [...problems.values()]

@@ -2,7 +2,7 @@
 import { HASHES, type HashRange, widthOf } from '../protocol/cluster/hash-ranges.ts'
 
 export function limitText(bytes: number): string {
-  return bytes === 0 || bytes === Number.POSITIVE_INFINITY ? 'none' : sizeText(bytes)
+  return bytes === 0 || bytes === Number.POSITIVE_INFINITY ? 'none' : shortSizeText(bytes)
 }
 
 export function describeAgo(ms: number | null): string {
@@ -26,7 +26,7 @@ export function describeSpan(ms: number): string {
 }
 
 /** A size in powers of 1024, as `df -h` shows it: at most five characters. */
-export function sizeText(bytes: number): string {
+export function shortSizeText(bytes: number): string {
   const units = ['B', 'K', 'M', 'G', 'T', 'P']
   let unit = 0
   let size = bytes
@@ -40,7 +40,7 @@ export function sizeText(bytes: number): string {
 }
 
 /** A count in at most six characters. */
-export function countText(count: number): string {
+export function shortCountText(count: number): string {
   if (count < 100_000) return Math.round(count).toLocaleString('en-US')
   if (count < 1e6) return `${Math.floor(count / 1e3)}k`
   if (count < 1e9) return `${(Math.floor(count / 1e5) / 10).toFixed(1)}M`
@@ -57,9 +57,5 @@ export function describeRanges(ranges: readonly HashRange[]): string {
 }
 
 export function describeLag(entries: number, bytes: number | null): string {
-  return `${countText(entries)} entries${bytes === null ? '' : ` (${sizeText(bytes)})`}`
-}
-
-export function listed(names: readonly (string | number)[]): string {
-  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
+  return `${shortCountText(entries)} entries${bytes === null ? '' : ` (${shortSizeText(bytes)})`}`
 }

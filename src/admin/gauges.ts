@@ -1,7 +1,7 @@
 /** A server's resource usage relative to its limits. Pure. */
 import type { Gauge } from '../page/snapshot.ts'
 import { ITEM_SIZE_MAX } from '../protocol/bounds.ts'
-import { countText, sizeText } from './format.ts'
+import { shortCountText, shortSizeText } from './format.ts'
 import type { MemberStats } from './member-stats.ts'
 import type { Sample } from './observation.ts'
 import type { MemberOverview } from './observed-shard.ts'
@@ -11,11 +11,11 @@ const NEAR = 0.9
 /** A full cache is healthy: only memory that cannot be evicted brings a server near its limit. */
 export function memoryOf(stats: MemberStats): Gauge | null {
   const { itemBytes, unevictableBytes, evictions, memoryLimitBytes } = stats
-  const all = gaugeOf(itemBytes, memoryLimitBytes, sizeText)
-  const kept = gaugeOf(unevictableBytes, memoryLimitBytes, sizeText)
+  const all = gaugeOf(itemBytes, memoryLimitBytes, shortSizeText)
+  const kept = gaugeOf(unevictableBytes, memoryLimitBytes, shortSizeText)
   if (!all || !kept || evictions === null) return all
-  const text = `${all.text}, ${sizeText(unevictableBytes ?? 0)} not evictable`
-  return { ...all, text, isNear: kept.isNear, note: `${countText(evictions)} evicted` }
+  const text = `${all.text}, ${shortSizeText(unevictableBytes ?? 0)} not evictable`
+  return { ...all, text, isNear: kept.isNear, note: `${shortCountText(evictions)} evicted` }
 }
 
 /** Items never quite reach the limit: the write that would pass it is refused. */
@@ -28,7 +28,7 @@ export function connectionsOf(
   { connections }: MemberStats,
   sample: Sample | undefined,
 ): Gauge | null {
-  return gaugeOf(connections, Number(sample?.stats.get('max_connections')), countText)
+  return gaugeOf(connections, Number(sample?.stats.get('max_connections')), shortCountText)
 }
 
 /** The log counts as free space: it grows into whatever is spare, and each snapshot compacts it. */
@@ -42,9 +42,14 @@ export function diskOf(stats: MemberStats): Gauge | null {
   const { diskFreeBytes: free, diskKeptBytes: kept, logBytes, keystoreBytes } = stats
   if (logBytes === null || keystoreBytes === null) return null
   const used = logBytes + keystoreBytes
-  if (free === null || kept === null) return { text: sizeText(used), share: null, isNear: false }
+  if (free === null || kept === null)
+    return { text: shortSizeText(used), share: null, isNear: false }
   const share = rounded((used + kept) / Math.max(1, used + free))
-  return { text: `${sizeText(used)}, ${sizeText(free)} free`, share, isNear: isDiskLow(stats) }
+  return {
+    text: `${shortSizeText(used)}, ${shortSizeText(free)} free`,
+    share,
+    isNear: isDiskLow(stats),
+  }
 }
 
 /** Whether a member is too full to count for writes. The condition is visible without a login. */

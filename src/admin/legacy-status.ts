@@ -2,7 +2,12 @@
  * Derives typed facts from the status of releases 8ffca87 and older, which report only sentences,
  * and from leaders' `waiting` replies. This is the only file that may parse them. Pure.
  */
-import type { ConditionCode, HealthCondition, Noted } from '../protocol/cluster/conditions.ts'
+import {
+  type ConditionCode,
+  forDisplay,
+  type HealthCondition,
+  type Noted,
+} from '../protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 
 type Patterns = readonly (readonly [RegExp, ConditionCode])[]
@@ -31,7 +36,7 @@ export function memberConditions({ note, conditions }: Noted): readonly HealthCo
   const parse = (text: string): HealthCondition => {
     return { code: NOTES.find(([pattern]) => pattern.test(text))?.[1] ?? 'unknownCondition', text }
   }
-  return conditions ?? note.split('; ').map(parse)
+  return (conditions ?? note.split('; ').map(parse)).map(forDisplay)
 }
 
 export function processConditions(status: ClusterStatus): readonly HealthCondition[] {

@@ -8,13 +8,13 @@
 import { isSuccessor, originOf } from '../protocol/cluster/cluster-id.ts'
 import { clusterOfGroup, type LostShard } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
-import type { Cluster } from './cluster.ts'
+import type { ClusterAccess } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 
 const TIMEOUT_MS = 2_000
 
 /** @throws Error if the shard is unknown, or if a server with its data is running. */
-export async function findLostShard(cluster: Cluster, name: string): Promise<LostShard> {
+export async function findLostShard(cluster: ClusterAccess, name: string): Promise<LostShard> {
   const first = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
   const { answers, failure } = await askServers(cluster, first)
   const statuses = [first, ...answers.values()]
@@ -36,7 +36,10 @@ interface Answers {
   readonly failure: string | null
 }
 
-async function askServers({ servers }: Cluster, { members }: ClusterStatus): Promise<Answers> {
+async function askServers(
+  { servers }: ClusterAccess,
+  { members }: ClusterStatus,
+): Promise<Answers> {
   const answers = new Map<string, ClusterStatus>()
   let failure: string | null = null
   const ask = async ({ id, cip, cport, alive }: MemberStatus): Promise<void> => {

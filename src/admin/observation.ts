@@ -19,9 +19,9 @@ export interface Observation {
   readonly silences: ReadonlyMap<string, QueryFailure>
 }
 
-export type QueryFailure = HealthCondition<
-  'serverUnreachable' | 'loginRequired' | 'connectionsFull' | 'statsUnavailable'
->
+export type QueryFailure = Omit<HealthCondition, 'code'> & {
+  readonly code: 'serverUnreachable' | 'loginRequired' | 'connectionsFull' | 'statsUnavailable'
+}
 
 export interface BalancerAnswer {
   readonly host: string

@@ -8,7 +8,7 @@ import { LoginError } from '../client/login.ts'
 import { type Address, type Io, sleep, TlsError } from '../io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
-import type { Cluster } from './cluster.ts'
+import type { ClusterAccess } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 import { isStatusOf } from './legacy-status.ts'
 import type { BalancerAnswer, Observation, QueryFailure, Sample } from './observation.ts'
@@ -24,7 +24,7 @@ type Samples = ReadonlyMap<string, Sample>
  * @param before The previous samples, for rates. Without them a second sample is taken.
  * @throws Error if no process in `cluster.asked` replies.
  */
-export async function observe(cluster: Cluster, before?: Samples): Promise<Observation> {
+export async function observe(cluster: ClusterAccess, before?: Samples): Promise<Observation> {
   const { status, balancers } = await askAll(cluster)
   const replies: Replies = {
     answering: new Set(),
@@ -65,7 +65,7 @@ function unknownTo({ members }: ClusterStatus, { told }: Replies): MemberStatus[
   return named.filter(({ id }) => !known.has(id) && known.add(id))
 }
 
-async function askAll({ asked, whom, io }: Cluster) {
+async function askAll({ asked, whom, io }: ClusterAccess) {
   if (whom === 'server') return { status: await fetchStatus(io, asked, whom), balancers: [] }
   const timeoutMs = asked.length > 1 ? TIMEOUT_MS : undefined
   const answers = await Promise.all(asked.map((balancer) => askBalancer(io, balancer, timeoutMs)))
@@ -88,7 +88,7 @@ async function askBalancer(
 }
 
 async function askServers(
-  { servers }: Cluster,
+  { servers }: ClusterAccess,
   members: readonly MemberStatus[],
   { answering, told, samples, silences }: Replies,
 ): Promise<void> {

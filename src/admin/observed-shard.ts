@@ -16,7 +16,7 @@ import {
 import type { HashRange } from '../protocol/cluster/hash-ranges.ts'
 import { withoutShard } from '../protocol/cluster/shard-map.ts'
 import { type ClusterStatus, lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
-import { byShard, type Part } from './by-shard.ts'
+import { byShard, type ShardPart } from './by-shard.ts'
 import { memberConditions } from './legacy-status.ts'
 import { type MemberStats, statsOf } from './member-stats.ts'
 import { isLoginRequired, isUnresponsive, type Observation } from './observation.ts'
@@ -46,7 +46,7 @@ export function observedShards(observation: Observation): ObservedShard[] {
   return byShard(observation).map(merge)
 }
 
-function merge({ shard, observation, ranges }: Part): ObservedShard {
+function merge({ shard, observation, ranges }: ShardPart): ObservedShard {
   const newest = newestLog(observation) ?? leaderOfAsked(observation)
   const status = newest ? correctedStatus(observation, newest) : observation.status
   const leaderStatus = leading(observation.told, status.leader)
@@ -141,13 +141,13 @@ export function isFarBehind(member: MemberOverview, observation: Observation): b
   return isLagging(member) && isLagReliable(member, observation)
 }
 
-export function addressOf({ cip, cport }: MemberStatus): string {
+export function clientAddressText({ cip, cport }: MemberStatus): string {
   return addressText({ host: cip, port: cport })
 }
 
 /** The subject of a message about a member. */
 export function nameOf(member: MemberStatus): string {
-  return `server ${member.id}, ${addressOf(member)},`
+  return `server ${member.id}, ${clientAddressText(member)},`
 }
 
 /** The leader's own status; null if it is no longer the leader. */

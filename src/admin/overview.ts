@@ -90,11 +90,18 @@ function shardOverview(
   const { shard: index, status, members } = state
   const shard = index ?? 0
   const { ranges = [rangeOf({ index: shard, count })] } = state
-  const { leader, membership, reads } = status
+  const { leader, membership, reads = null } = status
   const { voters, alive, mayFail } = votesOf(members)
   return {
-    ...{ shard, ranges, leader, whyNoLeader: whyLeaderless(state), membership, reads },
-    ...{ voters, votersAlive: alive, mayFail: leader === null ? 0 : mayFail },
+    shard,
+    ranges,
+    leader,
+    whyNoLeader: whyLeaderless(state),
+    membership,
+    reads,
+    voters,
+    votersAlive: alive,
+    mayFail: leader === null ? 0 : mayFail,
     members: members.map(({ id }) => id),
   } satisfies ShardOverview
 }

@@ -1,7 +1,7 @@
 /** Tells a cluster the result of a backup, which it then shows in its status and metrics. */
 import { type BackupResult, wordsOfResult } from '../protocol/cluster/backup-record.ts'
 import { askFirstShard, RefusedError, waitUntil, whyNotDone, withEndMarker } from './ask-leader.ts'
-import type { Cluster } from './cluster.ts'
+import type { ClusterAccess } from './cluster.ts'
 
 /** Long enough for a failover. */
 const TIMEOUT_MS = 10_000
@@ -12,7 +12,7 @@ const TIMEOUT_MS = 10_000
  * @throws Error on timeout.
  */
 export async function recordBackup(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   startMs: number,
   result: Omit<BackupResult, 'atMs'>,
 ): Promise<void> {

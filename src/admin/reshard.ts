@@ -2,7 +2,7 @@
 
 import { HASHES, widthOf } from '../protocol/cluster/hash-ranges.ts'
 import { askFirstShard, waitUntil, whyNotDone } from './ask-leader.ts'
-import type { Cluster } from './cluster.ts'
+import type { ClusterAccess } from './cluster.ts'
 import { reshardingStage } from './legacy-status.ts'
 import type { Observation } from './observation.ts'
 import { overviewOf, shardsOf } from './overview.ts'
@@ -18,12 +18,12 @@ const JOINING_MS = 10_000
 export class PlanRequest {
   /** The running servers that the leader counted in its first and in its latest reply. */
   servers: { readonly before: number; readonly now: number } | null = null
-  readonly #cluster: Cluster
+  readonly #cluster: ClusterAccess
   readonly #wanted: number | 'stop'
   #number = '0'
   #percentMin = 100
 
-  constructor(cluster: Cluster, wanted: number | 'stop') {
+  constructor(cluster: ClusterAccess, wanted: number | 'stop') {
     this.#cluster = cluster
     this.#wanted = wanted
   }
@@ -52,7 +52,7 @@ export class PlanRequest {
 
 /** Resolves when no batch is in flight any more. */
 export function stopResharding(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   timeoutMs: number,
   say: (line: string) => void,
 ): Promise<void> {
@@ -64,7 +64,7 @@ export function stopResharding(
  * then, it would refuse the next change for lack of them.
  */
 export async function reshardCluster(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   count: number,
   timeoutMs: number,
   say: (line: string) => void,

@@ -1,6 +1,9 @@
 /** Decides when `store status --wait` lets a rolling restart continue. Pure. */
+
+import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { diagnose } from './diagnosis.ts'
 import { describeLag } from './format.ts'
+import { memberConditions } from './legacy-status.ts'
 import { isUnjoined } from './missing-servers.ts'
 import type { Observation } from './observation.ts'
 import {
@@ -51,7 +54,8 @@ function whyNoneMayStopIn({ observation, status, members }: ObservedShard): stri
       return `${name} does not follow the leader: ${own.whyNoLeader ?? `it follows ${own.leader}`}`
     }
     // The member detects a corrupt log shortly before its leader learns of it.
-    const note = selfOf(own, id)?.note
+    const self = selfOf(own, id)
+    const note = self && describeConditions(memberConditions(self))
     if (note) return `${name} ${note}`
     if (lag === null) return `the replication lag of ${name} is unknown`
     if (isLagging(voter)) return `${name} is ${describeLag(lag, voter.lagBytes)} behind the leader`

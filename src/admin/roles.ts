@@ -1,4 +1,6 @@
 /** Describes the roles and votes of members for people. Pure. */
+
+import { counted } from '../protocol/words.ts'
 import { isMember, type MemberOverview } from './observed-shard.ts'
 import type { ShardOverview } from './overview.ts'
 
@@ -8,7 +10,7 @@ export function describeVotes({
   votersAlive: alive,
   mayFail,
 }: Pick<ShardOverview, 'voters' | 'votersAlive' | 'mayFail'>): string {
-  const those = `${voters} ${voters === 1 ? 'voter' : 'voters'}`
+  const those = counted(voters, 'voter')
   const answering =
     alive === voters ? '' : `, of which ${alive} ${alive === 1 ? 'answers' : 'answer'}`
   const isMajority = 2 * alive > voters

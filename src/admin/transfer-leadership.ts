@@ -1,7 +1,7 @@
 /** Asks a leader to transfer leadership, and waits until another voter is the leader. */
 
 import { changeShardOf, fetchShards, RefusedError, withEndMarker } from './ask-leader.ts'
-import type { Cluster } from './cluster.ts'
+import type { ClusterAccess } from './cluster.ts'
 
 /**
  * @param id The server that should give up leadership; by default the current leader.
@@ -9,7 +9,7 @@ import type { Cluster } from './cluster.ts'
  * @returns a message that describes the outcome.
  */
 export async function transferLeadership(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   id: string | undefined,
   timeoutMs: number,
   say: (line: string) => void,

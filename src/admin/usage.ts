@@ -4,7 +4,7 @@ import { largestOf, mergedPrefixes, readUsage, type Usage } from '../protocol/cl
 import { unescapeKey } from '../protocol/escaped-key.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { askAllLeaders, withEndMarker } from './ask-leader.ts'
-import type { Cluster } from './cluster.ts'
+import type { ClusterAccess } from './cluster.ts'
 
 /** Its keys and prefixes are strings as the library has them. */
 export interface ClusterUsage extends Usage {
@@ -12,7 +12,7 @@ export interface ClusterUsage extends Usage {
 }
 
 /** @throws Error if a shard has no leader, or its leader refuses. */
-export async function fetchUsage(cluster: Cluster): Promise<ClusterUsage> {
+export async function fetchUsage(cluster: ClusterAccess): Promise<ClusterUsage> {
   const shards = await askAllLeaders(cluster, withEndMarker('stats usage'), usageIn)
   const total = (of: (usage: Usage) => number) => shards.reduce((sum, each) => sum + of(each), 0)
   const textOf = (escaped: string) => keyString(unescapeKey(escaped))

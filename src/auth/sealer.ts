@@ -111,15 +111,14 @@ export class Sealer {
     const [oldest = ''] = this.#channels.keys()
     if (this.#channels.size >= CHANNELS_MAX) this.#channels.delete(oldest)
     const channel: Channel = {
-      ...{
-        number: ++this.#lastChannel,
-        to,
-        receiver: UNKNOWN_ID,
-        counter: 0,
-        settled: 0,
-        kept: [],
-      },
-      ...{ probedMs: Number.NEGATIVE_INFINITY, unansweredCount: 0 },
+      number: ++this.#lastChannel,
+      to,
+      receiver: UNKNOWN_ID,
+      counter: 0,
+      settled: 0,
+      kept: [],
+      probedMs: Number.NEGATIVE_INFINITY,
+      unansweredCount: 0,
     }
     this.#channels.set(name, channel)
     return channel
@@ -193,8 +192,12 @@ export class Sealer {
     content.writeUIntBE(about.channel, 0, NUMBER_BYTES)
     content.writeUIntBE(about.counter, NUMBER_BYTES, NUMBER_BYTES)
     const head = {
-      ...{ kind: KINDS.question, keyId: key.id, sender: this.#id, receiver: about.sender },
-      ...{ channel: CHALLENGE_CHANNEL, counter: ++this.#challengeCount },
+      kind: KINDS.question,
+      keyId: key.id,
+      sender: this.#id,
+      receiver: about.sender,
+      channel: CHALLENGE_CHANNEL,
+      counter: ++this.#challengeCount,
     }
     this.#transmit(key, head, content, to)
   }

@@ -23,7 +23,7 @@ export interface Credentials {
 }
 
 /** `busy`: the password was not checked, because too many others are queued for this user. */
-export type Verdict = User | 'wrong' | 'busy'
+export type PasswordCheck = User | 'wrong' | 'busy'
 
 /** The verification state of an account's password. */
 interface Secret {
@@ -67,7 +67,7 @@ export class Users {
    * @param wasValid The credentials were valid before the last change: ignore the queue limit.
    * @returns a promise only if a hash must be computed. Its verdict reflects later user changes.
    */
-  check(credentials: Credentials, wasValid = false): Verdict | Promise<Verdict> {
+  check(credentials: Credentials, wasValid = false): PasswordCheck | Promise<PasswordCheck> {
     const { user, password } = credentials
     const known = this.#accounts.get(user)
     if (!known) return 'wrong'

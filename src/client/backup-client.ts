@@ -7,6 +7,7 @@
 
 import { type Address, addressText, type Io, type Stream, type Timer, TlsError } from '../io/io.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
+import { exchange, WRONG_PROTOCOL } from './exchange.ts'
 import { deniedBy, LoginError } from './login.ts'
 
 /** Timeout for connecting and logging in; the same as for other requests to a server. */
@@ -56,7 +57,7 @@ export function fetchBackup(
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const where = `server ${addressText(address)}`
-    let head: Buffer | null = Buffer.alloc(0)
+    let hasBegun = false
     /** Bytes of the file not yet received. */
     let left = 0
     let tail = Buffer.alloc(0)
@@ -87,15 +88,9 @@ export function fetchBackup(
       liveness = [failAfter(STALL_MS), silentAfter(SILENT_MS)]
     }
 
-    const onHead = (chunk: Buffer) => {
-      const bytes = Buffer.concat([head ?? chunk, chunk])
-      head = bytes
-      const lineEnd = bytes.indexOf('\r\n')
-      if (lineEnd === -1) {
-        if (bytes.length > LINE_BYTES_MAX) fail('it does not speak this protocol')
-        return
-      }
-      const line = bytes.toString('latin1', 0, lineEnd)
+    const onHead = (line: string | null): void => {
+      if (isOver) return
+      if (line === null) return fail(`it ${WRONG_PROTOCOL}`)
       const error = errorReplyOf(line)
       if (error?.kind === 'denied') return end(() => reject(deniedBy(where, line)))
       const length = /^BACKUP (\d+)$/.exec(line)?.[1]
@@ -106,11 +101,12 @@ export function fetchBackup(
             : (error?.message ?? line),
         )
       }
-      head = null
+      hasBegun = true
       cancelAll(preparation)
       left = Number(length)
       sink.begin(left)
-      onFileData(bytes.subarray(lineEnd + 2))
+      events?.onData()
+      onAlive()
     }
     const onFileData = (chunk: Buffer) => {
       const data = chunk.subarray(0, left)
@@ -131,16 +127,20 @@ export function fetchBackup(
       work.catch((error) => end(() => reject(error)))
     }
 
-    const stream = io.network.connect(address, {
-      onOpen() {
+    const options = {
+      request: purpose === 'export' ? 'backup export\r\n' : 'backup\r\n',
+      terminator: /\r\n/,
+      replyBytesMax: LINE_BYTES_MAX,
+      onConnected() {
         if (isOver) return
         onAlive()
         preparation = [failAfter(PREPARE_MS), silentAfter(OVERDUE_MS), probe(io, address, onAlive)]
       },
+      onReply: (line: string | null) => void onHead(line),
+    }
+    const stream = exchange(io, address, options, {
       onData(chunk) {
-        if (isOver) return
-        if (head) onHead(chunk)
-        else onFileData(chunk)
+        if (!isOver) onFileData(chunk)
       },
       onEnd: () =>
         void work.catch(() => {}).then(() => fail('it closed the connection before the end')),
@@ -151,13 +151,12 @@ export function fetchBackup(
         }
         if (error instanceof TlsError) return fail(error.message)
         const code = error && 'code' in error ? ` (${error.code})` : ''
-        const why = head?.length === 0 ? "can't be reached" : 'the connection was lost'
+        const why = hasBegun ? 'the connection was lost' : "can't be reached"
         void work.catch(() => {}).then(() => fail(`${why}${code}`))
       },
     })
     liveness = [failAfter(CONNECT_MS)]
     events?.signal.addEventListener('abort', onAbort)
-    stream.write(purpose === 'export' ? 'backup export\r\n' : 'backup\r\n')
   })
 }
 

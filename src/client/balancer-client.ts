@@ -1,7 +1,9 @@
 /** Queries load balancers or servers: one request line per connection, answered up to `end`. */
 
 import { type Address, addressText, type Io, isLoopback, TLS_WANTED, TlsError } from '../io/io.ts'
+import { MIB } from '../protocol/bytes.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
+import { exchange, WRONG_PROTOCOL } from './exchange.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
 /** The kind of process to query. Servers answer the same queries on their client port. */
@@ -10,9 +12,10 @@ export type ProcessKind = 'load balancer' | 'server'
 /** The default port of `store serve`. */
 const SERVE_PORT = 11_211
 const TIMEOUT_MS = 3_000
-const ANSWER_BYTES_MAX = 1024 * 1024
+/** The last line of a reply; or, without waiting for one, the start of the request for TLS. */
+const TERMINATOR = new RegExp(`(^|\\r\\n)(end|END)\\r\\n|(?<=^${TLS_WANTED})`)
 
-export interface Reply {
+export interface QueryReply {
   /** Without the terminator. */
   readonly lines: string[]
   readonly asked: Address
@@ -39,7 +42,7 @@ export function query(
   whom: ProcessKind,
   timeoutMs: number,
   signal?: AbortSignal,
-): Promise<Reply> {
+): Promise<QueryReply> {
   const where = `${whom} ${addressText(address)}`
   const [start, port] =
     whom === 'server'
@@ -55,7 +58,6 @@ export function query(
       ? 'is it running? start one with: store serve'
       : `is it running, and ${portHint} start one with: ${start}`
   return new Promise((resolve, reject) => {
-    let text = ''
     const fail = (why: string, advice = '') =>
       end(new Error(`${where} ${why}${advice}`, { cause: new Error(why) }))
     const finish = () => {
@@ -70,24 +72,27 @@ export function query(
     const onAbort = () => fail(`was not awaited: request cancelled`)
     signal?.addEventListener('abort', onAbort)
     const timer = io.timers.after(timeoutMs, () => fail(`did not answer within ${timeoutMs} ms`))
-    const stream = io.network.connect(address, {
-      onData(chunk) {
-        text += chunk.toString('latin1')
-        if (text.startsWith(TLS_WANTED)) return fail(WANTS_TLS)
-        const lines = text.split('\r\n')
-        const end = lines.findIndex((line) => line === 'end' || line === 'END')
-        if (end === -1) {
-          if (text.length > ANSWER_BYTES_MAX) fail(`does not speak this protocol`)
-          return
-        }
-        const { kind, message } = errorReplyOf(lines[0] ?? '') ?? {}
-        const isExplained = kind === 'unknownCommand' && message !== lines[0]
-        if (kind === 'connectionsFull' || isExplained) return fail(`answered ${lines[0]}`)
-        const { isLocal = isLoopback(address.host), localHost } = stream
-        finish()
-        if (kind === 'denied') return reject(deniedBy(where, lines[0] ?? ''))
-        resolve({ lines: lines.slice(0, end), asked: address, isLocal, localHost })
-      },
+    const settle = (text: string | null): void => {
+      if (text === null) return fail(WRONG_PROTOCOL)
+      if (text === TLS_WANTED) return fail(WANTS_TLS)
+      const lines = text === '' ? [] : text.split('\r\n')
+      const [first = ''] = lines
+      const { kind, message } = errorReplyOf(first) ?? {}
+      const isExplained = kind === 'unknownCommand' && message !== first
+      if (kind === 'connectionsFull' || isExplained) return fail(`answered ${first}`)
+      const { isLocal = isLoopback(address.host), localHost } = stream
+      finish()
+      if (kind === 'denied') reject(deniedBy(where, first))
+      else resolve({ lines, asked: address, isLocal, localHost })
+    }
+    const options = {
+      request: `${command}\r\n`,
+      terminator: TERMINATOR,
+      replyBytesMax: MIB,
+      onReply: (text: string | null) => void settle(text),
+    }
+    const stream = exchange(io, address, options, {
+      onData: () => {},
       onEnd: () => fail('closed the connection without an answer', `: ${portHint}`),
       onClose: (error) => {
         if (error instanceof LoginError || error instanceof TlsError) {
@@ -102,7 +107,6 @@ export function query(
         fail(`can't be reached (${code})`, `: ${startHint}`)
       },
     })
-    stream.write(`${command}\r\n`)
   })
 }
 
@@ -116,7 +120,7 @@ export async function askBalancers<T>(
   io: Io,
   addresses: readonly Address[],
   command: string,
-  read: (lines: string[], reply: Reply) => T | Promise<T>,
+  read: (lines: string[], reply: QueryReply) => T | Promise<T>,
   whom: ProcessKind = 'load balancer',
   timeoutMs = TIMEOUT_MS,
 ): Promise<T> {

@@ -2,17 +2,17 @@
 import type { Exchange, RequestOutput, ServerConnection } from './cluster/connection.ts'
 import { ProtocolError } from './cluster/reply-parser.ts'
 import { acceptedReply, noteSent, type Retryable } from './cluster/retry.ts'
-import { lineOf, type WriteNumber, type WriteSequencer } from './cluster/sequencer.ts'
+import { onceLineOf, type WriteNumber, type WriteSequencer } from './cluster/sequencer.ts'
 import type { StoreError } from './errors.ts'
 import type { Failure } from './failures.ts'
 import { ItemCollector, type RawItem } from './item-collector.ts'
-import type { Request } from './requests.ts'
+import type { LibraryRequest } from './requests.ts'
 
 /** A call is `waiting` until a server may be tried, and `attempting` while it has an `attempt`. */
 export type CallState = 'waiting' | 'attempting' | 'backingOff' | 'settled'
 
 export class Call implements Retryable {
-  readonly request: Request
+  readonly request: LibraryRequest
   readonly isWrite: boolean
   readonly timeoutMs: number
   readonly deadlineMs: number
@@ -39,7 +39,7 @@ export class Call implements Retryable {
   newer: Call | null = null
 
   constructor(
-    request: Request,
+    request: LibraryRequest,
     timeoutMs: number,
     nowMs: number,
     resolve: (result: unknown) => void,
@@ -128,7 +128,7 @@ export class Attempt extends ItemCollector implements Exchange {
     this.#number = call.number
     // Copy the body: the program may modify it once the call settles, which can happen before the
     // socket has sent it.
-    output.add(call.number ? lineOf(call.number) + text : text, body && Buffer.from(body))
+    output.add(call.number ? onceLineOf(call.number) + text : text, body && Buffer.from(body))
     if (body) output.add('\r\n', null)
   }
 

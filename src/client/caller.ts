@@ -9,8 +9,8 @@
  * second server. One timer serves all pending calls.
  */
 import type { Io } from '../io/io.ts'
-import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
-import { errorReplyOf, ownerIn } from '../protocol/memcached/error-replies.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
+import { errorReplyOf, newShardIn } from '../protocol/memcached/error-replies.ts'
 import { Alarm } from './alarm.ts'
 import { backoffMs } from './backoff.ts'
 import { Attempt, type AttemptOwner, Call } from './call.ts'
@@ -18,16 +18,16 @@ import type { ConnectionLoss, Exchange, ServerConnection } from './cluster/conne
 import type { Directory } from './cluster/directory.ts'
 import { ReadCounts } from './cluster/read-gate.ts'
 import { afterRefusal, isInDoubt, isTooLate, mayRepeat, noteRefusal } from './cluster/retry.ts'
-import { Route, type RouteOwner, STALL_MS, SUSPECT_MS } from './cluster/route.ts'
+import { type RouteOwner, ShardRoute, STALL_MS, SUSPECT_MS } from './cluster/route.ts'
 import { release, type WriteSequencer } from './cluster/sequencer.ts'
 import { LANES, type LaneName, laneOf } from './cluster/servers.ts'
 import { ERROR_CODES, StoreError } from './errors.ts'
-import { errorOf, type Failure, failureOf, mismatchOf } from './failures.ts'
+import { type Failure, failureOf, mismatchOf, storeErrorOf } from './failures.ts'
 import type { RawItem } from './item-collector.ts'
 import { LoginError } from './login.ts'
 import { onAbort } from './on-abort.ts'
 import { PendingCalls } from './pending-calls.ts'
-import { type Request, UNEXPECTED } from './requests.ts'
+import { type LibraryRequest, UNEXPECTED } from './requests.ts'
 
 /** Limits on the count and size of pending calls; further calls fail with `busy`. */
 export const CALLS_MAX = 100_000
@@ -50,7 +50,7 @@ export class Caller implements RouteOwner, AttemptOwner {
   readonly numbers: WriteSequencer
   readonly #io: Io
   readonly #ownerOf: OwnerOf
-  readonly #route: Route
+  readonly #route: ShardRoute
   readonly #alarm: Alarm
   readonly #calls = new PendingCalls()
   /** Per lane, the calls in the state `waiting`, in call order. */
@@ -65,7 +65,7 @@ export class Caller implements RouteOwner, AttemptOwner {
     this.#ownerOf = ownerOf
     this.#io = io
     this.#alarm = new Alarm(io, (nowMs) => this.#onAlarm(nowMs))
-    this.#route = new Route(io, directory, shard, this)
+    this.#route = new ShardRoute(io, directory, shard, this)
     this.numbers = this.#route.numbers
   }
 
@@ -79,7 +79,7 @@ export class Caller implements RouteOwner, AttemptOwner {
     throw new StoreError(isLogin ? 'login' : 'unreachable', `connect: ${error.message}`)
   }
 
-  call<T>(request: Request, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
+  call<T>(request: LibraryRequest, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
     return new Promise<unknown>((resolve, reject) => {
       const nowMs = this.#io.clock.monotonicMs()
       const call = new Call(request, timeoutMs, nowMs, resolve, reject)
@@ -112,12 +112,12 @@ export class Caller implements RouteOwner, AttemptOwner {
   #admit(call: Call, nowMs: number): boolean {
     const { request, signal, reject } = call
     if (signal?.aborted) {
-      reject(errorOf(request, { code: 'aborted', why: 'aborted before it was sent' }, true))
+      reject(storeErrorOf(request, { code: 'aborted', why: 'aborted before it was sent' }, true))
       return false
     }
     if (this.#calls.size >= CALLS_MAX || this.#calls.bytes + call.bytes > CALL_BYTES_MAX) {
       const why = `${this.#calls.size} calls of ${this.#calls.bytes} bytes are already pending: await some first`
-      reject(errorOf(request, { code: 'busy', why }))
+      reject(storeErrorOf(request, { code: 'busy', why }))
       return false
     }
     this.#calls.add(call)
@@ -242,7 +242,7 @@ export class Caller implements RouteOwner, AttemptOwner {
     const failure = failureOf(reply, call.request, connection.server)
     const decision = afterRefusal(call, reply, this.#io.clock.monotonicMs())
     if (reply.kind === 'sessionOver' && call.number) this.numbers.onSessionExpired(call.number)
-    if (decision === 'redirect') this.#redirect(call, failure, ownerIn(reply))
+    if (decision === 'redirect') this.#redirect(call, failure, newShardIn(reply))
     else if (decision === 'backOff') this.#backOff(call, failure)
     else if (decision === 'fail') this.#fail(call, failure)
     else {
@@ -386,9 +386,9 @@ export class Caller implements RouteOwner, AttemptOwner {
 
   #fail(call: Call, failure: Failure, definite?: boolean): void {
     this.#end(call)
-    if (!isInDoubt(call)) return call.reject(errorOf(call.request, failure, definite))
+    if (!isInDoubt(call)) return call.reject(storeErrorOf(call.request, failure, definite))
     const code = ERROR_CODES[failure.code] ? 'unknown' : failure.code
-    call.reject(errorOf(call.request, { ...failure, code }, false))
+    call.reject(storeErrorOf(call.request, { ...failure, code }, false))
   }
 
   #end(call: Call): void {

@@ -46,8 +46,8 @@ import {
   getAndTouchRequest,
   getManyRequest,
   getRequest,
-  type Request,
-  type StoreVerb,
+  type LibraryRequest,
+  type LibraryStoreVerb,
   statsRequest,
   storeRequest,
   timeLeftRequest,
@@ -240,7 +240,7 @@ class ShardsClient implements Client, Inspector {
   }
 
   #store<T>(
-    verb: StoreVerb,
+    verb: LibraryStoreVerb,
     key: string,
     value: Value,
     given: WriteOptions | number | undefined,
@@ -436,7 +436,7 @@ class ShardsClient implements Client, Inspector {
   #call<T>(
     verb: string,
     options: CallOptions | undefined,
-    createRequest: () => Request,
+    createRequest: () => LibraryRequest,
   ): Promise<T> {
     try {
       if (this.#closing) throw closedError(verb)

@@ -1,7 +1,7 @@
 /** Words the library's errors. Pure. */
 import type { ErrorKind, ErrorReply } from '../protocol/memcached/error-replies.ts'
 import { type ErrorCode, StoreError } from './errors.ts'
-import { type Request, shownKey } from './requests.ts'
+import { type LibraryRequest, shownKey } from './requests.ts'
 
 /** Why an attempt failed. It becomes a StoreError only if the call is not retried. */
 export interface Failure {
@@ -29,7 +29,7 @@ const MEANINGS: Partial<Record<ErrorKind, Meaning>> = {
   denied: ['denied', 'log in as another user, or change --auth-file of the servers'],
 }
 
-function meaningOf(reply: ErrorReply, { isRead }: Request): Meaning | undefined {
+function meaningOf(reply: ErrorReply, { isRead }: LibraryRequest): Meaning | undefined {
   if (reply.isNotStored) return NOT_STORED
   const isTransient = isRead && (reply.kind === 'unavailable' || reply.kind === 'exhausted')
   return (
@@ -37,7 +37,7 @@ function meaningOf(reply: ErrorReply, { isRead }: Request): Meaning | undefined 
   )
 }
 
-export function failureOf(reply: ErrorReply, request: Request, server: string): Failure {
+export function failureOf(reply: ErrorReply, request: LibraryRequest, server: string): Failure {
   const meaning = meaningOf(reply, request)
   if (!meaning) return mismatchOf(reply.line, server)
   const [code, advice] = meaning
@@ -52,7 +52,11 @@ export function mismatchOf(line: string, server: string): Failure {
 }
 
 /** @param definite Overrides what the code implies. Reads are always definite. */
-export function errorOf(request: Request, { code, why }: Failure, definite?: boolean): StoreError {
+export function storeErrorOf(
+  request: LibraryRequest,
+  { code, why }: Failure,
+  definite?: boolean,
+): StoreError {
   const what = request.key === '' ? request.verb : `${request.verb} ${shownKey(request.key)}`
   return new StoreError(code, `${what}: ${why}`, request.isRead ? true : definite)
 }

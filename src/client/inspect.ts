@@ -1,6 +1,6 @@
 /** Reads an item's metadata, for this package's own commands. Not part of the library's API. */
 import type { CallOptions } from './api.ts'
-import { keyText, type ReplyReader, type Request, UNEXPECTED } from './requests.ts'
+import { keyText, type LibraryRequest, type ReplyReader, UNEXPECTED } from './requests.ts'
 
 export const INSPECT = Symbol('inspect')
 
@@ -29,7 +29,7 @@ const readState: ReplyReader = (line) => {
   } satisfies ItemState
 }
 
-export function inspectRequest(key: string): Request {
+export function inspectRequest(key: string): LibraryRequest {
   return {
     verb: 'inspect',
     key,

@@ -4,6 +4,8 @@
  * Values in a short chunk are views of it. Values in a long chunk are copied, because a retained
  * value would keep the whole chunk in memory.
  */
+
+import { NO_BYTES } from '../protocol/bytes.ts'
 import type { ReplyHandler, ValueHeader } from './cluster/reply-parser.ts'
 
 export interface RawItem {
@@ -18,7 +20,6 @@ export interface RawItem {
 /** Values in chunks up to this size are not copied: a copy would pin a Node pool just as large. */
 const SHORT_CHUNK_BYTES_MAX = Buffer.poolSize
 const NONE: readonly never[] = []
-const EMPTY = Buffer.alloc(0)
 
 export abstract class ItemCollector implements ReplyHandler {
   #items: RawItem[] | null = null
@@ -39,7 +40,7 @@ export abstract class ItemCollector implements ReplyHandler {
     const key = isMeta ? '' : bytes.toString('latin1', header.keyStart, header.keyEnd)
     const hasCas = !isMeta && casStart !== -1
     const casUnique = hasCas ? bytes.toString('latin1', casStart, header.end - 2) : null
-    const item = { key, flags, value: EMPTY, casUnique }
+    const item = { key, flags, value: NO_BYTES, casUnique }
     // Most replies have one item, and an array literal uses less memory than a grown empty array.
     if (this.#items) this.#items.push(item)
     else this.#items = [item]

@@ -1,13 +1,13 @@
 /** Splits a multi-shard request into one request per shard, and merges the results. Pure. */
 import { ERROR_CODES, StoreError } from './errors.ts'
-import { getManyRequest, type Request } from './requests.ts'
+import { getManyRequest, type LibraryRequest } from './requests.ts'
 
 /** @returns the request for each shard involved. */
 export function partsOf(
-  request: Request,
+  request: LibraryRequest,
   count: number,
   shardOf: (key: string) => number,
-): Map<number, Request> {
+): Map<number, LibraryRequest> {
   const { verb, keys, isLocal } = request
   // Servers propagate `flush_all` to the other shards.
   if (verb === 'flushAll') return new Map([[0, request]])
@@ -29,7 +29,7 @@ export function partsOf(
 }
 
 /** @param results The results of all parts. */
-export function mergeResults({ keys, verb }: Request, results: readonly unknown[]): unknown {
+export function mergeResults({ keys, verb }: LibraryRequest, results: readonly unknown[]): unknown {
   if (keys) return inOrder(keys, results as Map<string, unknown>[])
   return verb === 'stats' ? sumsOf(results as Map<string, string>[]) : results[0]
 }

@@ -19,7 +19,7 @@ import { ONLY_OWN_KEYS } from '../protocol/memcached/replies.ts'
 import type { WatchEvent } from './api.ts'
 import { StoreError } from './errors.ts'
 import { onAbort } from './on-abort.ts'
-import { arithmeticRequest, keyText, type Request, storeRequest } from './requests.ts'
+import { arithmeticRequest, keyText, type LibraryRequest, storeRequest } from './requests.ts'
 import { targetOf } from './watch/iterators.ts'
 import type { Watch } from './watch/watch.ts'
 import type { Watcher } from './watch/watcher.ts'
@@ -39,7 +39,7 @@ export interface LockContext {
   readonly io: Io
   readonly watcher: Watcher
   /** Sends a request with the client's timeout. */
-  readonly call: <T>(request: Request) => Promise<T>
+  readonly call: <T>(request: LibraryRequest) => Promise<T>
 }
 
 export interface QueueContext extends LockContext {
@@ -48,7 +48,7 @@ export interface QueueContext extends LockContext {
 }
 
 /** One waiter's place in the queue of a lock. */
-export class QueuePlace {
+export class QueueTicket {
   readonly #context: QueueContext
   readonly #name: string
   readonly #stop: AbortSignal
@@ -203,7 +203,7 @@ export class QueuePlace {
 }
 
 /** Increments the counter, or creates it with `first`. Unlike `incr`, it restarts the lifetime. */
-function ticketRequest(key: string, first: number): Request {
+function ticketRequest(key: string, first: number): LibraryRequest {
   const text = `ma ${keyText('lock', key)} N${QUEUE_TTL_S} T${QUEUE_TTL_S} J${first} v\r\n`
   return { ...arithmeticRequest('incr', key, 1, undefined, () => 0), text }
 }

@@ -9,7 +9,7 @@
 import { sleep, type Timer } from '../io/io.ts'
 import type { Lock } from './api.ts'
 import { StoreError } from './errors.ts'
-import { type LockContext, type QueueContext, QueuePlace } from './lock-queue.ts'
+import { type LockContext, type QueueContext, QueueTicket } from './lock-queue.ts'
 import { onAbort } from './on-abort.ts'
 import { deleteIfRequest, lockRequest, shownKey } from './requests.ts'
 import { WaitingLines } from './waiting-lines.ts'
@@ -104,21 +104,21 @@ export class Locker {
 
   async #acquireInTurn(wait: Wait): Promise<Lock> {
     const { name, stop, isCancelled } = wait
-    const place = new QueuePlace(this.#context, name, stop)
+    const ticket = new QueueTicket(this.#context, name, stop)
     try {
       while (!stop.aborted) {
-        await place.untilDue()
+        await ticket.untilDue()
         // A wait does not time out on a free lock: the waiters ahead of it may be gone.
-        if (isCancelled() || !place.isFree) break
+        if (isCancelled() || !ticket.isFree) break
         const lease = await this.#tryOnce(wait)
         if (!lease) continue
-        place.publishTurn()
+        ticket.publishTurn()
         return lease
       }
       throw stop.reason
     } finally {
       // The next waiter starts its watches first, which keeps their connection open.
-      this.#context.io.timers.soon(() => place.leave())
+      this.#context.io.timers.soon(() => ticket.leave())
     }
   }
 

@@ -10,10 +10,11 @@
  * mean that it was stored.
  */
 
-import { type Io, type Stream, type StreamHandler, TLS_WANTED } from '../io/io.ts'
+import { type Io, TLS_WANTED } from '../io/io.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { FORMAT_ERROR } from '../protocol/memcached/replies.ts'
+import { exchange, WRONG_PROTOCOL } from './exchange.ts'
 
 export interface Login {
   /** The user name, without spaces. */
@@ -47,21 +48,19 @@ export const WANTS_TLS = 'speaks TLS: add --tls or --tls-ca <path> (library opti
 
 const REPLY_BYTES_MAX = 1_024
 
+/** Its streams open only once the server has accepted the client. */
 export function withLogin(io: Io, login: Login | null): Io {
-  return {
-    ...io,
-    network: {
-      ...io.network,
-      connect(remote, handler) {
-        const stream: Stream = io.network.connect(
-          remote,
-          awaitLogin(handler, login, () => stream.destroy()),
-        )
-        stream.write(greeting(login))
-        return stream
-      },
-    },
+  const onReply = (line: string | null): LoginError | undefined => {
+    if (line === null) return new LoginError(WRONG_PROTOCOL, false)
+    const why = refusal(line, login)
+    if (why === null) return undefined
+    return new LoginError(why, errorReplyOf(line)?.isClientError === true, line)
   }
+  const request = greeting(login)
+  const options = { request, terminator: /\r\n/, replyBytesMax: REPLY_BYTES_MAX, onReply }
+  const connect: Io['network']['connect'] = (remote, handler) =>
+    exchange(io, remote, options, handler)
+  return { ...io, network: { ...io.network, connect } }
 }
 
 /**
@@ -77,43 +76,6 @@ function greeting(login: Login | null): Buffer {
     token,
     Buffer.from('\r\n'),
   ])
-}
-
-/** Wraps `handler` so that it does not see the first line, which is the reply to the login. */
-function awaitLogin(
-  handler: StreamHandler,
-  login: Login | null,
-  destroy: () => void,
-): StreamHandler {
-  let head: Buffer | null = Buffer.alloc(0)
-  let failure: LoginError | null = null
-  const fail = (why: string, line = '') => {
-    failure = new LoginError(why, errorReplyOf(line)?.isClientError === true, line)
-    destroy()
-  }
-  return {
-    // `handler.onOpen` is called only once the server has accepted the client, so the program sends
-    // nothing before that.
-    onData(chunk) {
-      if (head === null) return handler.onData(chunk)
-      head = Buffer.concat([head, chunk])
-      const lineEnd = head.indexOf('\r\n')
-      if (lineEnd === -1) {
-        if (head.length > REPLY_BYTES_MAX) fail('does not speak this protocol')
-        return
-      }
-      const line = head.toString('latin1', 0, lineEnd)
-      const why = refusal(line, login)
-      if (why !== null) return fail(why, line)
-      const rest = head.subarray(lineEnd + 2)
-      head = null
-      handler.onOpen?.()
-      if (rest.length > 0) handler.onData(rest)
-    },
-    onEnd: () => handler.onEnd(),
-    onDrain: () => handler.onDrain?.(),
-    onClose: (error) => handler.onClose(failure ?? error),
-  }
 }
 
 /** @returns why the server rejected the client; null if the reply means that it was accepted. */

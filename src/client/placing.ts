@@ -2,18 +2,18 @@
 import { isIn } from '../protocol/cluster/hash-ranges.ts'
 import { shardOfHash } from '../protocol/cluster/shard-map.ts'
 import type { ShardStatus } from '../protocol/cluster/status.ts'
-import { hashOf as hashOfBytes } from '../protocol/key-hash.ts'
+import { hashOf } from '../protocol/key-hash.ts'
 import { keyBytes } from './key-strings.ts'
 
 /** Hashes the key's bytes. */
-export function hashOf(key: string): number {
+export function hashOfUtf8(key: string): number {
   const isAscii = Buffer.byteLength(key) === key.length
-  return hashOfBytes(isAscii ? key : keyBytes(key))
+  return hashOf(isAscii ? key : keyBytes(key))
 }
 
 /** @param shards Empty in an unsharded cluster. */
 export function shardOf(key: string, shards: readonly Pick<ShardStatus, 'ranges'>[]): number {
-  return shards.length < 2 ? 0 : ownerOfHash(hashOf(key), shards)
+  return shards.length < 2 ? 0 : ownerOfHash(hashOfUtf8(key), shards)
 }
 
 export function ownerOfHash(hash: number, shards: readonly Pick<ShardStatus, 'ranges'>[]): number {

@@ -8,13 +8,13 @@
 import { type Address, addressText, type Io, isLoopback, isWildcardAddress } from '../io/io.ts'
 import { parseObject } from '../protocol/cluster/shape.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
-import { ask, type Reply } from './balancer-client.ts'
+import { ask, type QueryReply } from './balancer-client.ts'
 
 /** Short, because the asked address is a working fallback. */
 const IDENTIFY_MS = 500
 
 /** Corrects only the hosts, so that every member keeps an address of its own. */
-export function withResolvedHosts(status: ClusterStatus, reply: Reply): ClusterStatus {
+export function withResolvedHosts(status: ClusterStatus, reply: QueryReply): ClusterStatus {
   const members = status.members.map((member) => {
     return { ...member, cip: hostOf(member, member.id === status.server, reply) }
   })
@@ -28,7 +28,7 @@ export function withResolvedHosts(status: ClusterStatus, reply: Reply): ClusterS
 export async function withReachableMembers(
   io: Io,
   status: ClusterStatus,
-  reply: Reply,
+  reply: QueryReply,
   signal?: AbortSignal,
 ): Promise<ClusterStatus> {
   const { asked } = reply
@@ -49,7 +49,7 @@ export async function withReachableMembers(
   return { ...status, members: routed }
 }
 
-function hostOf({ cip, sip }: MemberStatus, isSender: boolean, reply: Reply): string {
+function hostOf({ cip, sip }: MemberStatus, isSender: boolean, reply: QueryReply): string {
   const { asked, isLocal, localHost } = reply
   // A server that advertises all addresses shares a machine with the sender, as under `store up`.
   if (isWildcardAddress(cip)) return asked.host

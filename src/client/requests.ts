@@ -10,14 +10,14 @@
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { ALL } from '../protocol/commands/flush-lines.ts'
 import { errorReplyOf, isTooOld } from '../protocol/memcached/error-replies.ts'
-import { UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
+import { UINT64_MAX, UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { CountOptions, Item, Value, WriteOptions } from './api.ts'
 import { StoreError } from './errors.ts'
 import type { RawItem } from './item-collector.ts'
 import { keyBytes, keyString } from './key-strings.ts'
 import { writeOptionsOf } from './write-options.ts'
 
-export interface Request {
+export interface LibraryRequest {
   readonly verb: string
   /** The key; empty if the call has none, or many. */
   readonly key: string
@@ -43,7 +43,7 @@ export type ReplyReader = (
 
 export const UNEXPECTED = Symbol('no reply to this request')
 
-export type StoreVerb = 'set' | 'add' | 'replace' | 'append' | 'prepend' | 'cas'
+export type LibraryStoreVerb = 'set' | 'add' | 'replace' | 'append' | 'prepend' | 'cas'
 
 /** Values up to this length are copied into the text. */
 const TEXT_BYTES_MAX = 2 * 1024
@@ -53,7 +53,6 @@ const KEYS_BYTES_MAX = 512 * 1024
 const RELATIVE_S_MAX = 30 * 24 * 3_600
 const LEASE_S_MAX = 24 * 3_600
 const UINT32_MAX = 2 ** 32 - 1
-const UINT64_MAX = 2n ** 64n - 1n
 const SECONDS_MAX = 100 * 365 * 24 * 3_600
 
 // ---------------------------------------------------------------------- replies
@@ -65,7 +64,7 @@ function words(table: Readonly<Record<string, unknown>>): ReplyReader {
 }
 
 const readStored = words({ STORED: true, NOT_STORED: false })
-const STORE_REPLIES: Readonly<Record<StoreVerb, ReplyReader>> = {
+const STORE_REPLIES: Readonly<Record<LibraryStoreVerb, ReplyReader>> = {
   set: words({ STORED: undefined }),
   add: readStored,
   replace: readStored,
@@ -144,13 +143,13 @@ function itemOf({ value, flags, casUnique }: RawItem): Item {
 // --------------------------------------------------------------------- requests
 
 export function storeRequest(
-  verb: StoreVerb,
+  verb: LibraryStoreVerb,
   key: string,
   value: Value,
   options: WriteOptions | undefined,
   wallMs: () => number,
   casUnique?: bigint,
-): Request {
+): LibraryRequest {
   const where = keyText(verb, key)
   const flags = flagsOf(verb, key, options)
   const exptime = expiryOf(verb, key, options, wallMs)
@@ -166,7 +165,7 @@ export function casKeepingRequest(
   value: Value,
   options: WriteOptions,
   casUnique: bigint,
-): Request {
+): LibraryRequest {
   const flags = flagsOf('cas', key, options)
   const bytes = byteLength('cas', key, value)
   const line = `ms ${keyText('cas', key)} ${bytes} C${casUnique} F${flags} K\r\n`
@@ -174,18 +173,18 @@ export function casKeepingRequest(
 }
 
 /** Reads an item's TTL in seconds, rounded up: 0 if it never expires, null if it is missing. */
-export function timeLeftRequest(verb: string, key: string): Request {
+export function timeLeftRequest(verb: string, key: string): LibraryRequest {
   return read(verb, key, `me ${keyText(verb, key)}\r\n`, readTimeLeft, false)
 }
 
-export function deleteRequest(key: string): Request {
+export function deleteRequest(key: string): LibraryRequest {
   // A final `noreply` would suppress the reply. The server ignores the 0 after it.
   const end = key === 'noreply' ? ' 0' : ''
   return write('delete', key, `delete ${keyText('delete', key)}${end}\r\n`, readDeleted)
 }
 
 /** Like `deleteRequest`, for any key that a server has listed. */
-export function deleteListedRequest(key: string): Request {
+export function deleteListedRequest(key: string): LibraryRequest {
   const bytes = keyBytes(key)
   const encoded = Buffer.from(bytes, 'latin1').toString('base64')
   // A key that is too long to be encoded was stored as it is.
@@ -194,7 +193,7 @@ export function deleteListedRequest(key: string): Request {
 }
 
 /** Deletes the item only if it still has this CAS unique. */
-export function deleteIfRequest(key: string, casUnique: bigint): Request {
+export function deleteIfRequest(key: string, casUnique: bigint): LibraryRequest {
   const cas = uint64('delete', key, casUnique, 'casUnique', false)
   return write('delete', key, `md ${keyText('delete', key)} C${cas}\r\n`, readDeletedIf)
 }
@@ -205,7 +204,7 @@ export function arithmeticRequest(
   by: number | bigint,
   options: CountOptions | undefined,
   wallMs: () => number,
-): Request {
+): LibraryRequest {
   const delta = uint64(verb, key, by, 'by', true)
   const where = keyText(verb, key)
   if (options?.initial === undefined)
@@ -221,7 +220,11 @@ export function arithmeticRequest(
   )
 }
 
-export function getAndTouchRequest(key: string, expiresInS: number, wallMs: () => number): Request {
+export function getAndTouchRequest(
+  key: string,
+  expiresInS: number,
+  wallMs: () => number,
+): LibraryRequest {
   const verb = 'getAndTouch'
   const exptime = exptimeOf(verb, key, expiresInS, wallMs)
   return write(verb, key, `gat ${exptime} ${keyText(verb, key)}\r\n`, readValue)
@@ -236,7 +239,7 @@ export function lockRequest(
   holder: string,
   expiresInS: number,
   token: bigint | null,
-): Request {
+): LibraryRequest {
   if (!Number.isInteger(expiresInS) || expiresInS < 1 || expiresInS > LEASE_S_MAX) {
     const rule = `expiresInS must be a whole number from 1 to ${LEASE_S_MAX}`
     throw invalid('lock', key, rule, expiresInS)
@@ -246,24 +249,32 @@ export function lockRequest(
   return writeValue('lock', key, line, holder, holder.length, readToken)
 }
 
-export function touchRequest(key: string, expiresInS: number, wallMs: () => number): Request {
+export function touchRequest(
+  key: string,
+  expiresInS: number,
+  wallMs: () => number,
+): LibraryRequest {
   const exptime = exptimeOf('touch', key, expiresInS, wallMs)
   return write('touch', key, `touch ${keyText('touch', key)} ${exptime}\r\n`, readTouched)
 }
 
-export function flushRequest(delayS: number, isOfAll: boolean, wallMs: () => number): Request {
+export function flushRequest(
+  delayS: number,
+  isOfAll: boolean,
+  wallMs: () => number,
+): LibraryRequest {
   const delay = exptimeOf('flushAll', '', delayS, wallMs)
   const operands = isOfAll ? ` ${delay} ${ALL}` : delay === 0 ? '' : ` ${delay}`
   return write('flushAll', '', `flush_all${operands}\r\n`, readFlushed)
 }
 
-export function statsRequest(about: string): Request {
+export function statsRequest(about: string): LibraryRequest {
   if (!/^[a-z]*$/.test(about)) throw invalid('stats', '', 'the group must be one word', about)
   const text = about === '' ? 'stats\r\n' : `stats ${about}\r\n`
   return read('stats', '', text, readStatistics, false)
 }
 
-export function getRequest(verb: 'get' | 'gets', key: string, isLocal: boolean): Request {
+export function getRequest(verb: 'get' | 'gets', key: string, isLocal: boolean): LibraryRequest {
   const word = isLocal ? 'get-local' : verb
   const reply = verb === 'get' ? readValue : readItem
   return read(verb, key, `${word} ${keyText(verb, key)}\r\n`, reply, isLocal)
@@ -273,7 +284,7 @@ export function getManyRequest(
   verb: 'get' | 'gets',
   keys: readonly string[],
   isLocal: boolean,
-): Request {
+): LibraryRequest {
   const word = isLocal ? 'get-local' : verb
   const text = `${word} ${keys.map((key) => keyText(verb, key)).join(' ')}\r\n`
   if (text.length > KEYS_BYTES_MAX) {
@@ -292,7 +303,7 @@ function writeValue(
   value: Value,
   bytes: number,
   readReply: ReplyReader,
-): Request {
+): LibraryRequest {
   if (bytes <= TEXT_BYTES_MAX) {
     return write(verb, key, `${line}${latin1Of(value, bytes)}\r\n`, readReply)
   }
@@ -306,7 +317,7 @@ function write(
   text: string,
   readReply: ReplyReader,
   body: Buffer | null = null,
-): Request {
+): LibraryRequest {
   return { verb, key, keys: null, isRead: false, isLocal: false, text, body, readReply }
 }
 
@@ -317,7 +328,7 @@ function read(
   readReply: ReplyReader,
   isLocal: boolean,
   keys: readonly string[] | null = null,
-): Request {
+): LibraryRequest {
   return { verb, key, keys, isRead: true, isLocal, text, body: null, readReply }
 }
 

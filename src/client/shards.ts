@@ -4,16 +4,16 @@
  * several shards concurrently, and their results are merged (join.ts).
  */
 import type { Io } from '../io/io.ts'
-import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import type { Caller, OwnerOf } from './caller.ts'
 import { type Directory, keyOfShard, UNSHARDED } from './cluster/directory.ts'
 import { failureOfAll, mergeResults, partsOf } from './join.ts'
-import type { Request } from './requests.ts'
+import type { LibraryRequest } from './requests.ts'
 
 /** How long `stats` waits for the shard map. */
 const SHARD_MAP_WAIT_MS = 500
 
-type CreateCaller = (place: ShardPosition, ownerOf: OwnerOf) => Caller
+type CreateCaller = (position: ShardPosition, ownerOf: OwnerOf) => Caller
 
 export class ShardedCaller {
   readonly #directory: Directory
@@ -37,8 +37,8 @@ export class ShardedCaller {
     directory.onRefreshed = () => this.#followDirectory()
   }
 
-  #create(place: ShardPosition): Caller {
-    return this.#createCaller(place, (key, shard) => this.#ownerOf(key, shard))
+  #create(position: ShardPosition): Caller {
+    return this.#createCaller(position, (key, shard) => this.#ownerOf(key, shard))
   }
 
   /** See `OwnerOf`. */
@@ -54,7 +54,7 @@ export class ShardedCaller {
     return this.#unsharded.start()
   }
 
-  call<T>(request: Request, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
+  call<T>(request: LibraryRequest, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
     if (request.verb === 'stats') {
       const pending = this.#stats(request, timeoutMs, signal)
       this.#pendingStats.add(pending)
@@ -73,7 +73,7 @@ export class ShardedCaller {
   }
 
   /** Servers do not forward `stats`, so it needs the current shard map. */
-  async #stats(request: Request, timeoutMs: number, signal: AbortSignal | undefined) {
+  async #stats(request: LibraryRequest, timeoutMs: number, signal: AbortSignal | undefined) {
     const { clock, timers } = this.#io
     const endMs = clock.monotonicMs() + timeoutMs
     if (this.#directory.shardCount === 1) {
@@ -95,7 +95,7 @@ export class ShardedCaller {
   }
 
   async #callSeveral(
-    request: Request,
+    request: LibraryRequest,
     count: number,
     timeoutMs: number,
     signal: AbortSignal | undefined,

@@ -1,22 +1,22 @@
 /** Authenticates and authorizes a request before passing it to its route. */
 import { whyNotAllowed } from '../auth/permissions.ts'
-import type { Credentials, Users, Verdict } from '../auth/users.ts'
+import type { Credentials, PasswordCheck, Users } from '../auth/users.ts'
 import type { Timers } from '../io/io.ts'
 import type { Audit } from '../server/service/audit.ts'
-import type { Call, Headers } from './call.ts'
-import type { Route } from './routes.ts'
+import type { Headers, HttpCall } from './call.ts'
+import type { HttpRoute } from './routes.ts'
 
 /** Delay before a wrong password is rejected. */
 const REFUSAL_MS = 300
 /** Opens the browser's login dialog. A page with its own form opts out with `X-Requested-With`. */
 const ASK: Headers = ['WWW-Authenticate', 'Basic realm="raftcached", charset="UTF-8"']
 
-export interface Login {
+export interface HttpLogin {
   readonly users: Users
   readonly audit: Pick<Audit, 'denied' | 'refusedLogin'>
 }
 
-export function admit(call: Call, route: Route, login: Login, timers: Timers): void {
+export function admit(call: HttpCall, route: HttpRoute, login: HttpLogin, timers: Timers): void {
   const { request } = call
   const { authorization } = request.headers
   const ask = 'x-requested-with' in request.headers ? [] : ASK
@@ -25,7 +25,7 @@ export function admit(call: Call, route: Route, login: Login, timers: Timers): v
   }
   const credentials = credentialsIn(authorization)
   const { from } = call.actor
-  const decide = (verdict: Verdict) => {
+  const decide = (verdict: PasswordCheck) => {
     if (verdict === 'busy') {
       const why = 'too many password checks are pending: try again'
       return call.fail('busy', why, ['Retry-After', '1'])

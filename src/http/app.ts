@@ -1,6 +1,6 @@
 /** Assembles the HTTP API of a server or a load balancer. */
 
-import type { Cluster } from '../admin/cluster.ts'
+import type { ClusterAccess } from '../admin/cluster.ts'
 import { explain } from '../admin/explain.ts'
 import { diagnoseSelf, logProblems } from '../admin/monitor.ts'
 import type { Observation } from '../admin/observation.ts'
@@ -14,7 +14,7 @@ import { CLIENT_MEMORY_BYTES } from '../server/limits/client-memory.ts'
 import type { Server } from '../server/server.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
 import type { ItemLists } from '../server/service/dump-reply.ts'
-import type { Call } from './call.ts'
+import type { HttpCall } from './call.ts'
 import { unlessRefused } from './closed.ts'
 import type { PageFiles } from './dashboard/files.ts'
 import { httpOf, seenFrom } from './dashboard/origins.ts'
@@ -26,7 +26,7 @@ import { keyListRoute } from './key-list.ts'
 import { keyRoutes, redirects } from './keys.ts'
 import { balancerMetricsText, metricsRoute, metricsText, problemMetricsText } from './metrics.ts'
 import { OPENAPI } from './openapi.ts'
-import type { Route } from './routes.ts'
+import type { HttpRoute } from './routes.ts'
 import { shared } from './shared.ts'
 import { watchRoute } from './watch.ts'
 import { Watchers } from './watchers.ts'
@@ -86,7 +86,7 @@ export async function withHttp(server: Server, parts: ServerParts) {
 /** The same for a load balancer, which stores no keys and redirects key requests to a server. */
 export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
   const { io, client, events } = parts
-  const clusterFor = (): Cluster => {
+  const clusterFor = (): ClusterAccess => {
     return { asked: [reachable(client)], whom: 'load balancer', io, servers: withLogin(io, null) }
   }
   const { observed, status } = sharedStatus(io, clusterFor)
@@ -97,7 +97,10 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
   const origins = (asked: string) => seenFrom(asked, httpOf(balancer.servers)).map(addressText)
   try {
     const front = await listen(parts, BALANCER_PORT, {
-      ...{ memoryBytes: CLIENT_MEMORY_BYTES, login: undefined, hosts, origins },
+      memoryBytes: CLIENT_MEMORY_BYTES,
+      login: undefined,
+      hosts,
+      origins,
       routes: [
         ...redirects((asked) => origins(asked)[0] ?? null),
         statusRoute(status),
@@ -132,14 +135,17 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
   const replies = new Map<number, number>()
   const { users } = gateway
   /** A server may have only password hashes, so it queries its peers with the caller's login. */
-  const clusterFor = ({ login }: Call): Cluster => {
+  const clusterFor = ({ login }: HttpCall): ClusterAccess => {
     const servers = withLogin(io, login)
     return { asked: [reachable(client)], whom: 'server', io: servers, servers }
   }
   const { observed, status } = sharedStatus(io, clusterFor)
   logProblems(io.timers, events, () => (server.isStopped ? null : diagnoseSelf(gateway)))
   const watchers = new Watchers({
-    ...{ io, users, server: reachable(client), memoryBytes: clientMemoryBytes / 2 },
+    io,
+    users,
+    server: reachable(client),
+    memoryBytes: clientMemoryBytes / 2,
     isStopped: () => server.isStopped,
   })
   const page = pageOfServer(server, { ...parts, clusterFor, observed })
@@ -151,7 +157,12 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     origins: (asked) => page.origins(parts.flags.httpHost ?? [], asked),
     routes: unlessRefused(
       serverRoutes({
-        ...{ store: gateway, watchers, lists: () => gateway.lists, io, status, events },
+        store: gateway,
+        watchers,
+        lists: () => gateway.lists,
+        io,
+        status,
+        events,
         unixMs: () => gateway.unixMs,
         metrics: () => metricsText(gateway, replies) + problemMetricsText(diagnoseSelf(gateway)),
       }).concat(page.routes),
@@ -166,12 +177,12 @@ export interface ServerRoutesOptions {
   readonly lists: () => ItemLists
   readonly io: Pick<Io, 'clock' | 'timers'>
   readonly unixMs: () => number
-  readonly status: (call: Call) => Promise<unknown>
+  readonly status: (call: HttpCall) => Promise<unknown>
   readonly events: EventLog
   readonly metrics: () => string
 }
 
-export function serverRoutes(options: ServerRoutesOptions): Route[] {
+export function serverRoutes(options: ServerRoutesOptions): HttpRoute[] {
   const { store, watchers, lists, io, unixMs, status, events, metrics } = options
   return [
     ...keyRoutes({ store, watchers, unixMs, wallMs: () => io.clock.wallMs() }),
@@ -212,14 +223,14 @@ export async function listen(
 }
 
 /** Cached, so that clients cannot make a server query all its peers continuously. */
-function sharedStatus({ clock }: Io, clusterFor: (call: Call) => Cluster) {
-  const observed = shared<Observation, Call>({
+function sharedStatus({ clock }: Io, clusterFor: (call: HttpCall) => ClusterAccess) {
+  const observed = shared<Observation, HttpCall>({
     clock,
     forMs: SHARED_MS,
     rememberedMs: SAMPLE_AGE_MS,
     make: (before, call) => observe(clusterFor(call), before?.samples),
   })
-  return { observed, status: async (call: Call) => overviewOf(await observed(call)) }
+  return { observed, status: async (call: HttpCall) => overviewOf(await observed(call)) }
 }
 
 /** The address at which this process can connect to its own port. */

@@ -34,7 +34,7 @@ export class Budget {
 }
 
 /** The memory reserved for one body or reply. */
-export class Share {
+export class Reservation {
   readonly #budget: Budget
   #bytes = 0
 

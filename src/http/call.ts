@@ -2,12 +2,12 @@
 
 import type { User } from '../auth/permissions.ts'
 import type { Credentials } from '../auth/users.ts'
-import { type HttpRequest, type HttpResponse, STALLED_MS } from '../io/http.ts'
+import { type HttpRequest, type HttpResponse, REQUEST_STALLED_MS } from '../io/http.ts'
 import { textOf } from '../protocol/latin1.ts'
 import type { ClientState } from '../server/requests/writes.ts'
 import type { Actor } from '../server/service/audit.ts'
-import { type Budget, Share } from './budget.ts'
-import { type Failure, statusOf } from './failures.ts'
+import { type Budget, Reservation } from './budget.ts'
+import { type HttpFailure, statusOf } from './failures.ts'
 
 /** Alternating header names and values. */
 export type Headers = readonly string[]
@@ -29,7 +29,7 @@ const JSON_HEADERS: Headers = ['Content-Type', 'application/json; charset=utf-8'
 const SUBJECT_PARAMETERS = ['key', 'prefix', 'server', 'count']
 const NO_QUERY = new URLSearchParams()
 
-export class Call {
+export class HttpCall {
   readonly request: HttpRequest
   readonly response: HttpResponse
   /** Per-connection state, by which the store identifies the client. */
@@ -132,7 +132,7 @@ export class Call {
     if (response.destroyed) return
     const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length
     if (this.request.method !== 'HEAD' && length > UNCOUNTED_BYTES) {
-      const share = new Share(this.#budgets.replies)
+      const share = new Reservation(this.#budgets.replies)
       if (!share.grow(length)) return this.#failBusy()
       response.once('close', () => share.end())
       this.#shortenTimeout(this.#budgets.replies)
@@ -173,7 +173,7 @@ export class Call {
     this.reply(status, [...JSON_HEADERS, ...headers], `${JSON.stringify(value)}\n`)
   }
 
-  fail(failure: Failure, message: string, headers: Headers = []): void {
+  fail(failure: HttpFailure, message: string, headers: Headers = []): void {
     this.json({ error: failure, message }, statusOf(failure), headers)
   }
 
@@ -184,7 +184,7 @@ export class Call {
   body(bytesMax: number, done: (body: Buffer) => void): void {
     const { request, response } = this
     const budget = this.#budgets.bodies
-    const share = new Share(budget)
+    const share = new Reservation(budget)
     const announcedBytes = Number(request.headers['content-length'] ?? 0)
     const tooLarge = () => this.fail('tooLarge', `the body is longer than ${bytesMax} bytes`)
     if (announcedBytes > bytesMax) return tooLarge()
@@ -198,7 +198,7 @@ export class Call {
       if (isOver) return
       isOver = true
       request.off('data', take)
-      request.socket.setTimeout(STALLED_MS)
+      request.socket.setTimeout(REQUEST_STALLED_MS)
       next()
       share.end()
     }

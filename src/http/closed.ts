@@ -1,10 +1,13 @@
 /** Disables the routes that need a login while the server rejects clients for lack of users. */
-import type { Route } from './routes.ts'
+import type { HttpRoute } from './routes.ts'
 
-export function unlessRefused(routes: readonly Route[], whyRefused: () => string | null): Route[] {
+export function unlessRefused(
+  routes: readonly HttpRoute[],
+  whyRefused: () => string | null,
+): HttpRoute[] {
   return routes.map((route) => {
     if (route.isOpen) return route
-    const handle: Route['handle'] = (call) => {
+    const handle: HttpRoute['handle'] = (call) => {
       const why = whyRefused()
       if (why === null) route.handle(call)
       else call.fail(route.method === 'GET' ? 'notRead' : 'notStored', why)

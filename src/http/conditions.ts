@@ -11,7 +11,7 @@ export interface Preconditions {
 }
 
 /** A condition that a single command can check. */
-export type Condition =
+export type Precondition =
   | { readonly kind: 'none' | 'exists' | 'absent' }
   | { readonly unique: string }
 
@@ -45,7 +45,7 @@ export function failedPrecondition(
 export function commandCondition(
   { match, noneMatch }: Preconditions,
   canCreate: boolean,
-): Condition | null {
+): Precondition | null {
   if (noneMatch !== null) {
     return noneMatch === '*' && match === null && canCreate ? { kind: 'absent' } : null
   }

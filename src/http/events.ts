@@ -1,7 +1,7 @@
 /** Retains a process's recent log messages for `/v1/events` and the web page. */
 import type { Clock } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
-import type { Route } from './routes.ts'
+import type { HttpRoute } from './routes.ts'
 
 const EVENTS_MAX = 1_000
 const TEXT_MAX = 1_000
@@ -67,7 +67,7 @@ export class EventLog implements Logger {
   }
 }
 
-export function eventRoute(events: EventLog): Route {
+export function eventRoute(events: EventLog): HttpRoute {
   return {
     method: 'GET',
     path: '/v1/events',

@@ -6,7 +6,7 @@
 import type { Durations } from '../io/durations.ts'
 
 export type Labels = Readonly<Record<string, string>>
-export type Sample = readonly [labels: Labels, value: number]
+export type MetricSample = readonly [labels: Labels, value: number]
 
 export class Exposition {
   #text = ''
@@ -26,7 +26,12 @@ export class Exposition {
   }
 
   /** A metric without samples is omitted. */
-  add(type: 'gauge' | 'counter', name: string, help: string, samples: readonly Sample[]): void {
+  add(
+    type: 'gauge' | 'counter',
+    name: string,
+    help: string,
+    samples: readonly MetricSample[],
+  ): void {
     if (samples.length === 0) return
     this.#begin(type, name, help)
     for (const [labels, value] of samples) this.#line(name, labels, value)

@@ -20,8 +20,8 @@ export const FAILURES = {
   unknown: 504,
 } as const
 
-export type Failure = keyof typeof FAILURES
+export type HttpFailure = keyof typeof FAILURES
 
-export function statusOf(failure: Failure): number {
+export function statusOf(failure: HttpFailure): number {
   return FAILURES[failure]
 }

@@ -20,13 +20,13 @@ import {
 } from '../io/http.ts'
 import type { Address, ServerTls, Timers } from '../io/io.ts'
 import { ClientState } from '../server/requests/writes.ts'
-import { admit, type Login } from './admit.ts'
+import { admit, type HttpLogin } from './admit.ts'
 import { Budget } from './budget.ts'
-import { type Budgets, Call, type Headers, hostOf } from './call.ts'
-import { type Failure, statusOf } from './failures.ts'
+import { type Budgets, type Headers, HttpCall, hostOf } from './call.ts'
+import { type HttpFailure, statusOf } from './failures.ts'
 import { splitTarget } from './key-paths.ts'
 import { checkHead } from './request-head.ts'
-import { decodePath, findRoute, methodsFor, type Route } from './routes.ts'
+import { decodePath, findRoute, type HttpRoute, methodsFor } from './routes.ts'
 
 /** A connection is paused when this many pipelined requests are queued. */
 const PIPELINED_MAX = 32
@@ -56,7 +56,7 @@ export interface FrontOptions {
   readonly connectionsMax: number
   /** Absent if TLS is disabled. */
   readonly tls?: ServerTls | undefined
-  readonly routes: readonly Route[]
+  readonly routes: readonly HttpRoute[]
   /** Memory limit for in-flight bodies and replies. */
   readonly memoryBytes: number
   /** Accepted `Host` names, in addition to IP addresses and `localhost`. */
@@ -66,7 +66,7 @@ export interface FrontOptions {
   /** Counts replies by their status. */
   readonly replies?: Map<number, number>
   /** Absent if no login is required. */
-  readonly login?: Login | undefined
+  readonly login?: HttpLogin | undefined
 }
 
 interface Exchange {
@@ -247,13 +247,16 @@ export class HttpFront {
     const origin = this.#originOf(request)
     const common = typeof origin === 'string' ? [...COMMON, ...allowing(origin)] : COMMON
     const make = () =>
-      new Call(request, response, {
-        ...{ client: pipeline.client, parameter: parameter ?? '', query, common },
+      new HttpCall(request, response, {
+        client: pipeline.client,
+        parameter: parameter ?? '',
+        query,
+        common,
         isLast: () =>
           refusal?.isLast === true || (this.#isStopping && pipeline.waiting.length === 0),
         budgets: this.#budgets,
       })
-    const fail = (failure: Failure, why: string, headers?: Headers) =>
+    const fail = (failure: HttpFailure, why: string, headers?: Headers) =>
       make().fail(failure, why, headers)
 
     if (refusal) return fail(refusal.failure, refusal.why, refusal.headers)
@@ -331,7 +334,7 @@ function isAmong(name: string, known: readonly string[]): boolean {
 }
 
 /** Unknown parameters are errors: with a misspelled `ttl`, a value would never expire. */
-function unknownParameter({ query: known }: Route, query: string): string | undefined {
+function unknownParameter({ query: known }: HttpRoute, query: string): string | undefined {
   if (!known || query === '') return undefined
   return [...new URLSearchParams(query).keys()].find((name) => !known.includes(name))
 }
@@ -373,9 +376,15 @@ function answerBroken(socket: HttpSocket, how: BrokenHow, response?: HttpRespons
 
 function allowing(origin: string): Headers {
   return [
-    ...['Access-Control-Allow-Origin', origin, 'Vary', 'Origin'],
-    ...['Access-Control-Allow-Headers', ALLOWED_HEADERS],
-    ...['Access-Control-Expose-Headers', EXPOSED_HEADERS],
-    ...['Access-Control-Max-Age', ORIGIN_AGE_S],
+    'Access-Control-Allow-Origin',
+    origin,
+    'Vary',
+    'Origin',
+    'Access-Control-Allow-Headers',
+    ALLOWED_HEADERS,
+    'Access-Control-Expose-Headers',
+    EXPOSED_HEADERS,
+    'Access-Control-Max-Age',
+    ORIGIN_AGE_S,
   ]
 }

@@ -3,12 +3,12 @@
 import { asError } from '../io/io.ts'
 import { readerOf } from '../server/requests/reads.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
-import type { Call, Headers } from './call.ts'
-import type { Route } from './routes.ts'
+import type { Headers, HttpCall } from './call.ts'
+import type { HttpRoute } from './routes.ts'
 
 const TEXT: Headers = ['Content-Type', 'text/plain; charset=utf-8']
 
-export const LIVE: Route = {
+export const LIVE: HttpRoute = {
   method: 'GET',
   path: '/livez',
   isOpen: true,
@@ -16,24 +16,24 @@ export const LIVE: Route = {
 }
 
 /** A server is ready if it can serve a linearizable read. */
-export function readyRoute(store: ClientStore): Route {
+export function readyRoute(store: ClientStore): HttpRoute {
   return ready((call) => {
     store.barrier(readerOf((why) => answerReady(call, why), call.client))
   })
 }
 
-export function ready(handle: (call: Call) => void): Route {
+export function ready(handle: (call: HttpCall) => void): HttpRoute {
   return { method: 'GET', path: '/readyz', isOpen: true, handle }
 }
 
 /** @param why Why the process is not ready; null if it is. */
-export function answerReady(call: Call, why: string | null): void {
+export function answerReady(call: HttpCall, why: string | null): void {
   if (why === null) call.reply(200, TEXT, 'ok\n')
   else call.fail('notRead', why)
 }
 
 /** @param observe Returns what `store status --json` prints. */
-export function statusRoute(observe: (call: Call) => Promise<unknown>): Route {
+export function statusRoute(observe: (call: HttpCall) => Promise<unknown>): HttpRoute {
   return {
     method: 'GET',
     path: '/v1/status',

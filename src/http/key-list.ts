@@ -6,14 +6,15 @@
  */
 import type { Clock, Timers } from '../io/io.ts'
 import { KEY_BYTES_MAX } from '../protocol/bounds.ts'
+import { decodeUtf8 } from '../protocol/latin1.ts'
 import { readerOf } from '../server/requests/reads.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
 import type { ItemLists } from '../server/service/dump-reply.ts'
 import type { ListedItem, ListedPart } from '../server/shards/routing/lists.ts'
-import type { Call } from './call.ts'
+import type { HttpCall } from './call.ts'
 import { KEYS_PATH, keyReference } from './key-paths.ts'
 import { KEY_LIST_PATH } from './keys.ts'
-import { decodePath, type Route } from './routes.ts'
+import { decodePath, type HttpRoute } from './routes.ts'
 
 const LIMIT = { default: 100, max: 1_000 } as const
 /** Items scanned per step. */
@@ -40,12 +41,12 @@ interface Page {
   readonly lines: string[]
 }
 
-export function keyListRoute(options: KeyListOptions): Route {
+export function keyListRoute(options: KeyListOptions): HttpRoute {
   const query = ['prefix', 'limit', 'after', 'read']
   return { method: 'GET', path: KEY_LIST_PATH, query, handle: (call) => list(call, options) }
 }
 
-function list(call: Call, options: KeyListOptions): void {
+function list(call: HttpCall, options: KeyListOptions): void {
   const { store, clock } = options
   const limit = Number(call.query.get('limit') ?? LIMIT.default)
   if (!(Number.isInteger(limit) && limit >= 1 && limit <= LIMIT.max)) {
@@ -87,7 +88,7 @@ function prefersText(accept: string): boolean {
 }
 
 /** Scans the next items after the key `after`. */
-function scan(call: Call, page: Page, after: string | null, options: KeyListOptions): void {
+function scan(call: HttpCall, page: Page, after: string | null, options: KeyListOptions): void {
   if (call.isGone) return
   const lists = options.lists()
   const take = (part: ListedPart | string) => takePart(call, page, part, lists, options)
@@ -97,7 +98,7 @@ function scan(call: Call, page: Page, after: string | null, options: KeyListOpti
 }
 
 function takePart(
-  call: Call,
+  call: HttpCall,
   page: Page,
   part: ListedPart | string,
   lists: ItemLists,
@@ -124,7 +125,7 @@ function takePart(
 }
 
 /** @param last The key after which the next page begins; null on the last page. */
-function answer(call: Call, { isText, lines }: Page, last: string | null): void {
+function answer(call: HttpCall, { isText, lines }: Page, last: string | null): void {
   const next = last === null ? null : Buffer.from(last, 'latin1').toString('base64url')
   if (!isText) {
     const body = `{"keys":[${lines.join(',')}],"next":${JSON.stringify(next)}}\n`
@@ -138,7 +139,7 @@ function answer(call: Call, { isText, lines }: Page, last: string | null): void 
 function describe(key: string, item: ListedItem, { logTimeAheadMs }: ItemLists): string {
   const { value, flags, casUnique, expiresAtMs } = item
   return JSON.stringify({
-    key: textOf(key),
+    key: keyAsText(key),
     path: KEYS_PATH + keyReference(key),
     size: value.length,
     flags,
@@ -148,10 +149,8 @@ function describe(key: string, item: ListedItem, { logTimeAheadMs }: ItemLists):
 }
 
 /** The key as text; null if its bytes are not UTF-8. */
-export function textOf(key: string): string | null {
-  const bytes = Buffer.from(key, 'latin1')
-  const text = bytes.toString()
-  return Buffer.from(text).equals(bytes) ? text : null
+export function keyAsText(key: string): string | null {
+  return decodeUtf8(Buffer.from(key, 'latin1'))
 }
 
 /** A query parameter, decoded to latin1; null if its percent-encoding is invalid. */

@@ -3,27 +3,27 @@
 import { whyNotOwn } from '../auth/permissions.ts'
 import type { WatchEvent } from '../client/api.ts'
 import { splitAddress } from '../client/where.ts'
-import { httpDate, STALLED_MS } from '../io/http.ts'
+import { httpDate, REQUEST_STALLED_MS } from '../io/http.ts'
 import { isLoopback, isOnThisMachine } from '../io/io.ts'
 import { fitsCommand, keyCommand, NO_OPTIONS, needsBase64 } from '../protocol/commands/commands.ts'
 import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
 import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protocol/numbers.ts'
-import type { WriteOutcome } from '../server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../server/peers/peer-outcomes.ts'
 import type { Items } from '../server/requests/read-view.ts'
 import { waiterOf } from '../server/requests/writes.ts'
 import { type ClientStore, whenReadable } from '../server/service/client-store.ts'
 import { errorOf } from '../server/service/outcome-lines.ts'
-import type { Call, Headers } from './call.ts'
+import type { Headers, HttpCall } from './call.ts'
 import {
-  type Condition,
   commandCondition,
   failedPrecondition,
+  type Precondition,
   type Preconditions,
   parseTags,
 } from './conditions.ts'
 import { hasDotSegment, KEYS_PATH, keyReference, splitTarget, WATCH_PATH } from './key-paths.ts'
-import type { Route } from './routes.ts'
+import type { HttpRoute } from './routes.ts'
 import type { Watchers } from './watchers.ts'
 
 const FLAGS_HEADER = 'Raftcached-Flags'
@@ -43,7 +43,7 @@ const KEY_EXISTS = 'the key exists'
 /** Attempts of a conditional write while other clients keep changing its key. */
 const ATTEMPTS_MAX = 10
 
-export interface KeysOptions {
+export interface KeyRoutesOptions {
   readonly store: ClientStore
   readonly watchers: Watchers
   /** This machine's clock. */
@@ -52,10 +52,10 @@ export interface KeysOptions {
   readonly unixMs: () => number
 }
 
-export function keyRoutes(options: KeysOptions): Route[] {
+export function keyRoutes(options: KeyRoutesOptions): HttpRoute[] {
   const keys = new Keys(options)
   const path = KEY_PATH
-  const withKey = (handle: (call: Call) => void) => (call: Call) => {
+  const withKey = (handle: (call: HttpCall) => void) => (call: HttpCall) => {
     const why = call.user && whyNotOwn(call.user, call.parameter)
     if (why) return call.deny(why)
     if (fitsCommand(call.parameter)) return handle(call)
@@ -76,8 +76,8 @@ export function keyRoutes(options: KeysOptions): Route[] {
  * The key routes of a load balancer, which redirect to a server.
  * @param origin Returns the HTTP `host:port` of a server; null if none is known.
  */
-export function redirects(origin: (asked: string) => string | null): Route[] {
-  const handle = (call: Call) => {
+export function redirects(origin: (asked: string) => string | null): HttpRoute[] {
+  const handle = (call: HttpCall) => {
     const to = origin(call.host)
     if (to === null) return call.fail('notRead', 'no known server has an HTTP port')
     if (isLoopback(splitAddress(to)?.host ?? '') && !isOnThisMachine(call.request.socket)) {
@@ -93,7 +93,7 @@ export function redirects(origin: (asked: string) => string | null): Route[] {
 }
 
 /** Clients resolve dot segments in `Location`, even those that sent the path as it is. */
-function redirectTarget({ request: { url = '/' }, parameter: key }: Call): string {
+function redirectTarget({ request: { url = '/' }, parameter: key }: HttpCall): string {
   if (!hasDotSegment(key)) return url
   const path = KEYS_PATH + keyReference(key)
   const { query } = splitTarget(url)
@@ -101,7 +101,7 @@ function redirectTarget({ request: { url = '/' }, parameter: key }: Call): strin
 }
 
 /** Builds the command of a write, which takes effect only if the condition holds. */
-type CommandFor = (condition: Condition) => Buffer
+type CommandFor = (condition: Precondition) => Buffer
 
 class Keys {
   readonly #store: ClientStore
@@ -109,14 +109,14 @@ class Keys {
   readonly #wallMs: () => number
   readonly #unixMs: () => number
 
-  constructor({ store, watchers, wallMs, unixMs }: KeysOptions) {
+  constructor({ store, watchers, wallMs, unixMs }: KeyRoutesOptions) {
     this.#store = store
     this.#watchers = watchers
     this.#wallMs = wallMs
     this.#unixMs = unixMs
   }
 
-  get(call: Call): void {
+  get(call: HttpCall): void {
     const store = this.#store
     const from = call.query.get('read')
     const isLocal = from === 'local'
@@ -132,7 +132,7 @@ class Keys {
   }
 
   /** A long poll: answers like `get`, but not while the answer would tell the client nothing new. */
-  #poll(call: Call): void {
+  #poll(call: HttpCall): void {
     const wait = call.query.get('wait') ?? ''
     if (!/^\d+$/.test(wait) || Number(wait) > WAIT_S_MAX || call.query.has('read')) {
       return call.fail('invalid', `wait= takes 0 to ${WAIT_S_MAX} seconds, and excludes read=`)
@@ -144,7 +144,7 @@ class Keys {
     })
   }
 
-  async #awaitChange(call: Call, limitMs: number): Promise<void> {
+  async #awaitChange(call: HttpCall, limitMs: number): Promise<void> {
     const { parameter: key, request } = call
     let preconditions = preconditionsOf(call)
     let isSeen = false
@@ -161,16 +161,16 @@ class Keys {
       isSeen = true
       return isKnown(call, event.item)
     }
-    request.socket.setTimeout(limitMs + STALLED_MS)
+    request.socket.setTimeout(limitMs + REQUEST_STALLED_MS)
     const failure = await this.#watchers.poll(call, { key, isPrefix: false }, limitMs, isStillKnown)
-    request.socket.setTimeout(STALLED_MS)
+    request.socket.setTimeout(REQUEST_STALLED_MS)
     if (failure) return call.fail(failure.error, failure.message)
     if (whyStale !== null) return call.fail('notRead', whyStale)
     if (call.isGone) return
     whenReadable(this.#store, key, call.client, (items) => this.#answer(call, items, preconditions))
   }
 
-  #answer(call: Call, items: Items | string, preconditions = preconditionsOf(call)): void {
+  #answer(call: HttpCall, items: Items | string, preconditions = preconditionsOf(call)): void {
     if (typeof items === 'string') return call.fail('notRead', items)
     const store = this.#store
     const item = items.get(call.parameter, Math.floor(this.#wallMs() / 1000))
@@ -186,7 +186,7 @@ class Keys {
     call.reply(200, [...BYTES, ...headers, FLAGS_HEADER, String(item.flags)], item.value)
   }
 
-  put(call: Call): void {
+  put(call: HttpCall): void {
     const keepsExpiry = call.query.get('ttl') === 'keep'
     const exptime = keepsExpiry ? '0' : this.#exptimeOf(call)
     if (exptime === null) return
@@ -203,12 +203,12 @@ class Keys {
     })
   }
 
-  delete(call: Call): void {
+  delete(call: HttpCall): void {
     this.#line(call, 'delete')
   }
 
   /** `?incr=`, `?decr=`, `?append`, `?prepend` or `?touch=`. */
-  change(call: Call): void {
+  change(call: HttpCall): void {
     if (call.query.size !== 1) return call.fail('invalid', WHICH_CHANGE)
     if (call.query.has('touch')) return this.#touch(call)
     for (const verb of ['incr', 'decr'] as const) {
@@ -227,7 +227,7 @@ class Keys {
     })
   }
 
-  #touch(call: Call): void {
+  #touch(call: HttpCall): void {
     const { match, noneMatch } = preconditionsOf(call)
     if (match || noneMatch) return call.fail('invalid', 'touch= takes no If-Match or If-None-Match')
     const exptime = call.query.get('touch') === '0' ? '0' : this.#exptimeOf(call, 'touch')
@@ -235,14 +235,14 @@ class Keys {
     this.#write(call, keyCommand('touch', call.parameter, [exptime]), { kind: 'none' })
   }
 
-  #line(call: Call, verb: Verb, ...operands: string[]): void {
+  #line(call: HttpCall, verb: Verb, ...operands: string[]): void {
     this.#writeIf(call, (condition) =>
       keyCommand(verb, call.parameter, [...operands, ...comparing(condition)]),
     )
   }
 
   /** @returns null, after replying with an error, if the parameter is invalid. */
-  #exptimeOf(call: Call, name: 'ttl' | 'touch' = 'ttl'): string | null {
+  #exptimeOf(call: HttpCall, name: 'ttl' | 'touch' = 'ttl'): string | null {
     const ttl = call.query.get(name)
     if (ttl === null) return '0'
     const seconds = Number(ttl)
@@ -261,7 +261,7 @@ class Keys {
    * Writes if the request's preconditions hold. Where no command can check them, it reads the key,
    * checks them here, and writes on condition that the key has not changed since.
    */
-  #writeIf(call: Call, commandFor: CommandFor, attemptsLeft = ATTEMPTS_MAX): void {
+  #writeIf(call: HttpCall, commandFor: CommandFor, attemptsLeft = ATTEMPTS_MAX): void {
     const store = this.#store
     const preconditions = preconditionsOf(call)
     if (preconditions.noneMatch?.length === 0) {
@@ -280,14 +280,14 @@ class Keys {
       if (failed === 'match') return call.fail('condition', item ? OTHER_VERSION : NO_KEY)
       if (failed === 'noneMatch') return call.fail('condition', KEY_EXISTS)
       if (!item && !canCreate) return call.fail('notFound', NO_KEY)
-      const unchanged: Condition = item ? { unique: String(item.casUnique) } : { kind: 'absent' }
+      const unchanged: Precondition = item ? { unique: String(item.casUnique) } : { kind: 'absent' }
       const retry = () => this.#writeIf(call, commandFor, attemptsLeft - 1)
       this.#write(call, commandFor(unchanged), unchanged, retry)
     })
   }
 
   /** @param onConflict Called instead of answering if the condition does not hold. */
-  #write(call: Call, command: Buffer, condition: Condition, onConflict?: () => void): void {
+  #write(call: HttpCall, command: Buffer, condition: Precondition, onConflict?: () => void): void {
     const fail = ({ code, message }: ReplyError) => call.fail(code, message)
     writeKey(this.#store, call, command, fail, ({ reply: line, item, index }) => {
       const unique = item?.casUnique ?? index
@@ -301,7 +301,7 @@ class Keys {
   }
 
   /** A failed append means a missing key, which `answer` reports, or a value that is too long. */
-  #answerNotJoined(call: Call, answer: () => void): void {
+  #answerNotJoined(call: HttpCall, answer: () => void): void {
     const store = this.#store
     const done = (items: Items | string) => {
       if (typeof items === 'string' || !items.get(call.parameter)) return answer()
@@ -313,7 +313,7 @@ class Keys {
   }
 }
 
-function answerApplied(call: Call, line: string, tag: string, condition: Condition): void {
+function answerApplied(call: HttpCall, line: string, tag: string, condition: Precondition): void {
   const isBare = 'kind' in condition && condition.kind === 'none'
   switch (line) {
     case 'STORED':
@@ -338,7 +338,7 @@ function answerApplied(call: Call, line: string, tag: string, condition: Conditi
 /** Writes a command and counts it in the statistics. */
 export function writeKey(
   store: ClientStore,
-  call: Call,
+  call: HttpCall,
   command: Buffer,
   onError: (error: ReplyError) => void,
   onReply: (outcome: Extract<WriteOutcome, { kind: 'applied' }>) => void,
@@ -355,24 +355,27 @@ export function writeKey(
   store.write(command, { ...waiterOf(call.client, done), mayBeProvisional: true })
 }
 
-function verbFor(condition: Condition): StoreVerb {
+function verbFor(condition: Precondition): StoreVerb {
   if ('unique' in condition) return 'cas'
   return ({ none: 'set', exists: 'replace', absent: 'add' } as const)[condition.kind]
 }
 
 /** The command option that makes a write conditional on the item's CAS unique. */
-function comparing(condition: Condition): string[] {
+function comparing(condition: Precondition): string[] {
   return 'unique' in condition ? [`compare=${condition.unique}`] : []
 }
 
 /** Whether the client has this state: the item that `If-None-Match` names or, without it, none. */
-function isKnown(call: Call, item: { readonly casUnique: number | bigint } | undefined): boolean {
+function isKnown(
+  call: HttpCall,
+  item: { readonly casUnique: number | bigint } | undefined,
+): boolean {
   const preconditions = preconditionsOf(call)
   if (!item) return preconditions.noneMatch === null
   return failedPrecondition(preconditions, `"${item.casUnique}"`) === 'noneMatch'
 }
 
-function preconditionsOf(call: Call): Preconditions {
+function preconditionsOf(call: HttpCall): Preconditions {
   return {
     match: parseTags(call.header('if-match')),
     noneMatch: parseTags(call.header('if-none-match')),

@@ -5,7 +5,7 @@
  *
  * Source: pkg/exporter/exporter.go of github.com/prometheus/memcached_exporter.
  */
-import type { Exposition, Sample } from './exposition.ts'
+import type { Exposition, MetricSample } from './exposition.ts'
 
 export type StatsReply = (words: readonly string[]) => string | Iterator<string, unknown>
 
@@ -106,7 +106,7 @@ function writeSlabs(out: Exposition, classes: ReadonlyMap<string, Stats>): void 
 }
 
 /** @param casStats What `cmd_set` counts besides plain sets. */
-function commands(stats: Stats, casStats: readonly string[], labels = {}): Sample[] {
+function commands(stats: Stats, casStats: readonly string[], labels = {}): MetricSample[] {
   const samples = ['get', 'delete', 'incr', 'decr', 'cas', 'touch'].flatMap((command) => [
     ...sample(stats, `${command}_hits`, { ...labels, command, status: 'hit' }),
     ...sample(stats, `${command}_misses`, { ...labels, command, status: 'miss' }),
@@ -120,7 +120,7 @@ function commands(stats: Stats, casStats: readonly string[], labels = {}): Sampl
 }
 
 /** @returns one sample, or none if the statistic is missing. */
-function sample(stats: Stats, stat: string, labels: Sample[0]): Sample[] {
+function sample(stats: Stats, stat: string, labels: MetricSample[0]): MetricSample[] {
   const value = stats.get(stat)
   return value === undefined ? [] : [[labels, Number(value)]]
 }

@@ -12,9 +12,9 @@ import type { MemoryUse } from '../server/replica/info.ts'
 import type { Replica } from '../server/replica/replica.ts'
 import type { RefusalReason } from '../server/requests/metrics.ts'
 import type { Headers } from './call.ts'
-import { Exposition, type Sample } from './exposition.ts'
+import { Exposition, type MetricSample } from './exposition.ts'
 import { type StatsReply, writeMemcached } from './memcached-metrics.ts'
-import type { Route } from './routes.ts'
+import type { HttpRoute } from './routes.ts'
 
 const FORMAT: Headers = ['Content-Type', 'text/plain; version=0.0.4; charset=utf-8']
 
@@ -28,7 +28,7 @@ export interface MetricsSource {
   readonly memoryUse?: MemoryUse | undefined
 }
 
-export function metricsRoute(text: () => string): Route {
+export function metricsRoute(text: () => string): HttpRoute {
   return { method: 'GET', path: '/metrics', handle: (call) => call.reply(200, FORMAT, text()) }
 }
 
@@ -66,7 +66,7 @@ export function balancerMetricsText({
   out.gauge('raftcached_balancer_has_leader', help, whyNoLeader === null)
   writeDropped(out, transport)
   if (shards) {
-    const leaders = shards.map(({ shard, leader }): Sample => {
+    const leaders = shards.map(({ shard, leader }): MetricSample => {
       return [{ shard: String(shard) }, Number(leader !== null)]
     })
     const help = 'Whether the shard has a known leader. Sharded clusters only.'
@@ -101,14 +101,14 @@ export function metricsText(source: MetricsSource, replies: ReadonlyMap<number, 
   }
   if (memoryUse) writeMemory(out, memoryUse)
   writeDropped(out, source.transport)
-  const codes = [...replies].map(([code, count]): Sample => [{ code: String(code) }, count])
+  const codes = [...replies].map(([code, count]): MetricSample => [{ code: String(code) }, count])
   out.add('counter', 'raftcached_http_requests_total', 'HTTP requests by status code.', codes)
   return out.text
 }
 
 /** Every code has a series, so that an alert sees a problem clear. */
 export function problemMetricsText(problems: readonly Problem[]): string {
-  const samples = Object.entries(PROBLEMS).map(([code, { severity }]): Sample => {
+  const samples = Object.entries(PROBLEMS).map(([code, { severity }]): MetricSample => {
     return [{ code, severity }, problems.filter((each) => each.code === code).length]
   })
   const out = new Exposition()
@@ -118,7 +118,7 @@ export function problemMetricsText(problems: readonly Problem[]): string {
 
 function writeDropped(out: Exposition, { dropped: { counts } }: PeerTransport): void {
   const reasons = Object.keys(DROP_REASONS) as DropReason[]
-  const samples = reasons.map((reason): Sample => [{ reason }, counts[reason] ?? 0])
+  const samples = reasons.map((reason): MetricSample => [{ reason }, counts[reason] ?? 0])
   const help = 'Datagrams and streams dropped on the peer port.'
   out.add('counter', 'raftcached_dropped_total', help, samples)
 }
@@ -145,12 +145,14 @@ function writeCluster(out: Exposition, replica: Replica): void {
   )
   if (raft.role !== 'leader') return
   const { lastIndex } = raft.log
-  const behind = members.map(({ id: member, lastIndex: has }): Sample => {
+  const behind = members.map(({ id: member, lastIndex: has }): MetricSample => {
     return [{ member }, lastIndex - (has ?? 0)]
   })
   const help = 'Log entries that the member has not acknowledged. Leader only.'
   out.add('gauge', 'raftcached_member_behind_entries', help, behind)
-  const up = members.map(({ id: member, alive }): Sample => [{ member }, Number(alive === true)])
+  const up = members.map(
+    ({ id: member, alive }): MetricSample => [{ member }, Number(alive === true)],
+  )
   out.add(
     'gauge',
     'raftcached_member_up',
@@ -165,7 +167,7 @@ function writeRequests(out: Exposition, { metrics, info }: Replica): void {
     "Latency of writes by this server's clients, from arrival to outcome.",
     metrics.writeTimes,
   )
-  const confirmed = Object.entries(metrics.readsConfirmedBy).map(([who, count]): Sample => {
+  const confirmed = Object.entries(metrics.readsConfirmedBy).map(([who, count]): MetricSample => {
     return [{ confirmed_by: who }, count]
   })
   const reads =
@@ -175,13 +177,13 @@ function writeRequests(out: Exposition, { metrics, info }: Replica): void {
   out.add('counter', 'raftcached_early_fills_total', fills, [[{}, metrics.earlyFillCount]])
   out.histogram('raftcached_log_sync_seconds', 'Latency of log syncs.', info.logSyncTimes)
   const reasons = Object.entries(metrics.refused) as [RefusalReason, number][]
-  const refused = reasons.map(([reason, count]): Sample => [{ reason }, count])
+  const refused = reasons.map(([reason, count]): MetricSample => [{ reason }, count])
   const help = 'Rejected requests, and writes with an unknown outcome.'
   out.add('counter', 'raftcached_refused_total', help, refused)
 }
 
 function writeMemory(out: Exposition, memoryUse: MemoryUse): void {
-  const parts = Object.entries(memoryUse).map(([part, bytes]): Sample => [{ part }, bytes])
+  const parts = Object.entries(memoryUse).map(([part, bytes]): MetricSample => [{ part }, bytes])
   out.add('gauge', 'raftcached_resident_memory_bytes', 'Resident memory, by use.', parts)
 }
 

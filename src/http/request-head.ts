@@ -1,15 +1,15 @@
 /** The rules of RFC 9110 and RFC 9112 for a request's head that Node's parser does not apply. */
 import type { HttpRequest } from '../io/http.ts'
 import type { Headers } from './call.ts'
-import type { Failure } from './failures.ts'
+import type { HttpFailure } from './failures.ts'
 
 /** Node silently drops header fields beyond this count, and one of them may be a precondition. */
 const FIELDS_MAX = 1_000
 const HOST = /^(\[[\w.:%~-]+\]|[\w.~!$&'()*+,;=%-]*)(:\d*)?$/
 const ABSOLUTE_TARGET = /^https?:\/\/([^/?#]*)\/?(.*)$/is
 
-export interface Refusal {
-  readonly failure: Failure
+export interface HeadRefusal {
+  readonly failure: HttpFailure
   readonly why: string
   readonly headers?: Headers
   /** Whether the connection must be closed, because the next request may not be where it seems. */
@@ -21,7 +21,7 @@ export interface Refusal {
  * authority replaces `Host` (RFC 9112, 3.2.2).
  * @returns null if the request may be served.
  */
-export function checkHead(request: HttpRequest): Refusal | null {
+export function checkHead(request: HttpRequest): HeadRefusal | null {
   const { headers, rawHeaders, httpVersion, method, url = '/' } = request
   if (rawHeaders.length >= 2 * FIELDS_MAX) {
     const why = `the request has ${FIELDS_MAX} or more header fields: send fewer`

@@ -1,8 +1,8 @@
 /** Finds the route for a path. Pure. */
 import type { UserRole } from '../auth/permissions.ts'
-import type { Call } from './call.ts'
+import type { HttpCall } from './call.ts'
 
-export interface Route {
+export interface HttpRoute {
   /** A `GET` answers `HEAD` as well. */
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
   /** May end in a parameter, as in `/v1/keys/{key}`, which matches the rest of the path. */
@@ -15,17 +15,17 @@ export interface Route {
   readonly isStatic?: boolean
   /** The required role; by default `read` for `GET` and `write` for other methods. */
   readonly needs?: UserRole
-  readonly handle: (call: Call) => void
+  readonly handle: (call: HttpCall) => void
 }
 
 interface Found {
-  readonly route: Route
+  readonly route: HttpRoute
   /** Still percent-encoded. */
   readonly parameter: string
 }
 
 export function findRoute(
-  routes: readonly Route[],
+  routes: readonly HttpRoute[],
   method: string,
   path: string,
 ): Found | undefined {
@@ -39,13 +39,13 @@ export function findRoute(
 }
 
 /** The methods that a path supports; empty if no route matches. */
-export function methodsFor(routes: readonly Route[], path: string): string[] {
+export function methodsFor(routes: readonly HttpRoute[], path: string): string[] {
   return routes
     .filter((route) => parameterOf(route, path) !== null)
     .flatMap(({ method }) => (method === 'GET' ? ['GET', 'HEAD'] : [method]))
 }
 
-function parameterOf({ path: pattern }: Route, path: string): string | null {
+function parameterOf({ path: pattern }: HttpRoute, path: string): string | null {
   const start = pattern.indexOf('{')
   if (start === -1) return path === pattern ? '' : null
   return path.length > start && path.startsWith(pattern.slice(0, start)) ? path.slice(start) : null

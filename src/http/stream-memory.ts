@@ -7,7 +7,7 @@
 import type { Watch } from '../client/watch/watch.ts'
 import { WatchMemory } from '../client/watch/watcher.ts'
 import type { Clock } from '../io/io.ts'
-import type { Call } from './call.ts'
+import type { HttpCall } from './call.ts'
 
 /** An event is written in slices of this size, to tell a slow client from a stalled one. */
 const SLICE_BYTES = 64 * 1024
@@ -16,7 +16,7 @@ const STALLED_MS = 1_000
 
 /** An event that is being written. */
 interface Write {
-  readonly call: Call
+  readonly call: HttpCall
   readonly watch: Watch
   readonly bytes: number
 }
@@ -32,7 +32,7 @@ export class StreamMemory extends WatchMemory {
   }
 
   /** Writes an event of `watch`. Resolves when the client has accepted it or is disconnected. */
-  async write(call: Call, watch: Watch, event: Buffer): Promise<void> {
+  async write(call: HttpCall, watch: Watch, event: Buffer): Promise<void> {
     const write: Write = { call, watch, bytes: event.length }
     for (let at = 0; at < event.length && !call.isGone; at += SLICE_BYTES) {
       this.#hold(write)

@@ -3,19 +3,19 @@ import { whyNotOwn } from '../auth/permissions.ts'
 import type { WatchEvent } from '../client/api.ts'
 import type { Timer, Timers } from '../io/io.ts'
 import { KEY_BYTES_MAX } from '../protocol/bounds.ts'
-import type { Call } from './call.ts'
-import { queryBytes, textOf } from './key-list.ts'
+import type { HttpCall } from './call.ts'
+import { keyAsText, queryBytes } from './key-list.ts'
 import { KEYS_PATH, keyReference, WATCH_PATH } from './key-paths.ts'
-import type { Route } from './routes.ts'
-import { failureOf, type Watchers } from './watchers.ts'
+import type { HttpRoute } from './routes.ts'
+import { type Watchers, watchFailureOf } from './watchers.ts'
 
 /** The interval of comment lines, by which a client can tell an idle stream from a dead one. */
 const HEARTBEAT_MS = 2_000
 /** The second header keeps nginx from buffering the stream. */
 const HEADERS = ['Content-Type', 'text/event-stream', 'X-Accel-Buffering', 'no']
 
-export function watchRoute(watchers: Watchers, timers: Timers): Route {
-  const handle = (call: Call) => {
+export function watchRoute(watchers: Watchers, timers: Timers): HttpRoute {
+  const handle = (call: HttpCall) => {
     const key = queryBytes(call.request.url, 'prefix')
     if (key === null) return call.fail('invalid', 'a % needs two hexadecimal digits')
     if (key.length > KEY_BYTES_MAX) {
@@ -28,7 +28,12 @@ export function watchRoute(watchers: Watchers, timers: Timers): Route {
   return { method: 'GET', path: WATCH_PATH, query: ['prefix'], handle }
 }
 
-async function stream(call: Call, key: string, watchers: Watchers, timers: Timers): Promise<void> {
+async function stream(
+  call: HttpCall,
+  key: string,
+  watchers: Watchers,
+  timers: Timers,
+): Promise<void> {
   const { request, response } = call
   call.beginStream(HEADERS)
   if (request.method === 'HEAD') return void response.end()
@@ -53,11 +58,11 @@ function format(name: string, data: object): string {
 
 function dataOf(event: WatchEvent): object {
   if (event.type === 'synced') return {}
-  if (event.type === 'stale') return failureOf(event.error)
-  const named = { key: textOf(event.key), path: KEYS_PATH + keyReference(event.key) }
+  if (event.type === 'stale') return watchFailureOf(event.error)
+  const named = { key: keyAsText(event.key), path: KEYS_PATH + keyReference(event.key) }
   if (event.type === 'delete') return named
   const { value, flags, casUnique, expiresAtMs } = event.item
-  const text = textOf(value.toString('latin1'))
+  const text = keyAsText(value.toString('latin1'))
   return {
     ...named,
     ...(text === null ? { base64: value.toString('base64') } : { value: text }),

@@ -14,8 +14,8 @@ import { whenInputEnds } from '../io/http.ts'
 import type { Address, Io, Timer } from '../io/io.ts'
 import { bytesOf, textOf } from '../protocol/latin1.ts'
 import type { WatchTarget } from '../protocol/memcached/follow.ts'
-import type { Call } from './call.ts'
-import type { Failure } from './failures.ts'
+import type { HttpCall } from './call.ts'
+import type { HttpFailure } from './failures.ts'
 import { StreamMemory } from './stream-memory.ts'
 
 /** How often idle watches are checked for changed permissions, and for a shutdown. */
@@ -32,7 +32,7 @@ export interface WatchersOptions {
 }
 
 export interface WatchFailure {
-  readonly error: Failure
+  readonly error: HttpFailure
   readonly message: string
 }
 
@@ -55,7 +55,7 @@ export class Watchers {
    * may have left. @returns why the watch failed; null if it did not.
    */
   async poll(
-    call: Call,
+    call: HttpCall,
     target: WatchTarget,
     limitMs: number,
     isKnown: (event: WatchEvent) => boolean,
@@ -74,7 +74,7 @@ export class Watchers {
 
   /** Writes all events to the client. @returns why the watch failed; null if it did not. */
   async stream(
-    call: Call,
+    call: HttpCall,
     target: WatchTarget,
     encode: (event: WatchEvent) => Buffer,
   ): Promise<WatchFailure | null> {
@@ -91,7 +91,7 @@ export class Watchers {
    * the server stops. The keys of the events are latin1.
    */
   async #follow(
-    call: Call,
+    call: HttpCall,
     target: WatchTarget,
     watch: Watch,
     onEvent: (event: WatchEvent) => boolean | Promise<boolean>,
@@ -109,13 +109,13 @@ export class Watchers {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error
       if (error.code === 'denied' || error.code === 'login') call.onDenied?.(bytesOf(error.message))
-      return failureOf(error)
+      return watchFailureOf(error)
     } finally {
       this.#checks.delete(watch)
     }
   }
 
-  #watcherFor({ login }: Call): Watcher {
+  #watcherFor({ login }: HttpCall): Watcher {
     const { user = '', password = '' } = login ?? {}
     const known = this.#watchers.get(user)
     if (known?.password === password) return known.watcher
@@ -127,7 +127,11 @@ export class Watchers {
   }
 
   /** The other servers check the login too, but their users may differ from this server's. */
-  #permissionCheck({ credentials }: Call, { key }: WatchTarget, watch: Watch): () => Promise<void> {
+  #permissionCheck(
+    { credentials }: HttpCall,
+    { key }: WatchTarget,
+    watch: Watch,
+  ): () => Promise<void> {
     const { users } = this.#options
     let version: number | null = null
     let checked = Promise.resolve()
@@ -157,7 +161,7 @@ export class Watchers {
   }
 }
 
-export function failureOf({ code, message }: StoreError): WatchFailure {
+export function watchFailureOf({ code, message }: StoreError): WatchFailure {
   const isShared = code === 'login' || code === 'denied' || code === 'busy'
   return { error: isShared ? code : 'notRead', message }
 }

@@ -16,7 +16,7 @@ export type HttpSocket = Socket
 /** Longer than the idle timeouts of proxies and pools, so that they close the connection first. */
 const KEEP_ALIVE_MS = 75_000
 /** A client that transfers nothing for this long during a request is disconnected. */
-export const STALLED_MS = 60_000
+export const REQUEST_STALLED_MS = 60_000
 const HEADERS_MS = 20_000
 const SLICE_BYTES = 2 * 1024
 /** Bytes parsed per event loop turn, over all connections. Node may need 20 ms for this many. */
@@ -24,7 +24,10 @@ const TURN_BYTES = 64 * 1024
 /** How many paused connections resume per turn. */
 const RESUMED_MAX = 16
 const HTTPS_WANTED = [
-  ...['HTTP/1.1 400 Bad Request', 'Content-Type: application/json', 'Connection: close', ''],
+  'HTTP/1.1 400 Bad Request',
+  'Content-Type: application/json',
+  'Connection: close',
+  '',
   '{"error":"invalid","message":"this port speaks TLS: use https://"}\n',
 ].join('\r\n')
 const TOO_MANY_CONNECTIONS = [
@@ -82,7 +85,7 @@ export async function listenHttp(
     noDelay: true,
     requireHostHeader: false, // the handler checks it and explains the error
   })
-  server.timeout = STALLED_MS
+  server.timeout = REQUEST_STALLED_MS
   // An untyped Node option: a client that has half-closed still gets every response.
   Object.assign(server, { httpAllowHalfOpen: true })
   /** The number of unfinished requests on each open connection. */

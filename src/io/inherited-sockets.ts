@@ -47,22 +47,22 @@ export function inheritSockets(): InheritedSockets | null {
   return { addresses, path: paths[0] }
 }
 
-export function isInherited(place: Address | string): boolean {
-  return unused.has(keyOf(place))
+export function isInherited(address: Address | string): boolean {
+  return unused.has(keyOf(address))
 }
 
 /** Makes the server accept on an inherited socket. Closing it leaves a Unix socket's file alone. */
-export function listenOnInherited(server: net.Server, place: Address | string): Promise<void> {
-  const socket = unused.get(keyOf(place))
-  unused.delete(keyOf(place))
+export function listenOnInherited(server: net.Server, address: Address | string): Promise<void> {
+  const socket = unused.get(keyOf(address))
+  unused.delete(keyOf(address))
   return new Promise((resolve, reject) => {
     // Keep the handler: later errors come from clients that disconnected before being accepted.
     server.on('error', reject).listen(socket, BACKLOG, resolve)
   })
 }
 
-function keyOf(place: Address | string): string {
-  return typeof place === 'string' ? place : `${place.host} ${place.port}`
+function keyOf(address: Address | string): string {
+  return typeof address === 'string' ? address : `${address.host} ${address.port}`
 }
 
 function openSocket(fd: number): net.Socket {

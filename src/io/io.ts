@@ -73,6 +73,11 @@ export function asError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error))
 }
 
+/** The code of a system error, such as `ENOENT`. */
+export function codeOf(error: unknown): string | undefined {
+  return error instanceof Error && 'code' in error ? String(error.code) : undefined
+}
+
 export function sleep(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((resolve) => timers.after(delayMs, resolve))
 }
@@ -107,7 +112,7 @@ export interface Disk {
    * Takes the lock file at `path`, for as long as this process lives.
    * @returns null if another process holds it.
    */
-  lock(path: string): Promise<Lock | null>
+  lock(path: string): Promise<FileLock | null>
 }
 
 export interface FileId {
@@ -117,13 +122,13 @@ export interface FileId {
   readonly device: string
 }
 
-export interface Lock {
+export interface FileLock {
   release(): Promise<void>
 }
 
 /** Whether a read failed with a device I/O error. */
 export function isUnreadable(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'EIO'
+  return codeOf(error) === 'EIO'
 }
 
 /** Whether a write failed because there is no space left, on the disk or by a quota. */

@@ -14,7 +14,7 @@
 import { spawnSync } from 'node:child_process'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
-import type { Lock } from './io.ts'
+import type { FileLock } from './io.ts'
 
 /** `held` by this process, `taken` by another, or why this kind of lock is unavailable. */
 type Outcome = 'held' | 'taken' | Error
@@ -29,7 +29,7 @@ const PROGRAM_MS = 10_000
  * @returns null if another process holds the lock.
  * @throws Error if neither kind of lock is available.
  */
-export async function lockFile(path: string): Promise<Lock | null> {
+export async function lockFile(path: string): Promise<FileLock | null> {
   const file = await open(path, 'a+')
   const isOfDirectory = basename(path) === 'lock'
   const companion = await (isOfDirectory ? open(dirname(path), 'r') : open(`${path}.flock`, 'a+'))

@@ -30,7 +30,7 @@ import { NodeDatagramSocket } from './datagrams.ts'
 import { collectGarbage } from './heap.ts'
 import { isInherited, listenOnInherited } from './inherited-sockets.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
-import { TLS_WANTED } from './io.ts'
+import { codeOf, TLS_WANTED } from './io.ts'
 import { lockFile } from './lock.ts'
 import { createPassingTime } from './passing-time.ts'
 import { listenAtFile } from './socket-file.ts'
@@ -66,8 +66,8 @@ export function createNodeIo(): Io {
     network: nodeNetwork,
     process: {
       pid: process.pid,
-      boot: textOf('/proc/sys/kernel/random/boot_id'),
-      machine: textOf('/etc/machine-id'),
+      boot: systemFile('/proc/sys/kernel/random/boot_id'),
+      machine: systemFile('/etc/machine-id'),
       cpuMs() {
         const { user, system } = process.cpuUsage()
         return { user: user / 1000, system: system / 1000 }
@@ -172,7 +172,7 @@ function isStableDevice(device: bigint): boolean {
 }
 
 /** Reads a system information file; empty if it does not exist. */
-function textOf(file: string): string {
+function systemFile(file: string): string {
   try {
     return fs.readFileSync(file, 'latin1').trim()
   } catch {
@@ -320,7 +320,7 @@ function createListener(
 ): net.Server {
   // A client whose machine has vanished sends nothing, so use TCP keepalive with the system's idle
   // time, as memcached does.
-  const keepAliveS = Number(textOf('/proc/sys/net/ipv4/tcp_keepalive_time')) || KEEPALIVE_S
+  const keepAliveS = Number(systemFile('/proc/sys/net/ipv4/tcp_keepalive_time')) || KEEPALIVE_S
   const options = {
     allowHalfOpen: true,
     noDelay: true,
@@ -369,8 +369,4 @@ export async function openFilesMax(): Promise<number | null> {
   const limits = await readFile('/proc/self/limits', 'latin1').catch(() => '')
   const count = /^Max open files +(\d+) /m.exec(limits)?.[1]
   return count === undefined ? null : Number(count)
-}
-
-export function codeOf(error: unknown): string | undefined {
-  return error instanceof Error && 'code' in error ? String(error.code) : undefined
 }

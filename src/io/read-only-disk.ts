@@ -6,6 +6,7 @@
  * disk from a bad file.
  */
 import type { Disk, DiskFile } from './io.ts'
+import { codeOf } from './io.ts'
 
 export function readOnlyDisk(
   disk: Disk,
@@ -46,10 +47,6 @@ export function readOnlyDisk(
     syncDirectory: refuse,
     lock: refuse,
   }
-}
-
-function codeOf(error: Error): unknown {
-  return 'code' in error ? error.code : undefined
 }
 
 function nameIfForbidden(path: string): (error: Error & { code?: string }) => never {

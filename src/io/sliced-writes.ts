@@ -31,7 +31,7 @@ export function writeInSlices(socket: Socket): void {
     if (writes.reduce((sum, { chunk }) => sum + chunk.length, 0) <= SLICE_BYTES) {
       return writev(writes, done)
     }
-    const stack = writes.map(bytesOf).reverse()
+    const stack = writes.map(bufferOf).reverse()
     let leftBytes = stack.reduce((sum, { length }) => sum + length, 0)
     const next: Done = (error) => {
       if (error || leftBytes === 0 || socket.destroyed) return done(error)
@@ -60,7 +60,7 @@ export function firstSlice(chunks: readonly Uint8Array[]): Uint8Array[] {
   return slice
 }
 
-function bytesOf({ chunk, encoding }: PendingWrite): Buffer {
+function bufferOf({ chunk, encoding }: PendingWrite): Buffer {
   return typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk
 }
 

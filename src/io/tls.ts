@@ -195,7 +195,9 @@ export function startTls(
   const isKey = 'secret' in options
   const name = isKey ? host : (options.servername ?? host)
   const secure = tls.connect({
-    ...{ socket, host: name, secureContext: contextFor(isKey ? PSK_OPTIONS : options) },
+    socket,
+    host: name,
+    secureContext: contextFor(isKey ? PSK_OPTIONS : options),
     ...(isKey && { pskCallback: () => ({ psk: options.secret, identity: options.id }) }),
     ...(!isKey && net.isIP(name) === 0 && { servername: name }),
     rejectUnauthorized: false, // decided below, before anything is written

@@ -32,7 +32,7 @@ export function adviceOnData(facts: Facts, isSharded: boolean): string {
   if (former) return former.waits ?? `waiting for server ${formedBy} to form the cluster`
   const [other] = others
   if (other) {
-    const those = `${listed(others)} of cluster ${other.cluster}`
+    const those = `${serversText(others)} of cluster ${other.cluster}`
     return `this load balancer belongs to cluster ${cluster}, and only ${those} register: to serve that one, remove the load balancer's data directory, ${directory}, and start it again; first check which cluster has your data: ${COMPARE}`
   }
   const missing =
@@ -60,14 +60,14 @@ export function adviceOnLeader(facts: Facts): string {
 /** A message suffix that lists servers of other clusters; empty if there are none. */
 export function describeForeignServers({ cluster, reports }: Facts): string {
   const others = foreignServers(cluster, reports)
-  return others.length === 0 ? '' : `; ${listed(others)} of another cluster`
+  return others.length === 0 ? '' : `; ${serversText(others)} of another cluster`
 }
 
 function foreignServers(cluster: string, reports: readonly Report[]): Report[] {
   return reports.filter((report) => report.cluster !== null && report.cluster !== cluster)
 }
 
-function listed(reports: readonly Report[]): string {
+function serversText(reports: readonly Report[]): string {
   return `${reports.length === 1 ? 'server' : 'servers'} ${reports.map(({ id }) => id).join(', ')}`
 }
 

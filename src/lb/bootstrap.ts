@@ -13,7 +13,7 @@
  */
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor, originOf, recoveryOf } from '../protocol/cluster/cluster-id.ts'
-import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import { SINCE } from '../protocol/cluster/versions.ts'
 import type { Registry } from './registry.ts'
 

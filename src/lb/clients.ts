@@ -21,6 +21,7 @@ import type {
   Timer,
 } from '../io/io.ts'
 import { RefusedStreams } from '../io/refused-streams.ts'
+import { NO_BYTES } from '../protocol/bytes.ts'
 
 /** The limits on one client's replies in one slice. */
 const SLICE_LINES_MAX = 16
@@ -33,7 +34,6 @@ const LINE_BYTES_MAX = 1_024
 const LINE_TOO_LONG = `CLIENT_ERROR line too long: a request may have ${LINE_BYTES_MAX} bytes\r\nend\r\n`
 const TOO_MANY_CONNECTIONS = 'ERROR Too many open connections\r\nend\r\n'
 const NEWLINE = 10
-const NO_BYTES = Buffer.alloc(0)
 
 /** A client's requests wait while more than this is unsent. */
 const UNSENT_BYTES_MAX = 64 * 1024
@@ -48,7 +48,7 @@ const CHECK_MS = 1_000
 /** Answers one line, given without its line ending. */
 export type Answer = (line: string, end: LocalEnd) => string
 
-export interface ClientsOptions {
+export interface BalancerClientsOptions {
   readonly io: Io
   readonly address: Address
   readonly tls?: ServerTls | undefined
@@ -57,8 +57,8 @@ export interface ClientsOptions {
   readonly beginTurn: () => Answer
 }
 
-export class Clients {
-  readonly #options: ClientsOptions
+export class BalancerClients {
+  readonly #options: BalancerClientsOptions
   readonly #clients = new Set<Client>()
   /** Clients with unanswered lines, in serving order. */
   readonly #due = new Set<Client>()
@@ -69,7 +69,7 @@ export class Clients {
   #listener: Listener | null = null
   #checkTimer: Timer | null = null
 
-  constructor(options: ClientsOptions) {
+  constructor(options: BalancerClientsOptions) {
     this.#options = options
     this.#refused = new RefusedStreams(options.io.timers)
   }

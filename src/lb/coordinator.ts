@@ -16,7 +16,7 @@ import { refusalOfDuplicate, refusalOfForeign } from './advice.ts'
 import { Bootstrap, type BootstrapOptions, type ClusterRecord, type Save } from './bootstrap.ts'
 import type { Incarnation } from './duplicate-servers.ts'
 import { type DetectorTiming, FailureDetector } from './failure-detector.ts'
-import { Registry, type Send, type Server } from './registry.ts'
+import { type RegisteredServer, Registry, type Send } from './registry.ts'
 import { memberStatuses, type StatusOptions, whyNoLeader } from './status.ts'
 
 export interface CoordinatorTiming extends DetectorTiming {
@@ -112,11 +112,11 @@ export class Coordinator {
     }
     const actions: Action[] = this.bootstrap.receive(nowMs, report)
     if (message.type === 'register') {
-      const { place, isNext } = message
+      const { place: rank, isNext } = message
       this.#trackJoining(nowMs, sender)
-      sender.place = place
-      sender.mayForm = place === 0 || (isNext === true && this.#options.isLater?.() === true)
-      actions.push({ kind: 'send', to: from, message: this.#answer(nowMs, report, place) })
+      sender.rank = rank
+      sender.mayForm = rank === 0 || (isNext === true && this.#options.isLater?.() === true)
+      actions.push({ kind: 'send', to: from, message: this.#answer(nowMs, report, rank) })
     }
     if (!wasLed && this.registry.isLed(nowMs)) actions.push(...this.#inviteNew(nowMs, report.id))
     return actions
@@ -138,20 +138,27 @@ export class Coordinator {
     return able.map(({ report }) => report)
   }
 
-  #trackJoining(nowMs: number, server: Server): void {
+  #trackJoining(nowMs: number, server: RegisteredServer): void {
     const members = this.leader(nowMs)?.members
     const isUnjoined = members?.every(({ id }) => id !== server.report.id) === true
     server.unjoinedSinceMs = isUnjoined ? (server.unjoinedSinceMs ?? nowMs) : undefined
   }
 
-  #answer(nowMs: number, report: Report, place: number): ToServer {
+  #answer(nowMs: number, report: Report, rank: number): ToServer {
     const shard = this.#options.shard?.()
     const isForeign = this.#isForeign(report)
     const isClaim = isForeign && this.bootstrap.claimedCluster === report.cluster
     const record = isClaim ? null : this.bootstrap.savedRecord
     if (record?.formedBy === report.id && report.lastIndex === 0 && !isForeign) {
       const isSingle = this.#options.isSingle?.() || undefined
-      return { type: 'form', founder: report.id, cluster: record.cluster, place, shard, isSingle }
+      return {
+        type: 'form',
+        founder: report.id,
+        cluster: record.cluster,
+        place: rank,
+        shard,
+        isSingle,
+      }
     }
     // A new server joins only a cluster with a leader: one without may have lost its data.
     const isWaiting = record && report.cluster === null && !this.registry.isLed(nowMs)
@@ -160,7 +167,7 @@ export class Coordinator {
       id: report.id,
       cluster: record?.cluster ?? null,
       servers: this.#registrations(nowMs),
-      place,
+      place: rank,
       refused: record && isForeign ? refusalOfForeign(report, record.cluster) : undefined,
       others: this.registry.get(report.id)?.lives.othersOf(report.life),
       waits: isWaiting ? this.whyNoLeader(nowMs) : undefined,
@@ -169,18 +176,18 @@ export class Coordinator {
     }
   }
 
-  #refuseDuplicate(life: Incarnation, place: number): Send {
+  #refuseDuplicate(life: Incarnation, rank: number): Send {
     const { cluster } = this
     const refusal = { refused: refusalOfDuplicate(life), copy: life.name }
-    const message = { type: 'registered', cluster, servers: [], place, ...refusal } as const
+    const message = { type: 'registered', cluster, servers: [], place: rank, ...refusal } as const
     return { kind: 'send', to: life.from, message }
   }
 
   /** Notifies new servers that there is a leader, so that they join before they next register. */
   #inviteNew(nowMs: number, except: string): Send[] {
-    return this.registry.live(nowMs).flatMap(({ report, place, from }) => {
-      if (report.cluster !== null || place === null || report.id === except) return []
-      return { kind: 'send', to: from, message: this.#answer(nowMs, report, place) }
+    return this.registry.live(nowMs).flatMap(({ report, rank, from }) => {
+      if (report.cluster !== null || rank === null || report.id === except) return []
+      return { kind: 'send', to: from, message: this.#answer(nowMs, report, rank) }
     })
   }
 

@@ -6,7 +6,7 @@
  * suspicion, or two load balancers, cost time and never data.
  */
 import type { Report } from '../protocol/cluster/balancer.ts'
-import type { Registry, RegistryTiming, Send, Server } from './registry.ts'
+import type { RegisteredServer, Registry, RegistryTiming, Send } from './registry.ts'
 
 export interface DetectorTiming extends RegistryTiming {
   /** The interval between heartbeats to the leader. */
@@ -60,13 +60,13 @@ export class FailureDetector {
     return [...this.#heartbeat(nowMs, leader), ...this.#watch(nowMs, leader)]
   }
 
-  #heartbeat(nowMs: number, leader: Server | null): Send[] {
+  #heartbeat(nowMs: number, leader: RegisteredServer | null): Send[] {
     if (nowMs < this.#heartbeatDueMs) return []
     this.#heartbeatDueMs = nowMs + this.#timing.heartbeatMs - TIMERS_EARLY_MS
     return leader ? [{ kind: 'send', to: leader.from, message: { type: 'lbHeartbeat' } }] : []
   }
 
-  #watch(nowMs: number, leader: Server | null): Send[] {
+  #watch(nowMs: number, leader: RegisteredServer | null): Send[] {
     if (leader && nowMs - leader.lastHeardMs <= this.#timing.suspectMs) {
       this.leaderlessSinceMs = leader.lastHeardMs
       this.#hidden = null
@@ -117,9 +117,9 @@ export class FailureDetector {
   }
 
   /** Of the voters heard since `sinceMs`, the one with the newest log. Ties are broken at random. */
-  #bestVoter(sinceMs: number): Server | null {
+  #bestVoter(sinceMs: number): RegisteredServer | null {
     const voters = this.#registry.votersHeard(sinceMs)
-    const compare = ({ report: a }: Server, { report: b }: Server) =>
+    const compare = ({ report: a }: RegisteredServer, { report: b }: RegisteredServer) =>
       b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex
     const [first] = voters.sort(compare)
     if (!first) return null

@@ -20,10 +20,10 @@ import {
   addressText,
   asError,
   type DatagramSocket,
+  type FileLock,
   type Io,
   isLoopback,
   type LocalEnd,
-  type Lock,
   type ServerTls,
   type Timer,
 } from '../io/io.ts'
@@ -47,7 +47,7 @@ import { shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import type { ClusterRecord } from './bootstrap.ts'
-import { type Answer, Clients } from './clients.ts'
+import { type Answer, BalancerClients } from './clients.ts'
 import {
   type Action,
   type CoordinatorTiming,
@@ -92,10 +92,10 @@ export class Balancer {
   readonly transport: PeerTransport
   readonly #options: BalancerOptions
   readonly #shards: ShardCoordinators
-  readonly #lock: Lock
+  readonly #lock: FileLock
   #socket: DatagramSocket | null = null
   #timer: Timer | null = null
-  readonly #clients: Clients
+  readonly #clients: BalancerClients
   /** The ids of all leaders. */
   #lastLeaders = ''
   #leaderlessSinceMs: number
@@ -105,13 +105,13 @@ export class Balancer {
   #isCountLogged = false
   #saving: Promise<void> = Promise.resolve()
 
-  private constructor(options: BalancerOptions, shards: ShardCoordinators, lock: Lock) {
+  private constructor(options: BalancerOptions, shards: ShardCoordinators, lock: FileLock) {
     this.#options = options
     this.transport = new PeerTransport(options.io, options.logger, options.keys)
     this.#shards = shards
     this.#lock = lock
     this.#leaderlessSinceMs = this.#nowMs
-    this.#clients = new Clients({
+    this.#clients = new BalancerClients({
       io: options.io,
       address: options.client,
       tls: options.tls,
@@ -134,7 +134,8 @@ export class Balancer {
     })
     const shards = new ShardCoordinators({
       nowMs: io.clock.monotonicMs(),
-      ...{ records, placed },
+      records,
+      placed,
       count: count ?? options.shards ?? 1,
       isSingle: options.isSingle ?? false,
       random: () => io.random.float(),
@@ -249,8 +250,8 @@ export class Balancer {
       return checkedLine(`cluster ${cluster} ${formedBy ?? '-'}${shards}`)
     })
     try {
-      const places = [...placed].map(([id, shard]) => ` ${id} ${shard}`)
-      if (count > 1) lines.push(checkedLine(`placed${places.join('')}`))
+      const assignments = [...placed].map(([id, shard]) => ` ${id} ${shard}`)
+      if (count > 1) lines.push(checkedLine(`placed${assignments.join('')}`))
       await replaceFile(io.disk, directory, 'cluster', [Buffer.from(lines.join(''))])
     } catch (error) {
       return onFailure(asError(error))

@@ -19,11 +19,11 @@ export interface RegistryTiming {
   readonly forgetMs: number
 }
 
-export interface Server {
+export interface RegisteredServer {
   report: Report
   requests: RequestRate
   /** This balancer's position in the server's `--lb` list; null until the server registers. */
-  place: number | null
+  rank: number | null
   /** Whether this balancer may ask it to bootstrap a group. */
   mayForm: boolean
   from: Address
@@ -49,14 +49,14 @@ const RATE_MS = 1_000
 export class Registry {
   readonly #timing: RegistryTiming
   readonly #cluster: () => string | null
-  readonly #servers = new Map<string, Server>()
+  readonly #servers = new Map<string, RegisteredServer>()
 
   constructor(timing: RegistryTiming, cluster: () => string | null) {
     this.#timing = timing
     this.#cluster = cluster
   }
 
-  get all(): Server[] {
+  get all(): RegisteredServer[] {
     return [...this.#servers.values()]
   }
 
@@ -64,15 +64,15 @@ export class Registry {
     return this.all.map(({ report }) => report)
   }
 
-  get(id: string): Server | undefined {
+  get(id: string): RegisteredServer | undefined {
     return this.#servers.get(id)
   }
 
-  isLive(nowMs: number, { lastHeardMs }: Server): boolean {
+  isLive(nowMs: number, { lastHeardMs }: RegisteredServer): boolean {
     return nowMs - lastHeardMs <= this.#timing.deadMs
   }
 
-  live(nowMs: number): Server[] {
+  live(nowMs: number): RegisteredServer[] {
     return this.all.filter((server) => this.isLive(nowMs, server))
   }
 
@@ -80,7 +80,7 @@ export class Registry {
     return this.live(nowMs).map(({ report }) => report)
   }
 
-  votersHeard(sinceMs: number): Server[] {
+  votersHeard(sinceMs: number): RegisteredServer[] {
     return this.all.filter(
       ({ report, lastHeardMs }) =>
         report.voter && report.cluster === this.#cluster() && lastHeardMs >= sinceMs,
@@ -91,7 +91,7 @@ export class Registry {
    * Records a report, unless it comes from a duplicate of a running server.
    * @returns the server or the duplicate; null if the registry is full.
    */
-  record(nowMs: number, report: Report, from: Address): Server | Incarnation | null {
+  record(nowMs: number, report: Report, from: Address): RegisteredServer | Incarnation | null {
     const known = this.#servers.get(report.id)
     if (!known && this.#servers.size >= SERVERS_MAX && !this.#evictDead(nowMs)) return null
     const lives = known?.lives ?? new DuplicateServers(this.#timing.deadMs)
@@ -100,7 +100,7 @@ export class Registry {
     if (!known) {
       const requests = { perSecond: 0, count: report.requestCount, sinceMs: nowMs }
       const heard = { firstHeardMs: nowMs, lastHeardMs: nowMs, requests, lives }
-      const server = { report, place: null, mayForm: false, from, ...heard }
+      const server = { report, rank: null, mayForm: false, from, ...heard }
       this.#servers.set(report.id, server)
       return server
     }
@@ -157,7 +157,7 @@ export class Registry {
   }
 
   /** The leader of the newest term, by its own report or else by those of its followers. */
-  leaderServer(nowMs: number): Server | null {
+  leaderServer(nowMs: number): RegisteredServer | null {
     const members = this.live(nowMs).filter(({ report }) => report.cluster === this.#cluster())
     const newestTerm = Math.max(0, ...members.map(({ report }) => report.term))
     const current = members.filter(({ report }) => report.term === newestTerm)

@@ -14,13 +14,9 @@ import {
   type ToBalancer,
 } from '../protocol/cluster/balancer.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
-import { hasRoom, placementOf, type ShardServers } from '../protocol/cluster/placement.ts'
-import {
-  clusterOfGroup,
-  groupIdOf,
-  SHARDS_MAX,
-  shardOfGroup,
-} from '../protocol/cluster/shard-map.ts'
+import { hasRoom, placementOf, type ShardSize } from '../protocol/cluster/placement.ts'
+import { clusterOfGroup, groupIdOf, shardOfGroup } from '../protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../protocol/cluster/shard-state.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { type ClusterRecord, knowsShards } from './bootstrap.ts'
 import {
@@ -90,7 +86,11 @@ export class ShardCoordinators {
   #createCoordinator(nowMs: number, index: number, record: ClusterRecord | null): Coordinator {
     const { random, timing, directory, isSingle } = this.#options
     return new Coordinator({
-      ...{ nowMs, random, timing, directory, record },
+      nowMs,
+      random,
+      timing,
+      directory,
+      record,
       // The flag applies only to a new cluster.
       isSingle: () =>
         this.#plan ? this.first.registry.reports.some((each) => each.isSingle) : isSingle,
@@ -242,14 +242,14 @@ export class ShardCoordinators {
     }
     const formed = this.#coordinators.findIndex(({ record }) => record?.formedBy === id)
     if (formed !== -1) return formed
-    return this.#place(nowMs, report)
+    return this.#assignShard(nowMs, report)
   }
 
   /**
    * The shard that a new server should join. Until the cluster exists, all wait in shard 0. After
    * that the assignment stays while it is possible: a server offered several might join the wrong one.
    */
-  #place(nowMs: number, report: Report): number {
+  #assignShard(nowMs: number, report: Report): number {
     if (this.records.length === 0) return 0
     const { id, joins, zone, sip } = report
     const shards = this.#coordinators.map((each, shard) =>
@@ -263,7 +263,7 @@ export class ShardCoordinators {
   }
 
   /** A shard's live servers other than `joiner`, and whether it can add that one. */
-  #serversOf(nowMs: number, coordinator: Coordinator, shard: number, joiner: Report): ShardServers {
+  #serversOf(nowMs: number, coordinator: Coordinator, shard: number, joiner: Report): ShardSize {
     const { registry, record, detector, bootstrap } = coordinator
     const others = registry.liveReports(nowMs).filter(({ id }) => id !== joiner.id)
     const servers = others.map(({ id, zone, sip }) => ({ id, zone: zone ?? sip }))

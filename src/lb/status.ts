@@ -3,7 +3,7 @@
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import { NOT_MEMBER, noted } from '../protocol/cluster/conditions.ts'
-import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import { lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
 import {
   adviceOnData,
@@ -15,9 +15,9 @@ import {
 import type { Bootstrap } from './bootstrap.ts'
 import type { Incarnation } from './duplicate-servers.ts'
 import type { FailureDetector } from './failure-detector.ts'
-import type { Registry, Server } from './registry.ts'
+import type { RegisteredServer, Registry } from './registry.ts'
 
-export interface ShardState {
+export interface TrackedShard {
   readonly registry: Registry
   readonly bootstrap: Bootstrap
   readonly detector: FailureDetector
@@ -45,7 +45,10 @@ const UNKNOWN_POSITION = {
 /** A member that has not registered, because it is dead or this balancer is new. */
 const UNREGISTERED = { role: null, ...UNKNOWN_POSITION, lastHeardMsAgo: null, alive: false }
 
-export function memberStatuses({ registry, bootstrap }: ShardState, nowMs: number): MemberStatus[] {
+export function memberStatuses(
+  { registry, bootstrap }: TrackedShard,
+  nowMs: number,
+): MemberStatus[] {
   // The notes of a former leader may be out of date.
   const members =
     registry.leader(nowMs)?.members ??
@@ -64,7 +67,7 @@ export function memberStatuses({ registry, bootstrap }: ShardState, nowMs: numbe
 
 /** Counts only until the last report, so that a removed server that has exited is not waiting. */
 function unjoinedOf(
-  { report, unjoinedSinceMs, lastHeardMs }: Server,
+  { report, unjoinedSinceMs, lastHeardMs }: RegisteredServer,
   members: Report['members'],
 ): Pick<MemberStatus, 'unjoinedMs'> {
   if (unjoinedSinceMs === undefined || members?.some(({ id }) => id === report.id)) return {}
@@ -81,9 +84,24 @@ function statusOf(
   const { term, lastTerm, lastIndex, commitIndex, appliedIndex } = report
   const { hport, access, ranges, division, protocol } = report
   const own = {
-    ...{ id, cip, cport, sip, sport, cluster, role, voter },
-    ...{ term, lastTerm, lastIndex, commitIndex, appliedIndex },
-    ...{ hport, access, ranges, division, protocol },
+    id,
+    cip,
+    cport,
+    sip,
+    sport,
+    cluster,
+    role,
+    voter,
+    term,
+    lastTerm,
+    lastIndex,
+    commitIndex,
+    appliedIndex,
+    hport,
+    access,
+    ranges,
+    division,
+    protocol,
   }
   if (copy) {
     const text = `runs twice: also at ${locationOf(copy)}, on a copy of its data`
@@ -99,7 +117,7 @@ function statusOf(
   return { ...own, voter: member.voter, note: member.note, conditions: member.conditions }
 }
 
-export function whyNoLeader(state: ShardState, options: StatusOptions, nowMs: number): string {
+export function whyNoLeader(state: TrackedShard, options: StatusOptions, nowMs: number): string {
   const { registry, bootstrap, detector } = state
   const { record, claimedCluster } = bootstrap
   const shard = options.shard?.()
@@ -134,7 +152,7 @@ export function whyNoLeader(state: ShardState, options: StatusOptions, nowMs: nu
   return `none for ${goneMs} ms, ${voters.length} voters answer, ${search}${advice}`
 }
 
-function whyNoCluster({ registry, bootstrap }: ShardState, nowMs: number): string {
+function whyNoCluster({ registry, bootstrap }: TrackedShard, nowMs: number): string {
   const live = registry.live(nowMs)
   const waits = live.find(({ report }) => report.waits !== undefined)?.report.waits
   if (waits) return waits

@@ -1,10 +1,10 @@
 /** The dialog that previews a cluster change and applies it on confirmation. */
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
-import { jsonOf, messageOf, outcomeOf } from './replies.ts'
+import { effectOf, jsonOf, messageOf } from './replies.ts'
 import type { Preview } from './snapshot.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
-import type { Watch } from './watch.ts'
+import type { ClusterPoller } from './watch.ts'
 import { sentence } from './words.ts'
 
 const TITLES: Readonly<Record<string, string>> = {
@@ -17,7 +17,7 @@ const TITLES: Readonly<Record<string, string>> = {
 const AGAIN_MS = 2_000
 const OUTCOMES = { done: 'Done.', never: 'Not done.', unknown: 'Outcome unknown.' }
 
-export function setUpChanges(sources: Sources, watch: Watch): void {
+export function setUpChanges(sources: Sources, watch: ClusterPoller): void {
   const dialog = byId<HTMLDialogElement>('change')
   const count = byId<HTMLInputElement>('count')
   const confirm = byId<HTMLButtonElement>('confirm')
@@ -89,7 +89,7 @@ export function setUpChanges(sources: Sources, watch: Watch): void {
     )
     watch.wake()
     if (shown !== own) return
-    const outcome = outcomeOf(reply)
+    const outcome = effectOf(reply)
     draw(
       'effects',
       tag(

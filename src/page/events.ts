@@ -1,13 +1,13 @@
 /** Renders the servers' log events, newest first. Pure. */
-import { nameOf } from './history.ts'
-import type { Snapshot } from './snapshot.ts'
+import { eventId } from './history.ts'
+import type { PageSnapshot } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { timeText } from './words.ts'
 
 const SHOWN_MAX = 200
 
 /** @param search Words that an event must all contain. */
-export function eventList({ events, atMs: nowMs }: Snapshot, search: string): Tree {
+export function eventList({ events, atMs: nowMs }: PageSnapshot, search: string): Tree {
   const words = search.toLowerCase().split(/\s+/)
   const found = events.filter(({ atMs, server, address, level, text }) => {
     const line = `${timeText(atMs, nowMs)} ${server} ${address} ${level} ${text}`.toLowerCase()
@@ -23,7 +23,7 @@ export function eventList({ events, atMs: nowMs }: Snapshot, search: string): Tr
       level !== 'info' && tag('b', { class: level === 'warn' ? 'near' : 'bad' }, `${level} `)
     return tag(
       'li',
-      { 'data-key': nameOf(event) },
+      { 'data-key': eventId(event) },
       tag('time', {}, time),
       ' ',
       tag('code', { title: address }, server),

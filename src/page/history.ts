@@ -1,5 +1,5 @@
 /** Merges snapshots into a bounded history, so that a dead server's data stays visible. Pure. */
-import type { ClusterEvent, Second, Shard, Snapshot } from './snapshot.ts'
+import type { ClusterEvent, PageSnapshot, Second, Shard } from './snapshot.ts'
 
 const SECONDS_MAX = 15 * 60
 const EVENTS_MAX = 1_000
@@ -9,7 +9,11 @@ const SPANS_S = [30, 60, 120, 300, SECONDS_MAX]
 const SKEW_MS = 3_000
 
 /** @param passedMs The time between the two snapshots, by the browser's clock. */
-export function merged(before: Snapshot | null, next: Snapshot, passedMs: number): Snapshot {
+export function merged(
+  before: PageSnapshot | null,
+  next: PageSnapshot,
+  passedMs: number,
+): PageSnapshot {
   // A load balancer that has just started knows no cluster.
   const cluster = next.cluster ?? before?.cluster ?? null
   if (before?.cluster !== cluster) return next
@@ -23,7 +27,7 @@ export function merged(before: Snapshot | null, next: Snapshot, passedMs: number
   // The previous login may have seen more.
   const isLimited = next.access.right === 'read' || next.access.right === 'write'
   const earlier = before.events.filter(({ isAudit }) => !(isAudit && isLimited))
-  const events = new Map([...next.events, ...earlier].map((event) => [nameOf(event), event]))
+  const events = new Map([...next.events, ...earlier].map((event) => [eventId(event), event]))
   return {
     ...next,
     cluster,
@@ -59,13 +63,13 @@ function sumOf([, reads, writes, errors]: Second): number {
   return reads + writes + errors
 }
 
-export function nameOf({ address, atMs, number }: ClusterEvent): string {
+export function eventId({ address, atMs, number }: ClusterEvent): string {
   return `${address} ${atMs} ${number}`
 }
 
 /** Whether a server has started reporting statistics, so that its history must be fetched. */
-export function hasNewcomer(before: Snapshot, next: Snapshot): boolean {
-  const reporting = ({ shards }: Snapshot) =>
+export function hasNewcomer(before: PageSnapshot, next: PageSnapshot): boolean {
+  const reporting = ({ shards }: PageSnapshot) =>
     shards.flatMap(({ servers }) => servers.flatMap(({ id, memory }) => (memory ? [id] : [])))
   const known = reporting(before)
   return reporting(next).some((id) => !known.includes(id))
@@ -76,11 +80,15 @@ export interface Period {
   readonly nowMs: number
   readonly spanMs: number
   /** Maps a time to a position, from 0 (start) to 1 (now). */
-  readonly placeOf: (atMs: number) => number
+  readonly fractionOf: (atMs: number) => number
 }
 
-export function periodOf({ atMs: nowMs, requests }: Snapshot): Period {
+export function periodOf({ atMs: nowMs, requests }: PageSnapshot): Period {
   const knownS = nowMs / 1_000 - (requests[0]?.[0] ?? 0)
   const spanMs = 1_000 * (SPANS_S.find((spanS) => spanS >= knownS) ?? SECONDS_MAX)
-  return { nowMs, spanMs, placeOf: (atMs) => Math.min(1, Math.max(0, 1 - (nowMs - atMs) / spanMs)) }
+  return {
+    nowMs,
+    spanMs,
+    fractionOf: (atMs) => Math.min(1, Math.max(0, 1 - (nowMs - atMs) / spanMs)),
+  }
 }

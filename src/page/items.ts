@@ -1,5 +1,5 @@
 /** Reads and changes one key through the public HTTP API. Does not touch the DOM. */
-import { messageOf, outcomeOf, type Reply } from './replies.ts'
+import { effectOf, type HttpReply, messageOf } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { areSame, type Bytes } from './values.ts'
 import { sentence } from './words.ts'
@@ -14,7 +14,7 @@ interface Clock {
   readonly nowMs: number
 }
 
-export interface Item {
+export interface PageItem {
   readonly path: string
   readonly value: Bytes
   readonly etag: string
@@ -26,10 +26,10 @@ export interface Item {
 }
 
 export interface Saved {
-  readonly outcome: ReturnType<typeof outcomeOf>
+  readonly outcome: ReturnType<typeof effectOf>
   readonly text: string
   /** The key's current item, if known. */
-  readonly now?: Item
+  readonly now?: PageItem
 }
 
 /** Browsers and proxies resolve `.`, `..` and `//` in a path, so such keys go in the query. */
@@ -44,7 +44,7 @@ function withParameter(path: string, parameter: string): string {
 }
 
 /** Falls back to a local, possibly stale read if there is no leader. */
-export async function read(asker: Asker, path: string): Promise<Reply & { isLocal: boolean }> {
+export async function read(asker: Asker, path: string): Promise<HttpReply & { isLocal: boolean }> {
   const reply = await asker.request(path)
   if (reply.status === 503) {
     const local = await asker.request(withParameter(path, 'read=local'))
@@ -54,18 +54,20 @@ export async function read(asker: Asker, path: string): Promise<Reply & { isLoca
 }
 
 /** @param listed The key's path from a listing. @returns an error message if the read fails. */
-export async function readItem(asker: Asker, listed: string): Promise<Item | string> {
+export async function readItem(asker: Asker, listed: string): Promise<PageItem | string> {
   // Servers of earlier versions list paths with dot segments.
   const path = keyPath(listed.slice(KEYS_PATH.length).replace(/^\?key=/, ''))
   return itemOf(path, await read(asker, path))
 }
 
-function itemOf(path: string, reply: Reply & { isLocal: boolean }): Item | string {
+function itemOf(path: string, reply: HttpReply & { isLocal: boolean }): PageItem | string {
   if (reply.status !== 200) return sentence(messageOf(reply))
   const { headers, body: value, isLocal } = reply
   const left = headers.get('raftcached-ttl')
   return {
-    ...{ path, value, isLocal },
+    path,
+    value,
+    isLocal,
     etag: headers.get('etag') ?? '',
     flags: headers.get('raftcached-flags') ?? '0',
     expiresAtMs: expiryIn(headers),
@@ -79,7 +81,7 @@ export function expiryIn(headers: Headers): number | null {
 }
 
 /** The item's TTL in seconds; 0 for no expiry. Only earlier versions need the clock for it. */
-export function ttlOf({ expiresAtMs, leftS }: Item, { nowMs }: Clock): number {
+export function ttlOf({ expiresAtMs, leftS }: PageItem, { nowMs }: Clock): number {
   if (expiresAtMs === null) return 0
   return Math.max(1, leftS ?? Math.ceil((expiresAtMs - nowMs) / 1_000))
 }
@@ -90,7 +92,7 @@ export function ttlOf({ expiresAtMs, leftS }: Item, { nowMs }: Clock): number {
  */
 export async function saveItem(
   asker: Asker,
-  item: Item,
+  item: PageItem,
   value: Bytes,
   ttlS: number | null,
   clock: Clock,
@@ -105,7 +107,7 @@ export async function saveItem(
   const target = ttl === 0 ? path : withParameter(path, `ttl=${ttl}`)
   const headers = { 'if-match': before.etag, 'raftcached-flags': before.flags }
   const reply = await asker.request(target, { method: 'PUT', headers, body: value })
-  const outcome = outcomeOf(reply)
+  const outcome = effectOf(reply)
   if (outcome === 'done') {
     const stored = { ...before, value, etag: reply.headers.get('etag') ?? '' }
     const now = ttlS === null ? stored : await withNewTtl(asker, stored, ttlS, clock)
@@ -141,7 +143,7 @@ export async function createItem(
 }
 
 /** Deletes the key only if it still has the item's version. */
-export async function deleteItem(asker: Asker, { path, etag }: Item): Promise<Saved> {
+export async function deleteItem(asker: Asker, { path, etag }: PageItem): Promise<Saved> {
   const reply = await asker.request(path, { method: 'DELETE', headers: { 'if-match': etag } })
   if (reply.status !== 412) return resultOf(reply)
   const { status } = await asker.request(path, { method: 'HEAD' })
@@ -154,7 +156,7 @@ export async function deleteItem(asker: Asker, { path, etag }: Item): Promise<Sa
 /** Changes only the expiry. @param ttlS 0 for no expiry. */
 export async function touchItem(
   asker: Asker,
-  item: Item,
+  item: PageItem,
   ttlS: number,
   clock: Clock,
 ): Promise<Saved> {
@@ -165,7 +167,12 @@ export async function touchItem(
 }
 
 /** The item after its TTL was set. The expiry is estimated only if no server reports it. */
-async function withNewTtl(asker: Asker, item: Item, ttlS: number, clock: Clock): Promise<Item> {
+async function withNewTtl(
+  asker: Asker,
+  item: PageItem,
+  ttlS: number,
+  clock: Clock,
+): Promise<PageItem> {
   if (ttlS === 0) return { ...item, expiresAtMs: null, leftS: -1 }
   const now = await readConfirmed(asker, item.path)
   // Keeping the old version makes a later save conflict with a value that the user has not seen.
@@ -174,16 +181,16 @@ async function withNewTtl(asker: Asker, item: Item, ttlS: number, clock: Clock):
     : { ...item, expiresAtMs: now.expiresAtMs, leftS: now.leftS }
 }
 
-function resultOf(reply: Reply): Saved {
-  const outcome = outcomeOf(reply)
+function resultOf(reply: HttpReply): Saved {
+  const outcome = effectOf(reply)
   return { outcome, text: outcome === 'done' ? '' : reasonIn(reply) }
 }
 
-function reasonIn(reply: Reply): string {
+function reasonIn(reply: HttpReply): string {
   return sentence(messageOf(reply).replace(/^(not stored|outcome unknown): /, ''))
 }
 
-async function readConfirmed(asker: Asker, path: string): Promise<Item | string> {
+async function readConfirmed(asker: Asker, path: string): Promise<PageItem | string> {
   return itemOf(path, { ...(await asker.request(path)), isLocal: false })
 }
 
@@ -195,7 +202,7 @@ function notKnown(why: string): Saved {
 }
 
 /** The outcome for a key whose version changed after it was read. */
-function compared(now: Item, value: Bytes): Saved {
+function compared(now: PageItem, value: Bytes): Saved {
   if (areSame(now.value, value))
     return { outcome: 'done', text: 'The key has this value already.', now }
   return {

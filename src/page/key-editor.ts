@@ -2,8 +2,8 @@
 import { byId, draw, onSubmit, show } from './dom.ts'
 import {
   deleteItem,
-  type Item,
   LOCAL_NOTE,
+  type PageItem,
   readItem,
   type Saved,
   saveItem,
@@ -13,12 +13,12 @@ import {
 import { whyOnlyReading } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
-import { areSame, type Bytes, bytesOf, type Form, isText, shownAs } from './values.ts'
-import type { Watch } from './watch.ts'
+import { areSame, type Bytes, type Form, isEditableText, parseValue, shownAs } from './values.ts'
+import type { ClusterPoller } from './watch.ts'
 import { counted, spanText, timeText } from './words.ts'
 
 const OUTCOMES = { done: 'Stored.', never: 'Never stored.', unknown: 'Outcome unknown.' }
-const NO_BYTES = 'Write each byte as two hexadecimal digits, such as 0a.'
+const NOT_HEXADECIMAL = 'Write each byte as two hexadecimal digits, such as 0a.'
 /** The controls that need the write role. */
 const CHANGING = ['save', 'delete', 'ttl-field']
 
@@ -26,19 +26,19 @@ interface Key {
   readonly name: string
   readonly path: string
   /** Called whenever the item is read or saved. */
-  readonly onItem: (item: Item) => void
+  readonly onItem: (item: PageItem) => void
   readonly onDeleted: () => void
 }
 
 export class KeyEditor {
   readonly #sources: Sources
-  readonly #watch: Watch
+  readonly #watch: ClusterPoller
   readonly #dialog = byId<HTMLDialogElement>('item')
   readonly #field = byId<HTMLTextAreaElement>('value')
   readonly #ttlField = byId<HTMLInputElement>('ttl')
   /** The open key. Replies about any other key are ignored. */
   #key: Key | null = null
-  #item: Item | null = null
+  #item: PageItem | null = null
   /** null while the field's content is invalid. */
   #typed: Bytes | null = null
   /** Whether the TTL field holds the user's unsaved input rather than the item's TTL. */
@@ -48,11 +48,11 @@ export class KeyEditor {
   /** Whether the outcome of a save since the last read is unknown. */
   #isInDoubt = false
 
-  constructor(sources: Sources, watch: Watch) {
+  constructor(sources: Sources, watch: ClusterPoller) {
     this.#sources = sources
     this.#watch = watch
     this.#field.addEventListener('input', () => {
-      this.#typed = bytesOf(this.#form, this.#field.value)
+      this.#typed = parseValue(this.#form, this.#field.value)
       draw('outcome')
     })
     this.#ttlField.addEventListener('input', () => {
@@ -98,7 +98,7 @@ export class KeyEditor {
     if (!this.#isChanged) this.#dialog.close()
   }
 
-  #take(item: Item): void {
+  #take(item: PageItem): void {
     const { value, etag, flags, expiresAtMs } = item
     const ttlS = ttlOf(item, this.#watch)
     this.#item = item
@@ -131,11 +131,11 @@ export class KeyEditor {
       this.#field.readOnly = (whyNot ?? whyFixed) !== null
       draw('value-note', [whyFixed, whyNot].join(' '))
       for (const id of CHANGING) show(id, whyNot === null)
-    } else draw('outcome', NO_BYTES)
+    } else draw('outcome', NOT_HEXADECIMAL)
     byId<HTMLInputElement>(`as-${this.#form}`).checked = true
   }
 
-  #showTheirs(item: Item | null): void {
+  #showTheirs(item: PageItem | null): void {
     byId<HTMLTextAreaElement>('theirs').value = item ? shownAs(formFor(item), item.value).text : ''
     show('theirs-field', item !== null)
     draw('save', item ? 'Save over theirs' : 'Save')
@@ -145,7 +145,7 @@ export class KeyEditor {
     const key = this.#key
     if (!this.#item) return
     if (this.#isSaving) return draw('outcome', 'The previous save is still in progress.')
-    if (!this.#typed) return draw('outcome', NO_BYTES)
+    if (!this.#typed) return draw('outcome', NOT_HEXADECIMAL)
     if (this.#isTtlTyped && !this.#ttlField.reportValidity()) return
     const sent = this.#typed
     const ttl = this.#ttlField.value
@@ -201,7 +201,7 @@ export class KeyEditor {
   async #change(
     done: string,
     never: string,
-    request: (item: Item) => Promise<Saved>,
+    request: (item: PageItem) => Promise<Saved>,
   ): Promise<Saved | null> {
     const key = this.#key
     if (!this.#item) return null
@@ -229,6 +229,6 @@ export class KeyEditor {
   }
 }
 
-function formFor({ value }: Item): Form {
-  return isText(value) ? 'text' : 'bytes'
+function formFor({ value }: PageItem): Form {
+  return isEditableText(value) ? 'text' : 'bytes'
 }

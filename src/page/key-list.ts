@@ -1,12 +1,12 @@
 /** Finds keys by prefix, a page at a time. */
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
-import { expiryIn, type Item, KEYS_PATH, keyPath, LOCAL_NOTE, read } from './items.ts'
+import { expiryIn, KEYS_PATH, keyPath, LOCAL_NOTE, type PageItem, read } from './items.ts'
 import { KeyEditor } from './key-editor.ts'
 import { setUpNewKey } from './new-key.ts'
 import { jsonOf, messageOf } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
-import type { Watch } from './watch.ts'
+import type { ClusterPoller } from './watch.ts'
 import { counted, countText, sentence, timeText } from './words.ts'
 
 const PAGE_KEYS = 50
@@ -49,7 +49,7 @@ function idOf({ key, path }: Listed): string {
 }
 
 /** @returns a function that clears the results. */
-export function setUpKeys(sources: Sources, watch: Watch): () => void {
+export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
   const editor = new KeyEditor(sources, watch)
   let page = { prefix: '', keys: [] as Listed[], next: null as string | null }
   /** The last completed search. The next page may start only after keys that were shown. */
@@ -117,7 +117,7 @@ export function setUpKeys(sources: Sources, watch: Watch): () => void {
   byId('more').addEventListener('click', () => page === drawn && find(page.prefix, page.next))
   onButton('data-path', (path) => {
     const listed = page.keys.find((key) => key.path === path)
-    const onItem = ({ value, etag, expiresAtMs }: Item) => {
+    const onItem = ({ value, etag, expiresAtMs }: PageItem) => {
       page.keys = page.keys.map((key) =>
         key.path === path ? { ...key, size: value.length, etag, expiresAtMs } : key,
       )

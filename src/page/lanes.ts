@@ -14,22 +14,22 @@ export function lane(
   leaders: readonly LeadershipPeriod[],
   period: Period,
 ): Tree {
-  const { nowMs, placeOf } = period
+  const { nowMs, fractionOf } = period
   const bar = (kind: string, height: number, fromMs: number, untilMs = nowMs) => {
-    const end = placeOf(untilMs)
-    const width = Math.max(SHARE_MIN, end - placeOf(fromMs))
-    const place = { x: percent(end - width), width: percent(width), y: (24 - height) / 2, height }
-    return end > 0 && tag('rect', { class: kind, ...place })
+    const end = fractionOf(untilMs)
+    const width = Math.max(SHARE_MIN, end - fractionOf(fromMs))
+    const box = { x: percent(end - width), width: percent(width), y: (24 - height) / 2, height }
+    return end > 0 && tag('rect', { class: kind, ...box })
   }
   const own = leaders.filter(({ leader }) => leader === server.id)
   const silentMs = Math.max(server.heardMs ?? 0, own.at(-1)?.untilMs ?? 0) || nowMs
   const labels = own.map(({ fromMs, gapMs }, at) => {
-    const place = placeOf(fromMs)
-    const hasRoom = place - placeOf(own[at - 1]?.untilMs ?? 0) > LABEL_SHARE
+    const start = fractionOf(fromMs)
+    const hasRoom = start - fractionOf(own[at - 1]?.untilMs ?? 0) > LABEL_SHARE
     return (
       gapMs !== null &&
       hasRoom &&
-      tag('text', { x: percent(place), dx: -5, y: 16 }, `${countText(gapMs)} ms`)
+      tag('text', { x: percent(start), dx: -5, y: 16 }, `${countText(gapMs)} ms`)
     )
   })
   const words = [

@@ -3,7 +3,7 @@ import { byId, draw, onSubmit, show } from './dom.ts'
 import { whyOnlyReading } from './replies.ts'
 import { basePathAt } from './send.ts'
 import type { Sources } from './sources.ts'
-import type { Watch } from './watch.ts'
+import type { ClusterPoller } from './watch.ts'
 
 const MAY = { read: 'may read', write: 'may change keys, not the cluster', admin: 'admin' }
 const NO_SERVER_NOTE =
@@ -11,7 +11,7 @@ const NO_SERVER_NOTE =
   'Behind a reverse proxy, point the proxy at a server, or list it with its port in --http-host.'
 
 /** @returns a function to call after each poll. */
-export function setUpLogin(sources: Sources, watch: Watch): () => void {
+export function setUpLogin(sources: Sources, watch: ClusterPoller): () => void {
   const user = byId<HTMLInputElement>('user')
   const password = byId<HTMLInputElement>('password')
   onSubmit('login', () => {

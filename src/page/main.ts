@@ -11,11 +11,11 @@ import { requestsChart } from './requests.ts'
 import { basePathAt, send } from './send.ts'
 import { serversTable } from './servers.ts'
 import { shardsMap } from './shards.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { PageSnapshot } from './snapshot.ts'
 import { Sources } from './sources.ts'
 import { type Tree, tag } from './tree.ts'
 import { setUpUsage } from './usage.ts'
-import { Watch } from './watch.ts'
+import { ClusterPoller } from './watch.ts'
 import { timeText } from './words.ts'
 
 const MARKS = { well: '✓', warn: '!', down: '✕', unknown: '?' }
@@ -23,7 +23,7 @@ const MARKS = { well: '✓', warn: '!', down: '✕', unknown: '?' }
 /** The servers that the content security policy allows this page to query. */
 const others = document.body.dataset.addresses?.split(' ').filter(Boolean) ?? []
 const sources = new Sources(location.host, others, send)
-const watch = new Watch(sources, drawAll)
+const watch = new ClusterPoller(sources, drawAll)
 const drawLogin = setUpLogin(sources, watch)
 const forgetKeys = setUpKeys(sources, watch)
 const forgetUsage = setUpUsage(sources)
@@ -94,7 +94,7 @@ function link(address: string, text: string): Tree {
   return tag('a', { href: `${location.protocol}//${address}${basePathAt(address)}/` }, text)
 }
 
-function drawCluster(snapshot: Snapshot): void {
+function drawCluster(snapshot: PageSnapshot): void {
   const { cluster, from, atMs, access, addresses, move } = snapshot
   const period = periodOf(snapshot)
   const sourceName = from === null ? 'the load balancer' : `server ${from}`

@@ -3,13 +3,13 @@ import { byId, draw, onSubmit } from './dom.ts'
 import { createItem, keyPath } from './items.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
-import type { Watch } from './watch.ts'
+import type { ClusterPoller } from './watch.ts'
 
 const OUTCOMES = { done: 'Created.', never: 'Not created.', unknown: 'Outcome unknown.' }
 
 export function setUpNewKey(
   sources: Sources,
-  watch: Watch,
+  watch: ClusterPoller,
   onCreated: (key: string) => void,
 ): void {
   const dialog = byId<HTMLDialogElement>('new')

@@ -1,18 +1,18 @@
 /** Interprets HTTP replies. Pure. */
-import type { Access } from './snapshot.ts'
+import type { PagePermissions } from './snapshot.ts'
 import type { Bytes } from './values.ts'
 
-export interface Reply {
+export interface HttpReply {
   /** 0 if no reply was received. */
   readonly status: number
   readonly headers: Headers
   readonly body: Bytes
 }
 
-export const NO_REPLY: Reply = { status: 0, headers: new Headers(), body: new Uint8Array() }
+export const NO_REPLY: HttpReply = { status: 0, headers: new Headers(), body: new Uint8Array() }
 
 /** Stands in for a request that was never sent, in the form of a server's rejection. */
-export const NO_SERVER: Reply = {
+export const NO_SERVER: HttpReply = {
   ...NO_REPLY,
   status: 503,
   body: new Uint8Array(
@@ -20,7 +20,7 @@ export const NO_SERVER: Reply = {
   ),
 }
 
-export function jsonOf<T>({ body }: Reply): T | null {
+export function jsonOf<T>({ body }: HttpReply): T | null {
   try {
     return JSON.parse(new TextDecoder().decode(body))
   } catch {
@@ -28,13 +28,13 @@ export function jsonOf<T>({ body }: Reply): T | null {
   }
 }
 
-export function messageOf(reply: Reply): string {
+export function messageOf(reply: HttpReply): string {
   if (reply.status === 0) return 'no reply was received'
   return jsonOf<{ message?: string }>(reply)?.message ?? `the reply has status ${reply.status}`
 }
 
 /** Only a rejection proves that a request had no effect; a proxy error does not. */
-export function outcomeOf(reply: Reply): 'done' | 'never' | 'unknown' {
+export function effectOf(reply: HttpReply): 'done' | 'never' | 'unknown' {
   if (reply.status >= 200 && reply.status < 300) return 'done'
   if (reply.status >= 400 && reply.status < 500) return 'never'
   const { error = '' } = jsonOf<{ error?: string }>(reply) ?? {}
@@ -42,7 +42,7 @@ export function outcomeOf(reply: Reply): 'done' | 'never' | 'unknown' {
 }
 
 /** Why keys can't be changed; null if they can. */
-export function whyOnlyReading({ right }: Access): string | null {
+export function whyOnlyReading({ right }: PagePermissions): string | null {
   if (right === 'noUsers') return 'Read-only: the servers have no users (--auth-file).'
   if (right === 'unknown') return 'Changes need a server that answers.'
   if (right === 'login') return 'Changes need a login.'

@@ -10,13 +10,13 @@ const SERIES = [
   ['errors', 3],
 ] as const
 
-export function requestsChart(all: readonly Second[], { nowMs, spanMs, placeOf }: Period): Tree {
+export function requestsChart(all: readonly Second[], { nowMs, spanMs, fractionOf }: Period): Tree {
   const seconds = all.filter(([atS]) => 1_000 * atS >= nowMs - spanMs)
   const last = seconds.at(-1)
   if (!last) return tag('p', { class: 'dim' }, 'No server has reported request counts.')
   const most = Math.max(...seconds.flatMap((second) => second.slice(1)))
   const top = roundedUp(most)
-  const xOf = ([atS]: Second) => (100 * placeOf(1_000 * atS)).toFixed(2)
+  const xOf = ([atS]: Second) => (100 * fractionOf(1_000 * atS)).toFixed(2)
   const yOf = (count: number) => (100 - (100 * count) / top).toFixed(1)
   const lines = SERIES.slice(0, 2).map(([name, at]) => {
     const points = seconds.map((second) => `${xOf(second)},${yOf(second[at])}`)

@@ -1,13 +1,13 @@
 /** Sends one request, using the page's own scheme. Never throws. */
 import { NO_REPLY } from './replies.ts'
-import type { Send } from './sources.ts'
+import type { SendRequest } from './sources.ts'
 
 /** The path of the page at an address, without the last slash. A reverse proxy may add a path. */
 export function basePathAt(address: string): string {
   return address === location.host ? location.pathname.replace(/\/[^/]*$/, '') : ''
 }
 
-export const send: Send = async (address, path, question, timeoutMs) => {
+export const send: SendRequest = async (address, path, question, timeoutMs) => {
   // This header proves the request's origin behind a reverse proxy, and keeps a 401 from opening the
   // browser's own login dialog.
   const own = address === location.host ? { 'x-requested-with': 'page' } : {}

@@ -1,7 +1,7 @@
 /** The table of servers, shard by shard. Pure. */
 import type { Period } from './history.ts'
 import { changesOfLeader, lane } from './lanes.ts'
-import type { Gauge, ServerRow, Shard, Snapshot } from './snapshot.ts'
+import type { Gauge, PageSnapshot, ServerRow, Shard } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { countText, percent, spanText } from './words.ts'
 
@@ -15,34 +15,46 @@ interface Column {
 
 const COLUMNS: readonly Column[] = [
   {
-    ...{ title: 'Behind', kind: 'number', hint: "Entries of the leader's log that it lacks" },
+    title: 'Behind',
+    kind: 'number',
+    hint: "Entries of the leader's log that it lacks",
     cell: ({ lag, isBehind }) =>
       lag === null ? null : tag('span', { class: isBehind ? 'near' : '' }, countText(lag)),
   },
   {
-    ...{ title: 'Sync', kind: 'number', hint: 'Mean latency of recent log syncs' },
+    title: 'Sync',
+    kind: 'number',
+    hint: 'Mean latency of recent log syncs',
     cell: ({ syncMs: ms }) =>
       ms === null ? null : `${ms < 10 ? ms.toFixed(1) : countText(ms)} ms`,
   },
   {
-    ...{ title: 'Requests', kind: 'number', hint: 'Reads and writes of its own clients' },
+    title: 'Requests',
+    kind: 'number',
+    hint: 'Reads and writes of its own clients',
     cell: ({ requestsPerSecond: rate }) => (rate === null ? null : `${countText(rate)}/s`),
   },
   {
-    ...{ title: 'Memory', kind: 'gauge', hint: 'Memory used by items, and --memory-limit' },
+    title: 'Memory',
+    kind: 'gauge',
+    hint: 'Memory used by items, and --memory-limit',
     cell: ({ memory }) => gauge(memory),
   },
   {
-    ...{ title: 'Disk', kind: 'gauge', hint: 'Used and free space; writes fail at a full bar' },
+    title: 'Disk',
+    kind: 'gauge',
+    hint: 'Used and free space; writes fail at a full bar',
     cell: ({ disk }) => gauge(disk),
   },
   {
-    ...{ title: 'Connections', kind: 'gauge', hint: 'Client connections, and --max-connections' },
+    title: 'Connections',
+    kind: 'gauge',
+    hint: 'Client connections, and --max-connections',
     cell: ({ connections }) => gauge(connections),
   },
 ]
 
-export function serversTable({ shards, access }: Snapshot, period: Period): Tree {
+export function serversTable({ shards, access }: PageSnapshot, period: Period): Tree {
   const mayChange = access.right === 'admin'
   const head = (attributes: Record<string, string>, ...text: Tree[]) =>
     tag('th', { scope: 'col', ...attributes }, text)

@@ -1,5 +1,5 @@
 /** Renders the hash ranges that each shard owns, and those that are migrating. Pure. */
-import type { Range, Snapshot } from './snapshot.ts'
+import type { PageSnapshot, Range } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { counted, percent } from './words.ts'
 
@@ -9,7 +9,7 @@ const COLOURS = 4
 /** The fraction of the bar that a label needs. */
 const LABEL_SHARE = 0.05
 
-export function shardsMap({ shards, move }: Snapshot): Tree {
+export function shardsMap({ shards, move }: PageSnapshot): Tree {
   const colour = (shard: number) => `shard-${shard % COLOURS}`
   const segment = (range: Range, shard: number, y: number, height: number, word: string) => {
     const [x, width] = [range[0] / HASHES, shareOf([range])]

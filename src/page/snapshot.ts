@@ -3,15 +3,15 @@
  * A page stays open across an upgrade, so fields may be added but never changed.
  */
 
-export interface Snapshot {
+export interface PageSnapshot {
   readonly atMs: number
   readonly cluster: string | null
   /** The ID of the sending server; null for a load balancer. */
   readonly from: string | null
-  readonly access: Access
+  readonly access: PagePermissions
   /** The HTTP `host:port` of each server. */
   readonly addresses: readonly string[]
-  readonly verdict: Verdict
+  readonly verdict: HealthSummary
   /** An unsharded cluster has one entry. */
   readonly shards: readonly Shard[]
   readonly move: Migration | null
@@ -31,7 +31,7 @@ export interface CacheFigures {
 }
 
 /** The caller's permissions. */
-export interface Access {
+export interface PagePermissions {
   /**
    * The user's role, or `noUsers` if logins are disabled. A load balancer reports `login` if the
    * servers have users, and `unknown` if no server is reachable.
@@ -43,7 +43,7 @@ export interface Access {
 
 export type Tone = 'well' | 'warn' | 'down'
 
-export interface Verdict {
+export interface HealthSummary {
   readonly tone: Tone
   /** The main problem, and whether reads and writes are served. */
   readonly sentence: string

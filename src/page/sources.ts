@@ -1,6 +1,6 @@
 /** Chooses the process to query: the one that served the page, with sticky failover to others. */
-import { jsonOf, messageOf, NO_SERVER, type Reply } from './replies.ts'
-import type { Snapshot } from './snapshot.ts'
+import { type HttpReply, jsonOf, messageOf, NO_SERVER } from './replies.ts'
+import type { PageSnapshot } from './snapshot.ts'
 import type { Bytes } from './values.ts'
 
 /** Allows for a server that waits a second or two for unresponsive peers. */
@@ -18,15 +18,15 @@ export interface Question {
   readonly body?: Bytes
 }
 
-export type Send = (
+export type SendRequest = (
   address: string,
   path: string,
   question: Question,
   timeoutMs: number,
-) => Promise<Reply>
+) => Promise<HttpReply>
 
 /** `login`: the server requires a login, or rejected the current one. */
-export type Look = Snapshot | 'login' | null
+export type Look = PageSnapshot | 'login' | null
 
 export class Sources {
   /** The page's own address comes first. */
@@ -35,14 +35,14 @@ export class Sources {
   authorization: string | null = null
   /** Error messages received since the last snapshot, by address. */
   readonly refusals = new Map<string, string>()
-  readonly #send: Send
+  readonly #send: SendRequest
   /** The server ID last seen at each address; null for a load balancer. */
   readonly #ids = new Map<string, string | null>()
   #current: string
   #turn = 0
   #cluster: string | null = null
 
-  constructor(own: string, others: readonly string[], send: Send) {
+  constructor(own: string, others: readonly string[], send: SendRequest) {
     this.addresses = [...new Set([own, ...others])]
     this.#current = own
     this.#send = send
@@ -71,7 +71,7 @@ export class Sources {
   }
 
   /** Sends a request once. @param notTo The ID of a server to avoid, as it is about to stop. */
-  async request(path: string, question: Question = {}, notTo?: string): Promise<Reply> {
+  async request(path: string, question: Question = {}, notTo?: string): Promise<HttpReply> {
     const isFit = (address: string) => {
       const id = this.#ids.get(address)
       return typeof id === 'string' && id !== notTo
@@ -101,7 +101,7 @@ export class Sources {
     if (reply.status > 401) this.refusals.set(address, messageOf(reply))
     else this.refusals.delete(address)
     if (reply.status === 401) return 'login'
-    const snapshot = reply.status === 200 ? jsonOf<Snapshot>(reply) : null
+    const snapshot = reply.status === 200 ? jsonOf<PageSnapshot>(reply) : null
     if (!snapshot?.verdict) return null
     // Behind a tunnel, the address of another server may lead to a different cluster.
     const cluster = snapshot.cluster?.split('.')[0] ?? null
@@ -113,7 +113,7 @@ export class Sources {
     return snapshot
   }
 
-  #ask(address: string, path: string, question: Question, timeoutMs: number): Promise<Reply> {
+  #ask(address: string, path: string, question: Question, timeoutMs: number): Promise<HttpReply> {
     const { authorization } = this
     const login = authorization === null || this.#ids.get(address) === null ? {} : { authorization }
     return this.#send(

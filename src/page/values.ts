@@ -28,19 +28,19 @@ export function shownAs(form: Form, value: Bytes): Shown {
       ? { text: indented(text), whyFixed: 'Indented for reading; it is edited as text.' }
       : { text, whyFixed: 'This value is not JSON.' }
   }
-  if (form === 'bytes' || isText(value)) return { text, whyFixed: null }
+  if (form === 'bytes' || isEditableText(value)) return { text, whyFixed: null }
   return { text, whyFixed: 'A text field would change some of its bytes; it is edited as bytes.' }
 }
 
 /** @returns null if bytes are not written as pairs of hexadecimal digits. */
-export function bytesOf(form: Form, text: string): Bytes | null {
+export function parseValue(form: Form, text: string): Bytes | null {
   if (form !== 'bytes') return new Uint8Array(new TextEncoder().encode(text))
   if (text.replace(/[\da-f]{2}|\s/gi, '') !== '') return null
   return Uint8Array.from(text.match(/\S\S/g) ?? [], (pair) => Number.parseInt(pair, 16))
 }
 
 /** Whether the value is UTF-8 that a text field preserves; a text field turns CR into LF. */
-export function isText(value: Bytes): boolean {
+export function isEditableText(value: Bytes): boolean {
   if (value.some((byte) => byte < 32 && byte !== 9 && byte !== 10)) return false
   try {
     new TextDecoder('utf-8', { fatal: true }).decode(value)

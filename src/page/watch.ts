@@ -1,6 +1,6 @@
 /** Polls the cluster, one request at a time, and accumulates the history. */
 import { hasNewcomer, merged } from './history.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { PageSnapshot } from './snapshot.ts'
 import type { Sources } from './sources.ts'
 
 const PAUSE_MS = 1_000
@@ -11,9 +11,9 @@ const INCREMENT_MS = 8_000
 /** The data is marked stale when a poll takes longer than this. */
 const OVERDUE_MS = 8_000
 
-export class Watch {
+export class ClusterPoller {
   /** The latest snapshot, merged with the history of earlier ones. */
-  snapshot: Snapshot | null = null
+  snapshot: PageSnapshot | null = null
   state: 'live' | 'lost' | 'login' = 'lost'
   readonly #sources: Sources
   readonly #onChange: () => void
@@ -66,7 +66,7 @@ export class Watch {
     this.#become('live')
   }
 
-  #become(state: Watch['state']): void {
+  #become(state: ClusterPoller['state']): void {
     this.state = state
     this.#onChange()
   }

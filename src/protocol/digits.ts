@@ -2,8 +2,7 @@
  * Writes non-negative integers into buffers without creating strings, which V8 would keep in its
  * number cache at a high cost in garbage collection. Pure.
  */
-const SPACE = 32
-const ZERO = 48
+import { SPACE, ZERO } from './bytes.ts'
 
 export function digitsOf(value: number): number {
   let count = 1

@@ -8,7 +8,7 @@
 export type CanonicalNumber = string
 
 const SHORT_NUMBER = /^(0|[1-9]\d{0,8})$/
-const UINT64_MAX = 2n ** 64n - 1n
+export const UINT64_MAX = 2n ** 64n - 1n
 const UINT32_MAX = 2n ** 32n - 1n
 /** The largest exptime in a canonical command, in seconds. Larger values are capped. */
 export const EXPTIME_MAX = 99_999_999_999

@@ -10,6 +10,8 @@
  * `onOneLine` is for output read by programs, and leaves invisible characters unescaped.
  * `printableMessage` keeps backslashes, because a message may contain output of `printable`.
  */
+import { decodeUtf8 } from './latin1.ts'
+
 const PLAIN = /^[ -[\]-~]*$/
 const NOT_PLAIN = /[^ -[\]-~]/g
 
@@ -70,14 +72,4 @@ export function escapeJson(json: string): string {
 function escaped(character: string, encoding: 'latin1' | 'utf8'): string {
   const hex = (byte: number) => `\\x${byte.toString(16).padStart(2, '0')}`
   return SHORT[character] ?? [...Buffer.from(character, encoding)].map(hex).join('')
-}
-
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-
-function decodeUtf8(bytes: Buffer): string | null {
-  try {
-    return utf8.decode(bytes)
-  } catch {
-    return null
-  }
 }

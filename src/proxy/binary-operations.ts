@@ -24,7 +24,7 @@ import { type MetaGet, parseMetaGet } from '../protocol/memcached/meta.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
 import { UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { Reply } from '../server/memcached/slots.ts'
-import { type Data, type Fragment, Operation } from './operation.ts'
+import { type Data, Operation, type ProxyFragment } from './operation.ts'
 import { asLoggedRead, blockOf, MetaRead, withBytes } from './text-operations.ts'
 
 const MODES: Readonly<Record<string, string>> = {
@@ -86,7 +86,7 @@ class Get extends Operation {
     const { data } = this
     if (line !== 'END') return failurePacket(this.#packet, errorOfLine(line) ?? line)
     if (data === '') return missPacket(this.#packet)
-    const first = typeof data === 'string' ? data : (data[0] as Fragment)
+    const first = typeof data === 'string' ? data : (data[0] as ProxyFragment)
     const head =
       typeof first === 'string' ? first : first.toString('latin1', 0, VALUE_LINE_BYTES_MAX)
     const valueStart = head.indexOf('\n') + 1
@@ -126,7 +126,7 @@ export function packetRead(packet: Packet, options?: Options): Operation | null 
   return 'error' in get ? null : new EncodedKeyGet(packet, get)
 }
 
-function valueReply(packet: Packet, flags: string, cas: string, value: Fragment[]): Reply {
+function valueReply(packet: Packet, flags: string, cas: string, value: ProxyFragment[]): Reply {
   const item = { flags: Number(flags), casUnique: parseCas(cas) ?? 0 }
   if (packet.opcode === OPCODE.touch) return valueHeadPacket(packet, item, 0)
   const bytes = value.reduce((sum, { length }) => sum + length, 0)
@@ -134,8 +134,8 @@ function valueReply(packet: Packet, flags: string, cas: string, value: Fragment[
   return value.length === 1 && typeof value[0] === 'string' ? head + value[0] : [head, ...value]
 }
 
-function sliced(data: Data, start: number, length: number): Fragment[] {
-  const fragments: Fragment[] = []
+function sliced(data: Data, start: number, length: number): ProxyFragment[] {
+  const fragments: ProxyFragment[] = []
   let offset = 0
   for (const fragment of typeof data === 'string' ? [data] : data) {
     const [from, to] = [Math.max(0, start - offset), Math.max(0, start + length - offset)]

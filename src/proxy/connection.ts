@@ -7,6 +7,7 @@
 import { endStream } from '../io/end-stream.ts'
 import type { Stream, StreamHandler } from '../io/io.ts'
 import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
+import { LOWER_G, LOWER_S } from '../protocol/bytes.ts'
 import { isOpen, SESSION_OVER } from '../protocol/commands/session-lines.ts'
 import { hashOf } from '../protocol/key-hash.ts'
 import { textOf } from '../protocol/latin1.ts'
@@ -52,8 +53,6 @@ const UNREAD_BYTES_MAX = 8 * 1024 * 1024
 const RELAYS_MAX = 1_000
 /** Enough of a reply to hold the reason for a denial. */
 const AUDITED_BYTES_MAX = 1_024
-const LOWER_G = 103
-const LOWER_S = 115
 
 type RequestOf<Kind> = Extract<Request, { readonly kind: Kind }>
 
@@ -63,7 +62,7 @@ export interface ConnectionOptions {
   readonly discover: (stream: Stream) => Promise<Discovered>
 }
 
-export class Connection implements StreamHandler, PipelineOwner, Accepted {
+export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
   readonly budget: MemoryBudget
   readonly #stream: Stream
   readonly #upstream: Upstream

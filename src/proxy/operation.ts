@@ -7,15 +7,15 @@ import { type Reply, Slot } from '../server/memcached/slots.ts'
 import type { SharedRoute } from './shared-route.ts'
 import type { Charge, Share } from './window.ts'
 
-export type Fragment = string | Buffer
+export type ProxyFragment = string | Buffer
 /**
  * The values of a reply. For a `get`, these are its `VALUE` blocks, each line of which is within
  * one fragment. For a `VA` line, it is the value and its line ending.
  */
-export type Data = string | readonly Fragment[]
+export type Data = string | readonly ProxyFragment[]
 
 /** The state that the operations of one connection share per shard. */
-export interface Lane {
+export interface ShardLane {
   readonly share: Share
   /** The operation that was sent last. */
   last: Operation | null
@@ -64,7 +64,7 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
   later: Operation | null = null
   arrivedMs = 0
   /** Its shard's lane, and when its timeout began. Both are set when its turn comes. */
-  lane: Lane | null = null
+  lane: ShardLane | null = null
   startedMs = 0
 
   /** Where it was sent last. Its number belongs to that route's session. */
@@ -182,7 +182,7 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
   }
 }
 
-export function joined(data: Data, fragment: Fragment): Data {
+export function joined(data: Data, fragment: ProxyFragment): Data {
   if (typeof data !== 'string') return [...data, fragment]
   if (typeof fragment === 'string') return data + fragment
   return data === '' ? [fragment] : [data, fragment]

@@ -17,18 +17,18 @@ import { quickBackoffMs } from '../client/backoff.ts'
 import type { ServerConnection } from '../client/cluster/connection.ts'
 import type { ValueHeader } from '../client/cluster/reply-parser.ts'
 import { afterRefusal, isInDoubt, isTooLate, mayRepeat } from '../client/cluster/retry.ts'
-import { lineOf, release } from '../client/cluster/sequencer.ts'
+import { onceLineOf, release } from '../client/cluster/sequencer.ts'
 import type { Io } from '../io/io.ts'
 import {
   type ErrorReply,
   errorReplyOf,
   isTooOld,
   NOT_STORED,
+  newShardIn,
   OUTCOME_UNKNOWN,
-  ownerIn,
 } from '../protocol/memcached/error-replies.ts'
 import type { ProxyMetrics } from './metrics.ts'
-import type { Lane, Operation, OperationOwner } from './operation.ts'
+import type { Operation, OperationOwner, ShardLane } from './operation.ts'
 import type { Pool } from './pool.ts'
 import { ReplyData, type ReplyMemory } from './reply-data.ts'
 import type { SharedRoute } from './shared-route.ts'
@@ -77,7 +77,7 @@ export class Pipeline implements OperationOwner {
   /** The next operation to send, and its predecessor unless it is the first. */
   #next: Operation | null = null
   #beforeNext: Operation | null = null
-  readonly #lanes: Lane[] = []
+  readonly #lanes: ShardLane[] = []
   #keyCountMax: number = KEYS_IN_FLIGHT.initial
   /** Of the operations in flight: their keys, their kind, and the map that routed them. */
   #keyCount = 0
@@ -232,7 +232,7 @@ export class Pipeline implements OperationOwner {
     if (isWrite && !this.#number(operation, link, before, nowMs)) return false
 
     const { number } = operation
-    operation.onceLine = number ? lineOf(number, before?.number?.number) : ''
+    operation.onceLine = number ? onceLineOf(number, before?.number?.number) : ''
     operation.state = 'attempting'
     operation.link = link
     operation.isChained = before !== null
@@ -258,7 +258,7 @@ export class Pipeline implements OperationOwner {
     )
   }
 
-  #laneOf(shard: number): Lane {
+  #laneOf(shard: number): ShardLane {
     this.#lanes[shard] ??= {
       share: new Share(this.advance),
       last: null,
@@ -354,7 +354,7 @@ export class Pipeline implements OperationOwner {
     const decision = afterRefusal(operation, reply, nowMs)
     if (kind === 'sessionOver' && number) numbers.onSessionExpired(number)
     if (decision === 'redirect') {
-      const shard = ownerIn(reply)
+      const shard = newShardIn(reply)
       // Two shards may briefly redirect to each other.
       const isFirst = shard !== null && operation.redirect === null
       numbers.moved()
@@ -402,7 +402,7 @@ export class Pipeline implements OperationOwner {
 
   /** The time does not count while the shard makes progress, or the client does not read. */
   #leftMs({ arrivedMs, startedMs, lane }: Operation, nowMs: number): number {
-    const { answeredMs, failedMs } = lane as Lane
+    const { answeredMs, failedMs } = lane as ShardLane
     const isBehindTimeout = failedMs > arrivedMs && failedMs > answeredMs
     const sinceMs = Math.max(isBehindTimeout ? arrivedMs : startedMs, answeredMs, this.#blockedMs)
     return sinceMs + this.#context.requestTimeoutMs - nowMs
@@ -412,7 +412,7 @@ export class Pipeline implements OperationOwner {
   #giveUp(operation: Operation, nowMs: number): true {
     const { link, failure } = operation
     const { route } = operation.route as SharedRoute
-    const lane = operation.lane as Lane
+    const lane = operation.lane as ShardLane
     if (link) this.#endAttempt(operation)
     lane.failedMs = this.#failedMs = nowMs
     this.#owner.onTimeout()
@@ -429,7 +429,7 @@ export class Pipeline implements OperationOwner {
     operation.state = 'waiting'
     operation.link = null
     this.#keyCount -= operation.keyCount
-    windowOf(operation).release((operation.lane as Lane).share, operation)
+    windowOf(operation).release((operation.lane as ShardLane).share, operation)
   }
 
   #answered(operation: Operation, nowMs: number): void {

@@ -6,7 +6,7 @@ import { chooseIp, findIps, nodeAt } from '../io/find-ips.ts'
 import type { Stream } from '../io/io.ts'
 import type { Discovered } from '../protocol/memcached/discovery.ts'
 import { ClientListener, type ClientsOptions } from '../server/memcached/listener.ts'
-import { Connection } from './connection.ts'
+import { ProxyConnection } from './connection.ts'
 import type { ProxyMetrics } from './metrics.ts'
 import { Upstream, type UpstreamOptions } from './upstream.ts'
 
@@ -30,7 +30,7 @@ export class ProxyServer {
     this.#options = options
     this.#upstream = upstream
     this.#clients = new ClientListener(options, upstream.metrics.stats, (stream, pools, closed) => {
-      return new Connection(stream, shared, pools, closed)
+      return new ProxyConnection(stream, shared, pools, closed)
     })
     const { flushes } = this.#clients
     upstream.onReplies = () => flushes.run()

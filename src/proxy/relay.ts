@@ -10,8 +10,9 @@ import { quickBackoffMs } from '../client/backoff.ts'
 import { whyClosed } from '../client/cluster/connection.ts'
 import { SUSPECT_MS } from '../client/cluster/route.ts'
 import { addressText, type Stream, type Timer } from '../io/io.ts'
+import { NO_BYTES } from '../protocol/bytes.ts'
 import type { Pool } from './pool.ts'
-import { SILENCE_MS_MAX } from './shared-route.ts'
+import { SERVER_SILENCE_MS_MAX } from './shared-route.ts'
 
 export interface RelayOptions {
   /** The request, without its line ending. */
@@ -31,7 +32,6 @@ const POLL_MS = 10
 /** How long a server may be silent. Before it sends a backup, it writes a snapshot. */
 const SILENT_MS_MAX = 600_000
 const BACKUP = /^ *backup( |$)/
-const EMPTY = Buffer.alloc(0)
 
 export class Relay {
   readonly #pool: Pool
@@ -41,7 +41,7 @@ export class Relay {
   #stream: Stream | null = null
   #timer: Timer | null = null
   /** The last bytes received, if they may be the trailer. */
-  #tail: Buffer = EMPTY
+  #tail: Buffer = NO_BYTES
   #isAnyRelayed = false
 
   constructor(pool: Pool, options: RelayOptions) {
@@ -82,7 +82,7 @@ export class Relay {
     const leader = this.#leader()
     // A server that writes a snapshot is silent too, but it remains the leader.
     const awaitBackup = (): void =>
-      this.#after(SILENCE_MS_MAX, () => {
+      this.#after(SERVER_SILENCE_MS_MAX, () => {
         if (io.clock.monotonicMs() >= this.#deadlineMs + SILENT_MS_MAX)
           return end('does not answer')
         if (this.#leader() === leader) return awaitBackup()
@@ -105,7 +105,7 @@ export class Relay {
         isSent = true
         stream.write(`${line}\r\nmn\r\nquit\r\n`)
         if (BACKUP.test(line)) awaitBackup()
-        else if (isRepeatable) awaitLeader(io.clock.monotonicMs() + SILENCE_MS_MAX)
+        else if (isRepeatable) awaitLeader(io.clock.monotonicMs() + SERVER_SILENCE_MS_MAX)
         else awaitData(SILENT_MS_MAX)
       },
       onData: (chunk) => {
@@ -119,7 +119,7 @@ export class Relay {
       },
     })
     this.#stream = stream
-    this.#tail = EMPTY
+    this.#tail = NO_BYTES
     awaitLeader(io.clock.monotonicMs() + CONNECT_MS)
   }
 

@@ -2,10 +2,10 @@
 import type { ConnectionLoss, ServerConnection } from '../client/cluster/connection.ts'
 import type { Directory } from '../client/cluster/directory.ts'
 import type { ReadCounts } from '../client/cluster/read-gate.ts'
-import { Route, type RouteOwner, STALL_MS } from '../client/cluster/route.ts'
+import { type RouteOwner, ShardRoute, STALL_MS } from '../client/cluster/route.ts'
 import { LANES, type LaneName } from '../client/cluster/servers.ts'
 import type { Io } from '../io/io.ts'
-import type { ShardPosition } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import type { Standby } from './standby.ts'
 import { Window } from './window.ts'
 
@@ -24,12 +24,12 @@ const WRITE = { isRead: false, isLocal: false }
  * A silent link is given up after this long even if no other server is known to lead. It exceeds
  * the servers' default request timeout, so that their definite errors arrive first.
  */
-export const SILENCE_MS_MAX = 3_000
+export const SERVER_SILENCE_MS_MAX = 3_000
 
 export class SharedRoute implements RouteOwner {
   readonly ordersWrites = true
   readonly readCounts: ReadCounts
-  readonly route: Route
+  readonly route: ShardRoute
   readonly windows: Readonly<Record<LaneName, Window>>
   usedMs: number
   readonly #io: Io
@@ -45,7 +45,7 @@ export class SharedRoute implements RouteOwner {
     this.#owner = owner
     this.readCounts = owner.readCounts
     this.usedMs = io.clock.monotonicMs()
-    this.route = new Route(io, owner.directory, position, this)
+    this.route = new ShardRoute(io, owner.directory, position, this)
     this.windows = { reads: new Window(io), writes: new Window(io) }
   }
 
@@ -120,7 +120,7 @@ export class SharedRoute implements RouteOwner {
     const mayLeave = isReplaced && link.isDeposed && !link.sent.some((each) => each.needsConnection)
     const hasSuccessor = () => isReplaced && servers.isLeader(servers.choose(READ, nowMs))
     refresher.soon()
-    if (mayLeave || silentMs > SILENCE_MS_MAX || (silentMs >= STALL_MS && hasSuccessor())) {
+    if (mayLeave || silentMs > SERVER_SILENCE_MS_MAX || (silentMs >= STALL_MS && hasSuccessor())) {
       link.abandon('does not answer')
     }
   }

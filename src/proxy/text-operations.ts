@@ -2,6 +2,8 @@
  * The operations for requests of the text and meta protocols. `noreply` and the flag `q` are not
  * passed on, because a link needs a reply to every request; the proxy suppresses the reply instead.
  */
+
+import { LF, SPACE } from '../protocol/bytes.ts'
 import { hashOfCommand } from '../protocol/commands/command-shard.ts'
 import { hashOf, hashOfBytes } from '../protocol/key-hash.ts'
 import { errorReplyOf, OUTCOME_UNKNOWN } from '../protocol/memcached/error-replies.ts'
@@ -11,8 +13,6 @@ import type { Reply } from '../server/memcached/slots.ts'
 import { type Data, joined, Operation } from './operation.ts'
 
 const END = 'END\r\n'
-const LF = 10
-const SPACE = 32
 /** The maximum number of keys in one `get` to a server. */
 const PART_KEYS = 100
 /** Shorter data blocks are kept as strings, which are cheaper to join and to write. */

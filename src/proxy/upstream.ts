@@ -27,7 +27,7 @@ export interface UpstreamOptions {
 }
 
 /** A pool whose login a server has accepted, `refused`, or the reason why none could be asked. */
-export type Verdict = Pool | 'refused' | { readonly why: string }
+export type LoginResult = Pool | 'refused' | { readonly why: string }
 
 /** How often waiting requests are checked, and how often everything else is. */
 const BUSY_TICK_MS = 25
@@ -225,7 +225,7 @@ export class Upstream implements PipelineContext, PoolOwner {
    * Lets a server check a login. A server closes the links of a login that it has revoked, so an
    * answer on a shared link suffices. `done` may be called synchronously.
    */
-  logIn(login: Login | null, done: (verdict: Verdict) => void): void {
+  logIn(login: Login | null, done: (verdict: LoginResult) => void): void {
     if (login && !this.#pools.has(keyOf(login))) {
       const logins = [...this.#pools.values()].filter((pool) => pool.login !== null)
       const unverified = logins.filter(({ isVerified }) => !isVerified)

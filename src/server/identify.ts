@@ -10,7 +10,7 @@ import {
   writeFingerprint,
 } from './relocation/fingerprint.ts'
 
-interface Place {
+interface IdentifyOptions {
   readonly io: Io
   readonly logger: Logger
   readonly directory: string
@@ -21,7 +21,7 @@ interface Place {
  * its directory was copied before it joined a cluster, as in a machine image.
  */
 export async function identify(
-  options: Place,
+  options: IdentifyOptions,
 ): Promise<{ readonly identity: Identity; readonly arrival: Arrival }> {
   const { io, logger, directory } = options
   const identity = await loadIdentity(io.disk, directory, io.random)
@@ -48,20 +48,20 @@ export async function identify(
 }
 
 /** Gives the directory a new server ID. The old data is kept under another name. */
-export async function renew(place: Place): Promise<Identity> {
-  const { directory, io } = place
+export async function renew(options: IdentifyOptions): Promise<Identity> {
+  const { directory, io } = options
   const { disk, random } = io
   const serverId = random.hex(4)
   if ((await disk.list(`${directory}/groups`)).length > 0) {
     await disk.rename(`${directory}/groups`, `${directory}/groups-before-${serverId}`)
     await disk.syncDirectory(directory)
   }
-  return forget(place, serverId)
+  return forget(options, serverId)
 }
 
 /** Gives the directory a new server ID. The old data is deleted when it joins a cluster. */
 export async function forget(
-  { io, directory }: Place,
+  { io, directory }: IdentifyOptions,
   serverId = io.random.hex(4),
 ): Promise<Identity> {
   const renewed = { serverId, clusterId: null }

@@ -7,11 +7,13 @@ import type { PeerTransport } from '../auth/peer-transport.ts'
 import { asError, type Timer } from '../io/io.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
-import { clusterOfGroup, type ShardPosition, shardOfGroup } from '../protocol/cluster/shard-map.ts'
+import { clusterOfGroup, shardOfGroup } from '../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { renew } from './identify.ts'
 import { CLIENT_MEMORY_BYTES } from './limits/client-memory.ts'
+import { GROUP } from './log/group-directory.ts'
 import { type Identity, saveIdentity } from './log/identity.ts'
 import { VoteFile } from './log/vote-file.ts'
 import { isSameAddress } from './members/membership.ts'
@@ -24,7 +26,7 @@ import {
   type KnownNeighbours,
 } from './peers/balancer-link.ts'
 import { Duplicates } from './peers/duplicates.ts'
-import type { PeerMessage, Reads, Release, ShardView } from './peers/peer-messages.ts'
+import type { PeerMessage, ReadsRequest, Release, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
 import { MessageValidator } from './peers/validate.ts'
 import { memberOf } from './raft/config.ts'
@@ -45,8 +47,6 @@ import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
 import { assertStandalone, lead } from './standalone.ts'
 
-/** The only group so far. */
-const GROUP = 0
 /** The fraction of client memory available to writes that wait for a leaderless shard. */
 const HELD_PART = 1 / 8
 /** How often a server announces its address while peers may not know it. */
@@ -81,7 +81,7 @@ export interface MemberOptions extends ServerOptions {
 }
 
 /** The addresses that a server advertises. */
-export function addressOf(options: ServerOptions): Omit<ServerAddress, 'id'> {
+export function advertisedAddress(options: ServerOptions): Omit<ServerAddress, 'id'> {
   const { advertiseCip: cip, client, advertiseSip: sip, peer } = options
   return { cip, cport: client.port, sip, sport: peer.port }
 }
@@ -127,7 +127,7 @@ export class Member {
     this.#identity = identity
     this.#isLoading = identity.clusterId !== null
     this.#arrival = arrival
-    this.#self = { id: identity.serverId, ...addressOf(options) }
+    this.#self = { id: identity.serverId, ...advertisedAddress(options) }
     this.#gateway = options.gateway
     this.#clients = options.clients
     const { protocol = PROTOCOL, timing: { electionTimeoutMs } = DEFAULT_TIMING } = options
@@ -239,7 +239,7 @@ export class Member {
     const { protocol = PROTOCOL, zone } = this.#options
     const { life } = this.#peers
     const hport = this.#options.httpPort() || undefined
-    const shards = (this.#shards ?? this.#known)?.place.count
+    const shards = (this.#shards ?? this.#known)?.position.count
     const { access } = this.#gateway
     const was = this.#options.before?.id
     const shared = { life, requestCount, protocol, hport, zone, shards, was, access }
@@ -275,13 +275,13 @@ export class Member {
   // ---------------------------------------------------------------- cluster
 
   /** Joins `cluster`, or bootstraps it if `bootstrap` is set. Does nothing if already a member. */
-  #join(cluster: string, bootstrap: BootstrapParams | null, place?: ShardPosition): void {
+  #join(cluster: string, bootstrap: BootstrapParams | null, position?: ShardPosition): void {
     // A server that stopped between joining and bootstrapping a cluster starts over. A server
     // without data may follow its cluster into a recovery that happened before it had any.
     const isOther = this.#identity.clusterId !== cluster
     const isBegun = this.#replica && !(this.#isEmpty && (bootstrap || isOther))
     if (isBegun || this.#joining || this.#isStopped) return
-    this.#joining = this.#open(cluster, bootstrap, place)
+    this.#joining = this.#open(cluster, bootstrap, position)
       .catch((error) => this.#options.onFailure(asError(error)))
       .finally(() => {
         this.#joining = null
@@ -319,8 +319,8 @@ export class Member {
       await createLog(io, directory, GROUP, cluster)
       const { before } = this.#options
       // Load balancers name no shard if one remains. Its members serve until this one catches up.
-      const place = told ?? (before ? { index: 0, count: 1 } : null)
-      this.#known = place && { place, views: before?.views ?? [] }
+      const position = told ?? (before ? { index: 0, count: 1 } : null)
+      this.#known = position && { position, views: before?.views ?? [] }
       if (this.#known) await writeShardFile(io, directory, cluster, this.#known)
       const joined = { serverId, clusterId: cluster }
       await saveIdentity(io.disk, directory, joined)
@@ -414,14 +414,14 @@ export class Member {
 
   /** Starts the shard router once the cluster is known to be sharded. */
   #findShards(replica: Replica): void {
-    const place = replica.machine.config.shard ?? this.#known?.place
+    const position = replica.machine.config.shard ?? this.#known?.position
     const { clusterId } = this.#identity
-    if (this.#shards || !place || clusterId === null) return
-    this.#setShards(this.#createShards(replica, clusterId, place, this.#known?.views ?? []))
+    if (this.#shards || !position || clusterId === null) return
+    this.#setShards(this.#createShards(replica, clusterId, position, this.#known?.views ?? []))
   }
 
   /** Serves a follower that is behind. In a sharded cluster, the router does that. */
-  #readForFollower(message: Reads): void {
+  #readForFollower(message: ReadsRequest): void {
     const { from: to, id } = message
     if (!this.#replica || !memberOf(this.#replica.raft.config, to)) return
     new ReadsForOthers(this.#replica).answer(message, (answer) => {
@@ -441,20 +441,27 @@ export class Member {
     const count = newestPlan(views.map(({ state }) => state))?.groups.length ?? 1
     const isOurs = views[0] && clusterOfGroup(views[0].group) === clusterOfGroup(group ?? '')
     if (!this.#replica || group === null || !isOurs || count === 1) return
-    this.#known = { place: { index: shardOfGroup(group), count }, views: [] }
+    this.#known = { position: { index: shardOfGroup(group), count }, views: [] }
     this.#findShards(this.#replica)
   }
 
   #createShards(
     replica: Replica,
     group: string,
-    place: ShardPosition,
+    position: ShardPosition,
     views: readonly ShardView[],
   ): ShardRouter {
     const { io, directory, requestTimeoutMs } = this.#options
     const { clientMemoryBytes = CLIENT_MEMORY_BYTES, protocol = PROTOCOL } = this.#options
     return new ShardRouter({
-      ...{ io, replica, group, place, views, requestTimeoutMs, protocol, self: this.#self },
+      io,
+      replica,
+      group,
+      position,
+      views,
+      requestTimeoutMs,
+      protocol,
+      self: this.#self,
       logger: this.#options.logger,
       hasBalancer: (sinceMs) => this.#link.isAnswered(sinceMs),
       zones: () => this.#link.zones,
@@ -469,7 +476,7 @@ export class Member {
       onAddresses: (views) => {
         this.#updateReplica()
         // A failure is harmless: the file is rewritten on the next change.
-        void writeShardFile(io, directory, group, { place, views }).catch(() => {})
+        void writeShardFile(io, directory, group, { position, views }).catch(() => {})
       },
       onAnswered: () => this.#clients.flushes.runIfMany(),
       onSettled: () => this.#clients.flushes.run(),
@@ -644,7 +651,7 @@ export class Member {
     const state = role === 'leader' ? 'this server leads' : `follows ${leaderId ?? 'nobody'}`
     if (state === this.#lastState) return
     this.#lastState = state
-    const shard = this.#shards ? { shard: this.#shards.place.index } : {}
+    const shard = this.#shards ? { shard: this.#shards.position.index } : {}
     this.#options.logger.info({ term, role, leader: leaderId, ...shard }, state)
   }
 

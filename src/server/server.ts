@@ -3,11 +3,11 @@
  * opens at once. Clients stay connected when the server moves to another shard under a new ID.
  */
 import { PeerTransport } from '../auth/peer-transport.ts'
-import { asError, type Lock } from '../io/io.ts'
+import { asError, type FileLock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
-import { addressOf, type Found, Member, type MemberOptions } from './member.ts'
+import { advertisedAddress, type Found, Member, type MemberOptions } from './member.ts'
 import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
 import type { HeardBalancer } from './peers/balancer-link.ts'
@@ -28,7 +28,7 @@ const LAST_REPLY_MS = 500
 
 export class Server {
   readonly #options: ServerOptions
-  readonly #lock: Lock
+  readonly #lock: FileLock
   readonly #gateway: ClientGateway
   readonly #transport: PeerTransport
   readonly #clients: Clients
@@ -41,7 +41,7 @@ export class Server {
   /** `stop` awaits this to drain the users of `gateway` other than memcached clients. */
   drainOthers: () => Promise<void> = async () => {}
 
-  private constructor(options: ServerOptions, lock: Lock, found: Found, admission: Admission) {
+  private constructor(options: ServerOptions, lock: FileLock, found: Found, admission: Admission) {
     this.#admission = admission
     this.#options = options
     this.#lock = lock
@@ -105,7 +105,7 @@ export class Server {
     const open = async () => {
       await options.beforeOpen?.()
       return options.standalone
-        ? identifyStandalone(io, directory, addressOf(options))
+        ? identifyStandalone(io, directory, advertisedAddress(options))
         : identify(options)
     }
     const { identity, arrival } = await open().catch(async (error) => {
@@ -142,7 +142,8 @@ export class Server {
       admission: this.#admission,
       httpPort: () => this.#httpPort,
       onReleased: (shard?: number) => this.#move(shard),
-      ...{ joins, before },
+      joins,
+      before,
     }
     return new Member(options, found)
   }

@@ -15,7 +15,7 @@ import {
 } from '../protocol/cluster/eviction-settings.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
-import { groupDirectory } from './log/group-directory.ts'
+import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { LogStore } from './log/log-store.ts'
 import { VoteCorruptError, VoteFile } from './log/vote-file.ts'
@@ -28,7 +28,6 @@ import type { Changed } from './replica/admin.ts'
 import { createLog, writeFirstEntry } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
 
-const GROUP = 0
 const POLL_MS = 1
 /** The limit for the election, and for each configuration change at startup. */
 const STEP_MS = 30_000

@@ -32,8 +32,12 @@ afterEach(() => server.stop())
 function shell(script: string, address = server.address): Promise<Ended> {
   const { directory: cwd } = server
   const env = {
-    ...{ PATH: process.env.PATH, TMPDIR: join(cwd, 'tmp'), RAFTCACHED_SERVER: address },
-    ...{ RCLONE_CONFIG: '/dev/null', RCLONE_CONFIG_REMOTE_TYPE: 'local', HOME: cwd },
+    PATH: process.env.PATH,
+    TMPDIR: join(cwd, 'tmp'),
+    RAFTCACHED_SERVER: address,
+    RCLONE_CONFIG: '/dev/null',
+    RCLONE_CONFIG_REMOTE_TYPE: 'local',
+    HOME: cwd,
   }
   const text = `set -eo pipefail; store() { ${STORE} "$@"; }; client() { ${CLIENT} "$@"; }; ${script}`
   return new Promise((resolve) => {
@@ -52,7 +56,8 @@ test('a backup through gzip and rclone restores the same items, and a partial on
   await client.set('user:1', items['user:1'], { flags: 7, expiresInS: 3_600 })
   await client.set('large', items.large)
   expect(await shell(`store backup - | tee b | ${UPLOAD}`)).toMatchObject({
-    ...{ code: 0, stdout: '' },
+    code: 0,
+    stdout: '',
     stderr: expect.stringMatching(/^server .*, 2 items, \d+ bytes\n$/),
   })
   await client.flushAll()

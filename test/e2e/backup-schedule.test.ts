@@ -3,7 +3,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, onTestFinished, test } from 'vitest'
-import type { Cluster } from '../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { observe } from '../../src/admin/observe.ts'
 import { type Overview, overviewOf } from '../../src/admin/overview.ts'
 import { readKeystore } from '../../src/server/keystore/keystore-file.ts'
@@ -62,7 +62,7 @@ async function awaitBackups(count: number): Promise<void> {
 
 function awaitStatus(what: string, isAwaited: (shown: Overview) => unknown): Promise<Overview> {
   const asked = [{ host: '127.0.0.1', port: cluster.lbcport }]
-  const where: Cluster = { io, servers: io, whom: 'load balancer', asked }
+  const where: ClusterAccess = { io, servers: io, whom: 'load balancer', asked }
   const look = async () => {
     const shown = overviewOf(await observe(where, new Map()))
     return isAwaited(shown) ? shown : null

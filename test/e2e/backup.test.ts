@@ -174,7 +174,8 @@ describe('a failure prints one clear line and leaves no partial result', () => {
     writeFileSync(join(directory, 'b'), 'mine')
     const args = ['backup', 'b', '--lbport', cluster.lbcport]
     expect(await store(...args)).toEqual({
-      ...{ code: 1, stdout: '' },
+      code: 1,
+      stdout: '',
       stderr: 'store backup: b is there already: add --force to replace it\n',
     })
     expect(readFileSync(join(directory, 'b'), 'utf8')).toBe('mine')
@@ -188,7 +189,7 @@ describe('a failure prints one clear line and leaves no partial result', () => {
     expect([bad.code, existsSync(join(directory, 'srv'))]).toEqual([1, false])
     expect((await store('verify', 'bad')).stdout).toMatch(/^bad: DAMAGED: .*byte \d+/)
     expect(await store('restore', 'b', '--data', '.')).toMatchObject({
-      ...{ code: 1 },
+      code: 1,
       stderr: 'store restore: . is not empty: specify an empty or new directory\n',
     })
 

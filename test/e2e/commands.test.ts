@@ -63,8 +63,12 @@ async function up(...flags: string[]): Promise<Running> {
   const running = startIn(
     environment,
     'up',
-    ...['--sport', firstPort + 5],
-    ...['--lbcport', firstPort + 10, '--lbsport', firstPort + 11],
+    '--sport',
+    firstPort + 5,
+    '--lbcport',
+    firstPort + 10,
+    '--lbsport',
+    firstPort + 11,
     ...flags,
   )
   await eventually(
@@ -214,8 +218,14 @@ describe('store up', () => {
     async (afterMs) => {
       const running = start(
         'up',
-        ...['--cport', firstPort, '--sport', firstPort + 5],
-        ...['--lbcport', firstPort + 10, '--lbsport', firstPort + 11],
+        '--cport',
+        firstPort,
+        '--sport',
+        firstPort + 5,
+        '--lbcport',
+        firstPort + 10,
+        '--lbsport',
+        firstPort + 11,
       )
       await new Promise((resolve) => setTimeout(resolve, afterMs))
       await kill(running.child)
@@ -228,16 +238,14 @@ describe('store up', () => {
     const blocker = net.createServer().listen(firstPort + 1, '127.0.0.1')
     const running = start(
       'up',
-      ...[
-        '--cport',
-        firstPort,
-        '--sport',
-        firstPort + 5,
-        '--lbcport',
-        firstPort + 10,
-        '--lbsport',
-        firstPort + 11,
-      ],
+      '--cport',
+      firstPort,
+      '--sport',
+      firstPort + 5,
+      '--lbcport',
+      firstPort + 10,
+      '--lbsport',
+      firstPort + 11,
     )
     const code = await new Promise((resolve) => running.child.once('exit', resolve))
     blocker.close()
@@ -271,8 +279,16 @@ describe('store up', () => {
     const pids = await memberPids()
     const second = start(
       'up',
-      ...['--cport', firstPort, '--sport', firstPort + 5, '--data', 'other'],
-      ...['--lbcport', firstPort + 10, '--lbsport', firstPort + 11],
+      '--cport',
+      firstPort,
+      '--sport',
+      firstPort + 5,
+      '--data',
+      'other',
+      '--lbcport',
+      firstPort + 10,
+      '--lbsport',
+      firstPort + 11,
     )
     const code = await new Promise((resolve) => second.child.once('exit', resolve))
     expect(code).toBe(1)
@@ -467,7 +483,12 @@ describe('a server on its own', () => {
         'localhost',
         '--lbip',
         'localhost',
-        ...['--cport', firstPort + at, '--sport', firstPort + 5 + at, '--lbport', firstPort + 11],
+        '--cport',
+        firstPort + at,
+        '--sport',
+        firstPort + 5 + at,
+        '--lbport',
+        firstPort + 11,
       )
     }
     const client = async (...args: string[]) =>

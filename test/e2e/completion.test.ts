@@ -103,7 +103,9 @@ test.runIf(isInstalled('zsh'))('zsh accepts its script', async () => {
   await run('zsh', ['-n', path])
   // Sourced as users do, it defines what completes both.
   const { stdout } = await run('zsh', [
-    ...['-f', '-c', 'autoload -U compinit; compinit -D; source "$0"; print $_comps[store]'],
+    '-f',
+    '-c',
+    'autoload -U compinit; compinit -D; source "$0"; print $_comps[store]',
     path,
   ])
   expect(stdout).toBe('_store_complete\n')

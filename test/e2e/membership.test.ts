@@ -109,7 +109,11 @@ test('store remove removes a server, even the leader, but not below the minimum 
   const [other] = cluster.servers.filter((server) => server !== leader)
   if (!other) throw new Error('no other server')
   const refused = remove(
-    ...[await idOf(other), '--server', `127.0.0.1:${other.cport}`, '--timeout', '1000'],
+    await idOf(other),
+    '--server',
+    `127.0.0.1:${other.cport}`,
+    '--timeout',
+    '1000',
   )
   await expect(refused).rejects.toMatchObject({
     code: 1,

@@ -1,6 +1,6 @@
 /** The commands for a cluster of several shards, against real processes. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { Plan } from '../../bin/store/shards/table.ts'
+import type { ShardListing } from '../../bin/store/shards/table.ts'
 import type { Overview } from '../../src/admin/overview.ts'
 import { type Place, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
@@ -31,7 +31,7 @@ const overview = async (...flags: string[]) =>
   JSON.parse(await store('status', '--json', ...flags)) as Overview
 
 const plan = async (...flags: string[]) =>
-  JSON.parse(await store('shards', '--json', ...flags)) as Plan
+  JSON.parse(await store('shards', '--json', ...flags)) as ShardListing
 
 test('a load balancer and a server report the same status for all shards', async () => {
   const [{ cport } = { cport: 0 }] = cluster.servers
@@ -72,7 +72,9 @@ test('--put and --get name the leader of the shard that owns the key', async () 
     expect((await client('--get', key)).stdout).toBe(`${key}, ${value}, ${server}\n`)
   }
   await expect(client('--get', 'none')).rejects.toMatchObject({
-    ...{ code: 1, stdout: '', stderr: 'client: no such key: none\n' },
+    code: 1,
+    stdout: '',
+    stderr: 'client: no such key: none\n',
   })
 })
 
@@ -119,10 +121,12 @@ test('a shard without a majority is reported, and the other keeps serving', {
   expect(leader).not.toBe(null)
   expect(problems[0]).toMatchObject({ kind: 'noLeader', shard: 1 })
   await expect(store('status', '--check')).rejects.toMatchObject({
-    ...{ code: 1, stdout: expect.stringMatching(/: 2 shards, no leader in shard 1\n/) },
+    code: 1,
+    stdout: expect.stringMatching(/: 2 shards, no leader in shard 1\n/),
   })
   await expect(store('config', 'reads', 'quorum', '--timeout', '500')).rejects.toMatchObject({
-    ...{ code: 1, stderr: expect.stringMatching(/^store config: shard 1 is pending: /m) },
+    code: 1,
+    stderr: expect.stringMatching(/^store config: shard 1 is pending: /m),
   })
   expect(await store('shards')).toMatch(/\nshard 1: .* no leader\n! no leader: 1 of 3 /)
   for (const server of victims) cluster.startServer(server)

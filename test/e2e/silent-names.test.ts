@@ -67,7 +67,9 @@ test.skipIf(process.platform === 'win32')(
     writeFileSync(preload, NAME_SERVERS)
     execFileSync('mkfifo', [join(directory, 'queue')])
     const place: Place = {
-      ...{ cip: '127.0.0.1', sip: '127.0.0.1', command: [] },
+      cip: '127.0.0.1',
+      sip: '127.0.0.1',
+      command: [],
       nodeFlags: ['--require', preload],
     }
     cluster = await TestCluster.launch({ balancer: place, servers: [] })

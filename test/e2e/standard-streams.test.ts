@@ -38,8 +38,16 @@ async function connect(to: number): Promise<TextClient | null> {
 
 const serverFlags = () => ['--cport', port, '--sport', port + 1, '--data', join(directory, 'srv')]
 const upFlags = () => [
-  ...['--cport', port, '--sport', port + 3, '--lbcport', port + 6, '--lbsport', port + 7],
-  ...['--data', join(directory, 'data')],
+  '--cport',
+  port,
+  '--sport',
+  port + 3,
+  '--lbcport',
+  port + 6,
+  '--lbsport',
+  port + 7,
+  '--data',
+  join(directory, 'data'),
 ]
 
 function startWithoutTerminal(script: string, ...args: (string | number)[]): ChildProcess {
@@ -65,7 +73,8 @@ async function logAndAnswer(): Promise<void> {
 test('a server keeps running when its log output is full, and stops gracefully', async () => {
   const child = startWithoutTerminal(
     'timeout 0.3 cat /dev/zero >&2; exec "$0" "$@"',
-    ...['addsrv', ...serverFlags()],
+    'addsrv',
+    ...serverFlags(),
   )
   await logAndAnswer()
   const exited = new Promise((resolve) => child.once('exit', resolve))

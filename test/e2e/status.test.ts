@@ -119,7 +119,8 @@ describe('--json', () => {
   test('lists the problems', async () => {
     const free = cluster.lbcport + 1 // UDP: nobody listens there on TCP
     const { problems, balancers } = await overview(
-      ...['--lb', `127.0.0.1:${cluster.lbcport},127.0.0.1:${free}`],
+      '--lb',
+      `127.0.0.1:${cluster.lbcport},127.0.0.1:${free}`,
     )
     const [problem] = problems
     expect(problems.filter(({ kind }) => kind === 'balancer')).toEqual([
@@ -267,10 +268,12 @@ test('a dead member is reported first, with a warning not to stop another', {
   )
   expect(screen).toMatch(new RegExp(`^ {2}[0-9a-f]{8} +dead +127.0.0.1:${victim.cport} `, 'm'))
   await expect(status('--json', '--check')).rejects.toMatchObject({
-    ...{ code: 1, stdout: expect.stringContaining('"problems":[{"kind":"silent"') },
+    code: 1,
+    stdout: expect.stringContaining('"problems":[{"kind":"silent"'),
   })
   await expect(status('--wait', '--timeout', '1')).rejects.toMatchObject({
-    ...{ code: 1, stdout: '' },
+    code: 1,
+    stdout: '',
     stderr: expect.stringMatching(/^store status: server .* does not answer: .* \(given up\)\n$/),
   })
   cluster.startServer(victim)

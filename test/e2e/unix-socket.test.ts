@@ -94,8 +94,15 @@ test('--max-connections counts both TCP and Unix socket connections', async () =
 test('a second server on the same path is refused, and the first keeps running', async () => {
   const port = await freePorts(2)
   const second = await tryCli('store', [
-    ...['addsrv', '--cport', `${port}`, '--sport', `${port + 1}`],
-    ...['--data', join(cluster.directory, 'second'), '--socket', path],
+    'addsrv',
+    '--cport',
+    `${port}`,
+    '--sport',
+    `${port + 1}`,
+    '--data',
+    join(cluster.directory, 'second'),
+    '--socket',
+    path,
   ])
   expect(second.code).toBe(1)
   expect(second.stderr).toBe(

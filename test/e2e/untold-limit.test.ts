@@ -74,7 +74,9 @@ test.skipIf(!isAble)(
   async () => {
     writeFileSync(join(directory, 'statfs.cjs'), SAYS_MUCH)
     const place: Place = {
-      ...{ cip: '127.0.0.1', sip: '127.0.0.1', command: [] },
+      cip: '127.0.0.1',
+      sip: '127.0.0.1',
+      command: [],
       nodeFlags: ['--require', join(directory, 'statfs.cjs')],
     }
     cluster = await TestCluster.launch({ balancer: place, servers: [] })

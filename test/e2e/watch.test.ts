@@ -90,9 +90,12 @@ test('server-sent events and client watch follow their keys through a failover',
     expect(response.headers['content-type']).toBe('text/event-stream')
     const item = { key: 'p/a b', path: '/v1/keys/p/a%20b', base64: '/w==', flags: 0, etag }
     expect((await events('synced')).replaceAll('\n:\n', '').trim().split(/\n+/)).toEqual([
-      ...['event: reset', 'data: {}'],
-      ...['event: put', `data: ${JSON.stringify({ ...item, expiresAtMs: null })}`],
-      ...['event: synced', 'data: {}'],
+      'event: reset',
+      'data: {}',
+      'event: put',
+      `data: ${JSON.stringify({ ...item, expiresAtMs: null })}`,
+      'event: synced',
+      'data: {}',
     ])
     await Promise.all([lines?.('delete p/k\n'), json?.('{"type":"synced"}\n')])
     await put('p/k', 'two\nlines')
@@ -124,8 +127,16 @@ longTest(
     const passwd = [commandPath('store'), 'passwd', 'eve', users, '--prefix', 'e/']
     execFileSync(process.execPath, passwd, { input: 'three\n' })
     const server = spawn(process.execPath, [
-      ...[commandPath('store'), 'serve', '-s', join(directory, 'socket'), '-Y', users],
-      ...['--data', join(directory, 'data'), '--hport', String(hport)],
+      commandPath('store'),
+      'serve',
+      '-s',
+      join(directory, 'socket'),
+      '-Y',
+      users,
+      '--data',
+      join(directory, 'data'),
+      '--hport',
+      String(hport),
     ])
     const open = async (auth: string, path: string) => {
       const request = http.get({ host: '127.0.0.1', port: hport, path, auth, agent: false })

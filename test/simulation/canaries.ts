@@ -158,7 +158,7 @@ export const CANARIES: readonly Canary[] = [
     name: 'shard-forgotten',
     what: 'a restarted server assumes that it owns all keys',
     edits: [
-      ['server/member.js', 'replica.machine.config.shard ?? this.#known?.place', 'undefined'],
+      ['server/member.js', 'replica.machine.config.shard ?? this.#known?.position', 'undefined'],
     ],
   },
   {
@@ -285,18 +285,12 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-asks-once',
     what: 'the target shard does not retry an unanswered request for items',
-    edits: [
-      [
-        'server/shards/migration/migrator.js',
-        'nowMs >= incoming.askAgainMs',
-        'incoming.asked === null',
-      ],
-    ],
+    edits: [['server/shards/migration/migrator.js', 'nowMs >= pull.dueMs', 'pull.to === null']],
   },
   {
     name: 'move-recovered-unique',
     what: 'a recovered shard ignores the CAS uniques that other shards have issued',
-    edits: [['server/shards/migration/recovery.js', 'Math.max(0, highest - place)', '0']],
+    edits: [['server/shards/migration/recovery.js', 'Math.max(0, highest - lastSequence)', '0']],
   },
   {
     name: 'move-retired-claims',
@@ -352,7 +346,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-unique-again',
     what: 'a shard reuses the CAS uniques of imported items',
-    edits: [['server/keystore/state-machine.js', 'this.#firstPlace = firstPlace;', '']],
+    edits: [['server/keystore/state-machine.js', 'this.#sequenceOffset = offset;', '']],
   },
   {
     name: 'move-leftovers',

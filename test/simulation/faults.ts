@@ -273,8 +273,10 @@ export class Faults {
 
   get #setting(): Setting {
     return {
-      ...{ world: this.#world, network: this.#network },
-      ...{ servers: this.#servers, balancers: this.#balancers },
+      world: this.#world,
+      network: this.#network,
+      servers: this.#servers,
+      balancers: this.#balancers,
       isStopped: () => this.#isStopped,
       later: (end, lastsMs) => this.#later(end, lastsMs),
     }

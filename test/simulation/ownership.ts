@@ -13,12 +13,8 @@ import {
   widthOf,
 } from '../../src/protocol/cluster/hash-ranges.ts'
 import { plannedRanges } from '../../src/protocol/cluster/layout.ts'
-import {
-  groupsOf,
-  ownsHash,
-  rangesOf,
-  type ShardState,
-} from '../../src/protocol/cluster/shard-map.ts'
+import { groupsOf, ownsHash, rangesOf } from '../../src/protocol/cluster/shard-map.ts'
+import type { ShardState } from '../../src/protocol/cluster/shard-state.ts'
 import type { StateMachine } from '../../src/server/keystore/state-machine.ts'
 import { newestPlan } from '../../src/server/shards/migration/planner.ts'
 import { fail } from './checkers.ts'

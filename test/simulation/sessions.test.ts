@@ -1,6 +1,6 @@
 /** Clients of servers that live notice nothing of leaders that die: each write has its outcome, once. */
 import { expect, test } from 'vitest'
-import type { WriteOutcome } from '../../src/server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../../src/server/peers/peer-outcomes.ts'
 import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
 import type { ServerProcess } from './cluster.ts'
 import { SmallCluster } from './small-cluster.ts'

@@ -40,7 +40,11 @@ class SingleCopyBalancer extends BalancerProcess {
   override async start(...[io, onFailure]: Parameters<BalancerProcess['start']>): Promise<void> {
     const { name: host } = this.host
     await Balancer.start({
-      ...{ io, onFailure, logger: this.logger(), directory: DATA, shards: this.shards },
+      io,
+      onFailure,
+      logger: this.logger(),
+      directory: DATA,
+      shards: this.shards,
       client: { host, port: BALANCER_CLIENT_PORT },
       server: { host, port: 5001 },
       timing: { ...DEFAULT_COORDINATOR_TIMING, heartbeatMs: 500, suspectMs: 1_200 },

@@ -127,9 +127,16 @@ export class TestCluster {
     const { cip, sip } = this.#balancerPlace
     this.#balancer = this.#spawn(this.#balancerPlace, [
       'addlb',
-      ...['--cip', cip, '--cport', this.lbcport],
-      ...['--sip', sip, '--sport', this.lbsport],
-      ...['--data', join(this.directory, 'lb')],
+      '--cip',
+      cip,
+      '--cport',
+      this.lbcport,
+      '--sip',
+      sip,
+      '--sport',
+      this.lbsport,
+      '--data',
+      join(this.directory, 'lb'),
       ...(this.#shards > 1 ? ['--shards', this.#shards] : []),
       ...flags,
     ])
@@ -139,10 +146,22 @@ export class TestCluster {
     const { cip, sip } = server.place
     server.process = this.#spawn(server.place, [
       'addsrv',
-      ...['--cip', cip, '--cport', server.cport],
-      ...['--sip', sip, '--sport', server.sport],
-      ...['--lbip', this.#balancerPlace.sip, '--lbport', this.lbsport],
-      ...['--data', server.directory, ...this.#flags, ...flags],
+      '--cip',
+      cip,
+      '--cport',
+      server.cport,
+      '--sip',
+      sip,
+      '--sport',
+      server.sport,
+      '--lbip',
+      this.#balancerPlace.sip,
+      '--lbport',
+      this.lbsport,
+      '--data',
+      server.directory,
+      ...this.#flags,
+      ...flags,
     ])
   }
 

@@ -92,8 +92,12 @@ export class RecordedClient {
 
   #begin(key: string, operation: Operation): HistoryEntry {
     const entry = {
-      ...{ key, operation, client: this.#name, reply: undefined },
-      ...{ startMs: performance.now(), endMs: Number.POSITIVE_INFINITY },
+      key,
+      operation,
+      client: this.#name,
+      reply: undefined,
+      startMs: performance.now(),
+      endMs: Number.POSITIVE_INFINITY,
     }
     this.#history.entries.add(entry)
     return entry

@@ -12,7 +12,12 @@ import { ROOT } from '../support/root.ts'
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'src/server/raft': [
     'src/protocol/cluster/versions.ts',
-    'src/protocol/cluster/shard-map.ts',
+    'src/protocol/cluster/backup-record.ts',
+    'src/protocol/cluster/eviction-settings.ts',
+    'src/protocol/cluster/shape.ts',
+    'src/protocol/cluster/shard-state.ts',
+    'src/protocol/cluster/status.ts',
+    'src/protocol/invariant.ts',
     'src/protocol/cluster/settings.ts',
   ],
   'src/protocol': ['node:zlib'],
@@ -154,19 +159,27 @@ test('every file imports only what its folder may', () => {
 
 /** Of src/server, from those who use others to those who are used. */
 const SERVER_PARTS = [
-  ...['server.ts', 'member.ts', 'options.ts', 'identify.ts', 'standalone.ts', 'offline'],
-  ...[
-    'memcached',
-    'service',
-    'watch',
-    'shards',
-    'replica',
-    'inspect',
-    'snapshots',
-    'requests',
-    'members',
-  ],
-  ...['relocation', 'peers', 'limits', 'keystore', 'log', 'raft'],
+  'server.ts',
+  'member.ts',
+  'options.ts',
+  'identify.ts',
+  'standalone.ts',
+  'offline',
+  'memcached',
+  'service',
+  'watch',
+  'shards',
+  'replica',
+  'inspect',
+  'snapshots',
+  'requests',
+  'members',
+  'relocation',
+  'peers',
+  'limits',
+  'keystore',
+  'log',
+  'raft',
 ]
 
 test('parts of a server import only from lower layers', () => {

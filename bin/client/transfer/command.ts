@@ -1,14 +1,15 @@
 /** Runs `client import` and `client export`, and shows their progress and results. */
 
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import type { Client } from '../../../src/client/api.ts'
 import type { Inspector } from '../../../src/client/inspect.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
+import { counted } from '../../../src/protocol/words.ts'
 import { isStream } from '../../lib/destination.ts'
-import { Progress } from '../../lib/output.ts'
+import { ProgressLine } from '../../lib/output.ts'
 import { outputDestination } from '../../lib/output-stream.ts'
-import type { Context } from '../commands.ts'
+import type { CliContext } from '../commands.ts'
 import { EXIT, UsageError } from '../outcome.ts'
 import type { Checkpoint } from './checkpoint.ts'
 import { exportFile, exportToStream } from './export.ts'
@@ -19,7 +20,7 @@ const note = (text: string) => process.stderr.write(`client: ${printableMessage(
 /** @returns the exit status. */
 export async function runImport(
   io: Io,
-  { client, status, timeoutMs }: Context,
+  { client, status, timeoutMs }: CliContext,
   path: string,
   isJson: boolean,
 ): Promise<number> {
@@ -28,7 +29,7 @@ export async function runImport(
   // The first signal stops the import gracefully; a second one kills the process.
   const interrupt = () => controller.abort()
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, interrupt)
-  const progress = new Progress(io.clock)
+  const progress = new ProgressLine(io.clock)
   const imported = await importFile({
     client: client as Client & Inspector,
     io,
@@ -48,21 +49,21 @@ export async function runImport(
     },
   }).finally(() => progress.clear())
   const { lines, expired, isWhole, lineEnds } = imported
-  const counted = count(lines, lineEnds === undefined ? 'line' : 'item')
+  const amount = counted(lines, lineEnds === undefined ? 'line' : 'item')
   if (isJson) process.stdout.write(`${JSON.stringify({ lines, expired, isWhole })}\n`)
   if (!isWhole) {
-    note(`interrupted: ${counted} of ${path} stored; run the same command to resume`)
+    note(`interrupted: ${amount} of ${path} stored; run the same command to resume`)
     return EXIT.interrupted
   }
   const rest = expired > 0 ? `, ${expired} of them expired and left out` : ''
-  if (!isJson) process.stdout.write(`imported ${counted}${rest}\n`)
+  if (!isJson) process.stdout.write(`imported ${amount}${rest}\n`)
   return EXIT.done
 }
 
 /** @returns the exit status. */
 export async function runExport(
-  cluster: Cluster,
-  { status }: Context,
+  cluster: ClusterAccess,
+  { status }: CliContext,
   path: string,
   flags: { readonly json?: boolean; readonly force?: boolean },
 ): Promise<number> {
@@ -82,15 +83,11 @@ export async function runExport(
           note(`resuming from ${backupPath}, as of entry ${index}; remove it to start over`),
       })
   const { items, odd, index } = exported
-  if (odd > 0) note(`${count(odd, 'key')} not text: client import can't store them`)
-  const line = `exported ${count(items, 'item')}, as of entry ${index}`
+  if (odd > 0) note(`${counted(odd, 'key')} not text: client import can't store them`)
+  const line = `exported ${counted(items, 'item')}, as of entry ${index}`
   const result = flags.json ? JSON.stringify(exported) : line
   if (!isStream(destination)) process.stdout.write(`${result}\n`)
   else if (flags.json) process.stderr.write(`${result}\n`)
   else note(result)
   return EXIT.done
-}
-
-function count(number: number, what: string): string {
-  return `${number} ${what}${number === 1 ? '' : 's'}`
 }

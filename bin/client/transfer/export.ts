@@ -8,11 +8,11 @@
  * Items expired at that index are skipped. A pending delayed `flush_all` becomes an expiry time.
  */
 import { dirname, join } from 'node:path'
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
 import { escapeJson } from '../../../src/protocol/printable.ts'
-import type { Item } from '../../../src/server/keystore/item-store.ts'
+import type { KeystoreItem } from '../../../src/server/keystore/item-store.ts'
 import {
   KeystoreCorruptError,
   type KeystoreHeader,
@@ -21,14 +21,14 @@ import {
   wallTimeOf,
 } from '../../../src/server/keystore/keystore-file.ts'
 import { takeBackup } from '../../lib/backup.ts'
-import { type Destination, withRegularFiles } from '../../lib/destination.ts'
+import { type OutputDestination, withRegularFiles } from '../../lib/destination.ts'
 import { withOutputStream } from '../../lib/output-stream.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
 import { cantWrite, FileError } from '../outcome.ts'
-import { itemLine } from './item-line.ts'
+import { exportLine } from './item-line.ts'
 
 export interface ExportTask {
-  readonly cluster: Cluster
+  readonly cluster: ClusterAccess
   /** The cluster's id; null if it is not known. */
   readonly clusterId: string | null
   readonly path: string
@@ -64,20 +64,23 @@ export async function exportFile(task: ExportTask): Promise<Exported> {
 }
 
 /** Writes the lines to standard output, a pipe or a device, respecting backpressure. */
-export function exportToStream(cluster: Cluster, destination: Destination): Promise<Exported> {
+export function exportToStream(
+  cluster: ClusterAccess,
+  destination: OutputDestination,
+): Promise<Exported> {
   return withOutputStream(destination, (output) =>
     withTemporaryDirectory('export', async (directory) => {
       const backupPath = join(directory, 'backup')
       await takeBackup(cluster, backupPath, 'export')
       return convert(cluster.io, backupPath, async (lines) => {
         if (lines.length > 0)
-          await output.write(bytesOf(output.isTerminal ? lines.map(escapeJson) : lines))
+          await output.write(joinLines(output.isTerminal ? lines.map(escapeJson) : lines))
       })
     }),
   )
 }
 
-function bytesOf(lines: readonly string[]): Buffer {
+function joinLines(lines: readonly string[]): Buffer {
   return Buffer.from(lines.map((line) => `${line}\n`).join(''))
 }
 
@@ -87,7 +90,7 @@ async function writeLines(io: Io, backupPath: string, path: string): Promise<Exp
   const file = await disk.open(part, { create: true }).catch(cantWrite(part))
   let offset = 0
   const write = async (lines: readonly string[]) => {
-    const text = bytesOf(lines)
+    const text = joinLines(lines)
     await file.write([text], offset).catch(cantWrite(part))
     offset += text.length
   }
@@ -119,11 +122,11 @@ async function convert(
     lines = []
     await write(written)
   }
-  const onItem = (key: string, item: Item, header: KeystoreHeader) => {
+  const onItem = (key: string, item: KeystoreItem, header: KeystoreHeader) => {
     const atMs = expiryOf(item, header)
     if (atMs !== 0 && atMs <= header.timeMs) return
     const expiresAtMs = atMs === 0 ? 0 : wallTimeOf(header, atMs)
-    const line = itemLine({ key, value: item.value, flags: item.flags, expiresAtMs })
+    const line = exportLine({ key, value: item.value, flags: item.flags, expiresAtMs })
     items++
     if (line.startsWith('{"keyBase64"')) odd++
     lines.push(line)
@@ -146,7 +149,7 @@ function badBackup(path: string): (error: unknown) => never {
   }
 }
 
-function expiryOf({ expiresAtMs }: Item, { flushAtMs }: KeystoreHeader): number {
+function expiryOf({ expiresAtMs }: KeystoreItem, { flushAtMs }: KeystoreHeader): number {
   if (flushAtMs === 0) return expiresAtMs
   return expiresAtMs === 0 ? flushAtMs : Math.min(expiresAtMs, flushAtMs)
 }

@@ -11,16 +11,16 @@
 import { crc32 } from 'node:zlib'
 import { explain } from '../../../src/admin/explain.ts'
 import type { DiskFile, Io } from '../../../src/io/io.ts'
+import { decodeUtf8 } from '../../../src/protocol/latin1.ts'
 import { regularFilesOnly } from '../../lib/destination.ts'
 import { FileError, InterruptedError } from '../outcome.ts'
-import { textOf } from '../reply.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
 import { parseItemLine, type TransferItem } from './item-line.ts'
 import {
   type FileLine,
-  type Layout,
+  type JsonLayout,
+  jsonLayoutOf,
   LineError,
-  layoutOf,
   readLines,
   readObjects,
 } from './line-reader.ts'
@@ -74,7 +74,7 @@ export async function importFile(task: ImportTask): Promise<Imported> {
   try {
     // This fails before anything is written if the path is a directory.
     const file = await asUtf8(readable)
-    const layout = await layoutOf(file)
+    const layout = await jsonLayoutOf(file)
     const hasObjects = layout !== 'lines'
     const checkpointFile = new CheckpointFile(regularFilesOnly(io.disk), path)
     const found = await checkpointFile.read(task.cluster, file)
@@ -121,7 +121,7 @@ class Import {
     this.#savedMs = task.io.clock.monotonicMs()
   }
 
-  async run(file: ReadFile, layout: Layout): Promise<Imported> {
+  async run(file: ReadFile, layout: JsonLayout): Promise<Imported> {
     // Write the checkpoint only after all replies have arrived.
     const failure = await this.#sender.run(() => this.#sendAll(file, layout))
     const isWhole = !this.#sender.isEnding
@@ -131,7 +131,7 @@ class Import {
     return { ...this.#durable, isWhole }
   }
 
-  async #sendAll(file: ReadFile, layout: Layout): Promise<void> {
+  async #sendAll(file: ReadFile, layout: JsonLayout): Promise<void> {
     const { bytes: offset, lines, lineEnds } = this.#durable
     let { crc } = this.#durable
     let number = lines
@@ -167,7 +167,7 @@ class Import {
     const { io, path } = this.#task
     let item: TransferItem | null
     try {
-      const text = textOf(line.bytes)?.trim()
+      const text = decodeUtf8(line.bytes)?.trim()
       if (text === undefined) {
         throw new Error(
           'it is not UTF-8, nor UTF-16 with a byte order mark; use base64 for binary values',

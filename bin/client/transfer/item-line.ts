@@ -28,7 +28,7 @@ const FLAGS_MAX = 2 ** 32 - 1
 const TIME_MS_MAX = 8.64e15
 const FIELDS = ['key', 'value', 'base64', 'flags', 'expiresAt']
 
-export function itemLine({ key, value, flags, expiresAtMs }: TransferItem): string {
+export function exportLine({ key, value, flags, expiresAtMs }: TransferItem): string {
   const shownKey = valueJson(Buffer.from(key, 'latin1'))
   const isText = 'value' in shownKey && !CONTROL.test(key)
   return JSON.stringify({

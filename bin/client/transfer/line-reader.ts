@@ -10,7 +10,7 @@ type ReadFile = Pick<DiskFile, 'read'>
 
 const CHUNK_BYTES = 256 * 1024
 /** The longest value with every byte escaped as \u0001, plus space for the other fields. */
-export const LINE_BYTES_MAX = 6 * ITEM_SIZE_BOUNDS.max + 64 * 1024
+export const IMPORT_LINE_BYTES_MAX = 6 * ITEM_SIZE_BOUNDS.max + 64 * 1024
 const BOM = Buffer.from('\ufeff')
 
 const [LF, QUOTE, BACKSLASH, COMMA] = [10, 34, 92, 44]
@@ -46,10 +46,10 @@ export class LineError extends Error {
   }
 }
 
-export type Layout = 'lines' | 'objects' | 'array'
+export type JsonLayout = 'lines' | 'objects' | 'array'
 
 /** Detects the layout from the first non-blank line. */
-export async function layoutOf(file: ReadFile): Promise<Layout> {
+export async function jsonLayoutOf(file: ReadFile): Promise<JsonLayout> {
   const start = await file.read(0, CHUNK_BYTES)
   let at = bomLength(start)
   while (WHITESPACE.includes(start[at])) at++
@@ -63,13 +63,13 @@ function bomLength(start: Buffer): number {
 }
 
 function tooLong(number: number): LineError {
-  const why = `it has more than ${LINE_BYTES_MAX} bytes, and no value needs that many`
+  const why = `it has more than ${IMPORT_LINE_BYTES_MAX} bytes, and no value needs that many`
   return new LineError(number, `${why}: check that the file was written by client export`)
 }
 
 /** @throws LineError if a line is too long. */
-export async function* readLines(file: ReadFile, place: ReadPosition): AsyncGenerator<FileLine> {
-  let { offset: at, lines } = place
+export async function* readLines(file: ReadFile, position: ReadPosition): AsyncGenerator<FileLine> {
+  let { offset: at, lines } = position
   /** The chunks of a line whose end has not been read yet. */
   let partial: Buffer[] = []
   let partialBytes = 0
@@ -95,7 +95,7 @@ export async function* readLines(file: ReadFile, place: ReadPosition): AsyncGene
     if (start === chunk.length) continue
     partial.push(chunk.subarray(start))
     partialBytes += chunk.length - start
-    if (partialBytes > LINE_BYTES_MAX) throw tooLong(lines + 1)
+    if (partialBytes > IMPORT_LINE_BYTES_MAX) throw tooLong(lines + 1)
   }
   if (partialBytes > 0) yield end(Buffer.alloc(0), 0)
 }
@@ -107,10 +107,10 @@ export async function* readLines(file: ReadFile, place: ReadPosition): AsyncGene
  */
 export async function* readObjects(
   file: ReadFile,
-  place: ReadPosition,
-  layout: Exclude<Layout, 'lines'>,
+  position: ReadPosition,
+  layout: Exclude<JsonLayout, 'lines'>,
 ): AsyncGenerator<FileLine> {
-  let { offset: at, lines } = place
+  let { offset: at, lines } = position
   let partial: Buffer[] = []
   let partialBytes = 0
   /** The object's range within the bytes since the previous item, and its first line. */
@@ -177,7 +177,7 @@ export async function* readObjects(
     readTo += chunk.length
     partial.push(chunk.subarray(start))
     partialBytes += chunk.length - start
-    if (partialBytes > LINE_BYTES_MAX) throw tooLong(depth > 0 ? number : lines + 1)
+    if (partialBytes > IMPORT_LINE_BYTES_MAX) throw tooLong(depth > 0 ? number : lines + 1)
   }
   if (layout === 'objects' && depth > 0)
     throw new LineError(number, 'the object that begins here has no end')

@@ -23,7 +23,7 @@ const IN_DOUBT_MAX = 100_000
 /** Errors that a retry may resolve. */
 const TRANSIENT: readonly ErrorCode[] = ['unknown', 'timeout', 'notStored', 'unreachable']
 
-export interface SenderOptions {
+export interface ImportSenderOptions {
   readonly io: Io
   /** The file that the items come from, for messages. */
   readonly path: string
@@ -36,7 +36,7 @@ export interface SenderOptions {
 type Attempt = (options: WriteOptions) => Promise<void>
 
 export class Sender {
-  readonly #options: SenderOptions
+  readonly #options: ImportSenderOptions
   readonly #keysInFlight = new Set<string>()
   /** Keys resent after an attempt with an unknown outcome, with their positions in the file. */
   readonly #inDoubt = new Map<string, string>()
@@ -47,7 +47,7 @@ export class Sender {
   /** Resolves the promise of `change` when a reply, a failure or a signal arrives. */
   #wake: () => void = () => {}
 
-  constructor(options: SenderOptions) {
+  constructor(options: ImportSenderOptions) {
     this.#options = options
   }
 

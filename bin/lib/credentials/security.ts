@@ -6,6 +6,7 @@ import { withTls } from '../../../src/client/tls.ts'
 import { type Address, addressText, type Io, type ServerTls } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { asClient, certificatesIn } from '../../../src/io/tls.ts'
+import { counted } from '../../../src/protocol/words.ts'
 import { readAuthFile } from './auth-file.ts'
 import { readKeyFile } from './key-file.ts'
 import { warningAbout } from './secret-file.ts'
@@ -127,7 +128,7 @@ export async function watchUsers({ disk }: Io, logger: Logger, path: string): Pr
     read: () => readAuthFile(disk, path, (warning) => logger.warn({}, warning)),
     onChange(next): string {
       users.replace(next)
-      return `${path} was read again: ${next.length} ${next.length === 1 ? 'user' : 'users'}`
+      return `${path} was read again: ${counted(next.length, 'user')}`
     },
   })
   const users = new Users(accounts)

@@ -2,16 +2,17 @@
 
 import { join } from 'node:path'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { explain } from '../../../src/admin/explain.ts'
 import { describeSpan } from '../../../src/admin/format.ts'
 import { recordBackup } from '../../../src/admin/record-backup.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
-import { type Backup, takeBackup } from '../../lib/backup.ts'
+import { counted } from '../../../src/protocol/words.ts'
+import { type SavedBackup, takeBackup } from '../../lib/backup.ts'
 import { copyToOutput } from '../../lib/backup-pipe.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
-import { type Destination, isStream, withRegularFiles } from '../../lib/destination.ts'
+import { isStream, type OutputDestination, withRegularFiles } from '../../lib/destination.ts'
 import { parseCount } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'
@@ -99,18 +100,21 @@ function parseInterval(text: string): number {
 }
 
 /** Credentials may come from a pipe, so only the backup's own files have to be regular files. */
-async function connect(flags: BackupFlags): Promise<Cluster> {
+async function connect(flags: BackupFlags): Promise<ClusterAccess> {
   return withRegularFiles(await clusterOf(io, flags))
 }
 
-async function backUpToFile(cluster: Cluster, path: string): Promise<void> {
+async function backUpToFile(cluster: ClusterAccess, path: string): Promise<void> {
   const startMs = io.clock.monotonicMs()
   process.stdout.write(describe(await takeBackup(cluster, path)))
   await record(cluster, startMs)
 }
 
 /** Writes nothing until the backup is complete and verified. */
-async function backUpToStream(cluster: Cluster, destination: Destination): Promise<void> {
+async function backUpToStream(
+  cluster: ClusterAccess,
+  destination: OutputDestination,
+): Promise<void> {
   const { backup, startMs } = await withOutputStream(destination, (output) => {
     if (output.isTerminal) {
       throw new Error(`${output.name} is a terminal, and a backup is binary: pipe or redirect it`)
@@ -129,7 +133,7 @@ async function backUpToStream(cluster: Cluster, destination: Destination): Promi
 
 /** Nobody may be watching, so a failure is recorded in the cluster too. */
 async function backUpToDirectory(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   to: string,
   { every: everyMs = 0, keep = Number.POSITIVE_INFINITY }: BackupFlags,
   take = takeBackup,
@@ -179,7 +183,7 @@ function backUpOnSchedule(to: string, everyMs: number, flags: BackupFlags): Prom
 }
 
 /** The backup is good even if this fails. */
-function record(cluster: Cluster, startMs: number, everyMs = 0): Promise<void> {
+function record(cluster: ClusterAccess, startMs: number, everyMs = 0): Promise<void> {
   return recordBackup(cluster, startMs, { everyMs, failure: '' }).catch((error) => {
     printProgress(
       `store backup: the backup is good, but status will not show it: ${explain(error)}`,
@@ -187,11 +191,11 @@ function record(cluster: Cluster, startMs: number, everyMs = 0): Promise<void> {
   })
 }
 
-function sizeOf({ itemCount, bytes }: Backup): string {
-  return `${itemCount} item${itemCount === 1 ? '' : 's'}, ${bytes} bytes`
+function sizeOf({ itemCount, bytes }: SavedBackup): string {
+  return `${counted(itemCount, 'item')}, ${bytes} bytes`
 }
 
-function describe(backup: Backup): string {
+function describe(backup: SavedBackup): string {
   const { parts } = backup
   const sources = parts.map(({ from, header }, at) => {
     const source = `server ${addressText(from)}, as of entry ${header.index}`

@@ -5,15 +5,15 @@
  * therefore share the directory, and a new, empty cluster never displaces its predecessor's backups.
  */
 import { join } from 'node:path'
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
-import { type Disk, type Lock, sleep } from '../../../src/io/io.ts'
+import { type Disk, type FileLock, sleep } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
 import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
 import { withoutShard } from '../../../src/protocol/cluster/shard-map.ts'
 import { readKeystoreHeader } from '../../../src/server/keystore/keystore-file.ts'
 import { cantWrite } from '../../client/outcome.ts'
-import { type Backup, takeBackup } from '../../lib/backup.ts'
+import { type SavedBackup, takeBackup } from '../../lib/backup.ts'
 import { oldestFirst, ownBackups, type StoredBackup } from './retention.ts'
 
 /** Captures the cluster ID, the time, and the suffix of a file that `takeBackup` left unfinished. */
@@ -26,19 +26,19 @@ const LOCK_RETRY_MS = 500
 
 export interface Rotated {
   readonly path: string
-  readonly backup: Backup
+  readonly backup: SavedBackup
   readonly deleted: readonly string[]
 }
 
 /** The backups of one cluster in one directory. */
 export class BackupDirectory {
-  readonly #cluster: Cluster
+  readonly #cluster: ClusterAccess
   readonly #disk: Disk
   readonly #path: string
   readonly #clusterId: string
   readonly #id: string
 
-  private constructor(cluster: Cluster, path: string, clusterId: string) {
+  private constructor(cluster: ClusterAccess, path: string, clusterId: string) {
     this.#cluster = cluster
     this.#disk = cluster.io.disk
     this.#path = path
@@ -47,7 +47,7 @@ export class BackupDirectory {
   }
 
   /** Creates the directory if it is missing. @throws Error if the cluster cannot be reached. */
-  static async open(cluster: Cluster, path: string): Promise<BackupDirectory> {
+  static async open(cluster: ClusterAccess, path: string): Promise<BackupDirectory> {
     const status = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
     if (status.cluster === null) throw new Error(`there is no cluster yet: ${status.whyNoLeader}`)
     await cluster.io.disk.makeDirectory(path).catch(cantWrite(path))
@@ -84,7 +84,7 @@ export class BackupDirectory {
     }
   }
 
-  async #lock(): Promise<Lock> {
+  async #lock(): Promise<FileLock> {
     const path = join(this.#path, `.raftcached-${this.#id}.lock`)
     for (let waitedMs = 0; ; waitedMs += LOCK_RETRY_MS) {
       const lock = await this.#disk.lock(path).catch(cantWrite(path))

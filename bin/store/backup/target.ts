@@ -4,12 +4,12 @@ import type { Disk } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
 import { readKeystoreHeader } from '../../../src/server/keystore/keystore-file.ts'
 import { cantWrite } from '../../client/outcome.ts'
-import type { Destination } from '../../lib/destination.ts'
+import type { OutputDestination } from '../../lib/destination.ts'
 
 /** @throws Error if the backup cannot be written there, or needs `--force`. */
 export async function checkTarget(
   disk: Disk,
-  { kind, path }: Destination,
+  { kind, path }: OutputDestination,
   isForced: boolean,
 ): Promise<void> {
   if (kind === 'directory')

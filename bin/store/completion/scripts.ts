@@ -4,7 +4,7 @@
  *
  * Sources: bash's manual, "Programmable Completion"; zsh's, "_arguments"; fish's `complete`.
  */
-import type { CommandWords, Flag, ProgramWords, Value } from './words.ts'
+import type { CommandWords, Flag, ProgramWords, ValueCompletion } from './words.ts'
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
 export type Shell = (typeof SHELLS)[number]
@@ -144,7 +144,7 @@ function cases({ names }: Pick<CommandWords, 'names'>, flag: Flag): string {
   return names.flatMap((word) => flag.names.map((one) => `${quoted(word)}:${one}`)).join('|')
 }
 
-function bashValue(value: Value | null): string {
+function bashValue(value: ValueCompletion | null): string {
   if (value === null || typeof value === 'string') return 'compopt -o default 2>/dev/null'
   return `COMPREPLY=($(compgen -W ${list(value)} -- "$cur"))`
 }
@@ -201,7 +201,7 @@ function zshFlag({ names, about, value }: Flag): string[] {
   return names.map((name) => quoted(`${name}[${text}]${takes}`))
 }
 
-function zshValue(value: Value): string {
+function zshValue(value: ValueCompletion): string {
   if (value === 'file') return '_files'
   return value === 'anything' ? '' : `(${value.join(' ')})`
 }

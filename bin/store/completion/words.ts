@@ -2,14 +2,14 @@
 import type { Argument, Command, Option } from 'commander'
 
 /** What a value can be: one of these words, a file, or something that can't be completed. */
-export type Value = readonly string[] | 'file' | 'anything'
+export type ValueCompletion = readonly string[] | 'file' | 'anything'
 
 export interface Flag {
   /** For example `--discover` or `-h`. */
   readonly names: readonly string[]
   readonly about: string
   /** null if the flag has no value. */
-  readonly value: Value | null
+  readonly value: ValueCompletion | null
 }
 
 export interface CommandWords {
@@ -17,7 +17,7 @@ export interface CommandWords {
   readonly names: readonly string[]
   readonly about: string
   readonly flags: readonly Flag[]
-  readonly values: readonly Value[]
+  readonly values: readonly ValueCompletion[]
   /** Whether the last value may be given several times. */
   readonly isVariadic: boolean
 }
@@ -67,17 +67,17 @@ function flagsOf(command: Command): Flag[] {
     }))
 }
 
-function valueOfOption(option: Option): Value | null {
+function valueOfOption(option: Option): ValueCompletion | null {
   if (!option.required && !option.optional) return null
   return option.argChoices ?? valueNamed(/[<[]([^>\]]*)/.exec(option.flags)?.[1] ?? '')
 }
 
 /** @param commands The names of all commands, which `help` accepts as its value. */
-function valueOfArgument(argument: Argument, commands: readonly string[]): Value {
+function valueOfArgument(argument: Argument, commands: readonly string[]): ValueCompletion {
   if (argument.name() === 'command') return commands
   return argument.argChoices ?? valueNamed(argument.name())
 }
 
-function valueNamed(name: string): Value {
+function valueNamed(name: string): ValueCompletion {
   return /^(file|path|dir|image)$/i.test(name.replace('...', '')) ? 'file' : 'anything'
 }

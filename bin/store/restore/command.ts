@@ -2,12 +2,12 @@
 
 import { resolve } from 'node:path'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../../../src/protocol/cluster/status.ts'
 import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
 import { withBackupFile } from '../../lib/backup-pipe.ts'
 import { addClusterFlags } from '../../lib/cluster-flags.ts'
-import { commandLineOf, quoted } from '../../lib/command-line.ts'
+import { commandLineOf, shellWord } from '../../lib/command-line.ts'
 import { explainData } from '../../lib/data-errors.ts'
 import { io } from '../../lib/io.ts'
 import { advertised } from '../../lib/service.ts'
@@ -128,7 +128,7 @@ async function restoreFrom(
   const { clusterId, servers, from, part, index, timeMs } = restored
   const asOf = `as of entry ${index} of cluster ${from}, ${new Date(timeMs).toISOString()}`
   const starts = homes.map(({ directory, address: { cport, sport } }) => {
-    const data = quoted(resolve(directory))
+    const data = shellWord(resolve(directory))
     return `  ${commandLineOf('store')} addsrv --data ${data} --cport ${cport} --sport ${sport}`
   })
   const [first] = servers

@@ -2,12 +2,13 @@
 import { stat } from 'node:fs/promises'
 import type { Client } from '../../../src/client/api.ts'
 import type { Inspector } from '../../../src/client/inspect.ts'
+import { counted } from '../../../src/protocol/words.ts'
 import { withClient } from '../../client/connection.ts'
 import { describeTransient } from '../../client/transfer/transient.ts'
 import { withBackupFile } from '../../lib/backup-pipe.ts'
 import type { ClusterFlags } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
-import { describeProgress, Progress, printing, printProgress } from '../../lib/output.ts'
+import { describeProgress, ProgressLine, printing, printProgress } from '../../lib/output.ts'
 import { type LiveCounts, type Pass, restoreLive, type Skip } from './live.ts'
 
 /** Without a terminal, progress is printed as a line at this interval. */
@@ -95,7 +96,7 @@ function assertComplete({ unsupported, oversized }: LiveCounts): void {
 /** The progress of the current pass: a bar on a terminal, and otherwise occasional lines. */
 class PassProgress {
   readonly #totalBytes: number
-  #bar = new Progress(io.clock)
+  #bar = new ProgressLine(io.clock)
   #pass: Pass | null = null
   #bytes = 0
   #startMs = 0
@@ -109,7 +110,7 @@ class PassProgress {
     const nowMs = io.clock.monotonicMs()
     if (pass !== this.#pass) {
       this.clear()
-      this.#bar = new Progress(io.clock)
+      this.#bar = new ProgressLine(io.clock)
       this.#bar.begin(this.#totalBytes)
       this.#pass = pass
       this.#bytes = 0
@@ -132,10 +133,10 @@ class PassProgress {
 function describe(counts: LiveCounts, isDryRun: boolean): string {
   const { restored, existing, expired, transient, locked, oversized } = counts
   return [
-    `${isDryRun ? 'would restore' : 'restored'} ${restored} item${restored === 1 ? '' : 's'}`,
+    `${isDryRun ? 'would restore' : 'restored'} ${counted(restored, 'item')}`,
     ...(expired > 0 ? [`${expired} expired`] : []),
     ...(existing > 0 ? [`${existing} existing left alone (--overwrite replaces them)`] : []),
-    ...(locked > 0 ? [`${locked} held lock${locked === 1 ? '' : 's'} left alone`] : []),
+    ...(locked > 0 ? [`${counted(locked, 'held lock')} left alone`] : []),
     ...(transient > 0 ? [`${describeTransient(transient)} skipped`] : []),
     ...(oversized > 0 ? [`${oversized} too large`] : []),
   ].join(', ')

@@ -9,6 +9,7 @@ import { StoreError } from '../../../src/client/errors.ts'
 import { keyText } from '../../../src/client/requests.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
+import { bytesOf, textOf } from '../../../src/protocol/latin1.ts'
 import {
   type OnItem,
   readKeystore,
@@ -85,7 +86,7 @@ export async function restoreLive(task: LiveRestore): Promise<LiveCounts> {
   const onItem: OnItem = (bytes, item, header) => {
     if (!selection.has(bytes)) return
     const { value, flags, expiresAtMs: logMs } = item
-    const key = textOf(bytes)
+    const key = libraryKeyOf(bytes)
     const expiresAtMs = logMs === 0 ? 0 : Math.min(wallTimeOf(header, logMs), TIME_MS_MAX)
     if (logMs !== 0 && expiresAtMs <= io.clock.wallMs()) counts.expired++
     else if (isTransient(item)) counts.transient++
@@ -184,13 +185,9 @@ class Selection {
   }
 }
 
-function bytesOf(text: string): string {
-  return Buffer.from(text).toString('latin1')
-}
-
 /** @returns the key as the client library takes it; null if it cannot. */
-function textOf(bytes: string): string | null {
-  const text = Buffer.from(bytes, 'latin1').toString()
+function libraryKeyOf(bytes: string): string | null {
+  const text = textOf(bytes)
   try {
     return keyText('set', text) === bytes ? text : null
   } catch {

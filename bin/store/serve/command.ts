@@ -18,8 +18,8 @@ import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
 import {
   connectionsFor,
-  createLogger,
   failWith,
+  loadLogger,
   runService,
   runUntilStopped,
 } from '../../lib/service.ts'
@@ -40,7 +40,7 @@ import {
   startInBackground,
   writePidFile,
 } from './process.ts'
-import { roleOf, settingsFlags } from './role.ts'
+import { serveModeOf, settingsFlags } from './role.ts'
 
 const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
@@ -110,7 +110,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const name = `serve-${configured.path?.slice(1).replace(/[^\w.-]+/g, '-') ?? configured.addresses[0]?.port}`
   const directory = resolve(flags.data ?? join(stateDirectory(), 'raftcached', name))
   // Load the program's files first: the user of -u may be unable to read them.
-  const logger = new EventLog(await createLogger(name, flags.verbose !== undefined), io.clock)
+  const logger = new EventLog(await loadLogger(name, flags.verbose !== undefined), io.clock)
   const pageFiles = readPageFiles()
   if (isRoot()) await becomeUser(user, directory)
 
@@ -129,7 +129,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
   const { tls, io: tcpIo } = await watchTls(io, logger, flags)
   const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
-  const role = await roleOf(flags, listen, client, logger)
+  const role = await serveModeOf(flags, listen, client, logger)
   const stop = () => void process.kill(process.pid, 'SIGTERM')
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stop)
@@ -137,7 +137,14 @@ async function serve(flags: ServeFlags): Promise<string> {
   limitHeap(slabBytes)
   const { server } = await runUntilStopped(directory, async () => {
     const server = await Server.start({
-      ...{ io, logger, directory, client, listen, users, tls, version: VERSION },
+      io,
+      logger,
+      directory,
+      client,
+      listen,
+      users,
+      tls,
+      version: VERSION,
       ...(socket ? { socket } : {}),
       // The server stores its settings before it listens, so a start that must fail fails here.
       beforeOpen: () =>
@@ -158,7 +165,13 @@ async function serve(flags: ServeFlags): Promise<string> {
       onFailure: failWith(logger, directory),
     })
     return withHttp(server, {
-      ...{ logger, events: logger, tls, client, pageFiles, flags: httpFlags, host: flags.hip },
+      logger,
+      events: logger,
+      tls,
+      client,
+      pageFiles,
+      flags: httpFlags,
+      host: flags.hip,
       io: path === null ? tcpIo : throughSocket(io, client),
       httpConnectionsMax: limits.httpConnectionsMax,
       clientMemoryBytes: undefined,

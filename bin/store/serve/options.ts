@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { splitAddress } from '../../../src/client/where.ts'
 import type { Address } from '../../../src/io/io.ts'
+import { MIB } from '../../../src/protocol/bytes.ts'
 import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { addKeyFlags, type KeyFlags } from '../../lib/credentials/security.ts'
 import type { TlsFlags } from '../../lib/credentials/tls-files.ts'
@@ -18,8 +19,6 @@ import {
   parseSocketPath,
 } from '../../lib/flags.ts'
 import { STANDALONE } from '../../lib/standalone.ts'
-
-const MIB = 1024 * 1024
 
 export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly port: number

@@ -12,7 +12,7 @@ const REQUEST_TIMEOUT_MS = 2_000
 /** Recorded in the configuration but never opened: the default of `store addsrv`. */
 const UNUSED_PEER: Address = { host: '127.0.0.1', port: 6001 }
 
-export type Role = Pick<
+export type ServeMode = Pick<
   ServerOptions,
   | 'standalone'
   | 'isOnlyAddress'
@@ -25,7 +25,7 @@ export type Role = Pick<
   | 'requestTimeoutMs'
 >
 
-export function standaloneRole(client: Address, standalone: StandaloneSettings): Role {
+export function standaloneMode(client: Address, standalone: StandaloneSettings): ServeMode {
   return {
     standalone,
     timing: STANDALONE_TIMING,
@@ -38,15 +38,15 @@ export function standaloneRole(client: Address, standalone: StandaloneSettings):
 }
 
 /** @throws Error if the cluster's proxies and clients could not reach a member. */
-export async function roleOf(
+export async function serveModeOf(
   flags: ServeFlags,
   listen: readonly Address[],
   client: Address,
   logger: Logger,
-): Promise<Role> {
+): Promise<ServeMode> {
   const { join: balancers, sip, sport } = flags
   if (!balancers) {
-    return standaloneRole(client, {
+    return standaloneMode(client, {
       itemSizeMax: flags.maxItemSize,
       evicts: !flags.disableEvictions,
       hasOwnLimit: flags.hasOwnLimit === true,

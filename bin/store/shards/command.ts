@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { addClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
 import { parseCount, parseShards } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
-import { moveServer, reshard, stopReshard } from './reshard.ts'
+import { moveServer, runResharding, stopReshard } from './reshard.ts'
 import { showShards } from './table.ts'
 
 export function register(program: Command): void {
@@ -38,7 +38,7 @@ Examples:
         const cluster = await clusterOf(io, flags)
         if (flags.cancel) return stopReshard(cluster, flags.timeout)
         if (count === undefined) return showShards(cluster, flags)
-        if (count !== 'add') return reshard(cluster, parseShards(count), flags.timeout)
+        if (count !== 'add') return runResharding(cluster, parseShards(count), flags.timeout)
         if (id === undefined || !/^\d{1,2}$/.test(shard ?? '')) {
           throw new Error('name a server and a shard: store shards add 4e1b20c7 1')
         }

@@ -1,6 +1,6 @@
 /** `store shards N`: previews resharding, then shows its progress. It outlives this process. */
 import { changeShardOf, fetchShards } from '../../../src/admin/ask-leader.ts'
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { reshardingStage } from '../../../src/admin/legacy-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { describeResharding, reshardCluster, stopResharding } from '../../../src/admin/reshard.ts'
@@ -9,7 +9,11 @@ import { describeResharding, reshardCluster, stopResharding } from '../../../src
 const PROGRESS_MS = 2_000
 
 /** @throws Error with the reason why resharding did not complete. */
-export async function reshard(cluster: Cluster, count: number, timeoutMs: number): Promise<void> {
+export async function runResharding(
+  cluster: ClusterAccess,
+  count: number,
+  timeoutMs: number,
+): Promise<void> {
   say(describeResharding(await observe(cluster, new Map()), count))
   let [printedMs, printed] = [0, '']
   await reshardCluster(cluster, count, timeoutMs, (why) => {
@@ -24,13 +28,13 @@ export async function reshard(cluster: Cluster, count: number, timeoutMs: number
 }
 
 /** Stops resharding after the current migration batch. */
-export async function stopReshard(cluster: Cluster, timeoutMs: number): Promise<void> {
+export async function stopReshard(cluster: ClusterAccess, timeoutMs: number): Promise<void> {
   await stopResharding(cluster, timeoutMs, say)
   say('stopped: no more keys move; run store shards N to resume')
 }
 
 export async function moveServer(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   id: string,
   shard: number,
   timeoutMs: number,

@@ -2,7 +2,7 @@
  * `store shards`: shows each shard's hash ranges, servers and pending changes. These follow from
  * the placement rules (src/protocol/cluster/placement.ts) and from each leader's membership report.
  */
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { describeRanges } from '../../../src/admin/format.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { observe } from '../../../src/admin/observe.ts'
@@ -26,7 +26,7 @@ interface ShardMember
   readonly zone: string
 }
 
-export interface Plan {
+export interface ShardListing {
   readonly cluster: string | null
   /** Why not every shard has a leader; null if all have one. */
   readonly whyNoLeader: string | null
@@ -39,14 +39,14 @@ export interface Plan {
   readonly moving: string | null
 }
 
-export async function showShards(cluster: Cluster, flags: { json?: boolean }): Promise<void> {
-  const plan = planOf(await observe(cluster, new Map()))
+export async function showShards(cluster: ClusterAccess, flags: { json?: boolean }): Promise<void> {
+  const plan = shardListingOf(await observe(cluster, new Map()))
   await printing(async (out) => {
     out.line(flags.json ? printableJson(plan) : describePlan(plan).trimEnd())
   })
 }
 
-export function planOf(observation: Observation): Plan {
+export function shardListingOf(observation: Observation): ShardListing {
   const { cluster, whyNoLeader, members: all, isSingle = false } = overviewOf(observation)
   const known = shardsOf(observation)
   const shards = known.map((shard): ShardPlan => {
@@ -83,7 +83,7 @@ function problemOf(shard: ShardOverview, isSingle: boolean): string | null {
     : 'too few servers: the shard needs three to tolerate a failure'
 }
 
-export function describePlan(plan: Plan): string {
+export function describePlan(plan: ShardListing): string {
   const { cluster, whyNoLeader, next, nextInZones, shards, moving } = plan
   const count = shards.length
   if (cluster === null) return `${printableLine(`cluster (none yet): ${whyNoLeader}`)}\n`

@@ -8,7 +8,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { styleText } from 'node:util'
 import { waitUntil } from '../../../src/admin/ask-leader.ts'
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { observe } from '../../../src/admin/observe.ts'
@@ -30,7 +30,7 @@ export interface StatusFlags {
   readonly timeout: number
 }
 
-export async function showStatus(cluster: Cluster, flags: StatusFlags): Promise<void> {
+export async function showStatus(cluster: ClusterAccess, flags: StatusFlags): Promise<void> {
   const ready = flags.wait ? await waitForVoters(cluster, flags.timeout) : null
   if (flags.watch) return watchStatus(cluster, flags)
   const observation = ready ?? (await observe(cluster))
@@ -39,7 +39,7 @@ export async function showStatus(cluster: Cluster, flags: StatusFlags): Promise<
 }
 
 /** @throws Error with the reason if it is still unsafe to stop a server at the timeout. */
-async function waitForVoters(cluster: Cluster, timeoutMs: number): Promise<Observation> {
+async function waitForVoters(cluster: ClusterAccess, timeoutMs: number): Promise<Observation> {
   let observation: Observation | null = null
   const look = async () => {
     observation = await observe(cluster, observation?.samples)
@@ -74,7 +74,7 @@ const ERASE_BELOW = '\x1b[J'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
-async function watchStatus(cluster: Cluster, flags: StatusFlags): Promise<void> {
+async function watchStatus(cluster: ClusterAccess, flags: StatusFlags): Promise<void> {
   const isDrawn = process.stdout.isTTY && !flags.json
   let isStopped = false
   const stopped = new Promise<null>((resolve) => {

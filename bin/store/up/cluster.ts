@@ -26,13 +26,13 @@ import { exit, onStopSignal } from '../../lib/signals.ts'
 import { describeStatus } from '../../lib/status-screen.ts'
 import type { UpOptions } from './options.ts'
 import { mayOfferProxy, pagePortOf } from './page-address.ts'
-import { layoutOf, votersMaxOf } from './shard-plan.ts'
-import { type MemberOptions, Supervisor } from './supervisor.ts'
+import { shardLayoutOf, votersMaxOf } from './shard-plan.ts'
+import { type ChildOptions, Supervisor } from './supervisor.ts'
 import type { TerminalView } from './terminal-view.ts'
 import {
   describeLayout,
   describeMembers,
-  describeProgress,
+  describeStartup,
   examples,
   greeting,
   localHostOf,
@@ -52,7 +52,7 @@ export { MEMBER_NODE_FLAGS } from '../../lib/fork-member.ts'
 export async function up(plain: Io, command: string, flags: UpOptions): Promise<void> {
   const isOffered = flags.proxy === undefined && (await mayOfferProxy(flags))
   const options = isOffered ? { ...flags, proxy: PROXY_PORT } : flags
-  layoutOf(options) // validates the flags before anything is created
+  shardLayoutOf(options) // validates the flags before anything is created
   await watchKeys(plain, QUIET, options)
   const { io } = await watchTls(plain, QUIET, options)
   await io.disk.makeDirectory(options.data)
@@ -142,7 +142,7 @@ async function awaitReady(
     }
     if (view && nowMs - printedMs > PROGRESS_MS) {
       printedMs = nowMs
-      view.say((!status && failure) || describeProgress(isStarted, status, options))
+      view.say((!status && failure) || describeStartup(isStarted, status, options))
     }
     await delay(100)
   }
@@ -195,28 +195,40 @@ function membersOf(
   options: UpOptions,
   unusedPorts: readonly number[],
   isProxyOptional: boolean,
-): MemberOptions[] {
+): ChildOptions[] {
   const { servers, data, cip, cport, sport, lbcport, lbsport, memoryLimit, diskReserve } = options
   const { maxConnections, clientMemory, idleTimeout, enableShutdown, verbose, socket } = options
   const { authFile, allowAnonymous, hport, lbhport = hport === 0 ? 0 : undefined } = options
   const { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional } = options
-  const { shards, copies } = layoutOf(options)
-  const member = (name: string, command: string, flags: FlagValues): MemberOptions => {
+  const { shards, copies } = shardLayoutOf(options)
+  const member = (name: string, command: string, flags: FlagValues): ChildOptions => {
     const security = { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional }
     const all = { cip, ...flags, data: `${data}/${name}`, ...security }
     return { name, args: [command, ...argumentsOf(all)] }
   }
   const balancer = member(`lb-${lbcport}`, 'addlb', {
-    ...{ cport: lbcport, sport: lbsport, hport: lbhport, singleCopy: copies === 1 },
+    cport: lbcport,
+    sport: lbsport,
+    hport: lbhport,
+    singleCopy: copies === 1,
     // Passed only if it was requested, because the load balancer warns when it has no effect.
     shards: (options.shards ?? options.copies) && shards,
     unusedDataPorts: unusedPorts.join() || null,
   })
   const rest = Array.from({ length: servers }, (_, k) =>
     member(`srv-${cport + k}`, 'addsrv', {
-      ...{ cport: cport + k, sport: sport + k, lbport: lbsport, hport: hport && hport + k },
-      ...{ maxConnections, idleTimeout, clientMemory, enableShutdown, verbose },
-      ...{ authFile, allowAnonymous, maxVoters: votersMaxOf(options) },
+      cport: cport + k,
+      sport: sport + k,
+      lbport: lbsport,
+      hport: hport && hport + k,
+      maxConnections,
+      idleTimeout,
+      clientMemory,
+      enableShutdown,
+      verbose,
+      authFile,
+      allowAnonymous,
+      maxVoters: votersMaxOf(options),
       // A client that is given 0.0.0.0 uses the host that it asked.
       advertiseCip: options.advertiseCip ?? cip,
       memoryLimit: memoryLimit && `${memoryLimit}b`,

@@ -1,5 +1,5 @@
 /** How `store up` divides its servers into shards. Pure. */
-import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-state.ts'
 
 export interface ShardLayout {
   readonly shards: number
@@ -23,7 +23,7 @@ export function votersMaxOf({ copies }: Wanted): number | null {
 }
 
 /** @throws Error if there are too few servers for the requested layout. */
-export function layoutOf({ servers, shards, copies }: Wanted): ShardLayout {
+export function shardLayoutOf({ servers, shards, copies }: Wanted): ShardLayout {
   const count = shards ?? (copies === undefined ? 1 : Math.floor(servers / copies))
   const each = copies ?? Math.floor(servers / count)
   if (count < 1 || servers < count * each || each < 1) {

@@ -12,7 +12,7 @@ const RESTART_MS_MAX = 30_000
 const STEADY_MS = 60_000
 const STOP_MS = 10_000
 
-export interface MemberOptions {
+export interface ChildOptions {
   readonly name: string
   readonly args: readonly string[]
   /** The member that must have started before this member's first start. */
@@ -32,7 +32,7 @@ export interface SupervisorOptions {
   readonly onFailure: () => void
 }
 
-interface Member extends MemberOptions {
+interface Member extends ChildOptions {
   process: ChildProcess | null
   /** Whether it has ever started, which proves its flags valid and its ports and data free. */
   hasStarted: boolean
@@ -45,7 +45,7 @@ export class Supervisor {
   #isReady = false
   #stopping: Promise<void> | null = null
 
-  constructor(members: readonly MemberOptions[], options: SupervisorOptions) {
+  constructor(members: readonly ChildOptions[], options: SupervisorOptions) {
     this.#options = options
     this.#members = members.map((member) => ({
       ...member,

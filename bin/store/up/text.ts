@@ -3,9 +3,9 @@
 import { resolve } from 'node:path'
 import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
-import { commandLineOf, quoted } from '../../lib/command-line.ts'
+import { commandLineOf, shellWord } from '../../lib/command-line.ts'
 import type { UpOptions } from './options.ts'
-import { describeSafety, layoutOf } from './shard-plan.ts'
+import { describeSafety, shardLayoutOf } from './shard-plan.ts'
 
 export function greeting(options: UpOptions): string {
   const { servers, data } = options
@@ -26,7 +26,7 @@ export function describeLayout(options: UpOptions): string[] {
 /** One line on the shard layout and its fault tolerance; none unless flags chose the layout. */
 function describeShards(options: UpOptions): string[] {
   if (options.shards === undefined && options.copies === undefined) return []
-  const division = layoutOf(options)
+  const division = shardLayoutOf(options)
   const { shards } = division
   const safety = describeSafety(division)
   const parts = shards === 1 ? '' : `${shards} shards, each with a part of the keys. `
@@ -34,7 +34,7 @@ function describeShards(options: UpOptions): string[] {
 }
 
 /** @param status null if the load balancer does not answer. */
-export function describeProgress(
+export function describeStartup(
   isStarted: boolean,
   status: ClusterStatus | null,
   { servers }: UpOptions,
@@ -69,7 +69,9 @@ export function describeMembers({ members, leader, shards }: ClusterStatus): str
 /** The TLS flags that a local command needs to connect to the cluster. */
 function tlsFlags({ tlsCert, tlsKey = '', tlsCa }: UpOptions): string {
   if (tlsCert === undefined) return ''
-  const [ca, cert, key] = [tlsCa ?? tlsCert, tlsCert, tlsKey].map((path) => quoted(resolve(path)))
+  const [ca, cert, key] = [tlsCa ?? tlsCert, tlsCert, tlsKey].map((path) =>
+    shellWord(resolve(path)),
+  )
   return ` --tls-ca ${ca}${tlsCa === undefined ? '' : ` --tls-cert ${cert} --tls-key ${key}`}`
 }
 
@@ -85,7 +87,7 @@ export function examples(
 ): string {
   const { data, cip, cport, lbcport, authFile } = options
   const host = localHostOf(cip)
-  const file = mayLogIn ? quoted(resolve(authFile ?? '')) : 'LOGIN'
+  const file = mayLogIn ? shellWord(resolve(authFile ?? '')) : 'LOGIN'
   const login = `${authFile === undefined ? '' : ` --auth-file ${file}`}${tlsFlags(options)}`
   const flags = [
     ...(host === '127.0.0.1' ? [] : [` --lbip ${host}`]),

@@ -5,7 +5,7 @@
  * A stale reply only costs time, because every server accepts every request.
  */
 import { type Address, addressText, type Io } from '../../io/io.ts'
-import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import type { ClusterStatus, ShardStatus } from '../../protocol/cluster/status.ts'
 import { IDS_PER_SHARD } from '../../protocol/commands/session-lines.ts'
 import { shardOf } from '../placing.ts'

@@ -6,15 +6,16 @@
  * most of the server addresses that it knew report that ID, as after a restore in place. That
  * cluster must have a leader, because a server on its own also lists members that have left it.
  */
-import { addressText, type Io, type Stream, type StreamHandler } from '../../io/io.ts'
+import { addressText, type Io } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { parseObject } from '../../protocol/cluster/shape.ts'
 import { clusterOfGroup } from '../../protocol/cluster/shard-map.ts'
 import type { ClusterStatus } from '../../protocol/cluster/status.ts'
+import { exchange, WRONG_PROTOCOL } from '../exchange.ts'
 import { LoginError } from '../login.ts'
 import { addressOf } from './status-reply.ts'
 
-const REPLY_END = '\r\nend\r\n'
-const REPLY_BYTES_MAX = 1024 * 1024
+const STATUS_QUERY = { request: 'status\r\n', terminator: /\r\nend\r\n/, replyBytesMax: MIB }
 
 export class ClusterIdentity {
   /** Without a shard or a recovery suffix; null until a reply has named one. */
@@ -62,40 +63,17 @@ export class ClusterIdentity {
    * Their users must write nothing before `onOpen`.
    */
   check(io: Io): Io {
-    const connect: Io['network']['connect'] = (remote, handler) => {
-      if (this.#cluster === null) return io.network.connect(remote, handler)
-      const stream: Stream = io.network.connect(
-        remote,
-        this.#awaitStatus(handler, () => stream),
-      )
-      return stream
+    const onReply = (reply: string | null): LoginError | undefined => {
+      if (reply === null) return new LoginError(WRONG_PROTOCOL, false)
+      const cluster = clusterOf(parseObject(reply)?.cluster)
+      return cluster === this.#cluster ? undefined : new LoginError(this.#refuse(cluster), false)
     }
+    const options = { ...STATUS_QUERY, onReply }
+    const connect: Io['network']['connect'] = (remote, handler) =>
+      this.#cluster === null
+        ? io.network.connect(remote, handler)
+        : exchange(io, remote, options, handler)
     return { ...io, network: { ...io.network, connect } }
-  }
-
-  #awaitStatus(handler: StreamHandler, stream: () => Stream): StreamHandler {
-    let reply: string | null = ''
-    let failure: LoginError | null = null
-    const fail = (why: string) => {
-      failure = new LoginError(why, false)
-      stream().destroy()
-    }
-    return {
-      onOpen: () => void stream().write('status\r\n'),
-      onData: (chunk) => {
-        if (reply === null) return handler.onData(chunk)
-        reply += chunk.toString('latin1')
-        if (reply.length > REPLY_BYTES_MAX) return fail('does not speak this protocol')
-        if (!reply.endsWith(REPLY_END)) return
-        const cluster = clusterOf(parseObject(reply.slice(0, -REPLY_END.length))?.cluster)
-        if (cluster !== this.#cluster) return fail(this.#refuse(cluster))
-        reply = null
-        handler.onOpen?.()
-      },
-      onEnd: () => handler.onEnd(),
-      onDrain: () => handler.onDrain?.(),
-      onClose: (error) => handler.onClose(failure ?? error),
-    }
   }
 }
 

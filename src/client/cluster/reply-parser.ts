@@ -5,6 +5,7 @@
  * Nothing is copied or decoded except that line: the handler gets ranges of the received chunks.
  */
 import { ITEM_SIZE_BOUNDS } from '../../protocol/bounds.ts'
+import { CR, LF, NINE, SPACE, ZERO } from '../../protocol/bytes.ts'
 
 /** The line that announces a value. It is valid only during the call that receives it. */
 export interface ValueHeader {
@@ -40,11 +41,6 @@ const CAS_DIGITS_MAX = 20
 const KEY_OFFSET = 'VALUE '.length
 const META_LENGTH_OFFSET = 'VA '.length
 
-const CR = 13
-const LF = 10
-const SPACE = 32
-const ZERO = 48
-const NINE = 57
 const [A, D, E, L, N, O, R, S, T, U, V] = Buffer.from('ADELNORSTUV')
 
 export class ReplyParser {

@@ -29,7 +29,7 @@ export interface Retryable {
   refusalMs: number
 }
 
-export type Decision =
+export type RetryDecision =
   /** Send it again after a delay. */
   | 'backOff'
   /** Send it to the key's new shard, with a new number. */
@@ -72,7 +72,7 @@ export function noteRefusal(request: Retryable, { kind }: ErrorReply): void {
 }
 
 /** Records the refusal of the latest attempt, and decides what follows. */
-export function afterRefusal(request: Retryable, reply: ErrorReply, nowMs: number): Decision {
+export function afterRefusal(request: Retryable, reply: ErrorReply, nowMs: number): RetryDecision {
   const { kind } = reply
   if (!request.isWrite) {
     return reply.isClientError || FINAL_FOR_READS.includes(kind) ? 'fail' : 'backOff'

@@ -5,7 +5,7 @@
  * A route has no timer. Its owner calls `check` while requests are pending.
  */
 import type { Io } from '../../io/io.ts'
-import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { ACCEPT_PROVISIONAL } from '../../protocol/memcached/provisional.ts'
 import {
   type ConnectionLoss,
@@ -45,7 +45,7 @@ export interface RouteOwner {
   onClosed(): void
 }
 
-export class Route implements ReadGateOwner {
+export class ShardRoute implements ReadGateOwner {
   readonly position: ShardPosition
   readonly servers: Servers
   readonly numbers: WriteSequencer

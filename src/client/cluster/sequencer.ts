@@ -7,7 +7,7 @@
  * sessions; writes then carry no number.
  */
 import type { Io } from '../../io/io.ts'
-import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { onceLine, SESSION_REPLY } from '../../protocol/commands/session-lines.ts'
 import {
   type ErrorKind,
@@ -191,6 +191,6 @@ function requestFor({ index, count }: ShardPosition): string {
 }
 
 /** The `once` line that precedes the request. @param after See `Once`. */
-export function lineOf({ session: { id, heard }, number }: WriteNumber, after = 0): string {
+export function onceLineOf({ session: { id, heard }, number }: WriteNumber, after = 0): string {
   return onceLine({ session: id, number, heard, after })
 }

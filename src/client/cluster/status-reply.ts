@@ -1,17 +1,11 @@
 /** Reads the servers of a shard from a reply to `status`. Pure. */
 import { type Address, addressText } from '../../io/io.ts'
-import { isRange, RANGES_MAX } from '../../protocol/cluster/hash-ranges.ts'
+import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import {
-  hasShape,
-  isName,
-  isPort,
-  listOf,
-  optional,
-  parseObject,
-  shaped,
-} from '../../protocol/cluster/shape.ts'
-import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
-import type { ClusterStatus, MemberStatus } from '../../protocol/cluster/status.ts'
+  type ClusterStatus,
+  type MemberStatus,
+  parseStatus,
+} from '../../protocol/cluster/status.ts'
 
 export interface ShardServers {
   /** The shard's servers, those most likely to respond first. */
@@ -23,25 +17,12 @@ export interface ShardServers {
   readonly leader: Address | null
 }
 
-const MEMBERS_MAX = 1_000
-
-const isMember = shaped({ id: isName, cip: isName, cport: isPort })
-const isShard = shaped({
-  members: listOf(isName, MEMBERS_MAX),
-  ranges: optional(listOf(isRange, RANGES_MAX)),
-})
-const STATUS_SHAPE = {
-  members: listOf(isMember, MEMBERS_MAX),
-  shards: optional(listOf(isShard, MEMBERS_MAX)),
-}
-
 /** @param who Names the sender. @throws Error if the reply lists no server. */
-export function readStatus([line = '']: readonly string[], who: string): ClusterStatus {
-  const status = parseObject(line)
-  if (!hasShape(status, STATUS_SHAPE)) throw new Error(`${who} does not speak this protocol`)
-  const { members, whyNoLeader } = status as unknown as ClusterStatus
+export function readStatus(lines: readonly string[], who: string): ClusterStatus {
+  const status = parseStatus(lines, who)
+  const { members, whyNoLeader } = status
   if (members.length === 0) throw new Error(`${who} knows no server: ${whyNoLeader ?? 'start one'}`)
-  return status as unknown as ClusterStatus
+  return status
 }
 
 /**

@@ -15,11 +15,11 @@ import {
 import { textOf } from '../../protocol/latin1.ts'
 import {
   changeBytes,
+  FOLLOW_WINDOW_BYTES,
   formatTarget,
   hashesOf,
   rangeWords,
   type WatchTarget,
-  WINDOW_BYTES,
 } from '../../protocol/memcached/follow.ts'
 import type { WatchEvent } from '../api.ts'
 import { StoreError } from '../errors.ts'
@@ -217,7 +217,11 @@ export class Watch implements AsyncIterableIterator<WatchEvent> {
   /** Lets the server send more, unless the consumer is behind. */
   #acknowledge(subscription: Subscription): void {
     const { link, id, unacknowledgedBytes } = subscription
-    if (unacknowledgedBytes < WINDOW_BYTES / 2 || this.#view.pendingBytes >= WINDOW_BYTES) return
+    if (
+      unacknowledgedBytes < FOLLOW_WINDOW_BYTES / 2 ||
+      this.#view.pendingBytes >= FOLLOW_WINDOW_BYTES
+    )
+      return
     subscription.unacknowledgedBytes = 0
     link.send(`follow-ack ${id} ${unacknowledgedBytes}`)
   }

@@ -4,20 +4,20 @@
  */
 
 import { changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.ts'
-import type { Cluster } from '../../admin/cluster.ts'
+import type { ClusterAccess } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { observe } from '../../admin/observe.ts'
 import { PlanRequest } from '../../admin/reshard.ts'
 import { transferLeadership } from '../../admin/transfer-leadership.ts'
 import type { Recent } from '../../protocol/cluster/recent.ts'
 import { isName } from '../../protocol/cluster/shape.ts'
-import { SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../../protocol/cluster/shard-state.ts'
 import { bytesOf } from '../../protocol/latin1.ts'
 import type { Audit } from '../../server/service/audit.ts'
-import type { Call } from '../call.ts'
-import type { Failure } from '../failures.ts'
-import type { Route } from '../routes.ts'
-import { type Change, previewOf } from './previews.ts'
+import type { HttpCall } from '../call.ts'
+import type { HttpFailure } from '../failures.ts'
+import type { HttpRoute } from '../routes.ts'
+import { type ClusterChange, previewOf } from './previews.ts'
 
 const PATH = '/v1/changes/{change}'
 const QUERY = ['server', 'count', 'id']
@@ -26,8 +26,8 @@ const WHICH = `specify hand-over?server=ID, remove?server=ID, reshard?count=1 to
 
 export interface ChangesOptions {
   /** Connects to the cluster with the caller's login. */
-  readonly clusterFor: (call: Call) => Cluster
-  readonly observed: (call: Call) => Promise<Observation>
+  readonly clusterFor: (call: HttpCall) => ClusterAccess
+  readonly observed: (call: HttpCall) => Promise<Observation>
   /** The latest resharding plan known to this server. */
   readonly plan: () => Recent['plan']
   readonly audit: Audit
@@ -35,21 +35,21 @@ export interface ChangesOptions {
 
 interface Outcome {
   /** Absent on success. */
-  readonly failure?: Failure
+  readonly failure?: HttpFailure
   readonly message: string
 }
 
-export function changeRoutes(options: ChangesOptions): Route[] {
+export function changeRoutes(options: ChangesOptions): HttpRoute[] {
   let isBusy = false
   let last: { readonly url: string; readonly outcome: Promise<Outcome> } | null = null
-  const preview = async (call: Call, change: Change) => {
+  const preview = async (call: HttpCall, change: ClusterChange) => {
     try {
       call.json(previewOf(change, await options.observed(call)))
     } catch (error) {
       call.fail('notRead', (error as Error).message)
     }
   }
-  const post = async (call: Call, change: Change) => {
+  const post = async (call: HttpCall, change: ClusterChange) => {
     const { actor } = call
     if (!call.user) {
       options.audit.denied(actor, call.action, 'the servers have no users')
@@ -77,8 +77,8 @@ export function changeRoutes(options: ChangesOptions): Route[] {
     else call.json({ message })
   }
   const attempt = async (
-    cluster: Cluster,
-    change: Change,
+    cluster: ClusterAccess,
+    change: ClusterChange,
     record: (outcome: string) => void,
   ): Promise<Outcome> => {
     isBusy = true
@@ -97,7 +97,7 @@ export function changeRoutes(options: ChangesOptions): Route[] {
       isBusy = false
     }
   }
-  const withChange = (handle: typeof post) => (call: Call) => {
+  const withChange = (handle: typeof post) => (call: HttpCall) => {
     const change = changeOf(call)
     if (change) void handle(call, change)
     else call.fail('invalid', WHICH)
@@ -108,7 +108,7 @@ export function changeRoutes(options: ChangesOptions): Route[] {
   ]
 }
 
-function changeOf({ parameter: name, query }: Call): Change | null {
+function changeOf({ parameter: name, query }: HttpCall): ClusterChange | null {
   const server = query.get('server') ?? ''
   const count = Number(query.get('count'))
   if (name === 'hand-over' || name === 'remove') return isName(server) ? { name, server } : null
@@ -118,7 +118,11 @@ function changeOf({ parameter: name, query }: Call): Change | null {
 }
 
 /** @returns a message that describes the outcome. */
-async function make(change: Change, cluster: Cluster, { plan }: ChangesOptions): Promise<string> {
+async function make(
+  change: ClusterChange,
+  cluster: ClusterAccess,
+  { plan }: ChangesOptions,
+): Promise<string> {
   const quiet = () => {}
   switch (change.name) {
     case 'hand-over':

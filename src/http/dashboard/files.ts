@@ -1,8 +1,8 @@
 /** Serves the web page's static files. */
 import { extname } from 'node:path'
 import { gzipIfAccepted } from '../../protocol/gzip.ts'
-import type { Call, Headers } from '../call.ts'
-import type { Route } from '../routes.ts'
+import type { Headers, HttpCall } from '../call.ts'
+import type { HttpRoute } from '../routes.ts'
 
 /** The contents of the files, by name. */
 export type PageFiles = ReadonlyMap<string, string>
@@ -19,16 +19,16 @@ const ADDRESS = /^([\w.-]+|\[[\da-f:.]+\]):\d+$/i
 /** @param addresses Returns the `host:port` of the servers that the page may fail over to. */
 export function fileRoutes(
   files: PageFiles,
-  addresses: (call: Call) => readonly string[],
-): Route[] {
-  const page = (call: Call) => {
+  addresses: (call: HttpCall) => readonly string[],
+): HttpRoute[] {
+  const page = (call: HttpCall) => {
     const html = files.get('index.html')
     if (html === undefined) return call.fail('notFound', 'the page is not built: npm run build')
     const others = addresses(call).filter((address) => ADDRESS.test(address))
     const headers = ['Content-Security-Policy', policyFor(others), 'Referrer-Policy', 'same-origin']
     replyCompressed(call, 'text/html', html.replace('ADDRESSES', others.join(' ')), headers)
   }
-  const file = (call: Call) => {
+  const file = (call: HttpCall) => {
     const text = files.get(call.parameter)
     const type = TYPES[extname(call.parameter)]
     if (text === undefined || !type) return call.fail('notFound', 'the page has no such file')
@@ -62,7 +62,7 @@ export function policyFor(addresses: readonly string[]): string {
 
 /** Replies with text, compressed if the client accepts gzip. */
 export function replyCompressed(
-  call: Call,
+  call: HttpCall,
   type: string,
   text: string,
   headers: Headers = [],

@@ -9,8 +9,9 @@ import { describeResharding } from '../../admin/reshard.ts'
 import { describeVotes } from '../../admin/roles.ts'
 import { addressText } from '../../io/io.ts'
 import type { Preview } from '../../page/snapshot.ts'
+import { counted } from '../../protocol/words.ts'
 
-export type Change =
+export type ClusterChange =
   | { readonly name: 'hand-over' | 'remove'; readonly server: string }
   | { readonly name: 'reshard'; readonly count: number }
   | { readonly name: 'stop-move' }
@@ -18,7 +19,7 @@ export type Change =
 /** The list of effects, or the reason why the change is not possible. */
 type Effects = readonly string[] | string
 
-export function previewOf(change: Change, observation: Observation): Preview {
+export function previewOf(change: ClusterChange, observation: Observation): Preview {
   const preview = (command: string, effects: Effects): Preview =>
     typeof effects === 'string'
       ? { effects: [], obstacle: effects, command }
@@ -82,7 +83,7 @@ function removing(id: string, observation: Observation): Effects {
   const successor = self.voter ? able.find(({ voter }) => !voter) : undefined
   const before = votesOf(others)
   if (self.voter && !successor && before.voters < 3) {
-    return `Removing it would leave ${before.voters} ${before.voters === 1 ? 'voter' : 'voters'}. Start another server first, which then takes its place.`
+    return `Removing it would leave ${counted(before.voters, 'voter')}. Start another server first, which then takes its place.`
   }
   if (before.alive < before.majority) return 'The other voters alone would have no live majority.'
   if (votesOf(able).alive < before.majority) {

@@ -48,7 +48,7 @@ export function keepRecord(
       ...(withAudit && { audit: recentEvents(events, isAll, clock.wallMs(), 'audit') }),
       cache: cache.counts,
       silentBalancers: silent.map(({ address }) => addressText(address)),
-      plan: planOf(server),
+      plan: recentPlanOf(server),
     }
   }
 }
@@ -64,7 +64,7 @@ export function recentEvents(
     .filter(({ atMs }) => isAll || wallMs - atMs < 1_000 * INCREMENT_S)
 }
 
-export function planOf({ shards }: Server): Recent['plan'] {
+export function recentPlanOf({ shards }: Server): Recent['plan'] {
   const plan = newestPlan(shards?.states ?? [])
   return plan && { number: plan.number, firsts: plan.firsts, base: plan.base, isHeld: plan.isHeld }
 }

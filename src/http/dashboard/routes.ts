@@ -1,7 +1,7 @@
 /** Assembles the web page's routes for a server or a load balancer. */
 
 import { withEndMarker } from '../../admin/ask-leader.ts'
-import type { Cluster } from '../../admin/cluster.ts'
+import type { ClusterAccess } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { isLoginRequired } from '../../admin/observation.ts'
 import { overviewOf, shardsOf } from '../../admin/overview.ts'
@@ -9,18 +9,18 @@ import { fetchUsage } from '../../admin/usage.ts'
 import { ask } from '../../client/balancer-client.ts'
 import { type Address, addressText, type Io } from '../../io/io.ts'
 import type { Balancer } from '../../lb/lb.ts'
-import type { Access, ClusterEvent, Snapshot } from '../../page/snapshot.ts'
+import type { ClusterEvent, PagePermissions, PageSnapshot } from '../../page/snapshot.ts'
 import { readRecent } from '../../protocol/cluster/recent.ts'
 import { textOf } from '../../protocol/latin1.ts'
 import type { Server } from '../../server/server.ts'
-import type { Call } from '../call.ts'
+import type { HttpCall } from '../call.ts'
 import type { EventLog } from '../events.ts'
-import type { Route } from '../routes.ts'
+import type { HttpRoute } from '../routes.ts'
 import { shared } from '../shared.ts'
 import { changeRoutes } from './changes.ts'
 import { fileRoutes, type PageFiles, replyCompressed } from './files.ts'
 import { httpOf, httpOfBalancers, Origins, seenFrom, serversReportedBy } from './origins.ts'
-import { keepRecord, planOf, recentEvents } from './record.ts'
+import { keepRecord, recentEvents, recentPlanOf } from './record.ts'
 import { type ServerHistory, snapshotOf } from './snapshot.ts'
 
 /** How long a snapshot is cached for all open pages. */
@@ -32,8 +32,8 @@ interface PageParts {
   readonly events: EventLog
   readonly pageFiles: PageFiles
   /** Connects to the cluster with the caller's login. */
-  readonly clusterFor: (call: Call) => Cluster
-  readonly observed: (call: Call) => Promise<Observation>
+  readonly clusterFor: (call: HttpCall) => ClusterAccess
+  readonly observed: (call: HttpCall) => Promise<Observation>
 }
 
 /** What differs between a server and a load balancer. */
@@ -65,15 +65,15 @@ export function pageOfServer(server: Server, parts: PageParts) {
     (gateway.isSharded && !gateway.replica) || server.report().was !== undefined
   const routes = [
     ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [], hasMoved }),
-    ...changeRoutes({ ...parts, plan: () => planOf(server), audit: gateway.audit }),
+    ...changeRoutes({ ...parts, plan: () => recentPlanOf(server), audit: gateway.audit }),
     usageRoute(parts),
   ]
   return { routes, origins: originsNow }
 }
 
 /** It needs the role `admin`, because it shows the keys of all users. */
-export function usageRoute({ clusterFor }: PageParts): Route {
-  const handle = (call: Call) =>
+export function usageRoute({ clusterFor }: PageParts): HttpRoute {
+  const handle = (call: HttpCall) =>
     fetchUsage(clusterFor(call)).then(
       (usage) => call.json(usage),
       (error: Error) => call.fail('notRead', error.message),
@@ -82,7 +82,7 @@ export function usageRoute({ clusterFor }: PageParts): Route {
 }
 
 /** A load balancer has no users, so its page sends key requests and changes to servers. */
-export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageParts): Route[] {
+export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageParts): HttpRoute[] {
   const own = { server: 'balancer', address: addressText(client) }
   const ownEvents = (isAll: boolean) =>
     recentEvents(parts.events, isAll, parts.io.clock.wallMs()).map((event) => ({
@@ -95,12 +95,12 @@ export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageP
 export function pageRoutes(
   { io: { clock }, pageFiles, clusterFor, observed }: Omit<PageParts, 'events'>,
   pageHost: PageHost,
-): Route[] {
-  const addresses = ({ host }: Call) => [
+): HttpRoute[] {
+  const addresses = ({ host }: HttpCall) => [
     ...new Set(seenFrom(host, pageHost.servers()).map(addressText)),
   ]
   const sharing = (isAll: boolean, withAudit: boolean) => {
-    const make = async (_: unknown, call: Call) => {
+    const make = async (_: unknown, call: HttpCall) => {
       const observation = await observed(call)
       // An incomplete view would look like an outage. Fail, so that the page tries another server.
       if (lacksVoters(observation) && pageHost.hasMoved?.()) {
@@ -122,12 +122,12 @@ export function pageRoutes(
     incremental: sharing(false, withAudit),
   })
   const [ofAdmins, ofOthers] = [cachesFor(true), cachesFor(false)]
-  const handle = async (call: Call) => {
+  const handle = async (call: HttpCall) => {
     try {
       const { all, incremental } = call.mayReadAudit ? ofAdmins : ofOthers
       const { snapshot, observation } = await (call.query.has('history') ? all : incremental)(call)
       const access = accessOf(call, observation)
-      const whole: Snapshot = {
+      const whole: PageSnapshot = {
         ...snapshot,
         from: pageHost.id(),
         access,
@@ -148,7 +148,7 @@ function lacksVoters(observation: Observation): boolean {
   return shardsOf(observation).some(({ ranges, voters }) => ranges.length > 0 && voters === 0)
 }
 
-function accessOf({ user }: Call, observation: Observation): Access {
+function accessOf({ user }: HttpCall, observation: Observation): PagePermissions {
   if (user) return { right: user.right, prefix: textOf(user.prefix) }
   if (isLoginRequired(observation)) return { right: 'login', prefix: '' }
   return { right: observation.told.size > 0 ? 'noUsers' : 'unknown', prefix: '' }

@@ -16,10 +16,10 @@ import { addressText } from '../../io/io.ts'
 import type {
   ClusterEvent,
   Migration,
+  PageSnapshot,
   Second,
   ServerRow,
   Shard,
-  Snapshot,
 } from '../../page/snapshot.ts'
 import { movesOf } from '../../protocol/cluster/layout.ts'
 import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
@@ -47,7 +47,9 @@ export interface SnapshotInput {
   readonly ownEvents: readonly ClusterEvent[]
 }
 
-export function snapshotOf(heard: SnapshotInput): Omit<Snapshot, 'from' | 'access' | 'addresses'> {
+export function snapshotOf(
+  heard: SnapshotInput,
+): Omit<PageSnapshot, 'from' | 'access' | 'addresses'> {
   const { atMs, observation, records, ownEvents } = heard
   const { cluster, members } = overviewOf(observation)
   const shards = shardsOf(observation)
@@ -85,7 +87,9 @@ function shardOf(
   const sinceMs = heard.atMs - 1_000 * SECONDS_MAX
   const history = mergeLeaderHistories(witnesses, leader)
   return {
-    ...{ shard, leader, ranges },
+    shard,
+    leader,
+    ranges,
     membership: `${describeVotes(known)}${membership === null ? '' : `; ${membership}`}`,
     items: members.find(({ id }) => id === leader)?.items ?? null,
     reigns: history.filter((_, at) => (history[at + 1]?.fromMs ?? heard.atMs) > sinceMs),
@@ -102,7 +106,9 @@ function rowOf(member: MemberOverview, { atMs, observation, records }: SnapshotI
   const heardMsAgo = isSilent ? lastHeardMsAgo : 0
   const lag = isLagReliable(member, observation) ? member.lag : null
   return {
-    ...{ id, lag, isSilent },
+    id,
+    lag,
+    isSilent,
     address: addressText({ host: cip, port: cport }),
     role: isSilent && !isDeclaredDead(member.note) ? 'unresponsive' : roleOf(member),
     isMember: isMember(member),

@@ -1,6 +1,5 @@
 /** Presents the diagnosis as the page's headline, and says how many servers may still fail. Pure. */
 import { describeBackup } from '../../admin/backup-status.ts'
-import { listed } from '../../admin/format.ts'
 import { isDiskFull } from '../../admin/gauges.ts'
 import { isLoginRequired, migrationProgress, type Observation } from '../../admin/observation.ts'
 import {
@@ -12,9 +11,10 @@ import {
 } from '../../admin/observed-shard.ts'
 import { overviewOf } from '../../admin/overview.ts'
 import type { Problem } from '../../admin/problems.ts'
-import type { Verdict } from '../../page/snapshot.ts'
+import type { HealthSummary } from '../../page/snapshot.ts'
+import { listed } from '../../protocol/words.ts'
 
-export function verdictOf(observation: Observation): Verdict {
+export function verdictOf(observation: Observation): HealthSummary {
   const { problems: all, differences, backup } = overviewOf(observation)
   // The page asks for a login itself.
   const problems = all.filter(({ severity }) => severity !== 'info')

@@ -1,23 +1,27 @@
 /** Request and reply bodies of `store node`: JSON with a `message` and, on failure, an `error`. */
 
 import { asError } from '../../io/io.ts'
-import type { Call } from '../call.ts'
+import type { HttpCall } from '../call.ts'
 
 const JSON_TYPE = ['Content-Type', 'application/json']
 
-export function answer(call: Call, status: number, fields: Readonly<Record<string, unknown>>) {
+export function replyJson(
+  call: HttpCall,
+  status: number,
+  fields: Readonly<Record<string, unknown>>,
+) {
   call.reply(status, JSON_TYPE, `${JSON.stringify(fields)}\n`)
 }
 
 /** @param known Additional fields, placed before the error. */
 export function refuse(
-  call: Call,
+  call: HttpCall,
   status: number,
   error: string,
   known: Readonly<Record<string, unknown>> = {},
 ): void {
   const { method } = call.request
-  answer(call, status, {
+  replyJson(call, status, {
     ...known,
     error,
     message: `Error in ${method === 'HEAD' ? 'GET' : method}`,
@@ -26,7 +30,7 @@ export function refuse(
 
 /** Reads the body. If it is not a JSON object, replies with 400 and does not call `done`. */
 export function readFields(
-  call: Call,
+  call: HttpCall,
   bytesMax: number,
   done: (fields: Readonly<Record<string, unknown>>) => void,
 ): void {
@@ -48,6 +52,6 @@ function objectIn(text: string): Record<string, unknown> | null {
 }
 
 /** Replies with 503 and the error message if the promise rejects. */
-export function orRefuse(call: Call, begun: Promise<void>): void {
+export function orRefuse(call: HttpCall, begun: Promise<void>): void {
   begun.catch((error) => refuse(call, 503, asError(error).message))
 }

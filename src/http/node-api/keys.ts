@@ -7,10 +7,10 @@
 import { fitsCommand, keyCommand } from '../../protocol/commands/commands.ts'
 import type { ReplyError } from '../../protocol/memcached/replies.ts'
 import { type ClientStore, whenReadable } from '../../server/service/client-store.ts'
-import type { Call } from '../call.ts'
+import type { HttpCall } from '../call.ts'
 import { writeKey } from '../keys.ts'
-import type { Route } from '../routes.ts'
-import { answer, readFields, refuse } from './answers.ts'
+import type { HttpRoute } from '../routes.ts'
+import { readFields, refuse, replyJson } from './answers.ts'
 
 /** JSON may need six characters for one byte, as in `\u0001`. */
 const JSON_BYTES_PER_BYTE = 6
@@ -25,12 +25,13 @@ export interface ShardedKeysOptions {
   readonly wallMs: () => number
 }
 
-export function shardedKeyRoutes(options: ShardedKeysOptions): Route[] {
+export function shardedKeyRoutes(options: ShardedKeysOptions): HttpRoute[] {
   const path = '/key-value-store/{key}'
-  const withKey = (handle: (call: Call, options: ShardedKeysOptions) => void) => (call: Call) => {
-    if (fitsCommand(call.parameter)) handle(call, options)
-    else refuse(call, 400, 'Key is too long')
-  }
+  const withKey =
+    (handle: (call: HttpCall, options: ShardedKeysOptions) => void) => (call: HttpCall) => {
+      if (fitsCommand(call.parameter)) handle(call, options)
+      else refuse(call, 400, 'Key is too long')
+    }
   return [
     { method: 'GET', path, handle: withKey(get) },
     { method: 'PUT', path, handle: withKey(put) },
@@ -38,7 +39,7 @@ export function shardedKeyRoutes(options: ShardedKeysOptions): Route[] {
   ]
 }
 
-function get(call: Call, { store, wallMs }: ShardedKeysOptions): void {
+function get(call: HttpCall, { store, wallMs }: ShardedKeysOptions): void {
   const key = call.parameter
   store.stats.requestCount++
   whenReadable(store, key, call.client, (items) => {
@@ -52,11 +53,11 @@ function get(call: Call, { store, wallMs }: ShardedKeysOptions): void {
       return refuse(call, 406, why, { doesExist: true })
     }
     const message = 'Retrieved successfully'
-    answer(call, 200, { doesExist: true, message, value, [METADATA]: `${item.casUnique}` })
+    replyJson(call, 200, { doesExist: true, message, value, [METADATA]: `${item.casUnique}` })
   })
 }
 
-function put(call: Call, options: ShardedKeysOptions): void {
+function put(call: HttpCall, options: ShardedKeysOptions): void {
   const { itemSizeMax } = options.store
   readFields(call, JSON_BYTES_PER_BYTE * itemSizeMax + FIELDS_BYTES_MAX, ({ value, ...rest }) => {
     if (value === undefined || value === null) return refuse(call, 400, 'Value is missing')
@@ -69,7 +70,7 @@ function put(call: Call, options: ShardedKeysOptions): void {
     write(call, options, command, (reply, known) => {
       const replaced = reply === 'REPLACED'
       const message = replaced ? 'Updated successfully' : 'Added successfully'
-      answer(call, replaced ? 200 : 201, { message, replaced, ...known })
+      replyJson(call, replaced ? 200 : 201, { message, replaced, ...known })
     })
   })
 }
@@ -79,16 +80,16 @@ function isMetadata(value: unknown): boolean {
   return value === undefined || typeof value === 'string'
 }
 
-function remove(call: Call, options: ShardedKeysOptions): void {
+function remove(call: HttpCall, options: ShardedKeysOptions): void {
   write(call, options, keyCommand('delete', call.parameter), (reply, known) => {
     if (reply === 'NOT_FOUND') return refuse(call, 404, 'Key does not exist', { doesExist: false })
-    answer(call, 200, { doesExist: true, message: 'Deleted successfully', ...known })
+    replyJson(call, 200, { doesExist: true, message: 'Deleted successfully', ...known })
   })
 }
 
 /** @param done Called with the command's reply unless the write failed. */
 function write(
-  call: Call,
+  call: HttpCall,
   { store, shardOf }: ShardedKeysOptions,
   command: Buffer,
   done: (reply: string, known: Readonly<Record<string, string>>) => void,

@@ -51,19 +51,23 @@ export interface NodePlan {
  * @param shardCount The shard count of a new cluster; undefined when joining an existing cluster.
  * @throws Error if the addresses or the shard count are unusable.
  */
-export function planOf(self: Address, nodes: readonly Address[], shardCount?: number): NodePlan {
+export function nodePlanOf(
+  self: Address,
+  nodes: readonly Address[],
+  shardCount?: number,
+): NodePlan {
   const own = addressText(self)
   const byAddress = new Map(nodes.map((node) => [addressText(node), nodeAddressesOf(node)]))
   const view = [...byAddress.keys()]
-  const places = [...byAddress.set(own, nodeAddressesOf(self)).values()]
-  const everywhere = places.find(({ http }) => isWildcardAddress(http.host))
+  const allAddresses = [...byAddress.set(own, nodeAddressesOf(self)).values()]
+  const everywhere = allAddresses.find(({ http }) => isWildcardAddress(http.host))
   if (everywhere) {
     const { host } = everywhere.http
     throw new Error(`other nodes can't reach ${host}: give each node an address of its own`)
   }
   if (view.length === 0)
     throw new Error('the view names no node: list the addresses of all of them')
-  refuseClashes(places)
+  refuseClashes(allAddresses)
   if (shardCount !== undefined && view.length < 2 * shardCount) {
     const needed = `${shardCount === 1 ? 'one shard needs' : `${shardCount} shards need`} ${2 * shardCount}`
     throw new Error(`${needed} nodes, and the view has ${view.length}: ask for fewer shards`)
@@ -72,15 +76,15 @@ export function planOf(self: Address, nodes: readonly Address[], shardCount?: nu
   return {
     self: nodeAddressesOf(self),
     view,
-    balancers: places.slice(0, first.length).map(({ balancerServer }) => balancerServer),
+    balancers: allAddresses.slice(0, first.length).map(({ balancerServer }) => balancerServer),
     hasBalancer: first.includes(own),
   }
 }
 
 /** The HTTP ports of nodes on one host must not be a small multiple of 1000 apart. */
-function refuseClashes(places: readonly NodeAddresses[]): void {
+function refuseClashes(allAddresses: readonly NodeAddresses[]): void {
   const users = new Map<string, string>()
-  for (const node of places) {
+  for (const node of allAddresses) {
     const name = addressText(node.http)
     for (const address of Object.values(node)) {
       const where = addressText(address)

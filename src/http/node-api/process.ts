@@ -16,7 +16,7 @@ import type { PageFiles } from '../dashboard/files.ts'
 import type { EventLog } from '../events.ts'
 import { HttpFront } from '../front.ts'
 import { LIVE } from '../health.ts'
-import type { Route } from '../routes.ts'
+import type { HttpRoute } from '../routes.ts'
 import { refuse } from './answers.ts'
 import { shardedKeyRoutes } from './keys.ts'
 import type { NodePlan } from './ports.ts'
@@ -46,8 +46,8 @@ export interface NodeOptions {
 export class StoreNode {
   readonly #options: NodeOptions
   /** The view and shard routes, which are served even while the server is stopped. */
-  readonly #clusterRoutes: readonly Route[]
-  #routes: readonly Route[] = []
+  readonly #clusterRoutes: readonly HttpRoute[]
+  #routes: readonly HttpRoute[] = []
   /** Reply counts by status, for the server's metrics. */
   #replies = new Map<number, number>()
   #origins: FrontParts['origins'] = () => []
@@ -93,7 +93,10 @@ export class StoreNode {
   #startBalancer(): Promise<Balancer> {
     const { io, logger, plan, directory, shardCount, connectionsMax, onFailure } = this.#options
     return Balancer.start({
-      ...{ io, logger, connectionsMax, onFailure },
+      io,
+      logger,
+      connectionsMax,
+      onFailure,
       keys: this.#options.keys,
       client: plan.self.balancerClient,
       server: plan.self.balancerServer,
@@ -109,9 +112,18 @@ export class StoreNode {
     const { http, client, peer } = plan.self
     const directory = `${this.#options.directory}/srv`
     const server = await Server.start({
-      ...{ io, logger, version, directory, moveCommand: moveCommandFor(directory) },
-      ...{ client, peer, advertiseCip: http.host, advertiseSip: http.host },
-      ...{ balancers: plan.balancers, requestTimeoutMs: REQUEST_TIMEOUT_MS, connectionsMax },
+      io,
+      logger,
+      version,
+      directory,
+      moveCommand: moveCommandFor(directory),
+      client,
+      peer,
+      advertiseCip: http.host,
+      advertiseSip: http.host,
+      balancers: plan.balancers,
+      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      connectionsMax,
       limits: { memoryBytes: memoryLimitBytes, diskReserveBytes: null },
       keys: this.#options.keys,
       allowAnonymous: true, // nodes have no users
@@ -122,8 +134,14 @@ export class StoreNode {
     server.httpPort = http.port
     const { gateway } = server
     const front = frontOf(server, {
-      ...{ io, logger, events: logger, client, pageFiles, flags: {} },
-      ...{ httpConnectionsMax: this.#options.httpConnectionsMax, clientMemoryBytes: undefined },
+      io,
+      logger,
+      events: logger,
+      client,
+      pageFiles,
+      flags: {},
+      httpConnectionsMax: this.#options.httpConnectionsMax,
+      clientMemoryBytes: undefined,
     })
     const keys = shardedKeyRoutes({
       store: gateway,
@@ -142,7 +160,10 @@ export class StoreNode {
     const routes = () => this.#routes
     const replies = () => this.#replies
     return HttpFront.start({
-      ...{ timers: io.timers, address: plan.self.http, connectionsMax, memoryBytes },
+      timers: io.timers,
+      address: plan.self.http,
+      connectionsMax,
+      memoryBytes,
       get routes() {
         return routes()
       },

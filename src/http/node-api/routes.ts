@@ -1,9 +1,10 @@
 /** The routes of `store node` that report and change the view and the shards. */
-import { SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
+
+import { SHARDS_MAX } from '../../protocol/cluster/shard-state.ts'
 import type { ShardControl } from '../../server/shards/control.ts'
-import type { Call } from '../call.ts'
-import type { Route } from '../routes.ts'
-import { answer, orRefuse, readFields, refuse } from './answers.ts'
+import type { HttpCall } from '../call.ts'
+import type { HttpRoute } from '../routes.ts'
+import { orRefuse, readFields, refuse, replyJson } from './answers.ts'
 
 const BODY_BYTES_MAX = 16 * 1024
 /** With fewer live nodes, a shard's data would not survive the loss of a node. */
@@ -33,10 +34,10 @@ export interface NodeCluster {
   remove(address: string): Promise<boolean>
 }
 
-export function shardedClusterRoutes(cluster: NodeCluster, control: ShardControl): Route[] {
+export function shardedClusterRoutes(cluster: NodeCluster, control: ShardControl): HttpRoute[] {
   const shards = '/key-value-store-shard'
   const view = '/key-value-store-view'
-  const get = (path: string, handle: (call: Call, sight: ClusterView) => void): Route => ({
+  const get = (path: string, handle: (call: HttpCall, sight: ClusterView) => void): HttpRoute => ({
     method: 'GET',
     path,
     handle: (call) =>
@@ -48,8 +49,8 @@ export function shardedClusterRoutes(cluster: NodeCluster, control: ShardControl
   const change = (
     method: 'PUT' | 'DELETE',
     path: string,
-    handle: (call: Call, cluster: NodeCluster, control: ShardControl) => void,
-  ): Route => ({ method, path, handle: (call) => handle(call, cluster, control) })
+    handle: (call: HttpCall, cluster: NodeCluster, control: ShardControl) => void,
+  ): HttpRoute => ({ method, path, handle: (call) => handle(call, cluster, control) })
   return [
     get(`${shards}/shard-ids`, answerShards),
     get(`${shards}/node-shard-id`, (call, sight) => answerOwnShard(call, sight, cluster.self)),
@@ -73,54 +74,54 @@ function addressesOf(nodes: readonly LiveNode[]): string {
 
 // ---------------------------------------------------------------- shards
 
-function answerShards(call: Call, { keyCounts }: ClusterView): void {
+function answerShards(call: HttpCall, { keyCounts }: ClusterView): void {
   const message = 'Shard IDs retrieved successfully'
-  answer(call, 200, { message, 'shard-ids': [...keyCounts.keys()].join() })
+  replyJson(call, 200, { message, 'shard-ids': [...keyCounts.keys()].join() })
 }
 
-function answerOwnShard(call: Call, { nodes }: ClusterView, self: string): void {
+function answerOwnShard(call: HttpCall, { nodes }: ClusterView, self: string): void {
   const own = nodes.find(({ address }) => address === self)
   if (!own) return refuse(call, 503, 'This node has not joined a shard yet')
   const message = 'Shard ID of the node retrieved successfully'
-  answer(call, 200, { message, 'shard-id': `${own.shard}` })
+  replyJson(call, 200, { message, 'shard-id': `${own.shard}` })
 }
 
 /** The shard named in the path; null, after replying with 404, if it does not exist. */
-function shardIn(call: Call, { keyCounts }: ClusterView): number | null {
+function shardIn(call: HttpCall, { keyCounts }: ClusterView): number | null {
   const shard = keyCounts.findIndex((_, index) => `${index}` === call.parameter)
   if (shard !== -1) return shard
   refuse(call, 404, 'Shard ID does not exist')
   return null
 }
 
-function answerMembers(call: Call, sight: ClusterView): void {
+function answerMembers(call: HttpCall, sight: ClusterView): void {
   const shard = shardIn(call, sight)
   if (shard === null) return
   const members = addressesOf(sight.nodes.filter((node) => node.shard === shard))
   const message = 'Members of shard ID retrieved successfully'
-  answer(call, 200, { message, 'shard-id-members': members })
+  replyJson(call, 200, { message, 'shard-id-members': members })
 }
 
-function answerKeyCount(call: Call, sight: ClusterView): void {
+function answerKeyCount(call: HttpCall, sight: ClusterView): void {
   const shard = shardIn(call, sight)
   if (shard === null) return
   const count = sight.keyCounts[shard] ?? null
   if (count === null) return refuse(call, 503, `Shard ${shard} has no leader to count its keys`)
   const message = 'Key count of shard ID retrieved successfully'
-  answer(call, 200, { message, 'shard-id-key-count': count })
+  replyJson(call, 200, { message, 'shard-id-key-count': count })
 }
 
-function addMember(call: Call, cluster: NodeCluster, control: ShardControl): void {
+function addMember(call: HttpCall, cluster: NodeCluster, control: ShardControl): void {
   readAddress(call, async (address) => {
     const shard = shardIn(call, await cluster.look())
     if (shard === null) return
     const why = await control.addMember(address, shard)
     if (why !== null) return refuse(call, 503, why)
-    answer(call, 200, { message: 'Member added to shard ID successfully' })
+    replyJson(call, 200, { message: 'Member added to shard ID successfully' })
   })
 }
 
-function reshard(call: Call, cluster: NodeCluster, control: ShardControl): void {
+function reshard(call: HttpCall, cluster: NodeCluster, control: ShardControl): void {
   readFields(call, BODY_BYTES_MAX, ({ 'shard-count': count }) => {
     if (count === undefined) return refuse(call, 400, 'Shard count is missing')
     if (typeof count !== 'number' || !Number.isInteger(count) || count < 1) {
@@ -132,7 +133,7 @@ function reshard(call: Call, cluster: NodeCluster, control: ShardControl): void 
 }
 
 async function runResharding(
-  call: Call,
+  call: HttpCall,
   cluster: NodeCluster,
   control: ShardControl,
   count: number,
@@ -140,39 +141,39 @@ async function runResharding(
   const { nodes } = await cluster.look()
   if (nodes.length < NODES_PER_SHARD_MIN * count) {
     const message = 'Not enough nodes to provide fault-tolerance with the given shard count!'
-    return answer(call, 400, { message })
+    return replyJson(call, 400, { message })
   }
   if (count > SHARDS_MAX) return refuse(call, 400, `There can be up to ${SHARDS_MAX} shards`)
   const why = await control.reshard(count)
   if (why !== null) return refuse(call, 503, why)
-  answer(call, 200, { message: 'Resharding done successfully' })
+  replyJson(call, 200, { message: 'Resharding done successfully' })
 }
 
 // ---------------------------------------------------------------- the view
 
-function answerView(call: Call, { nodes }: ClusterView): void {
-  answer(call, 200, { message: 'View retrieved successfully', view: addressesOf(nodes) })
+function answerView(call: HttpCall, { nodes }: ClusterView): void {
+  replyJson(call, 200, { message: 'View retrieved successfully', view: addressesOf(nodes) })
 }
 
-function addToView(call: Call, cluster: NodeCluster): void {
+function addToView(call: HttpCall, cluster: NodeCluster): void {
   readAddress(call, async (address) => {
     if (!(await cluster.add(address))) {
       return refuse(call, 404, 'Socket address already exists in the view')
     }
-    answer(call, 201, { message: 'Replica added successfully to the view' })
+    replyJson(call, 201, { message: 'Replica added successfully to the view' })
   })
 }
 
-function removeFromView(call: Call, cluster: NodeCluster): void {
+function removeFromView(call: HttpCall, cluster: NodeCluster): void {
   readAddress(call, async (address) => {
     if (!(await cluster.remove(address))) {
       return refuse(call, 404, 'Socket address does not exist in the view')
     }
-    answer(call, 200, { message: 'Replica deleted successfully from the view' })
+    replyJson(call, 200, { message: 'Replica deleted successfully from the view' })
   })
 }
 
-function readAddress(call: Call, done: (address: string) => Promise<void>): void {
+function readAddress(call: HttpCall, done: (address: string) => Promise<void>): void {
   readFields(call, BODY_BYTES_MAX, ({ 'socket-address': address }) => {
     if (address === undefined) return refuse(call, 400, 'Socket address is missing')
     if (typeof address !== 'string' || !/^[^\s,/]+:\d{1,5}$/.test(address)) {

@@ -5,7 +5,7 @@
  * so adding a node only waits for that. A previously deleted node must be asked to restart first.
  */
 import { changeShardOf } from '../../admin/ask-leader.ts'
-import type { Cluster } from '../../admin/cluster.ts'
+import type { ClusterAccess } from '../../admin/cluster.ts'
 import { explain } from '../../admin/explain.ts'
 import { observe } from '../../admin/observe.ts'
 import { isMember } from '../../admin/observed-shard.ts'
@@ -31,7 +31,7 @@ const LOOK_MS = 200
 const SEEN_MAX = 64
 
 /** This node's server, which leaves the cluster when the node is deleted from the view. */
-export interface Membership {
+export interface NodeMembership {
   hasLeft(): boolean
   begin(): Promise<void>
 }
@@ -40,13 +40,13 @@ export interface ClusterOfNodesOptions {
   readonly io: Io
   readonly logger: Logger
   readonly plan: NodePlan
-  readonly membership: Membership
+  readonly membership: NodeMembership
 }
 
 export class ClusterOfNodes implements NodeCluster, ShardControl {
   readonly self: string
   readonly #options: ClusterOfNodesOptions
-  readonly #cluster: Cluster
+  readonly #cluster: ClusterAccess
   readonly #overview: () => Promise<Overview>
   /** Nodes seen in the view since startup. Requests go only to these and the configured nodes. */
   readonly #seen = new Set<string>()
@@ -57,7 +57,9 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
     this.self = addressText(plan.self.http)
     this.#cluster = { asked: [plan.self.client], whom: 'server', io, servers: io }
     this.#overview = shared({
-      ...{ clock: io.clock, forMs: 0, rememberedMs: 0 },
+      clock: io.clock,
+      forMs: 0,
+      rememberedMs: 0,
       make: async () => overviewOf(await observe(this.#cluster, new Map())),
     })
   }
@@ -165,8 +167,8 @@ export function clusterViewOf(
   view: readonly string[],
 ): ClusterView {
   const rank = (address: string) => {
-    const place = view.indexOf(address)
-    return place === -1 ? view.length : place
+    const rank = view.indexOf(address)
+    return rank === -1 ? view.length : rank
   }
   const nodes = members
     .filter((member) => isMember(member) && member.alive === true)

@@ -7,7 +7,7 @@
  * The time is when the backup began, by the cluster's clock. It makes the request idempotent, and
  * orders the results of concurrent backups. The interval is 0 for a backup without a schedule.
  */
-import { isCount, optional, shaped } from './shape.ts'
+import { isCount, isText, optional, type Shaped } from './shape.ts'
 
 const FAILURE_LENGTH_MAX = 300
 
@@ -26,21 +26,16 @@ export interface BackupRecord {
   readonly failed?: { readonly atMs: number; readonly why: string }
 }
 
-/** The record as `status` shows it. */
-export interface BackupStatus {
+export const BACKUP_STATUS = {
   /** Time since the last good backup began; absent if only failures were recorded. */
-  readonly ageMs?: number
-  /** The interval of its schedule; absent if it had none. */
-  readonly everyMs?: number
-  /** Why the latest backup failed; absent if it succeeded. */
-  readonly failure?: string
-}
-
-export const isBackupStatus = shaped({
   ageMs: optional(isCount),
+  /** The interval of its schedule; absent if it had none. */
   everyMs: optional(isCount),
-  failure: optional((value) => typeof value === 'string'),
-})
+  /** Why the latest backup failed; absent if it succeeded. */
+  failure: optional(isText),
+}
+/** The record as `status` shows it. */
+export type BackupStatus = Shaped<typeof BACKUP_STATUS>
 
 export function wordsOfResult({ atMs, everyMs, failure }: BackupResult): string {
   return `${atMs} ${everyMs} ${printableFailure(failure)}`.trimEnd()

@@ -2,7 +2,16 @@
  * Health conditions that servers and load balancers report in `status`. admin/diagnosis.ts turns
  * them into problems. Codes are stable, and readers must accept unknown codes.
  */
-import { isCount, isName, listOf, optional, shaped } from './shape.ts'
+import {
+  extensible,
+  isCount,
+  isText,
+  listOf,
+  optional,
+  orNull,
+  type Shaped,
+  shaped,
+} from './shape.ts'
 
 /** Member states that are not problems. */
 export const NORMAL_STATES = ['notMember', 'catchingUp', 'standby'] as const
@@ -33,34 +42,52 @@ type ProcessCode =
 
 export type ConditionCode = MemberCode | ProcessCode
 
-export interface HealthCondition<Code extends string = ConditionCode> {
-  readonly code: Code
+const CONDITION = {
+  code: extensible<ConditionCode>(),
   /** Human-readable. Only admin/legacy-status.ts may parse it. */
-  readonly text: string
+  text: isText,
   /** The affected shard, if any. */
-  readonly shard?: number
+  shard: optional(isCount),
 }
+export type HealthCondition = Shaped<typeof CONDITION>
+
+const CONDITIONS_MAX = 256
+
+export const areConditions = listOf(shaped(CONDITION), CONDITIONS_MAX)
 
 export const NOT_MEMBER: HealthCondition = { code: 'notMember', text: 'no member' }
 
-/** The conditions of a member. */
-export interface Noted {
+export const NOTED = {
   /** The joined texts; null for a healthy voter. Frozen: releases up to 8ffca87 parse it. */
-  readonly note: string | null
+  note: orNull(isText),
   /** Absent if there are none, or if the note comes from one of those releases. */
-  readonly conditions?: readonly HealthCondition[] | undefined
+  conditions: optional(areConditions),
 }
+/** The conditions of a member. */
+export type Noted = Shaped<typeof NOTED>
 
 export function noted(conditions: readonly HealthCondition[]): Noted {
   if (conditions.length === 0) return { note: null }
   return { note: conditions.map(({ text }) => text).join('; '), conditions }
 }
 
-const CONDITIONS_MAX = 256
+/** By code, the frozen beginning of a condition's text, and the words that people see instead. */
+const WORDINGS: Readonly<Partial<Record<ConditionCode, readonly [string, string]>>> = {
+  standby: ['learner, stands by', 'learner, standby'],
+  removalBlocked: ['shall leave, kept', 'cannot be removed yet'],
+  logCorrupt: ['log damaged', 'has a corrupt log'],
+  diskCorrupt: ['disk rots', 'has disk corruption'],
+  duplicateServer: ['runs twice: also', 'has a duplicate process'],
+}
 
-export const areConditions = optional(
-  listOf(
-    shaped({ code: isName, text: (value) => typeof value === 'string', shard: optional(isCount) }),
-    CONDITIONS_MAX,
-  ),
-)
+/** The condition with its text in standard terms. */
+export function forDisplay(condition: HealthCondition): HealthCondition {
+  const [frozen, words] = WORDINGS[condition.code] ?? []
+  if (frozen === undefined || !condition.text.startsWith(frozen)) return condition
+  return { ...condition, text: `${words}${condition.text.slice(frozen.length)}` }
+}
+
+/** @returns null if there are no conditions. */
+export function describeConditions(conditions: readonly HealthCondition[]): string | null {
+  return noted(conditions.map(forDisplay)).note
+}

@@ -4,22 +4,24 @@
  */
 import { escapeKey, unescapeKey } from '../escaped-key.ts'
 import { bytesOf, textOf } from '../latin1.ts'
-import { type Check, isCount, optional, shaped } from './shape.ts'
+import { isCount, isText, type Shaped } from './shape.ts'
 
 /** Key prefixes, escaped as in escaped-key.ts. The single word `all` matches every key. */
 export type PrefixList = readonly string[]
 
-export interface EvictionLists {
-  /** Items with these prefixes may be evicted. */
-  readonly evict: PrefixList
-  /** Items with these prefixes are never evicted, even if they match `evict`. */
-  readonly keep: PrefixList
-}
+const isPrefixList = (value: unknown): value is PrefixList =>
+  Array.isArray(value) && value.every(isText) && whyNoPrefixList(value) === null
 
 /** Stored in each group's configuration, so the field names are disk and wire format. */
-export interface EvictionSettings extends EvictionLists {
-  readonly version: number
+export const EVICTION_SETTINGS = {
+  version: isCount,
+  /** Items with these prefixes may be evicted. */
+  evict: isPrefixList,
+  /** Items with these prefixes are never evicted, even if they match `evict`. */
+  keep: isPrefixList,
 }
+export type EvictionSettings = Shaped<typeof EVICTION_SETTINGS>
+export type EvictionLists = Omit<EvictionSettings, 'version'>
 
 export const NO_EVICTION: EvictionSettings = { version: 0, evict: [], keep: [] }
 
@@ -90,12 +92,3 @@ export function isNewer(
 ): settings is EvictionSettings {
   return (settings?.version ?? 0) > (than?.version ?? 0)
 }
-
-const isPrefixList: Check = (value) =>
-  Array.isArray(value) &&
-  value.every((word) => typeof word === 'string') &&
-  whyNoPrefixList(value) === null
-
-export const areEvictionSettings = optional(
-  shaped({ version: isCount, evict: isPrefixList, keep: isPrefixList }),
-)

@@ -5,6 +5,7 @@
  */
 
 import { DecoderMemory } from '../buffer-pool.ts'
+import { NO_BYTES } from '../bytes.ts'
 
 const PREFIX_BYTES = 8
 export const HEADER_BYTES_MAX = 1024 * 1024
@@ -14,7 +15,6 @@ export const PAYLOAD_BYTES_MAX = 64 * 1024 * 1024
 const SLACK_BYTES = 64 * 1024
 /** Buffer sizes are multiples of this, so that few pooled buffers serve frames of all lengths. */
 const STEP_BYTES = 256 * 1024
-const NO_MEMORY: Buffer = Buffer.alloc(0)
 
 export interface Frame {
   readonly header: string
@@ -42,7 +42,7 @@ export class FrameDecoder {
   headerBytesMax = HEADER_BYTES_MAX
   payloadBytesMax = PAYLOAD_BYTES_MAX
   /** The bytes from `#start` to `#end` are received but not yet consumed. */
-  #bytes = NO_MEMORY
+  #bytes = NO_BYTES
   #start = 0
   #end = 0
   /** Whether `#bytes` is the decoder's own buffer rather than the last chunk. */
@@ -96,7 +96,7 @@ export class FrameDecoder {
   /** Releases the last chunk, copying its unconsumed bytes, and invalidates all payloads. */
   settle(): void {
     if (this.#start === this.#end) {
-      this.#bytes = NO_MEMORY
+      this.#bytes = NO_BYTES
       this.#start = this.#end = 0
     } else if (!this.#isOwned || this.#start > 0) this.#keep(0)
     this.#memory.settle(this.#bytes)

@@ -1,4 +1,5 @@
 /** Set operations on hash ranges. Pure. */
+import { listOf } from './shape.ts'
 
 /** Both bounds are inclusive. */
 export type HashRange = readonly [first: number, last: number]
@@ -10,12 +11,14 @@ export const ALL_HASHES: HashRange = [0, HASHES - 1]
 export const RANGES_MAX = 64
 
 /** Validates a range from untrusted input. */
-export function isRange(value: unknown): boolean {
+export function isRange(value: unknown): value is HashRange {
   if (!Array.isArray(value) || value.length !== 2 || !value.every(Number.isSafeInteger))
     return false
   const [first, last] = value as [number, number]
   return first >= 0 && first <= last && last < HASHES
 }
+
+export const areRanges = listOf(isRange, RANGES_MAX)
 
 export function isIn([first, last]: HashRange, hash: number): boolean {
   return hash >= first && hash <= last

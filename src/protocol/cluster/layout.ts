@@ -17,7 +17,8 @@ import {
   widthOf,
   withRange,
 } from './hash-ranges.ts'
-import { equalBoundaries, type Layout, rangeOf } from './shard-map.ts'
+import { equalBoundaries, rangeOf } from './shard-map.ts'
+import type { Layout } from './shard-state.ts'
 
 type RangesByShard = readonly (readonly HashRange[])[]
 

@@ -15,7 +15,7 @@ export interface PlacedServer {
   readonly isFixed?: boolean
 }
 
-export interface ShardServers {
+export interface ShardSize {
   /** Its live members. */
   readonly servers: readonly PlacedServer[]
   /** It receives no servers once it has this many. */
@@ -23,12 +23,12 @@ export interface ShardServers {
 }
 
 /** Whether the shard may receive a server. */
-export function hasRoom({ servers, sizeMax = Number.POSITIVE_INFINITY }: ShardServers): boolean {
+export function hasRoom({ servers, sizeMax = Number.POSITIVE_INFINITY }: ShardSize): boolean {
   return servers.length < sizeMax
 }
 
 /** Whether moving a server makes two shards more even, and leaves the source `sizeMin` servers. */
-export function isImprovement(from: ShardServers, to: ShardServers, sizeMin: number): boolean {
+export function isImprovement(from: ShardSize, to: ShardSize, sizeMin: number): boolean {
   return hasRoom(to) && from.servers.length > Math.max(sizeMin, to.servers.length + 1)
 }
 
@@ -37,7 +37,7 @@ export function isImprovement(from: ShardServers, to: ShardServers, sizeMin: num
  * @returns the shard of each new server, and of each member that should move.
  */
 export function placementOf(
-  current: readonly ShardServers[],
+  current: readonly ShardSize[],
   newServers: readonly PlacedServer[] = [],
   sizeMin = 2,
 ): Map<string, number> {
@@ -72,7 +72,7 @@ export function placementOf(
   }
 }
 
-function countIn({ servers }: ShardServers, { zone }: PlacedServer): number {
+function countIn({ servers }: ShardSize, { zone }: PlacedServer): number {
   return servers.filter((server) => server.zone === zone).length
 }
 

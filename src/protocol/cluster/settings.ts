@@ -2,26 +2,27 @@
  * The cluster settings that have one value. Pure. Each group stores them in its configuration, and
  * new shards inherit those of shard 0. The eviction lists are versioned: see eviction-settings.ts.
  *
- * A row defines a setting's request, audit record, statistic, validation and `store config` entry.
+ * A row defines a setting's request, audit record, statistic and `store config` entry.
  */
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX } from '../bounds.ts'
 import { canonicalUint32 } from '../numbers.ts'
 import { type EvictionLists, isEvicting } from './eviction-settings.ts'
-import { type Check, isCount, oneOf, optional, shaped } from './shape.ts'
+import { isCount, oneOf, optional, type Shaped } from './shape.ts'
 import { READ_MODES } from './status.ts'
 import { OLDEST_PEER_PROTOCOL, SINCE } from './versions.ts'
 
-/** The field names are disk and wire format. An absent field has its default value. */
-export interface SettingValues {
+export const SETTING_VALUES = {
   /** Maximum value size in bytes. */
-  readonly itemSizeMax?: number
+  itemSizeMax: optional(isCount),
   /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms all reads. */
-  readonly reads?: 'lease'
+  reads: optional(oneOf('lease')),
   /** `on`: fills do not wait for the disk, and `flush_all` removes only evictable items. */
-  readonly cacheMode?: 'on'
+  cacheMode: optional(oneOf('on')),
   /** `on`: the only voter accepts writes. The entry that adds a second voter removes the field. */
-  readonly growth?: 'on'
+  growth: optional(oneOf('on')),
 }
+/** The field names are disk and wire format. An absent field has its default value. */
+export type SettingValues = Shaped<typeof SETTING_VALUES>
 
 type Field = keyof SettingValues
 
@@ -52,7 +53,6 @@ export interface Setting {
   /** Why a valid word is refused in this situation; null if it is not. */
   readonly whyRefused?: (word: string, situation: Situation) => string | null
   readonly stored: (word: string) => SettingValues[Field]
-  readonly isStored: Check
   /** The value for one group that is restored from the data of several shards. */
   readonly joined: (words: readonly string[]) => string
   readonly describe: (word: string) => string
@@ -75,7 +75,6 @@ export const SETTINGS = [
     },
     rule: `the maximum item size must be at least ${ITEM_SIZE_BOUNDS.min} and at most ${ITEM_SIZE_BOUNDS.max} bytes`,
     stored: Number,
-    isStored: isCount,
     joined: (words) => String(Math.max(...words.map(Number))),
     describe: (bytes) => `values may have up to ${bytes} bytes`,
     help: [
@@ -94,7 +93,6 @@ export const SETTINGS = [
     canonical: (word) => READ_MODES.find((mode) => mode === word) ?? null,
     rule: `the read mode is one of ${READ_MODES.join(', ')}`,
     stored: (word) => (word === 'lease' ? word : undefined),
-    isStored: oneOf('lease'),
     joined: (words) => (words.every((word) => word === 'lease') ? 'lease' : 'quorum'),
     describe: (mode) =>
       mode === 'lease'
@@ -122,7 +120,6 @@ export const SETTINGS = [
         ? 'cache mode needs eviction: first run store config evict all, or name prefixes to evict'
         : null,
     stored: (word) => (word === 'on' ? word : undefined),
-    isStored: oneOf('on'),
     // Only the setting of shard 0 decides what a flush removes.
     joined: (words) => (words.includes('on') ? 'on' : 'off'),
     describe: (word) =>
@@ -152,7 +149,6 @@ export const SETTINGS = [
         : null
     },
     stored: (word) => (word === 'on' ? word : undefined),
-    isStored: oneOf('on'),
     joined: () => 'off',
     describe: (word) =>
       word === 'on'
@@ -201,7 +197,3 @@ export function joinedSettings(all: readonly SettingValues[]): SettingValues {
   }
   return values
 }
-
-export const areSettingValues = shaped(
-  Object.fromEntries(SETTINGS.map(({ field, isStored }) => [field, optional(isStored)])),
-)

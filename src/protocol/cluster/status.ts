@@ -5,10 +5,28 @@
  * null for unknown values. Property names are part of the public JSON format.
  */
 
-import type { BackupStatus } from './backup-record.ts'
-import type { HealthCondition, Noted } from './conditions.ts'
-import type { HashRange } from './hash-ranges.ts'
-import { isBoolean, oneOf, optional, shaped } from './shape.ts'
+import { BACKUP_STATUS } from './backup-record.ts'
+import { areConditions, NOTED } from './conditions.ts'
+import { areRanges } from './hash-ranges.ts'
+import {
+  extensible,
+  fieldsOf,
+  hasShape,
+  isBoolean,
+  isCount,
+  isInteger,
+  isName,
+  isNumber,
+  isPort,
+  isText,
+  listOf,
+  oneOf,
+  optional,
+  orNull,
+  parseObject,
+  type Shaped,
+  shaped,
+} from './shape.ts'
 
 /** How reads are confirmed: by a quorum each time, or by the leader alone under a lease. */
 export const READ_MODES = ['quorum', 'lease'] as const
@@ -16,59 +34,22 @@ export type ReadMode = (typeof READ_MODES)[number]
 
 /** The most members of a shard, voters and learners together. */
 export const MEMBERS_MAX = 16
-
-export interface ClusterStatus {
-  readonly cluster: string | null
-  /** The leader's ID; null if there is no leader. */
-  readonly leader: string | null
-  readonly whyNoLeader: string | null
-  /** The membership change in progress, or the reason why there is none. */
-  readonly membership: string | null
-  readonly reads: ReadMode | null
-  /** The members of all shards. */
-  readonly members: readonly MemberStatus[]
-  /** Absent in an unsharded cluster. If present, `leader` and `membership` describe shard 0. */
-  readonly shards?: readonly ShardStatus[]
-  /** Present if the replication factor is deliberately 1, so there is no failover. */
-  readonly isSingle?: boolean
-  /** Migration progress; absent if no migration is pending or the server does not know. */
-  readonly moving?: string
-  /** With `moving`: how long the server has seen the migration make no progress. */
-  readonly stalledMs?: number
-  /** Client ports for which `store up` found server data but started no server. */
-  readonly unusedDataPorts?: readonly number[] | undefined
-  /** From the servers of shard 0, once a backup is recorded. */
-  readonly backup?: BackupStatus
-  /** From a server: the lost servers of its own shard; absent if there are none. */
-  readonly lostServers?: readonly LostServerStatus[]
-  /** The responding server's ID; absent for load balancers and old versions. */
-  readonly server?: string
-  /** Conditions observed by the responding process; absent in old versions. */
-  readonly conditions?: readonly HealthCondition[]
-  /** The responding process's peer transport; absent in old versions. */
-  readonly gate?: PeerTransportStatus
-  /** The responding process's client security requirements; absent in old versions. */
-  readonly access?: ClientAccess
-}
+/** The bound on each list in a reply. */
+const LISTED_MAX = 1_000
 
 /** `mutual`: clients need a certificate. */
 const TLS_MODES = ['off', 'optional', 'required', 'mutual'] as const
 export type TlsMode = (typeof TLS_MODES)[number]
 
-/** What a process requires of its clients. */
-export interface ClientAccess {
+export const CLIENT_ACCESS = {
   /** Absent for a load balancer, which has no users. */
-  readonly login?: boolean
-  readonly tls: TlsMode
-  /** Seconds until its certificate chain expires; negative afterwards. */
-  readonly certificateLeftS?: number
-}
-
-export const isClientAccess = shaped({
   login: optional(isBoolean),
   tls: oneOf(...TLS_MODES),
-  certificateLeftS: optional(Number.isSafeInteger),
-})
+  /** Seconds until its certificate chain expires; negative afterwards. */
+  certificateLeftS: optional(isInteger),
+}
+/** What a process requires of its clients. */
+export type ClientAccess = Shaped<typeof CLIENT_ACCESS>
 
 /** Why a datagram or stream was dropped at a peer port: stable label and display text. */
 export const DROP_REASONS = {
@@ -81,69 +62,125 @@ export const DROP_REASONS = {
 } as const
 export type DropReason = keyof typeof DROP_REASONS
 
-/** How a process authenticates its traffic with servers and load balancers. */
-export interface PeerTransportStatus {
+const PEER_TRANSPORT_STATUS = {
   /** The IDs of the accepted cluster keys. The first key is used for sending. */
-  readonly keys: readonly string[]
-  readonly acceptsPlain: boolean
+  keys: listOf(isName, LISTED_MAX),
+  acceptsPlain: isBoolean,
   /** Counts since the process started; zero counts are omitted. */
-  readonly dropped: Readonly<Partial<Record<DropReason, number>>>
+  dropped: shaped(fieldsOf(Object.keys(DROP_REASONS) as DropReason[], optional(isCount))),
 }
+/** How a process authenticates its traffic with servers and load balancers. */
+export type PeerTransportStatus = Shaped<typeof PEER_TRANSPORT_STATUS>
 
-export interface ShardStatus {
+const SHARD_STATUS = {
   /** Zero-based. */
-  readonly shard: number
+  shard: isCount,
   /** The group ID (shard-map.ts), for programs. Users are shown the cluster ID. */
-  readonly group: string | null
-  readonly leader: string | null
-  readonly whyNoLeader: string | null
-  readonly membership: string | null
+  group: orNull(isName),
+  leader: orNull(isName),
+  whyNoLeader: orNull(isText),
+  membership: orNull(isText),
   /** Server IDs. */
-  readonly members: readonly string[]
+  members: listOf(isName, LISTED_MAX),
   /** The hash ranges that the shard owns; absent if unknown. */
-  readonly ranges?: readonly HashRange[]
+  ranges: optional(areRanges),
   /** How long servers of other shards have had no contact with a leader of this shard. */
-  readonly unreachableMs?: number | undefined
+  unreachableMs: optional(isNumber),
 }
+export type ShardStatus = Shaped<typeof SHARD_STATUS>
 
-export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
+export const RAFT_ROLES = ['follower', 'preCandidate', 'candidate', 'leader'] as const
+export type Role = (typeof RAFT_ROLES)[number]
 
-export interface ServerAddress {
-  readonly id: string
+export const SERVER_ADDRESS = {
+  id: isName,
   /** The host and port for clients. */
-  readonly cip: string
-  readonly cport: number
+  cip: isName,
+  cport: isPort,
   /** The host and port for other servers and for load balancers. */
-  readonly sip: string
-  readonly sport: number
+  sip: isName,
+  sport: isPort,
 }
+export type ServerAddress = Shaped<typeof SERVER_ADDRESS>
 
+const LOST_SERVER_STATUS = {
+  id: isName,
+  cip: isName,
+  cport: isPort,
+  removedMsAgo: isNumber,
+}
 /** A server that was removed after it died without a graceful stop, and is not replaced yet. */
-export interface LostServerStatus extends Pick<ServerAddress, 'id' | 'cip' | 'cport'> {
-  readonly removedMsAgo: number
-}
+export type LostServerStatus = Shaped<typeof LOST_SERVER_STATUS>
 
-export interface MemberStatus extends ServerAddress, Noted {
-  readonly cluster: string | null
-  readonly role: Role | null
-  readonly voter: boolean
-  readonly term: number | null
-  readonly lastTerm: number | null
-  readonly lastIndex: number | null
-  readonly commitIndex: number | null
-  readonly appliedIndex: number | null
-  readonly lastHeardMsAgo: number | null
-  readonly alive: boolean | null
+const MEMBER_STATUS = {
+  ...SERVER_ADDRESS,
+  ...NOTED,
+  cluster: orNull(isName),
+  role: orNull(extensible<Role>()),
+  voter: isBoolean,
+  term: orNull(isNumber),
+  lastTerm: orNull(isNumber),
+  lastIndex: orNull(isNumber),
+  commitIndex: orNull(isNumber),
+  appliedIndex: orNull(isNumber),
+  lastHeardMsAgo: orNull(isNumber),
+  alive: orNull(isBoolean),
   /** Approximate size of the entries that the member lacks. Only its leader reports it. */
-  readonly lagBytes?: number | null
+  lagBytes: optional(orNull(isNumber)),
   /** The failure domain; absent if unknown or if the cluster is unsharded. */
-  readonly zone?: string
+  zone: optional(isText),
   /** From a load balancer: the server's peer protocol version. */
-  readonly protocol?: number | undefined
+  protocol: optional(isCount),
   /** From a load balancer: how long the server has run without its shard's leader adding it. */
-  readonly unjoinedMs?: number
+  unjoinedMs: optional(isNumber),
   /** Reported only by load balancers, for servers that send it. */
-  readonly access?: ClientAccess | undefined
+  access: optional(shaped(CLIENT_ACCESS)),
+}
+export type MemberStatus = Shaped<typeof MEMBER_STATUS>
+
+const CLUSTER_STATUS = {
+  cluster: orNull(isName),
+  /** The leader's ID; null if there is no leader. */
+  leader: orNull(isName),
+  whyNoLeader: orNull(isText),
+  /** The membership change in progress, or the reason why there is none. */
+  membership: orNull(isText),
+  reads: optional(orNull(extensible<ReadMode>())),
+  /** The members of all shards. */
+  members: listOf(shaped(MEMBER_STATUS), LISTED_MAX),
+  /** Absent in an unsharded cluster. If present, `leader` and `membership` describe shard 0. */
+  shards: optional(listOf(shaped(SHARD_STATUS), LISTED_MAX)),
+  /** Present if the replication factor is deliberately 1, so there is no failover. */
+  isSingle: optional(isBoolean),
+  /** Migration progress; absent if no migration is pending or the server does not know. */
+  moving: optional(isText),
+  /** With `moving`: how long the server has seen the migration make no progress. */
+  stalledMs: optional(isNumber),
+  /** Client ports for which `store up` found server data but started no server. */
+  unusedDataPorts: optional(listOf(isPort, LISTED_MAX)),
+  /** From the servers of shard 0, once a backup is recorded. */
+  backup: optional(shaped(BACKUP_STATUS)),
+  /** From a server: the lost servers of its own shard; absent if there are none. */
+  lostServers: optional(listOf(shaped(LOST_SERVER_STATUS), LISTED_MAX)),
+  /** The responding server's ID; absent for load balancers and old versions. */
+  server: optional(isName),
+  /** Conditions observed by the responding process; absent in old versions. */
+  conditions: optional(areConditions),
+  /** The responding process's peer transport; absent in old versions. */
+  gate: optional(shaped(PEER_TRANSPORT_STATUS)),
+  /** The responding process's client security requirements; absent in old versions. */
+  access: optional(shaped(CLIENT_ACCESS)),
+}
+export type ClusterStatus = Shaped<typeof CLUSTER_STATUS>
+
+/**
+ * Parses and validates a reply, which may come from any program if the port was mistyped.
+ * @param who Names the sender.
+ */
+export function parseStatus([line = '']: readonly string[], who: string): ClusterStatus {
+  const status = parseObject(line)
+  if (!hasShape(status, CLUSTER_STATUS)) throw new Error(`${who} does not speak this protocol`)
+  return status
 }
 
 /**

@@ -1,51 +1,50 @@
 /** The reply to `stats usage`: what a server's shard stores, by key prefix. Pure. */
-import { hasShape, isBoolean, isCount, listOf, parseObject, shaped } from './shape.ts'
+import {
+  hasShape,
+  isBoolean,
+  isCount,
+  isText,
+  listOf,
+  parseObject,
+  type Shaped,
+  shaped,
+} from './shape.ts'
 
 /** The most rows of each list. */
 export const PREFIXES_MAX = 100
 export const LARGEST_MAX = 10
 
-export interface PrefixUsage {
+const PREFIX_USAGE = {
   /** Empty for the keys that share no prefix with others. */
-  readonly prefix: string
-  readonly items: number
+  prefix: isText,
+  items: isCount,
   /** The memory that they take, as counted against the limit. */
-  readonly bytes: number
+  bytes: isCount,
   /** Whether they are never evicted. A prefix with both kinds of items has two rows. */
-  readonly isKept: boolean
+  isKept: isBoolean,
 }
+export type PrefixUsage = Shaped<typeof PREFIX_USAGE>
 
-export interface LargeItem {
-  readonly key: string
-  readonly valueBytes: number
-  readonly isKept: boolean
+const LARGE_ITEM = {
+  key: isText,
+  valueBytes: isCount,
+  isKept: isBoolean,
 }
+export type LargeItem = Shaped<typeof LARGE_ITEM>
 
-/** On the wire, keys and prefixes are escaped as in escaped-key.ts. */
-export interface Usage {
-  readonly items: number
-  readonly bytes: number
-  /** If it is below `items`, the prefixes are estimates, and the largest items are the sample's. */
-  readonly examinedItems: number
-  /** Both are sorted by descending size. */
-  readonly prefixes: readonly PrefixUsage[]
-  readonly largest: readonly LargeItem[]
-}
-
-const START = 'STAT usage '
-
-const isText = (value: unknown): boolean => typeof value === 'string'
-
-const SHAPE = {
+const USAGE = {
   items: isCount,
   bytes: isCount,
+  /** If it is below `items`, the prefixes are estimates, and the largest items are the sample's. */
   examinedItems: isCount,
-  prefixes: listOf(
-    shaped({ prefix: isText, items: isCount, bytes: isCount, isKept: isBoolean }),
-    PREFIXES_MAX,
-  ),
-  largest: listOf(shaped({ key: isText, valueBytes: isCount, isKept: isBoolean }), LARGEST_MAX),
+  /** Both are sorted by descending size. */
+  prefixes: listOf(shaped(PREFIX_USAGE), PREFIXES_MAX),
+  largest: listOf(shaped(LARGE_ITEM), LARGEST_MAX),
 }
+/** On the wire, keys and prefixes are escaped as in escaped-key.ts. */
+export type Usage = Shaped<typeof USAGE>
+
+const START = 'STAT usage '
 
 export function usageReply(usage: Usage): string {
   return `${START}${JSON.stringify(usage)}\r\nEND\r\n`
@@ -54,7 +53,7 @@ export function usageReply(usage: Usage): string {
 /** @returns null for any other reply, such as that of an older server. */
 export function readUsage(line: string): Usage | null {
   const object = line.startsWith(START) ? parseObject(line.slice(START.length)) : null
-  return hasShape(object, SHAPE) ? (object as unknown as Usage) : null
+  return hasShape(object, USAGE) ? object : null
 }
 
 /** Adds up the rows of each prefix. The smallest count as keys without a prefix if there are too many. */

@@ -1,12 +1,11 @@
 /** Routes canonical commands to shards. Pure. */
 
+import { LF, SPACE } from '../bytes.ts'
 import { hashOf, hashOfBytes } from '../key-hash.ts'
 import { isFlushRange, rangeToFlush } from './flush-lines.ts'
 import { isOnceAt, isOpen, readOnce, shardOfSession, shardToOpenIn } from './session-lines.ts'
 import { specAt } from './table.ts'
 
-const SPACE = 32
-const LF = 10
 const BASE64 = Buffer.from(' base64\r\n')
 
 /** The shard that owns a hash, a shard by its index, or all shards (null). */

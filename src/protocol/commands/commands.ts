@@ -33,6 +33,7 @@
  */
 
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../bounds.ts'
+import { LF, LINE_END, NO_BYTES } from '../bytes.ts'
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import { FIRST_PROTOCOL, SINCE } from '../cluster/versions.ts'
 import { concatBuffers } from '../mapped-memory.ts'
@@ -61,10 +62,6 @@ import {
   type Verb,
   verbAt,
 } from './table.ts'
-
-const LF = 10
-const LINE_END = Buffer.from('\r\n')
-const NO_VALUE = Buffer.alloc(0)
 
 export { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX, KEY_BYTES_MAX } from '../bounds.ts'
 
@@ -286,7 +283,7 @@ export function parseCommand(command: Buffer): Command {
     number: isOfAll ? 0 : Number(word('number')),
     isOfAll,
     options,
-    value: valueBytes > 0 ? command.subarray(valueStart, valueStart + valueBytes) : NO_VALUE,
+    value: valueBytes > 0 ? command.subarray(valueStart, valueStart + valueBytes) : NO_BYTES,
   }
 }
 

@@ -9,11 +9,11 @@
  * `marks` holds the item's state bits, and `flush` the sequence number of the last `flush_all` that
  * the source had applied. As in other commands, an encoded key adds a final `base64`.
  */
+
+import { LF } from '../bytes.ts'
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import type { HashRange } from '../cluster/hash-ranges.ts'
 import { keyCommand } from './commands.ts'
-
-const LF = 10
 
 export const MOVED = Buffer.from('moved\r\n')
 /** The internal reply to `moved`; never sent to clients. */

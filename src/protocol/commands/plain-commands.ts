@@ -9,21 +9,14 @@
  * every command accepted here. A command rejected here may still be canonical.
  */
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../bounds.ts'
+import { CR, LF, LOWER_D, LOWER_S, NINE, NO_BYTES, SPACE, ZERO } from '../bytes.ts'
 import { UNSIGNED_MINUS_ONE } from '../numbers.ts'
 
-const LF = 10
-const CR = 13
-const SPACE = 32
-const ZERO = 48
-const NINE = 57
-const LOWER_D = 100
-const LOWER_S = 115
 const SET = Buffer.from('set ')
 const DELETE = Buffer.from('delete ')
 const FLAGS_MAX = 2 ** 32 - 1
 /** Enough for every canonical exptime, and few enough that the number is exact. */
 const DIGITS_MAX = 11
-const NO_BYTES: Buffer = Buffer.alloc(0)
 
 /** A reusable parser. Its fields describe the last command read. */
 export class PlainCommand {

@@ -25,14 +25,10 @@
  * across shards, and a misrouted write is never mistaken for one of another session.
  */
 
-import type { ShardPosition } from '../cluster/shard-map.ts'
+import { CR, LF, NINE, SPACE, ZERO } from '../bytes.ts'
+import type { ShardPosition } from '../cluster/shard-state.ts'
 import { hasVerb } from './table.ts'
 
-const ZERO = 48
-const NINE = 57
-const SPACE = 32
-const CR = 13
-const LF = 10
 const CORRUPT = 'a session line in the log is corrupt'
 
 export const OPEN = Buffer.from('open\r\n')

@@ -3,6 +3,7 @@
  * all read it. A new command needs a row here and a case in the state machine.
  */
 
+import { CR, SPACE } from '../bytes.ts'
 import { FIRST_PROTOCOL, SINCE } from '../cluster/versions.ts'
 import { canonicalFlags, canonicalSeconds, canonicalUint64 } from '../numbers.ts'
 
@@ -127,8 +128,6 @@ export const INTERNAL_VERBS = [
 ]
 export type LogVerb = Verb | (typeof INTERNAL_VERBS)[number]
 
-const SPACE = 32
-const CR = 13
 const VERBS_BY_INITIAL: LogVerb[][] = Array.from({ length: 256 }, () => [])
 for (const verb of [...(COMMANDS.keys() as Iterable<Verb>), ...INTERNAL_VERBS]) {
   VERBS_BY_INITIAL[verb.charCodeAt(0)]?.push(verb)

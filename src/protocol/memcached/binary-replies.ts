@@ -146,7 +146,7 @@ export function writeWord(bytes: Buffer, at: number, word: number): void {
   bytes[at + 3] = word
 }
 
-function textOf(
+function packetText(
   packet: Packet,
   status: Status,
   { key = '', value = '', cas = 0 }: { key?: string; value?: string; cas?: CasUnique } = {},
@@ -157,29 +157,29 @@ function textOf(
 
 /** The reply to a successful request; empty if the request is quiet. */
 export function successPacket(packet: Packet, value = ''): string {
-  return packet.isQuiet ? '' : textOf(packet, STATUS.success, { value })
+  return packet.isQuiet ? '' : packetText(packet, STATUS.success, { value })
 }
 
 export function errorPacket(packet: Packet, status: Status, why: string): string {
-  return textOf(packet, status, { value: why })
+  return packetText(packet, status, { value: why })
 }
 
 export function missPacket(packet: Packet): string {
   if (packet.isQuiet) return ''
   if (!hasKey(packet)) return failurePacket(packet, 'NOT_FOUND')
-  return textOf(packet, STATUS.notFound, { key: packet.key })
+  return packetText(packet, STATUS.notFound, { key: packet.key })
 }
 
 /** The packet that terminates a `stats` reply. */
 export function endPacket(packet: Packet): string {
-  return textOf(packet, STATUS.success)
+  return packetText(packet, STATUS.success)
 }
 
 /** @param text Complete `STAT` lines of the text protocol, without the final `END`. */
 export function statPackets(packet: Packet, text: string): string {
   const lines = text.matchAll(/^STAT (\S+) (.*)\r\n/gm)
   return [...lines]
-    .map(([, key = '', value = '']) => textOf(packet, STATUS.success, { key, value }))
+    .map(([, key = '', value = '']) => packetText(packet, STATUS.success, { key, value }))
     .join('')
 }
 
@@ -187,7 +187,9 @@ export function statPackets(packet: Packet, text: string): string {
 export function statsPackets(packet: Packet, text: string): string {
   if (/^\w*ERROR/.test(text)) return failurePacket(packet, 'NOT_FOUND')
   const isDetail = text.startsWith('PREFIX ')
-  const detail = isDetail ? textOf(packet, STATUS.success, { key: 'detailed', value: text }) : ''
+  const detail = isDetail
+    ? packetText(packet, STATUS.success, { key: 'detailed', value: text })
+    : ''
   return detail + statPackets(packet, text) + endPacket(packet)
 }
 
@@ -221,7 +223,7 @@ export function writePacket(packet: Packet, line: string, cas: CasUnique): strin
   }
   if (packet.isQuiet) return ''
   const value = isNumber ? numberText(parseCas(line) ?? 0) : ''
-  return textOf(packet, STATUS.success, { value, cas: isStored || isNumber ? cas : 0 })
+  return packetText(packet, STATUS.success, { value, cas: isStored || isNumber ? cas : 0 })
 }
 
 /** Encodes an unsigned 64-bit number. */

@@ -14,6 +14,7 @@
  */
 
 import { DecoderMemory } from '../buffer-pool.ts'
+import { LINE_END, NO_BYTES } from '../bytes.ts'
 import { type CasUnique, casOfWords } from '../cas-unique.ts'
 import {
   canonicalLine,
@@ -79,8 +80,6 @@ const STORE_VERBS: Readonly<Record<number, StoreVerb>> = {
 
 const QUIET_SET = 0x11
 const OPAQUE_AT = 12
-const EMPTY = Buffer.alloc(0)
-const LINE_END = Buffer.from('\r\n')
 /** Shared by all connections. Its contents are valid only until the request is consumed. */
 const sets = new SetsText()
 
@@ -100,7 +99,7 @@ export interface BinaryLimits extends DecoderLimits {
 }
 
 export class BinaryDecoder {
-  #buffer: Buffer = EMPTY
+  #buffer: Buffer = NO_BYTES
   #start = 0
   #end = 0
   /** Whether `#buffer` is the decoder's own writable memory rather than a caller's chunk. */
@@ -209,7 +208,7 @@ export class BinaryDecoder {
       }
       if (this.#start === this.#end) {
         // otherwise an idle connection would keep the memory of its largest value
-        this.#buffer = EMPTY
+        this.#buffer = NO_BYTES
         this.#memory.idle()
         this.#start = this.#end = 0
         return null

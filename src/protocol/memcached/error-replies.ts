@@ -76,7 +76,7 @@ export function isTooOld({ kind }: ErrorReply): boolean {
 }
 
 /** The shard that a `moved` reply names as the key's owner; null if the server knew none. */
-export function ownerIn({ line }: ErrorReply): number | null {
+export function newShardIn({ line }: ErrorReply): number | null {
   const shard = line.slice(KEY_MOVED_ERROR.length + 1)
   return /^\d{1,2}$/.test(shard) ? Number(shard) : null
 }

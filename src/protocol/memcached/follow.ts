@@ -32,7 +32,7 @@ export const FOLLOW_FAILURES = ['denied', 'busy', 'invalid'] as const
 export type FollowFailure = (typeof FOLLOW_FAILURES)[number]
 
 /** A subscription pauses while this many bytes of its changes are unacknowledged. */
-export const WINDOW_BYTES = 256 * 1024
+export const FOLLOW_WINDOW_BYTES = 256 * 1024
 /** The maximum number of hash ranges in one line. */
 export const LINE_RANGES_MAX = 32
 /** The interval of `ALIVE` messages. */

@@ -3,8 +3,7 @@
  * and use several times the memory.
  */
 import { KEY_BYTES_MAX } from '../bounds.ts'
-
-const SPACE = 32
+import { SPACE } from '../bytes.ts'
 
 export class KeyLine {
   readonly #bytes: Buffer

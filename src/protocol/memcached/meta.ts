@@ -189,7 +189,7 @@ export function parseMetaGet(words: readonly string[]): Parsed<MetaGet> {
 }
 
 /** An item's access history. Each server tracks only its own reads. */
-export interface Usage {
+export interface AccessHistory {
   readonly isFetched: boolean
   /** Seconds since the item was last read or written. */
   readonly idleS: number
@@ -199,7 +199,7 @@ export interface Usage {
 export function metaGetReply(
   { meta, wantsValue, known }: MetaGet,
   item: ItemReply | null,
-  usage: Usage,
+  usage: AccessHistory,
 ): { readonly line: string; readonly hasValue: boolean } {
   if (!item) {
     return { line: meta.isQuiet ? '' : `EN${echo(meta)}\r\n`, hasValue: false }
@@ -243,7 +243,7 @@ export function metaGetReply(
 export function metaDebugReply(
   keyText: string,
   item: ItemReply | null,
-  { isFetched, idleS }: Usage,
+  { isFetched, idleS }: AccessHistory,
   bytes: number,
   isLock: boolean | null = null,
 ): string {

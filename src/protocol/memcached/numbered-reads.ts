@@ -3,13 +3,13 @@
  * that a retry finds the first attempt's outcome under its number. Pure.
  */
 import { canonicalGet } from '../commands/commands.ts'
-import { type MetaRequest, metaGetReply, type Usage } from './meta.ts'
+import { type AccessHistory, type MetaRequest, metaGetReply } from './meta.ts'
 import type { ItemReply } from './replies.ts'
 import type { Request } from './requests.ts'
 
 const VALUE_LOST = 'SERVER_ERROR outcome unknown: the value read is no longer retained\r\n'
 /** The log holds no access history. */
-const NO_USAGE: Usage = { isFetched: false, idleS: 0 }
+const NO_USAGE: AccessHistory = { isFetched: false, idleS: 0 }
 
 /** @returns the write that logs this read; null if the request cannot have a number. */
 export function loggedRead(request: Request): Extract<Request, { kind: 'write' }> | null {

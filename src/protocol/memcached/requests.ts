@@ -197,7 +197,8 @@ export function parseLine(words: readonly string[]): Request | null {
       return { kind: 'cluster', question: words[0] }
     case 'remove-server':
       return {
-        ...{ kind: 'remove', server: words[1] ?? '' },
+        kind: 'remove',
+        server: words[1] ?? '',
         ...(words[2] === 'anyway' ? { isForced: true } : {}),
       }
     case 'hand-over':

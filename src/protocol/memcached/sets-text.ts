@@ -1,9 +1,9 @@
 /** Converts binary protocol sets to concatenated plain commands, without allocating. */
 import { KEY_BYTES_MAX } from '../bounds.ts'
+import { BINARY_MAGIC, CR, LF, SPACE } from '../bytes.ts'
 import { writeNumber } from '../digits.ts'
 import { SETS_BYTES_MAX } from './text.ts'
 
-const MAGIC = 0x80
 const HEADER_BYTES = 24
 const EXTRAS_BYTES = 8
 /** Up to this length a loop copies a value faster than `Buffer.copy`. */
@@ -13,9 +13,6 @@ const WORDS_BYTES_MAX = 4 + 3 * 11 + 4
 /** Longer commands take the slow path, because the extra copy is not worthwhile. */
 const TEXT_BYTES_MAX = 64 * 1024
 
-const SPACE = 32
-const LF = 10
-const CR = 13
 const SET = Buffer.from('set ')
 
 export class SetsText {
@@ -37,7 +34,7 @@ export class SetsText {
    */
   add(from: Buffer, start: number, end: number, valueBytesMax: number): number {
     const keyStart = start + HEADER_BYTES + EXTRAS_BYTES
-    if (keyStart >= end || from[start] !== MAGIC) return 0
+    if (keyStart >= end || from[start] !== BINARY_MAGIC) return 0
     if (from[start + 2] !== 0 || from[start + 4] !== EXTRAS_BYTES) return 0
     const keyBytes = from[start + 3] as number
     const packetEnd = start + HEADER_BYTES + wordAt(from, start + 8)

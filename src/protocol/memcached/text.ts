@@ -13,6 +13,17 @@
  */
 
 import { DecoderMemory } from '../buffer-pool.ts'
+import {
+  BINARY_MAGIC,
+  CR,
+  LF,
+  LOWER_E,
+  LOWER_G,
+  LOWER_O,
+  LOWER_T,
+  NO_BYTES,
+  SPACE,
+} from '../bytes.ts'
 import { canonicalStore, ITEM_SIZE_MAX, KEY_BYTES_MAX } from '../commands/commands.ts'
 import { PlainCommand } from '../commands/plain-commands.ts'
 import { isOpen, onceOf, plainOnceEnd } from '../commands/session-lines.ts'
@@ -55,15 +66,6 @@ const GET_TOO_LONG = `CLIENT_ERROR line too long: a get may have ${GET_LINE_BYTE
 /** The length of `get `, with the space. */
 const GET_BYTES = 4
 
-const LF = 10
-const CR = 13
-const SPACE = 32
-const LOWER_E = 101
-const LOWER_G = 103
-const LOWER_O = 111
-const LOWER_T = 116
-const BINARY_MAGIC = 0x80
-const EMPTY = Buffer.alloc(0)
 const plain = new PlainCommand()
 
 /** A storage command whose data block is incomplete. */
@@ -86,7 +88,7 @@ export interface DecoderLimits {
 const DEFAULT_LIMITS: DecoderLimits = { itemSizeMax: ITEM_SIZE_MAX }
 
 export class RequestDecoder {
-  #buffer: Buffer = EMPTY
+  #buffer: Buffer = NO_BYTES
   #start = 0
   #end = 0
   /** There is no line feed between `#start` and this offset. */
@@ -148,7 +150,7 @@ export class RequestDecoder {
    * @returns the number of sets, up to `max`; 0 if the chunk must be passed to `push` instead.
    */
   countSets(chunk: Buffer, max: number): number {
-    if (this.#buffer !== EMPTY || this.needsAuth || this.#closed || this.#once) return 0
+    if (this.#buffer !== NO_BYTES || this.needsAuth || this.#closed || this.#once) return 0
     const count = this.#readPlainSets(chunk, 0, chunk.length, max)
     if (this.#setsEnd !== chunk.length) return 0
     this.#atStart = false
@@ -160,7 +162,7 @@ export class RequestDecoder {
    * @returns the key; null if the chunk must be passed to `push` instead.
    */
   singleGetKey(chunk: Buffer): string | null {
-    if (this.#buffer !== EMPTY || this.needsAuth || this.#closed || this.#once) return null
+    if (this.#buffer !== NO_BYTES || this.needsAuth || this.#closed || this.#once) return null
     const keyEnd = plainKeyEnd(chunk, 0, chunk.length)
     if (keyEnd < 0 || keyEnd + 2 < chunk.length) return null
     this.#atStart = false
@@ -242,7 +244,7 @@ export class RequestDecoder {
       if (this.#pending) return this.#takeBlock(this.#pending)
       if (this.#start === this.#end) {
         // otherwise an idle connection would keep the memory of its largest value
-        this.#buffer = EMPTY
+        this.#buffer = NO_BYTES
         this.#memory.idle()
         this.#start = this.#end = this.#scanned = 0
         return null

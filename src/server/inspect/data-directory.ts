@@ -1,10 +1,8 @@
 /** Classifies a directory to inspect: server data, group data, or only log segments. */
 import type { Disk } from '../../io/io.ts'
-import { groupDirectory } from '../log/group-directory.ts'
+import { GROUP, groupDirectory } from '../log/group-directory.ts'
 import { decodeIdentity, type Identity } from '../log/identity.ts'
 import { segmentSequence } from '../log/segment.ts'
-
-const GROUP = 0
 
 export interface DataDirectory {
   /** The given path, without trailing slashes. */

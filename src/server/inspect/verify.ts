@@ -12,6 +12,7 @@ import { commandsIn, isCanonical } from '../../protocol/commands/commands.ts'
 import { isKnownMigrationLine } from '../../protocol/commands/migration-lines.ts'
 import { isRemovalLine } from '../../protocol/commands/removal-lines.ts'
 import { isRunLine } from '../../protocol/commands/session-lines.ts'
+import { counted } from '../../protocol/words.ts'
 import {
   KeystoreCorruptError,
   type KeystoreHeader,
@@ -22,7 +23,7 @@ import type { LogEntry } from '../log/record.ts'
 import { newestCopy, readVoteCopies } from '../log/vote-file.ts'
 import { isUpToDate } from '../raft/term-runs.ts'
 import type { HardState } from '../raft/types.ts'
-import { decodeFingerprint, PLACE } from '../relocation/fingerprint.ts'
+import { decodeFingerprint, FINGERPRINT_FILE } from '../relocation/fingerprint.ts'
 import { KEYSTORE, SNAPSHOT, SNAPSHOT_PART } from '../snapshots/restore.ts'
 import { type DataDirectory, findData } from './data-directory.ts'
 import type { Finding } from './finding.ts'
@@ -34,7 +35,7 @@ export interface FileReport {
   readonly what: string
 }
 
-export interface Verdict {
+export interface VerifyReport {
   readonly corruptionCount: number
   /** The log's last entry, and the last entry known to be committed. */
   readonly lastIndex: number
@@ -49,7 +50,7 @@ export async function verify(
   disk: Disk,
   directory: string,
   onLine: (line: FileReport | Finding) => void,
-): Promise<Verdict> {
+): Promise<VerifyReport> {
   const verifier = new Verifier(disk, await findData(disk, directory), onLine)
   return verifier.run()
 }
@@ -66,7 +67,7 @@ class Verifier {
     this.#onLine = onLine
   }
 
-  async run(): Promise<Verdict> {
+  async run(): Promise<VerifyReport> {
     if (this.#data.isServer) {
       await this.#checkIdentity()
       await this.#checkFingerprint()
@@ -108,16 +109,16 @@ class Verifier {
    * Validates the fingerprint file but does not compare it with the directory: it may be a copy.
    */
   async #checkFingerprint(): Promise<void> {
-    const path = this.#path(PLACE)
+    const path = this.#path(FINGERPRINT_FILE)
     const bytes = await this.#disk.readFile(path)
     if (bytes === null) return
-    const place = decodeFingerprint(bytes)
-    if (!place) {
+    const fingerprint = decodeFingerprint(bytes)
+    if (!fingerprint) {
       const what =
         'the file is corrupt; on its next start the server asks its peers whether it is a copy'
       return this.#report({ kind: 'damage', path, what })
     }
-    const { settledMs } = place
+    const { settledMs } = fingerprint
     const since = settledMs === 0 ? 'never relocated' : `confirmed at ${settledMs} (Unix ms)`
     this.#onLine({
       path,
@@ -280,7 +281,7 @@ export async function checkItems(
     })
     if (!header) return null
     const { index, term, flushAtMs } = header
-    const held = `${count(itemCount, 'item')}, ${valueBytes} bytes of values`
+    const held = `${counted(itemCount, 'item')}, ${valueBytes} bytes of values`
     const flush = flushAtMs === 0 ? '' : `, to be flushed at ${flushAtMs} (Unix ms)`
     onLine({ path, what: `${held}, as of entry ${term}/${index}${flush}` })
     return header
@@ -330,12 +331,8 @@ function describeVote({ term, vote }: HardState): string {
 
 function describeSegment(report: SegmentReport): string {
   const { bytes, entryCount, sealCount, lowestIndex, highestIndex } = report
-  const seals = count(sealCount, 'seal')
+  const seals = counted(sealCount, 'seal')
   if (entryCount === 0) return `no entries, ${seals}, ${bytes} bytes`
   if (entryCount === 1) return `entry ${lowestIndex}, ${seals}, ${bytes} bytes`
   return `${entryCount} entries (${lowestIndex} to ${highestIndex}), ${seals}, ${bytes} bytes`
-}
-
-function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`
 }

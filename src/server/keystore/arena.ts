@@ -16,8 +16,8 @@ import { mappedBuffer } from '../../protocol/mapped-memory.ts'
 import { Copier } from './copier.ts'
 import {
   type FoundItem,
-  type Item,
   isLarge,
+  type KeystoreItem,
   MARKS_MAX,
   type StoredFields,
   type StoredItem,
@@ -26,6 +26,7 @@ import type { ItemKey } from './item-key.ts'
 import { ItemsView, type Viewed } from './items-view.ts'
 import {
   ACCESSED_WORD,
+  type ArenaSegment,
   emptySegment,
   FETCHED,
   isDead,
@@ -36,7 +37,6 @@ import {
   markDead,
   readRecord,
   recordBytes,
-  type Segment,
   sizeOfLarge,
   sizeOfRecord,
   UNIT_BYTES,
@@ -92,13 +92,13 @@ interface Victim {
 export class Arena implements Viewed {
   /** The size of the large values that were dropped. The caller resets it when they are collected. */
   garbageBytes = 0
-  readonly #segments: (Segment | undefined)[] = [undefined]
+  readonly #segments: (ArenaSegment | undefined)[] = [undefined]
   readonly #larges: (Large | undefined)[] = []
   /** Free slots in `#segments` and `#larges`. */
   readonly #vacant: number[] = []
   readonly #vacantLarges: number[] = []
   /** The segment that is appended to. */
-  #active: Segment | undefined
+  #active: ArenaSegment | undefined
   #activeId = 0
   /** The used and the dead bytes of all segments but the active one. */
   #sealedBytes = 0
@@ -138,7 +138,7 @@ export class Arena implements Viewed {
   }
 
   /** The value is not copied, so it is valid only until the segment is reused. */
-  item(location: number): Item {
+  item(location: number): KeystoreItem {
     if (location >= LARGE) return this.#large(location).item
     const { bytes, words, doubles } = this.#segment(location)
     const unit = location & OFFSET_MASK
@@ -315,7 +315,7 @@ export class Arena implements Viewed {
     return this.#view
   }
 
-  onUnpinned(memory: Segment | Large): void {
+  onUnpinned(memory: ArenaSegment | Large): void {
     this.#bytesUntilSearch = 0
     if ('key' in memory) this.#drop(memory)
     else if (memory.isReleased) this.#recycle(memory)
@@ -412,8 +412,8 @@ export class Arena implements Viewed {
 
   // ---------------------------------------------------------------- inside
 
-  #segment(location: number): Segment {
-    return this.#segments[location >>> OFFSET_BITS] as Segment
+  #segment(location: number): ArenaSegment {
+    return this.#segments[location >>> OFFSET_BITS] as ArenaSegment
   }
 
   #large(location: number): Large {
@@ -468,7 +468,7 @@ export class Arena implements Viewed {
   }
 
   /** Activates an empty segment. */
-  #begin(size: number): Segment {
+  #begin(size: number): ArenaSegment {
     this.#seal()
     const id = this.#vacant.pop() ?? this.#segments.length
     if (id >= SEGMENTS_MAX) throw new Error(`more than ${SEGMENTS_MAX} segments of items`)
@@ -515,7 +515,7 @@ export class Arena implements Viewed {
   }
 
   /** Releases a segment if it has no live records. */
-  #releaseIfEmpty(id: number, segment: Segment): void {
+  #releaseIfEmpty(id: number, segment: ArenaSegment): void {
     if (segment.deadBytes < segment.usedBytes) return
     if (this.#victim?.id === id) this.#victim = undefined
     this.#sealedBytes -= segment.usedBytes
@@ -525,7 +525,7 @@ export class Arena implements Viewed {
     this.#releaseSegment(segment)
   }
 
-  #releaseSegment(segment: Segment): void {
+  #releaseSegment(segment: ArenaSegment): void {
     segment.isReleased = true
     this.#retainedBytes -= segment.retainedBytes
     if (segment.pinnedBytes === 0) this.#recycle(segment)
@@ -533,7 +533,7 @@ export class Arena implements Viewed {
   }
 
   /** Recycles a segment that neither an item nor the view needs. */
-  #recycle({ words }: Segment): void {
+  #recycle({ words }: ArenaSegment): void {
     if (words.byteLength === SEGMENT_BYTES_MAX) this.#slabs.release(words)
     else this.#otherBytes -= words.byteLength
   }

@@ -2,8 +2,8 @@
 
 import type { CasUnique } from '../../protocol/cas-unique.ts'
 import type { Verb } from '../../protocol/commands/table.ts'
+import { UINT64_MAX } from '../../protocol/numbers.ts'
 
-const UINT64_MAX = 2n ** 64n - 1n
 /** The number, including leading whitespace and zeros, must end within this many bytes. */
 const NUMBER_BYTES_MAX = 1024
 /** Larger values are rejected: memcached stores them in chunks and cannot update them in place. */

@@ -3,31 +3,31 @@
  * options. Pure. The state machine calls it to apply the command. A server also calls it first as a
  * dry run, because only a `get` that changes the item has to go through the log.
  */
+
+import { NO_BYTES } from '../../protocol/bytes.ts'
 import type { CasUnique } from '../../protocol/cas-unique.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
-import { type Item, STALE, WON } from './item.ts'
+import { type KeystoreItem, STALE, WON } from './item.ts'
 
 export interface GetResult {
   /** null if there is no item. */
   readonly reply: ItemReply | null
   /** The resulting item: null if removed, undefined if unchanged. */
-  readonly after: Item | null | undefined
+  readonly after: KeystoreItem | null | undefined
 }
-
-const EMPTY = Buffer.alloc(0)
 
 /** @param nextUnique CAS unique for an item created by `vivify`, unless the options give one. */
 export function getItem(
-  item: Item | undefined,
+  item: KeystoreItem | undefined,
   options: Options,
   nextUnique: CasUnique,
   timeMs: number,
 ): GetResult {
   if (!item && !options.has('vivify')) return { reply: null, after: undefined }
   const casUnique = options.get('unique') ?? nextUnique
-  const before = item ?? { flags: 0, expiresAtMs: 0, casUnique, marks: 0, value: EMPTY }
+  const before = item ?? { flags: 0, expiresAtMs: 0, casUnique, marks: 0, value: NO_BYTES }
   let { expiresAtMs } = before
   const hadWinner = (before.marks & WON) !== 0
   const isStale = (before.marks & STALE) !== 0

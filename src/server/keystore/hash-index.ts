@@ -33,13 +33,13 @@ interface Page {
 type Visitor<T> = (location: number, hash: number) => T
 
 /** Resolves hash collisions. */
-export interface Keys {
+export interface KeyComparer {
   isKeyAt(location: number, key: ItemKey): boolean
   key(location: number): string
 }
 
 export class HashIndex {
-  readonly #keys: Keys
+  readonly #keys: KeyComparer
   /** Has 2 ** `#depth` entries. A page of lower depth occupies several consecutive entries. */
   #directory: Page[]
   #depth = 0
@@ -48,7 +48,7 @@ export class HashIndex {
   /** Memory used by pages of other sizes. */
   #otherBytes = 0
 
-  constructor(keys: Keys) {
+  constructor(keys: KeyComparer) {
     this.#keys = keys
     this.#directory = [this.#createPage(PAGE_SLOTS_MIN, 0)]
   }

@@ -13,7 +13,13 @@ import { Evictable } from './evictable.ts'
 import { isExpired } from './expiry.ts'
 import { BUCKETS, bucketOf, ExpiryBounds, rangeOfBucket } from './expiry-bounds.ts'
 import { HashIndex } from './hash-index.ts'
-import { FoundItem, type Item, isLarge, type StoredFields, type StoredItem } from './item.ts'
+import {
+  FoundItem,
+  isLarge,
+  type KeystoreItem,
+  type StoredFields,
+  type StoredItem,
+} from './item.ts'
 import { ItemKey } from './item-key.ts'
 import type { ItemsView } from './items-view.ts'
 import { recordBytes } from './records.ts'
@@ -21,7 +27,7 @@ import { recordBytes } from './records.ts'
 export { SMALL_BYTES_MAX } from './arena.ts'
 export {
   type FoundItem,
-  type Item,
+  type KeystoreItem,
   STALE,
   type StoredFields,
   type StoredItem,
@@ -29,7 +35,7 @@ export {
 } from './item.ts'
 export type { ItemsView } from './items-view.ts'
 
-export type KeyedItem = readonly [key: string, item: Item]
+export type KeyedItem = readonly [key: string, item: KeystoreItem]
 
 export interface SampledItem {
   readonly key: string
@@ -214,10 +220,10 @@ export class ItemStore {
    * Loads the index slots and records of these keys into the CPU cache. Sequential lookups would
    * each stall on memory twice, whereas independent loads issued together overlap their latency.
    */
-  prefetch(places: readonly KeyPosition[], count: number): void {
+  prefetch(positions: readonly KeyPosition[], count: number): void {
     const locations = this.#locations
     for (let at = 0; at < count; at++) {
-      locations[at] = this.#index.locationNear((places[at] as KeyPosition).hash)
+      locations[at] = this.#index.locationNear((positions[at] as KeyPosition).hash)
     }
     for (let at = 0; at < count; at++) {
       locations[at] = this.#arena.prefetch(locations[at] as number)
@@ -232,8 +238,8 @@ export class ItemStore {
   }
 
   /** Like `set`, for a key and a value that are in a buffer. */
-  setAt(place: ItemPosition, fields: StoredFields): void {
-    const { bytes, keyStart, keyEnd, valueStart, valueEnd, hash } = place
+  setAt(position: ItemPosition, fields: StoredFields): void {
+    const { bytes, keyStart, keyEnd, valueStart, valueEnd, hash } = position
     this.#key.pointAt(bytes, keyStart, keyEnd, hash)
     this.#set(fields, bytes, valueStart, valueEnd)
   }

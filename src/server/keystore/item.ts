@@ -1,4 +1,6 @@
 /** An item, as the keystore returns it. */
+
+import { NO_BYTES } from '../../protocol/bytes.ts'
 import { type CasUnique, casOfWords, highWordOf, lowWordOf } from '../../protocol/cas-unique.ts'
 import { viewOf } from './copier.ts'
 
@@ -11,7 +13,6 @@ export const PINNED = 4
 export const MARKS_MAX = 127
 
 const SMALL_VALUE_BYTES_MAX = 128 * 1024
-const NO_BYTES: Buffer = Buffer.alloc(0)
 const NO_VIEW = viewOf(NO_BYTES)
 
 /** Whether a value of this length always has its own immutable buffer. */
@@ -29,7 +30,7 @@ interface ItemFields {
   readonly marks: number
 }
 
-export interface Item extends ItemFields {
+export interface KeystoreItem extends ItemFields {
   readonly value: Buffer
 }
 
@@ -78,7 +79,7 @@ export class FoundItem {
   }
 
   /** Points at an item whose value has its own buffer. */
-  setAlone(key: string, { flags, expiresAtMs, marks, casUnique, value }: Item): void {
+  setAlone(key: string, { flags, expiresAtMs, marks, casUnique, value }: KeystoreItem): void {
     this.flags = flags
     this.expiresAtMs = expiresAtMs
     this.marks = marks

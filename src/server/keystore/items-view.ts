@@ -7,10 +7,10 @@
  */
 import { FoundItem } from './item.ts'
 import {
+  type ArenaSegment,
   isInView,
   type Large,
   readRecord,
-  type Segment,
   sizeOfLarge,
   sizeOfRecord,
   UNIT_BYTES,
@@ -19,7 +19,7 @@ import {
 /** The arena that is viewed. */
 export interface Viewed {
   /** Called when the view needs this memory no longer. */
-  onUnpinned(memory: Segment | Large): void
+  onUnpinned(memory: ArenaSegment | Large): void
   onClosed(): void
 }
 
@@ -32,14 +32,20 @@ export class ItemsView implements Iterable<FoundItem> {
   /** Called when the view has read some memory, and when it is closed. */
   onProgress = (): void => {}
   readonly #arena: Viewed
-  readonly #segments: Set<Segment>
+  readonly #segments: Set<ArenaSegment>
   readonly #liveLarges: Set<Large>
   readonly #nextLarges: Iterator<Large, undefined>
   readonly #releasedLarges: Large[] = []
   #isRead = false
   #isClosed = false
 
-  constructor(arena: Viewed, number: number, count: number, segments: Segment[], larges: Large[]) {
+  constructor(
+    arena: Viewed,
+    number: number,
+    count: number,
+    segments: ArenaSegment[],
+    larges: Large[],
+  ) {
     this.#arena = arena
     this.number = number
     this.count = count
@@ -50,7 +56,7 @@ export class ItemsView implements Iterable<FoundItem> {
   }
 
   /** Records that pinned bytes of this segment have died. */
-  retain(segment: Segment, bytes: number): void {
+  retain(segment: ArenaSegment, bytes: number): void {
     segment.retainedBytes += bytes
     this.retainedBytes += bytes
   }
@@ -105,7 +111,7 @@ export class ItemsView implements Iterable<FoundItem> {
   }
 
   /** Chooses what to read next. A large value is immutable, so it needs no pin while it is read. */
-  #next(): Segment | Large | undefined {
+  #next(): ArenaSegment | Large | undefined {
     const released = this.#releasedLarges.pop()
     if (released) {
       this.retainedBytes -= sizeOfLarge(released)
@@ -113,7 +119,7 @@ export class ItemsView implements Iterable<FoundItem> {
       this.onProgress()
       return released
     }
-    let best: Segment | undefined
+    let best: ArenaSegment | undefined
     for (const segment of this.#segments) {
       if (!best || segment.retainedBytes > best.retainedBytes) best = segment
     }
@@ -123,7 +129,7 @@ export class ItemsView implements Iterable<FoundItem> {
     return large
   }
 
-  #unpin(segment: Segment): void {
+  #unpin(segment: ArenaSegment): void {
     if (!this.#segments.delete(segment)) return
     this.#arena.onUnpinned(segment)
     this.retainedBytes -= segment.retainedBytes

@@ -25,7 +25,7 @@ import {
 } from './keystore-file.ts'
 
 const CHUNK_BYTES = 256 * 1024
-const LINE_END = '\r\n'
+const CRLF = '\r\n'
 
 /** A keystore file that has already been read in full. */
 export interface KeystorePart {
@@ -89,7 +89,7 @@ class Chunk {
   #length = 0
 
   add(line: string, value: Buffer): void {
-    const end = this.#length + line.length + value.length + LINE_END.length
+    const end = this.#length + line.length + value.length + CRLF.length
     if (end > this.#memory.length) {
       const memory = Buffer.allocUnsafe(Math.max(end, 2 * this.#memory.length))
       this.#memory.copy(memory, 0, 0, this.#length)
@@ -97,7 +97,7 @@ class Chunk {
     }
     const valueStart = this.#length + this.#memory.write(line, this.#length, 'latin1')
     value.copy(this.#memory, valueStart)
-    this.#memory.write(LINE_END, valueStart + value.length, 'latin1')
+    this.#memory.write(CRLF, valueStart + value.length, 'latin1')
     this.#length = end
   }
 

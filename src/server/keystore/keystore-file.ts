@@ -35,7 +35,7 @@ import { anyBuffer } from '../../protocol/mapped-memory.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { copyBytes, viewOf } from './copier.ts'
-import { type FoundItem, type Item, MARKS_MAX } from './item.ts'
+import { type FoundItem, type KeystoreItem, MARKS_MAX } from './item.ts'
 import type { Flushes } from './state-machine.ts'
 
 const NAME = 'keystore'
@@ -56,11 +56,10 @@ const LINE_BYTES_MAX = KEY_BYTES_MAX + FRAMING_BYTES
 const SESSION_BYTES_MAX = 2 ** 29
 /** How the output of programs that backups are piped through begins, as latin1 text. */
 const WRAPPERS = { gzip: '\x1f\x8b\x08', zstd: '(\xb5/\xfd', xz: '\xfd7zXZ', age: 'age-encryption' }
-const LF = 10
-const CR = 13
 const BLANK = 32
-const ZERO = 48
 
+import { CR, LF, ZERO } from '../../protocol/bytes.ts'
+import { counted } from '../../protocol/words.ts'
 import type { CacheState } from './cache-state.ts'
 
 type Format = 1 | 2 | 3
@@ -94,7 +93,7 @@ export function wallTimeOf({ timeMs, wallMs = timeMs }: KeystoreHeader, logTimeM
 export class KeystoreCorruptError extends Error {}
 
 /** The items to write. The set must not change, but each item may be invalid after the next. */
-export interface Items extends Iterable<FoundItem> {
+export interface ItemsToWrite extends Iterable<FoundItem> {
   readonly count: number
 }
 
@@ -108,7 +107,7 @@ export function formatFor(config: Config): Format {
 /** Called for each session. The file may later prove corrupt. */
 export type OnSession = (id: string, text: string) => void
 
-export type OnItem = (key: string, item: Item, header: KeystoreHeader) => void
+export type OnItem = (key: string, item: KeystoreItem, header: KeystoreHeader) => void
 
 /**
  * Atomically replaces the keystore file.
@@ -119,7 +118,7 @@ export async function writeKeystore(
   disk: ReplacingDisk,
   directory: string,
   header: KeystoreHeader,
-  items: Items,
+  items: ItemsToWrite,
   sessions: Iterable<readonly [id: string, text: string]> = [],
   signal?: AbortSignal,
 ): Promise<number> {
@@ -136,7 +135,7 @@ function* unlessAborted<T>(chunks: Iterable<T>, signal?: AbortSignal): Generator
 
 function* encode(
   header: KeystoreHeader,
-  items: Items,
+  items: ItemsToWrite,
   sessions: readonly (readonly [id: string, text: string])[],
 ): Generator<Buffer> {
   const { format } = header
@@ -206,7 +205,7 @@ export function firstLine(header: KeystoreHeader, count: number): Buffer {
 }
 
 /** The latin1 line that precedes an item's value in format 2 and later. */
-export function itemLine(key: string, item: Item): string {
+export function itemLine(key: string, item: KeystoreItem): string {
   const { flags, expiresAtMs, casUnique, marks, value } = item
   const [word] = keyWord(key)
   const allMarks = needsBase64(key) ? marks + CODED_KEY : marks
@@ -363,7 +362,7 @@ class Reader {
     if (more <= 0) return
     const isStream = more === Number.POSITIVE_INFINITY
     if (isStream && end === this.#offset && (await this.#file.read(end, 1)).length === 0) return
-    const bytes = isStream ? 'data' : more === 1 ? '1 byte' : `${more} bytes`
+    const bytes = isStream ? 'data' : counted(more, 'byte')
     throw new KeystoreCorruptError(`${this.#path}: ${bytes} after its end at byte ${end}`)
   }
 

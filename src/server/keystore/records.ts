@@ -10,7 +10,7 @@
  * that still has to read the record, or by 0.
  */
 import { viewOf } from './copier.ts'
-import { type FoundItem, type Item, MARKS_MAX } from './item.ts'
+import { type FoundItem, type KeystoreItem, MARKS_MAX } from './item.ts'
 
 export const UNIT_BYTES = 16
 export const UNIT_WORDS = UNIT_BYTES / 4
@@ -23,7 +23,7 @@ export const FETCHED = MARKS_MAX + 1
 const DEAD = 2 ** 24
 const LENGTH_MASK = DEAD - 1
 
-export interface Segment {
+export interface ArenaSegment {
   readonly bytes: Buffer
   /** The same memory as `bytes`, as are `doubles` and `view`. */
   readonly words: Uint32Array
@@ -43,12 +43,12 @@ export interface Segment {
 /** A record whose value has its own buffer. */
 export interface Large {
   readonly key: string
-  readonly item: Item
+  readonly item: KeystoreItem
   isFetched: boolean
   accessedS: number
 }
 
-export function emptySegment(words: Uint32Array): Segment {
+export function emptySegment(words: Uint32Array): ArenaSegment {
   const { buffer, byteOffset, byteLength } = words
   const bytes = Buffer.from(buffer, byteOffset, byteLength)
   return {
@@ -68,7 +68,7 @@ export function recordBytes(keyLength: number, valueLength: number): number {
   return (KEY_OFFSET + keyLength + valueLength + UNIT_BYTES - 1) & -UNIT_BYTES
 }
 
-export function sizeOfRecord({ bytes, words }: Segment, unit: number): number {
+export function sizeOfRecord({ bytes, words }: ArenaSegment, unit: number): number {
   const keyLength = bytes[unit * UNIT_BYTES + KEY_LENGTH_OFFSET] as number
   return recordBytes(keyLength, (words[UNIT_WORDS * unit] as number) & LENGTH_MASK)
 }
@@ -77,23 +77,23 @@ export function sizeOfLarge({ key, item }: Large): number {
   return recordBytes(key.length, item.value.length)
 }
 
-export function isDead({ words }: Segment, unit: number): boolean {
+export function isDead({ words }: ArenaSegment, unit: number): boolean {
   return (words[UNIT_WORDS * unit] as number) >= DEAD
 }
 
 /** @param viewNumber The view that still has to read the record; 0 for none. */
-export function markDead({ words }: Segment, unit: number, viewNumber: number): void {
+export function markDead({ words }: ArenaSegment, unit: number, viewNumber: number): void {
   words[UNIT_WORDS * unit] = (words[UNIT_WORDS * unit] as number) | DEAD
   words[UNIT_WORDS * unit + ACCESSED_WORD] = viewNumber
 }
 
 /** Whether a pinned record was live when this view was opened. */
-export function isInView(segment: Segment, unit: number, viewNumber: number): boolean {
+export function isInView(segment: ArenaSegment, unit: number, viewNumber: number): boolean {
   return !isDead(segment, unit) || segment.words[UNIT_WORDS * unit + ACCESSED_WORD] === viewNumber
 }
 
 /** Reads the key and item into `found` without allocating. */
-export function readRecord(segment: Segment, unit: number, found: FoundItem): void {
+export function readRecord(segment: ArenaSegment, unit: number, found: FoundItem): void {
   const { bytes, words, doubles, view } = segment
   const keyStart = unit * UNIT_BYTES + KEY_OFFSET
   const valueStart = keyStart + (bytes[keyStart - 1] as number)

@@ -8,7 +8,7 @@
  * unless it names its predecessor. All state depends only on the log, including log time.
  */
 import { parseCas } from '../../protocol/cas-unique.ts'
-import type { ShardPosition } from '../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { KEY_MOVED_ERROR } from '../../protocol/commands/migration-lines.ts'
 import {
   GAP,
@@ -20,6 +20,7 @@ import {
   type Run,
   SESSION_OVER,
 } from '../../protocol/commands/session-lines.ts'
+import { violated } from '../../protocol/invariant.ts'
 import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
 
 export const SESSIONS_MAX = { servers: 1_000, clients: 10_000 } as const
@@ -30,7 +31,7 @@ const CLIENT_OUTCOMES_MAX = 100_000
 /** A session expires after this much log time without an entry. */
 export const SESSION_MS = 60_000
 /** Maximum time counted between two entries, so that sessions do not expire during an outage. */
-export const SILENCE_MS_MAX = 5_000
+export const ENTRY_GAP_MS_MAX = 5_000
 /** Value bytes retained per session; further outcomes are kept without their values. */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024
 /** The same for all clients together. */
@@ -39,7 +40,7 @@ const CLIENT_VALUE_BYTES_MAX = 64 * 1024 * 1024
 export interface Outcome {
   readonly reply: CommandReply
   /** The command's sequence number. */
-  readonly place: number
+  readonly sequence: number
 }
 
 /** More than a leader can append per millisecond. */
@@ -53,11 +54,12 @@ interface Session {
   readonly isClient: boolean
   /** The user who opened the session, if authentication is enabled. */
   readonly owner: number | undefined
-  /** The last applied run; 0 for a client. */
+  /** The last applied run; 0 for a client. Invariant: it advances by one. */
   run: number
   /** The last acknowledged sequence number (a serialized name). Later outcomes are kept. */
   heard: number
   readonly outcomes: Map<number, Outcome[]>
+  /** The size of the values in `outcomes`. Invariant: 0 <= valueBytes. */
   valueBytes: number
   /** Time of the session's last entry, on `#clockMs`. */
   usedMs: number
@@ -67,8 +69,8 @@ export class Sessions {
   readonly #sessions = new Map<number, Session>()
   /** Log time, excluding long gaps between entries. */
   #clockMs = 0
+  /** Invariant: these three totals over the clients' sessions are not negative. */
   #clientCount = 0
-  /** Number of outcomes kept for clients. */
   #clientOutcomeCount = 0
   #clientValueBytes = 0
 
@@ -116,7 +118,7 @@ export class Sessions {
 
   /** Advances the session clock by elapsed log time. */
   pass(ms: number): void {
-    this.#clockMs += Math.min(ms, SILENCE_MS_MAX)
+    this.#clockMs += Math.min(ms, ENTRY_GAP_MS_MAX)
   }
 
   /** Ends idle sessions. */
@@ -132,6 +134,12 @@ export class Sessions {
     this.#clientCount--
     this.#clientOutcomeCount -= outcomes.size
     this.#clientValueBytes -= valueBytes
+    const clientCount = this.#clientCount
+    const outcomeCount = this.#clientOutcomeCount
+    const bytes = this.#clientValueBytes
+    if (clientCount < 0 || outcomeCount < 0 || bytes < 0) {
+      violated('a session total is negative', { id, clientCount, outcomeCount, bytes })
+    }
   }
 
   #endIdleClients(): void {
@@ -168,15 +176,16 @@ export class Sessions {
   }
 
   /** Records an outcome. The reply's value must not change afterwards. */
-  note(id: number, outcomes: Outcome[], reply: CommandReply, place: number): void {
+  note(id: number, outcomes: Outcome[], reply: CommandReply, sequence: number): void {
     const valueBytes = reply.item?.value?.length ?? 0
     const session = this.#sessions.get(id)
     if (valueBytes === 0 || !session || !reply.item) {
-      outcomes.push({ reply, place })
+      outcomes.push({ reply, sequence })
     } else if (this.#hasRoomFor(session, valueBytes)) {
       this.#countValue(session, valueBytes)
-      outcomes.push({ reply, place })
-    } else outcomes.push({ reply: { ...reply, item: { ...reply.item, value: undefined } }, place })
+      outcomes.push({ reply, sequence })
+    } else
+      outcomes.push({ reply: { ...reply, item: { ...reply.item, value: undefined } }, sequence })
   }
 
   #hasRoomFor({ isClient, valueBytes }: Session, bytes: number): boolean {
@@ -187,6 +196,8 @@ export class Sessions {
   #countValue(session: Session, bytes: number): void {
     session.valueBytes += bytes
     if (session.isClient) this.#clientValueBytes += bytes
+    const { id, valueBytes } = session
+    if (valueBytes < 0) violated("a session's size is negative", { id, valueBytes })
   }
 
   /**
@@ -227,7 +238,7 @@ export class Sessions {
 
   noteOnce({ session: id, number }: Once, outcome: Outcome): void {
     const outcomes: Outcome[] = outcome.reply.item?.value ? [] : [outcome]
-    if (outcomes.length === 0) this.note(id, outcomes, outcome.reply, outcome.place)
+    if (outcomes.length === 0) this.note(id, outcomes, outcome.reply, outcome.sequence)
     this.#sessions.get(id)?.outcomes.set(number, outcomes)
     this.#clientOutcomeCount++
   }
@@ -260,7 +271,7 @@ export class Sessions {
   *encoded(): Generator<readonly [id: string, text: string]> {
     for (const { id, isClient, owner, run, heard, usedMs, outcomes } of this.#sessions.values()) {
       const kept = [...outcomes].map(([number, of]) => {
-        return [number, of.map(({ reply, place }) => [place, encodeReply(reply)])]
+        return [number, of.map(({ reply, sequence }) => [sequence, encodeReply(reply)])]
       })
       const idleMs = this.#clockMs - usedMs
       const fields = { ...(isClient && { isClient }), owner, run, heard, idleMs, outcomes: kept }
@@ -275,7 +286,7 @@ export class Sessions {
     const outcomes = new Map<number, Outcome[]>()
     let valueBytes = 0
     for (const [number, of] of fields.outcomes) {
-      const list = of.map(([place, reply]) => ({ place, reply: decodeReply(reply) }))
+      const list = of.map(([sequence, reply]) => ({ sequence, reply: decodeReply(reply) }))
       for (const { reply } of list) valueBytes += reply.item?.value?.length ?? 0
       outcomes.set(number, list)
     }
@@ -299,7 +310,7 @@ interface EncodedSession {
   readonly idleMs: number
   readonly outcomes: readonly (readonly [
     number: number,
-    of: readonly (readonly [place: number, reply: EncodedReply])[],
+    of: readonly (readonly [sequence: number, reply: EncodedReply])[],
   ])[]
 }
 

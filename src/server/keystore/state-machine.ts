@@ -9,6 +9,7 @@
  * The rules follow memcached's doc/protocol.txt and the behaviour of version 1.6.45.
  */
 
+import { NO_BYTES } from '../../protocol/bytes.ts'
 import { ALL_HASHES, type HashRange, isIn } from '../../protocol/cluster/hash-ranges.ts'
 import { rangesOf } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
@@ -49,6 +50,7 @@ import {
   VOIDED,
 } from '../../protocol/commands/session-lines.ts'
 import { hasVerb, type StoreVerb, verbAt } from '../../protocol/commands/table.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { hashOfBytes } from '../../protocol/key-hash.ts'
 import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
 import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
@@ -65,7 +67,7 @@ import {
 import { type GetResult, getItem } from './changing-get.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 import { BUCKETS } from './expiry-bounds.ts'
-import { type FoundItem, type Item, PINNED, STALE, type StoredItem } from './item.ts'
+import { type FoundItem, type KeystoreItem, PINNED, STALE, type StoredItem } from './item.ts'
 import { ItemStore, PREFETCH_MAX, SLICES } from './item-store.ts'
 import { type Outcome, Sessions } from './sessions.ts'
 
@@ -121,7 +123,6 @@ const SWEEP_MS_MAX = 1_500
 const RAFT_VERBS = ['noop', 'time', 'config']
 
 const NO_FLUSHES: Flushes = { done: 0, next: 0 }
-const EMPTY = Buffer.alloc(0)
 const NOTHING: CommandReply = { line: '' }
 const END: CommandReply = { line: 'END' }
 const OK: CommandReply = { line: 'OK' }
@@ -153,6 +154,7 @@ interface CurrentRun extends Run {
 }
 
 export class StateMachine {
+  /** Invariant: its count and size are both zero or both positive. */
   readonly #items: ItemStore
   readonly sessions = new Sessions()
   /** Whether a command applied here has marked an item as stale. Not replicated. */
@@ -161,12 +163,14 @@ export class StateMachine {
   #run: CurrentRun | null = null
   /** Reusable objects for the next fast-path commands. */
   readonly #plains = Array.from({ length: PREFETCH_MAX }, () => new PlainCommand())
+  /** Invariant: it advances by one entry at a time, unless a snapshot is restored. */
   #appliedIndex = 0
   #timeMs = 0
   /** `#timeMs` in whole seconds. */
   #timeS = 0
   /** Log time at which all items stored before it are removed; 0 if no flush is pending. */
   #flushAtMs = 0
+  /** Invariant: `done` never decreases. */
   #flushes: Flushes = NO_FLUSHES
   #cache = NO_CACHE_STATE
   #config = EMPTY_CONFIG
@@ -175,7 +179,7 @@ export class StateMachine {
   /** Whether an entry may have more than one command. */
   #hasGroups = false
   /** Offset that keeps sequence numbers above the CAS uniques of items from other shards. */
-  #firstPlace = 0
+  #sequenceOffset = 0
 
   /** @param items Empty. A store that was cleared reuses its memory. */
   constructor(items = new ItemStore()) {
@@ -260,7 +264,7 @@ export class StateMachine {
   }
 
   /** Dry run of a `get` with these options. */
-  preview(item: Item | undefined, options: Options): GetResult {
+  preview(item: KeystoreItem | undefined, options: Options): GetResult {
     return getItem(item, options, 0, this.#timeMs)
   }
 
@@ -276,7 +280,7 @@ export class StateMachine {
   }
 
   /** @param accessedS The item's last access time, in Unix seconds. */
-  restoreItem(key: string, item: Item, accessedS = 0): void {
+  restoreItem(key: string, item: KeystoreItem, accessedS = 0): void {
     const { flags, expiresAtMs, casUnique, marks, value } = item
     const stored = { flags, expiresAtMs, casUnique, marks, value, isFetched: false, accessedS }
     this.#items.set(key, stored)
@@ -291,11 +295,12 @@ export class StateMachine {
    */
   apply(
     entry: AppliedEntry,
-    onReply?: (reply: CommandReply, place: number) => void,
+    onReply?: (reply: CommandReply, sequence: number) => void,
     beforeRun?: (run: Run) => void,
   ): CommandReply {
     if (entry.index !== this.#appliedIndex + 1) {
-      throw new Error(`entry ${entry.index} applied after ${this.#appliedIndex}`)
+      const facts = { index: entry.index, appliedIndex: this.#appliedIndex }
+      violated('an entry is applied out of order', facts)
     }
     if (entry.timeMs !== this.#timeMs) this.#advanceTime(entry.timeMs)
     if (entry.config) this.#configure(entry.config, entry.index)
@@ -319,18 +324,18 @@ export class StateMachine {
         at = commandEnd(memory, at, end)
         const before = this.#outcomeBefore(this.#run, this.sequenceOf(entry.index, count++))
         reply = before.reply
-        onReply?.(reply, before.place)
+        onReply?.(reply, before.sequence)
         this.#endCommand()
         continue
       }
       const plainCount = this.#readPlain(memory, at, end)
       for (let each = 0; each < plainCount; each++) {
         const plain = this.#plains[each] as PlainCommand
-        const place = this.sequenceOf(entry.index, count++)
-        reply = this.#applyPlain(plain, place)
+        const sequence = this.sequenceOf(entry.index, count++)
+        reply = this.#applyPlain(plain, sequence)
         at = plain.end
-        this.#noteInRun(reply, place)
-        onReply?.(reply, place)
+        this.#noteInRun(reply, sequence)
+        onReply?.(reply, sequence)
         this.#endCommand()
       }
       if (plainCount > 0) continue
@@ -343,13 +348,14 @@ export class StateMachine {
         const plain = this.#plains[0] as PlainCommand
         const isPlain = once !== null && plain.readFirst(memory, start, end)
         at = isPlain ? plain.end : commandEnd(memory, start, end)
-        if (at === -1) throw new Error(`entry ${entry.index} does not end with a command`)
+        // The entry was parsed when it was received or read, so its memory has changed since.
+        if (at === -1) violated('an entry ends within a command', { index: entry.index })
         if (isPlain) plain.hash = hashOfBytes(memory, plain.keyStart, plain.keyEnd)
         if (once) {
           const command = isPlain ? plain : memory.subarray(start, at)
           const outcome = this.#applyOnce(once, command, replySequence)
           reply = outcome.reply
-          replySequence = outcome.place
+          replySequence = outcome.sequence
         } else reply = this.#applyOther(memory.subarray(start, at), replySequence)
         this.#noteInRun(reply, replySequence)
       }
@@ -357,8 +363,16 @@ export class StateMachine {
       onReply?.(reply, replySequence)
       this.#endCommand()
     }
+    this.#assertTotals(entry.index)
     this.#appliedIndex = entry.index // set last, so that no read sees a partially applied entry
     return reply
+  }
+
+  #assertTotals(index: number): void {
+    const { count, bytes } = this.#items
+    if (count < 0 || bytes < 0 || (count === 0) !== (bytes === 0)) {
+      violated('the item totals disagree', { index, count, bytes })
+    }
   }
 
   /** Upper bound on the sequence numbers of the commands applied so far. */
@@ -371,8 +385,8 @@ export class StateMachine {
    * versions, each entry holds one command, whose sequence number is the entry's index.
    */
   sequenceOf(index: number, count: number): number {
-    if (!this.#hasGroups) return this.#firstPlace + index
-    return this.#firstPlace + (index + this.#cache.skippedIndexes) * GROUP_COMMANDS_MAX + count
+    if (!this.#hasGroups) return this.#sequenceOffset + index
+    return this.#sequenceOffset + (index + this.#cache.skippedIndexes) * GROUP_COMMANDS_MAX + count
   }
 
   /** Parses consecutive fast-path commands into `#plains`. @returns their count. */
@@ -389,7 +403,7 @@ export class StateMachine {
   }
 
   /** Fast path of `#applyCommand` that works directly on the entry's bytes. */
-  #applyPlain(command: PlainCommand, place: number): CommandReply {
+  #applyPlain(command: PlainCommand, sequence: number): CommandReply {
     if (command.isDelete) {
       const expiredAtMs = this.#items.deleteAt(command)
       const wasLive = expiredAtMs !== null && !isExpired(expiredAtMs, this.#timeMs)
@@ -403,7 +417,7 @@ export class StateMachine {
       this.#items.setAt(command, {
         flags,
         expiresAtMs,
-        casUnique: place,
+        casUnique: sequence,
         marks: 0,
         isFetched: false,
         accessedS: this.#timeS,
@@ -417,10 +431,10 @@ export class StateMachine {
     return this.#run
   }
 
-  #noteInRun(reply: CommandReply, place: number): void {
+  #noteInRun(reply: CommandReply, sequence: number): void {
     const run = this.#run
     if (run && typeof run.outcomes !== 'string') {
-      this.sessions.note(run.session, run.outcomes, reply, place)
+      this.sessions.note(run.session, run.outcomes, reply, sequence)
     }
   }
 
@@ -429,12 +443,12 @@ export class StateMachine {
   }
 
   /** The recorded outcome of the next command of a run that is not being applied. */
-  #outcomeBefore({ outcomes, done }: CurrentRun, place: number): Outcome {
+  #outcomeBefore({ outcomes, done }: CurrentRun, sequence: number): Outcome {
     const known = typeof outcomes === 'string' ? undefined : outcomes[done]
-    return known ?? { reply: { line: String(outcomes) }, place }
+    return known ?? { reply: { line: String(outcomes) }, sequence }
   }
 
-  #applyOther(command: Buffer, place: number): CommandReply {
+  #applyOther(command: Buffer, sequence: number): CommandReply {
     switch (verbAt(command)) {
       case 'void':
         return VOID_REPLY
@@ -458,14 +472,14 @@ export class StateMachine {
         this.#cache = withFlushComplete(this.#cache, flushedTimeIn(command))
         return OK
       case 'open':
-        return this.#applyOpen(command, place)
+        return this.#applyOpen(command, sequence)
     }
-    return this.#applyCommand(parseCommand(command), place)
+    return this.#applyCommand(parseCommand(command), sequence)
   }
 
-  #applyOpen(command: Buffer, place: number): CommandReply {
+  #applyOpen(command: Buffer, sequence: number): CommandReply {
     if (command.length === OPEN.length) {
-      return this.sessions.open(place) ? OPENED : TOO_MANY_SESSIONS
+      return this.sessions.open(sequence) ? OPENED : TOO_MANY_SESSIONS
     }
     // If the cluster is sharded later, its existing sessions belong to shard 0.
     const shard = shardToOpenIn(command) ?? (this.#knowsShards ? { index: 0, count: 1 } : null)
@@ -474,20 +488,20 @@ export class StateMachine {
   }
 
   /** Applies a client's idempotent write, unless it is a duplicate. @returns its outcome. */
-  #applyOnce(once: Once, command: PlainCommand | Buffer, place: number): Outcome {
+  #applyOnce(once: Once, command: PlainCommand | Buffer, sequence: number): Outcome {
     const before = this.sessions.beginOnce(once)
-    if (typeof before === 'string') return { reply: { line: before }, place }
+    if (typeof before === 'string') return { reply: { line: before }, sequence }
     if (before) return before
-    const outcome = { reply: this.#applyNumbered(command, place), place }
+    const outcome = { reply: this.#applyNumbered(command, sequence), sequence }
     if (outcome.reply !== NOT_A_COMMAND) this.sessions.noteOnce(once, outcome)
     return outcome
   }
 
-  #applyNumbered(command: PlainCommand | Buffer, place: number): CommandReply {
-    if (command instanceof PlainCommand) return this.#applyPlain(command, place)
+  #applyNumbered(command: PlainCommand | Buffer, sequence: number): CommandReply {
+    if (command instanceof PlainCommand) return this.#applyPlain(command, sequence)
     if (hasVerb(command, 'open') || hasVerb(command, 'void')) return NOT_A_COMMAND
     if (hasVerb(command, 'moved')) return { line: KEY_MOVED_ERROR }
-    return this.#applyCommand(parseCommand(command), place)
+    return this.#applyCommand(parseCommand(command), sequence)
   }
 
   /** Stores an item that is migrating from another shard. */
@@ -499,35 +513,35 @@ export class StateMachine {
     return STORED
   }
 
-  #applyCommand(command: Command, place: number): CommandReply {
+  #applyCommand(command: Command, sequence: number): CommandReply {
     this.#items.noteUse(command.key)
     switch (command.verb) {
       case 'delete':
-        return this.#applyDelete(command, place)
+        return this.#applyDelete(command, sequence)
       case 'incr':
       case 'decr':
-        return this.#applyArithmetic(command, place)
+        return this.#applyArithmetic(command, sequence)
       case 'get':
-        return this.#applyGet(command.key, command.options, place)
+        return this.#applyGet(command.key, command.options, sequence)
       case 'touch': {
         const options: Options = new Map([['exptime', command.exptime]])
-        return this.#applyGet(command.key, options, place) === END ? NOT_FOUND : TOUCHED
+        return this.#applyGet(command.key, options, sequence) === END ? NOT_FOUND : TOUCHED
       }
       case 'flush_all':
-        return this.#applyFlush(command, place)
+        return this.#applyFlush(command, sequence)
       default:
         command.verb satisfies StoreVerb // any other verb of the table needs a case
-        return this.#applyStore(command, place)
+        return this.#applyStore(command, sequence)
     }
   }
 
-  #applyStore(command: Command, place: number): CommandReply {
+  #applyStore(command: Command, sequence: number): CommandReply {
     const { verb, key, flags, exptime, options, value } = command
-    const casUnique = options.get('unique') ?? place
+    const casUnique = options.get('unique') ?? sequence
     const kept = options.has('keep') ? this.look(key) : undefined
     const expiresAtMs = kept ? kept.expiresAtMs : expiryOf(exptime, this.#timeMs)
     const marks = options.has('pin') ? PINNED : 0
-    const item: Item = { flags, expiresAtMs, casUnique, marks, value }
+    const item: KeystoreItem = { flags, expiresAtMs, casUnique, marks, value }
     switch (verb) {
       case 'add':
         if (this.look(key)) return NOT_STORED
@@ -546,7 +560,7 @@ export class StateMachine {
     return reply
   }
 
-  #applyCas({ key, casUnique: expected, options }: Command, item: Item): CommandReply {
+  #applyCas({ key, casUnique: expected, options }: Command, item: KeystoreItem): CommandReply {
     const current = this.look(key)
     if (!current) return NOT_FOUND
     if (current.casUnique === expected) {
@@ -562,7 +576,7 @@ export class StateMachine {
   }
 
   /** Applies append and prepend. The given flags and exptime are used only for a new item. */
-  #applyJoin({ verb, key, options, value }: Command, item: Item): CommandReply {
+  #applyJoin({ verb, key, options, value }: Command, item: KeystoreItem): CommandReply {
     const current = this.look(key)
     if (!current) {
       if (!options.has('vivify')) return NOT_STORED
@@ -580,7 +594,7 @@ export class StateMachine {
     return { line: 'STORED', item: this.#replyOf(joined, expiresAtMs) }
   }
 
-  #applyDelete({ key, options }: Command, place: number): CommandReply {
+  #applyDelete({ key, options }: Command, sequence: number): CommandReply {
     const current = this.look(key)
     if (!current) {
       this.#items.delete(key)
@@ -594,21 +608,21 @@ export class StateMachine {
       return DELETED
     }
     const flags = Number(options.get('flags') ?? 0)
-    const kept: Item = isCleared
-      ? { flags, expiresAtMs: 0, casUnique: current.casUnique, marks: 0, value: EMPTY }
+    const kept: KeystoreItem = isCleared
+      ? { flags, expiresAtMs: 0, casUnique: current.casUnique, marks: 0, value: NO_BYTES }
       : current
     const expiresAtMs = this.#expiryIn(options, 'exptime', kept.expiresAtMs)
     const isStale = options.has('stale')
-    const casUnique = options.get('unique') ?? (isStale ? place : kept.casUnique)
+    const casUnique = options.get('unique') ?? (isStale ? sequence : kept.casUnique)
     const after = { ...kept, expiresAtMs, casUnique, marks: isStale ? STALE : 0 }
     this.#put(key, after, isCleared ? undefined : current)
     return DELETED
   }
 
-  #applyArithmetic(command: Command, place: number): CommandReply {
+  #applyArithmetic(command: Command, sequence: number): CommandReply {
     const { verb, key, delta, options } = command
     const current = this.look(key)
-    const casUnique = options.get('unique') ?? place
+    const casUnique = options.get('unique') ?? sequence
     if (!current) {
       if (!options.has('vivify')) return NOT_FOUND
       const line = String(options.get('initial') ?? 0)
@@ -626,7 +640,7 @@ export class StateMachine {
     if (number === null) return NOT_A_NUMBER
     const line = String(addDelta(verb, number, delta))
     const isLonger = line.length > value.length
-    const after: Item = {
+    const after: KeystoreItem = {
       ...current,
       expiresAtMs: this.#expiryIn(options, 'exptime', current.expiresAtMs),
       casUnique,
@@ -638,9 +652,9 @@ export class StateMachine {
     return { line, item: this.#replyOf(after, current.expiresAtMs) }
   }
 
-  #applyGet(key: string, options: Options, place: number): CommandReply {
+  #applyGet(key: string, options: Options, sequence: number): CommandReply {
     const current = this.get(key)
-    const { reply, after } = getItem(current, options, place, this.#timeMs)
+    const { reply, after } = getItem(current, options, sequence, this.#timeMs)
     if (after !== undefined) this.#put(key, after, current)
     return reply ? { line: 'VALUE', item: reply } : END
   }
@@ -649,11 +663,11 @@ export class StateMachine {
    * Replaces any pending flush. An exptime of 0 or less removes all items now; an absolute time in
    * the past only cancels the pending flush.
    */
-  #applyFlush({ exptime, number: given, isOfAll }: Command, place: number): CommandReply {
+  #applyFlush({ exptime, number: given, isOfAll }: Command, sequence: number): CommandReply {
     if (given === 0) this.#cache = withPendingFlush(this.#cache, 0)
     if (given === 0 && !isOfAll && this.isCacheMode) return this.#applyCacheFlush(exptime)
     const { done, next } = this.#flushes
-    const number = given || (this.#numbersFlushes ? place : 0)
+    const number = given || (this.#numbersFlushes ? sequence : 0)
     // Skip a duplicate, or a flush that a later one has superseded.
     if (given > 0 && given <= (exptime <= 0 ? done : Math.max(done, next))) return OK
     if (exptime <= 0) {
@@ -705,7 +719,7 @@ export class StateMachine {
    * Stores an item, or removes it if it is null or has expired.
    * @param before The previous item, if its access time and fetched bit should carry over.
    */
-  #put(key: string, item: Item | null, before?: StoredItem): void {
+  #put(key: string, item: KeystoreItem | null, before?: StoredItem): void {
     if (!item || isExpired(item.expiresAtMs, this.#timeMs)) {
       this.#items.delete(key)
       return
@@ -718,7 +732,7 @@ export class StateMachine {
     this.#items.set(key, stored)
   }
 
-  #ifLive<T extends Item>(item: T | undefined): T | undefined {
+  #ifLive<T extends KeystoreItem>(item: T | undefined): T | undefined {
     return item && isExpired(item.expiresAtMs, this.#timeMs) ? undefined : item
   }
 
@@ -738,7 +752,7 @@ export class StateMachine {
     return expiresAtMs
   }
 
-  #replyOf(item: Item, expiredAtMs: number): ItemReply {
+  #replyOf(item: KeystoreItem, expiredAtMs: number): ItemReply {
     return {
       flags: item.flags,
       ttlBeforeS: secondsLeft(expiredAtMs, this.#timeMs),
@@ -755,8 +769,8 @@ export class StateMachine {
     this.#itemSizeMax = config.itemSizeMax ?? ITEM_SIZE_MAX
     this.#hasGroups = mayGroup(config)
     this.#items.setEviction(config.eviction)
-    const { plan, firstPlace = 0 } = config.shard?.moves ?? {}
-    this.#firstPlace = firstPlace
+    const { plan, firstPlace: offset = 0 } = config.shard?.moves ?? {}
+    this.#sequenceOffset = offset
     // A flush pending since before sharding needs a number, so that it applies to migrated keys.
     if (this.#numbersFlushes && this.#flushAtMs !== 0 && this.#flushes.next === 0) {
       this.#flushes = { done: this.#flushes.done, next: this.sequenceOf(index, 0) }

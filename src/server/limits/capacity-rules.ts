@@ -4,13 +4,15 @@
  * The leader checks limits before proposing a command, so a refused command is never applied;
  * applying an entry never refuses. Disk space is checked in advance against a reserve, because a
  * write that runs out of space midway has an unknown outcome. A disk is slow if it is still writing
- * entries that other servers stored long ago. Each server reports its `Condition` to the leader.
+ * entries that other servers stored long ago. Each server reports its `DiskHealth` to the leader.
  */
 
 import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
+import { isCount, oneOf, type Shaped } from '../../protocol/cluster/shape.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { specAt, verbAt } from '../../protocol/commands/table.ts'
+import { sizeText } from '../../protocol/words.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import { quorumSize } from '../raft/config.ts'
 
@@ -195,7 +197,7 @@ export const DEFAULT_SLOWNESS: SlownessRules = {
 }
 
 /** Measures how long a log position has lagged behind its target. */
-export class Lag {
+export class PositionLag {
   readonly #rules: SlownessRules
   /** The next index to reach, and when it became the target. */
   #mark: { readonly index: number; readonly sinceMs: number } | null = null
@@ -244,26 +246,27 @@ export class Lag {
 
 // ---------------------------------------------------------------- disk health
 
-/** The health of a server's disk. The field names are part of the wire format. */
-export interface Condition {
-  readonly room: Room
-  readonly freeBytes: number
+export const DISK_HEALTH = {
+  room: oneOf(...ROOMS),
+  freeBytes: isCount,
   /** Reserved disk space. */
-  readonly keptBytes: number
+  keptBytes: isCount,
   /** How long the disk has been slow; 0 if it is not. */
-  readonly slowForMs: number
+  slowForMs: isCount,
   /** The index up to which a corrupt log needs repair; 0 if the log is intact. */
-  readonly owedIndex: number
+  owedIndex: isCount,
   /** The number of corrupt regions repaired since startup. */
-  readonly mendedCount: number
+  mendedCount: isCount,
 }
+/** The health of a server's disk. The field names are part of the wire format. */
+export type DiskHealth = Shaped<typeof DISK_HEALTH>
 
-export function isHealthy({ room, slowForMs, owedIndex, mendedCount }: Condition): boolean {
+export function isHealthy({ room, slowForMs, owedIndex, mendedCount }: DiskHealth): boolean {
   return room === 'enough' && slowForMs === 0 && owedIndex === 0 && mendedCount === 0
 }
 
 /** What is wrong with the disk; empty if it is healthy. */
-export function diskFaults(condition: Condition): HealthCondition[] {
+export function diskFaults(condition: DiskHealth): HealthCondition[] {
   const { room, freeBytes, keptBytes, slowForMs, owedIndex, mendedCount } = condition
   const faults: HealthCondition[] = []
   const add = (code: ConditionCode, text: string): void => void faults.push({ code, text })
@@ -277,10 +280,4 @@ export function diskFaults(condition: Condition): HealthCondition[] {
   if (slowForMs > 0)
     add('diskSlow', `slow disk: writes late for ${(slowForMs / 1_000).toFixed(1)} s`)
   return faults
-}
-
-export function sizeText(bytes: number): string {
-  if (bytes >= 10 * 2 ** 30) return `${Math.floor(bytes / 2 ** 30)} GiB`
-  if (bytes >= 10 * 2 ** 20) return `${Math.floor(bytes / 2 ** 20)} MiB`
-  return `${Math.floor(bytes / 2 ** 10)} KiB`
 }

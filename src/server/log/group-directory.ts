@@ -4,6 +4,9 @@
  */
 import { recoveryOf } from '../../protocol/cluster/cluster-id.ts'
 
+/** The number of the only Raft group in a data directory. */
+export const GROUP = 0
+
 export function groupDirectory(directory: string, group: number, clusterId: string): string {
   return `${directory}/groups/${group}${recoveryOf(clusterId)}`
 }

@@ -31,6 +31,7 @@ import {
   type Timers,
   type WithRoom,
 } from '../../io/io.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { isUpToDate, NO_ENTRY, TermRuns } from '../raft/term-runs.ts'
 import type { Config, EntryId } from '../raft/types.ts'
 import { Preallocation } from './preallocation.ts'
@@ -131,7 +132,7 @@ export class LogStore {
   #queue: LogEntry[] = []
   #isWriting = false
   #isPaused = false
-  /** The last durable entry, and whether a seal covers it. */
+  /** The last durable entry, and whether a seal covers it. Invariant: no write leaves a gap. */
   #last: EntryId = NO_ENTRY
   #isSealed = true
   /** An idle seal at the end of the newest segment that has not been synced yet. */
@@ -525,6 +526,9 @@ export class LogStore {
     const segment = this.#segment
     let last = this.#last
     for (const entry of batch) {
+      if (entry.index > last.index + 1) {
+        violated('a write leaves a gap in the log', { index: entry.index, lastIndex: last.index })
+      }
       if (entry.index <= last.index) this.#truncateFrom(entry.index)
       this.#terms.add(entry)
       last = entry

@@ -12,6 +12,8 @@
  * were durable when it was written, and that entries up to `commit index` were committed. It
  * includes its own file offset, so a copy of a seal inside a value is not mistaken for one.
  */
+
+import { LF, LOWER_A, NINE, NO_BYTES, SPACE, ZERO } from '../../protocol/bytes.ts'
 import { checkedLine, readCheckedLine, seedOf } from '../../protocol/checked-line.ts'
 import { GROUP_COMMANDS_MAX, ITEM_SIZE_BOUNDS } from '../../protocol/commands/commands.ts'
 import { crc32Of } from '../../protocol/crc32.ts'
@@ -19,11 +21,6 @@ import { digitsOf, writeDigits, writeNumber } from '../../protocol/digits.ts'
 import type { Config, Entry, EntryId, Payload } from '../raft/types.ts'
 import { LogMemory } from './log-memory.ts'
 
-const LF = 10
-const SPACE = 32
-const ZERO = 48
-const NINE = 57
-const LOWER_A = 97
 /** The first letter of `seal`; records begin with a digit. */
 const SEAL_START = 115
 const HEADER_BYTES_MAX = 100
@@ -283,8 +280,6 @@ export class RecordReader {
     return { kind: 'seal', seal, end: offset + length + 1 }
   }
 }
-
-const NO_BYTES: Buffer = Buffer.alloc(0)
 
 /**
  * Parses header fields without creating strings, because startup reads millions of records. Parsing

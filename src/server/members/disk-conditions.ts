@@ -6,14 +6,14 @@
 
 import type { Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import { noted } from '../../protocol/cluster/conditions.ts'
+import { describeConditions } from '../../protocol/cluster/conditions.ts'
 import {
-  type Condition,
+  type DiskHealth,
   diskFaults,
   hungMs,
   isHealthy,
-  Lag,
   lacksQuorum,
+  PositionLag,
   type SlownessRules,
 } from '../limits/capacity-rules.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
@@ -47,10 +47,10 @@ export class DiskConditions {
   readonly #options: DiskConditionsOptions
   readonly #raft: Raft<LogEntry>
   /** The local log's lag behind the entries submitted to it, and behind a quorum of the others. */
-  readonly #ownLag: Lag
-  readonly #leaderLag: Lag
+  readonly #ownLag: PositionLag
+  readonly #leaderLag: PositionLag
   /** The latest report from each follower. */
-  readonly #reports = new Map<ServerId, { readonly condition: Condition; readonly atMs: number }>()
+  readonly #reports = new Map<ServerId, { readonly condition: DiskHealth; readonly atMs: number }>()
   /** The number of corrupt regions repaired on this disk. */
   repairedCount = 0
   /** Too many voters lack disk space for writes to be committed. */
@@ -71,15 +71,15 @@ export class DiskConditions {
   constructor(options: DiskConditionsOptions) {
     this.#options = options
     this.#raft = options.raft
-    this.#ownLag = new Lag(options.slowness)
-    this.#leaderLag = new Lag(options.slowness)
+    this.#ownLag = new PositionLag(options.slowness)
+    this.#leaderLag = new PositionLag(options.slowness)
   }
 
   get #nowMs(): number {
     return this.#options.clock.monotonicMs()
   }
 
-  get own(): Condition {
+  get own(): DiskHealth {
     const { room, freeBytes, keptBytes } = this.#options.disk
     const slowForMs = Math.round(this.#ownLag.slowForMs(this.#nowMs))
     const { repairIndex } = this.#raft.log
@@ -99,13 +99,13 @@ export class DiskConditions {
   }
 
   /** @returns a server's disk health; null if it has not reported recently. */
-  of(id: ServerId): Condition | null {
+  of(id: ServerId): DiskHealth | null {
     if (id === this.#raft.id) return this.own
     const report = this.#reports.get(id)
     return report && this.#nowMs - report.atMs < REPORT_TTL_MS ? report.condition : null
   }
 
-  receive(from: ServerId, condition: Condition): void {
+  receive(from: ServerId, condition: DiskHealth): void {
     const isAccepted = this.#raft.role === 'leader' && memberOf(this.#raft.config, from)
     if (isAccepted) this.#reports.set(from, { condition, atMs: this.#nowMs })
   }
@@ -181,7 +181,8 @@ export class DiskConditions {
     if (!raft.transferLeadership(isEligible)) return
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
     else this.#slowAgainAtMs = nowMs + againMs
-    const why = noted(diskFaults(this.own)).note ?? `the log is ${Math.round(slowForMs)} ms behind`
+    const why =
+      describeConditions(diskFaults(this.own)) ?? `the log is ${Math.round(slowForMs)} ms behind`
     this.#options.logger.warn({ term: raft.term }, `transferring leadership: ${why}`)
     this.#options.onLeadershipTransfer()
   }

@@ -5,7 +5,7 @@ import { configProtocol, memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import { type Census, fullSizeOf, withLoss, withoutResolvedLosses } from './losses.ts'
-import type { Decision } from './membership.ts'
+import type { MembershipDecision } from './membership.ts'
 
 export interface LossTrackerOptions {
   readonly raft: Raft<LogEntry>
@@ -32,7 +32,7 @@ export class LossTracker {
   }
 
   /** On the leader: adds the changes to the list of lost servers to a membership decision. */
-  amend(decision: Decision): Decision {
+  amend(decision: MembershipDecision): MembershipDecision {
     const { config } = this.#options.raft
     const census = this.#options.census()
     this.#observe(fullSizeOf(config, census))
@@ -45,7 +45,7 @@ export class LossTracker {
     return { ...decision, change: resolved, why: 'a lost server is no longer reported' }
   }
 
-  #amendChange(change: Config, dead: Decision['dead'], census: Census): Config {
+  #amendChange(change: Config, dead: MembershipDecision['dead'], census: Census): Config {
     const seen = dead && this.#lastSeen.get(dead.id)
     if (!seen || this.#hasStopped(dead.id)) return withoutResolvedLosses(change, census)
     return withLoss(change, dead, seen.clusterSize, census)

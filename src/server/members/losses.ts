@@ -9,7 +9,7 @@
  * the removal. A server therefore counts as replaced once the whole cluster is as large as before.
  */
 import type { LostServerStatus } from '../../protocol/cluster/status.ts'
-import type { Config, LostServer, Member, ServerId } from '../raft/types.ts'
+import type { Config, ConfigMember, LostServer, ServerId } from '../raft/types.ts'
 import { isSameAddress, MEMBERS_MAX } from './membership.ts'
 
 export const LOST_MS = 3_600_000
@@ -32,7 +32,7 @@ export function fullSizeOf(config: Config, { elsewhereCount }: Census): number {
  */
 export function withLoss(
   config: Config,
-  { id, cip, cport, sip, sport }: Member,
+  { id, cip, cport, sip, sport }: ConfigMember,
   clusterSize: number,
   census: Census,
 ): Config {

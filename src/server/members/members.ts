@@ -6,7 +6,7 @@
 import type { Address, Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { Registration, Report } from '../../protocol/cluster/balancer.ts'
-import { type Noted, noted } from '../../protocol/cluster/conditions.ts'
+import { forDisplay, type Noted, noted } from '../../protocol/cluster/conditions.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'
@@ -18,8 +18,8 @@ import type { LossTracker } from './loss-tracker.ts'
 import { withoutLoss } from './losses.ts'
 import { withMembersVersion } from './members-version.ts'
 import {
-  type Decision,
   type Health,
+  type MembershipDecision,
   type MembershipRules,
   nextConfig,
   SILENT_MS,
@@ -59,7 +59,7 @@ export class Members {
   readonly #forced = new Set<ServerId>()
   /** Members that are stopping gracefully, and when that state expires. */
   readonly #stopping = new Map<ServerId, number>()
-  #decision: Decision | null = null
+  #decision: MembershipDecision | null = null
   #loggedWhy = ''
 
   constructor(options: MembersOptions) {
@@ -132,7 +132,8 @@ export class Members {
       return isCommitted ? null : 'the change is not committed yet'
     }
     this.change()
-    return this.#decision?.notes.get(id)?.text ?? this.#decision?.why ?? ''
+    const note = this.#decision?.notes.get(id)
+    return note ? forDisplay(note).text : (this.#decision?.why ?? '')
   }
 
   markStopping(id: ServerId): void {

@@ -22,8 +22,9 @@ import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { isUnused } from '../../protocol/cluster/shard-map.ts'
 import { MEMBERS_MAX, type ServerAddress } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
+import { counted } from '../../protocol/words.ts'
 import { configProtocol, EMPTY_CONFIG, memberOf, quorumSize, voterIds } from '../raft/config.ts'
-import type { Config, Member, ServerId } from '../raft/types.ts'
+import type { Config, ConfigMember, ServerId } from '../raft/types.ts'
 
 export { MEMBERS_MAX }
 
@@ -74,19 +75,19 @@ export interface Situation {
   readonly rules: MembershipRules
 }
 
-export interface Decision {
+export interface MembershipDecision {
   readonly change: Config | null
   /** Describes the change, or why there is none. */
   readonly why: string
   /** The leader is about to lose its vote, so it must transfer leadership first. */
   readonly transferLeadership: boolean
   /** The member that the change removes because it is unresponsive. */
-  readonly dead?: Member
+  readonly dead?: ConfigMember
   /** The condition of each member; none for a healthy voter. */
   readonly notes: ReadonlyMap<ServerId, HealthCondition>
 }
 
-export function nextConfig(situation: Situation): Decision {
+export function nextConfig(situation: Situation): MembershipDecision {
   return new Membership(situation).decide()
 }
 
@@ -102,7 +103,7 @@ class Membership {
     this.#voters = voterIds(situation.config)
   }
 
-  decide(): Decision {
+  decide(): MembershipDecision {
     const learners = this.#config.members.filter(({ voter }) => !voter)
     for (const { id } of learners) this.#notes.set(id, this.#learnerNote(id))
     return (
@@ -118,19 +119,19 @@ class Membership {
     )
   }
 
-  #moved(): Decision | null {
+  #moved(): MembershipDecision | null {
     const { registered } = this.#situation
     const moved = registered.find((server) => {
       const member = memberOf(this.#config, server.id)
       return member && server.silentMs < REGISTERED_MS && !isSameAddress(member, server)
     })
     if (!moved) return null
-    const change = (member: Member) => ({ ...member, ...addressOf(moved) })
+    const change = (member: ConfigMember) => ({ ...member, ...addressOf(moved) })
     return this.#change(this.#with(moved.id, change), `server ${moved.id} has a new address`)
   }
 
   /** Removes or replaces leaving and dead members, or records why they must stay. */
-  #gone(): Decision | null {
+  #gone(): MembershipDecision | null {
     const { leaving, rules } = this.#situation
     const dead = this.#config.members
       .filter(({ id }) => !leaving.has(id) && this.#silentMs(id) >= rules.evictAfterMs)
@@ -138,7 +139,7 @@ class Membership {
       .filter(({ id, voter }) => voter || !this.#isRegistered(id))
       .sort((a, b) => this.#silentMs(b.id) - this.#silentMs(a.id))
     const left = this.#config.members.filter(({ id }) => leaving.has(id))
-    let decision: Decision | null = null
+    let decision: MembershipDecision | null = null
     for (const member of [...left, ...dead]) decision ??= this.#remove(member)
     for (const id of this.#voters) {
       if (this.#silentMs(id) >= SILENT_MS && !this.#notes.has(id)) {
@@ -150,17 +151,17 @@ class Membership {
     return decision
   }
 
-  #remove(leaver: Member): Decision | null {
+  #remove(leaver: ConfigMember): MembershipDecision | null {
     const { id, voter } = leaver
     const { self, leaving, forced } = this.#situation
-    const cause = leaving.has(id) ? 'shall leave' : `dead ${seconds(this.#silentMs(id))}`
+    const cause = leaving.has(id) ? 'removal requested' : `dead ${seconds(this.#silentMs(id))}`
     const keep = (why: string): null => {
-      const code = leaving.has(id) ? 'removalBlocked' : 'cutOff'
-      this.#notes.set(id, { code, text: `${cause}, kept: ${why}` })
+      if (!leaving.has(id)) this.#notes.set(id, { code: 'cutOff', text: `${cause}, kept: ${why}` })
+      else this.#notes.set(id, { code: 'removalBlocked', text: `shall leave, kept: ${why}` })
       return null
     }
     const without = this.#config.members.filter((member) => member.id !== id)
-    const remove = (why: string): Decision => {
+    const remove = (why: string): MembershipDecision => {
       const decision = this.#change({ ...this.#config, members: without }, why)
       return leaving.has(id) ? decision : { ...decision, dead: leaver }
     }
@@ -176,7 +177,7 @@ class Membership {
       if (id === self) {
         return {
           ...this.#nothing([]),
-          why: `server ${id} ${cause}: transferring leadership`,
+          why: `server ${id}, ${cause}: transferring leadership`,
           transferLeadership: true,
         }
       }
@@ -185,7 +186,7 @@ class Membership {
     if (successor) {
       return this.#promote(successor.id, this.#config.floor, `in place of ${id}, ${cause}`)
     }
-    return keep(`removing it would leave ${votersText(rest.length)}`)
+    return keep(`removing it would leave ${counted(rest.length, 'voter')}`)
   }
 
   /**
@@ -193,7 +194,7 @@ class Membership {
    * demoted from an even number, and a standby is promoted to make the number even. The leader goes
    * last. The steps depend on the configuration alone, so a new leader can complete them.
    */
-  #stopping(learners: readonly Member[]): Decision | null {
+  #stopping(learners: readonly ConfigMember[]): MembershipDecision | null {
     const { self, stopping } = this.#situation
     const voters = this.#voters.filter((id) => stopping?.has(id))
     const id = voters.find((other) => other !== self) ?? voters[0]
@@ -216,7 +217,7 @@ class Membership {
     return this.#change(demoted, `server ${id} becomes a learner: it is stopping`)
   }
 
-  #caughtUp(learners: readonly Member[]): Decision | null {
+  #caughtUp(learners: readonly ConfigMember[]): MembershipDecision | null {
     if (this.#voters.length >= this.#votersMax) return null
     const isAnyMissing = this.#liveCount(this.#voters) < this.#voters.length
     if (isAnyMissing && this.#voters.length % 2 === 1) return null
@@ -230,19 +231,19 @@ class Membership {
     return this.#config.floor === 1 ? 1 : this.#situation.rules.votersMax
   }
 
-  #mayVote({ id, voter }: Member): boolean {
+  #mayVote({ id, voter }: ConfigMember): boolean {
     const { leaving, stopping } = this.#situation
     if (voter || leaving.has(id) || stopping?.has(id)) return false
     if (!this.#isLive(id) || !this.#situation.health(id).isCaughtUp) return false
     return this.#liveCount(this.#voters) + 1 >= quorumSize(this.#voters.length + 1)
   }
 
-  #promote(id: ServerId, floor: number, why: string): Decision {
+  #promote(id: ServerId, floor: number, why: string): MembershipDecision {
     const { growth: _, ...config } = this.#with(id, (member) => ({ ...member, voter: true }))
     return this.#change({ ...config, floor }, `server ${id} becomes a voter: ${why}`)
   }
 
-  #tooMany(): Decision | null {
+  #tooMany(): MembershipDecision | null {
     const { self } = this.#situation
     const rest = this.#voters.length - 1
     if (this.#voters.length <= this.#votersMax || rest < this.#config.floor) return null
@@ -250,10 +251,13 @@ class Membership {
     const last = this.#voters.findLast((id) => id !== self)
     if (last === undefined) return null
     const demoted = this.#with(last, (member) => ({ ...member, voter: false }))
-    return this.#change(demoted, `server ${last} stands by: ${this.#votersMax} voters are enough`)
+    return this.#change(
+      demoted,
+      `server ${last} becomes a standby: ${this.#votersMax} voters are enough`,
+    )
   }
 
-  #join(): Decision | null {
+  #join(): MembershipDecision | null {
     const { leaving } = this.#situation
     if (this.#config.members.length >= MEMBERS_MAX) return null
     const nonMembers = this.#nonMembers.filter(({ id }) => !leaving.has(id))
@@ -264,14 +268,14 @@ class Membership {
     return this.#change({ ...this.#config, members }, `server ${joiner.id} joins as a learner`)
   }
 
-  #full(): Decision | null {
+  #full(): MembershipDecision | null {
     const waiting = this.#nonMembers.map(({ id }) => id)
     if (this.#config.members.length < MEMBERS_MAX || waiting.length === 0) return null
     const why = `no room for ${waiting.join(', ')}: a shard has at most ${MEMBERS_MAX} members`
     return { change: null, why, transferLeadership: false, notes: this.#notes }
   }
 
-  #upgraded(): Decision | null {
+  #upgraded(): MembershipDecision | null {
     // A server that is down may return with an older version.
     const members = this.#config.members.map(({ id }) => {
       const { isLive, protocol } = this.#situation.health(id)
@@ -287,7 +291,7 @@ class Membership {
     return this.#change({ ...this.#config, protocol }, `every server speaks protocol ${protocol}`)
   }
 
-  #nothing(learners: readonly Member[]): Decision {
+  #nothing(learners: readonly ConfigMember[]): MembershipDecision {
     const votersMax = this.#votersMax
     const silent = this.#voters.filter((id) => this.#silentMs(id) >= SILENT_MS)
     const old = this.#old()
@@ -320,11 +324,11 @@ class Membership {
     ]
   }
 
-  #change(change: Config, why: string): Decision {
+  #change(change: Config, why: string): MembershipDecision {
     return { change, why, transferLeadership: false, notes: this.#notes }
   }
 
-  #with(id: ServerId, change: (member: Member) => Member): Config {
+  #with(id: ServerId, change: (member: ConfigMember) => ConfigMember): Config {
     const members = this.#config.members.map((member) =>
       member.id === id ? change(member) : member,
     )
@@ -369,7 +373,7 @@ function protocolOf({ protocol = configProtocol(EMPTY_CONFIG) }: Registration): 
   return protocol
 }
 
-function addressOf({ id, cip, cport, sip, sport }: ServerAddress): Omit<Member, 'voter'> {
+function addressOf({ id, cip, cport, sip, sport }: ServerAddress): Omit<ConfigMember, 'voter'> {
   return { id, cip, cport, sip, sport }
 }
 
@@ -379,8 +383,4 @@ export function isSameAddress(a: ServerAddress, b: ServerAddress): boolean {
 
 function seconds(ms: number): string {
   return Number.isFinite(ms) ? `${Math.floor(ms / 1_000)} s` : 'always'
-}
-
-function votersText(count: number): string {
-  return count === 1 ? '1 voter' : `${count} voters`
 }

@@ -1,6 +1,6 @@
 /** A connection's authentication state. Credentials are rechecked whenever the users change. */
 import { ownerOf, type User } from '../../auth/permissions.ts'
-import type { Credentials, Users, Verdict } from '../../auth/users.ts'
+import type { Credentials, PasswordCheck, Users } from '../../auth/users.ts'
 import type { Timers } from '../../io/io.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { confined, denial, whyDenied } from '../service/permission.ts'
@@ -62,7 +62,7 @@ export class Access {
   }
 
   /** @param done May be called synchronously. */
-  logIn({ user, password }: Credentials, done: (verdict: Verdict) => void): void {
+  logIn({ user, password }: Credentials, done: (verdict: PasswordCheck) => void): void {
     this.#check({ user, password }, false, (verdict) => {
       if (typeof verdict === 'string')
         this.#version = 0 // an earlier login must still be rechecked
@@ -84,7 +84,11 @@ export class Access {
     })
   }
 
-  #check(credentials: Credentials, wasValid: boolean, done: (verdict: Verdict) => void): void {
+  #check(
+    credentials: Credentials,
+    wasValid: boolean,
+    done: (verdict: PasswordCheck) => void,
+  ): void {
     this.#version = this.#users.version
     const checked = this.#users.check(credentials, wasValid)
     if (!(checked instanceof Promise)) return done(checked)

@@ -11,6 +11,7 @@
 
 import { endStream } from '../../io/end-stream.ts'
 import type { Clock, Stream, StreamHandler, Timers } from '../../io/io.ts'
+import { LOWER_G, LOWER_S } from '../../protocol/bytes.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
@@ -25,7 +26,7 @@ import { PROVISIONAL } from '../../protocol/memcached/provisional.ts'
 import { DUMPS, type Request } from '../../protocol/memcached/requests.ts'
 import { RequestDecoder, TOO_LARGE_LINE } from '../../protocol/memcached/text.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { Delegation } from '../requests/delegation.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
@@ -67,8 +68,6 @@ const STATS_BYTES = 256 * 1024
 const TOO_MANY_LOGINS = 'too many passwords wait to be checked: try again'
 /** A value that is not on this server is assumed to have this fraction of the largest size. */
 const UNKNOWN_VALUE_SHARE = 1 / 4
-const LOWER_G = 103
-const LOWER_S = 115
 const PLAIN_TEXT: Framing = {}
 
 type Login = Extract<Request, { readonly kind: 'auth' }>

@@ -3,7 +3,7 @@
  * long values stay separate fragments.
  */
 import { Loan } from '../../protocol/buffer-pool.ts'
-import { type Item, isLarge } from '../keystore/item.ts'
+import { isLarge, type KeystoreItem } from '../keystore/item.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
 import type { Fragment, ReplyBuffer } from './reply-buffer.ts'
 
@@ -50,7 +50,11 @@ export class Values {
     this.#bytes += buffer.length - before
   }
 
-  add(key: string, { flags, casUnique }: Pick<Item, 'flags' | 'casUnique'>, value: Fragment): void {
+  add(
+    key: string,
+    { flags, casUnique }: Pick<KeystoreItem, 'flags' | 'casUnique'>,
+    value: Fragment,
+  ): void {
     const cas = this.#withCas ? ` ${casUnique}` : ''
     const line = `VALUE ${key} ${flags} ${value.length}${cas}\r\n`
     this.#bytes += line.length + value.length

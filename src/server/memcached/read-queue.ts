@@ -6,11 +6,11 @@
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
 import { waiterOf } from '../requests/writes.ts'
-import { failureOf } from '../service/outcome-lines.ts'
+import { errorOfAll } from '../service/outcome-lines.ts'
 import type { Context } from './context.ts'
 import type { Keys } from './keys.ts'
 import { bytesToPin, keysOf, type Pinning, WHY_SKIPPED, whyNotNow } from './pinned-reads.ts'
@@ -36,26 +36,39 @@ export interface Read {
 }
 
 /** One key of a read that may change items. */
-export interface Part {
+export interface ChangingKey {
   readonly key: string
   reply: ItemReply | null
   /** The command to log; null if nothing changes. */
   readonly change: Buffer | null
 }
 
+/**
+ * How far a batch is confirmed:
+ *
+ * - `collecting`: the input that is being processed may add reads.
+ * - `deferred`: it has no barrier, because the commit of a write may confirm it.
+ * - `confirming`: it waits for its barrier.
+ * - `decided`: its barrier or a write has confirmed it, or it has failed.
+ * - `local`: it came with its view, and needs no barrier.
+ *
+ * A write, or a newer state that an earlier read has seen, can send a batch back to `deferred` or
+ * `confirming`.
+ */
+type BatchState = 'collecting' | 'deferred' | 'confirming' | 'decided' | 'local'
+
 /** Reads that arrived together, without a write between them, and share one barrier. */
 interface Batch {
   readonly reads: Read[]
   /** Its position among the connection's batches. */
   readonly turn: number
-  /** null until the reads are confirmed. */
+  state: BatchState
+  /** Invariant: it is set in the states `decided` and `local`, and null in the others. */
   view: ReadView | null
   failure: string | null
   executedCount: number
-  /** Incremented whenever a pending barrier becomes obsolete. */
-  barrierCount: number
-  /** Whether it has no barrier yet, in the hope that a write will confirm it. */
-  isUnasked: boolean
+  /** Identifies the pending barrier. Incrementing it makes that barrier obsolete. */
+  barrierId: number
   /** The client's `fetchCount` when the barrier was requested. */
   fetchCount: number
   readonly startedMs: number
@@ -85,18 +98,24 @@ export class ReadQueue {
   readonly #prefetched: PrefetchedItems
   /** The view of the read that is being executed. */
   #executing: ReadView | null = null
-  /** A change made by a read is being logged. Later reads wait. */
-  isChanging = false
-  /** Later reads wait until this reply is complete. */
-  streamed: StreamedReply | null = null
+  /** What holds up all later reads: a read's change that is being logged, or a streamed reply. */
+  #blocker: 'change' | StreamedReply | null = null
 
   constructor(context: Context) {
     this.context = context
     this.#prefetched = new PrefetchedItems(context)
   }
 
+  get isChanging(): boolean {
+    return this.#blocker === 'change'
+  }
+
+  get streamed(): StreamedReply | null {
+    return this.#blocker === 'change' ? null : this.#blocker
+  }
+
   isAnyWaiting(): boolean {
-    return this.#batches !== null || this.isChanging || this.streamed !== null
+    return this.#batches !== null || this.#blocker !== null
   }
 
   /** The items in which this key can be read immediately; null if the read must wait. */
@@ -149,11 +168,11 @@ export class ReadQueue {
     return {
       reads,
       turn,
+      state: view ? 'local' : 'collecting',
       view,
       failure: null,
       executedCount: 0,
-      barrierCount: 0,
-      isUnasked: false,
+      barrierId: 0,
       fetchCount: client.fetchCount,
       startedMs: deadlines.inputMs,
       writesBefore: writes.count,
@@ -174,7 +193,7 @@ export class ReadQueue {
     this.#newBatch = null
     if (!batch) return
     if (!batch.isCovered) return this.#confirm(batch)
-    batch.isUnasked = true
+    this.#enter(batch, 'deferred')
     this.resume()
   }
 
@@ -187,12 +206,12 @@ export class ReadQueue {
 
   #confirm(batch: Batch, previous?: ReadView): void {
     const { store, client, writes } = this.context
-    const count = ++batch.barrierCount
-    this.#setView(batch, null)
-    batch.isUnasked = false
+    this.#enter(batch, 'confirming')
+    const { barrierId } = batch
     batch.fetchCount = client.fetchCount
     const done = (failure: string | null, view = store.localView) => {
-      if (batch.barrierCount !== count) return // a later barrier has replaced this one
+      if (batch.barrierId !== barrierId) return // a later barrier has replaced this one
+      batch.state = 'decided'
       batch.view = view
       this.#prefetched.keep(view)
       batch.failure = failure
@@ -200,8 +219,8 @@ export class ReadQueue {
       this.resume()
     }
     const position = () => {
-      if (batch.barrierCount !== count) return 'obsolete'
-      const isBusy = this.isChanging || this.streamed || this.context.isFastGetWaiting()
+      if (batch.barrierId !== barrierId) return 'obsolete'
+      const isBusy = this.#blocker !== null || this.context.isFastGetWaiting()
       return this.#batches?.[0] === batch && !isBusy && writes.inFlightCount === 0
         ? 'first'
         : 'later'
@@ -211,6 +230,13 @@ export class ReadQueue {
     store.barrier(readerOf(done, client, keys, batch.turn, position, previous))
   }
 
+  /** Changes a batch's state, and gives up its pending barrier and its previous view. */
+  #enter(batch: Batch, state: BatchState, view: ReadView | null = null): void {
+    batch.barrierId++
+    batch.state = state
+    this.#setView(batch, view)
+  }
+
   #setView(batch: Batch, view: ReadView | null): void {
     if (batch.view !== this.streamed?.view) this.#prefetched.release(batch.view)
     batch.view = view
@@ -218,9 +244,7 @@ export class ReadQueue {
 
   /** Ends the batch's wait for a barrier. */
   #decide(batch: Batch, view: ReadView, failure: string | null): void {
-    batch.barrierCount++
-    batch.isUnasked = false
-    this.#setView(batch, view)
+    this.#enter(batch, 'decided', view)
     batch.failure = failure
   }
 
@@ -239,7 +263,7 @@ export class ReadQueue {
     const { context } = this
     const { store, client, budget } = context
     const batches = this.#batches
-    if (!batches || this.isChanging || this.streamed) return false
+    if (!batches || this.#blocker) return false
     const view = store.overlapView(client)
     if (!view?.admitsWrite(commands, count)) return false
     let at = batches.length
@@ -257,7 +281,7 @@ export class ReadQueue {
     }
     if (budget.pinnedBytes > LITTLE_BYTES) context.countMemory()
     this.#unpinnedTurn = this.#lastTurn + 1
-    if (this.#newBatch) this.#newBatch.isUnasked = true
+    if (this.#newBatch) this.#enter(this.#newBatch, 'deferred')
     this.#newBatch = null
     return true
   }
@@ -266,7 +290,7 @@ export class ReadQueue {
   beforeApply(number: number): void {
     if (this.context.replies.isClosed) return
     for (let batch = this.#batches?.[0]; batch && batch.writesBefore < number; ) {
-      batch.barrierCount++
+      batch.barrierId++
       while (batch.executedCount < batch.reads.length) this.#executePinned(batch)
       batch = this.#shift()
     }
@@ -284,16 +308,14 @@ export class ReadQueue {
           // From now on, any state may include the write.
           const why = deadlines.isOver(batch.startedMs) ? deadlines.whyNotRead : WHY_SKIPPED
           this.#decide(batch, store.localView, why)
-        } else if (kind === 'applied' && !batch.isUnasked) {
+        } else if (kind === 'applied') {
           // Its barrier may not include the write, and this server may not have applied it.
-          batch.barrierCount++
-          this.#setView(batch, null)
-          batch.isUnasked = true
+          this.#enter(batch, 'deferred')
         }
       }
     }
     if (writes.inFlightCount === 0) {
-      for (const batch of [...batches]) if (batch.isUnasked) this.#askIfNeeded(batch)
+      for (const batch of [...batches]) if (batch.state === 'deferred') this.#askIfNeeded(batch)
     }
     this.resume()
   }
@@ -331,11 +353,11 @@ export class ReadQueue {
     const { writes } = context
     for (let batch = this.#batches[0]; batch; batch = this.#shift()) {
       if (writes.doneThrough < batch.writesBefore) return
-      if (batch.isUnasked) this.#askIfNeeded(batch)
+      if (batch.state === 'deferred') this.#askIfNeeded(batch)
       if (batch !== this.#batches?.[0]) return // its barrier has failed at once
       while (batch.executedCount < batch.reads.length) {
         const { view } = batch
-        if (this.isChanging || this.streamed) return
+        if (this.#blocker) return
         if (this.#isOutdated(batch)) return this.#confirmAll(batch)
         if (!view || !replies.hasRoom()) return
         const read = batch.reads[batch.executedCount] as Read
@@ -380,8 +402,7 @@ export class ReadQueue {
 
   /** Whether the leader has since served an earlier read, possibly from a newer state. */
   #isOutdated(batch: Batch): boolean {
-    if (batch.fetchCount === this.context.client.fetchCount || batch.failure !== null) return false
-    return batch.barrierCount > 0 && !batch.isUnasked
+    return batch.fetchCount !== this.context.client.fetchCount && reliesOnBarrier(batch)
   }
 
   /** Confirms the first batch again. The next ones join it, to share its request to the leader. */
@@ -390,8 +411,8 @@ export class ReadQueue {
     const batches = this.#batches as Batch[]
     const mayJoin = !store.isSharded && writes.inFlightCount === 0 && budget.pinnedBytes === 0
     for (let next = batches[1]; mayJoin && next; next = batches[1]) {
-      if (next.barrierCount === 0 || next.failure !== null) break
-      next.barrierCount++
+      if (!reliesOnBarrier(next)) break
+      next.barrierId++
       first.reads.push(...next.reads)
       batches.splice(1, 1)
       this.#unpinnedTurn = 0
@@ -426,11 +447,11 @@ export class ReadQueue {
     const view = this.#executing?.prefetch?.isKept ? this.#executing : null
     const streamed = new StreamedReply(this.context, options, this.#prefetched, view, (end) => {
       if (streamed.view !== this.#batches?.[0]?.view) this.#prefetched.release(streamed.view)
-      this.streamed = null
+      this.#blocker = null
       this.context.replies.fill(slot, end)
       this.resume()
     })
-    this.streamed = streamed
+    this.#blocker = streamed
   }
 
   /**
@@ -439,7 +460,7 @@ export class ReadQueue {
    *   Called at once if nothing changes.
    */
   change(
-    parts: readonly Part[],
+    parts: readonly ChangingKey[],
     done: (failure: string | null) => void,
     request: Framing = {},
   ): void {
@@ -447,7 +468,7 @@ export class ReadQueue {
     const changed = parts.filter(({ change }) => change !== null)
     if (changed.length === 0) return done(null)
     const outcomes: WriteOutcome[] = []
-    this.isChanging = true
+    this.#blocker = 'change'
     for (const { reply } of parts) budget.changingBytes += reply?.valueBytes ?? 0
     if (budget.changingBytes > LITTLE_BYTES) this.context.countMemory()
     for (const part of changed) {
@@ -455,10 +476,10 @@ export class ReadQueue {
         if (outcome.kind === 'applied') part.reply = outcome.item ?? null
         if (outcomes.push(outcome) < changed.length) return
         // Waiting reads may have been confirmed before this change took effect.
-        for (const batch of this.#batches ?? []) if (!isLocal(batch)) this.#confirm(batch)
-        this.isChanging = false
+        for (const batch of this.#batches ?? []) if (batch.state !== 'local') this.#confirm(batch)
+        this.#blocker = null
         budget.changingBytes = 0
-        const failure = failureOf(outcomes)
+        const failure = errorOfAll(outcomes)
         if (failure) this.context.deadlines.noteFailure()
         done(failure && encoderOf(request).failure(request, failure))
         this.resume()
@@ -476,8 +497,8 @@ function hasSameItems(view: ReadView, overlap: OverlapView | null, read: Read): 
   )
 }
 
-function isLocal({ view, barrierCount }: Batch): boolean {
-  return view !== null && barrierCount === 0
+function reliesOnBarrier({ state, failure }: Batch): boolean {
+  return failure === null && (state === 'confirming' || state === 'decided')
 }
 
 function remainingKeys({ reads, executedCount }: Batch): readonly string[] {

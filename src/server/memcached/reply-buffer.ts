@@ -6,6 +6,7 @@
  */
 import type { Stream } from '../../io/io.ts'
 import { Loan } from '../../protocol/buffer-pool.ts'
+import { CR, LF, SPACE, ZERO } from '../../protocol/bytes.ts'
 import { type Packet, writeValueHead } from '../../protocol/memcached/binary-replies.ts'
 import { copyBytes, viewOf } from '../keystore/copier.ts'
 import type { FoundItem } from '../keystore/item-store.ts'
@@ -21,10 +22,6 @@ const LOOP_TEXT_MAX = 32
 /** An item's maximum overhead: `VALUE `, the key, three numbers with spaces, two line endings. */
 const LINES_BYTES_MAX = 6 + 250 + 11 + 11 + 21 + 4
 const LAST_VALUE_END = Buffer.from('\r\nEND\r\n')
-const ZERO = 48
-const SPACE = 32
-const CR = 13
-const LF = 10
 
 export class ReplyBuffer {
   readonly #bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES)
@@ -110,11 +107,11 @@ export class ReplyBuffer {
   writeFragments(stream: Stream, fragments: readonly Fragment[]): number {
     let length = 0
     for (const fragment of fragments) length += fragment.length
-    if (length > BUFFER_BYTES) writeBorrowed(stream, fragments.map(bytesOf))
+    if (length > BUFFER_BYTES) writeBorrowed(stream, fragments.map(bufferOf))
     else {
       for (const fragment of fragments) {
         if (typeof fragment === 'string') this.addText(fragment)
-        else this.#end += bytesOf(fragment).copy(this.#bytes, this.#end)
+        else this.#end += bufferOf(fragment).copy(this.#bytes, this.#end)
       }
       this.writeTo(stream)
     }
@@ -161,7 +158,7 @@ export class ReplyBuffer {
   }
 }
 
-function bytesOf(fragment: Fragment): Buffer {
+function bufferOf(fragment: Fragment): Buffer {
   if (typeof fragment === 'string') return Buffer.from(fragment, 'latin1')
   return fragment instanceof Loan ? fragment.bytes : fragment
 }

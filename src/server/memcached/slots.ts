@@ -4,7 +4,7 @@
  */
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { MetaRequest } from '../../protocol/memcached/meta.ts'
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ReadView } from '../requests/read-view.ts'
 import type { Reader } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'

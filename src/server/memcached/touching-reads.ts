@@ -11,11 +11,11 @@ import {
   valueHeadPacket,
 } from '../../protocol/memcached/binary-replies.ts'
 import {
+  type AccessHistory,
   type MetaGet,
   metaDebugReply,
   metaGetReply,
   PEEK_FLAG,
-  type Usage,
 } from '../../protocol/memcached/meta.ts'
 import { WOULD_CHANGE } from '../../protocol/memcached/replies.ts'
 import { PINNED, type StoredItem } from '../keystore/item.ts'
@@ -24,17 +24,22 @@ import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
 import { PART_KEYS, stableValue, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'
-import type { Part, ReadQueue } from './read-queue.ts'
+import type { ChangingKey, ReadQueue } from './read-queue.ts'
 import type { Reply, Slot } from './slots.ts'
 import type { StreamedReply } from './streamed-reply.ts'
 
 /** Consumes as many of the next keys as fit into one part of the reply. */
-function touchingParts(context: Context, view: ReadView, keys: Keys, options: Options): Part[] {
+function touchingParts(
+  context: Context,
+  view: ReadView,
+  keys: Keys,
+  options: Options,
+): ChangingKey[] {
   const { store } = context
   const nowS = context.nowS()
   const bytesMax = context.budget.partBytes()
   let bytes = 0
-  const parts: Part[] = []
+  const parts: ChangingKey[] = []
   while (keys.next !== undefined && parts.length < PART_KEYS) {
     const key = keys.next
     const items = view.itemsFor(key)
@@ -117,7 +122,7 @@ export function metaGet(queue: ReadQueue, items: Items, slot: Slot, get: MetaGet
     return null
   }
   const usage = usageOf(item, nowS)
-  const part: Part = { key, reply, change: after === undefined ? null : command }
+  const part: ChangingKey = { key, reply, change: after === undefined ? null : command }
   queue.change([part], (failure) => {
     if (failure !== null) return replies.fill(slot, failure)
     // An item that this get has just created counts as read.
@@ -146,7 +151,7 @@ export function debugReply(
 }
 
 /** The item's access history before this request. */
-function usageOf(item: StoredItem | undefined, nowS: number): Usage {
+function usageOf(item: StoredItem | undefined, nowS: number): AccessHistory {
   if (!item) return { isFetched: false, idleS: 0 }
   return { isFetched: item.isFetched, idleS: Math.max(0, nowS - item.accessedS) }
 }

@@ -9,14 +9,13 @@ import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
 import { type LostShard, migrationStateOf, shardOfGroup } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
+import { GROUP } from '../log/group-directory.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
 import { VoteFile } from '../log/vote-file.ts'
 import type { Config } from '../raft/types.ts'
 import { writeShardFile } from '../shards/topology/shard-file.ts'
 import { beginGroup } from './begin-group.ts'
-import { assertFree, type FirstServer } from './restore-backup.ts'
-
-const GROUP = 0
+import { assertRestorable, type FirstServer } from './restore-backup.ts'
 
 /** @throws Error if the directory is not empty. */
 export async function recoverLost(
@@ -25,20 +24,20 @@ export async function recoverLost(
   { directory, address }: FirstServer,
 ): Promise<void> {
   const { disk } = io
-  await assertFree(disk, directory)
+  await assertRestorable(disk, directory)
   await disk.makeDirectory(directory)
   const lock = await disk.lock(`${directory}/lock`)
   if (!lock) throw new Error(`${directory} is in use by another process`)
   try {
-    await assertFree(disk, directory) // another process may have finished meanwhile
+    await assertRestorable(disk, directory) // another process may have finished meanwhile
     const serverId = io.random.hex(4)
     const clusterId = nextEpoch(lost.group, serverId)
-    const place = { index: shardOfGroup(lost.group), count: lost.count }
+    const position = { index: shardOfGroup(lost.group), count: lost.count }
     const config: Config = {
       members: [{ ...address, id: serverId, voter: true }],
       floor: lost.isSingle ? 1 : 2,
       protocol: SINCE.shards,
-      shard: { ...place, moves: { ...migrationStateOf(place), ranges: [], isUnsure: true } },
+      shard: { ...position, moves: { ...migrationStateOf(position), ranges: [], isUnsure: true } },
     }
     const nowMs = Math.floor(io.clock.wallMs())
     const empty = { last: { term: 1, index: 0 }, timeMs: nowMs, nowMs, flushAtMs: 0 }
@@ -46,7 +45,7 @@ export async function recoverLost(
     const beginning = { directory, clusterId, group: GROUP, config, ...empty }
     const { term } = await beginGroup(io, beginning, new ItemStore())
     await VoteFile.create(disk, directory, serverId, { term, vote: '' })
-    await writeShardFile(io, directory, clusterId, { place, views: [] })
+    await writeShardFile(io, directory, clusterId, { position, views: [] })
     await saveIdentity(disk, directory, { serverId, clusterId })
     await disk.remove(`${directory}/${RESTORING}`)
     await disk.syncDirectory(directory)

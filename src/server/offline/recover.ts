@@ -9,8 +9,10 @@
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
-import { migrationStateOf, type ShardPosition } from '../../protocol/cluster/shard-map.ts'
+import { migrationStateOf } from '../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
+import { GROUP } from '../log/group-directory.ts'
 import { loadIdentity, saveIdentity } from '../log/identity.ts'
 import { VoteCorruptError, VoteFile } from '../log/vote-file.ts'
 import { memberOf } from '../raft/config.ts'
@@ -20,7 +22,6 @@ import { readShardFile, writeShardFile } from '../shards/topology/shard-file.ts'
 import { type Restored, restore } from '../snapshots/restore.ts'
 import { beginGroup } from './begin-group.ts'
 
-const GROUP = 0
 const REPLAY_BYTES = 4 * 1024 * 1024
 
 export interface Recovery {

@@ -8,29 +8,24 @@
  * The identity files are written last. Until then a `restoring` marker in each directory tells a
  * second attempt that it may overwrite the contents.
  */
-import type { Disk, Io, Lock } from '../../io/io.ts'
+import type { Disk, FileLock, Io } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { HASHES, widthOf } from '../../protocol/cluster/hash-ranges.ts'
-import {
-  groupIdOf,
-  rangesOf,
-  type ShardPosition,
-  shardOfKey,
-} from '../../protocol/cluster/shard-map.ts'
+import { groupIdOf, rangesOf, shardOfKey } from '../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { indexOfUniques, type KeystoreHeader, wallTimeOf } from '../keystore/keystore-file.ts'
+import { GROUP } from '../log/group-directory.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
 import { VoteFile } from '../log/vote-file.ts'
 import { configProtocol } from '../raft/config.ts'
-import type { Config, Member } from '../raft/types.ts'
+import type { Config, ConfigMember } from '../raft/types.ts'
 import { writeShardFile } from '../shards/topology/shard-file.ts'
 import { loadKeystore } from '../snapshots/restore.ts'
 import { beginGroup } from './begin-group.ts'
-
-const GROUP = 0
 
 /** A server that receives the items of one shard, or all items in an unsharded cluster. */
 export interface FirstServer {
@@ -66,14 +61,14 @@ export async function restoreBackup(
   servers: readonly FirstServer[],
 ): Promise<RestoredBackup> {
   const { disk, random } = io
-  for (const { directory } of servers) await assertFree(disk, directory)
-  const locks: Lock[] = []
+  for (const { directory } of servers) await assertRestorable(disk, directory)
+  const locks: FileLock[] = []
   const clusterId = random.hex(8)
   const restored: PreparedServer[] = []
   try {
     for (const [index, server] of servers.entries()) {
-      const place = servers.length === 1 ? null : { index, count: servers.length }
-      restored.push(await prepareServer(io, path, server, clusterId, place, locks))
+      const position = servers.length === 1 ? null : { index, count: servers.length }
+      restored.push(await prepareServer(io, path, server, clusterId, position, locks))
     }
     // Only small files remain to be written.
     for (const { serverId, group, directory } of restored) {
@@ -100,7 +95,7 @@ interface PreparedServer extends RestoredServer {
 
 /**
  * Writes everything except the identity file.
- * @param place The server's shard; null in an unsharded cluster.
+ * @param position The server's shard; null in an unsharded cluster.
  * @param locks The directory's lock is appended to this list.
  */
 async function prepareServer(
@@ -108,11 +103,11 @@ async function prepareServer(
   path: string,
   { directory, address }: FirstServer,
   clusterId: string,
-  place: ShardPosition | null,
-  locks: Lock[],
+  position: ShardPosition | null,
+  locks: FileLock[],
 ): Promise<PreparedServer> {
   const { disk } = io
-  const isOwn = (key: string) => !place || shardOfKey(key, place.count) === place.index
+  const isOwn = (key: string) => !position || shardOfKey(key, position.count) === position.index
   const { machine, header } = await loadKeystore(
     readOnlyDisk(disk),
     path,
@@ -126,34 +121,34 @@ async function prepareServer(
   if (!lock) throw new Error(`${directory} is in use by another process`)
   locks.push(lock)
   // Another process may have finished a restore while the backup was being read.
-  await assertFree(disk, directory)
+  await assertRestorable(disk, directory)
   const serverId = io.random.hex(4)
-  const group = groupIdOf(clusterId, place?.index ?? 0)
+  const group = groupIdOf(clusterId, position?.index ?? 0)
   const { term, timeMs } = header
   // The time since the backup counts toward the items' expiry.
   const passedMs = Math.max(0, io.clock.wallMs() - wallTimeOf(header, timeMs))
   const times = { timeMs, nowMs: Math.floor(timeMs + passedMs) }
   const flushAtMs = 0 // drop any delayed flush, which would delete the restored items
   const members = [{ ...address, id: serverId, voter: true }]
-  const config = configFor(header.config, members, place)
+  const config = configFor(header.config, members, position)
   await replaceFile(disk, directory, RESTORING, [])
   const last = { term, index: indexOfUniques(header) }
   const beginning = { directory, clusterId: group, group: GROUP, last, ...times, flushAtMs, config }
   const first = await beginGroup(io, beginning, machine.items)
   await VoteFile.create(disk, directory, serverId, { term: first.term, vote: '' })
-  if (place) await writeShardFile(io, directory, group, { place, views: [] })
+  if (position) await writeShardFile(io, directory, group, { position, views: [] })
   return { serverId, group, directory, header, itemCount: machine.items.count }
 }
 
 /** Carries the settings of the backed-up cluster over to the new one. */
 function configFor(
   { shard: _shard, backup: _backup, lost: _lost, growth: _growth, ...settings }: Config,
-  members: readonly Member[],
-  place: ShardPosition | null,
+  members: readonly ConfigMember[],
+  position: ShardPosition | null,
 ): Config {
   const config = { ...settings, members, floor: 2 }
-  if (!place) return config
-  return { ...config, protocol: Math.max(configProtocol(config), SINCE.shards), shard: place }
+  if (!position) return config
+  return { ...config, protocol: Math.max(configProtocol(config), SINCE.shards), shard: position }
 }
 
 /** Names that a freshly mounted volume may contain: fsck, quota, snapshot and hidden files. */
@@ -161,7 +156,7 @@ const VOLUME_FILES =
   /^(lost\+found|a?quota\.(user|group)|#snapshot|@eaDir|System Volume Information|\..*)$/
 
 /** Throws unless the directory is empty or holds only an unfinished restore. */
-export async function assertFree(disk: Disk, directory: string): Promise<void> {
+export async function assertRestorable(disk: Disk, directory: string): Promise<void> {
   const all = await disk.list(directory)
   const names = all.filter((name) => name !== 'lock' && !VOLUME_FILES.test(name))
   const isUnfinished = names.includes(RESTORING) && !names.includes('identity')

@@ -3,7 +3,7 @@
  * second and on every change, and answers heartbeats and status requests. An unresponsive load
  * balancer is logged but is never fatal.
  *
- * Each load balancer is told its position (`place`) in this server's list, because only the first
+ * Each load balancer is told its position (`place` on the wire) in this server's list, because only the first
  * bootstraps a cluster. If several know a server, the most recent registration wins. Load balancers
  * exchange information only through the servers' reports.
  */
@@ -134,10 +134,10 @@ export class BalancerLink {
     const server = this.#report()
     const isNew = server.cluster === null && (server.runsMs ?? 0) < NEW_MS
     this.#timer = io.timers.after(isNew ? REGISTER_NEW_MS : REGISTER_MS, () => this.register())
-    for (const [place, balancer] of this.#balancers.entries()) {
-      const next = place > 0 && this.#decides(balancer) ? { isNext: true } : {}
+    for (const [rank, balancer] of this.#balancers.entries()) {
+      const next = rank > 0 && this.#decides(balancer) ? { isNext: true } : {}
       const { address, protocol, isSilent, digest } = balancer
-      const message = { type: 'register', server, place, digest, ...next } as const
+      const message = { type: 'register', server, place: rank, digest, ...next } as const
       // Only one small datagram reaches every version, over every network.
       const isUnknown = protocol === null || isSilent
       balancer.isBrief = isUnknown && encodeDatagram(message).length > CONTENT_BYTES_MAX
@@ -250,9 +250,9 @@ export class BalancerLink {
     logger.info({}, `load balancer ${nameOf(balancer)} answers again`)
   }
 
-  #form({ cluster, place, shard, isSingle }: Extract<ToServer, { type: 'form' }>): void {
+  #form({ cluster, place: rank, shard, isSingle }: Extract<ToServer, { type: 'form' }>): void {
     // Older load balancers do not identify themselves.
-    const balancer = place === undefined ? undefined : this.#balancers[place]
+    const balancer = rank === undefined ? undefined : this.#balancers[rank]
     if (balancer) {
       this.#hear(balancer)
       this.#wait(balancer, undefined)

@@ -21,8 +21,8 @@ const LIVES_MAX = 4
 const IDS_MAX = 4_096
 
 /** `listening`: not decided yet, ask again. */
-export const VERDICTS = ['listening', 'alone', 'another'] as const
-export type Verdict = (typeof VERDICTS)[number]
+export const INQUIRY_VERDICTS = ['listening', 'alone', 'another'] as const
+export type InquiryVerdict = (typeof INQUIRY_VERDICTS)[number]
 
 /** How a process identifies itself. */
 export interface Greeting {
@@ -150,7 +150,7 @@ export class Duplicates {
   }
 
   /** Handles an inquiry whether another process has the sender's ID. */
-  asked(id: ServerId, life: string, nowMs: number): Verdict {
+  asked(id: ServerId, life: string, nowMs: number): InquiryVerdict {
     const known = this.#of(id)
     this.#askerCount -= known.askers.length
     known.askers = known.askers.filter(({ askedMs }) => nowMs - askedMs < this.#forgetMs)
@@ -173,7 +173,7 @@ export class Duplicates {
    * messages of an exited process arrive only briefly. The verdict `alone` is withheld until any
    * leader lease has expired.
    */
-  #verdictOn({ sinceMs, firstMs, lastMs }: Asker, nowMs: number): Verdict {
+  #verdictOn({ sinceMs, firstMs, lastMs }: Asker, nowMs: number): InquiryVerdict {
     const timeoutMs = this.#electionTimeoutMs
     if (firstMs !== null && lastMs !== null) {
       if (lastMs - firstMs >= timeoutMs) return 'another'

@@ -8,124 +8,23 @@
  * precede the line; on a stream, the hello supplies them. Their JSON form is still decoded, because
  * released versions send it until they receive the peer's hello.
  */
-import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
-import { areEvictionSettings } from '../../protocol/cluster/eviction-settings.ts'
+import { NO_BYTES } from '../../protocol/bytes.ts'
 import { encodeFrame, type Frame } from '../../protocol/cluster/frames.ts'
-import { isRange } from '../../protocol/cluster/hash-ranges.ts'
 import {
-  type Check,
-  countWithin,
-  hasShape,
-  isBoolean,
   isCount,
+  isMessageOf,
   isName,
-  isNameOrNull,
-  isPort,
-  listOf,
-  oneOf,
-  optional,
+  isText,
+  type MessageOf,
   parseObject,
-  type Shape,
-  shaped,
+  type Shapes,
 } from '../../protocol/cluster/shape.ts'
-import { clusterOfGroup, SHARDS_MAX } from '../../protocol/cluster/shard-map.ts'
-import { ROOMS } from '../limits/capacity-rules.ts'
+import { clusterOfGroup } from '../../protocol/cluster/shard-map.ts'
 import { coalesce, type LogEntry, type RecordReader } from '../log/record.ts'
-import type { Append } from '../raft/types.ts'
-import { VERDICTS } from './duplicates.ts'
-import { broughtValue, lineOf, messageIn, type Route } from './peer-lines.ts'
-import { ACCESSED_MAX, ADMITS, LISTED_MAX, type Notice, type PeerMessage } from './peer-messages.ts'
+import type { Append } from '../raft/messages.ts'
+import { broughtValue, lineOf, messageIn, type StreamEnds } from './peer-lines.ts'
+import { DATAGRAMS, FRAMES, NOTICES, type Notice, type PeerMessage } from './peer-messages.ts'
 import { decodeOutcome } from './peer-outcomes.ts'
-import { isShardStateOrNull } from './shard-state-shape.ts'
-
-const FORWARDS_MAX = 100_000
-/** More than a configuration has. */
-const MEMBERS_MAX = 64
-
-const ENTRY_ID: Shape = { term: isCount, index: isCount }
-
-const INTRODUCTION: Shape = {
-  life: isName,
-  protocol: isCount,
-  cip: isName,
-  cport: isPort,
-  sip: isName,
-  sport: isPort,
-}
-
-const ADDRESS: Shape = { id: isName, cip: isName, cport: isPort, sip: isName, sport: isPort }
-
-const NOTICES: Readonly<Record<string, Shape>> = {
-  here: INTRODUCTION,
-  inquiry: { ...INTRODUCTION, settledMs: isCount },
-  inquiryResp: {
-    life: isName,
-    settledMs: isCount,
-    verdict: oneOf(...VERDICTS),
-    at: isNameOrNull,
-    knownMs: isCount,
-    term: isCount,
-    last: shaped(ENTRY_ID),
-    members: listOf(
-      shaped({ id: isName, voter: isBoolean, sip: isName, sport: isPort }),
-      MEMBERS_MAX,
-    ),
-  },
-  superseded: { life: isName, settledMs: isCount, at: isNameOrNull },
-}
-
-const SUMMARY: Shape = {
-  group: isName,
-  term: isCount,
-  leader: isNameOrNull,
-  configIndex: isCount,
-  stateIndex: isCount,
-  flush: isCount,
-}
-
-const GOSSIP: Shape = {
-  address: optional(shaped({ sip: isName, sport: isPort })),
-  protocol: optional(isCount),
-  asks: isBoolean,
-  eviction: areEvictionSettings,
-  memory: optional(shaped({ keptBytes: isCount, limitBytes: optional(isCount) })),
-  views: listOf(
-    shaped({
-      ...SUMMARY,
-      members: listOf(shaped({ ...ADDRESS, voter: isBoolean }), MEMBERS_MAX),
-      state: isShardStateOrNull,
-      nextFlush: optional(isCount),
-      membersVersion: optional(isCount),
-      protocol: optional(isCount),
-    }),
-    SHARDS_MAX,
-  ),
-}
-
-const DATAGRAMS: Readonly<Record<string, Shape>> = {
-  ...NOTICES,
-  preVote: { term: isCount, last: shaped(ENTRY_ID) },
-  preVoteResp: { term: isCount, granted: isBoolean },
-  vote: { term: isCount, last: shaped(ENTRY_ID), handover: isBoolean },
-  voteResp: { term: isCount, granted: isBoolean, wallMs: isCount, clockMs: optional(isCount) },
-  heartbeat: { term: isCount, commitIndex: isCount, round: isCount },
-  heartbeatResp: { term: isCount, round: isCount, busy: optional(oneOf('receiving', 'writing')) },
-  accessed: { hashes: listOf(countWithin(0, 2 ** 32 - 1), ACCESSED_MAX) },
-  stopping: { life: optional(isName), keepsVote: optional(isBoolean) },
-  stoppingResp: { mayStop: isBoolean },
-  condition: {
-    room: oneOf(...ROOMS),
-    freeBytes: isCount,
-    keptBytes: isCount,
-    slowForMs: isCount,
-    owedIndex: isCount,
-    mendedCount: isCount,
-    wallMs: optional(isCount),
-    held: optional(shaped(ENTRY_ID)),
-  },
-  shards: GOSSIP,
-  beacon: { summary: shaped(SUMMARY), asks: isBoolean, wants: isCount },
-}
 
 /** Messages that servers of other shards may also send, with their own group ID. */
 const OF_ANY_SHARD = new Set([
@@ -139,74 +38,6 @@ const OF_ANY_SHARD = new Set([
   'pullResp',
 ])
 
-const isKey: Check = (value) => typeof value === 'string' && value.length <= KEY_BYTES_MAX
-const isKeyOrNull: Check = (value) => value === null || isKey(value)
-const isText: Check = (value) => typeof value === 'string'
-
-const FRAMES: Readonly<Record<string, Shape>> = {
-  hello: {
-    protocol: isCount,
-    sip: isName,
-    sport: isPort,
-    life: isName,
-    stream: isCount,
-    admits: optional(oneOf(...ADMITS)),
-  },
-  append: { term: isCount, prev: shaped(ENTRY_ID), commitIndex: isCount },
-  appendResp: {
-    term: isCount,
-    matchIndex: isCount,
-    reject: optional(shaped({ index: isCount, hint: shaped(ENTRY_ID) })),
-  },
-  views: GOSSIP,
-  timeoutNow: { term: isCount },
-  leave: { term: optional(isCount) },
-  release: { step: oneOf('prepare', 'ready', 'done'), shard: optional(isCount) },
-  confirm: { term: isCount, commitIndex: isCount, round: isCount },
-  confirmResp: { term: isCount, round: isCount },
-  readIndex: { term: isCount, id: isCount },
-  readIndexResp: { term: isCount, id: isCount, index: isCount },
-  forward: {
-    term: isCount,
-    requests: listOf(shaped({ id: isCount, bytes: isCount }), FORWARDS_MAX),
-  },
-  snap: { term: isCount, id: isName, size: isCount, offset: isCount },
-  snapResp: {
-    term: isCount,
-    id: isName,
-    state: (state) => state === 'more' || state === 'done' || state === 'damaged',
-    offset: isCount,
-  },
-  list: { id: isCount, range: isRange, after: isKeyOrNull, looksMax: isCount, isLocal: isBoolean },
-  listResp: {
-    id: isCount,
-    failure: (value) => value === null || isText(value),
-    last: isKeyOrNull,
-    end: isCount,
-    items: listOf(
-      shaped({
-        ...{ key: isKey, flags: isCount, expiresAtMs: isCount, cas: isText },
-        ...{ isFetched: isBoolean, accessedS: isCount, bytes: isCount },
-      }),
-      LISTED_MAX,
-    ),
-  },
-  pull: { gift: isCount, after: isKeyOrNull },
-  pullResp: {
-    giver: isName,
-    gift: isCount,
-    after: isKeyOrNull,
-    failure: (value) => value === null || isText(value),
-    last: isKeyOrNull,
-    flush: isCount,
-    nextFlush: isCount,
-    nextFlushMs: isCount,
-    place: isCount,
-    eviction: areEvictionSettings,
-  },
-  forwardResp: { results: listOf(shaped({ id: isCount }), FORWARDS_MAX) },
-}
-
 export function isNotice(message: PeerMessage | Notice): message is Notice {
   return Object.hasOwn(NOTICES, message.type)
 }
@@ -217,16 +48,15 @@ export function isNotice(message: PeerMessage | Notice): message is Notice {
  */
 export function settledMsOf(message: PeerMessage | Notice): number {
   const { settled } = message as { readonly settled?: unknown }
-  return isCount(settled) ? (settled as number) : 0
+  return isCount(settled) ? settled : 0
 }
 
 export function isDatagram(message: PeerMessage): boolean {
   return Object.hasOwn(DATAGRAMS, message.type)
 }
 
-const NO_PAYLOAD = Buffer.alloc(0)
 /** JSON begins with this, and no line does. */
-const BRACE = '{'
+const JSON_START = '{'
 
 export class PeerCodec {
   /** When this server's directory was last confirmed; see `settledMsOf`. */
@@ -264,14 +94,14 @@ export class PeerCodec {
   }
 
   decodeDatagram(text: string): PeerMessage | Notice | null {
-    return text.startsWith(BRACE)
-      ? (this.#decode(parseObject(text), DATAGRAMS) as PeerMessage | Notice | null)
+    return text.startsWith(JSON_START)
+      ? this.#decode(text, DATAGRAMS)
       : this.#decodeDatagramLine(text)
   }
 
   /** @param route The stream's sender and receiver; null until its hello has named them. */
-  decodeFrame({ header, payload }: Frame, route: Route | null): PeerMessage | null {
-    const message = header.startsWith(BRACE)
+  decodeFrame({ header, payload }: Frame, route: StreamEnds | null): PeerMessage | null {
+    const message = header.startsWith(JSON_START)
       ? this.#decodeFrameObject(header, payload)
       : route && messageIn(header, route, payload)
     if (message === null || isDatagram(message)) return null
@@ -283,7 +113,7 @@ export class PeerCodec {
     const [cluster = '', group, from = '', to = ''] = words
     if (group !== String(this.#group) || ![cluster, from, to].every(isName)) return null
     const line = text.slice(words.join(' ').length + 1)
-    const message = messageIn(line, { from, to, cluster }, NO_PAYLOAD)
+    const message = messageIn(line, { from, to, cluster }, NO_BYTES)
     return message && isDatagram(message) && this.#mayComeFrom(cluster, message.type)
       ? message
       : null
@@ -294,26 +124,30 @@ export class PeerCodec {
   }
 
   #decodeFrameObject(header: string, payload: Buffer): PeerMessage | null {
-    const object = this.#decode(parseObject(header), FRAMES)
-    if (object?.type === 'append') return { ...object, entries: [] } as unknown as PeerMessage
-    if (object?.type === 'pullResp') return { ...object, lines: Buffer.from(payload) } as never
-    if (object?.type === 'snap') return { ...object, piece: payload } as unknown as PeerMessage
-    if (object?.type === 'forwardResp') {
-      const encoded = object.results as { id: number; outcome: unknown }[]
-      const results = encoded.map(({ id, outcome }) => ({ id, outcome: decodeOutcome(outcome) }))
-      const isValid = results.every(({ outcome }) => outcome !== null)
-      return isValid ? ({ ...object, results } as unknown as PeerMessage) : null
+    const message = this.#decode(header, FRAMES)
+    switch (message?.type) {
+      case 'append':
+        return { ...message, entries: [] }
+      case 'pullResp':
+        return { ...message, lines: Buffer.from(payload) }
+      case 'snap':
+        return { ...message, piece: payload }
+      case 'forwardResp': {
+        const results = message.results.map(({ id, outcome }) => {
+          return { id, outcome: decodeOutcome(outcome) }
+        })
+        return { ...message, results }
+      }
+      case 'forward': {
+        let offset = 0
+        const requests = message.requests.map(({ id, bytes }) => {
+          offset += bytes
+          return { id, command: payload.subarray(offset - bytes, offset) }
+        })
+        return offset === payload.length ? { ...message, requests } : null
+      }
     }
-    if (object?.type === 'forward') {
-      let offset = 0
-      const lengths = object.requests as { id: number; bytes: number }[]
-      const requests = lengths.map(({ id, bytes }) => {
-        offset += bytes
-        return { id, command: payload.subarray(offset - bytes, offset) }
-      })
-      return offset === payload.length ? ({ ...object, requests } as unknown as PeerMessage) : null
-    }
-    return object as PeerMessage | null
+    return message
   }
 
   #withEntries(message: Append<LogEntry>, payload: Buffer): PeerMessage | null {
@@ -328,16 +162,11 @@ export class PeerCodec {
     return { cluster: this.#clusterId, group: this.#group, ...settled, ...message }
   }
 
-  #decode(
-    object: Record<string, unknown> | null,
-    shapes: Readonly<Record<string, Shape>>,
-  ): Record<string, unknown> | null {
-    if (object?.group !== this.#group) return null
-    const { type, cluster } = object
-    if (typeof type !== 'string' || !Object.hasOwn(shapes, type)) return null
-    if (!this.#mayComeFrom(cluster, type)) return null
-    const isValid = isName(object.from) && isName(object.to) && hasShape(object, shapes[type] ?? {})
-    return isValid ? object : null
+  #decode<S extends Shapes>(text: string, shapes: S): MessageOf<S> | null {
+    const object = parseObject(text)
+    if (object?.group !== this.#group || !isText(object.type)) return null
+    if (!this.#mayComeFrom(object.cluster, object.type)) return null
+    return isMessageOf(object, shapes) ? object : null
   }
 }
 

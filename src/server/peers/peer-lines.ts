@@ -22,6 +22,8 @@
  * JSON would take a tenth of a server's CPU time when clients use all servers. A line does not name
  * its sender and receiver. An invalid line decodes to null.
  */
+
+import { BRACE, DASH, NINE, PLUS, SPACE, ZERO } from '../../protocol/bytes.ts'
 import { parseCas } from '../../protocol/cas-unique.ts'
 import { isName, parseObject } from '../../protocol/cluster/shape.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -29,14 +31,18 @@ import type {
   Forward,
   ForwardResp,
   PeerMessage,
-  Reads,
+  ReadsRequest,
   ReadsResp,
   SentItem,
-  WriteOutcome,
 } from './peer-messages.ts'
-import { decodeOutcome, encodeOutcome } from './peer-outcomes.ts'
+import {
+  decodeOutcome,
+  encodeOutcome,
+  isEncodedOutcome,
+  type WriteOutcome,
+} from './peer-outcomes.ts'
 
-export interface Route {
+export interface StreamEnds {
   readonly from: ServerId
   readonly to: ServerId
   /** The sender's group ID; known only for a datagram. */
@@ -48,12 +54,6 @@ const RUNS_RESP = 'runsResp '
 const NOT_READ = 'notRead '
 const AGAIN = 1
 const NEEDS_VALUES = 2
-const SPACE = 32
-const PLUS = 43
-const DASH = 45
-const ZERO = 48
-const NINE = 57
-const BRACE = 123
 
 /** @returns null for a message that has no line. */
 export function lineOf(message: PeerMessage): string | null {
@@ -136,7 +136,7 @@ export function broughtValue(outcome: WriteOutcome): Buffer | undefined {
  * @param payload The frame's payload; ignored for an append.
  * @returns null if the line is invalid. An append is returned without its entries.
  */
-export function messageIn(line: string, route: Route, payload: Buffer): PeerMessage | null {
+export function messageIn(line: string, route: StreamEnds, payload: Buffer): PeerMessage | null {
   const { from, to } = route
   if (line === FORWARD_RESP || line.startsWith(`${FORWARD_RESP}\n`)) {
     const results = readResults(line.slice(FORWARD_RESP.length + 1), payload)
@@ -159,7 +159,7 @@ export function messageIn(line: string, route: Route, payload: Buffer): PeerMess
   return words.isComplete ? message : null
 }
 
-function read(words: Words, route: Route, payload: Buffer): PeerMessage | null {
+function read(words: Words, route: StreamEnds, payload: Buffer): PeerMessage | null {
   const { from, to, cluster: group } = route
   const type = words.word()
   const term = words.count()
@@ -211,7 +211,11 @@ function read(words: Words, route: Route, payload: Buffer): PeerMessage | null {
   return null
 }
 
-function readReads(words: Words, head: Omit<Reads, 'keys'>, payload: Buffer): Reads | null {
+function readReads(
+  words: Words,
+  head: Omit<ReadsRequest, 'keys'>,
+  payload: Buffer,
+): ReadsRequest | null {
   const keys: string[] = []
   let end = 0
   while (!words.isAtEnd) {
@@ -271,12 +275,20 @@ function readResults(lines: string, payload: Buffer): ForwardResp['results'] | n
     const words = new Words(line)
     const id = words.count()
     const outcome: WriteOutcome | null = words.isAt(BRACE)
-      ? decodeOutcome(parseObject(words.rest()), takeValue)
+      ? outcomeIn(words.rest(), takeValue)
       : { kind: 'applied', index: words.count(), reply: words.rest() }
     if (!outcome || !words.isComplete) return null
     results.push({ id, outcome })
   }
   return end === payload.length ? results : null
+}
+
+function outcomeIn(
+  json: string,
+  takeValue: (bytes: number) => Buffer | undefined,
+): WriteOutcome | null {
+  const encoded = parseObject(json)
+  return isEncodedOutcome(encoded) ? decodeOutcome(encoded, takeValue) : null
 }
 
 /** Reads space-separated fields. After an invalid field, it reports the end of the input. */

@@ -1,15 +1,38 @@
 /** Peer messages other than Raft's. Field names are part of the wire format (`peer-codec.ts`). */
 
+import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
 import type { CasUnique } from '../../protocol/cas-unique.ts'
-import type { EvictionSettings } from '../../protocol/cluster/eviction-settings.ts'
-import type { HashRange } from '../../protocol/cluster/hash-ranges.ts'
-import type { ShardState } from '../../protocol/cluster/shard-map.ts'
-import type { ServerAddress } from '../../protocol/cluster/status.ts'
-import type { ItemReply } from '../../protocol/memcached/replies.ts'
-import type { Condition } from '../limits/capacity-rules.ts'
+import { EVICTION_SETTINGS } from '../../protocol/cluster/eviction-settings.ts'
+import { HASHES, isRange } from '../../protocol/cluster/hash-ranges.ts'
+import {
+  countWithin,
+  isBoolean,
+  isCount,
+  isName,
+  isPort,
+  isText,
+  listOf,
+  type MessageOf,
+  oneOf,
+  optional,
+  orNull,
+  type Shaped,
+  shaped,
+} from '../../protocol/cluster/shape.ts'
+import { SHARD_STATE, SHARDS_MAX } from '../../protocol/cluster/shard-state.ts'
+import { SERVER_ADDRESS } from '../../protocol/cluster/status.ts'
+import { DISK_HEALTH } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { EntryId, Member, Message, ServerId } from '../raft/types.ts'
-import type { Verdict } from './duplicates.ts'
+import { ENVELOPE, type Message, RAFT_DATAGRAMS, RAFT_FRAMES } from '../raft/messages.ts'
+import { ENTRY_ID, type ServerId } from '../raft/types.ts'
+import { INQUIRY_VERDICTS } from './duplicates.ts'
+import { isEncodedOutcome, type WriteOutcome } from './peer-outcomes.ts'
+
+const FORWARDS_MAX = 100_000
+/** More than a configuration has. */
+const LISTED_MEMBERS_MAX = 64
+
+const isKey = (value: unknown): value is string => isText(value) && value.length <= KEY_BYTES_MAX
 
 /** Messages that a peer without sharding support cannot decode. */
 const SINCE_SHARDS = new Set([
@@ -24,8 +47,15 @@ const SINCE_SHARDS = new Set([
 
 /** Messages allowed on a stream between shards, after the hello. */
 const BETWEEN_SHARDS = new Set([
-  ...['forward', 'forwardResp', 'reads', 'readsResp'],
-  ...['list', 'listResp', 'pull', 'pullResp', 'views'],
+  'forward',
+  'forwardResp',
+  'reads',
+  'readsResp',
+  'list',
+  'listResp',
+  'pull',
+  'pullResp',
+  'views',
 ])
 
 export function isBetweenShards({ type }: PeerMessage): boolean {
@@ -36,55 +66,25 @@ export function needsShards({ type }: PeerMessage): boolean {
   return SINCE_SHARDS.has(type)
 }
 
-/** Resources whose exhaustion can reject a write. */
-export const LACKS = ['disk', 'memory'] as const
-export type Lack = (typeof LACKS)[number]
-
-/** The outcome of a write, as reported to another server or to a client connection. */
-export type WriteOutcome =
-  | {
-      readonly kind: 'applied'
-      /** The memcached reply line for the classic command. */
-      readonly reply: string
-      readonly item?: ItemReply | undefined
-      /** The command's sequence number, which is also the CAS unique that it assigns. */
-      readonly index: number
-      /** A fill that is not durable yet; see replica/fills.ts. Never sent between servers. */
-      readonly isProvisional?: true
-    }
-  /** The write will never be applied. If `lacks` is set, `why` is memcached's own error text. */
-  | {
-      readonly kind: 'notStored'
-      readonly why: string
-      readonly lacks?: Lack | undefined
-      /** The key has migrated: retry on its new shard. Never sent between servers. */
-      readonly hasMoved?: true
-    }
-  /** It may have been applied, or may still be. */
-  | { readonly kind: 'unknown'; readonly why: string }
-  /** The write was not proposed, because the receiver is not the leader of that term. */
-  | { readonly kind: 'refused'; readonly why: string }
-
 /** Which clients a server admits. `nobody`: it has no users and may not serve without them yet. */
 export const ADMITS = ['users', 'anybody', 'nobody'] as const
 export type Admits = (typeof ADMITS)[number]
 
-/** The first message on every stream: identifies the sender, its address and the receiver. */
-export interface Hello {
-  readonly type: 'hello'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly protocol: number
-  readonly sip: string
-  readonly sport: number
+const HELLO = {
+  ...ENVELOPE,
+  protocol: isCount,
+  sip: isName,
+  sport: isPort,
   /** The sender's incarnation ID and stream sequence number; streams may arrive out of order. */
-  readonly life: string
-  readonly stream: number
+  life: isName,
+  stream: isCount,
   /** Earlier versions neither send nor read it. */
-  readonly admits?: Admits | undefined
+  admits: optional(oneOf(...ADMITS)),
   /** The sender's group ID, added by the codec; it may be that of another shard. */
-  readonly cluster?: string
+  cluster: optional(isName),
 }
+/** The first message on every stream: identifies the sender, its address and the receiver. */
+export type Hello = MessageOf<PeerShapes, 'hello'>
 
 /** Session state that applies to all batches in a `Forward` message. */
 export interface SenderSession {
@@ -99,32 +99,34 @@ export interface SenderSession {
   readonly epoch: number
 }
 
-/** Client writes forwarded to the leader. The payload is the concatenated commands. */
-export interface Forward {
-  readonly type: 'forward'
-  readonly from: ServerId
-  readonly to: ServerId
+const FORWARD = {
+  ...ENVELOPE,
   /** The term in which the sender expects the receiver to lead. In any other, all are refused. */
-  readonly term: number
+  term: isCount,
+  requests: listOf(shaped({ id: isCount, bytes: isCount }), FORWARDS_MAX),
+}
+/** Client writes forwarded to the leader. The payload is the concatenated commands. */
+export type Forward = Omit<MessageOf<PeerShapes, 'forward'>, 'requests'> & {
   /** Absent for writes without sequence numbers, which are sent only once. */
   readonly session?: SenderSession | undefined
   readonly requests: readonly { readonly id: number; readonly command: Buffer }[]
 }
 
+const FORWARD_RESP = {
+  ...ENVELOPE,
+  results: listOf(shaped({ id: isCount, outcome: isEncodedOutcome }), FORWARDS_MAX),
+}
 /**
  * The outcomes of forwarded writes. A member of the group has the item values locally; a server of
  * another shard receives them as the payload.
  */
-export interface ForwardResp {
-  readonly type: 'forwardResp'
-  readonly from: ServerId
-  readonly to: ServerId
+export type ForwardResp = Omit<MessageOf<PeerShapes, 'forwardResp'>, 'results'> & {
   readonly session?: number | undefined
   readonly results: readonly { readonly id: number; readonly outcome: WriteOutcome }[]
 }
 
 /** Asks a server of another shard for items. The payload is the keys. */
-export interface Reads {
+export interface ReadsRequest {
   readonly type: 'reads'
   readonly from: ServerId
   readonly to: ServerId
@@ -159,313 +161,347 @@ export interface ReadsResp {
   readonly items: readonly (SentItem | null | 'moved')[]
 }
 
-/** Asks the source shard of a migration for the next batch of items. */
-export interface Pull {
-  readonly type: 'pull'
-  readonly from: ServerId
-  readonly to: ServerId
+const PULL = {
+  ...ENVELOPE,
   /** The migration ID. */
-  readonly gift: number
+  gift: isCount,
   /** Resume after this key; null to start from the beginning. */
-  readonly after: string | null
+  after: orNull(isKey),
 }
+/** Asks the source shard of a migration for the next batch of items. */
+export type Pull = MessageOf<PeerShapes, 'pull'>
 
-/** The payload is the items, encoded as log lines. */
-export interface PullResp {
-  readonly type: 'pullResp'
-  readonly from: ServerId
-  readonly to: ServerId
+const PULL_RESP = {
+  ...ENVELOPE,
   /** The source group and its migration ID, which is unique only within that group. */
-  readonly giver: string
-  readonly gift: number
+  giver: isName,
+  gift: isCount,
   /** Echoed from the request. */
-  readonly after: string | null
+  after: orNull(isKey),
   /** Why the request failed; null on success. */
-  readonly failure: string | null
+  failure: orNull(isText),
   /** The last key of the batch; null if this is the final batch. */
-  readonly last: string | null
+  last: orNull(isKey),
   /** Sequence number of the last `flush_all` applied on the source. */
-  readonly flush: number
+  flush: isCount,
   /** Sequence number of a pending delayed `flush_all`, or 0, and the time until it is due. */
-  readonly nextFlush: number
-  readonly nextFlushMs: number
+  nextFlush: isCount,
+  nextFlushMs: isCount,
   /** Upper bound on the command sequence numbers that the source has used. */
-  readonly place: number
+  place: isCount,
   /** The source's eviction settings. The target imports only under settings at least as new. */
-  readonly eviction?: EvictionSettings | undefined
+  eviction: optional(shaped(EVICTION_SETTINGS)),
+}
+/** The payload is the items, encoded as log lines. */
+export type PullResp = MessageOf<PeerShapes, 'pullResp'> & {
   readonly lines: Buffer
 }
 
 /** Maximum number of items in one `ListResp`. */
 export const LISTED_MAX = 256
 
-/** Selects a page of a key listing. */
-export interface ListQuestion {
+const LIST_QUESTION = {
   /** Resume after this key; null to start from the beginning. */
-  readonly after: string | null
+  after: orNull(isKey),
   /** Maximum number of items to scan. */
-  readonly looksMax: number
+  looksMax: isCount,
   /** Whether a stale answer is acceptable. */
-  readonly isLocal: boolean
+  isLocal: isBoolean,
 }
+/** Selects a page of a key listing. */
+export type ListQuestion = Shaped<typeof LIST_QUESTION>
 
-/** Asks a server of another shard for the next page of a key listing. */
-export interface List extends ListQuestion {
-  readonly type: 'list'
+const LIST = {
+  ...ENVELOPE,
+  ...LIST_QUESTION,
   /** The hash range to list; the shard must own all of it. */
-  readonly range: HashRange
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly id: number
+  range: isRange,
+  id: isCount,
+}
+/** Asks a server of another shard for the next page of a key listing. */
+export type List = MessageOf<PeerShapes, 'list'>
+
+const LISTED_ITEM = {
+  key: isKey,
+  flags: isCount,
+  /** Unix time, because each shard has its own log time; 0 for never. */
+  expiresAtMs: isCount,
+  /** The CAS unique in decimal, because it may exceed the range of JSON numbers. */
+  cas: isText,
+  isFetched: isBoolean,
+  accessedS: isCount,
+  /** The length of the value. */
+  bytes: isCount,
 }
 
-export interface ListResp {
-  readonly type: 'listResp'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly id: number
+const LIST_RESP = {
+  ...ENVELOPE,
+  id: isCount,
   /** Why the read failed; null on success. */
-  readonly failure: string | null
+  failure: orNull(isText),
   /** The last key scanned; null if no keys follow. */
-  readonly last: string | null
+  last: orNull(isKey),
   /** The end of the requested range. */
-  readonly end: number
-  readonly items: readonly {
-    readonly key: string
-    readonly flags: number
-    /** Unix time, because each shard has its own log time; 0 for never. */
-    readonly expiresAtMs: number
-    /** The CAS unique in decimal, because it may exceed the range of JSON numbers. */
-    readonly cas: string
-    readonly isFetched: boolean
-    readonly accessedS: number
-    /** The length of the value. */
-    readonly bytes: number
-  }[]
+  end: isCount,
+  items: listOf(shaped(LISTED_ITEM), LISTED_MAX),
 }
+export type ListResp = MessageOf<PeerShapes, 'listResp'>
 
-/** A server's view of a shard: its leader, members and hash ranges. */
-export interface ShardView {
+const SHARD_MEMBER = { ...SERVER_ADDRESS, voter: isBoolean }
+export type ShardMember = Shaped<typeof SHARD_MEMBER>
+
+const SHARD_SUMMARY = {
   /** The id of the shard's group. */
-  readonly group: string
-  readonly term: number
-  readonly leader: ServerId | null
-  readonly configIndex: number
-  readonly members: readonly ShardMember[]
-  /** The `membersVersion` of that configuration. Older versions drop this field. */
-  readonly membersVersion?: number | undefined
-  /** The shard's applied range ownership; null if unknown. */
-  readonly state: ShardState | null
+  group: isName,
+  term: isCount,
+  leader: orNull(isName),
+  configIndex: isCount,
   /** The log index at which `state` was current. */
-  readonly stateIndex: number
+  stateIndex: isCount,
   /** Sequence number of the last applied `flush_all`. */
-  readonly flush: number
-  /** Sequence number of a later, delayed `flush_all`, or 0. Older versions drop this field. */
-  readonly nextFlush?: number
-  /** The version that its applied configuration records. Older versions drop this field. */
-  readonly protocol?: number | undefined
+  flush: isCount,
 }
-
-export interface MemoryUse {
-  /** The size of the items that cannot be evicted. */
-  readonly keptBytes: number
-  /** The most that the memory limit and the disk allow; absent if there is no limit. */
-  readonly limitBytes?: number | undefined
-}
-
-export interface ShardMember extends ServerAddress {
-  readonly voter: boolean
-}
-
 /** The part of a view that changes often. The indexes tell whether the rest has changed. */
-export type ShardSummary = Required<
-  Pick<ShardView, 'group' | 'term' | 'leader' | 'configIndex' | 'stateIndex' | 'flush'>
->
+export type ShardSummary = Shaped<typeof SHARD_SUMMARY>
 
-/** A small datagram that shows that the sender is alive, and summarizes its shard. */
-export interface Beacon {
-  readonly type: 'beacon'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly summary: ShardSummary
-  /** Whether the receiver should reply with a beacon. */
-  readonly asks: boolean
-  /** A bit for each shard whose view the receiver should send. */
-  readonly wants: number
+const SHARD_VIEW = {
+  ...SHARD_SUMMARY,
+  members: listOf(shaped(SHARD_MEMBER), LISTED_MEMBERS_MAX),
+  /** The `membersVersion` of that configuration. Older versions drop this field. */
+  membersVersion: optional(isCount),
+  /** The shard's applied range ownership; null if unknown. */
+  state: orNull(shaped(SHARD_STATE)),
+  /** Sequence number of a later, delayed `flush_all`, or 0. Older versions drop this field. */
+  nextFlush: optional(isCount),
+  /** The version that its applied configuration records. Older versions drop this field. */
+  protocol: optional(isCount),
 }
+/** A server's view of a shard: its leader, members and hash ranges. */
+export type ShardView = Shaped<typeof SHARD_VIEW>
 
+const KEPT_MEMORY = {
+  /** The size of the items that cannot be evicted. */
+  keptBytes: isCount,
+  /** The most that the memory limit and the disk allow; absent if there is no limit. */
+  limitBytes: optional(isCount),
+}
+export type KeptMemory = Shaped<typeof KEPT_MEMORY>
+
+const BEACON = {
+  ...ENVELOPE,
+  summary: shaped(SHARD_SUMMARY),
+  /** Whether the receiver should reply with a beacon. */
+  asks: isBoolean,
+  /** A bit for each shard whose view the receiver should send. */
+  wants: isCount,
+}
+/** A small datagram that shows that the sender is alive, and summarizes its shard. */
+export type Beacon = MessageOf<PeerShapes, 'beacon'>
+
+const GOSSIP = {
+  ...ENVELOPE,
+  /** Only without views: the sender's address, in case the receiver's replies go to an old one. */
+  address: optional(shaped({ sip: isName, sport: isPort })),
+  /** The sender's version; absent before version 11. */
+  protocol: optional(isCount),
+  /** Whether the receiver should reply with its own views. */
+  asks: isBoolean,
+  views: listOf(shaped(SHARD_VIEW), SHARDS_MAX),
+  /** The sender's memory use; absent before version 11. */
+  memory: optional(shaped(KEPT_MEMORY)),
+  /** The newest committed eviction settings that the sender knows of. */
+  eviction: optional(shaped(EVICTION_SETTINGS)),
+}
 /**
  * Views of shards, beginning with the sender's own. `views` travels on a stream. `shards` is a
  * datagram, which is all that older versions understand; without views, it asks for the version.
  */
-export interface ShardGossip {
-  readonly type: 'shards' | 'views'
-  /** Only without views: the sender's address, in case the receiver's replies go to an old one. */
-  readonly address?: Pick<ServerAddress, 'sip' | 'sport'> | undefined
-  /** The sender's version; absent before version 11. */
-  readonly protocol?: number | undefined
-  readonly from: ServerId
-  readonly to: ServerId
-  /** Whether the receiver should reply with its own views. */
-  readonly asks: boolean
-  readonly views: readonly ShardView[]
-  /** The sender's memory use; absent before version 11. */
-  readonly memory?: MemoryUse | undefined
-  /** The newest committed eviction settings that the sender knows of. */
-  readonly eviction?: EvictionSettings | undefined
-}
+export type ShardGossip = MessageOf<PeerShapes, 'shards' | 'views'>
 
 /** The most hashes in an `Accessed` message, so that it fits in one packet. */
 export const ACCESSED_MAX = 100
 
+const ACCESSED = {
+  ...ENVELOPE,
+  hashes: listOf(countWithin(0, HASHES - 1), ACCESSED_MAX),
+}
 /** Hashes of evictable keys that were read at the sender, for the other members' rankings. */
-export interface Accessed {
-  readonly type: 'accessed'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly hashes: readonly number[]
-}
+export type Accessed = MessageOf<PeerShapes, 'accessed'>
 
-/** From the leader to a server that was removed on request and must now stop. */
-export interface Leave {
-  readonly type: 'leave'
+const LEAVE = {
+  ...ENVELOPE,
   /** The sender's term; older versions omit it. */
-  readonly term?: number
-  readonly from: ServerId
-  readonly to: ServerId
+  term: optional(isCount),
 }
+/** From the leader to a server that was removed on request and must now stop. */
+export type Leave = MessageOf<PeerShapes, 'leave'>
 
-/** From a server that is stopping gracefully to all members, repeated until it may stop. */
-export interface Stopping {
-  readonly type: 'stopping'
-  readonly from: ServerId
-  readonly to: ServerId
+const STOPPING = {
+  ...ENVELOPE,
   /** Since version 12: the sender's incarnation ID. */
-  readonly life?: string | undefined
+  life: optional(isName),
   /** Since version 12: there is no standby, so the leader only confirms the message. */
-  readonly keepsVote?: boolean | undefined
+  keepsVote: optional(isBoolean),
 }
+/** From a server that is stopping gracefully to all members, repeated until it may stop. */
+export type Stopping = MessageOf<PeerShapes, 'stopping'>
 
+const STOPPING_RESP = {
+  ...ENVELOPE,
+  mayStop: isBoolean,
+}
 /** The leader's answer. `mayStop` is false while votes are being passed to standbys. */
-export interface StoppingResp {
-  readonly type: 'stoppingResp'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly mayStop: boolean
-}
+export type StoppingResp = MessageOf<PeerShapes, 'stoppingResp'>
 
+const RELEASE = {
+  ...ENVELOPE,
+  step: oneOf('prepare', 'ready', 'done'),
+  /** With `done`: the shard to join, if one was specified. */
+  shard: optional(isCount),
+}
 /**
  * Reassigns a server to another shard. The leader asks it to drain its client requests (`prepare`),
  * the server confirms (`ready`), and the leader reports when it has been removed (`done`).
  */
-export interface Release {
-  readonly type: 'release'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly step: 'prepare' | 'ready' | 'done'
-  /** With `done`: the shard to join, if one was specified. */
-  readonly shard?: number | undefined
-}
+export type Release = MessageOf<PeerShapes, 'release'>
 
-/** A snapshot chunk (`piece`), sent as the payload. An empty chunk is an offer. */
-export interface Snap {
-  readonly type: 'snap'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly term: number
+const SNAP = {
+  ...ENVELOPE,
+  term: isCount,
   /** The id of this transfer. */
-  readonly id: string
+  id: isName,
   /** The size of the whole file, in bytes. */
-  readonly size: number
-  readonly offset: number
+  size: isCount,
+  offset: isCount,
+}
+/** A snapshot chunk (`piece`), sent as the payload. An empty chunk is an offer. */
+export type Snap = MessageOf<PeerShapes, 'snap'> & {
   readonly piece: Buffer
 }
 
-/** `more`: continue at `offset`. `done`: installed. `damaged`: complete but failed verification. */
-export interface SnapResp {
-  readonly type: 'snapResp'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly term: number
-  readonly id: string
-  readonly state: 'more' | 'done' | 'damaged'
-  readonly offset: number
+const SNAP_RESP = {
+  ...ENVELOPE,
+  term: isCount,
+  id: isName,
+  state: oneOf('more', 'done', 'damaged'),
+  offset: isCount,
 }
+/** `more`: continue at `offset`. `done`: installed. `damaged`: complete but failed verification. */
+export type SnapResp = MessageOf<PeerShapes, 'snapResp'>
 
-/** A follower's disk health, sent every second. The leader also sends it to distribute the time. */
-export interface ConditionReport extends Condition {
-  readonly type: 'condition'
+const CONDITION_REPORT = {
+  ...ENVELOPE,
+  ...DISK_HEALTH,
   /** The sender's wall clock; from the leader, the voters' median. Absent up to protocol 6. */
-  readonly wallMs?: number | undefined
+  wallMs: optional(isCount),
   /**
    * From the leader to a follower that is low on disk space: a quorum stores the log up to this
    * index without that follower. The term is the leader's current term.
    */
-  readonly held?: EntryId | undefined
-  readonly from: ServerId
-  readonly to: ServerId
+  held: optional(shaped(ENTRY_ID)),
 }
+/** A follower's disk health, sent every second. The leader also sends it to distribute the time. */
+export type ConditionReport = MessageOf<PeerShapes, 'condition'>
 
-interface Introduction extends Omit<ServerAddress, 'id'> {
-  readonly from: ServerId
-  readonly to: ServerId
+const INTRODUCTION = {
+  ...ENVELOPE,
   /** The sender's incarnation ID. */
-  readonly life: string
-  readonly protocol: number
+  life: isName,
+  protocol: isCount,
+  cip: isName,
+  cport: isPort,
+  sip: isName,
+  sport: isPort,
 }
 
 /** Announces the address of a server that has no leader, or whose configured address is stale. */
-export interface Here extends Introduction {
-  readonly type: 'here'
-}
+export type Here = MessageOf<PeerShapes, 'here'>
 
-/** From a possible copy, before it participates: asks whether another process has its ID. */
-export interface Inquiry extends Introduction {
-  readonly type: 'inquiry'
+const INQUIRY = {
+  ...INTRODUCTION,
   /** 0 for a query. Otherwise the confirmation time, which supersedes all earlier confirmations. */
-  readonly settledMs: number
+  settledMs: isCount,
 }
+/** From a possible copy, before it participates: asks whether another process has its ID. */
+export type Inquiry = MessageOf<PeerShapes, 'inquiry'>
 
-export interface InquiryResp {
-  readonly type: 'inquiryResp'
-  readonly from: ServerId
-  readonly to: ServerId
+const INQUIRY_RESP = {
+  ...ENVELOPE,
   /** Echoed from the inquiry. */
-  readonly life: string
-  readonly settledMs: number
-  readonly verdict: Verdict
+  life: isName,
+  settledMs: isCount,
+  verdict: oneOf(...INQUIRY_VERDICTS),
   /** The address of the other process, if known. */
-  readonly at: string | null
+  at: orNull(isName),
   /** The asker's last confirmation time known to the responder. */
-  readonly knownMs: number
+  knownMs: isCount,
   /** The responder's term, last entry and configuration. */
-  readonly term: number
-  readonly last: EntryId
-  readonly members: readonly Pick<Member, 'id' | 'voter' | 'sip' | 'sport'>[]
+  term: isCount,
+  last: shaped(ENTRY_ID),
+  members: listOf(
+    shaped({ id: isName, voter: isBoolean, sip: isName, sport: isPort }),
+    LISTED_MEMBERS_MAX,
+  ),
 }
+export type InquiryResp = MessageOf<PeerShapes, 'inquiryResp'>
 
+const SUPERSEDED = {
+  ...ENVELOPE,
+  life: isName,
+  settledMs: isCount,
+  at: orNull(isName),
+}
 /**
  * Tells a process to stop because another process owns its server ID. It applies to the incarnation
  * `life`, and to all processes confirmed before `settledMs`.
  */
-export interface Superseded {
-  readonly type: 'superseded'
-  readonly from: ServerId
-  readonly to: ServerId
-  readonly life: string
-  readonly settledMs: number
-  readonly at: string | null
+export type Superseded = MessageOf<PeerShapes, 'superseded'>
+
+export const NOTICES = {
+  here: INTRODUCTION,
+  inquiry: INQUIRY,
+  inquiryResp: INQUIRY_RESP,
+  superseded: SUPERSEDED,
+}
+/** Messages about the identity and address of processes. Older versions ignore them. */
+export type Notice = MessageOf<typeof NOTICES>
+
+export const DATAGRAMS = {
+  ...NOTICES,
+  ...RAFT_DATAGRAMS,
+  accessed: ACCESSED,
+  stopping: STOPPING,
+  stoppingResp: STOPPING_RESP,
+  condition: CONDITION_REPORT,
+  shards: GOSSIP,
+  beacon: BEACON,
 }
 
-/** Messages about the identity and address of processes. Older versions ignore them. */
-export type Notice = Here | Inquiry | InquiryResp | Superseded
+/** The JSON headers of frames. `reads` and `readsResp` exist only as lines (peer-lines.ts). */
+export const FRAMES = {
+  ...RAFT_FRAMES,
+  hello: HELLO,
+  views: GOSSIP,
+  leave: LEAVE,
+  release: RELEASE,
+  forward: FORWARD,
+  forwardResp: FORWARD_RESP,
+  snap: SNAP,
+  snapResp: SNAP_RESP,
+  list: LIST,
+  listResp: LIST_RESP,
+  pull: PULL,
+  pullResp: PULL_RESP,
+}
+
+type PeerShapes = typeof DATAGRAMS & typeof FRAMES
 
 export type PeerMessage =
   | Message<LogEntry>
   | Hello
   | Forward
   | ForwardResp
-  | Reads
+  | ReadsRequest
   | ReadsResp
   | List
   | ListResp

@@ -1,79 +1,88 @@
-/** Encodes and decodes write outcomes as JSON. An invalid outcome decodes to null. */
+/** The outcomes of writes, and their JSON form. */
 import { parseCas } from '../../protocol/cas-unique.ts'
 import {
-  hasShape,
+  type Checked,
+  either,
+  isBoolean,
   isCount,
+  isText,
   oneOf,
   optional,
-  type Shape,
+  type Shaped,
   shaped,
 } from '../../protocol/cluster/shape.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
-import { LACKS, type WriteOutcome } from './peer-messages.ts'
 
-/** An item as JSON. The CAS unique is a string, because it may exceed the range of JSON numbers. */
-interface EncodedItem extends Omit<ItemReply, 'casUnique' | 'value'> {
-  readonly casUnique: string
-  /** Whether the value follows in the payload. */
-  readonly hasValue?: true
-}
+/** Resources whose exhaustion can reject a write. */
+export const LACKS = ['disk', 'memory'] as const
+export type Lack = (typeof LACKS)[number]
 
-const ITEM: Shape = {
+/** A TTL in seconds, or -1 for no expiry. */
+const isSeconds = either(oneOf(-1), isCount)
+
+/** An `ItemReply`. The CAS unique is a string, because it may exceed the range of JSON numbers. */
+const ENCODED_ITEM = {
   flags: isCount,
   ttlBeforeS: isSeconds,
   ttlS: isSeconds,
-  casUnique: (text) => typeof text === 'string' && parseCas(text) !== null,
+  casUnique: (text: unknown): text is string => isText(text) && parseCas(text) !== null,
   valueBytes: isCount,
   marks: isText,
+  /** Whether the value follows in the payload. */
+  hasValue: optional(isBoolean),
 }
 
-type EncodedOutcome =
-  | Exclude<WriteOutcome, { kind: 'applied' }>
-  | (Omit<Extract<WriteOutcome, { kind: 'applied' }>, 'item'> & { readonly item?: EncodedItem })
-
-const APPLIED: Shape = {
-  kind: (kind) => kind === 'applied',
+const APPLIED = {
+  kind: oneOf('applied'),
+  /** The memcached reply line for the classic command. */
   reply: isText,
-  item: optional(shaped(ITEM)),
+  /** The command's sequence number, which is also the CAS unique that it assigns. */
   index: isCount,
 }
 
-const NOT_APPLIED: Shape = {
-  kind: oneOf('notStored', 'unknown', 'refused'),
-  why: isText,
-  lacks: optional(oneOf(...LACKS)),
-}
+/** The write will never be applied. If `lacks` is set, `why` is memcached's own error text. */
+const NOT_STORED = { kind: oneOf('notStored'), why: isText, lacks: optional(oneOf(...LACKS)) }
+/** It may have been applied, or may still be. */
+const UNKNOWN = { kind: oneOf('unknown'), why: isText }
+/** The write was not proposed, because the receiver is not the leader of that term. */
+const REFUSED = { kind: oneOf('refused'), why: isText }
 
-function isOutcome(value: unknown): value is EncodedOutcome {
-  return hasShape(value, APPLIED) || hasShape(value, NOT_APPLIED)
-}
+export const isEncodedOutcome = either(
+  shaped({ ...APPLIED, item: optional(shaped(ENCODED_ITEM)) }),
+  either(shaped(NOT_STORED), either(shaped(UNKNOWN), shaped(REFUSED))),
+)
+type EncodedOutcome = Checked<typeof isEncodedOutcome>
 
-/** A TTL in seconds, or -1 for no expiry. */
-function isSeconds(value: unknown): boolean {
-  return value === -1 || isCount(value)
-}
-
-function isText(value: unknown): boolean {
-  return typeof value === 'string'
-}
+/** The outcome of a write, as reported to another server or to a client connection. */
+export type WriteOutcome =
+  | (Shaped<typeof APPLIED> & {
+      readonly item?: ItemReply | undefined
+      /** A fill that is not durable yet; see replica/fills.ts. Never sent between servers. */
+      readonly isProvisional?: true
+    })
+  | (Shaped<typeof NOT_STORED> & {
+      /** The key has migrated: retry on its new shard. Never sent between servers. */
+      readonly hasMoved?: true
+    })
+  | Shaped<typeof UNKNOWN>
+  | Shaped<typeof REFUSED>
 
 /** Encodes everything except the item's value. */
-export function encodeOutcome(outcome: WriteOutcome): object {
+export function encodeOutcome(outcome: WriteOutcome): EncodedOutcome {
   if (outcome.kind !== 'applied') return outcome
   const { kind, reply, index, item } = outcome
   if (!item) return { kind, reply, index }
   const { value, casUnique, ...rest } = item
   const mark = value ? { hasValue: true as const } : {}
-  const encoded: EncodedItem = { ...rest, casUnique: String(casUnique), ...mark }
+  const encoded = { ...rest, casUnique: String(casUnique), ...mark }
   return { kind, reply, index, item: encoded }
 }
 
 /** @param takeValue Returns the next item value from the payload. */
 export function decodeOutcome(
-  value: unknown,
+  value: EncodedOutcome,
   takeValue: (bytes: number) => Buffer | undefined = () => undefined,
-): WriteOutcome | null {
-  if (!isOutcome(value)) return null
+): WriteOutcome {
   if (value.kind !== 'applied' || !value.item) return value as WriteOutcome
   const { casUnique, hasValue, ...rest } = value.item
   const item = { ...rest, casUnique: parseCas(casUnique) ?? 0 }

@@ -24,6 +24,7 @@ import {
   type Timer,
   TlsError,
 } from '../../io/io.ts'
+import { BRACE } from '../../protocol/bytes.ts'
 import {
   type Ack,
   datagramsFor,
@@ -44,7 +45,7 @@ import { RecordReader } from '../log/record.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Duplicates } from './duplicates.ts'
 import { isDatagram, isNotice, PeerCodec, settledMsOf } from './peer-codec.ts'
-import type { Route } from './peer-lines.ts'
+import type { StreamEnds } from './peer-lines.ts'
 import {
   type Admits,
   type Hello,
@@ -53,7 +54,7 @@ import {
   needsShards,
   type PeerMessage,
 } from './peer-messages.ts'
-import type { Refusal } from './validate.ts'
+import type { MessageRefusal } from './validate.ts'
 
 /** If more than this is queued for a peer, it is not reading, and messages to it are dropped. */
 const STREAM_BYTES_MAX = 64 * 1024 * 1024
@@ -72,14 +73,12 @@ const NEIGHBOUR_SILENT_MS = 3_500
 const HELLO_MS = 1_000
 /** Interval at which `onReceiving` is called while a message is still arriving. */
 const RECEIVING_MS = 100
-/** JSON begins with this. */
-const BRACE = 123
 /** Matches any process with a superseded confirmation time; the receiver checks that itself. */
 const ANY_LIFE = '*'
 
 export interface PeersHandler {
   /** @param protocol The sender's version. @returns null to accept the message. */
-  refusalOf(message: PeerMessage, protocol: number | null): Refusal | null
+  refusalOf(message: PeerMessage, protocol: number | null): MessageRefusal | null
   /** The message's bytes are valid only during the call. */
   onMessage(message: PeerMessage): void
   onHello?(hello: Hello): void
@@ -295,7 +294,7 @@ export class Peers {
     const addresses = [address, this.#introduced.get(id), this.#addresses.get(id)]
     for (const to of addresses) {
       if (!to) continue
-      const other = addresses.find((place) => place && !isSame(place, to))
+      const other = addresses.find((address) => address && !isSame(address, to))
       const at = other ? addressText(other) : null
       this.sendNotice({ type: 'superseded', from, to: id, life, settledMs, at }, to)
     }
@@ -409,7 +408,7 @@ export class Peers {
   }
 
   /** Validates a message, and counts it as dropped if it is refused. */
-  #refusalOf(message: PeerMessage, from: Address): Refusal | null {
+  #refusalOf(message: PeerMessage, from: Address): MessageRefusal | null {
     const protocol = this.protocolOf(message.from)
     const refusal =
       protocol === null || isSupportedPeer(protocol)
@@ -469,7 +468,7 @@ export class Peers {
     decoder.headerBytesMax = HELLO_BYTES_MAX
     decoder.payloadBytesMax = 0
     /** null until the hello has arrived. */
-    let route: Route | null = null
+    let route: StreamEnds | null = null
     /** Whether the peer is in another shard. */
     let isNeighbour = false
     /** Whether it supports migration. If not, it would flush each shard itself, and thus twice. */
@@ -589,7 +588,7 @@ export class Peers {
   }
 }
 
-function unsupported(id: ServerId, protocol: number): Refusal {
+function unsupported(id: ServerId, protocol: number): MessageRefusal {
   const why = `server ${id} speaks unsupported peer protocol ${protocol}; upgrade it to a release`
   return { reason: 'senseless', why }
 }

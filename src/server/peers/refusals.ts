@@ -4,7 +4,7 @@ import { OPEN, shardToOpenIn } from '../../protocol/commands/session-lines.ts'
 import { NO_MEMORY, OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
 import type { Refusal } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
-import type { Lack, WriteOutcome } from './peer-messages.ts'
+import type { Lack, WriteOutcome } from './peer-outcomes.ts'
 
 export const WHY_OLDER = `${OLDER_SERVERS} that do not know this: bring every server to this version`
 

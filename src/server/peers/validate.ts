@@ -1,12 +1,13 @@
 /**
  * Validates peer messages against the local log and drops impossible ones. A member with a bug or a
- * flipped bit must not crash its peers or exhaust the term counter. Like Raft itself, this does not
- * protect against a Byzantine member whose messages are plausible.
+ * flipped bit must not trigger its peers' assertions or exhaust the term counter. Like Raft itself,
+ * this does not protect against a Byzantine member whose messages are plausible.
  */
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { LogEntry } from '../log/record.ts'
+import type { Append } from '../raft/messages.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { Append, ServerId } from '../raft/types.ts'
+import type { ServerId } from '../raft/types.ts'
 import type { PeerMessage } from './peer-messages.ts'
 
 /**
@@ -26,7 +27,7 @@ export class TermBound {
   }
 }
 
-type Core = Pick<Raft<LogEntry>, 'term' | 'role' | 'leaderId' | 'log' | 'round'>
+type Core = Pick<Raft<LogEntry>, 'term' | 'role' | 'leaderId' | 'log' | 'round' | 'settledIndex'>
 
 /** Excludes `snap`: a chunk being read while its sender is deposed is sent with the new term. */
 const LEADER_MESSAGES: ReadonlySet<PeerMessage['type']> = new Set([
@@ -35,7 +36,7 @@ const LEADER_MESSAGES: ReadonlySet<PeerMessage['type']> = new Set([
   'confirm',
 ])
 
-export interface Refusal {
+export interface MessageRefusal {
   /** `senseless` (an invalid message; the name is a metric label) also closes the stream. */
   readonly reason: 'senseless' | 'foreign'
   readonly why?: string
@@ -47,7 +48,7 @@ export class MessageValidator {
   #leader: { readonly id: ServerId; readonly term: number } | null = null
 
   /** @param protocol The sender's version. @returns null to accept the message. */
-  refusalOf(message: PeerMessage, raft: Core, protocol: number | null): Refusal | null {
+  refusalOf(message: PeerMessage, raft: Core, protocol: number | null): MessageRefusal | null {
     const why = this.#whyNot(message, raft)
     if (why !== null)
       return { reason: 'senseless', why: `${message.type} from ${message.from}: ${why}` }
@@ -81,6 +82,7 @@ export class MessageValidator {
       case 'vote':
         return message.last.term > term ? 'an entry from a future term' : null
       case 'appendResp': {
+        if (message.reject?.index === 0) return 'rejects the start of the log'
         const { matchIndex: index } = message
         const isAhead = leads && index > raft.log.lastIndex
         return isAhead ? `acknowledges entry ${index} of ${raft.log.lastIndex}` : null
@@ -107,14 +109,19 @@ export class MessageValidator {
   }
 }
 
-function whyNotAppended({ term, prev, entries }: Append<LogEntry>, { log }: Core): string | null {
+function whyNotAppended({ term, prev, entries }: Append<LogEntry>, raft: Core): string | null {
+  const { log } = raft
+  const settledIndex = term === raft.term ? raft.settledIndex : log.commitIndex
+  const committedTerm = log.termAt(log.commitIndex)
   let before = prev.term
   for (const entry of entries) {
-    if (entry.term < before) return 'entries with decreasing terms'
+    const isOlder = entry.index > log.commitIndex && entry.term < committedTerm
+    if (entry.term < before || isOlder) return 'entries with decreasing terms'
     before = entry.term
-    const isCommitted = entry.index > log.base.index && entry.index <= log.commitIndex
-    if (isCommitted && log.termAt(entry.index) !== entry.term) {
-      return `entry ${entry.index} conflicts with the committed entry`
+    const isSettled = entry.index > log.base.index && entry.index <= settledIndex
+    if (isSettled && log.termAt(entry.index) !== entry.term) {
+      const which = entry.index <= log.commitIndex ? 'the committed entry' : 'an earlier append'
+      return `entry ${entry.index} conflicts with ${which}`
     }
   }
   return before > term ? 'an entry from a future term' : null

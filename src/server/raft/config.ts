@@ -1,6 +1,6 @@
 /** Pure functions on a configuration: voters, quorums and allowed changes. */
 import { FIRST_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
-import type { Config, Member, ServerId } from './types.ts'
+import type { Config, ConfigMember, ServerId } from './types.ts'
 
 export const EMPTY_CONFIG: Config = { members: [], floor: 2 }
 
@@ -24,7 +24,7 @@ export function voterCount({ members }: Config): number {
   return count
 }
 
-export function memberOf(config: Config, id: ServerId): Member | undefined {
+export function memberOf(config: Config, id: ServerId): ConfigMember | undefined {
   return config.members.find((member) => member.id === id)
 }
 

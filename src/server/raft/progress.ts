@@ -22,6 +22,7 @@ export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   /** Entries up to here are known to be durable on the peer. */
   matchIndex = 0
+  /** The next entry to send. Invariant: matchIndex < nextIndex <= the leader's lastIndex + 1. */
   nextIndex: number
   /** The highest commit index sent to the peer. */
   commitSent = 0

@@ -4,10 +4,9 @@
  * The in-memory tail holds all entries that are not yet both durable and applied, plus as many
  * older entries as `trim` leaves for slightly lagging followers. The driver reads older entries
  * from the log files. The base entry and everything before it exist only in the snapshot.
- *
- * Invariants: base.index <= appliedIndex <= commitIndex <= lastIndex, appliedIndex <=
- * stableIndex <= lastIndex, tailFirst <= appliedIndex + 1.
  */
+
+import { violated } from '../../protocol/invariant.ts'
 import { EMPTY_CONFIG } from './config.ts'
 import { IndexRing } from './index-ring.ts'
 import { furthest, isUpToDate, NO_ENTRY, TermRuns } from './term-runs.ts'
@@ -41,13 +40,16 @@ export interface RaftLogState<E extends Entry> {
 }
 
 export class RaftLog<E extends Entry> {
-  /** Entries up to here are durable on this server. */
+  /** Entries up to here are durable on this server. Invariant: stableIndex <= lastIndex. */
   stableIndex: number
+  /** Invariant: commitIndex <= lastIndex. It never decreases, and no entry up to it changes. */
   commitIndex: number
+  /** Invariant: base.index <= appliedIndex <= min(commitIndex, stableIndex). */
   appliedIndex: number
   /** The last entry that was once durable; it may have been restored since. */
   readonly repairTarget: EntryId
   #terms: TermRuns
+  /** Invariant: it holds every entry after `appliedIndex`. */
   readonly #tail = new IndexRing<E>()
   #lastIndex: number
   #tailBytes: number
@@ -141,9 +143,23 @@ export class RaftLog<E extends Entry> {
     return this.#terms.findHint(id.term, Math.min(id.index, this.lastIndex))
   }
 
+  /** Asserts the invariants that relate the indexes. */
+  assertIndexes(): void {
+    const { appliedIndex, commitIndex, stableIndex, lastIndex, tailFirst } = this
+    const baseIndex = this.base.index
+    const isOrdered =
+      baseIndex <= appliedIndex &&
+      appliedIndex <= Math.min(commitIndex, stableIndex) &&
+      Math.max(commitIndex, stableIndex) <= lastIndex &&
+      tailFirst <= appliedIndex + 1
+    if (isOrdered) return
+    const facts = { baseIndex, appliedIndex, commitIndex, stableIndex, lastIndex, tailFirst }
+    violated('the log indexes are out of order', facts)
+  }
+
   append(entry: E): void {
     if (entry.index !== this.lastIndex + 1) {
-      throw new Error(`append of entry ${entry.index} after ${this.lastIndex}`)
+      violated('an append leaves a gap', { index: entry.index, lastIndex: this.lastIndex })
     }
     this.#terms.add(entry)
     if (entry.config) this.#configs.push({ index: entry.index, config: entry.config })
@@ -161,9 +177,7 @@ export class RaftLog<E extends Entry> {
   /** Drops the entry at `index` and all after it: a new leader's entries will replace them. */
   truncateFrom(index: number): void {
     if (index <= this.commitIndex) {
-      throw new Error(
-        `truncation from ${index} would drop committed entries to ${this.commitIndex}`,
-      )
+      violated('a truncation drops committed entries', { index, commitIndex: this.commitIndex })
     }
     for (; this.#lastIndex >= index; this.#lastIndex--) this.#forget(this.#lastIndex)
     this.#terms.truncateFrom(index)
@@ -191,7 +205,8 @@ export class RaftLog<E extends Entry> {
   compactTo(index: number): void {
     if (index <= this.base.index) return
     if (index > this.appliedIndex || index > this.stableIndex) {
-      throw new Error(`compaction to ${index} of a log applied to ${this.appliedIndex}`)
+      const { appliedIndex, stableIndex } = this
+      violated('a compaction drops unapplied entries', { index, appliedIndex, stableIndex })
     }
     this.#terms.compactTo(index)
     this.#forgetTo(index)

@@ -16,6 +16,9 @@
  * leader writes to its disk in parallel); etcd's raft for flow control and for the hints in
  * rejections.
  */
+
+import type { Role } from '../../protocol/cluster/status.ts'
+import { violated } from '../../protocol/invariant.ts'
 import {
   EMPTY_CONFIG,
   isQuorum,
@@ -28,30 +31,31 @@ import {
 } from './config.ts'
 import { Lease } from './lease.ts'
 import { LogTime } from './log-time.ts'
-import { PROBE_BYTES_MAX, Progress } from './progress.ts'
-import { RaftLog, type RaftLogState } from './raft-log.ts'
-import { type PendingRead, ReadRounds } from './read-rounds.ts'
 import type {
   Append,
   AppendResp,
   Busy,
+  Heartbeat,
+  HeartbeatResp,
+  Message,
+  PreVote,
+  ReadIndex,
+  Vote,
+} from './messages.ts'
+import { PROBE_BYTES_MAX, Progress } from './progress.ts'
+import { RaftLog, type RaftLogState } from './raft-log.ts'
+import { type PendingRead, ReadRounds } from './read-rounds.ts'
+import type { Ready } from './ready.ts'
+import type {
   Config,
   Entry,
   EntryId,
   HardState,
-  Heartbeat,
-  HeartbeatResp,
   LogRead,
-  Message,
   Payload,
-  PreVote,
-  ReadIndex,
   ReadState,
-  Ready,
-  Role,
   ServerId,
   Snapshot,
-  Vote,
 } from './types.ts'
 
 export interface RaftTiming {
@@ -166,8 +170,12 @@ export class Raft<E extends Entry> {
   readonly #isStandalone: boolean
 
   #role: Role = 'follower'
+  /** Invariant: it never decreases, and no entry of the log has a later term. */
   #term: number
+  /** Invariant: once cast, it does not change within the term. A leader has voted for itself. */
   #vote: ServerId
+  /** The term and vote that were last handed to the driver. */
+  #savedState: HardState
   #leaderId: ServerId | null = null
   #nowMs: number
   #wallMs: number
@@ -190,7 +198,10 @@ export class Raft<E extends Entry> {
   /** Responses to this server's campaign. `timeMs` is the voter's log time, if granted. */
   #votes = new Map<ServerId, { readonly granted: boolean; readonly timeMs: number }>()
 
-  /** Follower: the log is known to match the current leader's up to this index. */
+  /**
+   * Follower: the log is known to match the current leader's up to this index.
+   * Invariant: matchedIndex <= lastIndex.
+   */
   #matchedIndex = 0
   /** Follower: the term to which `#matchedIndex` and `#ackedIndex` refer. */
   #matchedTerm = 0
@@ -242,6 +253,7 @@ export class Raft<E extends Entry> {
     const lastTerm = this.log.last.term
     this.#term = Math.max(options.hardState.term, lastTerm)
     this.#vote = options.hardState.term >= lastTerm ? options.hardState.vote : this.id
+    this.#savedState = { term: this.#term, vote: this.#vote }
     this.#nowMs = options.nowMs
     this.#wallMs = options.wallMs
     this.#passedMs = options.passedMs
@@ -280,6 +292,12 @@ export class Raft<E extends Entry> {
   /** Whether this server may campaign. A voter that lost entries to corruption may not. */
   get #mayLead(): boolean {
     return this.isVoter && !this.log.needsRepair
+  }
+
+  /** The last entry that the leader of the current term may no longer replace here. */
+  get settledIndex(): number {
+    const matchedIndex = this.#matchedTerm === this.#term ? this.#matchedIndex : 0
+    return Math.max(this.log.commitIndex, matchedIndex)
   }
 
   /** A peer's replication state; undefined unless this server is the leader. */
@@ -707,6 +725,7 @@ export class Raft<E extends Entry> {
       this.#snapshots.length === 0 &&
       this.#install === null
     if (isEmpty) return null
+    this.#assertState()
 
     const ready: Ready<E> = {
       hardState: this.#hardStateDirty ? { term: this.#term, vote: this.#vote } : null,
@@ -718,7 +737,10 @@ export class Raft<E extends Entry> {
       snapshots: this.#snapshots,
       install: this.#install,
     }
-    if (this.#hardStateDirty) this.#savingSinceMs = this.#nowMs
+    if (ready.hardState) {
+      this.#savedState = ready.hardState
+      this.#savingSinceMs = this.#nowMs
+    }
     this.#hardStateDirty = false
     if (entries.length > 0) {
       this.#newEntries = []
@@ -730,6 +752,28 @@ export class Raft<E extends Entry> {
     this.#snapshots = []
     this.#install = null
     return ready
+  }
+
+  /** Runs before any work is handed out, so that a corrupt state is neither written nor sent. */
+  #assertState(): void {
+    this.log.assertIndexes()
+    const term = this.#term
+    const vote = this.#vote
+    const { lastIndex } = this.log
+    const lastTerm = this.log.termAt(lastIndex)
+    if (lastTerm > term) violated('the log has an entry of a future term', { term, lastTerm })
+    if (this.#matchedIndex > lastIndex) {
+      violated('the match is beyond the log', { matchedIndex: this.#matchedIndex, lastIndex })
+    }
+    if (this.#role === 'leader' && vote !== this.id) {
+      violated('the leader has not voted for itself', { term, vote })
+    }
+    const { term: savedTerm, vote: savedVote } = this.#savedState
+    const isSaved = term === savedTerm && vote === savedVote
+    const isLater = term > savedTerm || (term === savedTerm && savedVote === '')
+    if (!isSaved && !(isLater && this.#hardStateDirty)) {
+      violated('the term or vote contradicts the saved one', { term, vote, savedTerm, savedVote })
+    }
   }
 
   /**
@@ -1156,7 +1200,12 @@ export class Raft<E extends Entry> {
 
   #sendAppend(to: ServerId, progress: Progress, entries: readonly E[]): void {
     if (entries.at(-1) === this.#openEntry) this.#close()
-    const prevIndex = progress.nextIndex - 1
+    const { matchIndex, nextIndex } = progress
+    if (matchIndex >= nextIndex || nextIndex > this.log.lastIndex + 1) {
+      const { lastIndex } = this.log
+      violated("a peer's indexes are out of order", { to, matchIndex, nextIndex, lastIndex })
+    }
+    const prevIndex = nextIndex - 1
     this.#send({
       type: 'append',
       from: this.id,

@@ -21,7 +21,7 @@ import type { EntryId, ServerId } from '../raft/types.ts'
 /** A server's term, last entry and configuration. */
 export type Position = Pick<InquiryResp, 'term' | 'last' | 'members'>
 
-export type Progress =
+export type ConfirmationProgress =
   /** `missing`: the servers whose confirmation is outstanding. */
   | { readonly kind: 'asking'; readonly missing: readonly ServerId[] }
   | { readonly kind: 'another'; readonly at: string | null; readonly toldBy: ServerId }
@@ -49,7 +49,7 @@ export class Confirmation {
     return this.#furthest.members
   }
 
-  answered(answer: InquiryResp, wallMs: number): Progress {
+  answered(answer: InquiryResp, wallMs: number): ConfirmationProgress {
     const before = this.#answers.get(answer.from)
     // A delayed answer must not override a newer one.
     if (before && before.settledMs > answer.settledMs) return this.progress
@@ -61,7 +61,7 @@ export class Confirmation {
     return this.progress
   }
 
-  get progress(): Progress {
+  get progress(): ConfirmationProgress {
     const answers = [...this.#answers.values()]
     const other = answers.find(({ verdict }) => verdict === 'another')
     if (other && this.settledMs === 0) return { kind: 'another', at: other.at, toldBy: other.from }

@@ -19,7 +19,7 @@ import { NO_ENTRY } from '../raft/term-runs.ts'
 import type { EntryId } from '../raft/types.ts'
 
 const FORMAT = 1
-export const PLACE = 'place'
+export const FINGERPRINT_FILE = 'place'
 const NONE = '-'
 /** Replaces the file ID once superseded. It matches no file, so the directory counts as a copy. */
 const ANOTHER = 'another'
@@ -55,15 +55,15 @@ export interface Arrival {
 
 /** Checks whether the directory has moved. If not, updates the recorded boot and machine. */
 export async function checkLocation(io: Io, directory: string): Promise<Arrival> {
-  const bytes = await io.disk.readFile(`${directory}/${PLACE}`)
+  const bytes = await io.disk.readFile(`${directory}/${FINGERPRINT_FILE}`)
   if (bytes === null) {
     // An older version created this directory, without a fingerprint.
     await tryWriteFingerprint(io, directory, UNSETTLED)
     return { why: null, settlement: UNSETTLED }
   }
   const known = decodeFingerprint(bytes)
-  if (!known) return { why: `${directory}/${PLACE} is damaged`, settlement: UNSETTLED }
-  const now = await here(io, `${directory}/${PLACE}`)
+  if (!known) return { why: `${directory}/${FINGERPRINT_FILE} is damaged`, settlement: UNSETTLED }
+  const now = await here(io, `${directory}/${FINGERPRINT_FILE}`)
   const why = whyMoved(known, now)
   // Record this boot's device number. A recreated container may also report another machine
   // name, which is compared after the next boot.
@@ -102,10 +102,10 @@ export async function writeFingerprint(
   directory: string,
   settlement: Settlement,
 ): Promise<void> {
-  const place = await write(io, directory, settlement)
+  const fingerprint = await write(io, directory, settlement)
   // If the ID changed right after the write, file IDs are unreliable on this file system.
-  const { file } = await here(io, `${directory}/${PLACE}`)
-  if (file !== place.file) await write(io, directory, settlement, '')
+  const { file } = await here(io, `${directory}/${FINGERPRINT_FILE}`)
+  if (file !== fingerprint.file) await write(io, directory, settlement, '')
 }
 
 /** Records that another process owns this server ID: the next start waits for confirmation. */
@@ -119,8 +119,8 @@ export async function markSuperseded(
 
 /** Deletes the fingerprint: the next start accepts any location, with no repair target. */
 export async function deleteFingerprint(disk: Disk, directory: string): Promise<void> {
-  if (!(await disk.list(directory)).includes(PLACE)) return
-  await disk.remove(`${directory}/${PLACE}`)
+  if (!(await disk.list(directory)).includes(FINGERPRINT_FILE)) return
+  await disk.remove(`${directory}/${FINGERPRINT_FILE}`)
   await disk.syncDirectory(directory)
 }
 
@@ -132,19 +132,19 @@ async function write(
   fileId?: string,
 ): Promise<Fingerprint> {
   const { disk } = io
-  const path = `${directory}/${PLACE}`
+  const path = `${directory}/${FINGERPRINT_FILE}`
   const file = await disk.open(`${path}.tmp`, { create: true })
   const found = await here(io, `${path}.tmp`)
-  const place = { ...found, file: fileId ?? found.file }
+  const fingerprint = { ...found, file: fileId ?? found.file }
   try {
-    await file.write([encodeFingerprint({ ...place, settledMs, repairTarget })], 0)
+    await file.write([encodeFingerprint({ ...fingerprint, settledMs, repairTarget })], 0)
     await file.datasync()
   } finally {
     await file.close()
   }
   await disk.rename(`${path}.tmp`, path)
   await disk.syncDirectory(directory)
-  return place
+  return fingerprint
 }
 
 async function here({ disk, process }: Io, path: string): Promise<Fingerprint> {
@@ -156,7 +156,14 @@ async function here({ disk, process }: Io, path: string): Promise<Fingerprint> {
 function encodeFingerprint(record: FingerprintRecord): Buffer {
   const { file, device, boot, machine, settledMs, repairTarget } = record
   const words = [file, device, boot, machine].map((word) => encodeURIComponent(word) || NONE)
-  const text = [PLACE, FORMAT, ...words, settledMs, repairTarget.term, repairTarget.index].join(' ')
+  const text = [
+    FINGERPRINT_FILE,
+    FORMAT,
+    ...words,
+    settledMs,
+    repairTarget.term,
+    repairTarget.index,
+  ].join(' ')
   return Buffer.from(checkedLine(text).repeat(2))
 }
 
@@ -170,7 +177,7 @@ function decodeCopy(bytes: Buffer): FingerprintRecord | null {
   const words = readCheckedLine(bytes.toString('latin1'))?.split(' ') ?? []
   const [name, format, file = '', device = '', boot = '', machine = '', ...counts] = words
   const [settledMs = 0, term = 0, index = 0] = counts.map(Number)
-  if (name !== PLACE || Number(format) !== FORMAT) return null
+  if (name !== FINGERPRINT_FILE || Number(format) !== FORMAT) return null
   const textOf = (word: string) => (word === NONE ? '' : decodeURIComponent(word))
   return {
     file: textOf(file),

@@ -13,7 +13,7 @@ import type { Duplicates } from '../peers/duplicates.ts'
 import { settledMsOf } from '../peers/peer-codec.ts'
 import type { Here, Inquiry, InquiryResp, Notice, Superseded } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
-import { Confirmation, type Position, type Progress } from './confirmation.ts'
+import { Confirmation, type ConfirmationProgress, type Position } from './confirmation.ts'
 import type { Settlement } from './fingerprint.ts'
 
 /** Number of inquiries per election timeout. */
@@ -180,7 +180,7 @@ export class Presence {
     this.#ask() // announces the confirmation to all peers immediately
   }
 
-  #end({ at }: Extract<Progress, { kind: 'another' }>): void {
+  #end({ at }: Extract<ConfirmationProgress, { kind: 'another' }>): void {
     const { onSuperseded } = this.#options
     this.#timer?.cancel()
     onSuperseded(this.#whySuperseded(at))

@@ -4,7 +4,7 @@ import { pooledBytes } from '../../protocol/buffer-pool.ts'
 import { type BackupStatus, backupStatusOf } from '../../protocol/cluster/backup-record.ts'
 import type { Report, ReshardingPlan } from '../../protocol/cluster/balancer.ts'
 import { noted } from '../../protocol/cluster/conditions.ts'
-import type { Plan } from '../../protocol/cluster/shard-map.ts'
+import type { Plan } from '../../protocol/cluster/shard-state.ts'
 import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/cluster/status.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
@@ -116,10 +116,10 @@ export class ReplicaInfo {
       membership: raft.role === 'leader' ? members.why : null,
       reads: this.readMode,
       members: raft.config.members.map(({ id, cip, cport, sip, sport, voter }): MemberStatus => {
-        const place = { id, cip, cport, sip, sport, voter, cluster }
+        const shared = { id, cip, cport, sip, sport, voter, cluster }
         return id === raft.id
-          ? { ...place, ...ownStatus(parts) }
-          : { ...place, ...peerStatus(parts, id) }
+          ? { ...shared, ...ownStatus(parts) }
+          : { ...shared, ...peerStatus(parts, id) }
       }),
       ...(raft.isSingleCopy ? { isSingle: true } : {}),
       ...(backup && { backup }),

@@ -117,7 +117,7 @@ export async function createLog(
  * @param bootstrap How to bootstrap a new group if the log is empty; null to leave it empty.
  * @param dataBytes Returns the current size of the data; null until the replica exists.
  */
-export async function recover(
+export async function recoverReplica(
   options: ReplicaOptions,
   bootstrap: BootstrapParams | null,
   dataBytes: () => number | null,

@@ -18,7 +18,7 @@ import { specAt } from '../../protocol/commands/table.ts'
 import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
 import { costBound, DEFAULT_LIMITS, definitelyFit, makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import {
   lackOutcome,
   MOVED_OUTCOME,

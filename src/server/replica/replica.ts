@@ -1,7 +1,9 @@
 import type { Io, Timer } from '../../io/io.ts'
 import { asError } from '../../io/io.ts'
 import { ownsHash } from '../../protocol/cluster/shard-map.ts'
+import type { Role } from '../../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { NOT_A_VOTER, termLine, voterName } from '../../protocol/memcached/client-confirmation.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { keepEntry, type LogEntry } from '../log/record.ts'
@@ -10,10 +12,12 @@ import type { GroupClocks } from '../members/group-clocks.ts'
 import type { Members } from '../members/members.ts'
 import type { BootstrapParams } from '../peers/balancer-link.ts'
 import type { ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
+import { firstRequestId } from '../peers/pending-requests.ts'
 import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
 import { voterCount } from '../raft/config.ts'
+import type { Message } from '../raft/messages.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { Config, LogRead, Message, Role, ServerId, Snapshot } from '../raft/types.ts'
+import type { Config, LogRead, ServerId, Snapshot } from '../raft/types.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import { Batching } from '../requests/batching.ts'
 import { Delegation } from '../requests/delegation.ts'
@@ -33,7 +37,7 @@ import { ExpiryBarrier } from './expiry-barrier.ts'
 import { Fills } from './fills.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
-import { directoryOf, type Recovered, type ReplicaOptions, recover } from './open.ts'
+import { directoryOf, type Recovered, type ReplicaOptions, recoverReplica } from './open.ts'
 import { Parts } from './parts.ts'
 import { Proposer } from './proposer.ts'
 
@@ -99,7 +103,7 @@ export class Replica {
 
   private constructor(options: ReplicaOptions, recovered: Recovered) {
     const { io, send } = options
-    const firstId = Math.floor(io.random.float() * 2 ** 52)
+    const firstId = firstRequestId(io.random)
     const wake = (): void => this.#wake()
     const parts = new Parts(options, recovered, {
       wake,
@@ -210,7 +214,7 @@ export class Replica {
   /** @param bootstrap How to bootstrap a new group if the log is empty; null to leave it empty. */
   static async open(options: ReplicaOptions, bootstrap: BootstrapParams | null): Promise<Replica> {
     let replica: Replica | null = null
-    const recovered = await recover(options, bootstrap, () => {
+    const recovered = await recoverReplica(options, bootstrap, () => {
       if (!replica) return null
       const { machine, raft } = replica
       return machine.items.bytes + (raft.role === 'leader' ? raft.unappliedBytes : 0)
@@ -573,7 +577,9 @@ export class Replica {
           if (this.raft.role !== 'leader') this.#noteCommitted(index)
         }
         if (ready.readStates.length > 0 && this.#reads.mayAsk) this.#wake()
-        for (const read of ready.logReads) void this.#readLog(read)
+        for (const read of ready.logReads) {
+          this.#readLog(read).catch((error) => this.#fail(asError(error)))
+        }
         for (const to of ready.snapshots) this.#parts.snapshots.sendTo(to)
         if (!this.#reads.isIdle) this.metrics.at(this.#nowMs)
         if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
@@ -763,7 +769,7 @@ export class Replica {
       if (this.#parts.isStopped) return
       this.raft.entriesRead(read, entries)
     } catch (error) {
-      if (!(error instanceof LogCorruptError)) return this.#fail(asError(error))
+      if (!(error instanceof LogCorruptError)) throw error
       await this.#parts.repair(error.message)
       this.raft.entriesRead(read, []) // the peer gets a snapshot instead
     }
@@ -773,7 +779,7 @@ export class Replica {
   /** Makes a received snapshot the start of the log, the keystore file and the items in memory. */
   async #install({ last }: Snapshot): Promise<void> {
     const { received, machine } = this.#parts.snapshots
-    if (!received || !machine) throw new Error(`no snapshot of ${last.term}/${last.index} is here`)
+    if (!received || !machine) violated('the snapshot to install is missing', last)
     await this.#parts.store.reset(last)
     await adoptSnapshot(this.#io.disk, directoryOf(this.#options))
     this.#parts.store.cutTo(last.index)

@@ -4,13 +4,8 @@ import { SESSIONS_MAX } from '../keystore/sessions.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import { broughtValue } from '../peers/peer-lines.ts'
-import type {
-  Forward,
-  ForwardResp,
-  PeerMessage,
-  SenderSession,
-  WriteOutcome,
-} from '../peers/peer-messages.ts'
+import type { Forward, ForwardResp, PeerMessage, SenderSession } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { refusalText } from '../peers/refusals.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'

@@ -5,6 +5,7 @@
  */
 
 import type { Clock } from '../../io/io.ts'
+import { NO_BYTES } from '../../protocol/bytes.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { routeOfCommand } from '../../protocol/commands/command-shard.ts'
 import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
@@ -14,7 +15,8 @@ import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { Forward, ForwardResp, PeerMessage, WriteOutcome } from '../peers/peer-messages.ts'
+import type { Forward, ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { MOVED_OUTCOME, refusalText, whyUnconfirmed } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import { IndexRing } from '../raft/index-ring.ts'
@@ -33,7 +35,6 @@ const WAITING_MAX = 65_536
 const WAITING_BYTES_MAX = 64 * 1024 * 1024
 /** How long a lack of disk space is assumed to last. */
 const DISK_LACK_MS = 1_000
-const NO_BYTES = Buffer.alloc(0)
 
 /** The replica on this server, when the writes are for its own group. */
 export interface LocalGroup {

@@ -11,9 +11,9 @@ export class GetValues {
     this.#bytesMax = bytesMax
   }
 
-  /** @param place The command's sequence number. It must increase with each call. */
-  add(place: number, value: Buffer): void {
-    this.#values.set(place, value)
+  /** @param sequence The command's sequence number. It must increase with each call. */
+  add(sequence: number, value: Buffer): void {
+    this.#values.set(sequence, value)
     this.#bytes += value.length
     for (const [oldest, { length }] of this.#values) {
       if (this.#bytes <= this.#bytesMax) return
@@ -22,13 +22,13 @@ export class GetValues {
     }
   }
 
-  get(place: number): Buffer | undefined {
-    return this.#values.get(place)
+  get(sequence: number): Buffer | undefined {
+    return this.#values.get(sequence)
   }
 
-  forgetBefore(place: number): void {
+  forgetBefore(sequence: number): void {
     for (const [before, { length }] of this.#values) {
-      if (before >= place) return
+      if (before >= sequence) return
       this.#values.delete(before)
       this.#bytes -= length
     }

@@ -7,6 +7,7 @@
  * must be confirmed again: see `ClientPace.fetchCount`.
  */
 import type { PeerMessage, ReadsResp, SentItem } from '../peers/peer-messages.ts'
+import { PendingRequests } from '../peers/pending-requests.ts'
 import type { ServerId } from '../raft/types.ts'
 import { FetchedItems } from './fetched-items.ts'
 import type { Lag } from './lag.ts'
@@ -22,7 +23,6 @@ const POLL_MS = 20
 
 export interface LeaderReadsOptions {
   readonly self: ServerId
-  /** Random, so that a late response to an earlier process of this server does not match. */
   readonly firstId: number
   readonly reads: Reads
   readonly lag: Lag
@@ -55,14 +55,14 @@ export class LeaderView extends FetchedItems implements ReadView {
 
 export class LeaderReads {
   readonly #options: LeaderReadsOptions
-  #id: number
   /** The request in flight. Reads that arrive meanwhile share the next. */
-  #request: { readonly to: ServerId; readonly fetches: readonly Fetch[] } | null = null
+  readonly #asked: PendingRequests<readonly Fetch[]>
+  /** The end of the pause after a request that served no read. */
   #notBeforeMs = 0
 
   constructor(options: LeaderReadsOptions) {
     this.#options = options
-    this.#id = options.firstId
+    this.#asked = new PendingRequests(options.firstId)
   }
 
   /** When `send` should be called next. */
@@ -76,15 +76,17 @@ export class LeaderReads {
     const { self, reads, lag, leader, send } = this.#options
     if (reads.unapplied.length === 0 || !lag.isBehind(nowMs)) return
     const to = leader()
-    const isRedirected = this.#request !== null && this.#request.to !== to
-    if (to === null || (nowMs < this.#notBeforeMs && !isRedirected)) return
+    const asked = this.#asked.oldest
+    const isWaiting = asked ? asked.to === to && nowMs < asked.dueMs : nowMs < this.#notBeforeMs
+    if (to === null || isWaiting) return
     const fetches = this.#collect()
-    this.#request = null
+    this.#asked.takeAll()
     if (fetches.length === 0) return
     const keys = fetches.flatMap((fetch) => fetch.keys)
-    const isSent = send({ type: 'reads', from: self, to, id: ++this.#id, keys }) !== null
-    if (isSent) this.#request = { to, fetches }
-    this.#notBeforeMs = nowMs + (isSent ? TIMEOUT_MS : POLL_MS)
+    const { id } = this.#asked.add(fetches, to, nowMs + TIMEOUT_MS)
+    if (send({ type: 'reads', from: self, to, id, keys }) !== null) return
+    this.#asked.take(id)
+    this.#notBeforeMs = nowMs + POLL_MS
   }
 
   #collect(): Fetch[] {
@@ -108,9 +110,8 @@ export class LeaderReads {
 
   receive({ id, items }: ReadsResp, nowMs: number): void {
     const { reads, logTimeMs } = this.#options
-    if (id !== this.#id || !this.#request) return
-    const { fetches } = this.#request
-    this.#request = null
+    const fetches = this.#asked.take(id)
+    if (!fetches) return
     this.#notBeforeMs = nowMs + POLL_MS
     let at = 0
     for (const { group, reader, keys } of fetches) {

@@ -1,6 +1,7 @@
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { PeerMessage, WriteOutcome } from '../peers/peer-messages.ts'
+import type { PeerMessage } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { retryCode } from '../peers/refusals.ts'
 import { voterCount } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'

@@ -1,6 +1,6 @@
 /** Latencies and refusal counts. The clock is read per input or entry, not for each request. */
 import { Durations } from '../../io/durations.ts'
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { retryCode } from '../peers/refusals.ts'
 
 export type RefusalReason = 'memory' | 'disk' | 'no_leader' | 'outcome_unknown' | 'other'

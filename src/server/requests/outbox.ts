@@ -10,7 +10,8 @@ import { MOVED_REPLY } from '../../protocol/commands/migration-lines.ts'
 import { GAP, NO_SESSION, OPEN, VOID, VOIDED } from '../../protocol/commands/session-lines.ts'
 import type { Sessions } from '../keystore/sessions.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { Forward, WriteOutcome } from '../peers/peer-messages.ts'
+import type { Forward } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { MOVED_OUTCOME } from '../peers/refusals.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -363,12 +364,12 @@ export class Outbox<T extends Outgoing> {
     if (this.#session === null) return
     for (const run of [...this.#runs.values()]) {
       for (const [at, known] of (sessions.outcomesOf(this.#session, run.number) ?? []).entries()) {
-        const { reply, place } = known
+        const { reply, sequence } = known
         const outcome = {
           kind: 'applied',
           reply: reply.line,
           item: reply.item,
-          index: place,
+          index: sequence,
         } as const
         if (run.writes[at]) this.#settle(run, at, outcome)
       }

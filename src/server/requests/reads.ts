@@ -4,6 +4,7 @@
  * the previous one. While it is in flight, new reads queue for the next.
  */
 
+import { PendingRequests } from '../peers/pending-requests.ts'
 import { ClientPace } from './batch-delay.ts'
 import type { ReadView } from './read-view.ts'
 
@@ -59,15 +60,7 @@ export interface UnappliedReads {
   readonly isDelayed?: true
 }
 
-interface AskedReads {
-  reads: Reader[]
-  /** When the index was last requested. */
-  askedMs: number
-  readonly ids: number[]
-}
-
 export interface ReadsOptions {
-  /** Random, so that a late response to an earlier process of this server does not match. */
   readonly firstId: number
   /** Requests a read index. Returns false if that is not possible now. */
   readonly ask: (id: number) => boolean
@@ -78,16 +71,15 @@ export interface ReadsOptions {
 
 export class Reads {
   readonly #options: ReadsOptions
-  #nextId: number
   /** Reads whose index has not been requested yet, oldest first. */
   #new: Reader[] = []
-  /** By request ID. After a retry, the reads are listed under each ID, and any response will do. */
-  readonly #asked = new Map<number, AskedReads>()
+  /** At most one request, with the reads that wait for its index. */
+  readonly #asked: PendingRequests<{ reads: Reader[] }>
   #unapplied: UnappliedReads[] = []
 
   constructor(options: ReadsOptions) {
     this.#options = options
-    this.#nextId = options.firstId
+    this.#asked = new PendingRequests(options.firstId)
   }
 
   add(read: Reader): void {
@@ -114,7 +106,7 @@ export class Reads {
   }
 
   get isIdle(): boolean {
-    return this.#new.length === 0 && this.#asked.size === 0 && this.#unapplied.length === 0
+    return this.#new.length === 0 && this.#asked.isEmpty && this.#unapplied.length === 0
   }
 
   get isAnyNew(): boolean {
@@ -123,7 +115,7 @@ export class Reads {
 
   /** Whether a read index request is in flight. */
   get isAsking(): boolean {
-    return this.#asked.size > 0
+    return !this.#asked.isEmpty
   }
 
   /** Whether `ask` would send a request now. */
@@ -134,19 +126,19 @@ export class Reads {
   /** Requests an index for all new reads and returns them, unless a request is in flight. */
   ask(nowMs: number): readonly Reader[] {
     if (!this.mayAsk) return []
-    const id = this.#nextId++
-    if (!this.#options.ask(id)) return []
     const reads = this.#new
-    this.#asked.set(id, { reads, askedMs: nowMs, ids: [id] })
+    const { id } = this.#asked.add({ reads }, null, nowMs + RETRY_MS)
+    if (!this.#options.ask(id)) {
+      this.#asked.take(id)
+      return []
+    }
     this.#new = []
     return reads
   }
 
   indexKnown(id: number, index: number): void {
-    const asked = this.#asked.get(id)
-    if (!asked) return
-    for (const each of asked.ids) this.#asked.delete(each)
-    this.#unapplied.push({ index, reads: asked.reads })
+    const asked = this.#asked.take(id)
+    if (asked) this.#unapplied.push({ index, reads: asked.reads })
   }
 
   serve(appliedIndex: number): void {
@@ -190,16 +182,13 @@ export class Reads {
       for (const read of reads) if (read.deadlineMs <= nowMs) late.push(read)
       return reads.filter((read) => read.deadlineMs > nowMs)
     }
-    for (const asked of new Set(this.#asked.values())) {
-      asked.reads = keep(asked.reads)
-      if (asked.reads.length === 0) {
-        for (const id of asked.ids) this.#asked.delete(id)
-      } else if (nowMs - asked.askedMs >= RETRY_MS) {
-        const id = this.#nextId++
-        asked.askedMs = nowMs
-        if (!this.#options.ask(id)) continue
-        asked.ids.push(id)
-        this.#asked.set(id, asked)
+    for (const asked of this.#asked) {
+      const { id, request } = asked
+      request.reads = keep(request.reads)
+      if (request.reads.length === 0) this.#asked.take(id)
+      else if (nowMs >= asked.dueMs) {
+        asked.dueMs = nowMs + RETRY_MS
+        this.#options.ask(id)
       }
     }
     this.#new = keep(this.#new)
@@ -214,11 +203,11 @@ export class Reads {
 
   /** When the oldest read times out, or its index must be requested again. */
   get dueMs(): number {
-    const [asked] = this.#asked.values()
+    const asked = this.#asked.oldest
     const [unapplied] = this.#unapplied
     return Math.min(
-      asked ? asked.askedMs + RETRY_MS : Number.POSITIVE_INFINITY,
-      asked?.reads[0]?.deadlineMs ?? Number.POSITIVE_INFINITY,
+      asked?.dueMs ?? Number.POSITIVE_INFINITY,
+      asked?.request.reads[0]?.deadlineMs ?? Number.POSITIVE_INFINITY,
       this.#new[0]?.deadlineMs ?? Number.POSITIVE_INFINITY,
       unapplied?.reads[0]?.deadlineMs ?? Number.POSITIVE_INFINITY,
     )
@@ -226,16 +215,14 @@ export class Reads {
 
   /** Call when the leader may have changed: the old one may not respond, so ask again. */
   forgetAsked(): void {
-    const asked = [...new Set(this.#asked.values())].flatMap(({ reads }) => reads)
+    const asked = this.#asked.takeAll().flatMap(({ reads }) => reads)
     this.#new = asked.concat(this.#new).sort((a, b) => a.deadlineMs - b.deadlineMs)
-    this.#asked.clear()
   }
 
   failAll(why: string): void {
-    const batches = [...new Set(this.#asked.values()), ...this.#unapplied]
+    const batches = [...this.#asked.takeAll(), ...this.#unapplied]
     const all = [...this.#new, ...batches.flatMap(({ reads }) => reads)]
     this.#new = []
-    this.#asked.clear()
     this.#unapplied = []
     for (const read of all) read.done(why)
   }

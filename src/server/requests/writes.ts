@@ -1,4 +1,4 @@
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ServerId } from '../raft/types.ts'
 import { ClientPace } from './batch-delay.ts'
 import type { Outgoing } from './outbox.ts'

@@ -156,7 +156,7 @@ export class Admission {
     if (this.#heard.size > 0) return unheardCount === 0 || isLate
     // Only a sole voter can serve without any response. A bootstrap server awaits a second member.
     if (members.some(({ id, voter }) => voter && id !== raft.id)) return false
-    const isAlone = unheardCount === 0 && (shards()?.place.count ?? 1) === 1
+    const isAlone = unheardCount === 0 && (shards()?.position.count ?? 1) === 1
     return this.#wasAnonymous ? isAlone || isLate : isAlone && raft.isSingleCopy
   }
 

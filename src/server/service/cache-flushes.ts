@@ -19,7 +19,7 @@ import {
   withoutAll,
 } from '../../protocol/commands/flush-lines.ts'
 import { isOnceAt, readOnce } from '../../protocol/commands/session-lines.ts'
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
 import { ClientState, type Waiter, waiterOf } from '../requests/writes.ts'

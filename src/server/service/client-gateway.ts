@@ -23,7 +23,8 @@ import {
 } from '../../protocol/cluster/eviction-settings.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import { type SettingName, settingNamed, settingsOf } from '../../protocol/cluster/settings.ts'
-import { isUnused, type Layout } from '../../protocol/cluster/shard-map.ts'
+import { isUnused } from '../../protocol/cluster/shard-map.ts'
+import type { Layout } from '../../protocol/cluster/shard-state.ts'
 import type { ClientAccess, ClusterStatus } from '../../protocol/cluster/status.ts'
 import { usageReply } from '../../protocol/cluster/usage.ts'
 import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
@@ -31,7 +32,7 @@ import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
-import type { Item } from '../keystore/item.ts'
+import type { KeystoreItem } from '../keystore/item.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
 import { memberOf } from '../raft/config.ts'
@@ -233,7 +234,7 @@ export class ClientGateway implements ClientStore {
     let [{ shards }, askedMs] = [this, io.clock.monotonicMs()]
     const done: Reader['done'] = (failure, view) => {
       const nowMs = io.clock.monotonicMs()
-      const hasEnded = shards !== null && shards.place.index >= shards.place.count
+      const hasEnded = shards !== null && shards.position.index >= shards.position.count
       const isChanging = hasEnded || this.isHolding || nowMs < this.#leftMs + SHARD_CHANGE_MS
       const mayPass = this.shards !== shards || nowMs >= askedMs + requestTimeoutMs
       if (failure === null || !isChanging || !mayPass || nowMs >= untilMs) {
@@ -324,7 +325,7 @@ export class ClientGateway implements ClientStore {
     return this.shards?.reads.isUnavailable(hashOf(key)) ?? false
   }
 
-  preview(item: Item | undefined, options: Options) {
+  preview(item: KeystoreItem | undefined, options: Options) {
     return this.replica?.machine.preview(item, options) ?? { reply: null, after: undefined }
   }
 
@@ -502,7 +503,7 @@ export class ClientGateway implements ClientStore {
     const { user, system } = io.process.cpuMs()
     const items = this.replica?.machine.items
     return {
-      shard: this.shards?.place.index,
+      shard: this.shards?.position.index,
       pid: io.process.pid,
       userCpuMs: user,
       systemCpuMs: system,

@@ -6,7 +6,7 @@ import type { SettingName } from '../../protocol/cluster/settings.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
-import type { Item } from '../keystore/item.ts'
+import type { KeystoreItem } from '../keystore/item.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
 import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
@@ -69,7 +69,7 @@ export interface ClientStore {
   /** Whether even a local read needs a barrier first, or it could return items that have expired. */
   readonly isExpiryOverdue?: boolean
   /** The reply and the change that a get with these options would produce for `item`. */
-  preview(item: Item | undefined, options: Options): GetResult
+  preview(item: KeystoreItem | undefined, options: Options): GetResult
   /** The reply to `stats <words>`, in parts if it is long. `prefix` restricts key listings. */
   statsReply(words: readonly string[], prefix?: string): string | PartsOfReply
   /** Only `stats settings` shows this level; it does not change what is logged. */

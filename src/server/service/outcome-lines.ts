@@ -1,6 +1,6 @@
 /** Turns the outcome of a write into the error or the line that the client gets. */
 import { errorIn, errorLine, type ReplyError } from '../../protocol/memcached/replies.ts'
-import type { WriteOutcome } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 
 /** @returns null if the command was applied and has one of its usual replies. */
 export function errorOf(outcome: WriteOutcome): ReplyError | null {
@@ -16,7 +16,7 @@ export function replyLine(outcome: WriteOutcome): string {
 }
 
 /** The error of a request that made several writes; null if all were applied. */
-export function failureOf(outcomes: readonly WriteOutcome[]): ReplyError | null {
+export function errorOfAll(outcomes: readonly WriteOutcome[]): ReplyError | null {
   const failures = outcomes.filter((outcome) => outcome.kind !== 'applied')
   const unknown = failures.find(({ kind }) => kind === 'unknown')
   const first = unknown ?? failures[0]

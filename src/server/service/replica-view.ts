@@ -80,12 +80,12 @@ export class ReplicaView implements OverlapView {
     if (count > 1) return commandsIn(commands).every((set) => this.#stays(hashOfCommand(set)))
     if (!isOnceAt(commands, 0)) return this.#stays(hashOfCommand(commands))
     const { session, end } = readOnce(commands, 0)
-    const isOwnSession = shardOfSession(session) === this.#shards.place.index
+    const isOwnSession = shardOfSession(session) === this.#shards.position.index
     return isOwnSession && this.#stays(hashOfCommand(commands.subarray(end)))
   }
 
   #stays(hash: number | null): boolean {
-    if (hash === null || this.#shards?.writes.shardOf(hash) !== this.#shards?.place.index) {
+    if (hash === null || this.#shards?.writes.shardOf(hash) !== this.#shards?.position.index) {
       return false
     }
     return this.#owns(hash) && (this.#planned?.some((range) => isIn(range, hash)) ?? true)

@@ -151,10 +151,10 @@ function subcommandOf(word: string) {
 type Line = readonly [name: string, value: string | number]
 
 function list(lines: readonly Line[]): string {
-  return textOf(lines) + END
+  return statLines(lines) + END
 }
 
-function textOf(lines: readonly Line[]): string {
+function statLines(lines: readonly Line[]): string {
   return lines.map(([name, value]) => `STAT ${name} ${value}\r\n`).join('')
 }
 
@@ -318,10 +318,10 @@ function* connections({
       [`${at}:secs_since_last_cmd`, idleS],
     )
     if (lines.length < PART_LINES) continue
-    yield textOf(lines)
+    yield statLines(lines)
     lines = []
   }
-  yield textOf(lines)
+  yield statLines(lines)
   return END
 }
 
@@ -329,10 +329,21 @@ function* connections({
 function items({ counts }: Stats, { itemCount, itemBytes, removals }: ServerFacts): Line[] {
   if (itemCount === 0) return []
   const zeros = [
-    ...['evicted_nonzero', 'evicted_time', 'tailrepairs'],
-    ...['expired_unfetched', 'evicted_active', 'crawler_reclaimed'],
-    ...['crawler_items_checked', 'lrutail_reflocked', 'moves_to_cold', 'moves_to_warm'],
-    ...['moves_within_lru', 'direct_reclaims', 'hits_to_hot', 'hits_to_warm', 'hits_to_temp'],
+    'evicted_nonzero',
+    'evicted_time',
+    'tailrepairs',
+    'expired_unfetched',
+    'evicted_active',
+    'crawler_reclaimed',
+    'crawler_items_checked',
+    'lrutail_reflocked',
+    'moves_to_cold',
+    'moves_to_warm',
+    'moves_within_lru',
+    'direct_reclaims',
+    'hits_to_hot',
+    'hits_to_warm',
+    'hits_to_temp',
   ]
   const lines: Line[] = [
     ['number', itemCount],

@@ -5,7 +5,8 @@
 import type { Address, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
-import { bootstrapState, type Plan, type ShardState } from '../../protocol/cluster/shard-map.ts'
+import { bootstrapState } from '../../protocol/cluster/shard-map.ts'
+import type { Plan, ShardState } from '../../protocol/cluster/shard-state.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { MEMBERS_MAX } from '../members/membership.ts'
 import type { PeerMessage, ShardView } from '../peers/peer-messages.ts'
@@ -49,7 +50,7 @@ const FOR_CLIENTS = new Set<PeerMessage['type']>(['forward', 'reads', 'readIndex
 
 export class ShardRouter implements CrossShardRouter {
   /** `count` changes with resharding. */
-  readonly place: { readonly index: number; count: number }
+  readonly position: { readonly index: number; count: number }
   readonly #options: ShardRouterOptions
   readonly #table: ShardTable
   readonly gossip: Gossip
@@ -72,15 +73,20 @@ export class ShardRouter implements CrossShardRouter {
 
   constructor(options: ShardRouterOptions) {
     const { io, self, replica, requestTimeoutMs } = options
-    const place = { ...options.place }
+    const position = { ...options.position }
     const { send, flush } = options
     this.#options = options
-    this.place = place
+    this.position = position
     this.#readsForOthers = new ReadsForOthers(replica)
-    this.#table = new ShardTable(place.index)
+    this.#table = new ShardTable(position.index)
     for (const view of options.views) this.#table.learn({ ...view, term: 0, leader: null })
     this.gossip = new Gossip({
-      ...{ io, self: self.id, place, replica, send, table: this.#table },
+      io,
+      self: self.id,
+      position,
+      replica,
+      send,
+      table: this.#table,
       group: options.group,
       protocol: options.protocol,
       address: { sip: self.sip, sport: self.sport },
@@ -101,8 +107,9 @@ export class ShardRouter implements CrossShardRouter {
       flush,
       memoryOf: (shard) => this.gossip.memoryOf(shard),
       isReadyForKeys: (to) => this.rebalancer.isReadyForKeys(to),
-      others: () => Array.from({ length: place.count }, (_, shard) => this.#table.view(shard)),
-      surplus: () => this.#table.views.filter(({ state }) => state && state.index >= place.count),
+      others: () => Array.from({ length: position.count }, (_, shard) => this.#table.view(shard)),
+      surplus: () =>
+        this.#table.views.filter(({ state }) => state && state.index >= position.count),
       unlisted: () => this.#unlisted,
       membersOf: (of) => {
         const view = this.#table.views.find((known) => known.group === of)
@@ -110,7 +117,12 @@ export class ShardRouter implements CrossShardRouter {
       },
     })
     this.rebalancer = new Rebalancer({
-      ...{ clock: io.clock, self: self.id, replica, send, flush, own: place.index },
+      clock: io.clock,
+      self: self.id,
+      replica,
+      send,
+      flush,
+      own: position.index,
       gossip: this.gossip,
       plan: () => this.#plan,
       requestTimeoutMs: options.requestTimeoutMs,
@@ -127,7 +139,7 @@ export class ShardRouter implements CrossShardRouter {
     const retrySoon = () => this.#retrySoon()
     const routing = {
       ...options,
-      place,
+      position,
       destinations,
       throttle: this.#migrator.throttle,
       retrySoon,
@@ -141,7 +153,13 @@ export class ShardRouter implements CrossShardRouter {
     })
     const view = (shard: number) => destinations.viewOf(shard)
     this.lists = new Lists({
-      ...{ io, replica, requestTimeoutMs, send, flush, view, self: self.id },
+      io,
+      replica,
+      requestTimeoutMs,
+      send,
+      flush,
+      view,
+      self: self.id,
       isHere: (shard) => shard !== null && destinations.isHere(shard),
       rangeFrom: (hash) => destinations.routes.rangeFrom(hash),
     })
@@ -174,7 +192,7 @@ export class ShardRouter implements CrossShardRouter {
     return {
       hasEnded: this.#hasEnded,
       isReplaced: this.#plan !== null && isReplaced(group, this.#plan),
-      hasPlace: this.place.index < this.place.count,
+      isListed: this.position.index < this.position.count,
       isNamed: this.#isNamed,
       isEmpty: log.lastIndex === 0 && leaderId === null,
       // In term 0 it has acknowledged nothing, so no quorum can depend on it.
@@ -193,7 +211,7 @@ export class ShardRouter implements CrossShardRouter {
   /** Each shard's own report of its hash ranges; null if unknown. */
   get states(): (ShardState | null)[] {
     const { replica, group } = this.#options
-    const { index, count } = this.place
+    const { index, count } = this.position
     return Array.from({ length: Math.max(count, index + 1) }, (_, shard) => {
       if (shard !== index) return this.#table.view(shard)?.state ?? null
       const { config, configIndex } = replica.machine
@@ -205,7 +223,7 @@ export class ShardRouter implements CrossShardRouter {
 
   /** Called when the hash ranges or the leader of any shard may have changed. */
   changed(): void {
-    this.#destinations.remotes[this.place.index]?.viewChanged()
+    this.#destinations.remotes[this.position.index]?.viewChanged()
     const { states } = this
     const plan = newestPlan([...states, this.#unlisted])
     if (plan) {
@@ -213,12 +231,12 @@ export class ShardRouter implements CrossShardRouter {
       const beyond = states.slice(plan.groups.length)
       this.#unlisted = beyond.find((state) => state?.moves?.plan === plan) ?? this.#unlisted
       this.#table.setPlan(plan)
-      this.place.count = plan.groups.length
+      this.position.count = plan.groups.length
       const { group } = this.#options
       this.#hasEnded ||= hasEnded(group, plan, states)
       this.#isNamed = plan.groups.includes(originOf(group))
     }
-    const isChanged = this.#destinations.routes.update(states.slice(0, this.place.count))
+    const isChanged = this.#destinations.routes.update(states.slice(0, this.position.count))
     if (isChanged) {
       for (const [shard, remote] of this.#destinations.remotes.entries()) {
         if (!this.#destinations.routes.hasAny(shard)) remote?.giveBack()
@@ -244,10 +262,10 @@ export class ShardRouter implements CrossShardRouter {
 
   /** As the leader: takes one step in moving a member of this shard to another shard. */
   moveServer(server: ServerId, shard: number): ReshardResult {
-    if (!(shard < this.place.count)) {
+    if (!(shard < this.position.count)) {
       return { isDone: false, isRefused: true, why: `there is no shard ${shard}` }
     }
-    if (shard === this.place.index) return { isDone: true, why: 'it is a member of that shard' }
+    if (shard === this.position.index) return { isDone: true, why: 'it is a member of that shard' }
     return this.rebalancer.reassign(server, shard)
   }
 
@@ -340,7 +358,7 @@ export class ShardRouter implements CrossShardRouter {
       case 'forwardResp': {
         const shard = this.#table.shardOf(message.from)
         if (shard !== null) this.gossip.markAlive(message.from)
-        this.#destinations.remotes[shard ?? this.place.index]?.receive(message)
+        this.#destinations.remotes[shard ?? this.position.index]?.receive(message)
         return shard !== null
       }
     }
@@ -350,7 +368,7 @@ export class ShardRouter implements CrossShardRouter {
   /** The plan of a shard 0 that was recovered from old data may name none of the present groups. */
   #notePlan(state: ShardState | null): void {
     const isNewer = (state?.moves?.plan?.number ?? 0) > (this.#plan?.number ?? 0)
-    if (isNewer && this.place.index === 0) this.#unlisted = state
+    if (isNewer && this.position.index === 0) this.#unlisted = state
   }
 
   addresses(): Map<ServerId, Address> {
@@ -361,21 +379,21 @@ export class ShardRouter implements CrossShardRouter {
   receiving(id: ServerId): boolean {
     this.#migrator.receiving(id)
     const shard = this.#table.shardOf(id)
-    this.#destinations.remotes[shard ?? this.place.index]?.receiving(id)
+    this.#destinations.remotes[shard ?? this.position.index]?.receiving(id)
     return shard !== null
   }
 
   /** Messages to `id` may be lost. Returns false if `id` is in this shard. */
   outgoingLost(id: ServerId): boolean {
     const shard = this.#lost(id)
-    this.#destinations.remotes[shard ?? this.place.index]?.outgoingLost(id)
+    this.#destinations.remotes[shard ?? this.position.index]?.outgoingLost(id)
     return shard !== null
   }
 
   /** Messages from `id` may be lost. Returns false if `id` is in this shard. */
   incomingClosed(id: ServerId): boolean {
     const shard = this.#lost(id)
-    this.#destinations.remotes[shard ?? this.place.index]?.incomingClosed(id)
+    this.#destinations.remotes[shard ?? this.position.index]?.incomingClosed(id)
     return shard !== null
   }
 
@@ -384,7 +402,7 @@ export class ShardRouter implements CrossShardRouter {
     this.#migrator.lost(id)
     const shard = this.#table.shardOf(id)
     const view = shard === null ? this.#table.reportedOwnView : this.#table.view(shard)
-    if (view?.leader === id) this.#table.leaderGone(shard ?? this.place.index)
+    if (view?.leader === id) this.#table.leaderGone(shard ?? this.position.index)
     return shard
   }
 }

@@ -50,7 +50,7 @@ const PEER_TIMEOUT_MS = 5_000
 /** Time allowed for a peer with the whole file to acknowledge its last entry through Raft. */
 const SETTLE_MS = 1_000
 
-export interface SenderOptions {
+export interface SnapshotSenderOptions {
   readonly io: Io
   readonly path: string
   readonly chunkBytes: number
@@ -88,10 +88,10 @@ interface Transfer {
 }
 
 export class SnapshotSender {
-  readonly #options: SenderOptions
+  readonly #options: SnapshotSenderOptions
   readonly #transfers = new Map<ServerId, Transfer>()
 
-  constructor(options: SenderOptions) {
+  constructor(options: SnapshotSenderOptions) {
     this.#options = options
   }
 

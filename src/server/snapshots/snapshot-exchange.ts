@@ -8,6 +8,7 @@
 import { asError, type Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
+import { violated } from '../../protocol/invariant.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
 import type { KeystoreHeader } from '../keystore/keystore-file.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
@@ -165,7 +166,11 @@ export class SnapshotExchange {
     // replica's loop must keep answering heartbeats.
     await keystore.settled()
     if (isStopped()) return
-    if (header.index <= raft.log.commitIndex || raft.log.termAt(header.index) === header.term) {
+    // Only a faulty leader sends a snapshot that ends in a later term than its own.
+    const isValid = header.term <= raft.term
+    const isKnown =
+      header.index <= raft.log.commitIndex || raft.log.termAt(header.index) === header.term
+    if (isKnown || !isValid) {
       this.#received = null
       this.#acknowledge(header)
       wake()
@@ -180,7 +185,8 @@ export class SnapshotExchange {
       this.#loaded = { machine, done }
     })
     if (!raft.snapshotReceived(snapshotOf(header))) {
-      throw new Error(`the log has reached entry ${header.index} while its snapshot was loaded`)
+      const facts = { index: header.index, commitIndex: raft.log.commitIndex, role: raft.role }
+      violated('the log has overtaken the snapshot that was being loaded', facts)
     }
     wake()
     await installed
@@ -209,6 +215,7 @@ export class SnapshotExchange {
   #acknowledge(header: KeystoreHeader): void {
     const { raft } = this.#options
     const { stableIndex, commitIndex } = raft.log
+    if (header.term > raft.term) return
     if (header.index <= Math.max(stableIndex, commitIndex))
       raft.snapshotReceived(snapshotOf(header))
   }

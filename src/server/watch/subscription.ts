@@ -15,12 +15,12 @@ import { hashOf } from '../../protocol/key-hash.ts'
 import {
   changeBytes,
   encodeKey,
+  FOLLOW_WINDOW_BYTES,
   formatRanges,
   LINE_RANGES_MAX,
   rangeWords,
-  WINDOW_BYTES,
 } from '../../protocol/memcached/follow.ts'
-import type { Item } from '../keystore/item.ts'
+import type { KeystoreItem } from '../keystore/item.ts'
 import type { ItemsPart } from '../keystore/state-machine.ts'
 import type { Topic } from './topics.ts'
 
@@ -40,7 +40,7 @@ export interface Subscriber {
 
 /** The applied state of this server. */
 export interface WatchedItems {
-  look(key: string): Item | undefined
+  look(key: string): KeystoreItem | undefined
   /** How far log time is ahead of Unix time. */
   readonly logTimeAheadMs: number
 }
@@ -53,7 +53,7 @@ export interface Cursor {
 
 type Ranges = readonly HashRange[]
 
-const EMPTY_ITEM: Item = {
+const EMPTY_ITEM: KeystoreItem = {
   value: Buffer.alloc(0),
   flags: 0,
   casUnique: 0,
@@ -142,7 +142,7 @@ export class Subscription {
     if (!this.#scan && this.#unscanned.length > 0 && !this.#startScan(items)) return false
     for (const key of this.#changed) {
       // Leave half of the window to a scan, or constant writes could keep it from ending.
-      if (this.#scan && this.#unacknowledgedBytes >= WINDOW_BYTES / 2) break
+      if (this.#scan && this.#unacknowledgedBytes >= FOLLOW_WINDOW_BYTES / 2) break
       if (this.#covers(key) && !this.#sendState(key, items.look(key), items)) return false
       this.#changed.delete(key)
     }
@@ -198,18 +198,18 @@ export class Subscription {
   }
 
   #hasRoom(bytes: number): boolean {
-    return this.#unacknowledgedBytes < WINDOW_BYTES && this.subscriber.hasRoom(this, bytes)
+    return this.#unacknowledgedBytes < FOLLOW_WINDOW_BYTES && this.subscriber.hasRoom(this, bytes)
   }
 
   /** @returns false, with no effect, if the client has to catch up first. */
-  #sendState(key: string, stored: Item | undefined, items: WatchedItems): boolean {
+  #sendState(key: string, stored: KeystoreItem | undefined, items: WatchedItems): boolean {
     const item = stored && this.topic.isKeysOnly ? EMPTY_ITEM : stored
     if (!this.#hasRoom(changeBytes(key, item?.value.length))) return false
     this.#send(key, item, items)
     return true
   }
 
-  #send(key: string, item: Item | undefined, { logTimeAheadMs }: WatchedItems): void {
+  #send(key: string, item: KeystoreItem | undefined, { logTimeAheadMs }: WatchedItems): void {
     this.#unacknowledgedBytes += changeBytes(key, item?.value.length)
     this.topic.setExpiry(key, item?.expiresAtMs ?? 0)
     if (!item) return this.subscriber.send(`DELETE ${this.id} ${encodeKey(key)}\r\n`)

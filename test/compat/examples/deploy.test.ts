@@ -87,7 +87,11 @@ describe('types', () => {
     )
     writeFileSync(join(folder, 'values.ts'), [before, ...lines].join('\n'))
     const compilerOptions = {
-      ...{ module: 'nodenext', strict: true, noEmit: true, skipLibCheck: true, types: [] },
+      module: 'nodenext',
+      strict: true,
+      noEmit: true,
+      skipLibCheck: true,
+      types: [],
     }
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
     const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')

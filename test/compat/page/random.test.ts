@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
-import type { Preview, Snapshot } from '../../../src/page/snapshot.ts'
+import type { PageSnapshot, Preview } from '../../../src/page/snapshot.ts'
 import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
 import { Dice } from '../../support/random.ts'
@@ -41,7 +41,7 @@ async function untruths(world: PageCluster, startMs: number): Promise<string[]> 
   const said = new Set<string>()
   const found = replies.flatMap(({ status, text }) => {
     if (status !== 200) return [`no overview: ${text}`]
-    const { verdict, shards, from, atMs }: Snapshot = JSON.parse(text)
+    const { verdict, shards, from, atMs }: PageSnapshot = JSON.parse(text)
     const { sentence, margin } = verdict
     said.add(`${sentence} ${margin}`)
     const promised = Number(/can lose (\w+)/.exec(margin)?.[1]?.replace('one', '1') ?? 0)

@@ -86,8 +86,11 @@ export class PageCluster {
     const reserve = Math.ceil(bavail * bsize * { enough: 0.001, low: 1.7, none: 100 }[room])
     cluster.startServer(
       host,
-      ...[`--hport=${host.hport}`, `--auth-file=${join(cluster.directory, 'users')}`],
-      ...['--memory-limit=64k', `--disk-reserve=${reserve}`, '--request-timeout=700'],
+      `--hport=${host.hport}`,
+      `--auth-file=${join(cluster.directory, 'users')}`,
+      '--memory-limit=64k',
+      `--disk-reserve=${reserve}`,
+      '--request-timeout=700',
       `--max-voters=${Math.max(3, shape.voters)}`,
     )
     await this.#listens(host)

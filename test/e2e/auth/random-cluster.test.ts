@@ -180,7 +180,9 @@ function protocolsOf(user: string, password: string, key: string, value: string)
       append: setOf(key, value).replace('set', 'append'),
       delete: dice.pick([`delete ${key}\r\n`, `md ${key}\r\n`]),
       flush: 'flush_all\r\n',
-      ...{ behind: 'mn\r\n', end: 'MN\r\n', denied: 'CLIENT_ERROR access denied' },
+      behind: 'mn\r\n',
+      end: 'MN\r\n',
+      denied: 'CLIENT_ERROR access denied',
     },
     binary: {
       login: packet(0x21, 'PLAIN', `\0${user}\0${password}`),
@@ -189,7 +191,9 @@ function protocolsOf(user: string, password: string, key: string, value: string)
       append: packet(dice.pick([0x0e, 0x19]), key, value),
       delete: packet(dice.pick([0x04, 0x14]), key),
       flush: packet(dice.pick([0x08, 0x18]), ''),
-      ...{ behind: packet(0x0a, ''), end: `\x81\x0a${'\0'.repeat(22)}`, denied: 'denied' },
+      behind: packet(0x0a, ''),
+      end: `\x81\x0a${'\0'.repeat(22)}`,
+      denied: 'denied',
     },
     http: {
       login: '',
@@ -198,7 +202,9 @@ function protocolsOf(user: string, password: string, key: string, value: string)
       append: http('POST', `${key}?append`, value, basic),
       delete: http('DELETE', key, '', basic),
       flush: null,
-      ...{ behind: `GET /livez HTTP/1.1\r\nHost: ${HOST}\r\n\r\n`, end: 'ok\n', denied: '1.1 403' },
+      behind: `GET /livez HTTP/1.1\r\nHost: ${HOST}\r\n\r\n`,
+      end: 'ok\n',
+      denied: '1.1 403',
     },
   }
 }

@@ -24,7 +24,10 @@ const wires: Wire[] = []
 
 beforeAll(async () => {
   served = await HttpCluster.start(
-    ...['--client-memory', `${CLIENT_MEMORY}`, '--request-timeout', '10000'],
+    '--client-memory',
+    `${CLIENT_MEMORY}`,
+    '--request-timeout',
+    '10000',
   )
   leader = await served.cluster.leader()
   const port = served.portOf(leader)

@@ -113,7 +113,11 @@ async function writeUntilTheEnd(port: number, name: string, count: { value: numb
   const failed: string[] = []
   for (;;) {
     const request = http.request({
-      ...{ host: '127.0.0.1', port, method: 'PUT', path: `/v1/keys/${name}`, agent },
+      host: '127.0.0.1',
+      port,
+      method: 'PUT',
+      path: `/v1/keys/${name}`,
+      agent,
       headers: { 'Content-Length': 1 },
     })
     request.end('x')

@@ -82,7 +82,8 @@ longDescribe('six nodes', () => {
     await kill(dead ?? null)
     await seesAll(2, 2, 3, 5, 6, 7)
     expect(await ask(2, 'PUT', '/key-value-store/key-0', { value: 'new' })).toMatchObject({
-      ...{ status: 200, replaced: true },
+      status: 200,
+      replaced: true,
     })
     start(4, { VIEW: view(...ENDS), SHARD_COUNT: '2' })
     await seesAll(2, ...ENDS)
@@ -119,7 +120,9 @@ longDescribe('six nodes', () => {
       for (const [at, key] of KEYS.slice(1).entries()) {
         const end = ends[at % ends.length] as number
         expect(await ask(end, 'GET', `/key-value-store/${key}`)).toMatchObject({
-          ...{ status: 200, value: key, 'causal-metadata': metadata.get(key) },
+          status: 200,
+          value: key,
+          'causal-metadata': metadata.get(key),
         })
       }
     }
@@ -144,7 +147,8 @@ longDescribe('six nodes', () => {
       message: 'Not enough nodes to provide fault-tolerance with the given shard count!',
     })
     expect(await ask(6, 'PUT', `${SHARDS}/reshard`, { 'shard-count': 3 })).toEqual({
-      ...{ status: 200, message: 'Resharding done successfully' },
+      status: 200,
+      message: 'Resharding done successfully',
     })
     await expectShares(3)
     for (const id of [0, 1, 2]) {

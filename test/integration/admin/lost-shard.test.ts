@@ -1,6 +1,6 @@
 /** `store recover --lost` needs only the surviving servers, whatever the load balancer knows. */
 import { expect, test } from 'vitest'
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { findLostShard } from '../../../src/admin/lost-shard.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
@@ -35,7 +35,7 @@ async function outcomeOf<T>({ world }: SmallCluster, promise: Promise<T>): Promi
 
 function find(cluster: SmallCluster, shard: number, server?: ServerProcess) {
   const io = new Host(cluster.world, cluster.network, `operator${cluster.world.nowMs}`).boot()
-  const asked: Pick<Cluster, 'asked' | 'whom'> = server
+  const asked: Pick<ClusterAccess, 'asked' | 'whom'> = server
     ? { asked: [{ host: server.host.name, port: CLIENT_PORT }], whom: 'server' }
     : { asked: [{ host: 'lb', port: BALANCER_CLIENT_PORT }], whom: 'load balancer' }
   return outcomeOf(cluster, findLostShard({ ...asked, io, servers: io }, `${shard}`))

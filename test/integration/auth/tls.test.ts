@@ -85,8 +85,12 @@ test('a session cannot be resumed after its key was removed', async () => {
     new Promise<Buffer | undefined>((resolve) => {
       let next: Buffer | undefined
       const socket = tls.connect({
-        ...{ ...address, ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2' },
-        ...{ session, rejectUnauthorized: false, pskCallback: () => ({ identity, psk }) },
+        ...address,
+        ciphers: 'ECDHE-PSK-CHACHA20-POLY1305',
+        maxVersion: 'TLSv1.2',
+        session,
+        rejectUnauthorized: false,
+        pskCallback: () => ({ identity, psk }),
       })
       socket.on('secureConnect', () => {
         next = socket.getSession()
@@ -192,7 +196,9 @@ test('a long reply is encrypted only as fast as it is read', async () => {
     address,
     1,
     {
-      ...{ onAnswered() {}, onBroken() {}, isFull: () => false },
+      onAnswered() {},
+      onBroken() {},
+      isFull: () => false,
       onRequest({ socket }, response) {
         response.end(Buffer.alloc(1_000_000))
         encryptedBytes = Reflect.get(socket, '_handle').bytesWritten

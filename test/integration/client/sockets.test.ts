@@ -2,6 +2,7 @@
 import net from 'node:net'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { type Client, connect } from '../../../src/client/client.ts'
+import { statusReply } from '../../support/client/fake-cluster.ts'
 
 const sockets = new Set<net.Socket>()
 /** The connections that have carried a read. A slow reply adds others, which ask for the status. */
@@ -16,7 +17,7 @@ const server = net.createServer({ allowHalfOpen: true }, (socket) => {
   socket.on('end', () => socket.end())
   socket.on('data', (chunk) => {
     for (const line of String(chunk).split('\r\n')) {
-      if (line === 'status') socket.write(`${status()}\r\nend\r\n`)
+      if (line === 'status') socket.write(status())
       else if (line === 'version') socket.write('VERSION 1.6.45\r\n')
       else if (line.startsWith('get ')) {
         readers.add(socket)
@@ -28,7 +29,7 @@ const server = net.createServer({ allowHalfOpen: true }, (socket) => {
 
 function status(): string {
   const members = [{ id: 'a', cip: '127.0.0.1', cport: port, cluster: 'c', alive: true }]
-  return JSON.stringify({ leader: 'a', members })
+  return statusReply({ leader: 'a', members })
 }
 
 beforeAll(async () => {

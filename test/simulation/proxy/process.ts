@@ -20,7 +20,10 @@ export class ProxyProcess extends Process {
 
   async start(io: Io): Promise<void> {
     this.proxy = await ProxyServer.start({
-      ...{ io, logger: this.logger(), connectionsMax: 100, idleTimeoutMs: 0 },
+      io,
+      logger: this.logger(),
+      connectionsMax: 100,
+      idleTimeoutMs: 0,
       addresses: [{ host: this.host.name, port: CLIENT_PORT }],
       balancers: [{ host: 'lb', port: BALANCER_CLIENT_PORT }],
       servers: [],

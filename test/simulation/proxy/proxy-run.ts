@@ -69,7 +69,10 @@ export class ProxyRun {
   readonly #history: HistoryEntry[] = []
   readonly #batches = new Set<string>()
   readonly #stats: ClientStats = {
-    ...{ operationCount: 0, storedCount: 0, refusedCount: 0, unknownCount: 0 },
+    operationCount: 0,
+    storedCount: 0,
+    refusedCount: 0,
+    unknownCount: 0,
     surprises: [],
   }
   #secondCluster: readonly ServerProcess[] = []
@@ -117,9 +120,17 @@ export class ProxyRun {
       return `${host.name} ${group} ${replica?.raft.role ?? 'down'}`
     })
     return {
-      ...{ seed: this.#seed, violation, isUndecided, state: state.join('\n'), leaseCount: 0 },
-      ...{ faults: this.#counts, stats: this.#stats, serverCount: servers.length },
-      ...{ batchCount: this.#batches.size, eventCount: world.eventCount, simulatedMs: world.nowMs },
+      seed: this.#seed,
+      violation,
+      isUndecided,
+      state: state.join('\n'),
+      leaseCount: 0,
+      faults: this.#counts,
+      stats: this.#stats,
+      serverCount: servers.length,
+      batchCount: this.#batches.size,
+      eventCount: world.eventCount,
+      simulatedMs: world.nowMs,
     }
   }
 

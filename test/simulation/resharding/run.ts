@@ -41,7 +41,10 @@ function drawShape(seed: number) {
   const serverCount = random.pick(isSingle ? [2, 3, 4] : [4, 5, 6, 6, 7, 9])
   const shardsMax = Math.min(SHARDS_MAX, isSingle ? serverCount : Math.floor(serverCount / 2))
   return {
-    ...{ isSingle, serverCount, shardsMax, shards: random.pick([1, random.integer(1, shardsMax)]) },
+    isSingle,
+    serverCount,
+    shardsMax,
+    shards: random.pick([1, random.integer(1, shardsMax)]),
     balancerCount: random.pick([1, 2]),
     trouble: random.pick(['none', 'none', 'clocks', 'balancers', 'sleep', 'all', 'all'] as const),
     hardware: random.pick(['good', 'good', 'good', 'slow', 'thin', 'small', 'tight'] as const),
@@ -161,7 +164,9 @@ export class ReshardingRun {
     const { world } = this.cluster
     const burstMax = world.pick([3, 30, 300])
     return new Owner(this.scene, name, {
-      ...{ burstMax, keyCount: world.pick([3, 30, 300]), restMs: 60 + 4 * burstMax },
+      burstMax,
+      keyCount: world.pick([3, 30, 300]),
+      restMs: 60 + 4 * burstMax,
       valueBytesMax: world.pick([0, 3_000, 30_000]),
       flushChance: this.shape.hasFlushes && name === 'o1' ? (60 + 4 * burstMax) / 10_000 : 0,
     })

@@ -16,11 +16,17 @@ longTest.each(chosenSeeds(1))(
   async (seed) => {
     const isCalm = seed % 2 === 1
     const hunt = new Hunt({
-      ...{ seed, shards: SHARDS, lanes: 8, programs: 2, ms: 60_000 },
+      seed,
+      shards: SHARDS,
+      lanes: 8,
+      programs: 2,
+      ms: 60_000,
       timeoutsMs: [isCalm ? 5_000 : 30_000],
       faults: isCalm ? [] : Object.values(usual),
       faultEveryMs: [1_000, 6_000],
-      ...{ idleChance: 0, abortChance: 0, largeChance: 0 },
+      idleChance: 0,
+      abortChance: 0,
+      largeChance: 0,
     })
     const { cluster } = hunt
     const { world } = cluster

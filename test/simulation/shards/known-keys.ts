@@ -67,8 +67,13 @@ export class KnownKeys {
     this.#io = host.boot()
     this.#valueBytesMax = valueBytesMax ?? world.pick([10, 10, 40_000])
     this.#keys = Array.from({ length: world.pick([20, 60, 200]) }, (_, at) => ({
-      ...{ name: `${prefix}${at}`, count: 0, upsets: 0, isBusy: false },
-      ...{ possible: new Set([MISSING]), late: new Set<number>(), uniques: new Map() },
+      name: `${prefix}${at}`,
+      count: 0,
+      upsets: 0,
+      isBusy: false,
+      possible: new Set([MISSING]),
+      late: new Set<number>(),
+      uniques: new Map(),
     }))
   }
 

@@ -12,7 +12,8 @@
  */
 import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
 import { isIn } from '../../../src/protocol/cluster/hash-ranges.ts'
-import { type ShardState, shardOfGroup } from '../../../src/protocol/cluster/shard-map.ts'
+import { shardOfGroup } from '../../../src/protocol/cluster/shard-map.ts'
+import type { ShardState } from '../../../src/protocol/cluster/shard-state.ts'
 import { GROUP_COMMANDS_MAX } from '../../../src/protocol/commands/commands.ts'
 import { clockIndex } from '../../../src/protocol/index-gap.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
@@ -139,8 +140,15 @@ export class MovingRun {
       )
       .join('\n')
     return {
-      ...{ seed: this.#seed, violation, isUndecided: false, state, eventCount, simulatedMs },
-      ...{ faults: this.#counts, stats: this.#keys.stats, leaseCount: 0 },
+      seed: this.#seed,
+      violation,
+      isUndecided: false,
+      state,
+      eventCount,
+      simulatedMs,
+      faults: this.#counts,
+      stats: this.#keys.stats,
+      leaseCount: 0,
       serverCount: this.#servers.length,
       batchCount: this.#ownership.importedCount,
       evictedCount: this.#evicting?.evictedCount ?? 0,

@@ -1,6 +1,6 @@
 /** The steps of docs/guides/recover.md for a shard 0 whose data predates a shrink. */
 import { expect, test } from 'vitest'
-import type { Cluster } from '../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { findLostShard } from '../../../src/admin/lost-shard.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recover } from '../../../src/server/offline/recover.ts'
@@ -22,7 +22,7 @@ async function finished<T>(cluster: SmallCluster, work: Promise<T>): Promise<T> 
 async function recreate(cluster: SmallCluster, shard: number, { host }: ServerProcess) {
   const io = new Host(cluster.world, cluster.network, `operator${shard}`).boot()
   const asked = [{ host: 'lb', port: BALANCER_CLIENT_PORT }]
-  const admin = { asked, whom: 'load balancer', io, servers: io } as Cluster
+  const admin = { asked, whom: 'load balancer', io, servers: io } as ClusterAccess
   const lost = await finished(cluster, findLostShard(admin, `${shard}`))
   await finished(cluster, recoverLost(host.boot(), lost, { directory: DATA, address: ADDRESS }))
   host.kill()

@@ -16,10 +16,9 @@ import {
   groupIdOf,
   groupsOf,
   migrationStateOf,
-  type Plan,
   rangesOf,
-  type ShardState,
 } from '../../../src/protocol/cluster/shard-map.ts'
+import type { Plan, ShardState } from '../../../src/protocol/cluster/shard-state.ts'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import type { ShardView } from '../../../src/server/peers/peer-messages.ts'
 import {
@@ -204,7 +203,7 @@ export class OwnershipModel {
       settings: {},
       itemCount: widthOf(rangesOf(own)) / 1_000_000,
       itemBytes: 0,
-      place: 0,
+      lastSequence: 0,
       wallMs: 0,
       batchSize: { count: 1_000, bytes: 1e6 },
       fits: () => true,

@@ -19,7 +19,13 @@ test('bars are proportional to their labelled values, on a rounded axis', () => 
   expect((second ?? 0) / (first ?? 0)).toBeCloseTo(4.2, 2)
   expect(none).toBe(1)
   expect(attributes(svg, /class="tick"[^>]*>([^<]*)</g)).toEqual([
-    ...['0', '10,000', '20,000', '30,000', '40,000', '50,000', 'keys'],
+    '0',
+    '10,000',
+    '20,000',
+    '30,000',
+    '40,000',
+    '50,000',
+    'keys',
   ])
   for (const text of ['Keys &amp; servers', 'k = 1', 'k = 3', 'server2', '10,000', '42,000']) {
     expect(svg).toContain(`>${text}</text>`)

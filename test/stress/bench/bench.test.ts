@@ -157,7 +157,8 @@ longTest(
       'out',
     )
     expect(readdirSync(join(directory, 'out')).sort()).toEqual([
-      ...['follower.cpuprofile', 'leader.cpuprofile'],
+      'follower.cpuprofile',
+      'leader.cpuprofile',
     ])
     expect(stdout).toMatch(/%\s+\d+ ms {2}/)
     expect(readdirSync(temporary)).toEqual([])

@@ -2,9 +2,18 @@
 import type { Job } from '../../../bench/load/job.ts'
 
 const JOB: Job = {
-  ...{ protocol: 'memcached', endpoints: [], connectionCount: 1, inFlight: 1, kind: 'read' },
-  ...{ valueBytes: 100, keyCount: 10, isFill: false, leadInMs: 0, measureMs: 0 },
-  ...{ ratePerS: null, seed: 1 },
+  protocol: 'memcached',
+  endpoints: [],
+  connectionCount: 1,
+  inFlight: 1,
+  kind: 'read',
+  valueBytes: 100,
+  keyCount: 10,
+  isFill: false,
+  leadInMs: 0,
+  measureMs: 0,
+  ratePerS: null,
+  seed: 1,
 }
 
 export function jobFor(changes: Partial<Job>): Job {

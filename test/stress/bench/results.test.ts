@@ -62,12 +62,35 @@ test('the table has a line for each system, and how this store compares', () => 
   expect(ratioTo(result, 'redis')).toBeNull()
   const [, own, peer, ...rest] = describeResults([result]).split('\n')
   expect(own?.split(/ {2,}/)).toEqual([
-    ...['write 50', 'raftcached', '20,000', '1.000', '20.0', '30.0', '2.00 1.00', '3.00'],
-    ...['50 %', '1 %', '2', '500', '0.250', '400'],
+    'write 50',
+    'raftcached',
+    '20,000',
+    '1.000',
+    '20.0',
+    '30.0',
+    '2.00 1.00',
+    '3.00',
+    '50 %',
+    '1 %',
+    '2',
+    '500',
+    '0.250',
+    '400',
   ])
   expect(peer?.trim().split(/ {2,}/)).toEqual([
-    ...['etcd', '5,000', '4.00 x', '1.000', '20.0', '30.0', '2.00 1.00', '3.00', '1.00 x'],
-    ...['50 %', '1 %', '2', '400'],
+    'etcd',
+    '5,000',
+    '4.00 x',
+    '1.000',
+    '20.0',
+    '30.0',
+    '2.00 1.00',
+    '3.00',
+    '1.00 x',
+    '50 %',
+    '1 %',
+    '2',
+    '400',
   ])
   expect(rest).toEqual([''])
 })

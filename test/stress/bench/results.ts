@@ -5,20 +5,20 @@ import { findRow } from '../../../bench/rows.ts'
 import type { SubjectName } from '../../../bench/systems/system.ts'
 
 const MEASUREMENT: Measurement = {
-  ...{
-    rate: 1_000,
-    p50Ms: 1,
-    p95Ms: 1.5,
-    p99Ms: 20,
-    p999Ms: 30,
-    generatorShare: 0.5,
-    othersShare: 0.01,
-  },
+  rate: 1_000,
+  p50Ms: 1,
+  p95Ms: 1.5,
+  p99Ms: 20,
+  p999Ms: 30,
+  generatorShare: 0.5,
+  othersShare: 0.01,
   processes: [
     { role: 'leader', cpuS: 2, residentBytes: 2 ** 20 },
     { role: 'follower', cpuS: 1, residentBytes: 2 ** 20 },
   ],
-  ...{ diskBytesPerWrite: 500, syncsPerWrite: 0.25, wireBytesPerOperation: 400 },
+  diskBytesPerWrite: 500,
+  syncsPerWrite: 0.25,
+  wireBytesPerOperation: 400,
 }
 
 export function measurementFor(changes: Partial<Measurement>): Measurement {

@@ -19,10 +19,22 @@ export function makePair(
 ): Pair {
   const [certPath, keyPath] = [join(directory, `${name}.pem`), join(directory, `${name}.key`)]
   const args = [
-    ...['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'],
-    ...['-subj', `/CN=${name}`, '-addext', `subjectAltName=IP:${ip}`],
+    'req',
+    '-x509',
+    '-newkey',
+    'ec',
+    '-pkeyopt',
+    'ec_paramgen_curve:P-256',
+    '-nodes',
+    '-subj',
+    `/CN=${name}`,
+    '-addext',
+    `subjectAltName=IP:${ip}`,
     ...(authority ? ['-CA', authority.certPath, '-CAkey', authority.keyPath] : []),
-    ...['-out', certPath, '-keyout', keyPath],
+    '-out',
+    certPath,
+    '-keyout',
+    keyPath,
   ]
   execFileSync('openssl', args, { stdio: 'pipe' })
   return { certPath, keyPath, cert: readFileSync(certPath), key: readFileSync(keyPath) }

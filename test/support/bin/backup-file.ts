@@ -19,7 +19,13 @@ export type Row = readonly [
 
 export function backupFile(rows: readonly Row[], more: Partial<KeystoreHeader> = {}): Buffer {
   const header: KeystoreHeader = {
-    ...{ format: 3, clusterId: 'c1', group: 0, index: 5, term: 1, timeMs: 1_000, flushAtMs: 0 },
+    format: 3,
+    clusterId: 'c1',
+    group: 0,
+    index: 5,
+    term: 1,
+    timeMs: 1_000,
+    flushAtMs: 0,
     config: { members: [], floor: 2, protocol: 10 },
     ...more,
   }

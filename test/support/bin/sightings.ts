@@ -11,18 +11,33 @@ export const REFUSED: QueryFailure = {
 
 export function member(at: number, overrides: Partial<MemberStatus> = {}): MemberStatus {
   return {
-    ...{ id: `0000000${at}`, cip: '10.0.0.1', cport: 7000 + at, sip: '10.0.0.1', sport: 6000 + at },
-    ...{ cluster: 'c1', role: at === 1 ? 'leader' : 'follower', voter: true },
-    ...{ term: 3, lastTerm: 3, lastIndex: 1_000, commitIndex: 1_000, appliedIndex: 1_000 },
-    ...{ lastHeardMsAgo: 100, alive: true, note: null },
+    id: `0000000${at}`,
+    cip: '10.0.0.1',
+    cport: 7000 + at,
+    sip: '10.0.0.1',
+    sport: 6000 + at,
+    cluster: 'c1',
+    role: at === 1 ? 'leader' : 'follower',
+    voter: true,
+    term: 3,
+    lastTerm: 3,
+    lastIndex: 1_000,
+    commitIndex: 1_000,
+    appliedIndex: 1_000,
+    lastHeardMsAgo: 100,
+    alive: true,
+    note: null,
     ...overrides,
   }
 }
 
 export function status(overrides: Partial<ClusterStatus> = {}): ClusterStatus {
   return {
-    ...{ cluster: 'c1', leader: '00000001', whyNoLeader: null },
-    ...{ membership: 'every server is a voter', reads: 'quorum' },
+    cluster: 'c1',
+    leader: '00000001',
+    whyNoLeader: null,
+    membership: 'every server is a voter',
+    reads: 'quorum',
     members: [member(1), member(2), member(3)],
     ...overrides,
   }
@@ -46,9 +61,13 @@ export function sample(
 
 export function observation(overrides: Partial<Observation> = {}): Observation {
   return {
-    ...{ status: status(), answering: new Set(), told: new Map() },
+    status: status(),
+    answering: new Set(),
+    told: new Map(),
     balancers: [{ host: '10.0.0.9', port: 5002, failure: null, status: null }],
-    ...{ samples: new Map(), before: new Map(), silences: new Map() },
+    samples: new Map(),
+    before: new Map(),
+    silences: new Map(),
     ...overrides,
   }
 }

@@ -6,6 +6,11 @@
 import type { Client, ConnectOptions } from '../../../src/client/client.ts'
 import { connect as connectClient } from '../../../src/client/client.ts'
 import type { Address, Io, Stream, StreamHandler, Timer } from '../../../src/io/io.ts'
+import type {
+  ClusterStatus,
+  MemberStatus,
+  ShardStatus,
+} from '../../../src/protocol/cluster/status.ts'
 
 /** How a node treats a connection attempt. */
 type ConnectBehavior = 'open' | 'refuses' | 'silent'
@@ -140,8 +145,8 @@ export function statusAnswer(
     alive: true,
   }))
   const id = leader === null ? null : `s${leader}`
-  const line = JSON.stringify({ leader: id, whyNoLeader: 'nobody does', members })
-  return (request) => (request === 'status' ? `${line}\r\nend\r\n` : 'ERROR\r\n')
+  const reply = statusReply({ leader: id, whyNoLeader: 'nobody does', members })
+  return (request) => (request === 'status' ? reply : 'ERROR\r\n')
 }
 
 export class FakeNode {
@@ -319,3 +324,24 @@ export function watch<T>(promise: Promise<T>): { value?: T; error?: unknown; isO
 }
 
 export type { Client }
+
+interface PartialStatus extends Partial<Omit<ClusterStatus, 'members' | 'shards'>> {
+  readonly members: readonly Partial<MemberStatus>[]
+  readonly shards?: readonly Partial<ShardStatus>[] | undefined
+}
+
+/** A reply to `status`, with defaults for the fields that a test leaves out. */
+export function statusReply({ members, shards, ...rest }: PartialStatus): string {
+  const unknown = { leader: null, whyNoLeader: null, membership: null }
+  const position = { term: null, lastTerm: null, lastIndex: null }
+  const progress = { commitIndex: null, appliedIndex: null, lastHeardMsAgo: null, alive: null }
+  const member = { sip: 'peer', sport: 1, cluster: null, role: null, voter: false, note: null }
+  const status = {
+    cluster: null,
+    ...unknown,
+    ...rest,
+    members: members.map((given) => ({ ...member, ...position, ...progress, ...given })),
+    shards: shards?.map((given, shard) => ({ shard, group: null, ...unknown, ...given })),
+  }
+  return `${JSON.stringify(status)}\r\nend\r\n`
+}

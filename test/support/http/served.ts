@@ -20,7 +20,10 @@ const STATUS = { problems: [] }
 
 /** Watches need a server's client port, so test/e2e/watch.test.ts covers them. */
 export const STOPPED_WATCHERS = new Watchers({
-  ...{ io, server: { host: '127.0.0.1', port: 0 }, users: null, memoryBytes: 0 },
+  io,
+  server: { host: '127.0.0.1', port: 0 },
+  users: null,
+  memoryBytes: 0,
   isStopped: () => true,
 })
 
@@ -94,14 +97,12 @@ export class Served {
       hosts: () => [],
       origins: () => [],
       routes: serverRoutes({
-        ...{
-          store,
-          watchers: STOPPED_WATCHERS,
-          lists: () => store.lists,
-          status: async () => STATUS,
-          events,
-          metrics: () => '',
-        },
+        store,
+        watchers: STOPPED_WATCHERS,
+        lists: () => store.lists,
+        status: async () => STATUS,
+        events,
+        metrics: () => '',
         unixMs: () => START_MS,
         // A machine whose wall clock was never set.
         io: { timers: io.timers, clock: { ...io.clock, wallMs: () => 0 } },
@@ -146,7 +147,11 @@ export function ask(
   return new Promise((resolve, reject) => {
     const length = body.length > 0 ? { 'Content-Length': Buffer.byteLength(body) } : {}
     const request = http.request({
-      ...{ host: '127.0.0.1', port, method, path, agent: false },
+      host: '127.0.0.1',
+      port,
+      method,
+      path,
+      agent: false,
       headers: { ...length, ...headers },
     })
     request.once('error', reject)

@@ -123,7 +123,12 @@ export class HttpStoreClient implements Calls {
     const port = this.#ports[this.#at]
     return new Promise((resolve, reject) => {
       const request = http.request({
-        ...{ host: '127.0.0.1', port, method, path, agent: this.#agent, timeout: TIMEOUT_MS },
+        host: '127.0.0.1',
+        port,
+        method,
+        path,
+        agent: this.#agent,
+        timeout: TIMEOUT_MS,
         headers: { 'Content-Length': Buffer.byteLength(body), ...headers },
       })
       const fail = (error: NodeJS.ErrnoException) => {

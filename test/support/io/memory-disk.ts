@@ -10,7 +10,7 @@
  * and reads no clock.
  */
 import { basename, dirname } from 'node:path/posix'
-import type { Disk, DiskFile, FileId, Lock, OpenOptions } from '../../../src/io/io.ts'
+import type { Disk, DiskFile, FileId, FileLock, OpenOptions } from '../../../src/io/io.ts'
 import { seededRandom } from '../random.ts'
 
 /** The unit of atomic writes. */
@@ -317,7 +317,7 @@ export class MemoryDisk implements Disk {
     return inode ? { file: String(inode.number), device: this.#device } : null
   }
 
-  async lock(path: string): Promise<Lock | null> {
+  async lock(path: string): Promise<FileLock | null> {
     await this.#yieldUnlessHalted()
     if (this.#locks.has(path)) return null
     this.#locks.add(path)

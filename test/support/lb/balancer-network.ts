@@ -286,9 +286,19 @@ export class ServerHost {
     const isVoter = this.#network.voters.get(cluster ?? '')?.has(id) ?? false
     const address = { cip: this.host, cport: 1, sip: this.host, sport: 2 }
     return {
-      ...{ id, ...address, cluster, life: this.#incarnation, requestCount: 0, voter: isVoter },
-      ...{ role: leader === this ? 'leader' : 'follower', leader: leader?.data.id ?? null },
-      ...{ term: 1, lastTerm: 1, lastIndex, commitIndex: lastIndex, appliedIndex: lastIndex },
+      id,
+      ...address,
+      cluster,
+      life: this.#incarnation,
+      requestCount: 0,
+      voter: isVoter,
+      role: leader === this ? 'leader' : 'follower',
+      leader: leader?.data.id ?? null,
+      term: 1,
+      lastTerm: 1,
+      lastIndex,
+      commitIndex: lastIndex,
+      appliedIndex: lastIndex,
     }
   }
 

@@ -8,7 +8,8 @@ import { LogStore } from '../../../src/server/log/log-store.ts'
 import { RecordWriter } from '../../../src/server/log/record.ts'
 import { VoteFile } from '../../../src/server/log/vote-file.ts'
 import { type CatchUpRules, DEFAULT_CATCH_UP } from '../../../src/server/members/catching-up.ts'
-import type { PeerMessage, WriteOutcome } from '../../../src/server/peers/peer-messages.ts'
+import type { PeerMessage } from '../../../src/server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../../../src/server/peers/peer-outcomes.ts'
 import type { Config } from '../../../src/server/raft/types.ts'
 import { Replica } from '../../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
@@ -103,10 +104,16 @@ export class ThreeNodes {
     const disk = this.disks.get(id) as MemoryDisk
     const node = await Replica.open(
       {
-        ...{ io: this.#ioOf(id, disk), logger: SILENT, directory: DATA, group: 0 },
-        ...{ clusterId: CLUSTER, self: { id, cip: id, cport: 1, sip: id, sport: 1 } },
-        ...{ requestTimeoutMs: TIMEOUT_MS, segmentBytes: this.#segmentBytes },
-        ...{ snapshotChunkBytes: 200, returning: this.returning },
+        io: this.#ioOf(id, disk),
+        logger: SILENT,
+        directory: DATA,
+        group: 0,
+        clusterId: CLUSTER,
+        self: { id, cip: id, cport: 1, sip: id, sport: 1 },
+        requestTimeoutMs: TIMEOUT_MS,
+        segmentBytes: this.#segmentBytes,
+        snapshotChunkBytes: 200,
+        returning: this.returning,
         protocol: this.#protocolOf(id),
         protocolOf: (other) => this.#protocolOf(other),
         send: (message) => {

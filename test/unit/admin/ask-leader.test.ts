@@ -5,9 +5,22 @@ import { FakeCluster } from '../../support/client/fake-cluster.ts'
 /** The reply to `status` for shards of one server each, by port. */
 function statusReply(ports: readonly number[]): string {
   const members = ports.map((cport) => ({
-    ...{ id: `s${cport}`, cip: 'host', cport, cluster: 'c', role: 'leader', voter: true },
-    ...{ alive: true, note: null, term: 1, lastHeardMsAgo: 0 },
-    ...{ lastIndex: 1, commitIndex: 1, appliedIndex: 1 },
+    id: `s${cport}`,
+    cip: 'host',
+    cport,
+    sip: 'host',
+    sport: cport,
+    lastTerm: 1,
+    cluster: 'c',
+    role: 'leader',
+    voter: true,
+    alive: true,
+    note: null,
+    term: 1,
+    lastHeardMsAgo: 0,
+    lastIndex: 1,
+    commitIndex: 1,
+    appliedIndex: 1,
   }))
   const fine = { whyNoLeader: null, membership: null }
   const shards = members.map(({ id }, shard) => {

@@ -120,9 +120,13 @@ const slow = (server: string) => problem('diskSlow', `${server} is slow`, { serv
 test('the log has one line when a problem appears and one when it clears, however it flaps', () => {
   const a = [slow('a')]
   expect(logged([a, [], a, a, [], a, [], [], []])).toEqual([
-    ...[[], [], []],
+    [],
+    [],
+    [],
     ['problem: a is slow. Check what else uses its disk.'],
-    ...[[], [], []],
+    [],
+    [],
+    [],
     ['problem cleared: Server a has a slow disk'],
     [],
   ])

@@ -22,10 +22,22 @@ afterEach(() => listener.close())
 const withMember = (differs: object) =>
   JSON.stringify({ ...status(), members: [{ ...member(1), ...differs }] })
 
+const SHARD = {
+  shard: 0,
+  group: null,
+  leader: null,
+  whyNoLeader: null,
+  membership: null,
+  members: [],
+}
+
 const address = () => ({ host: '127.0.0.1', port: (listener.address() as AddressInfo).port })
 
 test.each([
   status(),
+  status({ shards: [{ ...SHARD, ranges: [[1, 2]] }] }),
+  // A later version adds fields and roles.
+  { ...status(), later: 1, members: [{ ...member(1), role: 'witness', later: 2 }] },
   status({ leader: null, whyNoLeader: 'no server has registered', members: [] }),
   // As a server tells it of others, and one that is older than this.
   status({
@@ -48,6 +60,10 @@ test.each([
   ['invalid members', '{"members":[{}]}'],
   ['an invalid leader', JSON.stringify({ ...status(), leader: 7 })],
   ['a text for a number', withMember({ lastIndex: '7' })],
+  [
+    'an invalid hash range',
+    JSON.stringify({ ...status(), shards: [{ ...SHARD, ranges: [[2, 1]] }] }),
+  ],
   ['a member that lacks something', withMember({ note: undefined })],
 ])('a peer that answers %s does not speak this protocol', async (_, line) => {
   answer = line

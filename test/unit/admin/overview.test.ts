@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { countText, sizeText, uptimeText } from '../../../src/admin/format.ts'
+import { shortCountText, shortSizeText, uptimeText } from '../../../src/admin/format.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import {
@@ -126,8 +126,15 @@ test('an older load balancer reports fewer fields', () => {
 test('an older server reports fewer fields', () => {
   const samples = new Map([['00000001', sample(1, { curr_items: 5, bytes: 320 })]])
   expect(shown(1, observation({ samples }))).toMatchObject({
-    ...{ items: 5, itemBytes: 320, unevictableBytes: 320, evictions: null, memoryLimitBytes: 0 },
-    ...{ diskFreeBytes: null, diskKeptBytes: null, logBytes: null, keystoreBytes: null },
+    items: 5,
+    itemBytes: 320,
+    unevictableBytes: 320,
+    evictions: null,
+    memoryLimitBytes: 0,
+    diskFreeBytes: null,
+    diskKeptBytes: null,
+    logBytes: null,
+    keystoreBytes: null,
   })
   expect(overviewOf(observation({ samples })).problems).toEqual([])
 })
@@ -149,7 +156,8 @@ describe('problems', () => {
     const stranger = { cluster: 'c2', note: 'no member' }
     expect(overviewOf(one(stranger)).problems).toMatchObject([
       {
-        ...{ kind: 'condition', server: '00000002' },
+        kind: 'condition',
+        server: '00000002',
         text: 'server 00000002, 10.0.0.1:7002, has data of cluster c2: its log says what to do',
       },
     ])
@@ -159,7 +167,10 @@ describe('problems', () => {
   test('a duplicate server is a problem', () => {
     const note = 'runs twice: also at 10.0.0.7:8002, /data, on a copy of its data'
     expect(overviewOf(one({ note })).problems).toMatchObject([
-      { kind: 'condition', text: `server 00000002, 10.0.0.1:7002, ${note}` },
+      {
+        kind: 'condition',
+        text: 'server 00000002, 10.0.0.1:7002, has a duplicate process at 10.0.0.7:8002, /data, on a copy of its data',
+      },
     ])
   })
 
@@ -180,20 +191,24 @@ describe('problems', () => {
     expect(overviewOf(given).problems).toMatchObject([
       { kind: 'noLeader', server: null, text: 'no leader: none for 900 ms' },
       {
-        ...{ kind: 'silent', server: '00000002' },
+        kind: 'silent',
+        server: '00000002',
         text: 'server 00000002, 10.0.0.1:7002, does not answer: last heard 12.3 s ago',
       },
       {
-        ...{ kind: 'condition', server: '00000001' },
+        kind: 'condition',
+        server: '00000001',
         text: 'server 00000001, 10.0.0.1:7001, slow disk: writes late for 2.0 s',
       },
       {
-        ...{ kind: 'disk', server: '00000003' },
+        kind: 'disk',
+        server: '00000003',
         text: 'server 00000003, 10.0.0.1:7003, disk low: 500B free, writes are refused below 300B',
       },
       { kind: 'balancer', server: null, text: "load balancer lb:5002 can't be reached" },
       {
-        ...{ kind: 'figures', server: '00000001' },
+        kind: 'figures',
+        server: '00000001',
         text: 'no statistics from 00000001: wants a login',
       },
     ])
@@ -221,7 +236,8 @@ describe('problems', () => {
     )
     expect(overviewOf(observation({ silences })).problems).toMatchObject([
       {
-        ...{ kind: 'figures', server: null },
+        kind: 'figures',
+        server: null,
         text: `no statistics from 00000001, 00000002, 00000003: ${why}`,
       },
     ])
@@ -237,7 +253,8 @@ describe('without a leader', () => {
   }
   const dead = { alive: false, lastHeardMsAgo: 60_000 }
   const members = [
-    ...[member(1), member(2)],
+    member(1),
+    member(2),
     ...[3, 4, 5, 6].map((at) => member(at, dead)),
     member(7, { cluster: 'c2' }),
   ]
@@ -284,7 +301,8 @@ describe('without a leader', () => {
   test('at the load balancer, the leader known to the servers is shown', () => {
     const told = new Map([1, 2, 3].map((at) => [`0000000${at}`, status()]))
     const given = status({
-      ...{ leader: null, whyNoLeader: 'none for 9 ms' },
+      leader: null,
+      whyNoLeader: 'none for 9 ms',
       members: [member(1, { ...dead, role: 'follower', term: 2 }), member(2), member(3)],
     })
     const lb = { host: 'lb', port: 5002, failure: null, status: given }
@@ -303,7 +321,9 @@ describe('without a leader', () => {
   test('the queried server has no liveness data: servers that answer are alive, others dead', () => {
     const [id, told] = own(1, 1_000, [1, 2, 3])
     const given = observation({
-      ...{ status: told, told: new Map([[id, told]]), answering: new Set([id, '00000002']) },
+      status: told,
+      told: new Map([[id, told]]),
+      answering: new Set([id, '00000002']),
       silences: new Map([['00000003', REFUSED]]),
     })
     const { members, problems } = overviewOf(given)
@@ -347,7 +367,8 @@ describe('a server that differs from the others', () => {
     const heard = status({ members: [member(1), member(2, { alive: false }), member(3)] })
     const address = { host: 'lb', port: 5002, failure: null }
     const given = observation({
-      ...{ status: heard, answering: new Set(['00000001', '00000002', '00000003']) },
+      status: heard,
+      answering: new Set(['00000001', '00000002', '00000003']),
       balancers: [
         { ...address, status: heard },
         { ...address, status: status() },
@@ -357,7 +378,8 @@ describe('a server that differs from the others', () => {
     expect(shown(2, given)?.alive).toBe(true)
     expect(overviewOf(given).problems).toMatchObject([
       {
-        ...{ kind: 'balancer', server: '00000002' },
+        kind: 'balancer',
+        server: '00000002',
         text: 'server 00000002, 10.0.0.1:7002, is running, but is not registered with load balancer lb:5002: it registers with old:5001; check its --lb',
       },
     ])
@@ -404,7 +426,7 @@ describe('the next server may be stopped', () => {
     const starting = status({ leader: null, whyNoLeader: 'it reads its data', members: [] })
     expect(why({ told: told(starting) })).toMatch(/00000003, .* not follow .*: it reads its data/)
     const damaged = status({ members: [member(3, { note: 'log damaged: gets entries' })] })
-    expect(why({ told: told(damaged) })).toMatch(/00000003, .* log damaged: gets entries$/)
+    expect(why({ told: told(damaged) })).toMatch(/00000003, .* has a corrupt log: gets entries$/)
   })
 
   test('not while a third voter is joining; in a permanent pair, both are needed anyway', () => {
@@ -416,7 +438,7 @@ describe('the next server may be stopped', () => {
 
 test('sizes and counts are rounded down and abbreviated', () => {
   const sizes = [0, 1_023, 1_024, 10_239, 10_240, 2 ** 20 - 1, 1.99 * 2 ** 30, 1_000 * 2 ** 40]
-  expect(sizes.map(sizeText)).toEqual([
+  expect(sizes.map(shortSizeText)).toEqual([
     '0B',
     '1023B',
     '1.0K',
@@ -428,7 +450,7 @@ test('sizes and counts are rounded down and abbreviated', () => {
   ])
   expect([0, 119, 120, 7_200, 172_800].map(uptimeText)).toEqual(['0s', '119s', '2min', '2h', '2d'])
   const counts = [0, 0.4, 99_999, 100_000, 999_999, 1_234_567, 999_999_999, 5e9]
-  expect(counts.map(countText)).toEqual([
+  expect(counts.map(shortCountText)).toEqual([
     '0',
     '0',
     '99,999',

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { afterRefusal } from '../../../src/client/cluster/retry.ts'
 import { ERROR_CODES, type ErrorCode, StoreError } from '../../../src/client/errors.ts'
-import { errorOf, failureOf } from '../../../src/client/failures.ts'
-import { getRequest, type Request, storeRequest } from '../../../src/client/requests.ts'
+import { failureOf, storeErrorOf } from '../../../src/client/failures.ts'
+import { getRequest, type LibraryRequest, storeRequest } from '../../../src/client/requests.ts'
 import { type ErrorReply, errorReplyOf } from '../../../src/protocol/memcached/error-replies.ts'
 import { ROOT } from '../../support/root.ts'
 
@@ -25,7 +25,7 @@ test('an error is definite according to its code, unless overridden', () => {
 })
 
 /** The failure that a line means, and whether a request without a sequence number is retried. */
-function refusalOf(line: string, request: Request, server: string) {
+function refusalOf(line: string, request: LibraryRequest, server: string) {
   const reply = errorReplyOf(line) as ErrorReply
   const isWrite = !request.isRead
   const attempts = { inDoubtCount: isWrite ? 1 : 0, outstandingCount: 0, sentMs: 0, refusalMs: 0 }
@@ -51,7 +51,7 @@ describe('the meaning of a server reply', () => {
   ])('to a write: %s', (line, code, definite, isTransient) => {
     const refusal = refusalOf(line, write, 'host:1')
     expect(refusal.isTransient).toBe(isTransient)
-    const error = errorOf(write, refusal)
+    const error = storeErrorOf(write, refusal)
     expect(error).toMatchObject({ code, definite })
     expect(error.message).toMatch(/^set k: [^\r\n]*server host:1[^\r\n]*$/)
   })
@@ -65,6 +65,6 @@ describe('the meaning of a server reply', () => {
   ])('to a read: %s', (line, code, isTransient) => {
     const refusal = refusalOf(line, read, 'host:1')
     expect(refusal.isTransient).toBe(isTransient)
-    expect(errorOf(read, refusal)).toMatchObject({ code, definite: true })
+    expect(storeErrorOf(read, refusal)).toMatchObject({ code, definite: true })
   })
 })

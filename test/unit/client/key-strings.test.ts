@@ -1,8 +1,8 @@
 /** Keys that are not UTF-8, in the library and in the output of `client watch`. */
 import { expect, test } from 'vitest'
-import { jsonOf, lineOf } from '../../../bin/client/watch.ts'
+import { eventJson, eventLine } from '../../../bin/client/watch.ts'
 import { keyBytes, keyString } from '../../../src/client/key-strings.ts'
-import { hashOf } from '../../../src/client/placing.ts'
+import { hashOfUtf8 } from '../../../src/client/placing.ts'
 import { deleteRequest } from '../../../src/client/requests.ts'
 import { prefixEvent } from '../../../src/client/watch/iterators.ts'
 import { hashOf as hashOfBytes } from '../../../src/protocol/key-hash.ts'
@@ -23,12 +23,12 @@ test('valid UTF-8 is decoded, also next to an invalid byte', () => {
 
 test('a listed key addresses its own item and shard', () => {
   expect(deleteRequest(keyString('p/\xfe')).text).toBe('delete p/\xfe\r\n')
-  expect(hashOf(keyString('p/\xfe'))).toBe(hashOfBytes('p/\xfe'))
+  expect(hashOfUtf8(keyString('p/\xfe'))).toBe(hashOfBytes('p/\xfe'))
   expect(() => deleteRequest('\udcc3\udca9')).toThrow('a key must be') // the bytes of é
 })
 
 test('client watch prints the bytes of a key', () => {
   const event = prefixEvent({ type: 'delete', key: 'p/\xfe' })
-  expect(lineOf(event)).toBe('delete p/\\xfe')
-  expect(jsonOf(event)).toEqual({ type: 'delete', key: 'p/\udcfe', keyBase64: 'cC/+' })
+  expect(eventLine(event)).toBe('delete p/\\xfe')
+  expect(eventJson(event)).toEqual({ type: 'delete', key: 'p/\udcfe', keyBase64: 'cC/+' })
 })

@@ -22,7 +22,10 @@ test('each write has the next sequence number, and acknowledges the completed on
   await cluster.run(client.incr('c'))
   await cluster.run(client.get('c').catch(() => {}))
   expect(leader.requests).toEqual([
-    ...['once 513 1 0 incr a 1', 'once 513 2 0 incr b 1', 'once 513 3 2 incr c 1', 'get c'],
+    'once 513 1 0 incr a 1',
+    'once 513 2 0 incr b 1',
+    'once 513 3 2 incr c 1',
+    'get c',
   ])
 })
 

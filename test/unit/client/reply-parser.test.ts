@@ -33,7 +33,10 @@ const TEXT = [
 ].join('')
 
 const item = (key: string, flags: number, value: string, casUnique: string | null = null) => ({
-  ...{ key, flags, value: Buffer.from(value), casUnique },
+  key,
+  flags,
+  value: Buffer.from(value),
+  casUnique,
 })
 
 const REPLIES: Reply[] = [

@@ -8,7 +8,7 @@ import {
   flushRequest,
   getManyRequest,
   getRequest,
-  type Request,
+  type LibraryRequest,
   statsRequest,
   storeRequest,
   touchRequest,
@@ -26,7 +26,7 @@ const item = (key: string, value: string, casUnique: string | null = null) => ({
 const a = item('a', '1', '18446744073709551615')
 
 describe('request encoding', () => {
-  test.each<[string, Request, string]>([
+  test.each<[string, LibraryRequest, string]>([
     ['set', storeRequest('set', 'k', 'value', {}, wallMs), 'set k 0 0 5\r\nvalue\r\n'],
     [
       'flags and expiry',
@@ -125,7 +125,7 @@ describe('request encoding', () => {
 describe('reply decoding', () => {
   const store = (verb: 'set' | 'add' | 'cas') => storeRequest(verb, 'k', 'v', {}, wallMs, 1n)
   const itemA = { value: Buffer.from('1'), flags: 7, casUnique: 2n ** 64n - 1n }
-  test.each<[string, Request, string, unknown]>([
+  test.each<[string, LibraryRequest, string, unknown]>([
     ['set', store('set'), 'STORED', undefined],
     ['set', store('set'), 'NOT_STORED', UNEXPECTED],
     ['add', store('add'), 'STORED', true],

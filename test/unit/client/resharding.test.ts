@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { KEY_MOVED_ERROR } from '../../../src/protocol/commands/migration-lines.ts'
 import { SESSION_OVER } from '../../../src/protocol/commands/session-lines.ts'
-import { FakeCluster, watch } from '../../support/client/fake-cluster.ts'
+import { FakeCluster, statusReply, watch } from '../../support/client/fake-cluster.ts'
 
 const OVER = `${SESSION_OVER}\r\n`
 const KEY = ['a', 'b', 'c', 'd', 'e'].find((key) => shardOfKey(key, 2) === 1) as string
@@ -17,7 +17,7 @@ async function play(count: number) {
     const members = ports.map((cport) => ({ id: `s${cport}`, cip: 'host', cport, cluster: 'c' }))
     const shards = members.map(({ id }) => ({ leader: id, members: [id] }))
     const status = { leader: 's10', members, ...(now.count > 1 && { shards }) }
-    return `${JSON.stringify(status)}\r\nend\r\n`
+    return statusReply(status)
   })
   const [first, second] = [cluster.node(10, () => '1\r\n'), cluster.node(11, () => '2\r\n')]
   first.session = 'SESSION 500\r\n'

@@ -1,5 +1,5 @@
 /** Replies to `status` for tests of the cluster client. */
-import type { Answer } from '../../support/client/fake-cluster.ts'
+import { type Answer, statusReply } from '../../support/client/fake-cluster.ts'
 
 export interface StatusScript {
   readonly ports: readonly number[]
@@ -20,7 +20,7 @@ export function statusOf({ ports, leader, cluster = 'a', shards }: StatusScript)
     members,
     shards: shards?.map((port) => ({ leader: `s${port}`, members: [`s${port}`] })),
   }
-  return `${JSON.stringify(status)}\r\nend\r\n`
+  return statusReply(status)
 }
 
 /** Answers `status`, `mn` and `confirm-reads`, and passes other requests on. */

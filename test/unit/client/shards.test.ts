@@ -1,7 +1,13 @@
 /** A cluster of two shards: routing of calls, including calls with several keys. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
-import { type Answer, FakeCluster, statusAnswer, watch } from '../../support/client/fake-cluster.ts'
+import {
+  type Answer,
+  FakeCluster,
+  statusAnswer,
+  statusReply,
+  watch,
+} from '../../support/client/fake-cluster.ts'
 
 /** Of each shard a leader and a follower. */
 const PORTS = [
@@ -17,7 +23,10 @@ const [B = '', B2 = ''] = keysOf(1)
 function statusOf(leaders: readonly (number | null)[]): Answer {
   const members = PORTS.flatMap((ports, shard) =>
     ports.map((port) => ({
-      ...{ id: `s${port}`, cip: 'host', cport: port, alive: true },
+      id: `s${port}`,
+      cip: 'host',
+      cport: port,
+      alive: true,
       cluster: shard === 0 ? 'c' : 'c-1',
     })),
   )
@@ -26,8 +35,8 @@ function statusOf(leaders: readonly (number | null)[]): Answer {
     leader: leaders[shard] ? `s${leaders[shard]}` : null,
     members: ports.map((port) => `s${port}`),
   }))
-  const line = JSON.stringify({ leader: shards[0]?.leader, whyNoLeader: null, members, shards })
-  return (request) => (request === 'status' ? `${line}\r\nend\r\n` : 'ERROR\r\n')
+  const reply = statusReply({ leader: shards[0]?.leader ?? null, members, shards })
+  return (request) => (request === 'status' ? reply : 'ERROR\r\n')
 }
 
 const ANSWERS: Readonly<Record<string, string>> = { incr: '1', flush_all: 'OK', set: 'STORED' }

@@ -5,7 +5,7 @@ import { View } from '../../../src/client/watch/view.ts'
 import { Watch } from '../../../src/client/watch/watch.ts'
 import { WatchMemory } from '../../../src/client/watch/watcher.ts'
 import type { Io } from '../../../src/io/io.ts'
-import { WINDOW_BYTES } from '../../../src/protocol/memcached/follow.ts'
+import { FOLLOW_WINDOW_BYTES } from '../../../src/protocol/memcached/follow.ts'
 import { ManualTimers } from '../../support/io/manual-timers.ts'
 
 const ITEM: WatchedItem = {
@@ -49,8 +49,11 @@ test("a paused shard resumes when a delete cancels another shard's backlog", asy
   const io = { clock: { monotonicMs: () => 0 }, timers: new ManualTimers() } as unknown as Io
   const ignore = () => true
   const watch = new Watch(io, { key: '', isPrefix: true }, 5_000, {
-    ...{ onUnassigned: ignore, onUseless: ignore, onProgress: ignore },
-    ...{ onResized: ignore, onEnded: ignore },
+    onUnassigned: ignore,
+    onUseless: ignore,
+    onProgress: ignore,
+    onResized: ignore,
+    onEnded: ignore,
   })
   const receivers: Receiver[] = []
   const sent: string[] = []
@@ -61,7 +64,7 @@ test("a paused shard resumes when a delete cancels another shard's backlog", asy
     }
     watch.assign(link as unknown as Link, [[hash, hash]])
   }
-  const large = { ...ITEM, value: Buffer.alloc(WINDOW_BYTES) }
+  const large = { ...ITEM, value: Buffer.alloc(FOLLOW_WINDOW_BYTES) }
   receivers[0]?.onState('a', large)
   receivers[1]?.onState('b', large)
   await watch.next()
@@ -75,7 +78,10 @@ test('a server that rejects some ranges is avoided, although it keeps others', (
   const ignore = () => true
   const avoided: string[] = []
   const watch = new Watch(io, { key: '', isPrefix: true }, 5_000, {
-    ...{ onUnassigned: ignore, onProgress: ignore, onResized: ignore, onEnded: ignore },
+    onUnassigned: ignore,
+    onProgress: ignore,
+    onResized: ignore,
+    onEnded: ignore,
     onUseless: (server) => avoided.push(server),
   })
   const receivers: Receiver[] = []

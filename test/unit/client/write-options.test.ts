@@ -37,8 +37,16 @@ test.each([60, { ttl: 60 }, { ttl: 60, expiresInS: 60 }])('%j means seconds', as
 })
 
 test.each<unknown>([
-  ...['60', new Date(0), -1, { ttl: '60' }, { ttl: 60, expiresInS: 5 }],
-  ...[{ expires: 60 }, { expiresIn: 60 }, { EX: 60 }, { ttlMs: 60 }, { lifetime: 60 }],
+  '60',
+  new Date(0),
+  -1,
+  { ttl: '60' },
+  { ttl: 60, expiresInS: 5 },
+  { expires: 60 },
+  { expiresIn: 60 },
+  { EX: 60 },
+  { ttlMs: 60 },
+  { lifetime: 60 },
 ])('%j is refused, and nothing is sent', async (options) => {
   expect(await sentBy((client) => client.set('k', 'v', options as never))).toMatch(
     /^invalid: set[^|\n]*$/,

@@ -9,7 +9,7 @@ import { serverRoutes } from '../../../src/http/app.ts'
 import { changeRoutes } from '../../../src/http/dashboard/changes.ts'
 import { pageRoutes, usageRoute } from '../../../src/http/dashboard/routes.ts'
 import { EventLog } from '../../../src/http/events.ts'
-import { FAILURES, type Failure } from '../../../src/http/failures.ts'
+import { FAILURES, type HttpFailure } from '../../../src/http/failures.ts'
 import document from '../../../src/http/openapi.json' with { type: 'json' }
 import { codesOf, PATHS, RESPONSES, resolve } from '../../support/http/described.ts'
 import { AutoReplyStore, expectSoon, Served, STOPPED_WATCHERS } from '../../support/http/served.ts'
@@ -30,7 +30,11 @@ afterAll(() => served.stop())
 const events = new EventLog(SILENT, io.clock)
 const store = new AutoReplyStore()
 const routes = serverRoutes({
-  ...{ store, watchers: STOPPED_WATCHERS, lists: () => store.lists, io, events },
+  store,
+  watchers: STOPPED_WATCHERS,
+  lists: () => store.lists,
+  io,
+  events,
   unixMs: () => 0,
   status: async () => ({}),
   metrics: () => '',
@@ -74,7 +78,11 @@ test('errors, each with its status', () => {
     for (const method of METHODS) {
       for (const [status, response] of Object.entries(operations[method]?.responses ?? {})) {
         for (const code of codesOf(resolve(response))) {
-          expect([method, code, FAILURES[code as Failure]]).toEqual([method, code, Number(status)])
+          expect([method, code, FAILURES[code as HttpFailure]]).toEqual([
+            method,
+            code,
+            Number(status),
+          ])
         }
       }
     }

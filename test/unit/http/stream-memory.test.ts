@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Watch } from '../../../src/client/watch/watch.ts'
-import type { Call } from '../../../src/http/call.ts'
+import type { HttpCall } from '../../../src/http/call.ts'
 import { StreamMemory } from '../../../src/http/stream-memory.ts'
 import { KIB, MIB } from '../../support/http/served.ts'
 
@@ -27,7 +27,7 @@ function start(limitBytes: number) {
     const watch = { bytes: 0, end: () => memory.watchCount-- }
     memory.watchCount++
     const event = Buffer.alloc(eventBytes)
-    const written = memory.write(call as unknown as Call, watch as unknown as Watch, event)
+    const written = memory.write(call as unknown as HttpCall, watch as unknown as Watch, event)
     const read = () => {
       accept()
       return new Promise(setImmediate)

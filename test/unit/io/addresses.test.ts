@@ -53,7 +53,9 @@ async function bind(host: string, wantedPort?: number) {
   )
   opened.push(socket)
   return {
-    ...{ port, received, errors },
+    port,
+    received,
+    errors,
     send: (text: string, to: Address) => socket.send(Buffer.from(text), to),
     /** @returns the sender. */
     receive: (wanted: string) =>
@@ -68,7 +70,9 @@ async function bind(host: string, wantedPort?: number) {
 function connect(remote: Address): Promise<Error | null> {
   return new Promise((resolve) => {
     const stream = io.network.connect(remote, {
-      ...{ onData() {}, onEnd() {}, onClose: resolve },
+      onData() {},
+      onEnd() {},
+      onClose: resolve,
       onOpen() {
         resolve(null)
         stream.destroy()
@@ -116,7 +120,9 @@ describe.skipIf(!hasIpv6)('IPv4 and IPv6', () => {
   test('HTTP is served at both addresses of a name, with one limit of connections', async () => {
     const local = { host: 'v6-first.test', port: await freePorts(1) }
     const listener = await listenHttp(local, 2, {
-      ...{ onAnswered() {}, onBroken() {}, isFull: () => false },
+      onAnswered() {},
+      onBroken() {},
+      isFull: () => false,
       onRequest: (_, response) => void response.end('ok'),
     })
     opened.push(listener, { close: listener.destroy })

@@ -61,7 +61,11 @@ beforeEach(async () => {
   }
   const logger = { info() {}, warn() {}, error() {} } as never
   balancer = await Balancer.start({
-    ...{ io, logger, client: ADDRESS, server: ADDRESS, directory: '/lb' },
+    io,
+    logger,
+    client: ADDRESS,
+    server: ADDRESS,
+    directory: '/lb',
     connectionsMax: CONNECTIONS_MAX,
     onFailure: () => {},
   })
@@ -172,8 +176,20 @@ async function pass(seconds: number, eachSecond = () => {}): Promise<void> {
 /** A server registers. With many of them the answer to `status` is long. */
 function register(id: string): void {
   const server: Report = {
-    ...{ id, cip: id, cport: 1, sip: id, sport: 1, cluster: null, role: 'follower', voter: true },
-    ...{ term: 2, leader: null, lastTerm: 2, lastIndex: 9, commitIndex: 9, appliedIndex: 9 },
+    id,
+    cip: id,
+    cport: 1,
+    sip: id,
+    sport: 1,
+    cluster: null,
+    role: 'follower',
+    voter: true,
+    term: 2,
+    leader: null,
+    lastTerm: 2,
+    lastIndex: 9,
+    commitIndex: 9,
+    appliedIndex: 9,
     requestCount: 0,
   }
   hear(encodeDatagram({ type: 'register', place: 0, server }), { host: id, port: 1 })

@@ -9,9 +9,23 @@ import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 
 function reportOf(id: string, differs: Partial<Report> = {}): Report {
   return {
-    ...{ id, cip: id, cport: 7001, sip: id, sport: 6001, protocol: PROTOCOL },
-    ...{ cluster: null, role: 'follower', voter: false, term: 0, leader: null },
-    ...{ lastTerm: 0, lastIndex: 0, commitIndex: 0, appliedIndex: 0, requestCount: 0, ...differs },
+    id,
+    cip: id,
+    cport: 7001,
+    sip: id,
+    sport: 6001,
+    protocol: PROTOCOL,
+    cluster: null,
+    role: 'follower',
+    voter: false,
+    term: 0,
+    leader: null,
+    lastTerm: 0,
+    lastIndex: 0,
+    commitIndex: 0,
+    appliedIndex: 0,
+    requestCount: 0,
+    ...differs,
   }
 }
 
@@ -19,12 +33,23 @@ test.each([true, false])(
   'the cluster has one replica: %s, and the flag says otherwise',
   (isSingle) => {
     const shards = new ShardCoordinators({
-      ...{ nowMs: 0, records: [{ cluster: 'c1', formedBy: null }], placed: new Map(), count: 1 },
-      ...{ isSingle: !isSingle, directory: 'lb', timing: DEFAULT_COORDINATOR_TIMING },
-      ...{ random: () => 0, createClusterId: () => 'c2' },
+      nowMs: 0,
+      records: [{ cluster: 'c1', formedBy: null }],
+      placed: new Map(),
+      count: 1,
+      isSingle: !isSingle,
+      directory: 'lb',
+      timing: DEFAULT_COORDINATOR_TIMING,
+      random: () => 0,
+      createClusterId: () => 'c2',
     })
     const leader = reportOf('s1', {
-      ...{ role: 'leader', leader: 's1', cluster: 'c1', voter: true, term: 2, lastIndex: 9 },
+      role: 'leader',
+      leader: 's1',
+      cluster: 'c1',
+      voter: true,
+      term: 2,
+      lastIndex: 9,
       division: { number: 1, wanted: 2, groups: ['c1', null], ended: [] },
       ...(isSingle && { isSingle }),
     })

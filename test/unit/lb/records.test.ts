@@ -16,9 +16,22 @@ import { MemoryDisk } from '../../support/io/memory-disk.ts'
 
 function register(id: string, cluster: string, differs: Partial<Report> = {}): Buffer {
   const server: Report = {
-    ...{ id, cip: id, cport: 1, sip: id, sport: 1, cluster, role: 'follower', voter: true },
-    ...{ term: 2, leader: null, lastTerm: 2, lastIndex: 9, commitIndex: 9, appliedIndex: 9 },
-    ...{ requestCount: 0, ...differs },
+    id,
+    cip: id,
+    cport: 1,
+    sip: id,
+    sport: 1,
+    cluster,
+    role: 'follower',
+    voter: true,
+    term: 2,
+    leader: null,
+    lastTerm: 2,
+    lastIndex: 9,
+    commitIndex: 9,
+    appliedIndex: 9,
+    requestCount: 0,
+    ...differs,
   }
   return encodeDatagram({ type: 'register', place: 0, server } satisfies ToBalancer)
 }
@@ -31,7 +44,9 @@ async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) 
   const io: Io = {
     clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => 0 },
     random: { float: () => 0, hex: () => 'f00d' },
-    ...{ timers, disk, process: null as never },
+    timers,
+    disk,
+    process: null as never,
     network: {
       bindDatagrams: async (_, onDatagram) => {
         hear = onDatagram
@@ -45,7 +60,11 @@ async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) 
   const logger = { info() {}, error() {}, warn: (_: object, text: string) => warnings.push(text) }
   const address = { host: 'lb', port: 1 }
   const balancer = await Balancer.start({
-    ...{ io, logger, client: address, server: address, directory: '/lb' },
+    io,
+    logger,
+    client: address,
+    server: address,
+    directory: '/lb',
     ...(shards === undefined ? {} : { shards }),
     onFailure: () => {},
   })
@@ -131,7 +150,11 @@ test('a member reports a cluster and then its recovered copy: the last is kept',
   const address = { host: 'lb', port: 1 }
   const failures: Error[] = []
   const balancer = await Balancer.start({
-    ...{ io, logger, client: address, server: address, directory: '/lb' },
+    io,
+    logger,
+    client: address,
+    server: address,
+    directory: '/lb',
     onFailure: (error) => failures.push(error),
   })
   hear(register('b', 'c1'), { host: 'b', port: 1 })

@@ -12,10 +12,23 @@ const TICK_MS = 50
 function reportOf(at: number, differs: Partial<Report> = {}): Report {
   const host = `10.0.0.${at}`
   return {
-    ...{ id: `s${at}`, cip: host, cport: 7001, sip: host, sport: 6001 },
-    ...{ cluster: null, role: 'follower', voter: false, term: 0, leader: null },
-    ...{ lastTerm: 0, lastIndex: 0, commitIndex: 0, appliedIndex: 0, requestCount: 0 },
-    ...{ protocol: SINCE.shards, ...differs },
+    id: `s${at}`,
+    cip: host,
+    cport: 7001,
+    sip: host,
+    sport: 6001,
+    cluster: null,
+    role: 'follower',
+    voter: false,
+    term: 0,
+    leader: null,
+    lastTerm: 0,
+    lastIndex: 0,
+    commitIndex: 0,
+    appliedIndex: 0,
+    requestCount: 0,
+    protocol: SINCE.shards,
+    ...differs,
   }
 }
 
@@ -28,8 +41,15 @@ class Founding {
 
   constructor(count: number, records: readonly ClusterRecord[] = []) {
     this.shards = new ShardCoordinators({
-      ...{ nowMs: 0, records, placed: new Map(), count, isSingle: false, directory: '/data/lb' },
-      ...{ random: () => 0, createClusterId: () => 'c1', timing: DEFAULT_COORDINATOR_TIMING },
+      nowMs: 0,
+      records,
+      placed: new Map(),
+      count,
+      isSingle: false,
+      directory: '/data/lb',
+      random: () => 0,
+      createClusterId: () => 'c1',
+      timing: DEFAULT_COORDINATOR_TIMING,
     })
   }
 
@@ -76,7 +96,9 @@ test('the status has each shard, with its group for programs, and the zones of s
   whole.register(reportOf(1, { ...data, cluster: 'c1', zone: 'a' }))
   const one = whole.shards.status(whole.nowMs)
   expect([one.members[0]?.zone, 'shards' in one, 'isSingle' in one]).toEqual([
-    ...[undefined, false, false],
+    undefined,
+    false,
+    false,
   ])
 })
 

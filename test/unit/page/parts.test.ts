@@ -3,29 +3,27 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { merged } from '../../../src/page/history.ts'
 import { readItem, saveItem } from '../../../src/page/items.ts'
-import { NO_REPLY, NO_SERVER, outcomeOf, type Reply } from '../../../src/page/replies.ts'
-import type { LeadershipPeriod, Snapshot } from '../../../src/page/snapshot.ts'
+import { effectOf, type HttpReply, NO_REPLY, NO_SERVER } from '../../../src/page/replies.ts'
+import type { LeadershipPeriod, PageSnapshot } from '../../../src/page/snapshot.ts'
 import { type Question, Sources } from '../../../src/page/sources.ts'
-import { bytesOf, SHOWN_BYTES_MAX, shownAs } from '../../../src/page/values.ts'
+import { parseValue, SHOWN_BYTES_MAX, shownAs } from '../../../src/page/values.ts'
 
-const WELL: Snapshot = {
-  ...{
-    atMs: 0,
-    cluster: 'c1',
-    from: 'a',
-    addresses: [],
-    shards: [],
-    move: null,
-    requests: [],
-    events: [],
-  },
+const WELL: PageSnapshot = {
+  atMs: 0,
+  cluster: 'c1',
+  from: 'a',
+  addresses: [],
+  shards: [],
+  move: null,
+  requests: [],
+  events: [],
   access: { right: 'admin', prefix: '' },
   verdict: { tone: 'well', sentence: '', margin: '', advice: null, details: [] },
 }
 const DOWN = { verdict: { ...WELL.verdict, tone: 'down' } } as const
 
 const bytes = (text: string) => new Uint8Array(Buffer.from(text))
-const reply = (status: number, body: unknown): Reply => ({
+const reply = (status: number, body: unknown): HttpReply => ({
   ...NO_REPLY,
   status,
   body: bytes(JSON.stringify(body)),
@@ -33,7 +31,7 @@ const reply = (status: number, body: unknown): Reply => ({
 
 describe('choosing the server to poll', () => {
   /** Of the servers a to e these answer, with a snapshot or a status. */
-  function among(answers: Record<string, Partial<Snapshot> | number>) {
+  function among(answers: Record<string, Partial<PageSnapshot> | number>) {
     const asked: string[] = []
     const toldPassword: string[] = []
     const sources = new Sources('a', [...'abcde'], async (address, _, { method, headers }) => {
@@ -121,7 +119,7 @@ test('only a refusal from a server means that nothing was stored', () => {
     reply(502, { error: 'Bad Gateway' }),
     NO_REPLY,
   ]
-  expect(replies.map(outcomeOf).join(' ')).toBe('done never never unknown unknown unknown unknown')
+  expect(replies.map(effectOf).join(' ')).toBe('done never never unknown unknown unknown unknown')
 })
 
 describe('a save', () => {
@@ -195,7 +193,7 @@ test.each([
 })
 
 describe('history', () => {
-  const at = (atS: number, reads = 1): Snapshot => ({
+  const at = (atS: number, reads = 1): PageSnapshot => ({
     ...WELL,
     atMs: 1_000 * atS,
     requests: [[atS, reads, 0, 0]],
@@ -249,7 +247,7 @@ describe('values', () => {
       (value, form) => {
         const { text, whyFixed } = shownAs(form, value)
         if (form === 'bytes' || whyFixed === null)
-          expect(bytesOf(form, text.replace(/\r\n?/g, '\n'))).toEqual(value)
+          expect(parseValue(form, text.replace(/\r\n?/g, '\n'))).toEqual(value)
       },
     )
     fc.assert(property, { numRuns: 1_000 })
@@ -266,7 +264,7 @@ describe('values', () => {
   })
 
   test('half a byte is invalid, and a partially loaded value cannot be edited', () => {
-    expect(['0', '0 a', 'zz'].map((text) => bytesOf('bytes', text))).toEqual([null, null, null])
+    expect(['0', '0 a', 'zz'].map((text) => parseValue('bytes', text))).toEqual([null, null, null])
     expect(shownAs('bytes', new Uint8Array(SHOWN_BYTES_MAX + 1)).whyFixed).toContain(
       'first 256 KiB',
     )

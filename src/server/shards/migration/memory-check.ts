@@ -1,17 +1,18 @@
 /** Checks that the keys that a layout moves to existing shards will fit there. Pure. */
 import { widthOf } from '../../../protocol/cluster/hash-ranges.ts'
 import { movesOf } from '../../../protocol/cluster/layout.ts'
-import { type Layout, rangesOf, type ShardState } from '../../../protocol/cluster/shard-map.ts'
-import { sizeText } from '../../limits/capacity-rules.ts'
+import { rangesOf } from '../../../protocol/cluster/shard-map.ts'
+import type { Layout, ShardState } from '../../../protocol/cluster/shard-state.ts'
+import { sizeText } from '../../../protocol/words.ts'
 import type { DiskFacts } from '../../limits/disk-watch.ts'
-import type { MemoryUse } from '../../peers/peer-messages.ts'
+import type { KeptMemory } from '../../peers/peer-messages.ts'
 import type { Changed } from '../../replica/admin.ts'
 
 /** A disk with less space than this many times the data rejects writes during snapshots. */
 const DISK_PER_DATA = 3.5
 
 /** What a shard's leader last reported. A released server reports no figures. */
-export interface MemoryReport extends Partial<MemoryUse> {
+export interface MemoryReport extends Partial<KeptMemory> {
   readonly isRecent: boolean
 }
 
@@ -73,7 +74,7 @@ export function whyUnfit(
 ): string | null {
   const transfers = transfersOf(layout, states)
   if (!transfers.some(({ to }) => to === shard)) return null
-  const recentOf = (each: number): Partial<MemoryUse> => {
+  const recentOf = (each: number): Partial<KeptMemory> => {
     const report = reportOf(each)
     return report.isRecent ? report : {}
   }

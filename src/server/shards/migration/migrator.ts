@@ -8,12 +8,8 @@ import type { Logger } from '../../../io/logger.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import { type HashRange, overlap } from '../../../protocol/cluster/hash-ranges.ts'
 import { settingsOf } from '../../../protocol/cluster/settings.ts'
-import {
-  initialSettings,
-  isUnused,
-  type OutgoingMigration,
-  type ShardState,
-} from '../../../protocol/cluster/shard-map.ts'
+import { initialSettings, isUnused } from '../../../protocol/cluster/shard-map.ts'
+import type { OutgoingMigration, ShardState } from '../../../protocol/cluster/shard-state.ts'
 import { commandEnd, GROUP_COMMANDS_MAX } from '../../../protocol/commands/commands.ts'
 import {
   isKnownMigrationLine,
@@ -23,6 +19,7 @@ import {
 } from '../../../protocol/commands/migration-lines.ts'
 import { RELATIVE_EXPTIME_MAX } from '../../../protocol/numbers.ts'
 import type { PeerMessage, Pull, PullResp } from '../../peers/peer-messages.ts'
+import { type PendingRequest, PendingRequests } from '../../peers/pending-requests.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
@@ -38,6 +35,7 @@ import {
 } from './planner.ts'
 import type { Cancellation } from './reshard.ts'
 import { type BatchSize, Throttle } from './throttle.ts'
+import { assertTransition } from './transition.ts'
 
 /** Delay before a refused pull is retried. */
 const RETRY_MS = 50
@@ -84,13 +82,11 @@ interface Import extends Offer {
   /** The last key received. */
   after: string | null
   /** Upper bound of the source's command sequence numbers; null until all items have arrived. */
-  place: number | null
+  lastSequence: number | null
   /** This shard ran out of memory or disk space. */
   isDeclined: boolean
-  /** The server asked last, and the number of requests since the last successful response. */
-  asked: ServerId | null
+  /** The number of pulls since the last successful response. */
   askedCount: number
-  askAgainMs: number
 }
 
 export class Migrator {
@@ -101,8 +97,8 @@ export class Migrator {
   #pauseTimer: Timer | null = null
   /** The term of the last poll as leader. */
   #term = 0
-  /** By source group. */
-  readonly #imports = new Map<string, Import>()
+  /** At most one for each source group. A response names the migration instead of an ID. */
+  readonly #imports = new PendingRequests<Import>(0)
   /** Until this entry is applied, the set of items to delete is unknown. */
   #loggedIndex = 0
   /** The newest `flush_all` that was logged here to catch up with another shard. */
@@ -127,7 +123,7 @@ export class Migrator {
     if (raft.role !== 'leader') return
     if (raft.term !== this.#term) {
       this.#term = raft.term
-      this.#imports.clear()
+      this.#imports.takeAll()
       this.#flushed = 0
       this.#loggedIndex = 0
       this.#ownedMs = io.clock.monotonicMs()
@@ -167,7 +163,7 @@ export class Migrator {
 
   #nextStep(others: readonly (KnownShard | null)[]): Step | null {
     const { replica, group, io } = this.#options
-    const { config, items, appliedSequence: place } = replica.machine
+    const { config, items, appliedSequence: lastSequence } = replica.machine
     const { shard: own = UNSHARDED } = config
     const settings = settingsOf(config)
     const nowMs = io.clock.monotonicMs()
@@ -183,7 +179,7 @@ export class Migrator {
       others,
       surplus: this.#options.surplus(),
       unlisted: this.#options.unlisted(),
-      place,
+      lastSequence,
       wallMs: io.clock.wallMs(),
       itemCount: items.count,
       itemBytes: items.bytes,
@@ -215,9 +211,9 @@ export class Migrator {
   #change(shard: ShardState, gone: readonly HashRange[]): void {
     const { replica, io } = this.#options
     const before = replica.machine.config.shard
-    for (const [source, incoming] of this.#imports) {
-      if (gone.some((range) => overlap(range, incoming.outgoing.range)))
-        this.#imports.delete(source)
+    assertTransition(before ?? UNSHARDED, shard)
+    for (const { id, request } of this.#imports) {
+      if (gone.some((range) => overlap(range, request.outgoing.range))) this.#imports.take(id)
     }
     if (gone.length > 0 && !this.#wipe(gone)) return
     const settings = before ? initialSettings(before, shard) : {}
@@ -257,66 +253,65 @@ export class Migrator {
   #import(offers: readonly Offer[]): void {
     const nowMs = this.#options.io.clock.monotonicMs()
     const imports = offers.flatMap((offer) => this.#importOf(offer) ?? [])
-    for (const incoming of imports) {
-      if (!isComplete(incoming) && nowMs >= incoming.askAgainMs) this.#ask(incoming, nowMs)
+    for (const pull of imports) {
+      if (!isComplete(pull.request) && nowMs >= pull.dueMs) this.#ask(pull, nowMs)
     }
     // Only one configuration change at a time: finish the batch that has waited longest.
-    const next = [...this.#imports.values()].find(
-      (each) => isComplete(each) && imports.includes(each),
+    const next = [...this.#imports].find(
+      (each) => isComplete(each.request) && imports.includes(each),
     )
-    if (next) this.#finish(next)
+    if (next && this.#finish(next.request)) this.#imports.take(next.id)
   }
 
   /** Returns null if the import cannot start yet. */
-  #importOf({ outgoing, from }: Offer): Import | null {
-    const known = this.#imports.get(from.group)
-    if (known?.outgoing.id === outgoing.id) return known
+  #importOf({ outgoing, from }: Offer): PendingRequest<Import> | null {
+    const known = this.#importFrom(from.group)
+    if (known?.request.outgoing.id === outgoing.id) return known
     // An earlier leader may have imported some of the items.
     if (!this.#wipe([outgoing.range])) return null
-    const nothing = { after: null, place: null, isDeclined: false }
-    const incoming = { outgoing, from, ...nothing, asked: null, askedCount: 0, askAgainMs: 0 }
-    this.#imports.set(from.group, incoming)
-    return incoming
+    if (known) this.#imports.take(known.id)
+    const nothing = { after: null, lastSequence: null, isDeclined: false, askedCount: 0 }
+    return this.#imports.add({ outgoing, from, ...nothing }, null, 0)
   }
 
-  #ask(incoming: Import, nowMs: number): void {
+  #importFrom(group: string): PendingRequest<Import> | undefined {
+    return [...this.#imports].find(({ request }) => request.from.group === group)
+  }
+
+  #ask(pull: PendingRequest<Import>, nowMs: number): void {
     const { self, others, membersOf, send, flush } = this.#options
-    const { outgoing, from, after, asked, askedCount } = incoming
+    const { outgoing, from, after, askedCount } = pull.request
     const leader = others().find((other) => other?.group === from.group)?.leader
     const members = membersOf(from.group)
     // Stay with a server that has responded.
-    const next = members[(members.indexOf(asked ?? '') + 1) % members.length]
-    const to = askedCount === 0 ? (asked ?? leader ?? next) : next
+    const next = members[(members.indexOf(pull.to ?? '') + 1) % members.length]
+    const to = askedCount === 0 ? (pull.to ?? leader ?? next) : next
     if (to === undefined) return
     const isSent = send({ type: 'pull', from: self, to, gift: outgoing.id, after }) !== null
     const timeoutMs = Math.min(TIMEOUT_MS * 2 ** askedCount, TIMEOUT_MS_MAX)
-    incoming.asked = to
-    incoming.askedCount++
-    incoming.askAgainMs = isSent ? nowMs + timeoutMs : 0
+    pull.to = to
+    pull.dueMs = isSent ? nowMs + timeoutMs : 0
+    pull.request.askedCount++
     flush()
   }
 
-  /** A long message from `id` is still arriving. On a slow link, a retry would only delay it. */
+  /** A long message from `id` is still arriving. */
   receiving(id: ServerId): void {
-    const untilMs = this.#options.io.clock.monotonicMs() + TIMEOUT_MS
-    for (const incoming of this.#imports.values()) {
-      if (incoming.asked === id) incoming.askAgainMs = Math.max(incoming.askAgainMs, untilMs)
-    }
+    this.#imports.postpone(id, this.#options.io.clock.monotonicMs() + TIMEOUT_MS)
   }
 
   /** Server `id` will not respond to the pending pull. */
   lost(id: ServerId): void {
-    const soonMs = this.#options.io.clock.monotonicMs() + RETRY_MS
-    for (const incoming of this.#imports.values()) {
-      if (incoming.asked === id) incoming.askAgainMs = Math.min(incoming.askAgainMs, soonMs)
-    }
+    this.#imports.expedite(id, this.#options.io.clock.monotonicMs() + RETRY_MS)
   }
 
   receive(answer: PullResp): void {
-    const { from, after, failure, last, place } = answer
-    const incoming = this.#imports.get(answer.giver)
+    const { from, after, failure, last, place: lastSequence } = answer
+    const pull = this.#importFrom(answer.giver)
+    if (!pull) return
+    const incoming = pull.request
     const { replica, io } = this.#options
-    if (incoming?.outgoing.id !== answer.gift || incoming.after !== after) return
+    if (incoming.outgoing.id !== answer.gift || incoming.after !== after) return
     if (isComplete(incoming)) return
     if (replica.raft.role !== 'leader' || replica.raft.term !== this.#term) return
     if (failure !== null) return this.lost(from)
@@ -324,11 +319,11 @@ export class Migrator {
     if (!replica.admin.adoptEviction(answer.eviction)) return this.lost(from)
     if (!this.#log(incoming, answer)) return
     incoming.after = last
-    incoming.asked = from
+    pull.to = from
     incoming.askedCount = 0
-    if (last === null) incoming.place = place
+    if (last === null) incoming.lastSequence = lastSequence
     if (isComplete(incoming)) this.poll()
-    else this.#ask(incoming, io.clock.monotonicMs())
+    else this.#ask(pull, io.clock.monotonicMs())
   }
 
   /** Returns false if a proposal was refused; the items are then pulled again. */
@@ -349,18 +344,19 @@ export class Migrator {
     return true
   }
 
-  /** Logs the outcome of an import. If that is refused, the next poll retries. */
-  #finish({ outgoing, from, place, isDeclined }: Import): void {
+  /** Logs the outcome of an import. Returns false if that is refused; the next poll retries. */
+  #finish({ outgoing, from, lastSequence, isDeclined }: Import): boolean {
     const { replica } = this.#options
     const { config, log } = replica.raft
     const { shard: own = UNSHARDED } = config
-    if (isDeclined && !this.#wipe([outgoing.range])) return
+    if (isDeclined && !this.#wipe([outgoing.range])) return false
     const { firstPlace = 0 } = own.moves ?? {}
-    const next = Math.max(firstPlace, (place ?? 0) - log.lastIndex * GROUP_COMMANDS_MAX)
+    const next = Math.max(firstPlace, (lastSequence ?? 0) - log.lastIndex * GROUP_COMMANDS_MAX)
     const shard = isDeclined
       ? withDeclined(own, outgoing, from)
       : withImported(own, outgoing, from, next)
-    if (replica.admin.changeConfig({ ...config, shard })) this.#imports.delete(from.group)
+    assertTransition(own, shard)
+    return replica.admin.changeConfig({ ...config, shard })
   }
 
   // ---------------------------------------------------------------- as the source
@@ -371,7 +367,7 @@ export class Migrator {
     const head = { type: 'pullResp', from: self, to: from, giver: group, gift: id, after } as const
     const respond = (why: string | null) => {
       const { machine } = replica
-      const { flushes, appliedSequence: place } = machine
+      const { flushes, appliedSequence: lastSequence } = machine
       const outgoing = machine.config.shard?.moves?.gift
       const failure = why ?? (outgoing?.id === id ? null : 'this hash range is not being migrated')
       const part = failure === null && outgoing ? this.#partOf(outgoing, after) : NO_PART
@@ -383,7 +379,7 @@ export class Migrator {
         flush: flushes.done,
         nextFlush: machine.flushAtMs === 0 ? 0 : flushes.next,
         nextFlushMs,
-        place,
+        place: lastSequence,
         eviction: machine.config.eviction,
       })
       flush()
@@ -409,8 +405,8 @@ export class Migrator {
   }
 }
 
-function isComplete({ isDeclined, place }: Import): boolean {
-  return isDeclined || place !== null
+function isComplete({ isDeclined, lastSequence }: Import): boolean {
+  return isDeclined || lastSequence !== null
 }
 
 function flushLine(exptime: number, number: number): Buffer {

@@ -25,19 +25,21 @@ import {
 import { baseOf, isContiguous, layoutOf, movesOf } from '../../../protocol/cluster/layout.ts'
 import { areSameSettings, type SettingValues } from '../../../protocol/cluster/settings.ts'
 import {
-  ENDED_MAX,
   groupsOf,
   isUnused,
+  migrationStateOf,
+  rangesOf,
+  shardOfGroup,
+} from '../../../protocol/cluster/shard-map.ts'
+import {
+  ENDED_MAX,
   type Layout,
   type MigrationOutcome,
   type MigrationState,
-  migrationStateOf,
   type OutgoingMigration,
   type Plan,
-  rangesOf,
   type ShardState,
-  shardOfGroup,
-} from '../../../protocol/cluster/shard-map.ts'
+} from '../../../protocol/cluster/shard-state.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
 import { type MemoryReport, whyUnfit } from './memory-check.ts'
 import {
@@ -77,7 +79,7 @@ export interface MigrationSituation {
   readonly itemCount: number
   readonly itemBytes: number
   /** Upper bound of this shard's command sequence numbers. */
-  readonly place: number
+  readonly lastSequence: number
   readonly wallMs: number
   readonly batchSize: BatchSize
   /** Whether the items of a range are within `size`. */

@@ -11,14 +11,10 @@ import {
   hasRoom,
   isImprovement,
   placementOf,
-  type ShardServers,
+  type ShardSize,
 } from '../../../protocol/cluster/placement.ts'
-import {
-  isUnused,
-  type Placement,
-  type Plan,
-  shardOfGroup,
-} from '../../../protocol/cluster/shard-map.ts'
+import { isUnused, shardOfGroup } from '../../../protocol/cluster/shard-map.ts'
+import type { Placement, Plan } from '../../../protocol/cluster/shard-state.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
 import type { PeerMessage, Release } from '../../peers/peer-messages.ts'
 import { whyNotLeader } from '../../peers/refusals.ts'
@@ -114,7 +110,7 @@ export class Rebalancer {
     return this.#options.gossip.views[0]?.state?.placement
   }
 
-  get #shards(): ShardServers[] {
+  get #shards(): ShardSize[] {
     const { gossip, replica, own } = this.#options
     const [plan, zones] = [this.#options.plan(), this.#options.zones()]
     return gossip.views.map((view, shard) => {

@@ -25,12 +25,10 @@ import {
 import {
   equalBoundaries,
   groupsOf,
-  type MigrationState,
   migrationStateOf,
-  type Plan,
-  type ShardState,
   shardOfGroup,
 } from '../../../protocol/cluster/shard-map.ts'
+import type { MigrationState, Plan, ShardState } from '../../../protocol/cluster/shard-state.ts'
 import { GROUP_COMMANDS_MAX } from '../../../protocol/commands/commands.ts'
 import { CLOCKLESS_INDEX_MAX, clockIndex, INDEX_GAP } from '../../../protocol/index-gap.ts'
 
@@ -49,7 +47,7 @@ interface Situation {
   readonly group: string
   readonly others: readonly (ShardReport | null)[]
   /** Upper bound of this shard's command sequence numbers. */
-  readonly place: number
+  readonly lastSequence: number
   readonly wallMs: number
 }
 
@@ -69,7 +67,7 @@ export function withRecoveryLogged({
   own,
   group,
   others,
-  place,
+  lastSequence,
   wallMs,
 }: Situation): MigrationState | null {
   const before = own.moves?.heard?.groups ?? []
@@ -82,10 +80,10 @@ export function withRecoveryLogged({
   // Record where the recovered log starts: the clock of its next recovery may be behind.
   const start =
     recovering.stateIndex * GROUP_COMMANDS_MAX + (recovering.state?.moves?.firstPlace ?? 0)
-  // An earlier recovery continued above the recorded place, and may have passed its uniques on.
+  // An earlier recovery continued above the recorded number, and may have passed its uniques on.
   const recorded = own.moves?.heard?.place ?? 0
-  const earlier = before.map((each) => placeAfterGap(recorded, each, wallMs))
-  const highest = Math.max(place, start, recorded, ...earlier)
+  const earlier = before.map((each) => sequenceAfterGap(recorded, each, wallMs))
+  const highest = Math.max(lastSequence, start, recorded, ...earlier)
   return { ...migrationStateOf(own), heard: { groups, place: highest } }
 }
 
@@ -105,7 +103,7 @@ export function isPaused({ own, group, others }: Situation): boolean {
 
 /** The state with which a shard ends its recovery; null while it must wait for other shards. */
 export function recoveredOwnership(situation: Situation): MigrationState | null {
-  const { own, group, others, place, wallMs } = situation
+  const { own, group, others, lastSequence, wallMs } = situation
   const answers = answersTo(situation)
   if (!answers) return null
   const moves = migrationStateOf(own)
@@ -137,7 +135,7 @@ export function recoveredOwnership(situation: Situation): MigrationState | null 
   // Flush numbers count too: other shards would skip a flush_all with a lower one.
   const flushes = others.map((other) => other?.flush ?? 0)
   const theirs = Math.max(0, ...flushes, ...all.map(({ heard }) => heard?.place ?? 0))
-  const highest = placeAfterGap(theirs, group, wallMs)
+  const highest = sequenceAfterGap(theirs, group, wallMs)
   return {
     ...moves,
     epoch,
@@ -147,21 +145,21 @@ export function recoveredOwnership(situation: Situation): MigrationState | null 
     gift: null,
     taken,
     ranges: difference([ALL_HASHES], held),
-    firstPlace: moves.firstPlace + Math.max(0, highest - place),
+    firstPlace: moves.firstPlace + Math.max(0, highest - lastSequence),
     plan: own.index === 0 ? planAfterGap(own, [self, ...answers.keys()]) : moves.plan,
     isUnsure: undefined,
   }
 }
 
 /**
- * Where a recovered group continues if the other shards know of sequence numbers up to `place`. A
+ * Where a recovered group continues if the other shards know of sequence numbers up to `lastSequence`. A
  * log recovered with a correct clock is already above all of them, and a gap would take it past the
  * clock, where a later restore would issue its uniques again.
  */
-function placeAfterGap(place: number, group: string, wallMs: number): number {
-  const index = place / GROUP_COMMANDS_MAX
+function sequenceAfterGap(lastSequence: number, group: string, wallMs: number): number {
+  const index = lastSequence / GROUP_COMMANDS_MAX
   const isClockless = index < CLOCKLESS_INDEX_MAX || index > clockIndex(wallMs)
-  return place + (isClockless ? 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX : 0)
+  return lastSequence + (isClockless ? 2 * epochOf(group) * INDEX_GAP * GROUP_COMMANDS_MAX : 0)
 }
 
 /** Returns a plan that supersedes all lost plans. If none survived, it keeps `groups`. */
@@ -169,8 +167,13 @@ function planAfterGap(own: ShardState, groups: readonly string[]): Plan | null {
   // No other shard has confirmed this plan. A newer one must be able to restart the recovery.
   if (groups.length === 1) return own.moves?.plan ?? null
   const plan = own.moves?.plan ?? {
-    ...{ number: 0, firsts: equalBoundaries(groups.length), groups },
-    ...{ ended: [], flush: 0, isHeld: false, settings: {} },
+    number: 0,
+    firsts: equalBoundaries(groups.length),
+    groups,
+    ended: [],
+    flush: 0,
+    isHeld: false,
+    settings: {},
   }
   return { ...plan, number: plan.number + PLAN_GAP }
 }

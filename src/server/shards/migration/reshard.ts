@@ -17,13 +17,8 @@ import {
   movesOf,
   plannedRanges,
 } from '../../../protocol/cluster/layout.ts'
-import {
-  isUnused,
-  type Layout,
-  type Plan,
-  rangesOf,
-  SHARDS_MAX,
-} from '../../../protocol/cluster/shard-map.ts'
+import { isUnused, rangesOf } from '../../../protocol/cluster/shard-map.ts'
+import { type Layout, type Plan, SHARDS_MAX } from '../../../protocol/cluster/shard-state.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
 import { WHY_OLDER, whyNotLeader } from '../../peers/refusals.ts'
 import { configProtocol } from '../../raft/config.ts'

@@ -19,7 +19,7 @@ export interface RetirementSituation {
   /** Whether the plan names another group for the server's shard. */
   readonly isReplaced: boolean
   /** Whether the plan has a shard with the server's shard index. */
-  readonly hasPlace: boolean
+  readonly isListed: boolean
   /** Whether the plan names the server's group. */
   readonly isNamed: boolean
   /** Whether the server has an empty log and knows no leader. */
@@ -50,9 +50,9 @@ export function hasReasonToLeave(situation: RetirementSituation): boolean {
 
 /** @returns null if there is no reason to leave. */
 function staysMsIn(situation: RetirementSituation): number | null {
-  const { hasEnded, isReplaced, hasPlace, isNamed, isEmpty, isUnadmitted } = situation
+  const { hasEnded, isReplaced, isListed, isNamed, isEmpty, isUnadmitted } = situation
   // The group that replaces this one needs servers.
-  if (hasEnded) return hasPlace ? 0 : ENDED_MS
+  if (hasEnded) return isListed ? 0 : ENDED_MS
   if (isReplaced) return UNUSED_MS
   // The group never started, so no plan will retire it. An empty log has nothing to lose.
   if (isEmpty && !isNamed) return UNUSED_MS

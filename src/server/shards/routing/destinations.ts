@@ -1,7 +1,7 @@
 /** Where a shard's requests go: to this server's own replica, or to a `RemoteShard`. */
 import type { Io } from '../../../io/io.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
-import type { ShardPosition } from '../../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../../protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../../../protocol/cluster/status.ts'
 import type { PeerMessage, ShardView } from '../../peers/peer-messages.ts'
 import type { Replica } from '../../replica/replica.ts'
@@ -16,7 +16,7 @@ const QUICK_READ_MS = 500
 export interface RoutingOptions {
   readonly io: Io
   readonly self: ServerAddress
-  readonly place: ShardPosition
+  readonly position: ShardPosition
   /** The replica of this server's own shard. */
   readonly replica: Replica
   readonly requestTimeoutMs: number
@@ -59,7 +59,7 @@ export class Destinations {
   }
 
   isHere(shard: number): boolean {
-    return shard === this.#options.place.index && this.hasData
+    return shard === this.#options.position.index && this.hasData
   }
 
   /** Tries a read on the local replica. Once that is fast, the shard's requests are served here. */
@@ -82,8 +82,8 @@ export class Destinations {
 
   /** The best information about a shard's members and leader. */
   viewOf(shard: number): ShardView | null {
-    const { place, replica, table } = this.#options
-    if (shard !== place.index) return table.view(shard)
+    const { position, replica, table } = this.#options
+    if (shard !== position.index) return table.view(shard)
     const { term, leaderId: leader } = replica.raft
     const told = table.reportedOwnView
     return told && (leader === null ? told : { ...told, term, leader })

@@ -14,7 +14,8 @@ import { ALL_HASHES, difference, type HashRange } from '../../../protocol/cluste
 import { rangesOf } from '../../../protocol/cluster/shard-map.ts'
 import { withoutAll } from '../../../protocol/commands/flush-lines.ts'
 import { withoutNumber } from '../../../protocol/commands/session-lines.ts'
-import type { ShardView, WriteOutcome } from '../../peers/peer-messages.ts'
+import type { ShardView } from '../../peers/peer-messages.ts'
+import type { WriteOutcome } from '../../peers/peer-outcomes.ts'
 import { retryCode } from '../../peers/refusals.ts'
 import { ClientState, type Waiter, waiterOf } from '../../requests/writes.ts'
 

@@ -19,6 +19,11 @@ import {
   type PeerMessage,
   type ShardView,
 } from '../../peers/peer-messages.ts'
+import {
+  firstRequestId,
+  type PendingRequest,
+  PendingRequests,
+} from '../../peers/pending-requests.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
@@ -68,18 +73,16 @@ interface Asked {
   count: number
   /** Why the last attempt failed. */
   failure: string | null
-  timer: Timer | null
 }
 
 export class Lists {
   readonly #options: ListsOptions
-  readonly #asked = new Map<number, Asked>()
-  #nextId: number
+  readonly #asked: PendingRequests<Asked>
+  #timer: Timer | null = null
 
   constructor(options: ListsOptions) {
     this.#options = options
-    // Random, so that a late response to an earlier process of this server does not match.
-    this.#nextId = Math.floor(options.io.random.float() * 2 ** 52)
+    this.#asked = new PendingRequests(firstRequestId(options.io.random))
   }
 
   /** Lists the next page. Unless `isLocal`, each shard's part follows a read barrier. */
@@ -103,15 +106,16 @@ export class Lists {
   #from(first: number, what: ListQuestion, done: Asked['done']): void {
     const { io, requestTimeoutMs } = this.#options
     const untilMs = io.clock.monotonicMs() + requestTimeoutMs
-    const id = this.#nextId++
-    this.#asked.set(id, { first, what, untilMs, done, count: 0, failure: null, timer: null })
-    this.#ask(id)
+    const asked = { first, what, untilMs, done, count: 0, failure: null }
+    this.#ask(this.#asked.add(asked, null, Number.POSITIVE_INFINITY).id)
   }
 
   /** @param isConfirmed Whether this server's own shard has just passed a read barrier. */
   #ask(id: number, isConfirmed = false): void {
-    const asked = this.#asked.get(id)
-    if (!asked) return
+    const pending = this.#asked.get(id)
+    if (!pending) return
+    pending.dueMs = Number.POSITIVE_INFINITY
+    const asked = pending.request
     const { io, self, replica, view, send, flush, requestTimeoutMs, rangeFrom, isHere } =
       this.#options
     const { first, what, untilMs } = asked
@@ -142,26 +146,41 @@ export class Lists {
     const hasLeft =
       to !== undefined && send({ type: 'list', from: self, to, id, range, ...what }) !== null
     const againMs = hasLeft ? TIMEOUT_MS : RETRY_MS
-    asked.timer = io.timers.after(Math.min(againMs, leftMs), () => this.#ask(id))
+    pending.to = to ?? null
+    this.#retryAfter(pending, Math.min(againMs, leftMs))
     if (hasLeft) flush()
   }
 
+  #retryAfter(pending: PendingRequest<Asked>, delayMs: number): void {
+    pending.dueMs = this.#options.io.clock.monotonicMs() + delayMs
+    this.#arm()
+  }
+
+  /** Sets the timer for the next retry. */
+  #arm(): void {
+    const { clock, timers } = this.#options.io
+    const { dueMs } = this.#asked
+    this.#timer?.cancel()
+    if (dueMs === Number.POSITIVE_INFINITY) return
+    this.#timer = timers.after(Math.max(0, dueMs - clock.monotonicMs()), () => {
+      for (const pending of [...this.#asked]) if (pending.dueMs <= dueMs) this.#ask(pending.id)
+      this.#arm()
+    })
+  }
+
   #end(id: number, result: ListedPart | string, end = 0): void {
-    const asked = this.#asked.get(id)
-    this.#asked.delete(id)
-    asked?.timer?.cancel()
+    const asked = this.#asked.take(id)
+    this.#arm()
     asked?.done(result, end)
   }
 
   receive({ id, failure, last, end, items }: ListResp): void {
-    const asked = this.#asked.get(id)
-    if (!asked) return
+    const pending = this.#asked.get(id)
+    if (!pending) return
     if (failure !== null) {
       // That server may only be stopping, so try others until the deadline.
-      asked.failure = failure
-      asked.timer?.cancel()
-      asked.timer = this.#options.io.timers.after(RETRY_MS, () => this.#ask(id))
-      return
+      pending.request.failure = failure
+      return this.#retryAfter(pending, RETRY_MS)
     }
     const { logTimeAheadMs } = this.#options.replica.clocks
     const listed = items.map(({ key, bytes, cas, expiresAtMs, ...rest }) => {
@@ -209,13 +228,18 @@ export class Lists {
     const { logTimeAheadMs } = this.#options.replica.clocks
     const { items, last } = this.#own(what, range)
     const listed = items.map(([key, { flags, casUnique, isFetched, accessedS, ...item }]) => ({
-      ...{ key, flags, isFetched, accessedS, cas: String(casUnique), bytes: item.value.length },
+      key,
+      flags,
+      isFetched,
+      accessedS,
+      cas: String(casUnique),
+      bytes: item.value.length,
       expiresAtMs: item.expiresAtMs === 0 ? 0 : Math.round(item.expiresAtMs - logTimeAheadMs),
     }))
     return { items: listed, last }
   }
 
   stop(): void {
-    for (const id of [...this.#asked.keys()]) this.#end(id, 'this server is stopping')
+    for (const { id } of [...this.#asked]) this.#end(id, 'this server is stopping')
   }
 }

@@ -18,11 +18,11 @@ export class ReadRouter {
 
   /** Whether this server has the key's data. */
   isLocal(key: string): boolean {
-    const { replica, destinations, place, throttle } = this.#options
+    const { replica, destinations, position, throttle } = this.#options
     throttle.requestArrived()
     const hash = hashOf(key)
     const isHere = replica.hasHash(hash) && destinations.hasData
-    return isHere && destinations.routes.shardOf(hash) === place.index
+    return isHere && destinations.routes.shardOf(hash) === position.index
   }
 
   /** Whether a request may take long: its key is migrating, or its shard has no leader. */

@@ -1,6 +1,6 @@
 /** Serves reads of this shard for servers of other shards, in order of arrival. */
 import { hashOf } from '../../../protocol/key-hash.ts'
-import type { Reads, ReadsResp } from '../../peers/peer-messages.ts'
+import type { ReadsRequest, ReadsResp } from '../../peers/peer-messages.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 
@@ -18,7 +18,7 @@ export class ReadsForOthers {
     this.#replica = replica
   }
 
-  answer({ keys }: Reads, answer: (of: ReadsAnswer) => void): void {
+  answer({ keys }: ReadsRequest, answer: (of: ReadsAnswer) => void): void {
     const replica = this.#replica
     const read = (failure: string | null) => {
       if (failure === null) answer({ failure, items: itemsOf(replica, keys) })

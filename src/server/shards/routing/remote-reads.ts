@@ -4,6 +4,7 @@
  * client therefore never sees an older state after a newer one.
  */
 import type { ReadsResp, SentItem } from '../../peers/peer-messages.ts'
+import { PendingRequests } from '../../peers/pending-requests.ts'
 import type { ServerId } from '../../raft/types.ts'
 
 /** Maximum number of keys in one request. */
@@ -25,9 +26,7 @@ export interface RemoteRead {
   done(result: FoundItems | string): void
 }
 
-interface Request {
-  readonly to: ServerId
-  readonly sentMs: number
+interface SentReads {
   readonly reads: readonly RemoteRead[]
   /** The reads that are resent. Their items in the response to this request are ignored. */
   readonly withdrawn: Set<RemoteRead>
@@ -36,7 +35,6 @@ interface Request {
 }
 
 export interface RemoteReadsOptions {
-  /** Random, so that a late response to an earlier process of this server does not match. */
   readonly firstId: number
   /** Returns false if the request certainly was not sent. */
   readonly send: (to: ServerId, id: number, keys: readonly string[]) => boolean
@@ -44,19 +42,17 @@ export interface RemoteReadsOptions {
 
 export class RemoteReads {
   readonly #options: RemoteReadsOptions
-  #nextId: number
   /** Unsent reads, oldest first. */
   #new: RemoteRead[] = []
-  readonly #asked = new Map<number, Request>()
+  /** All of them were sent to the same server. */
+  readonly #asked: PendingRequests<SentReads>
   /** All reads without a result, oldest first. */
   readonly #open = new Set<RemoteRead>()
   #keyCount = 0
-  /** When the oldest request was last answered, or part of a response arrived. */
-  #heardMs = Number.NEGATIVE_INFINITY
 
   constructor(options: RemoteReadsOptions) {
     this.#options = options
-    this.#nextId = options.firstId
+    this.#asked = new PendingRequests(options.firstId)
   }
 
   add(read: RemoteRead): void {
@@ -76,7 +72,7 @@ export class RemoteReads {
 
   /** Sends all unsent reads. Returns false if the server is unreachable. */
   ask(to: ServerId, nowMs: number): boolean {
-    const [oldest] = this.#asked.values()
+    const { oldest } = this.#asked
     if (oldest && oldest.to !== to) this.#askAgain() // two servers would answer in any order
     while (this.#new.length > 0) {
       let keyCount = 0
@@ -87,25 +83,28 @@ export class RemoteReads {
         end++
       }
       const reads = this.#new.slice(0, end)
-      const id = this.#nextId++
+      const request: SentReads = { reads, withdrawn: new Set(), answer: null }
+      const { id } = this.#asked.add(request, to, nowMs + TIMEOUT_MS)
       const keys = reads.flatMap((read) => read.keys)
-      if (!this.#options.send(to, id, keys)) return false
+      if (!this.#options.send(to, id, keys)) {
+        this.#asked.take(id)
+        return false
+      }
       this.#new = this.#new.slice(end)
-      this.#asked.set(id, { to, sentMs: nowMs, reads, withdrawn: new Set(), answer: null })
     }
     return true
   }
 
   /** Returns false if some reads must be resent: the response was full, or the server failed. */
   answered(answer: ReadsResp, nowMs: number): boolean {
-    const request = this.#asked.get(answer.id)
+    const request = this.#asked.get(answer.id)?.request
     if (!request) return true
     request.answer = answer
     let isComplete = true
-    for (const [id, oldest] of this.#asked) {
+    for (const { id, request: oldest } of this.#asked) {
       if (!oldest.answer) break
-      this.#heardMs = nowMs
-      this.#asked.delete(id)
+      this.receiving(answer.from, nowMs)
+      this.#asked.take(id)
       const left = this.#take(oldest, oldest.answer).filter((read) => this.#open.has(read))
       if (left.length === 0) continue
       isComplete = false
@@ -118,19 +117,19 @@ export class RemoteReads {
   #withdrawAfter(resent: readonly RemoteRead[]): RemoteRead[] {
     const clients = new Set(resent.map(({ client }) => client))
     const later: RemoteRead[] = []
-    for (const [id, request] of this.#asked) {
+    for (const { id, request } of this.#asked) {
       for (const read of awaitedReads(request)) {
         if (!clients.has(read.client)) continue
         request.withdrawn.add(read)
         if (this.#open.has(read)) later.push(read)
       }
-      if (request.withdrawn.size === request.reads.length) this.#asked.delete(id)
+      if (request.withdrawn.size === request.reads.length) this.#asked.take(id)
     }
     return later
   }
 
   /** Completes the reads that the response covers, and returns the rest. */
-  #take({ reads, withdrawn }: Request, { items }: ReadsResp): readonly RemoteRead[] {
+  #take({ reads, withdrawn }: SentReads, { items }: ReadsResp): readonly RemoteRead[] {
     let start = 0
     for (const [at, read] of reads.entries()) {
       if (start >= items.length) return reads.slice(at).filter((left) => !withdrawn.has(left))
@@ -152,31 +151,27 @@ export class RemoteReads {
 
   /** The leader has changed, so the server that was asked may have failed silently. */
   leaderChanged(id: ServerId | null): void {
-    const [oldest] = this.#asked.values()
-    if (id !== null && oldest?.to !== id) this.#askAgain()
+    if (id !== null && this.#asked.oldest?.to !== id) this.#askAgain()
   }
 
   /** Requests to server `id` may be lost. */
   lost(id: ServerId): void {
-    const [oldest] = this.#asked.values()
-    if (oldest?.to === id) this.#askAgain()
+    if (this.#asked.oldest?.to === id) this.#askAgain()
   }
 
   /** A long message from `id` is still arriving. Resending would only add load to a slow link. */
   receiving(id: ServerId, nowMs: number): void {
-    const [oldest] = this.#asked.values()
-    if (oldest?.to === id) this.#heardMs = nowMs
+    this.#asked.postpone(id, nowMs + TIMEOUT_MS)
   }
 
   #askAgain(): void {
-    const again = [...this.#asked.values()].flatMap(awaitedReads)
-    this.#asked.clear()
+    const again = this.#asked.takeAll().flatMap(awaitedReads)
     this.#new = [...again, ...this.#new].filter((read) => this.#open.has(read))
   }
 
   /** Resends reads that seem lost. Fails timed-out reads with `why`, and returns their number. */
   expire(nowMs: number, why: string): number {
-    if (nowMs >= this.#askAgainMs) this.#askAgain()
+    if (nowMs >= this.#asked.dueMs) this.#askAgain()
     const late: RemoteRead[] = []
     for (const read of this.#open) {
       if (read.deadlineMs > nowMs) break
@@ -188,17 +183,10 @@ export class RemoteReads {
     return late.length
   }
 
-  /** When the oldest request counts as lost. */
-  get #askAgainMs(): number {
-    const [asked] = this.#asked.values()
-    if (!asked) return Number.POSITIVE_INFINITY
-    return Math.max(asked.sentMs, this.#heardMs) + TIMEOUT_MS
-  }
-
   /** When the next read times out or must be resent. */
   get dueMs(): number {
     const [oldest] = this.#open
-    return Math.min(this.#askAgainMs, oldest?.deadlineMs ?? Number.POSITIVE_INFINITY)
+    return Math.min(this.#asked.dueMs, oldest?.deadlineMs ?? Number.POSITIVE_INFINITY)
   }
 
   /** @param result The reason for failure; or an empty map, to retry the reads on another shard. */
@@ -210,6 +198,6 @@ export class RemoteReads {
   }
 }
 
-function awaitedReads({ reads, withdrawn }: Request): RemoteRead[] {
+function awaitedReads({ reads, withdrawn }: SentReads): RemoteRead[] {
   return reads.filter((read) => !withdrawn.has(read))
 }

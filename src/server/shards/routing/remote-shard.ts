@@ -7,6 +7,7 @@
  */
 import type { Io, Timer } from '../../../io/io.ts'
 import type { ForwardResp, ReadsResp, ShardView } from '../../peers/peer-messages.ts'
+import { firstRequestId } from '../../peers/pending-requests.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { ClientPace } from '../../requests/batch-delay.ts'
 import { Forwarder, type ForwarderOptions } from '../../requests/forwarder.ts'
@@ -46,7 +47,7 @@ export class RemoteShard {
     const { io, self, send } = options
     this.#options = options
     const leadership = { id: self, term: 0, leaderId: null }
-    const firstId = Math.floor(io.random.float() * 2 ** 52)
+    const firstId = firstRequestId(io.random)
     this.#leadership = leadership
     this.#writes = new Forwarder({ ...options, leadership, firstId, clock: io.clock })
     this.#reads = new RemoteReads({
@@ -204,7 +205,10 @@ export class RemoteShard {
     const nowMs = this.#nowMs
     const isLeaderless = this.#leadership.leaderId === null && this.#isAnyWaiting
     const atMs = Math.min(
-      ...[this.#writes.dueMs, this.#writes.retryAtMs, this.#writes.sendAtMs, this.#reads.dueMs],
+      this.#writes.dueMs,
+      this.#writes.retryAtMs,
+      this.#writes.sendAtMs,
+      this.#reads.dueMs,
       isLeaderless ? this.#askAtMs : Number.POSITIVE_INFINITY,
       this.#reads.isAnyNew ? nowMs + ASK_MS : Number.POSITIVE_INFINITY,
     )

@@ -8,7 +8,8 @@ import {
   type HashRange,
   isIn,
 } from '../../../protocol/cluster/hash-ranges.ts'
-import { rangeOf, rangesOf, type ShardState } from '../../../protocol/cluster/shard-map.ts'
+import { rangeOf, rangesOf } from '../../../protocol/cluster/shard-map.ts'
+import type { ShardState } from '../../../protocol/cluster/shard-state.ts'
 
 /** Length of the change history. Since an older version, any key may have changed its owner. */
 const CHANGES_MAX = 200

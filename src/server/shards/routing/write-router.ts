@@ -1,5 +1,6 @@
 /** Routes writes to the shards that own their keys, preserving the order of writes to a key. */
-import { ownsHash, rangesOf, type ShardState } from '../../../protocol/cluster/shard-map.ts'
+import { ownsHash, rangesOf } from '../../../protocol/cluster/shard-map.ts'
+import type { ShardState } from '../../../protocol/cluster/shard-state.ts'
 import { hashOfCommand, routeOfCommand } from '../../../protocol/commands/command-shard.ts'
 import { KEY_MOVED_ERROR } from '../../../protocol/commands/migration-lines.ts'
 import { PlainCommand } from '../../../protocol/commands/plain-commands.ts'
@@ -10,7 +11,7 @@ import {
   withoutNumber,
 } from '../../../protocol/commands/session-lines.ts'
 import { hashOfBytes } from '../../../protocol/key-hash.ts'
-import type { WriteOutcome } from '../../peers/peer-messages.ts'
+import type { WriteOutcome } from '../../peers/peer-outcomes.ts'
 import { whyNotOpen } from '../../peers/refusals.ts'
 import { type ClientState, type Waiter, waiterOf } from '../../requests/writes.ts'
 import { newestPlan } from '../migration/planner.ts'
@@ -24,6 +25,20 @@ interface WriteRouterOptions extends RouterOptions {
   readonly states: () => readonly (ShardState | null)[]
   readonly onPolled: () => void
 }
+
+/** What happens to a write next. */
+type RoutingStep =
+  /** It waits, because its key is migrating or because it could overtake an earlier write. */
+  | { readonly kind: 'hold' }
+  /** It is a `flush_all`, which goes to every shard. */
+  | { readonly kind: 'flushAll' }
+  /** Its session has ended together with its shard. */
+  | { readonly kind: 'retired' }
+  | { readonly kind: 'send'; readonly shard: number }
+
+const HOLD: RoutingStep = { kind: 'hold' }
+const FLUSH_ALL: RoutingStep = { kind: 'flushAll' }
+const RETIRED: RoutingStep = { kind: 'retired' }
 
 /** A write that was forwarded to another shard. */
 interface Forwarded extends Waiter {
@@ -59,45 +74,67 @@ export class WriteRouter {
 
   /** @param command A canonical command; valid only during the call. */
   write(command: Buffer, waiter: Waiter): void {
-    const { io, requestTimeoutMs, place, throttle } = this.#options
+    const { io, requestTimeoutMs, position, throttle } = this.#options
     throttle.requestArrived()
-    const why = isOpen(command) ? whyNotOpen(command, place.count) : null
+    const why = isOpen(command) ? whyNotOpen(command, position.count) : null
     if (why !== null) return waiter.done({ kind: 'notStored', why })
     this.#route(command, waiter, Math.ceil(io.clock.monotonicMs()) + requestTimeoutMs)
   }
 
   /** Sends a write to its shard, or holds it until that is possible. */
   #route(command: Buffer, waiter: Waiter, deadlineMs: number): void {
-    const { destinations, place, retrySoon } = this.#options
-    const { routes } = destinations
+    const { destinations, retrySoon } = this.#options
     const { client } = waiter
+    if (client.openCount === 0) client.routes = destinations.routes.version
+    const step = this.#nextStep(command, client)
+    switch (step.kind) {
+      case 'hold':
+        this.held.hold(command, waiter, deadlineMs, Number.POSITIVE_INFINITY)
+        return retrySoon()
+      case 'flushAll':
+        return this.#flushAll(command, waiter, deadlineMs)
+      case 'retired':
+        return waiter.done({ kind: 'applied', reply: SESSION_OVER, index: 0 })
+      case 'send': {
+        const { shard } = step
+        const told = isOnceAt(command, 0) ? this.#reportingShard(command, waiter) : waiter
+        const counted = destinations.isUnavailable(shard)
+          ? this.#counted(shard, command, told)
+          : told
+        if (counted) this.#writeTo(shard, command, counted, deadlineMs)
+      }
+    }
+  }
+
+  #nextStep(command: Buffer, client: ClientState): RoutingStep {
+    if (this.held.has(client) || client.isFlushing) return HOLD
     const goal = routeOfCommand(command)
-    const hash = 'hash' in goal ? goal.hash : null
-    const shard = 'hash' in goal ? routes.shardOf(goal.hash) : goal.shard
-    if (client.openCount === 0) client.routes = routes.version
+    if ('hash' in goal) return this.#stepForKey(goal.hash, client)
+    if (goal.shard !== null) return this.#stepForSession(goal.shard, client)
+    return client.openCount > 0 ? HOLD : FLUSH_ALL
+  }
+
+  #stepForKey(hash: number, client: ClientState): RoutingStep {
+    const { routes } = this.#options.destinations
     // Earlier writes for this key may be in flight to another shard, which may return them.
-    const mayOvertake = hash !== null && routes.hasChanged(hash, client.routes)
-    const isMigrating = hash !== null && shard === null
-    const isForAll = hash === null && shard === null
+    if (routes.hasChanged(hash, client.routes)) return HOLD
+    const shard = routes.shardOf(hash)
+    return shard === null ? HOLD : this.#stepTo(shard)
+  }
+
+  #stepForSession(shard: number, client: ClientState): RoutingStep {
+    const { destinations, position } = this.#options
     // Until this server had its shard's data, it also forwarded that shard's idempotent writes.
-    const isForwarded =
-      hash === null &&
-      shard === place.index &&
+    const mayOvertake =
+      shard === position.index &&
+      destinations.hasData &&
       destinations.remotes[shard]?.isIdle === false &&
       client.at(shard).openCount > 0
-    const mustWait = client.isFlushing || (isForAll && client.openCount > 0)
-    const isBehind = isForwarded && destinations.hasData
-    if (this.held.has(client) || mustWait || mayOvertake || isMigrating || isBehind) {
-      this.held.hold(command, waiter, deadlineMs, Number.POSITIVE_INFINITY)
-      retrySoon()
-    } else if (shard === null) this.#flushAll(command, waiter, deadlineMs)
-    else if (shard >= place.count) {
-      waiter.done({ kind: 'applied', reply: SESSION_OVER, index: 0 }) // its shard was retired
-    } else {
-      const told = isOnceAt(command, 0) ? this.#reportingShard(command, waiter) : waiter
-      const counted = destinations.isUnavailable(shard) ? this.#counted(shard, command, told) : told
-      if (counted) this.#writeTo(shard, command, counted, deadlineMs)
-    }
+    return mayOvertake ? HOLD : this.#stepTo(shard)
+  }
+
+  #stepTo(shard: number): RoutingStep {
+    return shard < this.#options.position.count ? { kind: 'send', shard } : RETIRED
   }
 
   /** If the key of an idempotent write has migrated, adds its new shard to the reply. */
@@ -128,7 +165,7 @@ export class WriteRouter {
 
   /** This shard's epoch in the routing table. */
   get ownEpoch(): number {
-    return this.#options.destinations.routes.epochOf(this.#options.place.index)
+    return this.#options.destinations.routes.epochOf(this.#options.position.index)
   }
 
   /** The shard to which a write for this hash is sent; null while it is migrating. */

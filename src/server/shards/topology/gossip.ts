@@ -8,15 +8,12 @@
 import type { Io, Timer } from '../../../io/io.ts'
 import type { Neighbour } from '../../../protocol/cluster/balancer.ts'
 import { type EvictionSettings, isNewer } from '../../../protocol/cluster/eviction-settings.ts'
-import {
-  SHARDS_MAX,
-  type ShardPosition,
-  shardOfGroup,
-} from '../../../protocol/cluster/shard-map.ts'
+import { shardOfGroup } from '../../../protocol/cluster/shard-map.ts'
+import { SHARDS_MAX, type ShardPosition } from '../../../protocol/cluster/shard-state.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
 import type {
   Beacon,
-  MemoryUse,
+  KeptMemory,
   PeerMessage,
   ShardGossip,
   ShardView,
@@ -42,7 +39,7 @@ export interface GossipOptions {
   /** This server's peer protocol version. */
   readonly protocol: number
   /** The shard count may change. */
-  readonly place: ShardPosition
+  readonly position: ShardPosition
   /** The replica of this server's own shard. */
   readonly replica: Replica
   readonly group: string
@@ -66,7 +63,7 @@ export class Gossip {
   /** The last view of each shard from one of its members. A relayed one may lack newer fields. */
   readonly #direct: ShardView[] = []
   /** What each shard's leader last reported, and when. */
-  readonly #memory: { use: MemoryUse | undefined; atMs: number }[] = []
+  readonly #memory: { use: KeptMemory | undefined; atMs: number }[] = []
   /** When each shard may next be asked for its memory use. */
   readonly #memoryAskAtMs: number[] = []
   /** The version of each shard's view that was requested since the last tick, and has not arrived. */
@@ -89,7 +86,7 @@ export class Gossip {
   }
 
   get #others(): number[] {
-    const { index, count } = this.#options.place
+    const { index, count } = this.#options.position
     return [...Array(count).keys()].filter((shard) => shard !== index)
   }
 
@@ -121,9 +118,9 @@ export class Gossip {
 
   /** The views of all shards, by index. */
   get views(): (ShardView | null)[] {
-    const { place, table } = this.#options
-    return Array.from({ length: place.count }, (_, shard) => {
-      return shard === place.index ? this.ownView : table.view(shard)
+    const { position, table } = this.#options
+    return Array.from({ length: position.count }, (_, shard) => {
+      return shard === position.index ? this.ownView : table.view(shard)
     })
   }
 
@@ -142,7 +139,7 @@ export class Gossip {
     return { ...view, protocol: applied.protocol, membersVersion: config.membersVersion }
   }
 
-  get #ownMemory(): MemoryUse {
+  get #ownMemory(): KeptMemory {
     const { machine, proposer, info } = this.#options.replica
     const limitBytes = capacityOf(proposer.memoryLimitBytes, info.diskFacts, machine.items.bytes)
     return { keptBytes: machine.items.keptBytes, limitBytes }
@@ -150,8 +147,8 @@ export class Gossip {
 
   /** A shard's memory use. Unless the report is recent, this requests another. */
   memoryOf(shard: number): MemoryReport {
-    const { io, place } = this.#options
-    if (shard === place.index) return { ...this.#ownMemory, isRecent: true }
+    const { io, position } = this.#options
+    if (shard === position.index) return { ...this.#ownMemory, isRecent: true }
     const known = this.#memory[shard]
     const nowMs = io.clock.monotonicMs()
     const isRecent = known !== undefined && nowMs - known.atMs < SILENT_MS
@@ -218,8 +215,8 @@ export class Gossip {
 
   /** What other servers have reported about a shard, even if it is this server's own. */
   #knownView(shard: number): ShardView | null {
-    const { table, place } = this.#options
-    return shard === place.index ? table.reportedOwnView : table.view(shard)
+    const { table, position } = this.#options
+    return shard === position.index ? table.reportedOwnView : table.view(shard)
   }
 
   #adoptEviction(eviction: EvictionSettings | undefined): void {
@@ -320,8 +317,8 @@ export class Gossip {
 
   /** Requests the latest state of a shard: from its leader, or else from all its members. */
   askState(shard: number): void {
-    const { place, replica, self } = this.#options
-    const leader = shard === place.index ? replica.raft.leaderId : this.#knownView(shard)?.leader
+    const { position, replica, self } = this.#options
+    const leader = shard === position.index ? replica.raft.leaderId : this.#knownView(shard)?.leader
     if (!leader) this.#askMembers(shard, 1 << shard)
     else if (leader !== self) this.#send(leader, true, 1 << shard)
   }

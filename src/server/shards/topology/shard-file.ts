@@ -7,14 +7,14 @@
 import type { Io } from '../../../io/io.ts'
 import { replaceFile } from '../../../io/replace-file.ts'
 import { checkedLine, readCheckedLine, seedOf } from '../../../protocol/checked-line.ts'
-import type { ShardPosition } from '../../../protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../../protocol/cluster/shard-state.ts'
 import type { ShardView } from '../../peers/peer-messages.ts'
 
 const NAME = 'shard'
 const LINE = /^shard (\d+) (\d+) (\[.*\])$/
 
 export interface KnownShards {
-  readonly place: ShardPosition
+  readonly position: ShardPosition
   readonly views: readonly ShardView[]
 }
 
@@ -32,15 +32,15 @@ export async function readShardFile(
   const [, index, count, views = '[]'] = match
   // The saved hash ranges are stale, and gossip would spread them as current.
   const known = (JSON.parse(views) as ShardView[]).map((view) => ({ ...view, ...UNKNOWN_STATE }))
-  return { place: { index: Number(index), count: Number(count) }, views: known }
+  return { position: { index: Number(index), count: Number(count) }, views: known }
 }
 
 export async function writeShardFile(
   { disk }: Io,
   directory: string,
   group: string,
-  { place, views }: KnownShards,
+  { position, views }: KnownShards,
 ): Promise<void> {
-  const text = `${NAME} ${place.index} ${place.count} ${JSON.stringify(views)}`
+  const text = `${NAME} ${position.index} ${position.count} ${JSON.stringify(views)}`
   await replaceFile(disk, directory, NAME, [Buffer.from(checkedLine(text, seedOf(group)))])
 }

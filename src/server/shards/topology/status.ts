@@ -19,16 +19,16 @@ export function statusOfAll(own: ClusterStatus, gossip: Gossip, zone?: string): 
   const logged = loggedGroups(views[ownShard] ?? null)
   const shards = views.map((view, shard): ShardStatus => {
     const ranges = view?.state ? { ranges: rangesOf(view.state) } : {}
-    const place = { shard, group: view?.group ?? logged[shard] ?? null, ...ranges }
+    const shared = { shard, group: view?.group ?? logged[shard] ?? null, ...ranges }
     const members = view?.members.map(({ id }) => id) ?? []
     if (shard === ownShard) {
       const { leader, whyNoLeader, membership } = own
-      return { ...place, leader, whyNoLeader, membership, members }
+      return { ...shared, leader, whyNoLeader, membership, members }
     }
     const leader = view?.leader ?? null
     const whyNoLeader = leader === null ? 'none is known here' : null
     const unreachableMs = gossip.unreachableMs(shard)
-    return { ...place, leader, whyNoLeader, membership: null, members, unreachableMs }
+    return { ...shared, leader, whyNoLeader, membership: null, members, unreachableMs }
   })
   const [first] = shards
   const states = views.map((view) => view?.state ?? null)
@@ -70,7 +70,13 @@ function statusOf(member: ShardMember, { group, leader }: ShardView): MemberStat
     ...member,
     cluster: group,
     role: member.id === leader ? 'leader' : null,
-    ...{ term: null, lastTerm: null, lastIndex: null, commitIndex: null, appliedIndex: null },
-    ...{ lastHeardMsAgo: null, alive: null, note: null },
+    term: null,
+    lastTerm: null,
+    lastIndex: null,
+    commitIndex: null,
+    appliedIndex: null,
+    lastHeardMsAgo: null,
+    alive: null,
+    note: null,
   }
 }

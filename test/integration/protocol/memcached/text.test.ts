@@ -966,16 +966,32 @@ describe('canonical commands', () => {
         const command = Buffer.concat([Buffer.from(line, 'latin1'), value, Buffer.from('\r\n')])
         const casUnique = verb === 'cas' ? cas : 0
         expect(parseCommand(command)).toEqual({
-          ...{ verb, key, flags, exptime, casUnique, value, options: NO_OPTIONS },
-          ...{ delta: 0, number: 0, isOfAll: false },
+          verb,
+          key,
+          flags,
+          exptime,
+          casUnique,
+          value,
+          options: NO_OPTIONS,
+          delta: 0,
+          number: 0,
+          isOfAll: false,
         })
       }),
     )
     fc.assert(
       fc.property(keyArbitrary(), (key) => {
         expect(parseCommand(canonicalLine('delete', key))).toEqual({
-          ...{ verb: 'delete', key, options: NO_OPTIONS, value: Buffer.alloc(0) },
-          ...{ flags: 0, exptime: 0, casUnique: 0, delta: 0, number: 0, isOfAll: false },
+          verb: 'delete',
+          key,
+          options: NO_OPTIONS,
+          value: Buffer.alloc(0),
+          flags: 0,
+          exptime: 0,
+          casUnique: 0,
+          delta: 0,
+          number: 0,
+          isOfAll: false,
         })
       }),
     )
@@ -1224,28 +1240,69 @@ function spelledWrite(): fc.Arbitrary<{ input: string; canonical: string; norepl
 /** A stream that is nearly made of commands: right and wrong words, numbers, ends and blocks. */
 function stream(): fc.Arbitrary<Buffer> {
   const verb = fc.constantFrom(
-    ...[
-      'set',
-      'add',
-      'replace',
-      'append',
-      'prepend',
-      'cas',
-      'delete',
-      'get',
-      'gets',
-      'gat',
-      'gats',
-    ],
-    ...['incr', 'decr', 'touch', 'flush_all', 'verbosity', 'cache_memlimit', 'stats', 'version'],
-    ...['mg', 'ms', 'md', 'ma', 'me', 'mn', 'slabs', 'lru', 'shutdown', 'bogus', ''],
+    'set',
+    'add',
+    'replace',
+    'append',
+    'prepend',
+    'cas',
+    'delete',
+    'get',
+    'gets',
+    'gat',
+    'gats',
+    'incr',
+    'decr',
+    'touch',
+    'flush_all',
+    'verbosity',
+    'cache_memlimit',
+    'stats',
+    'version',
+    'mg',
+    'ms',
+    'md',
+    'ma',
+    'me',
+    'mn',
+    'slabs',
+    'lru',
+    'shutdown',
+    'bogus',
+    '',
   )
   const number = fc.constantFrom('0', '1', '3', '+2', '007', '-1', '-12', '4294967296', 'x', '')
   const word = fc.constantFrom('a', 'noreply', 'k\r', '\x80\xff', '\t', K250, K251, 'HTTP/1', '')
   const end = fc.constantFrom('\r\n', '\r\n', '\r\n', '\n', '\r', '\r\r\n', '')
   const flag = fc.constantFrom(
-    ...['v', 'k', 'q', 'b', 'c', 's', 't', 'x', 'I', 'Oabc', 'T30', 'T-1', 'N0', 'N9', 'R5', 'F7'],
-    ...['C5', 'C0', 'E18446744073709551615', 'D2', 'J7', 'MA', 'M+', 'MR', 'Mx', 'z', 'Tx', '\xff'],
+    'v',
+    'k',
+    'q',
+    'b',
+    'c',
+    's',
+    't',
+    'x',
+    'I',
+    'Oabc',
+    'T30',
+    'T-1',
+    'N0',
+    'N9',
+    'R5',
+    'F7',
+    'C5',
+    'C0',
+    'E18446744073709551615',
+    'D2',
+    'J7',
+    'MA',
+    'M+',
+    'MR',
+    'Mx',
+    'z',
+    'Tx',
+    '\xff',
   )
   const meta = fc
     .tuple(

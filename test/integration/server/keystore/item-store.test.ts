@@ -2,10 +2,10 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import {
-  type Item,
   ItemStore,
   type ItemsView,
   itemBytes,
+  type KeystoreItem,
   SLICES,
   STALE,
   type StoredItem,
@@ -33,12 +33,12 @@ function valueIn(store: ItemStore, key: string): string | undefined {
 }
 
 /** Key, length and beginning of the value, and the rest: enough to tell items of a test apart. */
-function line(key: string, { flags, expiresAtMs, casUnique, marks, value }: Item): string {
+function line(key: string, { flags, expiresAtMs, casUnique, marks, value }: KeystoreItem): string {
   const start = value.toString('latin1', 0, 20)
   return `${key} ${flags} ${expiresAtMs} ${casUnique} ${marks} ${value.length} ${start}`
 }
 
-function contentsOf(items: Iterable<readonly [string, Item]>): string[] {
+function contentsOf(items: Iterable<readonly [string, KeystoreItem]>): string[] {
   return [...items].map(([key, each]) => line(key, each)).sort()
 }
 
@@ -291,7 +291,7 @@ describe('against a Map', () => {
   test('random operations match, and the open view never changes', () => {
     const property = fc.property(fc.array(action, { maxLength: 25 }), (actions) => {
       const store = new ItemStore()
-      const model = new Map<string, Item>()
+      const model = new Map<string, KeystoreItem>()
       const views: { view: ItemsView; contents: string[] }[] = []
       let casUnique = 0
 

@@ -1,7 +1,7 @@
 /** Merging the keystore files of several shards: expiry times, sequence numbers and sessions. */
 import { expect, test } from 'vitest'
 import { migrationStateOf } from '../../../../src/protocol/cluster/shard-map.ts'
-import { type Item, STALE } from '../../../../src/server/keystore/item-store.ts'
+import { type KeystoreItem, STALE } from '../../../../src/server/keystore/item-store.ts'
 import { joinKeystores, type KeystorePart } from '../../../../src/server/keystore/join-keystores.ts'
 import {
   type KeystoreHeader,
@@ -17,7 +17,7 @@ const NOW_MS = 1_800_000_000_000
 const HOUR_MS = 3_600_000
 const MIB = 1024 * 1024
 
-function item(value: string, fields: Partial<Item> = {}): Item {
+function item(value: string, fields: Partial<KeystoreItem> = {}): KeystoreItem {
   return { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, ...fields, value: Buffer.from(value) }
 }
 
@@ -26,8 +26,14 @@ function headerOf(index: number, differs: Partial<KeystoreHeader> = {}): Keystor
   const shard = { index, count: 2 }
   const config: Config = { members: [{ id: `s${index}`, ...member }], floor: 3, protocol: 9, shard }
   return {
-    ...{ format: 3, clusterId: index === 0 ? 'c1' : `c1-${index}`, group: 0, index: 10, term: 1 },
-    ...{ timeMs: NOW_MS, flushAtMs: 0, config },
+    format: 3,
+    clusterId: index === 0 ? 'c1' : `c1-${index}`,
+    group: 0,
+    index: 10,
+    term: 1,
+    timeMs: NOW_MS,
+    flushAtMs: 0,
+    config,
     ...differs,
   }
 }
@@ -54,7 +60,7 @@ async function join(...shards: readonly Shard[]) {
   )
   expect(disk.bytes('backups/all').length).toBe(bytes)
   for (const { path } of parts) expect(await disk.readFile(path)).toBeNull()
-  const found = new Map<string, Item>()
+  const found = new Map<string, KeystoreItem>()
   const sessions: string[] = []
   const header = await readKeystore(
     disk,

@@ -5,8 +5,8 @@ import { readOnlyDisk } from '../../../../src/io/read-only-disk.ts'
 import { checkedLine, crcHex } from '../../../../src/protocol/checked-line.ts'
 import { keyWord } from '../../../../src/protocol/commands/commands.ts'
 import {
-  type Item,
   ItemStore,
+  type KeystoreItem,
   STALE,
   type StoredItem,
   WON,
@@ -47,7 +47,7 @@ const HEADER: KeystoreHeader = {
   },
 }
 
-function item(value: string | Buffer, fields: Partial<Item> = {}): Item {
+function item(value: string | Buffer, fields: Partial<KeystoreItem> = {}): KeystoreItem {
   const bytes = typeof value === 'string' ? Buffer.from(value, 'latin1') : value
   return { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, ...fields, value: bytes }
 }
@@ -69,7 +69,7 @@ async function written(items: Items, header = HEADER): Promise<MemoryDisk> {
 }
 
 async function read(disk: MemoryDisk) {
-  const items: [string, Item][] = []
+  const items: [string, KeystoreItem][] = []
   const header = await readKeystore(disk, PATH, (key, item) => items.push([key, item]))
   return header && { header, items }
 }

@@ -9,10 +9,10 @@ import {
 } from '../../../../src/protocol/commands/session-lines.ts'
 import { readKeystore, writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
 import {
+  ENTRY_GAP_MS_MAX,
   NUMBERS_AHEAD_MAX,
   SESSION_MS,
   SESSIONS_MAX,
-  SILENCE_MS_MAX,
 } from '../../../../src/server/keystore/sessions.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
@@ -34,8 +34,8 @@ class Replica {
 
   /** The log goes on for so long. */
   pass(ms: number): void {
-    for (let leftMs = ms; leftMs > 0; leftMs -= SILENCE_MS_MAX) {
-      this.timeMs += Math.min(leftMs, SILENCE_MS_MAX)
+    for (let leftMs = ms; leftMs > 0; leftMs -= ENTRY_GAP_MS_MAX) {
+      this.timeMs += Math.min(leftMs, ENTRY_GAP_MS_MAX)
       this.apply('time\r\n')
     }
   }
@@ -103,7 +103,11 @@ test('a batch is applied once, and a retry gets the same outcomes, even after a 
   expect(replica.apply(body)).toEqual(first)
   await replica.restart()
   expect(replica.apply(`incr k 10\r\n${body}incr k 10\r\n`).map(([reply]) => reply)).toEqual([
-    ...['16', '6', 'VALUE 6', 'VOID', '26'],
+    '16',
+    '6',
+    'VALUE 6',
+    'VOID',
+    '26',
   ])
 })
 
@@ -124,7 +128,7 @@ test('outcomes are kept until the sender acknowledges them', () => {
   for (const each of [1, 2, 3]) replica.apply(run({ session, run: each, heard: each - 1 }, set))
   expect(
     [1, 2, 3].map((each) => replica.machine.sessions.outcomesOf(session, each)?.length),
-  ).toEqual([...[undefined, undefined, 1]])
+  ).toEqual([undefined, undefined, 1])
   expect(replica.replies(run({ session, run: 3, heard: 3 }))).toEqual([])
   expect(replica.machine.sessions.outcomesOf(session, 3)).toBeUndefined()
   expect(replica.replies(run({ session, run: 2 }, set))).toEqual(['HEARD'])

@@ -1085,13 +1085,15 @@ describe('corruption', () => {
     const damaged = harness.disk.crash(KEEP)
     damaged.flipBit(segmentPath(1), damaged.bytes(segmentPath(1)).indexOf('set key2'))
     expect((await open(damaged)).summary).toMatchObject({
-      ...{ lastIndex: 1, repairTarget },
+      lastIndex: 1,
+      repairTarget,
       corruption: { path: segmentPath(1), index: 2 },
     })
     const missing = harness.disk.crash(KEEP)
     await missing.remove(segmentPath(1))
     expect((await open(missing)).summary).toMatchObject({
-      ...{ lastIndex: 0, repairTarget },
+      lastIndex: 0,
+      repairTarget,
       corruption: { path: segmentPath(2), offset: 0, index: 1 },
     })
   })

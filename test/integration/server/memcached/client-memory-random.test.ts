@@ -4,7 +4,7 @@
  * answered in order, with the store's state at that time, and no memory may remain in use.
  */
 import { expect, test } from 'vitest'
-import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import { seededRandom } from '../../../support/random.ts'
 import { type ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
 import { Crowd } from '../../../support/server/memcached/crowd.ts'

@@ -122,7 +122,7 @@ describe('concurrent writes', () => {
     const before = leader(world).raft.log.lastIndex
     const outcomes = await writeAll(world, Array(5).fill(id))
     expect(outcomes.map((one) => one.kind === 'applied' && one.index - before)).toEqual([
-      ...[1, 2, 3, 4, 5],
+      1, 2, 3, 4, 5,
     ])
   })
 })

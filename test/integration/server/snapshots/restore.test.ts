@@ -86,8 +86,12 @@ async function createScene({
   const { file } = await VoteFile.open(disk, DATA, SELF)
   await file.write(VOTE)
   const { log } = await LogStore.open({
-    ...{ disk, timers: new ManualTimers(), directory: `${GROUP}/log` },
-    ...{ clusterId: CLUSTER, group: 0, segmentBytes: SEGMENT_BYTES },
+    disk,
+    timers: new ManualTimers(),
+    directory: `${GROUP}/log`,
+    clusterId: CLUSTER,
+    group: 0,
+    segmentBytes: SEGMENT_BYTES,
   })
   const writer = new RecordWriter(CLUSTER)
   const entries: LogEntry[] = []
@@ -138,8 +142,12 @@ async function start(disk: MemoryDisk) {
   const identity = await loadIdentity(disk, DATA, io.random)
   const { hardState } = await VoteFile.open(disk, DATA, SELF)
   const restored = await restore({
-    ...{ io, logger: { info: () => {}, warn, error: () => {} }, directory: DATA, group: 0 },
-    ...{ clusterId: CLUSTER, segmentBytes: SEGMENT_BYTES },
+    io,
+    logger: { info: () => {}, warn, error: () => {} },
+    directory: DATA,
+    group: 0,
+    clusterId: CLUSTER,
+    segmentBytes: SEGMENT_BYTES,
   })
   return { ...restored, identity, hardState, warnings, log: new RaftLog(restored.raftLog) }
 }

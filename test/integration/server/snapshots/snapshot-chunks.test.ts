@@ -20,7 +20,13 @@ const PATH = `${GROUP}/keystore`
 const PIECE_BYTES = 1_000
 const STEP_MS = 100
 const HEADER: KeystoreHeader = {
-  ...{ format: 2, clusterId: 'c', group: 0, index: 900, term: 3, timeMs: 5_000, flushAtMs: 0 },
+  format: 2,
+  clusterId: 'c',
+  group: 0,
+  index: 900,
+  term: 3,
+  timeMs: 5_000,
+  flushAtMs: 0,
   config: { members: [], floor: 2 },
 }
 
@@ -55,7 +61,9 @@ class Transfer {
       process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
     }
     this.sender = new SnapshotSender({
-      ...{ io, path: PATH, chunkBytes: PIECE_BYTES },
+      io,
+      path: PATH,
+      chunkBytes: PIECE_BYTES,
       send: (message) => {
         if (message.piece.length > 0) this.pieces.push(message.offset)
         const arrive = () => this.receiver.receive({ ...message, from: 'a', term: 3 } as Snap)
@@ -70,7 +78,9 @@ class Transfer {
       onCorrupt: () => void this.events.push('damaged'),
     })
     this.receiver = new SnapshotReceiver({
-      ...{ disk: this.to, directory: GROUP, clusterId: 'c' },
+      disk: this.to,
+      directory: GROUP,
+      clusterId: 'c',
       send: (message) =>
         this.#pass(() => this.sender.answered({ ...message, from: 'b', term: 3 } as SnapResp)),
       onReceived: async (snapshot) => {

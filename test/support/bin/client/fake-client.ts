@@ -61,7 +61,10 @@ export class FakeClient implements Client, Inspector {
     const { flags = 0, expiresInS = 0, expiresAt } = options
     const bytes = Buffer.from(value as string)
     this.items.set(key, {
-      ...{ value: bytes, flags, expiresInS, expiresAt },
+      value: bytes,
+      flags,
+      expiresInS,
+      expiresAt,
       casUnique: ++this.#unique,
     })
   }

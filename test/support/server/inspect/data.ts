@@ -1,6 +1,6 @@
 /** A small data directory: identity, vote, keystore, and a log of three segments. */
 import type { Disk, Timers } from '../../../../src/io/io.ts'
-import { type Item, STALE, WON } from '../../../../src/server/keystore/item-store.ts'
+import { type KeystoreItem, STALE, WON } from '../../../../src/server/keystore/item-store.ts'
 import { writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
 import { groupDirectory } from '../../../../src/server/log/group-directory.ts'
 import { saveIdentity } from '../../../../src/server/log/identity.ts'
@@ -47,7 +47,7 @@ const WRITTEN: readonly (readonly [term: number, index: number, payload: Payload
   [[2, 8, set('last', 'x')]],
 ]
 
-export const ITEMS: readonly (readonly [string, Item])[] = [
+export const ITEMS: readonly (readonly [string, KeystoreItem])[] = [
   ['greeting', { flags: 5, expiresAtMs: 0, casUnique: 3, marks: 0, value: Buffer.from('hello') }],
   [
     'soon',

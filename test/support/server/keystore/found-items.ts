@@ -1,13 +1,13 @@
 /** Converts between key-item pairs and the `FoundItem`s that views yield. */
 import { highWordOf, lowWordOf } from '../../../../src/protocol/cas-unique.ts'
 import { viewOf } from '../../../../src/server/keystore/copier.ts'
-import { FoundItem, type Item } from '../../../../src/server/keystore/item.ts'
-import type { Items } from '../../../../src/server/keystore/keystore-file.ts'
+import { FoundItem, type KeystoreItem } from '../../../../src/server/keystore/item.ts'
+import type { ItemsToWrite } from '../../../../src/server/keystore/keystore-file.ts'
 
-export type KeyedItem = readonly [key: string, item: Item]
+export type KeyedItem = readonly [key: string, item: KeystoreItem]
 
 /** As in a view, each value follows its key, and is valid only until the next item is yielded. */
-export function foundItems(pairs: readonly KeyedItem[]): Items {
+export function foundItems(pairs: readonly KeyedItem[]): ItemsToWrite {
   return { count: pairs.length, [Symbol.iterator]: () => generate(pairs) }
 }
 

@@ -134,8 +134,13 @@ export class LogHarness {
     this.failures = []
     const { disk, timers } = this
     const { log, summary } = await LogStore.open({
-      ...{ disk, timers, directory: DIRECTORY, clusterId: CLUSTER, group: 0 },
-      ...{ covered: this.covered, isCoveredBySnapshot: this.#isCoveredBySnapshot },
+      disk,
+      timers,
+      directory: DIRECTORY,
+      clusterId: CLUSTER,
+      group: 0,
+      covered: this.covered,
+      isCoveredBySnapshot: this.#isCoveredBySnapshot,
       ...(this.segmentBytes ? { segmentBytes: this.segmentBytes } : {}),
     })
     this.#log = log

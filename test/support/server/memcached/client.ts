@@ -8,11 +8,11 @@ import { createNodeIo } from '../../../../src/io/node-js.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../../../src/protocol/commands/commands.ts'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import { DUMPS } from '../../../../src/protocol/memcached/requests.ts'
-import type { Item } from '../../../../src/server/keystore/item-store.ts'
+import type { KeystoreItem } from '../../../../src/server/keystore/item-store.ts'
 import { type ItemsPart, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { Connection } from '../../../../src/server/memcached/connection.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
-import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import type { OverlapView, ReadView } from '../../../../src/server/requests/read-view.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
@@ -155,7 +155,7 @@ export class ReplicaStore implements ClientStore {
     return this.machine.get(key)
   }
 
-  preview(item: Item | undefined, options: Options) {
+  preview(item: KeystoreItem | undefined, options: Options) {
     return this.machine.preview(item, options)
   }
 

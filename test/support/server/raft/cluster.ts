@@ -9,17 +9,13 @@
  * 840, 960 and 1080 ms, and campaign timeouts are a quarter of that. Batching and the commit index
  * delay are off unless the script enables them.
  */
+
+import type { Message } from '../../../../src/server/raft/messages.ts'
 import { DEFAULT_TIMING, Raft } from '../../../../src/server/raft/raft.ts'
 import type { RaftLogState } from '../../../../src/server/raft/raft-log.ts'
+import type { Ready } from '../../../../src/server/raft/ready.ts'
 import { furthest, NO_ENTRY } from '../../../../src/server/raft/term-runs.ts'
-import type {
-  Config,
-  EntryId,
-  HardState,
-  LogRead,
-  Message,
-  Ready,
-} from '../../../../src/server/raft/types.ts'
+import type { Config, EntryId, HardState, LogRead } from '../../../../src/server/raft/types.ts'
 import {
   createEntry,
   describeConfig,

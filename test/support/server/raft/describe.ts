@@ -5,7 +5,9 @@
  *
  * An entry ID is `term/index`. A command that ends in `bytes=<n>` reports that size.
  */
-import type { Config, Entry, EntryId, Message, Payload } from '../../../../src/server/raft/types.ts'
+
+import type { Message } from '../../../../src/server/raft/messages.ts'
+import type { Config, Entry, EntryId, Payload } from '../../../../src/server/raft/types.ts'
 
 export interface TestEntry extends Entry {
   /** The payload: `"<command>"`, `noop`, `time` or `config(...)`. */

@@ -1,6 +1,6 @@
 /** `client --put` and `client --get`: their output, and which server they name. */
 import { expect, test } from 'vitest'
-import type { Context } from '../../../../bin/client/commands.ts'
+import type { CliContext } from '../../../../bin/client/commands.ts'
 import { UsageError } from '../../../../bin/client/outcome.ts'
 import { commandOf, type PutGetFlags, serverNameOf } from '../../../../bin/client/put-get.ts'
 import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
@@ -20,7 +20,7 @@ const status = {
 const client = new FakeClient()
 
 async function run(flags: PutGetFlags, told: Promise<ClusterStatus> = Promise.resolve(status)) {
-  const context: Context = { client, disk: io.disk, status: () => told }
+  const context: CliContext = { client, disk: io.disk, status: () => told }
   const single = commandOf(flags)
   if (!single) return null
   const words = single.words.map((word) => Buffer.from(word))

@@ -98,16 +98,28 @@ test('flags and expiry apply to the command they are given with', async () => {
 test('reads are linearizable unless told otherwise', async () => {
   for (const line of ['get k', 'read k', 'get k --local', 'read --local k']) await say(line)
   expect(client.reads.map(({ read }) => read)).toEqual([
-    ...['linearizable', 'linearizable', 'local', 'local'],
+    'linearizable',
+    'linearizable',
+    'local',
+    'local',
   ])
 })
 
 test('a key is text, a value any bytes', async () => {
   const wrong = 'error: not UTF-8: "\\xff"; only a value may be any bytes'
   for (const command of [
-    ...['get "\\xff"', 'gets k "\\xff"', 'read "\\xff"', 'set "\\xff" v', 'add "\\xff" v'],
-    ...['append "\\xff" v', 'cas "\\xff" v w', 'incr "\\xff"', 'delete "\\xff"'],
-    ...['touch "\\xff" 1', 'iset "\\xff" x', 'iget "\\xff"'],
+    'get "\\xff"',
+    'gets k "\\xff"',
+    'read "\\xff"',
+    'set "\\xff" v',
+    'add "\\xff" v',
+    'append "\\xff" v',
+    'cas "\\xff" v w',
+    'incr "\\xff"',
+    'delete "\\xff"',
+    'touch "\\xff" 1',
+    'iset "\\xff" x',
+    'iget "\\xff"',
   ]) {
     await conversation([command, wrong])
   }

@@ -1,6 +1,6 @@
 /** Parsing of a single command given on the command line. */
 import { expect, test } from 'vitest'
-import { COMMANDS, type Command } from '../../../../bin/client/commands.ts'
+import { CLI_COMMANDS, type CliCommand } from '../../../../bin/client/commands.ts'
 import { UsageError } from '../../../../bin/client/outcome.ts'
 import { runSingle } from '../../../../bin/client/single.ts'
 import { FakeClient } from '../../../support/bin/client/fake-client.ts'
@@ -9,7 +9,7 @@ import { io } from '../../../support/processes.ts'
 const client = new FakeClient()
 
 function run(name: string, ...words: string[]): Promise<number> {
-  const command = COMMANDS.find((command) => command.name === name) as Command
+  const command = CLI_COMMANDS.find((command) => command.name === name) as CliCommand
   const status = () => Promise.reject(new Error('not here'))
   return runSingle(command, words, {}, { client, disk: io.disk, status })
 }

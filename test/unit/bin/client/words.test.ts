@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { UsageError } from '../../../../bin/client/outcome.ts'
-import { quoted } from '../../../../bin/client/reply.ts'
+import { quotedValue } from '../../../../bin/client/reply.ts'
 import { splitWords } from '../../../../bin/client/words.ts'
 
 const split = (line: string) => splitWords(line).map(({ bytes }) => bytes.toString('latin1'))
@@ -40,7 +40,7 @@ test('any bytes can be typed as they are printed', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.string(), (bytes, text) => {
       for (const value of [Buffer.from(bytes), Buffer.from(text)]) {
-        const line = quoted(value)
+        const line = quotedValue(value)
         expect(line).not.toMatch(/[\n\r]/)
         expect(splitWords(line).map((word) => word.bytes)).toEqual([value])
       }

@@ -1,8 +1,8 @@
 /** Which servers `store backup` queries and which data it accepts, against mock servers. */
 import { describe, expect, test } from 'vitest'
-import { type Backup, takeBackup } from '../../../../bin/lib/backup.ts'
+import { type SavedBackup, takeBackup } from '../../../../bin/lib/backup.ts'
 import { withLogin } from '../../../../src/client/login.ts'
-import type { ShardPosition } from '../../../../src/protocol/cluster/shard-map.ts'
+import type { ShardPosition } from '../../../../src/protocol/cluster/shard-state.ts'
 import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
 import {
   type KeystoreHeader,
@@ -21,7 +21,13 @@ async function fileOf(clusterId: string, shard?: ShardPosition): Promise<Buffer>
   const disk = new MemoryDisk()
   await disk.makeDirectory('data')
   const header: KeystoreHeader = {
-    ...{ format: 2, clusterId, group: 0, index: 5, term: 1, timeMs: 1_000, flushAtMs: 0 },
+    format: 2,
+    clusterId,
+    group: 0,
+    index: 5,
+    term: 1,
+    timeMs: 1_000,
+    flushAtMs: 0,
     config: { members: [], floor: 2, protocol: 3, ...(shard ? { shard } : {}) },
   }
   await writeKeystore(disk, 'data', header, { count: 0, *[Symbol.iterator]() {} })
@@ -41,9 +47,9 @@ async function play(said: ClusterStatus, later = said) {
   cluster.node(LB.port, () => `${JSON.stringify(answers.shift() ?? later)}\r\nend\r\n`)
   const io = { ...cluster.io, disk }
   const servers = withLogin(io, null)
-  const start = (purpose?: 'export'): Promise<Backup> =>
+  const start = (purpose?: 'export'): Promise<SavedBackup> =>
     takeBackup({ io, servers, whom: 'load balancer', asked: [LB] }, PATH, purpose)
-  const take = (purpose?: 'export'): Promise<Backup> => cluster.run(start(purpose))
+  const take = (purpose?: 'export'): Promise<SavedBackup> => cluster.run(start(purpose))
   const server = (at: number, file: Buffer): FakeNode => cluster.node(7000 + at, () => reply(file))
   return { cluster, disk, start, take, server }
 }

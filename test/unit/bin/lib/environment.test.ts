@@ -93,8 +93,11 @@ test('a location on the command line overrides another kind in a variable', asyn
   const { flags } = await run(environment)
   expect(flags).toMatchObject({ lb: 'a:1,b:2', server: 'c:3', lbip: 'd' })
   expect((await run(environment, '--lbport', '7')).flags).toEqual({
-    ...{ ...DEFAULTS, lbip: 'd', lbport: 7 },
-    ...{ lb: undefined, server: undefined },
+    ...DEFAULTS,
+    lbip: 'd',
+    lbport: 7,
+    lb: undefined,
+    server: undefined,
   })
   const typed = await run(environment, '--lb', 'e:4')
   expect(typed.flags).toMatchObject({ lb: 'e:4', server: undefined })

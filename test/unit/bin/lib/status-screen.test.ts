@@ -9,8 +9,12 @@ import { member, observation, sample, status } from '../../../support/bin/sighti
 const screen = (differs: Partial<Observation> = {}) => drawScreen(overviewOf(observation(differs)))
 
 const figures = {
-  ...{ curr_items: 123_456, bytes: 45 * 2 ** 20, limit_maxbytes: 2 ** 31 },
-  ...{ disk_free: 80 * 2 ** 30, disk_kept_free: 2 ** 28, log_bytes: 3_000_000 },
+  curr_items: 123_456,
+  bytes: 45 * 2 ** 20,
+  limit_maxbytes: 2 ** 31,
+  disk_free: 80 * 2 ** 30,
+  disk_kept_free: 2 ** 28,
+  log_bytes: 3_000_000,
   keystore_bytes: 50_000_000,
 }
 const ids = ['00000001', '00000002', '00000003']
@@ -130,7 +134,9 @@ test('no line exceeds the terminal width, for any content', () => {
       cip: fc.oneof(text, fc.ipV6(), fc.domain()),
       role: fc.constantFrom('leader', 'preCandidate', 'follower', null),
       voter: fc.boolean(),
-      ...{ lastIndex: index, commitIndex: index, lastHeardMsAgo: fc.option(fc.nat(4e8)) },
+      lastIndex: index,
+      commitIndex: index,
+      lastHeardMsAgo: fc.option(fc.nat(4e8)),
       alive: fc.option(fc.boolean()),
       note: fc.option(text),
     })
@@ -150,7 +156,8 @@ test('no line exceeds the terminal width, for any content', () => {
         const later = new Map(members.map(({ id }) => [id, sample(1_000, stats)]))
         const given = observation({
           status: status({ leader: null, whyNoLeader: why, membership: why, members }),
-          ...{ samples: later, before: new Map(members.map(({ id }) => [id, sample(0)])) },
+          samples: later,
+          before: new Map(members.map(({ id }) => [id, sample(0)])),
           silences: new Map([['00000001', { code: 'serverUnreachable', text: why }]]),
         })
         const lines = drawScreen(overviewOf(given), { columns, paint: (_, one) => one }).split('\n')

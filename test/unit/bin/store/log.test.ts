@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { linesOf } from '../../../../bin/store/log.ts'
+import { entryLines } from '../../../../bin/store/log.ts'
 import { evictLine } from '../../../../src/protocol/commands/removal-lines.ts'
 import { bytesOf } from '../../../../src/protocol/latin1.ts'
 import { RecordWriter } from '../../../../src/server/log/record.ts'
@@ -10,8 +10,8 @@ test('--full prints each evicted key on a line, spelled as in the write that sto
   })
   const payload = { kind: 'command', command: evictLine(victims) } as const
   const entry = new RecordWriter('cluster').createEntry({ term: 2, index: 9 }, 0, payload)
-  expect(linesOf(entry, {})).toEqual([])
-  expect(linesOf(entry, { full: true })).toEqual([
+  expect(entryLines(entry, {})).toEqual([])
+  expect(entryLines(entry, { full: true })).toEqual([
     '9 2 1970-01-01T00:00:00.000Z evict 100%é 7 0',
     '9 2 1970-01-01T00:00:00.000Z evict a\\r\\nb 7 0',
   ])

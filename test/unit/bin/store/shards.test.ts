@@ -1,7 +1,7 @@
 /** Output of `store status` and `store shards` for a sharded cluster. */
 import { describe, expect, test } from 'vitest'
 import { drawScreen } from '../../../../bin/lib/status-screen.ts'
-import { describePlan, planOf } from '../../../../bin/store/shards/table.ts'
+import { describePlan, shardListingOf } from '../../../../bin/store/shards/table.ts'
 import type { Observation } from '../../../../src/admin/observation.ts'
 import { overviewOf } from '../../../../src/admin/overview.ts'
 import { whyNoneMayStop } from '../../../../src/admin/restart-check.ts'
@@ -32,8 +32,13 @@ function divided(
     const group = shard === 0 ? 'c1' : 'c1-1'
     const own = members.filter(({ cluster }) => cluster === group).map(({ id }) => id)
     return {
-      ...{ shard, group, leader: idOf(1 + 3 * shard), whyNoLeader: null },
-      ...{ membership: 'every server is a voter', members: own, ...shards[shard] },
+      shard,
+      group,
+      leader: idOf(1 + 3 * shard),
+      whyNoLeader: null,
+      membership: 'every server is a voter',
+      members: own,
+      ...shards[shard],
     }
   })
   return status({ members, shards: known, ...differs })
@@ -104,7 +109,7 @@ membership: every server is a voter
 reads: quorum
 load balancer: 10.0.0.9:5002
 `)
-    expect(describePlan(planOf(seen(divided(waiting, [none, none], given))))).toBe(
+    expect(describePlan(shardListingOf(seen(divided(waiting, [none, none], given))))).toBe(
       `cluster (none yet): ${why}\n`,
     )
   })
@@ -114,7 +119,7 @@ load balancer: 10.0.0.9:5002
     expect(overviewOf(seen(divided(members))).problems).toHaveLength(2)
     const single = seen(divided(members, [], { isSingle: true }))
     expect(overviewOf(single)).toMatchObject({ problems: [], isSingle: true })
-    expect(planOf(single).shards.map(({ problem }) => problem)).toEqual([null, null])
+    expect(shardListingOf(single).shards.map(({ problem }) => problem)).toEqual([null, null])
   })
 })
 
@@ -175,7 +180,7 @@ describe('store shards', () => {
   test('shows ranges, members with their zones, and the shard for the next server', () => {
     const zones = { 1: { zone: 'a' }, 2: { zone: 'b' }, 3: { zone: 'c' }, 4: { zone: 'a' } }
     const members = ours(zones).filter(({ id }) => id !== idOf(6))
-    const plan = planOf(seen(divided(members)))
+    const plan = shardListingOf(seen(divided(members)))
     expect(plan).toMatchObject({ next: 1, nextInZones: { '10.0.0.1': 0 } })
     expect(describePlan(plan)).toBe(`\
 cluster c1: 2 shards
@@ -196,7 +201,7 @@ shard 1: hashes 80000000 to ffffffff (50.0 %), server 00000004 leads
   })
 
   test('a single shard owns all keys', () => {
-    const plan = planOf(observation())
+    const plan = shardListingOf(observation())
     expect(plan.shards).toHaveLength(1)
     expect(describePlan(plan)).toMatch(
       /^cluster c1: one shard, which has all keys\n\nshard 0: hashes 00000000 to ffffffff \(100\.0 %\), server 00000001 leads\n/,

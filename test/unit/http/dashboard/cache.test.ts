@@ -14,8 +14,10 @@ test('requests are summed over all servers, but evictions count once per shard',
   const idle = { ...NONE, spanMs: 10_000, evictions: 50 }
   const busy = { ...idle, hits: 3, misses: 1, reads: 2, readUs: 3_000 }
   expect(cacheFiguresOf([[busy, idle, idle], [idle], []])).toEqual({
-    ...{ hitRate: 0.75, evictionsPerSecond: 10 },
-    ...{ readMs: 1.5, writeMs: null },
+    hitRate: 0.75,
+    evictionsPerSecond: 10,
+    readMs: 1.5,
+    writeMs: null,
   })
   expect(cacheFiguresOf([[]])).toBeNull()
 })

@@ -42,7 +42,9 @@ test.each([
     login: { users: usersOf('anna:x'), audit },
     routes: changeRoutes({
       clusterFor: () => ({ asked, whom: 'server', io: servers, servers }),
-      ...{ observed: () => Promise.reject(), plan: () => null, audit },
+      observed: () => Promise.reject(),
+      plan: () => null,
+      audit,
     }),
   })
   onTestFinished(() => served.stop())

@@ -17,8 +17,14 @@ import { observation } from '../../../support/bin/sightings.ts'
 
 const NOW_MS = 10_000
 const NOTHING: Recent = {
-  ...{ reigns: [], requests: [], countedMsAgo: 0, refusals: [], syncUs: null },
-  ...{ events: [], silentBalancers: [], plan: null },
+  reigns: [],
+  requests: [],
+  countedMsAgo: 0,
+  refusals: [],
+  syncUs: null,
+  events: [],
+  silentBalancers: [],
+  plan: null,
 }
 
 /** @param sightings Such as `1 a 500`: term, leader and time. Each server has another clock. */

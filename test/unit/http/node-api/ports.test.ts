@@ -1,18 +1,22 @@
 import { expect, test } from 'vitest'
 import { parseView } from '../../../../bin/lib/flags.ts'
-import { nodeAddressesOf, planOf, socketAddressOf } from '../../../../src/http/node-api/ports.ts'
+import {
+  nodeAddressesOf,
+  nodePlanOf,
+  socketAddressOf,
+} from '../../../../src/http/node-api/ports.ts'
 
 const SELF = { host: '10.10.0.5', port: 8080 }
 const VIEW = parseView('10.10.0.2:8080, 10.10.0.3:8080,10.10.0.4:8080,10.10.0.5:8080,')
 
 test('all nodes find the same load balancers, on the first three of the view', () => {
-  const plan = planOf(SELF, VIEW, 2)
+  const plan = nodePlanOf(SELF, VIEW, 2)
   expect(plan.balancers).toEqual(
     ['10.10.0.2', '10.10.0.3', '10.10.0.4'].map((host) => ({ host, port: 4080 })),
   )
   expect(plan.hasBalancer).toBe(false)
   const [first = SELF] = VIEW
-  const other = planOf(first, VIEW, 2)
+  const other = nodePlanOf(first, VIEW, 2)
   expect(other.balancers).toEqual(plan.balancers)
   expect(other.hasBalancer).toBe(true)
   expect(other.self.balancerServer).toEqual(plan.balancers[0])
@@ -32,7 +36,7 @@ test.each([80, 3000, 5023, 5024, 8080, 65_535])(
 )
 
 test('a node that is added may be missing in its own view', () => {
-  expect(planOf({ host: '10.10.0.8', port: 8080 }, VIEW).hasBalancer).toBe(false)
+  expect(nodePlanOf({ host: '10.10.0.8', port: 8080 }, VIEW).hasBalancer).toBe(false)
 })
 
 test.each([
@@ -42,5 +46,5 @@ test.each([
   ['a:8080', '', undefined, 'the view names no node'],
 ])('%s in %s with %s shards is refused', (self, view, shardCount, why) => {
   const [address = SELF] = parseView(self)
-  expect(() => planOf(address, parseView(view), shardCount)).toThrow(why)
+  expect(() => nodePlanOf(address, parseView(view), shardCount)).toThrow(why)
 })

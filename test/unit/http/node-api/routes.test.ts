@@ -57,7 +57,10 @@ beforeAll(async () => {
   front = await HttpFront.start({
     timers: io.timers,
     address: { host: '127.0.0.1', port: await freePorts(1) },
-    ...{ connectionsMax: 100, memoryBytes: 64 * MIB, hosts: () => [], origins: () => [] },
+    connectionsMax: 100,
+    memoryBytes: 64 * MIB,
+    hosts: () => [],
+    origins: () => [],
     routes: [
       ...audited(shardedClusterRoutes(cluster, control), store.audit),
       ...shardedKeyRoutes({ store, shardOf: () => 1, wallMs: () => 0 }),

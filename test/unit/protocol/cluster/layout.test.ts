@@ -7,7 +7,7 @@ import {
   widthOf,
 } from '../../../../src/protocol/cluster/hash-ranges.ts'
 import { layoutOf, movesOf, plannedRanges } from '../../../../src/protocol/cluster/layout.ts'
-import { SHARDS_MAX } from '../../../../src/protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../../../../src/protocol/cluster/shard-state.ts'
 
 const COUNTS = Array.from({ length: SHARDS_MAX }, (_, at) => at + 1)
 

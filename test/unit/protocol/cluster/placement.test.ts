@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { placementOf, type ShardServers } from '../../../../src/protocol/cluster/placement.ts'
+import { placementOf, type ShardSize } from '../../../../src/protocol/cluster/placement.ts'
 
 /** @param zones A letter for each server; a capital for one that cannot move. */
 function serversIn(zones: string, prefix = 'new') {
@@ -10,12 +10,12 @@ function serversIn(zones: string, prefix = 'new') {
   })
 }
 
-function shardsOf(...zones: readonly string[]): ShardServers[] {
+function shardsOf(...zones: readonly string[]): ShardSize[] {
   return zones.map((each, shard) => ({ servers: serversIn(each, `${shard}`) }))
 }
 
 /** @returns the zones of each shard after the placement. */
-function after(shards: readonly ShardServers[], newZones = '', sizeMin = 2): string[] {
+function after(shards: readonly ShardSize[], newZones = '', sizeMin = 2): string[] {
   const newServers = serversIn(newZones)
   const placed = placementOf(shards, newServers, sizeMin)
   const all = [...shards.flatMap(({ servers }) => servers), ...newServers]
@@ -72,7 +72,7 @@ test.each([2, 3, 4, 5])('one shard becomes %i with a server of each zone', (coun
 test('a shard keeps the servers that it needs for writes, and a closed one receives none', () => {
   expect(after(shardsOf('Ab', ''))).toEqual(['ab', ''])
   expect(after(shardsOf('Ab', ''), '', 1)).toEqual(['a', 'b'])
-  const [large, small] = shardsOf('Aaaaa', 'A') as [ShardServers, ShardServers]
+  const [large, small] = shardsOf('Aaaaa', 'A') as [ShardSize, ShardSize]
   expect(after([large, { ...small, sizeMax: 0 }], 'b')).toEqual(['aaaaab', 'a'])
   expect(after([large, { ...small, sizeMax: 2 }])).toEqual(['aaaa', 'aa'])
 })

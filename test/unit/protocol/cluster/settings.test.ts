@@ -1,14 +1,15 @@
 import { expect, test } from 'vitest'
 import {
   areSameSettings,
-  areSettingValues,
   joinedSettings,
+  SETTING_VALUES,
   SETTINGS,
   settingNamed,
   settingsOf,
   withSetting,
   wordOf,
 } from '../../../../src/protocol/cluster/settings.ts'
+import { hasShape } from '../../../../src/protocol/cluster/shape.ts'
 import { parseLine, type Request } from '../../../../src/protocol/memcached/requests.ts'
 import { auditedAction } from '../../../../src/server/memcached/actions.ts'
 
@@ -18,7 +19,7 @@ test.each(SETTINGS)('$name has an audited request, and a default that can be sto
   expect(auditedAction(parsed)).toBe(`${request} ${defaultWord}`)
   expect([canonical(defaultWord), canonical(''), canonical('x')]).toEqual([defaultWord, null, null])
   const values = withSetting({}, setting, defaultWord)
-  expect([areSettingValues(values), wordOf(setting, values)]).toEqual([true, defaultWord])
+  expect([hasShape(values, SETTING_VALUES), wordOf(setting, values)]).toEqual([true, defaultWord])
 })
 
 test('an item size is a plain number within the bounds', () => {

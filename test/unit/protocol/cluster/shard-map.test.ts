@@ -5,11 +5,11 @@ import {
   clusterOfGroup,
   groupIdOf,
   rangeOf,
-  SHARDS_MAX,
   shardOfGroup,
   shardOfHash,
   shardOfKey,
 } from '../../../../src/protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../../../../src/protocol/cluster/shard-state.ts'
 import { seededRandom } from '../../../support/random.ts'
 
 describe('ranges', () => {

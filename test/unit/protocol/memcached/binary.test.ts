@@ -300,7 +300,10 @@ test('every byte that a key may have, in a set, a delete and a get', () => {
 describe('sets that arrive together', () => {
   const sets = ['a', 'b', 'c', 'd'].map((key, at) =>
     requestPacket(at % 2 === 0 ? 0x11 : 0x01, {
-      ...{ key, value: key.repeat(at), extras: stored(at, 0), opaque: 0xffff_fff0 + at },
+      key,
+      value: key.repeat(at),
+      extras: stored(at, 0),
+      opaque: 0xffff_fff0 + at,
     }),
   )
 

@@ -15,7 +15,12 @@ import type { ItemReply } from '../../../../src/protocol/memcached/replies.ts'
 
 const UNUSED = { isFetched: false, idleS: 0 }
 const ITEM: ItemReply = {
-  ...{ flags: 7, ttlBeforeS: 40, ttlS: 90, casUnique: 12, valueBytes: 5, marks: '' },
+  flags: 7,
+  ttlBeforeS: 40,
+  ttlS: 90,
+  casUnique: 12,
+  valueBytes: 5,
+  marks: '',
   value: Buffer.from('hello'),
 }
 const K251 = 'k'.repeat(251)

@@ -5,14 +5,17 @@ import {
   parseOptions,
 } from '../../../../src/protocol/commands/commands.ts'
 import { getItem } from '../../../../src/server/keystore/changing-get.ts'
-import { type Item, STALE, WON } from '../../../../src/server/keystore/item-store.ts'
+import { type KeystoreItem, STALE, WON } from '../../../../src/server/keystore/item-store.ts'
 
 const NOW_MS = 1_700_000_000_000
 const NEXT = 99
 
-function item(fields: Partial<Item> = {}): Item {
+function item(fields: Partial<KeystoreItem> = {}): KeystoreItem {
   return {
-    ...{ flags: 7, expiresAtMs: NOW_MS + 30_000, casUnique: 5, marks: 0 },
+    flags: 7,
+    expiresAtMs: NOW_MS + 30_000,
+    casUnique: 5,
+    marks: 0,
     value: Buffer.from('x'),
     ...fields,
   }
@@ -23,7 +26,7 @@ function options(text: string): Options {
 }
 
 /** `ttl before/ttl after`, marks, and what becomes of the item. */
-function get(before: Item | undefined, asked: string): string {
+function get(before: KeystoreItem | undefined, asked: string): string {
   const { reply, after } = getItem(before, options(asked), NEXT, NOW_MS)
   const marks = reply?.marks ? ` ${reply.marks}` : ''
   const shown = reply ? `${reply.ttlBeforeS}/${reply.ttlS}${marks}` : 'miss'
@@ -38,7 +41,12 @@ test('without options it answers like a get and changes nothing', () => {
   expect(getItem(before, NO_OPTIONS, NEXT, NOW_MS)).toEqual({
     after: undefined,
     reply: {
-      ...{ flags: 7, ttlBeforeS: 30, ttlS: 30, casUnique: 5, valueBytes: 1, marks: '' },
+      flags: 7,
+      ttlBeforeS: 30,
+      ttlS: 30,
+      casUnique: 5,
+      valueBytes: 1,
+      marks: '',
       value: before.value,
     },
   })
@@ -92,7 +100,7 @@ describe('vivify', () => {
 })
 
 describe('recache', () => {
-  test.each<[string, Partial<Item>, string, string]>([
+  test.each<[string, Partial<KeystoreItem>, string, string]>([
     ['less is left', {}, 'recache=31', '30/30 W, 30 s, marks 2, cas 5'],
     ['as much is left', {}, 'recache=30', '30/30, unchanged'],
     ['it never expires', { expiresAtMs: 0 }, 'recache=99', '-1/-1, unchanged'],

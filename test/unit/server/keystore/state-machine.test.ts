@@ -2,7 +2,11 @@ import fc from 'fast-check'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { parseOptions } from '../../../../src/protocol/commands/commands.ts'
 import type { CommandReply } from '../../../../src/protocol/memcached/replies.ts'
-import { type Item, type ItemsView, SLICES } from '../../../../src/server/keystore/item-store.ts'
+import {
+  type ItemsView,
+  type KeystoreItem,
+  SLICES,
+} from '../../../../src/server/keystore/item-store.ts'
 import { type MachineState, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { EMPTY_CONFIG } from '../../../../src/server/raft/config.ts'
 import { appliedEntry } from '../../../support/server/keystore/applied-entry.ts'
@@ -399,7 +403,12 @@ describe('mutating gets', () => {
     expect(applyWhole('get k exptime=90\r\n')).toEqual({
       line: 'VALUE',
       item: {
-        ...{ flags: 5, ttlBeforeS: 60, ttlS: 90, casUnique: 1, valueBytes: 5, marks: '' },
+        flags: 5,
+        ttlBeforeS: 60,
+        ttlS: 90,
+        casUnique: 1,
+        valueBytes: 5,
+        marks: '',
         value: Buffer.from('value'),
       },
     })
@@ -590,7 +599,7 @@ describe('an entry of several commands', () => {
     'an entry that does not end with a complete command is refused: %j',
     (body) => {
       const entry = appliedEntry(1, timeMs, body)
-      expect(() => machine.apply(entry)).toThrow('entry 1 does not end with a command')
+      expect(() => machine.apply(entry)).toThrow('an entry ends within a command (index 1)')
     },
   )
 })
@@ -600,7 +609,7 @@ describe('order', () => {
     apply('noop\r\n')
     apply('noop\r\n')
     const entry = appliedEntry(index, timeMs, 'set k 0 0 1\r\nx\r\n')
-    expect(() => machine.apply(entry)).toThrow(`entry ${index} applied after 2`)
+    expect(() => machine.apply(entry)).toThrow(`out of order (index ${index}, appliedIndex 2)`)
     expect(machine.appliedIndex).toBe(2)
     expect(machine.get('k')).toBeUndefined()
   })
@@ -616,7 +625,7 @@ describe('order', () => {
   })
 })
 
-function item(value: string, fields: Partial<Item> = {}): Item {
+function item(value: string, fields: Partial<KeystoreItem> = {}): KeystoreItem {
   return { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, ...fields, value: Buffer.from(value) }
 }
 
@@ -868,7 +877,7 @@ describe('against a model', () => {
     return { index: appliedIndex, timeMs, flushAtMs, config: EMPTY_CONFIG }
   }
 
-  function sorted({ items }: StateMachine): (readonly [string, Item])[] {
+  function sorted({ items }: StateMachine): (readonly [string, KeystoreItem])[] {
     return [...items].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
@@ -987,7 +996,10 @@ describe('plain commands', () => {
       { weight: 1, arbitrary: fc.constantFrom(65_536, LARGE_BYTES) },
     )
     const step = fc.record({
-      ...{ key, exptime, length, isDelete: fc.nat(3).map((at) => at === 0) },
+      key,
+      exptime,
+      length,
+      isDelete: fc.nat(3).map((at) => at === 0),
       passMs: fc.constantFrom(0, 0, 0, 1, 500, 1_000, 5_000),
       view: fc.constantFrom('', '', '', 'open', 'close'),
     })
@@ -1031,11 +1043,11 @@ describe('plain commands', () => {
   })
 
   /** With a text for its bytes, which are compared faster. */
-  function shown(item: Item | undefined): object | undefined {
+  function shown(item: KeystoreItem | undefined): object | undefined {
     return item && { ...item, value: item.value.toString('latin1') }
   }
 
-  function copied(items: Iterable<readonly [string, Item]>): unknown[] {
+  function copied(items: Iterable<readonly [string, KeystoreItem]>): unknown[] {
     return [...items].map(([key, item]) => [key, shown(item)])
   }
 

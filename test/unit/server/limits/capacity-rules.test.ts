@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest'
 import { memberConditions } from '../../../../src/admin/legacy-status.ts'
-import { noted } from '../../../../src/protocol/cluster/conditions.ts'
+import { forDisplay, noted } from '../../../../src/protocol/cluster/conditions.ts'
 import { ItemStore, itemBytes } from '../../../../src/server/keystore/item-store.ts'
 import {
   acceptsEntries,
-  type Condition,
+  type DiskHealth,
   defaultReserveBytes,
   diskFaults,
   growthUntilFile,
   isHealthy,
   keptBytes,
-  Lag,
   lacksQuorum,
+  PositionLag,
   type Room,
   roomOf,
   type VoterRoom,
@@ -148,7 +148,7 @@ describe('slow disks', () => {
 
   /** `[time, wanted, reached]` one after the other; how slow it is after each. */
   function slowAfter(...steps: [nowMs: number, wanted: number, reached: number][]): number[] {
-    const lag = new Lag(RULES)
+    const lag = new PositionLag(RULES)
     return steps.map(([nowMs, wanted, reached]) => {
       lag.update(nowMs, wanted, reached)
       return lag.slowForMs(nowMs)
@@ -157,14 +157,13 @@ describe('slow disks', () => {
 
   test('a disk that hangs is slow after a while', () => {
     expect(slowAfter([0, 5, 4], [100, 9, 4], [299, 9, 4], [300, 9, 4], [900, 9, 4])).toEqual([
-      ...[0, 0, 0],
-      ...[300, 900],
+      0, 0, 0, 300, 900,
     ])
   })
 
   test('a disk that stalls once is not slow, however long later writes queue', () => {
     expect(slowAfter([0, 5, 4], [250, 9, 9], [260, 10, 9], [310, 10, 10], [900, 10, 10])).toEqual([
-      ...[0, 0, 0, 0, 0],
+      0, 0, 0, 0, 0,
     ])
   })
 
@@ -197,11 +196,15 @@ describe('slow disks', () => {
 })
 
 describe('the conditions that a server reports', () => {
-  const well: Condition = {
-    ...{ room: 'enough', freeBytes: 1e9, keptBytes: 256 * MIB },
-    ...{ slowForMs: 0, owedIndex: 0, mendedCount: 0 },
+  const well: DiskHealth = {
+    room: 'enough',
+    freeBytes: 1e9,
+    keptBytes: 256 * MIB,
+    slowForMs: 0,
+    owedIndex: 0,
+    mendedCount: 0,
   }
-  test.each<[Condition, string | null]>([
+  test.each<[DiskHealth, string | null]>([
     [well, null],
     [
       { ...well, room: 'low', freeBytes: 12.5 * MIB },
@@ -222,7 +225,7 @@ describe('the conditions that a server reports', () => {
     const { note, conditions = [] } = noted(diskFaults(condition))
     expect(note).toBe(text)
     // An old load balancer passes only the note on.
-    expect(memberConditions({ note })).toEqual(conditions)
+    expect(memberConditions({ note })).toEqual(conditions.map(forDisplay))
     expect(isHealthy(condition)).toBe(text === null)
   })
 })

@@ -12,7 +12,10 @@ async function watch(reserveBytes: number | null, disk: Partial<Disk> = {}) {
   const machine = new Machine()
   const io = { ...machine.io, disk: Object.assign(new MemoryDisk(), { roomBytes: 1_000 }, disk) }
   const watch = await DiskWatch.open({
-    ...{ io, logger: SILENT, directory: 'data', reserveBytes },
+    io,
+    logger: SILENT,
+    directory: 'data',
+    reserveBytes,
     dataBytes: () => 100,
   })
   const rooms: string[] = []

@@ -1,6 +1,6 @@
 /** When a leader transfers leadership because of its disk. */
 import { expect, test } from 'vitest'
-import { type Condition, DEFAULT_SLOWNESS } from '../../../../src/server/limits/capacity-rules.ts'
+import { DEFAULT_SLOWNESS, type DiskHealth } from '../../../../src/server/limits/capacity-rules.ts'
 import {
   DiskConditions,
   type DiskConditionsOptions,
@@ -8,10 +8,13 @@ import {
 
 const STEP_MS = 100
 const WELL = {
-  ...{ room: 'enough', freeBytes: 1e9, keptBytes: 1e6, mendedCount: 0 },
+  room: 'enough',
+  freeBytes: 1e9,
+  keptBytes: 1e6,
+  mendedCount: 0,
   slowForMs: 0,
   owedIndex: 0,
-} as Condition
+} as DiskHealth
 const FULL = { room: 'low', freeBytes: 1e6, keptBytes: 1e9 }
 
 /** A leader with a full disk, which leads again right after it has handed over. */
@@ -20,14 +23,21 @@ function handOversIn(ms: number): number[] {
   const handedOverMs: number[] = []
   const members = ['a', 'b', 'c'].map((id) => ({ id, voter: true }))
   const raft = {
-    ...{ id: 'a', role: 'leader', leaderId: 'a', term: 1, isTransferringLeadership: false },
+    id: 'a',
+    role: 'leader',
+    leaderId: 'a',
+    term: 1,
+    isTransferringLeadership: false,
     config: { members },
     log: { stableIndex: 9, lastIndex: 9, owedIndex: 0 },
     progressOf: (id: string) => (id === 'a' ? null : { matchIndex: 9, contactMs: nowMs }),
     transferLeadership: (isFit: (id: string) => boolean) => isFit('b'),
   }
   const options = {
-    ...{ raft, disk: FULL, slowness: DEFAULT_SLOWNESS, send: () => {} },
+    raft,
+    disk: FULL,
+    slowness: DEFAULT_SLOWNESS,
+    send: () => {},
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     logger: { warn: () => {} },
     onLeadershipTransfer: () => handedOverMs.push(nowMs),

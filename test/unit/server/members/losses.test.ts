@@ -6,11 +6,11 @@ import {
   withoutLoss,
   withoutResolvedLosses,
 } from '../../../../src/server/members/losses.ts'
-import type { Config, Member } from '../../../../src/server/raft/types.ts'
+import type { Config, ConfigMember } from '../../../../src/server/raft/types.ts'
 
 const CENSUS = { unixMs: 10 * LOST_MS, elsewhereCount: 0 }
 
-function member(id: string, host = id): Member {
+function member(id: string, host = id): ConfigMember {
   return { id, voter: true, cip: host, cport: 1, sip: host, sport: 2 }
 }
 
@@ -23,7 +23,7 @@ const TWO_LOST = ['x', 'y'].reduce<Config>(
   },
 )
 
-function lostAfterJoin(config: Config, joiner: Member): string[] | undefined {
+function lostAfterJoin(config: Config, joiner: ConfigMember): string[] | undefined {
   const joined = { ...config, members: [...config.members, joiner] }
   return withoutResolvedLosses(joined, CENSUS).lost?.map(({ id }) => id)
 }

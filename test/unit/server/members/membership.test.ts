@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { memberConditions } from '../../../../src/admin/legacy-status.ts'
 import type { Registration } from '../../../../src/protocol/cluster/balancer.ts'
+import { forDisplay } from '../../../../src/protocol/cluster/conditions.ts'
 import type { ServerAddress } from '../../../../src/protocol/cluster/status.ts'
 import {
   DEFAULT_RULES,
@@ -374,13 +375,13 @@ const ROWS: readonly Row[] = [
     why: 'server d joins as a learner',
   },
   {
-    title: 'a server that shall leave leaves, and does not come back',
+    title: 'a server whose removal is requested leaves, and does not come back',
     config: 'a b c d floor 3',
     registered: 'a b c d',
     caughtUp: '',
     leaving: 'd',
     next: 'a b c floor 3',
-    why: 'server d is removed: shall leave',
+    why: 'server d is removed: removal requested',
   },
   {
     title: 'a removal below the minimum is refused',
@@ -400,7 +401,7 @@ const ROWS: readonly Row[] = [
     leaving: 'b',
     forced: 'b',
     next: 'a c floor 3',
-    why: 'server b is removed: shall leave',
+    why: 'server b is removed: removal requested',
   },
   {
     title: 'a learner is promoted first, even for a forced removal',
@@ -410,7 +411,7 @@ const ROWS: readonly Row[] = [
     leaving: 'b',
     forced: 'b',
     next: 'a b c d floor 3',
-    why: 'server d becomes a voter: in place of b, shall leave',
+    why: 'server d becomes a voter: in place of b, removal requested',
   },
   {
     title: 'one voter is never left alone',
@@ -430,7 +431,7 @@ const ROWS: readonly Row[] = [
     caughtUp: '',
     leaving: 'a',
     next: null,
-    why: 'server a shall leave: transferring leadership',
+    why: 'server a, removal requested: transferring leadership',
   },
   {
     title: 'of six healthy voters, one becomes a standby',
@@ -438,7 +439,7 @@ const ROWS: readonly Row[] = [
     registered: 'a b c d e f',
     caughtUp: '',
     next: 'a b c d e -f floor 3',
-    why: 'server f stands by: 5 voters are enough',
+    why: 'server f becomes a standby: 5 voters are enough',
   },
   {
     title: 'a learner says how far behind it is',
@@ -460,7 +461,7 @@ test.each(ROWS)('$title', (row) => {
   if (row.notes) expect(Object.fromEntries(texts)).toEqual(row.notes)
   // An old load balancer passes only the text on.
   for (const condition of decision.notes.values()) {
-    expect(memberConditions({ note: condition.text })).toEqual([condition])
+    expect(memberConditions({ note: condition.text })).toEqual([forDisplay(condition)])
   }
   if (decision.change) expect(isSingleChange(config, decision.change)).toBe(true)
 })
@@ -522,7 +523,9 @@ describe('the common protocol version', () => {
       config: protocol === undefined ? config : { ...config, protocol },
       registered,
       health: (id) => ({
-        ...{ silentMs: 0, lag: 0, isCaughtUp: true },
+        silentMs: 0,
+        lag: 0,
+        isCaughtUp: true,
         isLive: !said.get(id)?.endsWith('!'),
         protocol: said.get(id) === '?' ? null : Number.parseInt(said.get(id) ?? '', 10),
       }),

@@ -5,7 +5,7 @@ import { describe, expect, test, vi } from 'vitest'
 import { Users } from '../../../../src/auth/users.ts'
 import type { DiskFile } from '../../../../src/io/io.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
-import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import { accountsOf } from '../../../support/auth/users.ts'
 import { ConnectionHarness, ReplicaStore } from '../../../support/server/memcached/client.ts'
 
@@ -159,18 +159,29 @@ describe('reads that need no confirmation', () => {
   test('are answered in order with other requests, however they are chunked', () => {
     const value = (length: number) => `${length}\r\n${'v'.repeat(length)}\r\n`
     const requests = fc.constantFrom(
-      ...['get k\r\n', 'gets k\r\n', 'get none\r\n', 'get k long none short k\r\n'],
-      ...['get short\r\n', 'get long\r\n', 'mg k v\r\n', 'gat 100 k\r\n', 'bad\r\n', 'version\r\n'],
-      ...[
-        'stats\r\n',
-        'verbosity 1 noreply\r\n',
-        'get\r\n',
-        'delete k\r\n',
-        'set k 1 0 1\r\nw\r\n',
-      ],
-      ...[`set short 0 0 ${value(2_048)}`, `set long 0 0 ${value(2_049)}`, 'set k 1 0 1\r\nw\r\n'],
-      ...['get short\r\n'.repeat(40), 'get long\r\n'.repeat(40), 'get k\r\n'.repeat(300)],
-      ...['quit\r\n', 'shutdown\r\n'],
+      'get k\r\n',
+      'gets k\r\n',
+      'get none\r\n',
+      'get k long none short k\r\n',
+      'get short\r\n',
+      'get long\r\n',
+      'mg k v\r\n',
+      'gat 100 k\r\n',
+      'bad\r\n',
+      'version\r\n',
+      'stats\r\n',
+      'verbosity 1 noreply\r\n',
+      'get\r\n',
+      'delete k\r\n',
+      'set k 1 0 1\r\nw\r\n',
+      `set short 0 0 ${value(2_048)}`,
+      `set long 0 0 ${value(2_049)}`,
+      'set k 1 0 1\r\nw\r\n',
+      'get short\r\n'.repeat(40),
+      'get long\r\n'.repeat(40),
+      'get k\r\n'.repeat(300),
+      'quit\r\n',
+      'shutdown\r\n',
     )
     fc.assert(
       fc.property(fc.array(requests), fc.array(fc.nat({ max: 400 })), (texts, lengths) => {
@@ -1060,9 +1071,19 @@ test('statistics counters', () => {
   client.store.finishWrite({ kind: 'unknown', why: 'lost' })
   client.replies()
   expect(client.store.stats.counts).toMatchObject({
-    ...{ cmd_get: 4, get_hits: 3, get_misses: 1, cmd_touch: 3, touch_hits: 2, touch_misses: 1 },
-    ...{ cmd_set: 3, cmd_meta: 1, incr_hits: 1, cas_badval: 1, total_items: 2 },
-    ...{ store_too_large: 1, store_no_memory: 1 },
+    cmd_get: 4,
+    get_hits: 3,
+    get_misses: 1,
+    cmd_touch: 3,
+    touch_hits: 2,
+    touch_misses: 1,
+    cmd_set: 3,
+    cmd_meta: 1,
+    incr_hits: 1,
+    cas_badval: 1,
+    total_items: 2,
+    store_too_large: 1,
+    store_no_memory: 1,
   })
 })
 

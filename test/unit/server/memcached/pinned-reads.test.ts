@@ -1,7 +1,7 @@
 /** Reads and writes that overlap on one connection, and the deadlines of requests that wait. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Loan } from '../../../../src/protocol/buffer-pool.ts'
-import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import { ConnectionHarness } from '../../../support/server/memcached/client.ts'
 import { Crowd, KIB, MIB, setOf } from '../../../support/server/memcached/crowd.ts'
 

@@ -1,7 +1,8 @@
 /** CAS uniques after a restore or a recovery exceed all that were issued earlier. */
 import { expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
-import { migrationStateOf, type ShardState } from '../../../../src/protocol/cluster/shard-map.ts'
+import { migrationStateOf } from '../../../../src/protocol/cluster/shard-map.ts'
+import type { ShardState } from '../../../../src/protocol/cluster/shard-state.ts'
 import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
 import { INDEX_GAP } from '../../../../src/protocol/index-gap.ts'
@@ -82,10 +83,10 @@ async function restored(wallMs: number, unique = 1_000): Promise<number> {
 /** Recovers a shard with a short log, which took over uniques up to `firstPlace` in a migration. */
 async function recovered(wallMs: number, firstPlace = 0): Promise<number> {
   const disk = new MemoryDisk()
-  const place = { index: 1, count: 2 }
+  const lastSequence = { index: 1, count: 2 }
   const config = {
     ...CONFIG,
-    shard: { ...place, moves: { ...migrationStateOf(place), firstPlace } },
+    shard: { ...lastSequence, moves: { ...migrationStateOf(lastSequence), firstPlace } },
   }
   const group = { directory: DATA, clusterId: 'c-1', group: 0, last: { term: 1, index: 0 }, config }
   await beginGroup(ioAt(0, disk), { ...group, timeMs: 0, nowMs: 0, flushAtMs: 0 }, new ItemStore())
@@ -134,40 +135,43 @@ function stateOf(index: number, moves: object): ShardState {
 /** Shard 1, which survives while shard 0 is lost and recovered. */
 class Survivor {
   state = stateOf(1, {})
-  place = 1_000
+  lastSequence = 1_000
   flush = 0
   #epoch = 0
 
   /** @returns the CAS unique above which shard 0 continues. */
   async recoverOther(wallMs: number, startedMs = wallMs + 1_000): Promise<number> {
     const group = `c.${++this.#epoch}-a`
-    const place = await recoveredLost(wallMs)
+    const lastSequence = await recoveredLost(wallMs)
     const own = stateOf(0, { isUnsure: true })
-    const stateIndex = Math.floor(place / GROUP_COMMANDS_MAX)
+    const stateIndex = Math.floor(lastSequence / GROUP_COMMANDS_MAX)
     const heard = withRecoveryLogged({
-      ...{ own: this.state, group: 'c-1', place: this.place, wallMs: START_MS },
+      own: this.state,
+      group: 'c-1',
+      lastSequence: this.lastSequence,
+      wallMs: START_MS,
       others: [{ group, state: own, stateIndex, flush: 0 }, null],
     })
     this.state = stateOf(1, heard ?? {})
     const others = [null, { group: 'c-1', state: this.state, stateIndex: 1, flush: this.flush }]
-    const moves = recoveredOwnership({ own, group, others, place, wallMs: startedMs })
-    return place + (moves?.firstPlace ?? Number.NaN)
+    const moves = recoveredOwnership({ own, group, others, lastSequence, wallMs: startedMs })
+    return lastSequence + (moves?.firstPlace ?? Number.NaN)
   }
 }
 
 test('a recovered shard that adopts the uniques of another one stays behind the clock', async () => {
   const survivor = new Survivor()
-  survivor.place = await recoveredLost(START_MS + MINUTE_MS)
+  survivor.lastSequence = await recoveredLost(START_MS + MINUTE_MS)
   const unique = await survivor.recoverOther(START_MS, START_MS + MINUTE_MS + 1_000)
-  expect(unique).toBeGreaterThanOrEqual(survivor.place)
+  expect(unique).toBeGreaterThanOrEqual(survivor.lastSequence)
   expect(await restored(START_MS + 2 * MINUTE_MS)).toBeGreaterThan(unique + MINUTE_UNIQUES)
 })
 
 test('with a slow clock, a lost shard skips the uniques that followed those of another shard', async () => {
   const survivor = new Survivor()
-  survivor.place = await restored(START_MS)
+  survivor.lastSequence = await restored(START_MS)
   const unique = await survivor.recoverOther(START_MS - HOUR_MS)
-  expect(unique).toBeGreaterThan(survivor.place + MINUTE_UNIQUES)
+  expect(unique).toBeGreaterThan(survivor.lastSequence + MINUTE_UNIQUES)
 })
 
 test('with a slow clock, a shard that is lost again continues above its last recovery', async () => {
@@ -177,14 +181,20 @@ test('with a slow clock, a shard that is lost again continues above its last rec
 })
 
 test('without a clock, a lost shard skips the uniques that it had from another recovered shard', async () => {
-  const place = await recoveredLost(0)
-  const stateIndex = Math.floor(place / GROUP_COMMANDS_MAX)
+  const lastSequence = await recoveredLost(0)
+  const stateIndex = Math.floor(lastSequence / GROUP_COMMANDS_MAX)
   let survivor: ShardState = { index: 0, count: 3 }
   const recoverShard = (index: number): number => {
     const group = `c-${index}.1-a`
     const own = { ...stateOf(index, { isUnsure: true }), count: index + 1 }
     const others = [{ group, state: own, stateIndex, flush: 0 }]
-    const moves = withRecoveryLogged({ own: survivor, group: 'c', place: 1_000, wallMs: 0, others })
+    const moves = withRecoveryLogged({
+      own: survivor,
+      group: 'c',
+      lastSequence: 1_000,
+      wallMs: 0,
+      others,
+    })
     survivor = { ...survivor, moves: moves ?? undefined }
     // Shard 1 is paused for shard 2 in the same way, and is lost after shard 2 has been retired.
     const reports = ['c', 'c-1'].map((each) => ({
@@ -193,8 +203,8 @@ test('without a clock, a lost shard skips the uniques that it had from another r
       stateIndex: 1,
       flush: 0,
     }))
-    const claimed = recoveredOwnership({ own, group, others: reports, place, wallMs: 0 })
-    return place + (claimed?.firstPlace ?? Number.NaN)
+    const claimed = recoveredOwnership({ own, group, others: reports, lastSequence, wallMs: 0 })
+    return lastSequence + (claimed?.firstPlace ?? Number.NaN)
   }
   const issued = recoverShard(2) + MINUTE_UNIQUES
   expect(recoverShard(1)).toBeGreaterThan(issued)

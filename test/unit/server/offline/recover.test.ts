@@ -72,7 +72,10 @@ async function clusterOf(disk: MemoryDisk): Promise<string | null> {
 async function expectRecovered(disk: MemoryDisk): Promise<void> {
   expect(await clusterOf(disk)).toBe('old.1-a')
   const restored = await restore({
-    ...{ io: ioOf(disk), logger: QUIET, directory: DATA, group: 0 },
+    io: ioOf(disk),
+    logger: QUIET,
+    directory: DATA,
+    group: 0,
     clusterId: 'old.1-a',
   })
   expect(restored.machine.get('k')).toMatchObject({ value: Buffer.from('v'), casUnique: 4 })
@@ -93,7 +96,11 @@ test('without force, nothing changes and the current state is reported', async (
   const disk = await survivor()
   const { mutationCount } = disk
   expect(await recover(ioOf(disk), QUIET, DATA, false)).toMatchObject({
-    ...{ serverId: 'a', clusterId: 'old', newClusterId: 'old.1-a', lastTerm: 2, lastIndex: 4 },
+    serverId: 'a',
+    clusterId: 'old',
+    newClusterId: 'old.1-a',
+    lastTerm: 2,
+    lastIndex: 4,
   })
   expect(disk.mutationCount).toBe(mutationCount)
   expect(await clusterOf(disk)).toBe('old')
@@ -138,7 +145,10 @@ test('CAS uniques of lost writes that a client has read are not reused', async (
   const lostUniques = [5, 6, 100_000_000]
   await recover(ioOf(disk), QUIET, DATA, true)
   const { machine, store } = await restore({
-    ...{ io: ioOf(disk), logger: QUIET, directory: DATA, group: 0 },
+    io: ioOf(disk),
+    logger: QUIET,
+    directory: DATA,
+    group: 0,
     clusterId: 'old.1-a',
   })
   const writer = new RecordWriter('old.1-a')
@@ -164,7 +174,10 @@ test('limits and modes keep their last values, even if this server is no longer 
   await log.close()
   await recover(ioOf(disk), QUIET, DATA, true)
   const { raftLog, store } = await restore({
-    ...{ io: ioOf(disk), logger: QUIET, directory: DATA, group: 0 },
+    io: ioOf(disk),
+    logger: QUIET,
+    directory: DATA,
+    group: 0,
     clusterId: 'old.1-a',
   })
   const alone = { members: [{ ...MEMBER, id: 'a', voter: true }], floor: 2, itemSizeMax: 4_096 }

@@ -5,7 +5,7 @@ import { shardOfKey } from '../../../../src/protocol/cluster/shard-map.ts'
 import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { clockIndex } from '../../../../src/protocol/index-gap.ts'
 import { verify } from '../../../../src/server/inspect/verify.ts'
-import type { Item } from '../../../../src/server/keystore/item-store.ts'
+import type { KeystoreItem } from '../../../../src/server/keystore/item-store.ts'
 import { readKeystore, writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { logTimeAt, readClock, readingOf } from '../../../../src/server/log/clock-file.ts'
@@ -52,7 +52,7 @@ async function withBackup(): Promise<MemoryDisk> {
 }
 
 async function contentsOf(disk: MemoryDisk, path: string) {
-  const items: [string, Item][] = []
+  const items: [string, KeystoreItem][] = []
   const header = await readKeystore(disk, path, (key, item) => items.push([key, item]))
   return { flushAtMs: header?.flushAtMs, items }
 }
@@ -69,8 +69,11 @@ async function expectRestored(disk: MemoryDisk): Promise<void> {
   const { serverId, clusterId } = await loadIdentity(disk, DATA, random)
   expect(clusterId).not.toBe('c1')
   const restored = await restore({
-    ...{ io: ioOf(disk), logger: QUIET, directory: DATA, group: 0 },
-    ...{ clusterId: clusterId ?? '', serverId },
+    io: ioOf(disk),
+    logger: QUIET,
+    directory: DATA,
+    group: 0,
+    clusterId: clusterId ?? '',
   })
   expect(restored.summary).toMatchObject({
     base: { term: 2, index: NEXT - 1 },
@@ -161,12 +164,15 @@ describe('restoring a backup into several shards', () => {
       const { serverId, clusterId } = await loadIdentity(disk, directory, io.random)
       const options = { io, logger: QUIET, directory, group: 0, clusterId: clusterId ?? '' }
       const { machine, raftLog, store } = await restore(options)
-      const place = { index, count: 2 }
+      const position = { index, count: 2 }
       expect(raftLog.configs.at(-1)?.config).toEqual({
         members: [{ ...address, id: serverId, voter: true }],
-        ...{ floor: 2, protocol: SINCE.shards, itemSizeMax: 2_000, shard: place },
+        floor: 2,
+        protocol: SINCE.shards,
+        itemSizeMax: 2_000,
+        shard: position,
       })
-      expect(await readShardFile(io, directory, clusterId ?? '')).toEqual({ place, views: [] })
+      expect(await readShardFile(io, directory, clusterId ?? '')).toEqual({ position, views: [] })
       const keys = KEYS.filter((key) => machine.get(key)?.casUnique === CAS)
       expect(keys.filter((key) => shardOfKey(key, 2) !== index)).toEqual([])
       found.push(...keys)

@@ -10,9 +10,22 @@ import type {
 import { BalancerLink } from '../../../../src/server/peers/balancer-link.ts'
 
 const REPORT: Report = {
-  ...{ id: 'me', cip: 'me', cport: 1, sip: 'me', sport: 2, cluster: 'c', role: 'follower' },
-  ...{ voter: true, term: 1, leader: null, lastTerm: 1, lastIndex: 1 },
-  ...{ commitIndex: 1, appliedIndex: 1, requestCount: 0, life: 'this' },
+  id: 'me',
+  cip: 'me',
+  cport: 1,
+  sip: 'me',
+  sport: 2,
+  cluster: 'c',
+  role: 'follower',
+  voter: true,
+  term: 1,
+  leader: null,
+  lastTerm: 1,
+  lastIndex: 1,
+  commitIndex: 1,
+  appliedIndex: 1,
+  requestCount: 0,
+  life: 'this',
 }
 const BALANCERS = ['first', 'second'].map((host) => ({ host, port: 5001 }))
 
@@ -140,7 +153,10 @@ test('the first load balancer that answers decides which process is the duplicat
 
 test('a report that needs parts is brief until the load balancer has said its version', () => {
   const { after, hear, sent } = start({ ...REPORT, zone: 'z'.repeat(2_000) })
-  const areBrief = () => sent.splice(0).map(({ message }) => message.server.isBrief === true)
+  const areBrief = () =>
+    sent
+      .splice(0)
+      .map(({ message }) => 'isBrief' in message.server && message.server.isBrief === true)
   after(0)
   expect(areBrief()).toEqual([true, true])
   hear(0)

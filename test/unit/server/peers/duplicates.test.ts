@@ -1,6 +1,6 @@
 /** Detection of two processes with one server ID, and cases that only resemble it. */
 import { expect, test } from 'vitest'
-import { SHARDS_MAX } from '../../../../src/protocol/cluster/shard-map.ts'
+import { SHARDS_MAX } from '../../../../src/protocol/cluster/shard-state.ts'
 import { MEMBERS_MAX } from '../../../../src/protocol/cluster/status.ts'
 import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
 

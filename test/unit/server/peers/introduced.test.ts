@@ -27,9 +27,14 @@ async function start() {
       speaker,
       new Duplicates(600),
       {
-        ...{ refusalOf: () => null, onMessage: nothing, onBalancer: nothing, onNotice: nothing },
-        ...{ onOutgoingLost: nothing, onOutgoingNeverOpened: nothing },
-        ...{ onReceiving: nothing, onIncomingClosed: nothing },
+        refusalOf: () => null,
+        onMessage: nothing,
+        onBalancer: nothing,
+        onNotice: nothing,
+        onOutgoingLost: nothing,
+        onOutgoingNeverOpened: nothing,
+        onReceiving: nothing,
+        onIncomingClosed: nothing,
       },
     )
   }) as [Peers, Peers]

@@ -12,7 +12,8 @@ import type {
   PeerMessage,
 } from '../../../../src/server/peers/peer-messages.ts'
 import { encodeOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
-import type { Append, Config } from '../../../../src/server/raft/types.ts'
+import type { Append } from '../../../../src/server/raft/messages.ts'
+import type { Config } from '../../../../src/server/raft/types.ts'
 
 const CLUSTER = 'c0ffee'
 const GROUP = 0
@@ -56,13 +57,13 @@ const route = { from: 'a', to: 'b', term: 7 } as const
 const last = { term: 6, index: 41 } as const
 
 const LISTED = {
-  ...{
-    key: 'k\n\xe9',
-    flags: 2 ** 32 - 1,
-    expiresAtMs: 1_750_000_000_000,
-    cas: `${2n ** 64n - 1n}`,
-  },
-  ...{ isFetched: true, accessedS: 1_750_000_000, bytes: 2 ** 20 },
+  key: 'k\n\xe9',
+  flags: 2 ** 32 - 1,
+  expiresAtMs: 1_750_000_000_000,
+  cas: `${2n ** 64n - 1n}`,
+  isFetched: true,
+  accessedS: 1_750_000_000,
+  bytes: 2 ** 20,
 }
 
 const DATAGRAMS: readonly PeerMessage[] = [
@@ -442,7 +443,11 @@ describe('lines', () => {
   test('a frame is read as a line only after the hello', () => {
     const frame = { header: 'readIndex 7 9', payload: Buffer.alloc(0) }
     expect(codec.decodeFrame(frame, { from: 'a', to: 'b' })).toEqual({
-      ...{ type: 'readIndex', from: 'a', to: 'b', term: 7, id: 9 },
+      type: 'readIndex',
+      from: 'a',
+      to: 'b',
+      term: 7,
+      id: 9,
     })
     expect(codec.decodeFrame(frame, null)).toBeNull()
   })
@@ -472,8 +477,16 @@ describe('lines', () => {
   })
 
   test.each([
-    ...['1 2', '1', '', '1 ', 'x 2 STORED', '1 x STORED', '1 {}', '1 {"kind":"refused"}'],
-    ...['-1 2 STORED', '1 {"kind":"applied","reply":"x"}'],
+    '1 2',
+    '1',
+    '',
+    '1 ',
+    'x 2 STORED',
+    '1 x STORED',
+    '1 {}',
+    '1 {"kind":"refused"}',
+    '-1 2 STORED',
+    '1 {"kind":"applied","reply":"x"}',
   ])('an invalid outcome in a line: %j', (outcome) => {
     const good = '1 2 STORED\n2 {"kind":"refused","why":"x"}\n3 4 CLIENT_ERROR of several words'
     const header = (more: string) => ({ header: `forwardResp\n${more}`, payload: Buffer.alloc(0) })

@@ -1,7 +1,8 @@
 /** Proposed commands join the newest entry only until it has been handed out. */
 import { expect, test } from 'vitest'
 import { DEFAULT_TIMING, Raft } from '../../../../src/server/raft/raft.ts'
-import type { Entry, Ready } from '../../../../src/server/raft/types.ts'
+import type { Ready } from '../../../../src/server/raft/ready.ts'
+import type { Entry } from '../../../../src/server/raft/types.ts'
 
 interface Joinable extends Entry {
   bytes: number
@@ -19,21 +20,28 @@ function start(voters: readonly string[], learners: readonly string[] = []) {
   ]
   const config = { members, floor: 1 }
   const first: Joinable = {
-    ...{ term: 1, index: 1, timeMs: 0, bytes: 10, config },
-    ...{ commands: [], isClosed: true },
+    term: 1,
+    index: 1,
+    timeMs: 0,
+    bytes: 10,
+    config,
+    commands: [],
+    isClosed: true,
   }
   const raft = new Raft<Joinable>({
-    ...{
-      id: 'a',
-      hardState: { term: 1, vote: '' },
-      nowMs: 0,
-      wallMs: 0,
-      passedMs: 0,
-      logTimeMs: 0,
-      random: () => 0,
-    },
+    id: 'a',
+    hardState: { term: 1, vote: '' },
+    nowMs: 0,
+    wallMs: 0,
+    passedMs: 0,
+    logTimeMs: 0,
+    random: () => 0,
     log: {
-      ...{ termRuns: [first], tail: [first], lastIndex: 1, lastTimeMs: 0, commitIndex: 1 },
+      termRuns: [first],
+      tail: [first],
+      lastIndex: 1,
+      lastTimeMs: 0,
+      commitIndex: 1,
       configs: [{ index: 1, config }],
     },
     timing: { ...DEFAULT_TIMING, batchBytes: 1_000 },

@@ -139,8 +139,8 @@ describe('truncateFrom', () => {
 })
 
 test('append leaves no gap', () => {
-  expect(() => createLog().append(parseEntry('5/8 "x"'))).toThrow('append of entry 8 after 6')
-  expect(() => createLog().append(parseEntry('5/6 "x"'))).toThrow('append of entry 6 after 6')
+  expect(() => createLog().append(parseEntry('5/8 "x"'))).toThrow('(index 8, lastIndex 6)')
+  expect(() => createLog().append(parseEntry('5/6 "x"'))).toThrow('(index 6, lastIndex 6)')
 })
 
 describe('slice', () => {

@@ -13,9 +13,15 @@ test('a newly confirmed copy is not mistaken for its original, which must exit',
   const ends: string[] = []
   const sent: Notice[] = []
   const presence = new Presence({
-    ...{ io, logger: SILENT, directory: 'data', moveCommand: 'store moved data' },
+    io,
+    logger: SILENT,
+    directory: 'data',
+    moveCommand: 'store moved data',
     self: { id: SELF, cip: SELF, cport: 7001, sip: SELF, sport: 6001 },
-    ...{ life: 'life', protocol: 6, electionTimeoutMs: 600, duplicates: new Duplicates(600) },
+    life: 'life',
+    protocol: 6,
+    electionTimeoutMs: 600,
+    duplicates: new Duplicates(600),
     send: (notice) => void sent.push(notice),
     position: () => null,
     registered: () => [],
@@ -30,8 +36,15 @@ test('a newly confirmed copy is not mistaken for its original, which must exit',
   const position = { term: 1, last: { term: 1, index: 1 }, members }
   const confirmed = presence.confirm('its files were copied', position, 0)
   const answer = (settledMs: number): InquiryResp => ({
-    ...{ type: 'inquiryResp', from: 'b', to: SELF, life: 'life', settledMs },
-    ...{ verdict: 'alone', at: null, knownMs: settledMs, ...position },
+    type: 'inquiryResp',
+    from: 'b',
+    to: SELF,
+    life: 'life',
+    settledMs,
+    verdict: 'alone',
+    at: null,
+    knownMs: settledMs,
+    ...position,
   })
   presence.receive(answer(0), AT)
   const [last] = sent.slice(-1)

@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest'
 import { itemBytes } from '../../../../src/server/keystore/item-store.ts'
 import {
-  type Condition,
   DEFAULT_LIMITS,
   DEFAULT_SLOWNESS,
+  type DiskHealth,
   hungMs,
   type Limits,
 } from '../../../../src/server/limits/capacity-rules.ts'
-import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import type { Payload } from '../../../../src/server/raft/types.ts'
 import { readerOf } from '../../../../src/server/requests/reads.ts'
 import { ClientState, waiterOf } from '../../../../src/server/requests/writes.ts'
@@ -17,14 +17,20 @@ import { DATA, LOG, Machine, Member, SELF } from '../../../support/server/node-h
 const GROUP = `${DATA}/groups/0`
 const RESERVE = 1_000_000
 const PEERS = ['b', 'c']
-const WELL: Condition = {
-  ...{ room: 'enough', freeBytes: 1e9, keptBytes: RESERVE },
-  ...{ slowForMs: 0, owedIndex: 0, mendedCount: 0 },
+const WELL: DiskHealth = {
+  room: 'enough',
+  freeBytes: 1e9,
+  keptBytes: RESERVE,
+  slowForMs: 0,
+  owedIndex: 0,
+  mendedCount: 0,
 }
-const LOW: Condition = { ...WELL, room: 'low', freeBytes: 1 }
+const LOW: DiskHealth = { ...WELL, room: 'low', freeBytes: 1 }
 const NO_DISK: WriteOutcome = { kind: 'notStored', why: 'out of disk space', lacks: 'disk' }
 const NO_MEMORY: WriteOutcome = {
-  ...{ kind: 'notStored', why: 'out of memory storing object', lacks: 'memory' },
+  kind: 'notStored',
+  why: 'out of memory storing object',
+  lacks: 'memory',
 }
 const KEPT: Limits = { ...DEFAULT_LIMITS, diskReserveBytes: RESERVE }
 
@@ -33,7 +39,7 @@ class Leading {
   readonly member: Member
   readonly machine: Machine
   /** How the disks of those are that answer. */
-  readonly peers = new Map<string, Condition>(PEERS.map((id) => [id, WELL]))
+  readonly peers = new Map<string, DiskHealth>(PEERS.map((id) => [id, WELL]))
   readonly timeoutNow: string[] = []
   term = 3
 

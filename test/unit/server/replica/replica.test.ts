@@ -8,7 +8,7 @@ import { OLDEST_PEER_PROTOCOL } from '../../../../src/protocol/cluster/versions.
 import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
 import { readKeystoreHeader } from '../../../../src/server/keystore/keystore-file.ts'
 import { LogStore } from '../../../../src/server/log/log-store.ts'
-import type { WriteOutcome } from '../../../../src/server/peers/peer-messages.ts'
+import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import { readerOf } from '../../../../src/server/requests/reads.ts'
 import { ClientState, waiterOf } from '../../../../src/server/requests/writes.ts'
 import {
@@ -372,7 +372,11 @@ describe('the log and the vote', () => {
     releaseRest()
     const { timers } = machine.io
     const { log } = await LogStore.open({
-      ...{ disk, timers, directory: LOG, clusterId: CLUSTER, group: 0 },
+      disk,
+      timers,
+      directory: LOG,
+      clusterId: CLUSTER,
+      group: 0,
     })
     const found = await log.read(1, acknowledged, Number.POSITIVE_INFINITY)
     expect(acknowledged).toBeGreaterThan(0)
@@ -405,7 +409,13 @@ test('a keystore file begun before all commits are applied has the configuration
   const release = machine.hold('write', VOTE)
   const prev = replica.raft.log.last
   replica.receive({
-    ...{ type: 'append', from: 'c', to: SELF, term: 2, prev, commitIndex: 4_120, entries: [] },
+    type: 'append',
+    from: 'c',
+    to: SELF,
+    term: 2,
+    prev,
+    commitIndex: 4_120,
+    entries: [],
   })
   await machine.advance()
   expect([replica.machine.appliedIndex, replica.raft.log.appliedIndex]).toEqual([4_000, 4_120])
@@ -425,7 +435,13 @@ test('requests are answered in time even while the loop waits for the disk', asy
   const release = machine.hold('write', VOTE)
   const prev = replica.raft.log.last
   replica.receive({
-    ...{ type: 'append', from: 'c', to: SELF, term: 2, prev, commitIndex: 1, entries: [] },
+    type: 'append',
+    from: 'c',
+    to: SELF,
+    term: 2,
+    prev,
+    commitIndex: 1,
+    entries: [],
   })
   await machine.advance()
   const heard: unknown[] = []

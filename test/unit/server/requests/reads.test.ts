@@ -56,10 +56,10 @@ test('a request is repeated if its reply seems lost, and either reply is accepte
   reads.ask(0)
   expect(reads.dueMs).toBe(RETRY_MS)
   reads.expire(RETRY_MS, 'late')
-  expect(asked).toEqual([100, 101])
+  expect(asked).toEqual([100, 100])
 
   reads.indexKnown(100, 3)
-  reads.indexKnown(101, 9) // no news any more
+  reads.indexKnown(100, 9) // the second reply is ignored
   reads.serve(3)
   expect(outcomes).toEqual({ a: null })
   expect(reads.dueMs).toBe(Number.POSITIVE_INFINITY)

@@ -58,25 +58,42 @@ test.each([
 })
 
 test.each([
-  ...['set KEY 0 0 1\r\n1', 'append KEY 0 0 1\r\n1', 'cas KEY 0 0 1 1\r\n1', 'ms CODED 1 b\r\n1'],
-  ...['delete KEY', 'incr KEY 1', 'touch KEY 1', 'gat 1 a/k KEY', 'md KEY', 'ma KEY'],
-  ...['mg KEY T1', 'mg KEY N1', 'mg KEY R1', 'once 1 1 0\r\ndelete KEY'],
+  'set KEY 0 0 1\r\n1',
+  'append KEY 0 0 1\r\n1',
+  'cas KEY 0 0 1 1\r\n1',
+  'ms CODED 1 b\r\n1',
+  'delete KEY',
+  'incr KEY 1',
+  'touch KEY 1',
+  'gat 1 a/k KEY',
+  'md KEY',
+  'ma KEY',
+  'mg KEY T1',
+  'mg KEY N1',
+  'mg KEY R1',
+  'once 1 1 0\r\ndelete KEY',
 ])('%j writes', (request) => {
   expect(whoMay(withKey(request, 'a/k'))).toBe('admin writer own')
   expect(whoMay(withKey(request, 'b/a/'))).toBe('admin writer')
 })
 
 test.each([
-  ...['flush_all', 'once 1 1 0\r\nflush_all', 'backup', 'remove-server a', 'item-size-max 2048'],
-  ...[
-    'read-mode lease',
-    'shard-count 2',
-    'hand-over a',
-    'move-server a 1',
-    'shutdown',
-    'verbosity 1',
-  ],
-  ...['cache_memlimit 9', 'stats reset', 'stats r', 'stats detail dump', 'stats conns'],
+  'flush_all',
+  'once 1 1 0\r\nflush_all',
+  'backup',
+  'remove-server a',
+  'item-size-max 2048',
+  'read-mode lease',
+  'shard-count 2',
+  'hand-over a',
+  'move-server a 1',
+  'shutdown',
+  'verbosity 1',
+  'cache_memlimit 9',
+  'stats reset',
+  'stats r',
+  'stats detail dump',
+  'stats conns',
 ])('%j is for admins', (request) => {
   expect(whoMay(request)).toBe('admin')
 })

@@ -5,14 +5,24 @@ import { Stats } from '../../../../src/server/service/stats.ts'
 import { type ServerFacts, statsReply } from '../../../../src/server/service/stats-reply.ts'
 
 const FACTS: ServerFacts = {
-  ...{ pid: 42, uptimeS: 100, wallMs: 1_700_000_000_999, userCpuMs: 1_500, systemCpuMs: 0.25 },
-  ...{ itemCount: 3, itemBytes: 240, memoryLimitBytes: 2 ** 30 },
+  pid: 42,
+  uptimeS: 100,
+  wallMs: 1_700_000_000_999,
+  userCpuMs: 1_500,
+  systemCpuMs: 0.25,
+  itemCount: 3,
+  itemBytes: 240,
+  memoryLimitBytes: 2 ** 30,
   logSyncCount: 7,
   disk: { freeBytes: 5e9, keptBytes: 3e8, logBytes: 1_000, keystoreBytes: 2_000 },
   settings: { reads: 'lease' },
-  ...{ connectionsMax: 10_000, idleTimeoutS: 0, verbosity: 1 },
+  connectionsMax: 10_000,
+  idleTimeoutS: 0,
+  verbosity: 1,
   client: { host: '127.0.0.1', port: 11_211 },
-  ...{ isAuthNeeded: false, mayShutDown: false, version: '0.2.0' },
+  isAuthNeeded: false,
+  mayShutDown: false,
+  version: '0.2.0',
   balancers: [
     { host: 'lb1', port: 5_001 },
     { host: 'lb2', port: 5_001 },
@@ -100,13 +110,28 @@ describe('stats', () => {
     stats.bytesRead = 77
     const list = listOf(reply('', {}, stats))
     expect(Object.fromEntries(list)).toMatchObject({
-      ...{ pid: '42', uptime: '100', time: '1700000000', version: '1.6.45' },
-      ...{ rusage_user: '1.500000', rusage_system: '0.000250', limit_maxbytes: `${2 ** 30}` },
-      ...{ curr_items: '3', bytes: '240', curr_connections: '2', max_connections: '10000' },
-      ...{ cmd_get: '1', get_hits: '1', bytes_read: '77', accepting_conns: '1' },
-      ...{ log_syncs: '7', disk_free: '5000000000', disk_kept_free: '300000000' },
-      ...{ log_bytes: '1000', keystore_bytes: '2000' },
-      ...{ store_version: '0.2.0', load_balancers: 'lb1:5001,lb2:5001' },
+      pid: '42',
+      uptime: '100',
+      time: '1700000000',
+      version: '1.6.45',
+      rusage_user: '1.500000',
+      rusage_system: '0.000250',
+      limit_maxbytes: `${2 ** 30}`,
+      curr_items: '3',
+      bytes: '240',
+      curr_connections: '2',
+      max_connections: '10000',
+      cmd_get: '1',
+      get_hits: '1',
+      bytes_read: '77',
+      accepting_conns: '1',
+      log_syncs: '7',
+      disk_free: '5000000000',
+      disk_kept_free: '300000000',
+      log_bytes: '1000',
+      keystore_bytes: '2000',
+      store_version: '0.2.0',
+      load_balancers: 'lb1:5001,lb2:5001',
     })
   })
 
@@ -135,16 +160,20 @@ describe('stats settings', () => {
   test('has what tests of libraries read', () => {
     const list = Object.fromEntries(listOf(reply('settings')))
     expect(list).toMatchObject({
-      ...{
-        item_size_max: '1048576',
-        read_mode: 'lease',
-        maxconns: '10000',
-        cas_enabled: 'yes',
-        udpport: '0',
-      },
-      ...{ auth_enabled_sasl: 'no', auth_enabled_ascii: 'no', shutdown_command: 'no' },
-      ...{ client_flags_size: '4', inter: '127.0.0.1', tcpport: '11211', verbosity: '1' },
-      ...{ detail_enabled: 'no', idle_timeout: '0' },
+      item_size_max: '1048576',
+      read_mode: 'lease',
+      maxconns: '10000',
+      cas_enabled: 'yes',
+      udpport: '0',
+      auth_enabled_sasl: 'no',
+      auth_enabled_ascii: 'no',
+      shutdown_command: 'no',
+      client_flags_size: '4',
+      inter: '127.0.0.1',
+      tcpport: '11211',
+      verbosity: '1',
+      detail_enabled: 'no',
+      idle_timeout: '0',
     })
     for (const name of ['evictions', 'domain_socket', 'growth_factor', 'umask']) {
       expect(list).toHaveProperty(name)
@@ -155,8 +184,10 @@ describe('stats settings', () => {
     const settings = { itemSizeMax: 2_048 }
     const facts = { isAuthNeeded: true, mayShutDown: true, settings, idleTimeoutS: 60 }
     expect(Object.fromEntries(listOf(reply('settings', facts)))).toMatchObject({
-      ...{ auth_enabled_ascii: 'yes', shutdown_command: 'yes' },
-      ...{ item_size_max: '2048', idle_timeout: '60' },
+      auth_enabled_ascii: 'yes',
+      shutdown_command: 'yes',
+      item_size_max: '2048',
+      idle_timeout: '60',
     })
   })
 
@@ -180,9 +211,14 @@ test('stats items and slabs, with items and without', () => {
 test('stats conns', () => {
   const list = listOf(reply('conns'))
   expect(Object.fromEntries(list)).toMatchObject({
-    ...{ '0:addr': 'tcp:127.0.0.1:11211', '0:state': 'conn_listening' },
-    ...{ '1:addr': 'tcp:[::1]:5', '1:state': 'conn_parse_cmd', '1:secs_since_last_cmd': '0' },
-    ...{ '2:addr': 'tcp:10.0.0.1:6', '2:state': 'conn_read', '2:secs_since_last_cmd': '30' },
+    '0:addr': 'tcp:127.0.0.1:11211',
+    '0:state': 'conn_listening',
+    '1:addr': 'tcp:[::1]:5',
+    '1:state': 'conn_parse_cmd',
+    '1:secs_since_last_cmd': '0',
+    '2:addr': 'tcp:10.0.0.1:6',
+    '2:state': 'conn_read',
+    '2:secs_since_last_cmd': '30',
   })
 })
 
@@ -193,10 +229,15 @@ test('stats conns of a server with a Unix socket', () => {
   ]
   const socket = { path: '/run/s', mode: 0o700 }
   expect(Object.fromEntries(listOf(reply('conns', { socket, connections })))).toMatchObject({
-    ...{ '0:addr': 'tcp:127.0.0.1:11211', '0:state': 'conn_listening' },
-    ...{ '1:addr': 'unix:/run/s', '1:state': 'conn_listening' },
-    ...{ '2:addr': 'unix:/run/s', '2:listen_addr': 'unix:/run/s', '2:state': 'conn_parse_cmd' },
-    ...{ '3:addr': 'tcp:10.0.0.1:6', '3:listen_addr': 'tcp:127.0.0.1:11211' },
+    '0:addr': 'tcp:127.0.0.1:11211',
+    '0:state': 'conn_listening',
+    '1:addr': 'unix:/run/s',
+    '1:state': 'conn_listening',
+    '2:addr': 'unix:/run/s',
+    '2:listen_addr': 'unix:/run/s',
+    '2:state': 'conn_parse_cmd',
+    '3:addr': 'tcp:10.0.0.1:6',
+    '3:listen_addr': 'tcp:127.0.0.1:11211',
   })
 })
 

@@ -47,8 +47,12 @@ test('reads count their keys', () => {
   stats.bytesRead += 7
   stats.bytesWritten += 8
   expect(counted(stats)).toEqual({
-    ...{ cmd_get: 3, get_hits: 2, get_misses: 1 },
-    ...{ cmd_touch: 2, touch_hits: 1, touch_misses: 1 },
+    cmd_get: 3,
+    get_hits: 2,
+    get_misses: 1,
+    cmd_touch: 2,
+    touch_hits: 1,
+    touch_misses: 1,
   })
   expect([stats.bytesRead, stats.bytesWritten]).toEqual([7, 8])
   stats.reset()

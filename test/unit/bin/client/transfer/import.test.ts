@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FileError } from '../../../../../bin/client/outcome.ts'
 import { type Imported, importFile } from '../../../../../bin/client/transfer/import.ts'
-import { itemLine, parseItemLine } from '../../../../../bin/client/transfer/item-line.ts'
+import { exportLine, parseItemLine } from '../../../../../bin/client/transfer/item-line.ts'
 import { StoreError } from '../../../../../src/client/errors.ts'
 import type { DiskFile, Io } from '../../../../../src/io/io.ts'
 import { FakeClient } from '../../../../support/bin/client/fake-client.ts'
@@ -77,7 +77,7 @@ describe('a line', () => {
         fc.integer({ min: 0, max: 4_102_444_800_000 }),
         (key, value, flags, expiresAtMs) => {
           const bytes = Buffer.from(key).toString('latin1')
-          const line = itemLine({ key: bytes, value, flags, expiresAtMs })
+          const line = exportLine({ key: bytes, value, flags, expiresAtMs })
           expect(line).not.toContain('\n')
           const text = Buffer.from(key).toString()
           expect(parseItemLine(line)).toEqual({ key: text, value, flags, expiresAtMs })
@@ -91,7 +91,7 @@ describe('a line', () => {
     ['a\tb', 'YQli'],
     ['\x7f', 'fw=='],
   ])('marks a key that is not text: %j', (key, keyBase64) => {
-    const line = itemLine({ key, value: Buffer.from('v'), flags: 0, expiresAtMs: 0 })
+    const line = exportLine({ key, value: Buffer.from('v'), flags: 0, expiresAtMs: 0 })
     expect(line).toBe(JSON.stringify({ keyBase64, value: 'v' }))
     expect(() => parseItemLine(line)).toThrow('its key is not text')
   })

@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import {
   type FileLine,
-  LINE_BYTES_MAX,
-  layoutOf,
+  IMPORT_LINE_BYTES_MAX,
+  jsonLayoutOf,
   type ReadPosition,
   readLines,
   readObjects,
@@ -81,9 +81,9 @@ test('a line too long for any item is refused with its number', async () => {
   }
   await expect(all(readLines(endless, START))).rejects.toMatchObject({
     number: 2,
-    message: expect.stringContaining(`more than ${LINE_BYTES_MAX} bytes`),
+    message: expect.stringContaining(`more than ${IMPORT_LINE_BYTES_MAX} bytes`),
   })
-  expect(readBytes).toBeLessThan(LINE_BYTES_MAX + 2 * piece.length)
+  expect(readBytes).toBeLessThan(IMPORT_LINE_BYTES_MAX + 2 * piece.length)
 })
 
 test('an array is read object by object, from the start of any of them', async () => {
@@ -118,7 +118,7 @@ test.each([
   ['[{},\n{"key":"', 2, 'the file ends before its array does'],
 ])('%j is not an array of objects', async (text, number, why) => {
   const file = fileOf(text, 100)
-  expect(await layoutOf(file)).toBe('array')
+  expect(await jsonLayoutOf(file)).toBe('array')
   const read = all(readArray(file, START))
   await expect(read).rejects.toMatchObject({ number, message: expect.stringContaining(why) })
 })

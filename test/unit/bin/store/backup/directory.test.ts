@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { BackupDirectory } from '../../../../../bin/store/backup/directory.ts'
 import { oldestFirst, ownBackups } from '../../../../../bin/store/backup/retention.ts'
 import { runSchedule } from '../../../../../bin/store/backup/schedule.ts'
-import type { Cluster } from '../../../../../src/admin/cluster.ts'
+import type { ClusterAccess } from '../../../../../src/admin/cluster.ts'
 import { recordBackup } from '../../../../../src/admin/record-backup.ts'
 import type { KeystoreHeader } from '../../../../../src/server/keystore/keystore-file.ts'
 import { backupFile } from '../../../../support/bin/backup-file.ts'
@@ -33,7 +33,7 @@ async function play(files: Readonly<Record<string, Buffer>>, sent = FILE) {
   })
   const io = { ...fake.io, disk }
   const asked = [{ host: '10.0.0.9', port: 5002 }]
-  const cluster: Cluster = { io, servers: io, whom: 'load balancer', asked }
+  const cluster: ClusterAccess = { io, servers: io, whom: 'load balancer', asked }
   const directory = await fake.run(BackupDirectory.open(cluster, 'to'))
   const names = async () => (await disk.list('to')).filter((name) => !name.startsWith('.'))
   const add = (keep: number) => fake.run(directory.add(keep))

@@ -31,8 +31,14 @@ async function play(file = FILE) {
   const told: string[] = []
   const restore = async (more: Partial<LiveRestore> = {}) => {
     const restoring = restoreLive({
-      ...{ io: { ...fake.io, disk }, client, path: 'in/b', keys: [], prefixes: [] },
-      ...{ overwrites: false, isDryRun: false, onRead: () => {} },
+      io: { ...fake.io, disk },
+      client,
+      path: 'in/b',
+      keys: [],
+      prefixes: [],
+      overwrites: false,
+      isDryRun: false,
+      onRead: () => {},
       itemSizeMax: 200_000,
       onKey: (what, key) => told.push(`${what} ${key}`),
       ...more,

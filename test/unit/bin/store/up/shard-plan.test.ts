@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { describeSafety, layoutOf } from '../../../../../bin/store/up/shard-plan.ts'
+import { describeSafety, shardLayoutOf } from '../../../../../bin/store/up/shard-plan.ts'
 
 describe('a shard plan', () => {
   test.each([
@@ -33,7 +33,7 @@ describe('a shard plan', () => {
       { shards: 2, copies: 1 },
     ],
   ])('for %j is %j', (wanted, division) => {
-    expect(layoutOf(wanted)).toEqual(division)
+    expect(shardLayoutOf(wanted)).toEqual(division)
   })
 
   test.each([
@@ -43,7 +43,7 @@ describe('a shard plan', () => {
     [{ servers: 3, shards: 2 }, /^2 shards need 4 servers, two each; with --replicas 1 /],
     [{ servers: 17, copies: 1 }, /^that makes 17 shards, and a cluster has 16 at most$/],
   ])('for %j is refused', (wanted, why) => {
-    expect(() => layoutOf(wanted)).toThrow(why)
+    expect(() => shardLayoutOf(wanted)).toThrow(why)
   })
 })
 

@@ -3,7 +3,7 @@ import { isComplete } from '../../../../../bin/store/up/cluster.ts'
 import type { UpOptions } from '../../../../../bin/store/up/options.ts'
 import {
   describeMembers,
-  describeProgress,
+  describeStartup,
   examples,
   greeting,
 } from '../../../../../bin/store/up/text.ts'
@@ -11,14 +11,27 @@ import type { ShardStatus } from '../../../../../src/protocol/cluster/status.ts'
 import { member, status } from '../../../../support/bin/sightings.ts'
 
 const options = (differs: Partial<UpOptions> = {}): UpOptions => ({
-  ...{ servers: 4, data: '/data', cip: '127.0.0.1', cport: 7001, sport: 6001, lbcport: 5002 },
-  ...{ lbsport: 5001, maxConnections: 1, idleTimeout: 0, socketMode: 0, restart: true },
+  servers: 4,
+  data: '/data',
+  cip: '127.0.0.1',
+  cport: 7001,
+  sport: 6001,
+  lbcport: 5002,
+  lbsport: 5001,
+  maxConnections: 1,
+  idleTimeout: 0,
+  socketMode: 0,
+  restart: true,
   ...differs,
 })
 
 const shard = (at: number, ...members: number[]): ShardStatus => ({
-  ...{ shard: at, group: `c1-${at}`, leader: `0000000${members[0]}`, whyNoLeader: null },
-  ...{ membership: null, members: members.map((id) => `0000000${id}`) },
+  shard: at,
+  group: `c1-${at}`,
+  leader: `0000000${members[0]}`,
+  whyNoLeader: null,
+  membership: null,
+  members: members.map((id) => `0000000${id}`),
 })
 const members = [1, 2, 3, 4].map((at) => member(at))
 const divided = status({ members, shards: [shard(0, 1, 3), shard(1, 2, 4)] })
@@ -59,7 +72,7 @@ test('shows the shard of each member only in a sharded cluster', () => {
   srv-7002  10.0.0.1:7002  follows
   srv-7003  10.0.0.1:7003  follows
 `)
-  expect(describeProgress(true, divided, options())).toBe(
+  expect(describeStartup(true, divided, options())).toBe(
     'each shard has a leader, and 4 of 4 servers have joined so far',
   )
 })

@@ -7,9 +7,8 @@ import {
   migrationStateOf,
   rangeOf,
   rangesOf,
-  SHARDS_MAX,
-  type ShardState,
 } from '../../../../../src/protocol/cluster/shard-map.ts'
+import { SHARDS_MAX, type ShardState } from '../../../../../src/protocol/cluster/shard-state.ts'
 import { PROTOCOL } from '../../../../../src/protocol/cluster/versions.ts'
 import {
   type KnownShard,
@@ -68,9 +67,11 @@ class Leaders {
     const shards = this.#shards
     this.#log(0, planned(this.#stateOf(0), layoutOf(count, base), 'c', 0))
     while (shards.length < count) {
-      const place = { index: shards.length, count }
-      const moves = { ...migrationStateOf(place), ranges: [], had: [] }
-      shards.push(this.#viewOf(`c-${place.index}-${++this.#groupCount}`, { ...place, moves }))
+      const lastSequence = { index: shards.length, count }
+      const moves = { ...migrationStateOf(lastSequence), ranges: [], had: [] }
+      shards.push(
+        this.#viewOf(`c-${lastSequence.index}-${++this.#groupCount}`, { ...lastSequence, moves }),
+      )
     }
     for (let steps = 0; steps < stepsMax; steps++) {
       const first = this.#world.integer(0, shards.length - 1)
@@ -98,10 +99,18 @@ class Leaders {
     const own = this.#stateOf(index)
     const others = this.#shards.map((view, shard) => (shard === index ? null : view))
     const step = nextStep({
-      ...{ own, group: this.#shards[index]?.group ?? '', settings: {}, others },
-      ...{ itemCount: widthOf(rangesOf(own)), itemBytes: 0, place: 0, wallMs: 0 },
-      ...{ batchSize: { count: this.#batchWidth, bytes: 1 }, fits: () => true },
-      ...{ mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
+      own,
+      group: this.#shards[index]?.group ?? '',
+      settings: {},
+      others,
+      itemCount: widthOf(rangesOf(own)),
+      itemBytes: 0,
+      lastSequence: 0,
+      wallMs: 0,
+      batchSize: { count: this.#batchWidth, bytes: 1 },
+      fits: () => true,
+      mayMigrateTo: () => true,
+      memoryOf: () => ({ isRecent: true }),
     })
     if (step?.kind === 'change') this.#log(index, step.state)
     for (const { outgoing, from } of step?.kind === 'take' ? step.offers.slice(0, 1) : []) {

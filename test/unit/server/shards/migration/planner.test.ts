@@ -14,8 +14,8 @@ import {
   groupIdOf,
   migrationStateOf,
   rangesOf,
-  type ShardState,
 } from '../../../../../src/protocol/cluster/shard-map.ts'
+import type { ShardState } from '../../../../../src/protocol/cluster/shard-state.ts'
 import { PROTOCOL } from '../../../../../src/protocol/cluster/versions.ts'
 import {
   type KnownShard,
@@ -57,16 +57,18 @@ class Shards {
     const own = this.states[index] as ShardState
     const others = known.map((view, shard) => (shard === index ? null : view))
     const step = nextStep({
-      ...{
-        own,
-        group: this.groups[index] as string,
-        settings: {},
-        others,
-        itemCount: widthOf(rangesOf(own)) / 400_000,
-        itemBytes: 0,
-      },
-      ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
+      own,
+      group: this.groups[index] as string,
+      settings: {},
+      others,
+      itemCount: widthOf(rangesOf(own)) / 400_000,
+      itemBytes: 0,
+      lastSequence: 0,
+      wallMs: 0,
+      batchSize: { count: 1_000, bytes: 1e6 },
+      fits: () => true,
+      mayMigrateTo: () => true,
+      memoryOf: () => ({ isRecent: true }),
     })
     if (!step) return false
     if (step.kind !== 'take') this.states[index] = step.state

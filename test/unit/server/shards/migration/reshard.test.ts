@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { HashRange } from '../../../../../src/protocol/cluster/hash-ranges.ts'
-import { migrationStateOf, type Plan } from '../../../../../src/protocol/cluster/shard-map.ts'
+import { migrationStateOf } from '../../../../../src/protocol/cluster/shard-map.ts'
+import type { Plan } from '../../../../../src/protocol/cluster/shard-state.ts'
 import { PROTOCOL } from '../../../../../src/protocol/cluster/versions.ts'
 import type { Replica } from '../../../../../src/server/replica/replica.ts'
 import type { KnownShard } from '../../../../../src/server/shards/migration/planner.ts'
@@ -24,8 +25,13 @@ function shard(index: number, plan: Plan, range: HashRange): KnownShard {
 
 test.each([false, true])('resharding is not done while keys have no owner (held: %s)', (isHeld) => {
   const plan: Plan = {
-    ...{ number: 3, firsts: [0, HALF], groups: ['c', 'c-1'] },
-    ...{ ended: [], flush: 0, isHeld, settings: {} },
+    number: 3,
+    firsts: [0, HALF],
+    groups: ['c', 'c-1'],
+    ended: [],
+    flush: 0,
+    isHeld,
+    settings: {},
   }
   const second = shard(1, plan, [HALF, LAST])
   // Shard 0 gave a piece away under the previous plan, and the state of shard 1 is older than that.
@@ -39,8 +45,13 @@ test.each([
   { what: 'it is removed if it has no keys', last: LAST, wanted: 1, why: 'being committed' },
 ])('while the state of a shard is unknown, $what', ({ last, wanted, why }) => {
   const plan: Plan = {
-    ...{ number: 3, firsts: [0, HALF], groups: ['c', 'c-1-aaaa'] },
-    ...{ ended: [], flush: 0, isHeld: false, settings: {} },
+    number: 3,
+    firsts: [0, HALF],
+    groups: ['c', 'c-1-aaaa'],
+    ended: [],
+    flush: 0,
+    isHeld: false,
+    settings: {},
   }
   const first = shard(0, plan, [0, last])
   const replica = {
@@ -49,7 +60,11 @@ test.each([
     admin: { changeConfig: () => true },
   } as unknown as Replica
   const situation = {
-    ...{ replica, group: 'c', liveCount: 4, hasBalancer: true, olderBalancers: [] },
+    replica,
+    group: 'c',
+    liveCount: 4,
+    hasBalancer: true,
+    olderBalancers: [],
     shards: [first, null],
     memoryOf: () => ({ isRecent: true }),
   }

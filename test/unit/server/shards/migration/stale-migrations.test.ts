@@ -5,12 +5,14 @@ import { layoutOf } from '../../../../../src/protocol/cluster/layout.ts'
 import {
   bootstrapState,
   groupIdOf,
-  type MigrationState,
   migrationStateOf,
-  type Plan,
   rangesOf,
-  type ShardState,
 } from '../../../../../src/protocol/cluster/shard-map.ts'
+import type {
+  MigrationState,
+  Plan,
+  ShardState,
+} from '../../../../../src/protocol/cluster/shard-state.ts'
 import {
   type KnownShard,
   nextStep,
@@ -46,9 +48,18 @@ class Pair {
       }
     })
     const step = nextStep({
-      ...{ own, group: groupIdOf('c', index), settings: {}, others, itemCount: 4_000 },
-      ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ itemBytes: 0, mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
+      own,
+      group: groupIdOf('c', index),
+      settings: {},
+      others,
+      itemCount: 4_000,
+      lastSequence: 0,
+      wallMs: 0,
+      batchSize: { count: 1_000, bytes: 1e6 },
+      fits: () => true,
+      itemBytes: 0,
+      mayMigrateTo: () => true,
+      memoryOf: () => ({ isRecent: true }),
     })
     if (!step) return
     if (step.kind !== 'take') this.states[index] = step.state
@@ -92,22 +103,18 @@ function recovering(state: ShardState, rest: Partial<MigrationState> = {}): Shar
 /** The state of the recovered shard 0 after one step. */
 function nextOfFirst(own: ShardState, others: (KnownShard | null)[]): ShardState {
   const step = nextStep({
-    ...{
-      own,
-      others,
-      group: 'c.1-ab',
-      settings: {},
-      itemCount: 0,
-      itemBytes: 0,
-      place: 0,
-      wallMs: 0,
-    },
-    ...{
-      batchSize: { count: 1_000, bytes: 1e6 },
-      fits: () => true,
-      mayMigrateTo: () => true,
-      memoryOf: () => ({ isRecent: true }),
-    },
+    own,
+    others,
+    group: 'c.1-ab',
+    settings: {},
+    itemCount: 0,
+    itemBytes: 0,
+    lastSequence: 0,
+    wallMs: 0,
+    batchSize: { count: 1_000, bytes: 1e6 },
+    fits: () => true,
+    mayMigrateTo: () => true,
+    memoryOf: () => ({ isRecent: true }),
   })
   return step?.kind === 'change' ? step.state : own
 }
@@ -151,10 +158,18 @@ test('a migration older than the last one is not accepted again', () => {
   const theirs = { index: 0, count: 2 }
   const state = { ...theirs, moves: { ...migrationStateOf(theirs), epoch: 5, gift } }
   const step = nextStep({
-    ...{ own: { ...own, moves }, group: 'c-1', settings: {}, itemCount: 100, itemBytes: 0 },
+    own: { ...own, moves },
+    group: 'c-1',
+    settings: {},
+    itemCount: 100,
+    itemBytes: 0,
     others: [{ group: 'c', leader: null, members: VOTERS, state, stateIndex: 1, flush: 0 }, null],
-    ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-    ...{ mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
+    lastSequence: 0,
+    wallMs: 0,
+    batchSize: { count: 1_000, bytes: 1e6 },
+    fits: () => true,
+    mayMigrateTo: () => true,
+    memoryOf: () => ({ isRecent: true }),
   })
   expect(step).toBe(null)
 })
@@ -177,12 +192,21 @@ test('a group bootstrapped for an earlier plan retires once it learns the curren
     const moves = { ...migrationStateOf(own), ranges: [], had: [], ...known }
     const state = { index: 1, count: 1, moves }
     const step = nextStep({
-      ...{ own, group: 'c', settings: {}, itemCount: 0, itemBytes: 0, others: [null] },
+      own,
+      group: 'c',
+      settings: {},
+      itemCount: 0,
+      itemBytes: 0,
+      others: [null],
       surplus: [
         { group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, stateIndex: 1, flush: 0 },
       ],
-      ...{ place: 0, wallMs: 0, batchSize: { count: 1_000, bytes: 1e6 }, fits: () => true },
-      ...{ mayMigrateTo: () => true, memoryOf: () => ({ isRecent: true }) },
+      lastSequence: 0,
+      wallMs: 0,
+      batchSize: { count: 1_000, bytes: 1e6 },
+      fits: () => true,
+      mayMigrateTo: () => true,
+      memoryOf: () => ({ isRecent: true }),
     })
     return step?.kind === 'change' ? step.state.moves?.plan?.ended : []
   }

@@ -41,13 +41,18 @@ function machineOf(index: number): StateMachine {
 /** Server `s0` has shard 0, and so on; each other shard also has a member `t1`, `t2`. */
 function createServer(index: number, machine = machineOf(index)): Lists {
   const replica = {
-    ...{ machine, clocks: { logTimeAheadMs: index * 1_000 }, canReadNow: () => false },
+    machine,
+    clocks: { logTimeAheadMs: index * 1_000 },
+    canReadNow: () => false,
     barrier: (reader: Reader) => reader.done(failures.get(index) ?? null),
   } as unknown as Replica
   const clock = { monotonicMs: () => nowMs }
   const io = { clock, timers, random: { float: () => 0.5 } } as unknown as Io
   return new Lists({
-    ...{ io, replica, self: `s${index}`, isHere: (shard) => shard === index },
+    io,
+    replica,
+    self: `s${index}`,
+    isHere: (shard) => shard === index,
     rangeFrom: (hash) => {
       const shard = shardOfHash(hash, COUNT)
       return { shard, last: rangeOf({ index: shard, count: COUNT })[1] }

@@ -1,0 +1,95 @@
+/** The messages of the Raft core. Field names are part of the wire format. */
+
+import {
+  isBoolean,
+  isCount,
+  isName,
+  type MessageOf,
+  oneOf,
+  optional,
+  shaped,
+} from '../../protocol/cluster/shape.ts'
+import { ENTRY_ID, type Entry } from './types.ts'
+
+/** The fields of every message between servers, apart from `type`. */
+export const ENVELOPE = { from: isName, to: isName }
+
+const IN_TERM = { ...ENVELOPE, term: isCount }
+const isEntryId = shaped(ENTRY_ID)
+
+const HEARTBEAT = {
+  ...IN_TERM,
+  commitIndex: isCount,
+  /** The newest ReadIndex round; a response confirms this round and all earlier ones. */
+  round: isCount,
+}
+
+const HEARTBEAT_RESP = {
+  ...IN_TERM,
+  round: isCount,
+  /** Why the leader's entries are not acknowledged yet. Older versions omit it. */
+  busy: optional(oneOf('receiving', 'writing')),
+}
+
+/** Votes and heartbeats are datagrams, so they never queue behind bulk data. */
+export const RAFT_DATAGRAMS = {
+  preVote: { ...IN_TERM, last: isEntryId },
+  /** `term` is the requested term if the vote is granted, otherwise the voter's own term. */
+  preVoteResp: { ...IN_TERM, granted: isBoolean },
+  vote: {
+    ...IN_TERM,
+    last: isEntryId,
+    /** The election is a leadership transfer, so voters need not withhold their votes. */
+    handover: isBoolean,
+  },
+  voteResp: {
+    ...IN_TERM,
+    granted: isBoolean,
+    /** The voter's log time (up to protocol 6, its wall clock). A new leader adopts the median. */
+    wallMs: isCount,
+    /** The voter's wall clock; absent from members that speak protocol 6 or an older one. */
+    clockMs: optional(isCount),
+  },
+  heartbeat: HEARTBEAT,
+  heartbeatResp: HEARTBEAT_RESP,
+}
+
+export const RAFT_FRAMES = {
+  /** The payload is the entries. */
+  append: { ...IN_TERM, prev: isEntryId, commitIndex: isCount },
+  appendResp: {
+    ...IN_TERM,
+    /** The sender's log is durable and matches the leader's up to this index. */
+    matchIndex: isCount,
+    /** Set if the sender lacks the append's `prev`: its index, and a guess where the logs match. */
+    reject: optional(shaped({ index: isCount, hint: isEntryId })),
+  },
+  /** Tells an up-to-date voter to start an election immediately, to transfer leadership. */
+  timeoutNow: IN_TERM,
+  /**
+   * A heartbeat that reads are waiting for. It uses the append stream, which is cheaper than a
+   * datagram but may queue it behind appends.
+   */
+  confirm: HEARTBEAT,
+  confirmResp: HEARTBEAT_RESP,
+  readIndex: { ...IN_TERM, id: isCount },
+  readIndexResp: { ...IN_TERM, id: isCount, index: isCount },
+}
+
+type RaftShapes = typeof RAFT_DATAGRAMS & typeof RAFT_FRAMES
+
+export type PreVote = MessageOf<RaftShapes, 'preVote'>
+export type Vote = MessageOf<RaftShapes, 'vote'>
+export type Heartbeat = MessageOf<RaftShapes, 'heartbeat' | 'confirm'>
+export type HeartbeatResp = MessageOf<RaftShapes, 'heartbeatResp' | 'confirmResp'>
+export type Busy = NonNullable<HeartbeatResp['busy']>
+export type AppendResp = MessageOf<RaftShapes, 'appendResp'>
+export type ReadIndex = MessageOf<RaftShapes, 'readIndex'>
+
+export type Append<E extends Entry> = MessageOf<RaftShapes, 'append'> & {
+  readonly entries: readonly E[]
+}
+
+export type Message<E extends Entry> =
+  | MessageOf<RaftShapes, Exclude<keyof RaftShapes, 'append'>>
+  | Append<E>
