@@ -57,7 +57,7 @@ export function fetchBackup(
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const where = `server ${addressText(address)}`
-    let hasBegun = false
+    let isConnected = false
     /** Bytes of the file not yet received. */
     let left = 0
     let tail = Buffer.alloc(0)
@@ -101,7 +101,6 @@ export function fetchBackup(
             : (error?.message ?? line),
         )
       }
-      hasBegun = true
       cancelAll(preparation)
       left = Number(length)
       sink.begin(left)
@@ -133,6 +132,7 @@ export function fetchBackup(
       replyBytesMax: LINE_BYTES_MAX,
       onConnected() {
         if (isOver) return
+        isConnected = true
         onAlive()
         preparation = [failAfter(PREPARE_MS), silentAfter(OVERDUE_MS), probe(io, address, onAlive)]
       },
@@ -151,7 +151,7 @@ export function fetchBackup(
         }
         if (error instanceof TlsError) return fail(error.message)
         const code = error && 'code' in error ? ` (${error.code})` : ''
-        const why = hasBegun ? 'the connection was lost' : "can't be reached"
+        const why = isConnected ? 'the connection was lost' : "can't be reached"
         void work.catch(() => {}).then(() => fail(`${why}${code}`))
       },
     })

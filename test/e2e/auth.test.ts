@@ -178,7 +178,7 @@ describe('the command-line tools', () => {
     await expectRefusals(remove)
     // It gets through, and hears that three voters are the floor.
     await expect(remove('--auth-file', authFile)).rejects.toMatchObject({
-      stderr: expect.stringContaining('kept: removing it would leave 2 voters'),
+      stderr: expect.stringContaining('cannot be removed yet: removing it would leave 2 voters'),
     })
   }, 30_000)
 })

@@ -8,6 +8,7 @@ import net from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
+import { statusReply } from '../support/client/fake-cluster.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { commandPath, makeDirectory } from '../support/processes.ts'
@@ -378,7 +379,7 @@ async function silentServer(): Promise<{ member: number; server: net.Server }> {
       version: 'VERSION 1.6.45\r\n',
       session: 'ERROR\r\n',
       'accept-provisional': 'ERROR\r\n',
-      status: `${JSON.stringify({ leader: 'one', members })}\r\nend\r\n`,
+      status: statusReply({ leader: 'one', members }),
     }
     createInterface({ input: socket }).on('line', (line) => {
       const answer = answers[line]

@@ -117,7 +117,7 @@ test('store remove removes a server, even the leader, but not below the minimum 
   )
   await expect(refused).rejects.toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('kept: removing it would leave 2 voters'),
+    stderr: expect.stringContaining('cannot be removed yet: removing it would leave 2 voters'),
   })
 
   await load.stop()

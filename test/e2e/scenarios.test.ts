@@ -15,6 +15,7 @@ import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { connect } from '../../src/client/client.ts'
 import { DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
+import { statusReply } from '../support/client/fake-cluster.ts'
 import { type Place, type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { Load } from '../support/load.ts'
@@ -674,8 +675,8 @@ async function confuseClients(): Promise<void> {
       socket.on('error', () => {})
       socket.on('data', (request) => {
         const members = [{ id: 'one', cip: '127.0.0.1', cport: port, cluster: 'c', alive: true }]
-        const status = JSON.stringify({ leader: 'one', members })
-        if (String(request).startsWith('status')) socket.write(`${status}\r\nend\r\n`)
+        const status = statusReply({ leader: 'one', members })
+        if (String(request).startsWith('status')) socket.write(status)
         else if (String(request).startsWith('get')) socket.end(cut)
         else socket.write('VERSION 1.6.45\r\n')
       })

@@ -321,7 +321,7 @@ export class StateMachine {
         continue
       }
       if (this.#run && !this.#run.isNew) {
-        at = commandEnd(memory, at, end)
+        at = endOfCommand(entry, at)
         const before = this.#outcomeBefore(this.#run, this.sequenceOf(entry.index, count++))
         reply = before.reply
         onReply?.(reply, before.sequence)
@@ -347,9 +347,7 @@ export class StateMachine {
         const start = once ? once.end : at
         const plain = this.#plains[0] as PlainCommand
         const isPlain = once !== null && plain.readFirst(memory, start, end)
-        at = isPlain ? plain.end : commandEnd(memory, start, end)
-        // The entry was parsed when it was received or read, so its memory has changed since.
-        if (at === -1) violated('an entry ends within a command', { index: entry.index })
+        at = isPlain ? plain.end : endOfCommand(entry, start)
         if (isPlain) plain.hash = hashOfBytes(memory, plain.keyStart, plain.keyEnd)
         if (once) {
           const command = isPlain ? plain : memory.subarray(start, at)
@@ -812,4 +810,11 @@ export class StateMachine {
     const count = Math.floor(toMs / bucketMs) - first
     if (count > 0) items.sweepBuckets(first % BUCKETS, count, toMs)
   }
+}
+
+/** @throws Error if the command is incomplete. Like an unknown command, it must not be skipped. */
+function endOfCommand({ memory, end, index }: AppliedEntry, start: number): number {
+  const at = commandEnd(memory, start, end)
+  if (at === -1) throw new Error(`entry ${index} does not end with a command`)
+  return at
 }

@@ -98,24 +98,22 @@ export class ReadQueue {
   readonly #prefetched: PrefetchedItems
   /** The view of the read that is being executed. */
   #executing: ReadView | null = null
-  /** What holds up all later reads: a read's change that is being logged, or a streamed reply. */
-  #blocker: 'change' | StreamedReply | null = null
+  /** A change made by a read is being logged. Each part of a streamed reply may make one. */
+  isChanging = false
+  streamed: StreamedReply | null = null
 
   constructor(context: Context) {
     this.context = context
     this.#prefetched = new PrefetchedItems(context)
   }
 
-  get isChanging(): boolean {
-    return this.#blocker === 'change'
-  }
-
-  get streamed(): StreamedReply | null {
-    return this.#blocker === 'change' ? null : this.#blocker
+  /** Whether a read is still being executed, so that all later reads wait. */
+  get #isBlocked(): boolean {
+    return this.isChanging || this.streamed !== null
   }
 
   isAnyWaiting(): boolean {
-    return this.#batches !== null || this.#blocker !== null
+    return this.#batches !== null || this.#isBlocked
   }
 
   /** The items in which this key can be read immediately; null if the read must wait. */
@@ -220,7 +218,7 @@ export class ReadQueue {
     }
     const position = () => {
       if (batch.barrierId !== barrierId) return 'obsolete'
-      const isBusy = this.#blocker !== null || this.context.isFastGetWaiting()
+      const isBusy = this.#isBlocked || this.context.isFastGetWaiting()
       return this.#batches?.[0] === batch && !isBusy && writes.inFlightCount === 0
         ? 'first'
         : 'later'
@@ -263,7 +261,7 @@ export class ReadQueue {
     const { context } = this
     const { store, client, budget } = context
     const batches = this.#batches
-    if (!batches || this.#blocker) return false
+    if (!batches || this.#isBlocked) return false
     const view = store.overlapView(client)
     if (!view?.admitsWrite(commands, count)) return false
     let at = batches.length
@@ -357,7 +355,7 @@ export class ReadQueue {
       if (batch !== this.#batches?.[0]) return // its barrier has failed at once
       while (batch.executedCount < batch.reads.length) {
         const { view } = batch
-        if (this.#blocker) return
+        if (this.#isBlocked) return
         if (this.#isOutdated(batch)) return this.#confirmAll(batch)
         if (!view || !replies.hasRoom()) return
         const read = batch.reads[batch.executedCount] as Read
@@ -447,11 +445,11 @@ export class ReadQueue {
     const view = this.#executing?.prefetch?.isKept ? this.#executing : null
     const streamed = new StreamedReply(this.context, options, this.#prefetched, view, (end) => {
       if (streamed.view !== this.#batches?.[0]?.view) this.#prefetched.release(streamed.view)
-      this.#blocker = null
+      this.streamed = null
       this.context.replies.fill(slot, end)
       this.resume()
     })
-    this.#blocker = streamed
+    this.streamed = streamed
   }
 
   /**
@@ -468,7 +466,7 @@ export class ReadQueue {
     const changed = parts.filter(({ change }) => change !== null)
     if (changed.length === 0) return done(null)
     const outcomes: WriteOutcome[] = []
-    this.#blocker = 'change'
+    this.isChanging = true
     for (const { reply } of parts) budget.changingBytes += reply?.valueBytes ?? 0
     if (budget.changingBytes > LITTLE_BYTES) this.context.countMemory()
     for (const part of changed) {
@@ -477,7 +475,7 @@ export class ReadQueue {
         if (outcomes.push(outcome) < changed.length) return
         // Waiting reads may have been confirmed before this change took effect.
         for (const batch of this.#batches ?? []) if (batch.state !== 'local') this.#confirm(batch)
-        this.#blocker = null
+        this.isChanging = false
         budget.changingBytes = 0
         const failure = errorOfAll(outcomes)
         if (failure) this.context.deadlines.noteFailure()

@@ -166,11 +166,7 @@ export class SnapshotExchange {
     // replica's loop must keep answering heartbeats.
     await keystore.settled()
     if (isStopped()) return
-    // Only a faulty leader sends a snapshot that ends in a later term than its own.
-    const isValid = header.term <= raft.term
-    const isKnown =
-      header.index <= raft.log.commitIndex || raft.log.termAt(header.index) === header.term
-    if (isKnown || !isValid) {
+    if (this.#isKnown(header) || this.#isImpossible(header)) {
       this.#received = null
       this.#acknowledge(header)
       wake()
@@ -215,9 +211,20 @@ export class SnapshotExchange {
   #acknowledge(header: KeystoreHeader): void {
     const { raft } = this.#options
     const { stableIndex, commitIndex } = raft.log
-    if (header.term > raft.term) return
-    if (header.index <= Math.max(stableIndex, commitIndex))
+    if (this.#isKnown(header) && header.index <= Math.max(stableIndex, commitIndex)) {
       raft.snapshotReceived(snapshotOf(header))
+    }
+  }
+
+  #isKnown({ index, term }: KeystoreHeader): boolean {
+    const { log } = this.#options.raft
+    return index <= log.commitIndex || log.termAt(index) === term
+  }
+
+  /** Only a faulty leader's snapshot ends in a future term, or contradicts its own entries. */
+  #isImpossible({ index, term }: KeystoreHeader): boolean {
+    const { raft } = this.#options
+    return term > raft.term || index <= raft.settledIndex
   }
 
   get #path(): string {

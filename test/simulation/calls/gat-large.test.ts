@@ -39,3 +39,25 @@ test('servers keep serving gat of large values while they write keystore files',
   expect(count).toBeGreaterThan(100)
   expect(cluster.servers.map(({ lastFailure }) => lastFailure)).toEqual(['', '', ''])
 })
+
+const MANY_KEYS = Array.from({ length: 1_000 }, (_, nth) => `k${nth}`)
+
+/** Sends a `gat` whose reply is streamed, and more requests. @returns the replies, up to `MN`. */
+async function afterStreamedGat(requests: string): Promise<string> {
+  const cluster = new SmallCluster()
+  await cluster.settle()
+  const leader = cluster.leader as ServerProcess
+  const sets = MANY_KEYS.map((key) => `set ${key} 0 0 3\r\nold\r\n`).join('')
+  await cluster.ask(`${sets}mn\r\n`, leader, 'MN\r\n')
+  return cluster.ask(`gat 1000 ${MANY_KEYS.join(' ')}\r\n${requests}mn\r\n`, leader, 'MN\r\n')
+}
+
+test('a streamed gat does not see the write that follows it', async () => {
+  const replies = await afterStreamedGat('set k999 0 0 3\r\nnew\r\n')
+  expect(replies).toMatch(/VALUE k999 0 3\r\nold\r\nEND\r\nSTORED\r\nMN\r\n$/)
+})
+
+test('the reads that follow a streamed gat are answered', async () => {
+  const replies = await afterStreamedGat(`gat 5 k0\r\nget ${MANY_KEYS.slice(0, 600).join(' ')}\r\n`)
+  expect([replies.match(/VALUE/g)?.length, replies.match(/END/g)?.length]).toEqual([1_601, 3])
+})

@@ -9,7 +9,7 @@ export function assertTransition(from: ShardState, to: ShardState): void {
   const after = migrationStateOf(to)
   const why = whyInvalid(before, after)
   // An earlier leader may have logged an invalid state, which must not stop each of its successors.
-  if (why === null || !isDisjoint(before)) return
+  if (why === null || !isDisjoint(before) || !Number.isSafeInteger(before.epoch)) return
   violated(why, {
     shard: to.index,
     epochBefore: before.epoch,

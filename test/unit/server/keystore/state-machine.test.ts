@@ -595,13 +595,14 @@ describe('an entry of several commands', () => {
     expect(apply('cas k 0 0 1 2\r\ny\r\n')).toBe('STORED')
   })
 
-  test.each(['set k 0 0 1\r\nx\r\nset l 0 0 9\r\nx\r\n', 'delete k\r\ndelete'])(
-    'an entry that does not end with a complete command is refused: %j',
-    (body) => {
-      const entry = appliedEntry(1, timeMs, body)
-      expect(() => machine.apply(entry)).toThrow('an entry ends within a command (index 1)')
-    },
-  )
+  test.each([
+    'set k 0 0 1\r\nx\r\nset l 0 0 9\r\nx\r\n',
+    'delete k\r\ndelete',
+    'by 9 1 1 0\r\nset l 0 0 9\r\nx\r\n',
+  ])('an entry that does not end with a complete command is refused: %j', (body) => {
+    const entry = appliedEntry(1, timeMs, body)
+    expect(() => machine.apply(entry)).toThrow('entry 1 does not end with a command')
+  })
 })
 
 describe('order', () => {

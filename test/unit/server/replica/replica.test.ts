@@ -514,6 +514,36 @@ test('heartbeats are answered while a snapshot waits for the keystore file that 
   expect([replica.machine.appliedIndex, machine.failures]).toEqual([3, []])
 })
 
+test.each([
+  ['ends in a future term', 1],
+  ["contradicts the leader's own entries", 2],
+])('a snapshot that %s is dropped', async (_, term) => {
+  const source = await Member.start()
+  await source.joinVoters('b', 2)
+  const { last } = source.replica.raft.log
+  await source.hearAppend('b', 2, last, [source.entry(2, 2), source.entry(2, 3)], 3)
+  await source.machine.advance(10)
+  await source.replica.keystore.writeNow()
+  const piece = source.machine.disk.bytes(`${DATA}/groups/0/keystore`)
+
+  const member = await Member.start()
+  const { replica, machine } = member
+  await member.joinVoters('b', 1)
+  await member.hearAppend(
+    'b',
+    term,
+    replica.raft.log.last,
+    [member.entry(1, 2), member.entry(1, 3)],
+    1,
+  )
+  const snap = { type: 'snap', from: 'b', to: SELF, term, id: 's', size: piece.length } as const
+  for (const chunk of [Buffer.alloc(0), piece, Buffer.alloc(0)]) {
+    replica.receive({ ...snap, offset: 0, piece: chunk })
+    await machine.advance(20)
+  }
+  expect([replica.raft.log.last, machine.failures]).toEqual([{ term: 1, index: 3 }, []])
+})
+
 describe('a server never opens its data directory twice at once', () => {
   const FORM = { type: 'form', cluster: CLUSTER } as const
   const REGISTERED = { type: 'registered', cluster: CLUSTER, servers: [], place: 0 } as const

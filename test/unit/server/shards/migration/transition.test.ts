@@ -28,3 +28,9 @@ test('an invalid state from the log does not stop the next leader', () => {
   const invalid = stateWith({ gift: OUTGOING })
   expect(() => assertTransition(invalid, invalid)).not.toThrow()
 })
+
+test('an epoch that a faulty peer has exhausted does not stop the leader', () => {
+  const epoch = Number.MAX_SAFE_INTEGER + 1
+  const next = stateWith({ epoch: epoch + 1, ranges: [[0, 89]], gift: OUTGOING })
+  expect(() => assertTransition(stateWith({ epoch }), next)).not.toThrow()
+})
