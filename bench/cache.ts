@@ -3,8 +3,8 @@
  * same memory, the write rate with and without eviction, and resident memory. `--only fills` measures
  * cache mode with slow syncs instead, and needs a C compiler.
  *
- *     npm run bench:cache -- --kill-leader web07.trace.xz orm-busy.trace.xz
- *     npm run bench:cache -- --only memory --write-limit 1g
+ *     npm run bench -- cache --kill-leader web07.trace.xz orm-busy.trace.xz
+ *     npm run bench -- cache --only memory --write-limit 1g
  *
  * A trace is a file of keys as big-endian 32-bit integers, like those of cache2k's benchmark.
  */
@@ -43,7 +43,7 @@ interface Flags {
   readonly systems: string
 }
 
-const command = new Command('bench:cache')
+const command = new Command('bench cache')
   .description('Measures eviction on three servers, beside memcached.')
   .argument('[trace...]', 'trace files to replay after the built-in workloads')
   .addOption(
@@ -64,7 +64,7 @@ const flags = command.opts<Flags>()
 const errors: string[] = []
 
 endOnSignals()
-await runCommand('bench:cache', async () => {
+await runCommand('bench cache', async () => {
   const { only, requests } = flags
   if (only === 'fills') return compareFills()
   if (!only || only === 'misses') {

@@ -2,7 +2,7 @@
  * Compares raftcached with etcd, Redis, memcached and bare Node on loopback: throughput, latency
  * and resource use. A default run takes about fifteen minutes. See docs/benchmarks.md.
  *
- *     npm run bench -- --help
+ *     npm run bench -- main --help
  */
 import { writeFileSync } from 'node:fs'
 import { Command } from 'commander'

@@ -1,5 +1,5 @@
 /** Shared helpers: filling a store, reading sizes and printing results. */
-import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import net from 'node:net'
 import type { ServerProcess } from '../test/support/cluster.ts'
 import { eventually } from '../test/support/eventually.ts'
@@ -9,13 +9,11 @@ const PIPELINE = 500
 export interface Filling {
   readonly keyCount: number
   readonly valueBytes: number
-  /** Called after each batch. */
-  readonly onProgress?: () => void
 }
 
 /** Sets `key-0` to `key-<n - 1>` on one pipelined connection. Values start with the key number. */
 export async function fill({ cport }: ServerProcess, filling: Filling): Promise<void> {
-  const { keyCount, valueBytes, onProgress } = filling
+  const { keyCount, valueBytes } = filling
   const socket = net.connect({ port: cport, host: '127.0.0.1' })
   let pending = 0
   let wake = (): void => {}
@@ -33,13 +31,12 @@ export async function fill({ cport }: ServerProcess, filling: Filling): Promise<
     pending += end - at
     socket.write(text)
     while (pending >= PIPELINE / 2) await new Promise<void>((resolve) => (wake = resolve))
-    onProgress?.()
   }
   await eventually('all is filled', () => pending === 0)
   socket.destroy()
 }
 
-export function valueFor(n: number, valueBytes: number): string {
+function valueFor(n: number, valueBytes: number): string {
   return String(n).padStart(10, '0').padEnd(valueBytes, 'v')
 }
 
@@ -47,20 +44,6 @@ export function valueFor(n: number, valueBytes: number): string {
 export function rssOf({ process }: ServerProcess): number {
   const text = readFileSync(`/proc/${process?.pid}/status`, 'utf8')
   return Number(/VmRSS:\s+(\d+)/.exec(text)?.[1] ?? 0) * 1024
-}
-
-/** Total size of the files under `directory` whose names end with `end`. */
-export function bytesUnder(directory: string, end = ''): number {
-  let bytes = 0
-  for (const entry of readdirSync(directory, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile() || !entry.name.endsWith(end)) continue
-    try {
-      bytes += statSync(`${entry.parentPath}/${entry.name}`).size
-    } catch {
-      // The file was removed concurrently.
-    }
-  }
-  return bytes
 }
 
 export function mib(bytes = 0): string {

@@ -1,7 +1,7 @@
 /**
  * Takes the screenshots of docs/guides/web-page.md with Chromium, from a real cluster under load.
  *
- *     npm run docs:page
+ *     npm run docs -- page
  */
 import { mkdirSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'

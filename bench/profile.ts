@@ -1,5 +1,5 @@
 /**
- * npm run bench:profile -- --row 'write 50x16'
+ * npm run bench -- profile --row 'write 50x16'
  *
  * Runs a row with Node's CPU profiler in each server. Writes leader.cpuprofile and
  * follower.cpuprofile, and prints the leader's hottest functions. A profile covers the whole
@@ -31,7 +31,7 @@ interface Flags {
   readonly top: number
 }
 
-const { row, seconds, warmUp, shards, out, top } = new Command('bench:profile')
+const { row, seconds, warmUp, shards, out, top } = new Command('bench profile')
   .description('Profiles raftcached under load.')
   .option('--row <name>', 'workload, as named in bench/rows.ts', 'write 50x16')
   .option('--seconds <count>', 'duration of the measurement', Number, 10)
@@ -47,7 +47,7 @@ const HOST = '127.0.0.1'
 const NAMES = Array.from({ length: 3 * shards }, (_, at) => `srv-${at + 1}`)
 
 endOnSignals()
-await runCommand('bench:profile', async () => {
+await runCommand('bench profile', async () => {
   const found = findRow(row)
   mkdirSync(out, { recursive: true })
   const written = mkdtempSync(join(out, 'written-'))

@@ -1,8 +1,8 @@
 /**
  * Captures the example screens of docs/reference/status.md from real clusters on loopback.
  *
- *     npm run docs:status              all screens
- *     npm run docs:status -- three     one screen
+ *     npm run docs -- status           all screens
+ *     npm run docs -- status three     one screen
  *
  * The output of `store status` is inserted below the page's `<!-- screen: NAME -->` line.
  */

@@ -1,20 +1,17 @@
-/** What the charts share: dimensions, the document and text. Supports light and dark colour schemes. */
+/** SVG building blocks: dimensions, the document and text. Supports light and dark colour schemes. */
 
 export const WIDTH = 760
-export const BAR_HEIGHT = 14
 export const LINE_HEIGHT = 18
 export const MARGIN = 12
 
 const STYLE = `
 text { font: 12px system-ui, sans-serif; fill: #24292f }
-.own { fill: #1f6feb }
 .name { font-weight: 600 }
 .axis { stroke: #d0d7de }
 .tick { text-anchor: middle }
 .end { text-anchor: end }
 @media (prefers-color-scheme: dark) {
   text { fill: #e6edf3 }
-  .own { fill: #58a6ff }
   .axis { stroke: #30363d }
 }`
 

@@ -1,7 +1,7 @@
 /**
  * Measures what watches cost, and how soon they report a write.
  *
- *     npm run bench:watch [-- --quick]
+ *     npm run bench -- watch [--quick]
  *
  * First, the write rate of three servers with and without idle watches of other keys, in
  * alternating rounds. Then one client writes, one key at a time, while one watcher, and then 100,
@@ -172,4 +172,4 @@ async function measure(): Promise<void> {
 }
 
 endOnSignals()
-await runCommand('bench:watch', measure)
+await runCommand('bench watch', measure)

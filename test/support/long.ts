@@ -1,5 +1,5 @@
 /**
- * Tests that only `npm run test:long` has (LONG=1), or a run that names its seeds (SEEDS=1-50).
+ * Tests that only `npm run suite -- long` has (LONG=1), or a run that names its seeds (SEEDS=1-50).
  * Other runs do not register them, so a skipped test always means that something is missing.
  */
 import { describe, test } from 'vitest'

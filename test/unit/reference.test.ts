@@ -1,4 +1,4 @@
-/** Keeps the reference pages in step with the code. `npm run docs:reference` rewrites the generated ones. */
+/** Keeps the reference pages in step with the code. `npm run docs -- reference` rewrites the generated ones. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -9,7 +9,7 @@ import { metricsPage } from '../support/docs/metrics-page.ts'
 import { ROOT } from '../support/root.ts'
 
 const REFERENCE = join(ROOT, 'docs', 'reference')
-const HINT = 'run `npm run docs:reference`'
+const HINT = 'run `npm run docs -- reference`'
 
 test('cli.md is current', async () => {
   const page = cliPage([await storeProgram(), clientProgram()])

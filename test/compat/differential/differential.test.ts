@@ -1,5 +1,5 @@
 // Goal: what memcached and this store answer to the same requests is the same, byte for byte.
-// Method: some hundred random sequences against both, as npm run differential has more of; and
+// Method: some hundred random sequences against both (`npm run check -- differential` runs more); and
 // a memcached that is made to answer otherwise, so that it is known that a difference is found.
 import { afterEach, describe, expect, test } from 'vitest'
 import { TestCluster } from '../../support/cluster.ts'

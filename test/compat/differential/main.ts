@@ -2,7 +2,7 @@
  * Sends random request sequences to memcached and to a real three-server cluster. Replies must
  * match byte for byte, except as even.ts and differences.ts allow; otherwise it exits with 1.
  *
- *     npm run differential -- --memcached PATH|HOST:PORT   (--help lists the other flags)
+ *     npm run check -- differential --memcached PATH|HOST:PORT   (--help lists the other flags)
  */
 import { Command } from 'commander'
 import { parseCount } from '../../../bin/lib/flags.ts'

@@ -1,5 +1,5 @@
 /**
- * `npm run test:install [-- tarball|git]` installs the package as users do, into an empty directory
+ * `npm run check -- install [tarball|git]` installs the package as users do, into an empty directory
  * without this lock file: from a tarball, and from the git URL of the last commit.
  *
  * It starts a cluster there, sets and reads a value, kills the leader, and reads the value again.

@@ -1,5 +1,5 @@
 /**
- * npm run test:memcached -- DIR [--only getset] [--role proxy] [--server HOST:PORT]
+ * npm run check -- memcached DIR [--only getset] [--role proxy] [--server HOST:PORT]
  *
  * Runs the tests in t/ of memcached's sources (DIR; no build needed) and libmemcached's
  * memccapable, against the leader, a follower and a proxy, each with no items and reset counters.
@@ -38,7 +38,7 @@ const NOWHERE: Address = { host: '', port: 0 }
 const print = (line: string) => void process.stdout.write(`${line}\n`)
 const progress = (line: string) => void process.stderr.write(`${line}\n`)
 
-const command = new Command('test:memcached')
+const command = new Command('check memcached')
   .description("Runs memcached's own tests of its protocols, and memccapable.")
   .argument('<dir>', "memcached's sources: t/ and t/lib/ are needed, and nothing built")
   .option('--server <host:port>', 'test a running server; deletes all its items', parseAddress)

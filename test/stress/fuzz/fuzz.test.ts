@@ -1,5 +1,5 @@
 // Goal: whatever bytes come, the decoders and a live server stay in step and within bounds.
-// Method: a few thousand of the inputs that npm run fuzz has millions of.
+// Method: a few thousand inputs; `npm run check -- fuzz` runs millions.
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { TestCluster } from '../../support/cluster.ts'

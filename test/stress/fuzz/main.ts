@@ -1,5 +1,5 @@
 /**
- * npm run fuzz -- [--inputs 10000000] [--seed 1] [--live HOST:PORT | --no-live]
+ * npm run check -- fuzz [--inputs 10000000] [--seed 1] [--live HOST:PORT | --no-live]
  *
  * Feeds malformed input to the decoders. One input in a hundred goes to real servers and a load
  * balancer, while other clients exhaust the client memory. Exits with 1 and the failing input.

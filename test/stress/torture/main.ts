@@ -1,5 +1,5 @@
 /**
- * npm run torture -- [--seconds 60] [--servers 5] [--reads lease] [--no-netns]
+ * npm run check -- torture [--seconds 60] [--servers 5] [--reads lease] [--no-netns]
  *
  * Runs a real cluster under faults, in two scenarios. On loopback, processes are killed, paused and
  * sent junk. Then, as root on Linux, each process gets a network namespace and links are cut too.

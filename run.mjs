@@ -1,0 +1,162 @@
+// @ts-check
+/**
+ * Builds what a task needs and runs it. The npm scripts `suite`, `check`, `bench` and `docs` call
+ *
+ *     node run.mjs SCRIPT NAME [ARGUMENT...]
+ *
+ * and `npm run SCRIPT -- --help` lists the names. The remaining arguments go to the task.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { constants } from 'node:os'
+
+/**
+ * @typedef {object} Command
+ * @property {string} program
+ * @property {string[]} args
+ * @property {Record<string, string>} [env] Added to the environment.
+ *
+ * @typedef {object} Task
+ * @property {string} purpose
+ * @property {Command[]} setup
+ * @property {Command} command
+ */
+
+/** @type {Command} */
+const BUILD = { program: process.execPath, args: ['prepare.mjs', 'test'] }
+/** @type {Command} */
+const COMPILE_TESTS = { program: 'tsc', args: ['-p', 'tsconfig.sim.json'] }
+
+/** @type {Record<string, Record<string, Task>>} */
+const SCRIPTS = {
+  suite: {
+    integration: vitest('fault tests, simulated scenarios and real clusters', [
+      'test/integration/',
+      'test/simulation/',
+      'test/e2e/',
+    ]),
+    compat: vitest('client libraries, the browser, examples and upgrades', ['test/compat/']),
+    stress: vitest("a short fuzzer run and the benchmark's tests", ['test/stress/']),
+    long: vitest('every test, with more rounds and fresh seeds; takes hours', [], { LONG: '1' }),
+  },
+  check: {
+    install: compiled('install the package as users do', 'test/compat/install/main'),
+    memcached: compiled("run memcached's own tests", 'test/compat/memcached-suite/main'),
+    differential: compiled('compare replies with memcached', 'test/compat/differential/main'),
+    torture: compiled('inject faults into real processes', 'test/stress/torture/main'),
+    fuzz: compiled('send mutated requests and messages', 'test/stress/fuzz/main', ['--expose-gc']),
+  },
+  bench: {
+    main: compiled('throughput and latency, compared with other stores', 'bench/main'),
+    profile: compiled('CPU profile of one workload', 'bench/profile'),
+    cache: compiled('eviction, memory use and cache mode', 'bench/cache'),
+    watch: compiled('cost and latency of watches', 'bench/watch'),
+  },
+  docs: {
+    reference: vitest('regenerate the command and metrics references', [
+      'test/unit/reference.test.ts',
+      '--update',
+    ]),
+    status: compiled('recapture the screens of `store status`', 'bench/status-screens'),
+    page: compiled('recapture the screenshots of the web page', 'bench/page-pictures'),
+  },
+}
+
+/**
+ * The task that a script runs if no name is given.
+ * @type {Record<string, string>}
+ */
+const DEFAULT_NAMES = { bench: 'main' }
+
+await main(process.argv.slice(2))
+
+/** @param {string[]} argv */
+async function main([script = '', ...args]) {
+  const tasks = SCRIPTS[script]
+  if (tasks === undefined) fail(`usage: node run.mjs ${Object.keys(SCRIPTS).join('|')} NAME`)
+  const usage = describeUsage(script, tasks)
+  const [first] = args
+  if (first === '--help' || first === '-h') {
+    console.log(usage)
+    return
+  }
+
+  const isNamed = first !== undefined && !first.startsWith('-')
+  const name = isNamed ? first : DEFAULT_NAMES[script]
+  if (name === undefined) fail(`${script}: a name is required\n\n${usage}`)
+  const task = Object.hasOwn(tasks, name) ? tasks[name] : undefined
+  if (task === undefined) fail(`${script}: unknown name "${name}"\n\n${usage}`)
+
+  for (const command of task.setup) await run(command)
+  const taskArgs = isNamed ? args.slice(1) : args
+  await run({ ...task.command, args: [...task.command.args, ...taskArgs] })
+}
+
+/**
+ * A task that runs tests against the built package.
+ * @param {string} purpose
+ * @param {string[]} args
+ * @param {Record<string, string>} env
+ * @returns {Task}
+ */
+function vitest(purpose, args, env = {}) {
+  return {
+    purpose,
+    setup: [BUILD],
+    command: { program: 'vitest', args: ['run', ...args], env: { BUILT: '1', ...env } },
+  }
+}
+
+/**
+ * A task that compiles and runs a program of `test` or `bench`.
+ * @param {string} purpose
+ * @param {string} source The program's path, without its extension.
+ * @param {string[]} nodeFlags
+ * @returns {Task}
+ */
+function compiled(purpose, source, nodeFlags = []) {
+  const args = ['--enable-source-maps', ...nodeFlags, `dist-test/${source}.js`]
+  return { purpose, setup: [BUILD, COMPILE_TESTS], command: { program: process.execPath, args } }
+}
+
+/**
+ * @param {string} script
+ * @param {Record<string, Task>} tasks
+ */
+function describeUsage(script, tasks) {
+  const defaultName = DEFAULT_NAMES[script]
+  const width = Math.max(...Object.keys(tasks).map((name) => name.length))
+  const lines = Object.entries(tasks).map(([name, { purpose }]) => {
+    const note = name === defaultName ? ' (default)' : ''
+    return `  ${name.padEnd(width)}  ${purpose}${note}`
+  })
+  const placeholder = defaultName === undefined ? 'NAME' : '[NAME]'
+  return [`Usage: npm run ${script} -- ${placeholder} [ARGUMENT...]`, '', ...lines].join('\n')
+}
+
+/**
+ * Runs a command, and exits with its status if it fails.
+ * @param {Command} command
+ */
+async function run({ program, args, env }) {
+  const child = spawn(program, args, { stdio: 'inherit', env: { ...process.env, ...env } })
+  // The terminal sends SIGINT to the child as well, and a second one would cut its cleanup short.
+  const ignore = () => {}
+  const terminate = () => child.kill('SIGTERM')
+  process.on('SIGINT', ignore).on('SIGTERM', terminate)
+  const [status, signal] = await once(child, 'exit').catch((error) => {
+    return fail(`cannot run ${program}: ${error.message}`)
+  })
+  process.off('SIGINT', ignore).off('SIGTERM', terminate)
+  if (signal !== null) process.exit(128 + constants.signals[/** @type {NodeJS.Signals} */ (signal)])
+  if (status !== 0) process.exit(status)
+}
+
+/**
+ * @param {string} message
+ * @returns {never}
+ */
+function fail(message) {
+  console.error(message)
+  process.exit(2)
+}
