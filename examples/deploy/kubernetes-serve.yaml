@@ -34,7 +34,7 @@ spec:
         fsGroup: 1000
       containers:
         - name: memcached
-          image: registry.example/raftcached:0.2.0
+          image: registry.example/raftcached:0.3.0
           command: [memcached]
           # Keep the prefix of your framework's sessions; this one is that of Rails.
           args: ['-m', '256', '--keep', '_session_id:', '--cache-mode']

@@ -92,7 +92,7 @@ spec:
               app.kubernetes.io/component: server
       containers:
         - name: server
-          image: raftcached:0.2.0
+          image: raftcached:0.3.0
           args:
             - addsrv
             - --data=/data/server
@@ -205,7 +205,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: lb
-          image: raftcached:0.2.0
+          image: raftcached:0.3.0
           args:
             - addlb
             - --data=/data/lb
@@ -287,7 +287,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: proxy
-          image: raftcached:0.2.0
+          image: raftcached:0.3.0
           args:
             - proxy
             - --lb=raftcached-lb:5002
@@ -357,7 +357,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: backup
-          image: raftcached:0.2.0
+          image: raftcached:0.3.0
           args: [backup, --lb=raftcached-lb:5002, --to=/backups, --every=1h, --keep=24]
           resources:
             requests: { cpu: 50m, memory: 128Mi }
