@@ -139,7 +139,11 @@ test('a restore keeps flags, expiry and CAS unique, and items expire on time', a
   const soonSeconds = Math.floor(Date.now() / 1_000) + 3
   const laterSeconds = soonSeconds + 1_000
   socket.write(`set soon 1 ${soonSeconds} 1\r\na\r\nset later 2 ${laterSeconds} 1\r\nb\r\n`)
-  await eventually('both', async () => socket.read()?.toString() === 'STORED\r\nSTORED\r\n')
+  let replies = ''
+  socket.on('data', (chunk) => {
+    replies += chunk
+  })
+  await eventually('both', () => replies === 'STORED\r\nSTORED\r\n')
   socket.destroy()
   await store('backup', 'b', '--lbport', cluster.lbcport)
   const { stdout } = await store('keystore', '--full', 'b')

@@ -296,7 +296,7 @@ describe('a script', () => {
     input.write(`${last}\nread k\n`)
     const output = new PassThrough()
     await runScript(session, { input, output, errors: new PassThrough() }, false)
-    expect(String(output.read() ?? '')).not.toContain('no such key')
+    expect(await text(output.end())).not.toContain('no such key')
     expect(input.destroyed).toBe(true)
   })
 
@@ -361,8 +361,10 @@ describe('a script', () => {
       false,
     )
     expect(status).toBe(EXIT.usage)
-    expect(String(output.read())).toMatch(/^(STORED\n){40}error: line 41: the line is longer than/)
-    expect(String(errors.read())).toContain('what follows was not run')
+    expect(await text(output.end())).toMatch(
+      /^(STORED\n){40}error: line 41: the line is longer than/,
+    )
+    expect(await text(errors.end())).toContain('what follows was not run')
   })
 
   test('errors name their line, other lines run, and the worst error sets the status', async () => {
