@@ -10,7 +10,7 @@
  *
  * Time is counted in turnovers: one passes while as many bytes are added as the items have. That
  * suits any request rate and does not depend on a server's clock. The constants were tuned on the
- * workloads of `npm run bench:cache`.
+ * workloads of `npm run bench -- cache`.
  */
 import { free, mappedBuffer } from '../../protocol/mapped-memory.ts'
 
