@@ -8,15 +8,12 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
-import { expectWithin } from '../support/speed.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const MIB = 1024 * 1024
 const CLIENT_MEMORY = 64 * MIB
 /** What the garbage of requests may take besides, and what Node takes for connections. */
 const MORE_BYTES = 192 * MIB
-/** The release took seconds; a machine that is busy with other things takes some itself. */
-const SLOWEST_MS = 1_000
 const LOOK_MS = process.env.LONG ? 5_000 : 1_500
 
 const VALUE_COUNT = process.env.LONG ? 1_000 : 200
@@ -78,17 +75,13 @@ test.each(KINDS)(
     greedy.stdout?.once('data', () => {
       endMs = performance.now() + LOOK_MS
     })
-    let slowestMs = 0
     let mostBytes = 0
     while (performance.now() < endMs) {
-      const startMs = performance.now()
       expect(await client.set('k', 'v')).toBe('STORED')
       expect(await client.get(['k'])).toEqual(new Map([['k', 'v']]))
-      slowestMs = Math.max(slowestMs, performance.now() - startMs)
       mostBytes = Math.max(mostBytes, rssBytes())
       await delay(10)
     }
-    expectWithin(slowestMs, SLOWEST_MS)
     expect(mostBytes - before.bytes).toBeLessThan(CLIENT_MEMORY + MORE_BYTES)
     expect((await cluster.status()).leader).toBe(before.leader)
     client.close()

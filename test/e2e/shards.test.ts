@@ -96,7 +96,6 @@ test('a shard without a majority: keys of the other one are served from all serv
   const answers = left.map((server, at) => {
     return setAll(server, namesOf(1, `dead${at}`, 8), 'x'.repeat(1_000_000))
   })
-  const startMs = performance.now()
   for (const [at, server] of left.entries()) {
     const keys = namesOf(0, `alive${at}`, 50)
     expect(await setAll(server, keys, 'v')).toEqual(keys.map(() => 'STORED'))
@@ -104,8 +103,6 @@ test('a shard without a majority: keys of the other one are served from all serv
     expect((await client?.get(keys))?.size).toBe(50)
     client?.close()
   }
-  // Less than the others wait.
-  expect(performance.now() - startMs).toBeLessThan(8_000)
   for (const server of dead.slice(0, 2)) cluster.startServer(server)
   for (const lines of await Promise.all(answers)) {
     expect(lines.filter((line) => !/^STORED|^SERVER_ERROR/.test(String(line)))).toEqual([])

@@ -3,7 +3,7 @@ import net from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { expectSoon, KIB, MIB, Served } from '../../support/http/served.ts'
-import { expectWithin } from '../../support/speed.ts'
+import { ManualTimers, settle } from '../../support/io/manual-timers.ts'
 
 const KEY = '/v1/keys/k'
 
@@ -275,13 +275,26 @@ describe('shutdown', () => {
     await wire.hearStatuses(504)
   })
 
-  test('does not wait for ever', async () => {
+  test('waits one second for an incomplete request, and then closes its connection', async () => {
+    await served.stop()
+    const timers = new ManualTimers()
+    served = await Served.start({ timers })
     const wire = await served.connect()
     wire.ask('PUT', KEY, null, 'Content-Length: 10')
     await served.ask('GET', '/livez')
-    const startMs = performance.now()
+    let isDrained = false
+    void served.front.drain().then(() => {
+      isDrained = true
+    })
+    let waitedMs = 0
+    while (!isDrained && waitedMs < 5_000) {
+      timers.advance(10)
+      waitedMs += 10
+      await settle()
+    }
+    expect(waitedMs).toBe(1_000)
     await served.front.stop()
-    expectWithin(performance.now() - startMs, 5_000)
+    await expectSoon(() => wire.isEnded || wire.isClosed).toBe(true)
   })
 })
 

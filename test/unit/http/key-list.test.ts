@@ -1,6 +1,7 @@
 /** Lists of keys over HTTP. */
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { Served } from '../../support/http/served.ts'
+import { settle } from '../../support/io/manual-timers.ts'
 
 const COUNT = 500
 /** Every third belongs to a. */
@@ -44,6 +45,29 @@ test('by prefix', async () => {
   const expected = ALL.filter((key) => key.startsWith('a/')).sort()
   expect((await listAll('prefix=a/&limit=50')).sort()).toEqual(expected)
   expect(await listAll('prefix=none')).toEqual([])
+})
+
+test('a listing yields to other clients after every 128 items', async () => {
+  const { machine } = served.store
+  const itemsAfter = machine.itemsAfter.bind(machine)
+  /** The number of items scanned in each turn of the event loop. */
+  const scanned: number[] = []
+  let count = 0
+  const spy = vi.spyOn(machine, 'itemsAfter').mockImplementation((after, looksMax) => {
+    if (count === 0) {
+      setImmediate(() => {
+        scanned.push(count)
+        count = 0
+      })
+    }
+    const part = itemsAfter(after, looksMax)
+    count += part.items.length
+    return part
+  })
+  onTestFinished(() => spy.mockRestore())
+  expect(await listAll('prefix=none')).toEqual([])
+  await settle()
+  expect(scanned).toEqual([128, 128, 128, COUNT - 3 * 128])
 })
 
 test('a key that exists throughout is listed once, despite concurrent writes', async () => {

@@ -18,7 +18,6 @@ import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { seededRandom } from '../../../support/random.ts'
 import { appliedEntry } from '../../../support/server/keystore/applied-entry.ts'
-import { expectWithin } from '../../../support/speed.ts'
 
 const START_MS = 1_700_000_000_000
 const DIRECTORY = 'data/groups/0'
@@ -263,9 +262,12 @@ describe('idempotent client writes', () => {
     expect(again[0]).toBe('SERVER_ERROR session over')
     expect(again[19]).toBe('NOT_FOUND')
     expect(replica.replies(once(open(replica), 1, 0, 'delete n\r\n'))).toEqual(['NOT_FOUND'])
-    const startMs = performance.now()
-    expect([...replica.machine.sessions.encoded()].length).toBeGreaterThan(3)
-    expectWithin(performance.now() - startMs, 200)
+    // A snapshot encodes all outcomes in one step, so their number bounds that pause.
+    const outcomeCounts = [...replica.machine.sessions.encoded()].map(
+      ([, text]) => JSON.parse(text).outcomes.length,
+    )
+    expect(outcomeCounts.length).toBeGreaterThan(3)
+    expect(outcomeCounts.reduce((sum, count) => sum + count)).toBeLessThanOrEqual(100_000)
   })
 
   test('no session expires while the log is unavailable for writes', () => {
