@@ -333,18 +333,6 @@ export class Checkers {
       }
     }
   }
-
-  /** Summarizes the members for the report of a failed run. */
-  describe(): string {
-    return this.#members
-      .map(({ host, replica, lastFailure }) => {
-        if (!replica) return `${host.name} down ${lastFailure}`
-        const { raft, machine } = replica
-        const { log } = raft
-        return `${host.name} ${raft.id} ${raft.role} term ${raft.term} last ${log.lastIndex} commit ${log.commitIndex} applied ${machine.appliedIndex} leader ${raft.leaderId}`
-      })
-      .join('\n')
-  }
 }
 
 export function fail(checker: string, what: string): never {

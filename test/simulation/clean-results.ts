@@ -1,6 +1,7 @@
 /** Runs consecutive seeds for a test, and expects no violation. */
 import { expect } from 'vitest'
-import { type SimulationResult, simulate } from './simulation.ts'
+import type { SimulationResult } from './driver.ts'
+import { simulate } from './simulation.ts'
 
 export async function cleanResults(firstSeed: number, count: number): Promise<SimulationResult[]> {
   const results: SimulationResult[] = []

@@ -38,6 +38,10 @@ export interface ClientStats {
   readonly surprises: string[]
 }
 
+export function emptyStats(): ClientStats {
+  return { operationCount: 0, storedCount: 0, refusedCount: 0, unknownCount: 0, surprises: [] }
+}
+
 /** A request in flight, with one history entry per key. */
 type Request = readonly HistoryEntry[]
 

@@ -45,7 +45,7 @@ test.each([
   await cluster.pass(4_000)
   const talk = cluster.connect(leader)
   talk.send(SET)
-  await cluster.world.runUntil(cluster.world.nowMs + 10_000, () => talk.replies !== '')
+  await cluster.world.runFor(10_000, () => talk.replies !== '')
   expect(talk.replies).toMatch(/^SERVER_ERROR/)
   expect((await operator.problems())[0]).toMatchObject({ code, severity: 'critical' })
   const own = leader.server ? diagnoseSelf(leader.server.gateway) : []
@@ -88,7 +88,7 @@ test('a server with a new disk is not mistaken for the member that had its addre
   const [victim] = followers
   const { id } = victim
   victim.swapDisk(0)
-  await cluster.world.runUntil(cluster.world.nowMs + 5_000, () => {
+  await cluster.world.runFor(5_000, () => {
     return victim.server !== null && victim.id !== id && victim.group !== null
   })
   expect(await operator.problems()).toContainEqual(

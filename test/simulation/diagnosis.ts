@@ -42,7 +42,7 @@ export class Operator {
       isDone = true
     }
     observing.then(finish, finish)
-    while (!isDone) await world.runUntil(world.nowMs + 10)
+    while (!isDone) await world.runFor(10)
     return diagnose(await observing)
   }
 
@@ -64,7 +64,7 @@ export class Operator {
       )
       if (wrong.length === 0) return
       if (world.nowMs > deadlineMs) fail('a healed cluster has no problem', wrong.join('; '))
-      await world.runUntil(world.nowMs + 1_000)
+      await world.runFor(1_000)
     }
   }
 }

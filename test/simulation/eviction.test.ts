@@ -38,7 +38,7 @@ async function startStandalone(memoryBytes: number, evicts: boolean) {
   }
   const cluster = new SmallCluster(prepare, { limits }, 1, 1, 1)
   const server = cluster.servers[0] as ServerProcess
-  const started = () => cluster.world.runUntil(cluster.world.nowMs + 5_000, () => !!server.server)
+  const started = () => cluster.world.runFor(5_000, () => !!server.server)
   await started()
   const restart = async (memoryBytes: number, settings: Partial<typeof standalone>) => {
     Object.assign(limits, { memoryBytes })
@@ -75,7 +75,7 @@ async function store(
     const some = names.slice(at, at + depth)
     talk.send(some.map((key) => `set ${key} 0 ${ttl} ${VALUE.length}\r\n${VALUE}\r\n`).join(''))
     const isAnswered = () => talk.replies.split('\n').length > at + some.length
-    await cluster.world.runUntil(cluster.world.nowMs + 10_000, isAnswered)
+    await cluster.world.runFor(10_000, isAnswered)
   }
   const replies = talk.replies.split('\r\n').slice(0, -1)
   expect(replies).toHaveLength(names.length)

@@ -16,7 +16,7 @@ async function appendWhileForming(cluster: SmallCluster, count: number): Promise
   }
   for (const [at, talk] of talks.entries()) talk.send(`get k${at}\r\n`)
   const isAnswered = () => talks.every(({ replies }) => replies.endsWith('END\r\n'))
-  await world.runUntil(world.nowMs + 6_000, isAnswered)
+  await world.runFor(6_000, isAnswered)
   return talks.map(({ replies }) => replies)
 }
 

@@ -20,7 +20,7 @@ async function startStandalone(seed = 1) {
   const cluster = new SmallCluster(prepare, { segmentBytes: 1_000, snapshotChunkBytes: 200 }, seed)
   const [first, second, third] = cluster.servers as [ServerProcess, ServerProcess, ServerProcess]
   const until = async (condition: () => boolean) => {
-    await cluster.world.runUntil(cluster.world.nowMs + 30_000, condition)
+    await cluster.world.runFor(30_000, condition)
     if (!condition()) throw new Error(`timed out waiting for ${condition}`)
   }
   const join = (server: ServerProcess) => {

@@ -17,9 +17,10 @@ import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import { Command } from 'commander'
 import { CACHE_SEEDS, SHARDED_CACHE_SEEDS } from './cache/clients.ts'
 import { CANARIES, type Canary, plant } from './canaries.ts'
+import type { SimulationResult } from './driver.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { READER_SEEDS } from './readers.ts'
-import { SHARDS_EVERY, type SimulationResult, simulate } from './simulation.ts'
+import { SHARDS_EVERY, simulate } from './simulation.ts'
 
 const LAST_EVENTS = 80
 /** A planted bug must be found within this many seeds. */

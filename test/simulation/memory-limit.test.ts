@@ -30,10 +30,7 @@ async function start(role: string, evict: string | null) {
     client.replies = ''
     client.send(requests.join(''))
     const lines = () => client.replies.split('\r\n').slice(0, -1)
-    await cluster.world.runUntil(
-      cluster.world.nowMs + 5_000,
-      () => lines().length >= requests.length,
-    )
+    await cluster.world.runFor(5_000, () => lines().length >= requests.length)
     expect(leader.replica?.machine.items.bytes).toBeLessThanOrEqual(LIMIT)
     return lines().map((line) => line.slice(0, FULL.length))
   }

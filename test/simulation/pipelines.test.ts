@@ -182,7 +182,7 @@ longTest.each(chosenSeeds(2))(
     pipelines.isStopped = true
     heal(cluster)
     await cluster.pass(200)
-    await world.runUntil(world.nowMs + 20_000, () => pipelines.isIdle)
+    await world.runFor(20_000, () => pipelines.isIdle)
     expect(pipelines.violation()).toBeNull()
     expect(pipelines.counts.answered).toBeGreaterThan(1_000)
   },

@@ -97,7 +97,7 @@ test('a new server that lacks a few large entries is not promoted yet', async ()
   cluster.network.thinTo.set(follower.host.name, 2_000)
   const hasVote = () =>
     node.raft.config.members.some(({ id, voter }) => voter && id === follower.id && id !== oldId)
-  await cluster.world.runUntil(cluster.world.nowMs + 40_000, hasVote)
+  await cluster.world.runFor(40_000, hasVote)
   expect(hasVote()).toBe(true)
   expect(node.raft.log.lastIndex - (follower.replica?.raft.log.lastIndex ?? 0)).toBeLessThan(20)
 })

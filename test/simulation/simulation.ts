@@ -8,7 +8,7 @@
 import { newestPlan } from '../../src/server/shards/migration/planner.ts'
 import { CacheClients, hasCacheMode } from './cache/clients.ts'
 import { Checkers, fail, voteIn } from './checkers.ts'
-import { type ClientStats, SimClient } from './clients.ts'
+import { SimClient } from './clients.ts'
 import {
   BalancerProcess,
   CLIENT_PORT,
@@ -17,13 +17,13 @@ import {
   ServerProcess,
   type Settings,
   SLOWNESS,
-  Violation,
 } from './cluster.ts'
 import { Couriers } from './couriers.ts'
 import { DeepPipelines } from './deep-pipelines.ts'
 import { FailureWatch, Operator } from './diagnosis.ts'
+import { Driver, PROGRESS, type SimulationResult, waitUntil } from './driver.ts'
 import { EVICTION_EVERY, Evicting } from './evicting.ts'
-import { type FaultKind, Faults } from './faults.ts'
+import { Faults } from './faults.ts'
 import { Filler } from './filler.ts'
 import {
   DATA_KEYS,
@@ -38,9 +38,7 @@ import {
 import { Host } from './host.ts'
 import { Keyring } from './keyring.ts'
 import { Lifetimes } from './lifetimes.ts'
-import { byKey, findViolation, type HistoryEntry, UndecidedError } from './linearizability.ts'
 import { SimNetwork } from './network.ts'
-import { describe, describeReply } from './operation.ts'
 import { Ownership } from './ownership.ts'
 import { Program } from './program.ts'
 import { isProxyRun, ProxyRun } from './proxy/proxy-run.ts'
@@ -71,8 +69,9 @@ const BATCH_MS = 15_000
 const STEADY_MS = 10_000
 /** A new shard may still be holding its first election when the faults are over. */
 const FIRST_LEADER_TERM = 2
-/** A probe's retry interval. */
+/** The servers must be spread evenly over the shards within this time. */
 const FAIR_MS = 60_000
+/** A probe's retry interval. */
 const PROBE_MS = 3_000
 /** Clients continue after the faults until they have made this many operations. */
 const OPERATIONS_MIN = 200
@@ -95,26 +94,6 @@ const STREAM_BYTES_MAX = 64 * 1024 * 1024
 /** The exit message of a duplicate process, detected by a peer or by a load balancer. */
 const DUPLICATE_MESSAGE = /another process runs as|is a copy of its data/
 
-export interface SimulationResult {
-  readonly seed: number
-  readonly violation: string | null
-  /** The linearizability search reached its step limit. */
-  readonly isUndecided: boolean
-  /** The servers' state at the violation. */
-  readonly state: string
-  readonly faults: ReadonlyMap<FaultKind, number>
-  readonly stats: ClientStats
-  readonly serverCount: number
-  /** Number of batches migrated between shards. */
-  readonly batchCount: number
-  /** The most items that one server has evicted since it last started. */
-  readonly evictedCount?: number
-  readonly eventCount: number
-  /** Number of events at which a lease was valid. */
-  readonly leaseCount: number
-  readonly simulatedMs: number
-}
-
 export async function simulate(
   seed: number,
   onTrace: ((line: string) => void) | null = null,
@@ -132,6 +111,7 @@ class Simulation {
   readonly #seed: number
   readonly #world: World
   readonly #network: SimNetwork
+  readonly #driver: Driver
   readonly #hardware: Hardware
   readonly #servers: ServerProcess[]
   readonly #balancers: readonly BalancerProcess[]
@@ -149,21 +129,16 @@ class Simulation {
   /** One per Raft group. */
   readonly #checkers: Checkers[] = []
   readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
-  readonly #history: HistoryEntry[] = []
-  #unexpected: string | null = null
+  /** Checks the votes of all groups. */
+  readonly #votes: Checkers
+  readonly #turns: Turns
+  readonly #failures = new FailureWatch()
   /** IDs of the servers that were duplicated. */
   readonly #copiedIds = new Set<string | null>()
   /** The memory limit is lifted in phase two, so that the probes can write. */
   readonly #limits = {
     memoryBytes: Number.POSITIVE_INFINITY,
     diskReserveBytes: DISK_RESERVE_BYTES,
-  }
-  readonly #stats: ClientStats = {
-    operationCount: 0,
-    storedCount: 0,
-    refusedCount: 0,
-    unknownCount: 0,
-    surprises: [],
   }
 
   constructor(seed: number, onTrace: ((line: string) => void) | null) {
@@ -172,6 +147,7 @@ class Simulation {
     world.onTrace = onTrace
     this.#world = world
     this.#network = new SimNetwork(world)
+    this.#driver = new Driver(seed, world, this.#network)
     if (seed % KEY_EVERY === 0) new Keyring(world, this.#network, world.chance(0.6))
     const shardCount = seed % SHARDS_EVERY === 0 ? world.pick(SHARDS) : 1
     const isSharded = shardCount > 1
@@ -260,15 +236,15 @@ class Simulation {
           this.#readers && name === 'c1' ? [this.#readers.proxy] : this.#servers,
           balancerNames,
           keys,
-          this.#history,
-          this.#stats,
+          this.#driver.history,
+          this.#driver.stats,
           thinkMs,
           mix,
           world.chance(0.25),
           () => this.#faults.lastMs,
         ),
     )
-    const { surprises } = this.#stats
+    const { surprises } = this.#driver.stats
     this.#filler =
       hasFiller && !isSmall
         ? new Filler(world, this.#network, 'filler', this.#servers, surprises, fillerBytes)
@@ -304,64 +280,48 @@ class Simulation {
       ? new CacheClients(world, this.#network, this.#servers, balancerNames, hasReaders(seed))
       : null
     this.#couriers = new Couriers(world, this.#servers)
-    const votes = new Checkers(this.#servers)
-    const turns = new Turns(this.#servers, (server, turn) => this.#faults.atTurn(server, turn))
+    this.#votes = new Checkers(this.#servers)
+    this.#turns = new Turns(this.#servers, (server, turn) => this.#faults.atTurn(server, turn))
     this.#network.onDatagram = (from, bytes) => {
       const vote = voteIn(bytes)
       if (!vote) return false
       const voter = this.#servers.find(({ host }) => host === from)
       // A copy's votes count only once it has replaced the original.
-      if (voter) votes.checkVote(from, vote)
+      if (voter) this.#votes.checkVote(from, vote)
       if (voter) this.#faults.atTurn(voter, 'vote')
       return true
-    }
-    const failures = new FailureWatch()
-    world.onEvent = () => {
-      this.#takeCopies()
-      this.#couriers.check()
-      this.#check()
-      this.#watchers?.check()
-      this.#readers?.check()
-      this.#cache?.check()
-      votes.checkPending()
-      turns.check()
-      failures.check(world.nowMs, this.#stats, this.#servers)
-      const overrun = this.#servers.find(({ host }) => host.disk.isOverrun)
-      const [surprise] = this.#stats.surprises
-      if (surprise) fail('every reply is one of memcached to its request', surprise)
-      const { invalidMessage } = this.#network
-      if (invalidMessage) fail('no valid message is rejected', invalidMessage)
-      if (overrun) fail('the disk reserve is never used up', overrun.host.name)
-      if (this.#unexpected) fail('no process ends by itself', this.#unexpected)
     }
   }
 
   async run(): Promise<SimulationResult> {
-    let violation: string | null = null
-    let isUndecided = false
-    try {
-      await this.#run()
-    } catch (error) {
-      if (error instanceof UndecidedError) isUndecided = true
-      else if (error instanceof Violation) violation = error.message
-      else throw error
-    }
+    const result = await this.#driver.run(
+      this.#servers,
+      () => this.#run(),
+      () => this.#check(),
+    )
     const { powerLossCount = 0 } = this.#cache?.faults ?? {}
     if (powerLossCount > 0) this.#faults.counts.set('power loss after a fill', powerLossCount)
     return {
-      seed: this.#seed,
-      violation,
-      isUndecided,
-      state: this.#checkers.map((each) => each.describe()).join('\n\n'),
+      ...result,
       faults: this.#faults.counts,
-      stats: this.#stats,
-      serverCount: this.#servers.length,
       batchCount: this.#ownership.importedCount,
       evictedCount: this.#evicting?.evictedCount ?? 0,
-      eventCount: this.#world.eventCount,
       leaseCount: this.#checkers.reduce((sum, { leaseCount }) => sum + leaseCount, 0),
-      simulatedMs: this.#world.nowMs,
     }
+  }
+
+  #check(): void {
+    this.#takeCopies()
+    this.#couriers.check()
+    this.#checkGroups()
+    this.#watchers?.check()
+    this.#readers?.check()
+    this.#cache?.check()
+    this.#votes.checkPending()
+    this.#turns.check()
+    this.#failures.check(this.#world.nowMs, this.#driver.stats, this.#servers)
+    const overrun = this.#servers.find(({ host }) => host.disk.isOverrun)
+    if (overrun) fail('the disk reserve is never used up', overrun.host.name)
   }
 
   async #run(): Promise<void> {
@@ -398,7 +358,7 @@ class Simulation {
     for (const client of this.#clients) client.isStopped = true
     const disorder = this.#pipelines?.violation()
     if (disorder) fail('pipelined requests take effect in order', disorder)
-    this.#checkHistory()
+    this.#driver.checkHistory()
     await this.#watchers?.checkConverged()
     if (this.#network.bufferedBytesMax > STREAM_BYTES_MAX) {
       fail('bounded queues', `a stream held ${this.#network.bufferedBytesMax} bytes`)
@@ -422,7 +382,7 @@ class Simulation {
   }
 
   /** Each group has checkers of its own. */
-  #check(): void {
+  #checkGroups(): void {
     for (const each of this.#checkers) each.checkPending()
     for (const server of this.#servers) {
       const { group, replica } = server
@@ -463,7 +423,7 @@ class Simulation {
     }
     const isDiskFault = (process.wasMember ? /EIO/ : /EIO|ENOSPC|EDQUOT/).test(error.message)
     if (isDiskFault) return
-    this.#unexpected = `${process.host.name} ended by itself: ${error.stack}`
+    this.#driver.failLater('no process ends by itself', `${process.host.name}: ${error.stack}`)
   }
 
   // ---------------------------------------------------------------- phase two
@@ -495,11 +455,11 @@ class Simulation {
           PROBE_MS + moreRequestMs,
         ),
     )
-    const isEnough = () => moreRequestMs > 0 || this.#stats.operationCount >= OPERATIONS_MIN
+    const isEnough = () => moreRequestMs > 0 || this.#driver.stats.operationCount >= OPERATIONS_MIN
     const isHealed = () => isEnough() && probes.every((probe) => probe.isDone)
     await world.runUntil(deadlineMs, isHealed)
     const stuck = probes.filter((probe) => !probe.isDone).map((probe) => probe.describe())
-    if (stuck.length > 0) fail('progress once faults are over', stuck.join('; '))
+    if (stuck.length > 0) fail(PROGRESS, stuck.join('; '))
     if (moreRequestMs > 0) await this.#checkLeaderStays()
     // With slow disks some write is always in flight, and replicas would never be level.
     for (const { host } of this.#servers) equip(host, this.#network, GOOD_HARDWARE)
@@ -517,13 +477,17 @@ class Simulation {
     const plan = newestPlan(states)
     if (plan && (plan.groups.length > plan.firsts.length || plan.groups.includes(null))) return
     const count = plan?.groups.length ?? states[0]?.count ?? 1
-    for (const deadlineMs = world.nowMs + FAIR_MS; ; await world.runUntil(world.nowMs + 1_000)) {
+    const whyUnfair = () => {
       const sizes = Array.from({ length: count }, (_, at) => {
         return this.#servers.filter(({ replica, shard }) => replica && shard === at).length
       })
-      if (Math.max(...sizes) - Math.min(...sizes) <= 1) return
-      if (world.nowMs > deadlineMs) fail('every shard has its share of the servers', `${sizes}`)
+      return Math.max(...sizes) - Math.min(...sizes) <= 1 ? null : `${sizes}`
     }
+    await waitUntil(world, whyUnfair, {
+      timeoutMs: FAIR_MS,
+      checker: 'every shard has its share of the servers',
+      pass: () => world.runFor(1_000),
+    })
   }
 
   /** Slow disks and slow links alone must not cause an election. */
@@ -539,10 +503,10 @@ class Simulation {
       }
       return found
     }
-    await world.runUntil(world.nowMs + STEADY_MS)
+    await world.runFor(STEADY_MS)
     const before = highest()
     this.#filler?.fill()
-    await world.runUntil(world.nowMs + STEADY_MS)
+    await world.runFor(STEADY_MS)
     const isNewer = [...highest()].some(([group, term]) => {
       return term > Math.max(FIRST_LEADER_TERM, before.get(group) ?? term)
     })
@@ -567,26 +531,6 @@ class Simulation {
     const { commitIndex, lastIndex } = leader.raft.log
     const isLevel = live.every(({ replica }) => replica?.machine.appliedIndex === commitIndex)
     return isLevel && commitIndex === lastIndex
-  }
-
-  #checkHistory(): void {
-    let undecided: UndecidedError | null = null
-    for (const [key, entries] of byKey(this.#history)) {
-      let left: HistoryEntry[] | null = null
-      try {
-        left = findViolation(entries)
-      } catch (error) {
-        if (!(error instanceof UndecidedError)) throw error
-        undecided = error // the other keys may be easier
-      }
-      if (!left) continue
-      const lines = left.slice(0, 12).map((entry) => {
-        const { client, reply, startMs, endMs } = entry
-        return `  ${client} ${describe(entry)} -> ${describeReply(reply)} [${startMs.toFixed(1)}, ${endMs.toFixed(1)}]`
-      })
-      fail('linearizable', `${key}, from here on:\n${lines.join('\n')}`)
-    }
-    if (undecided) throw undecided
   }
 }
 

@@ -117,7 +117,7 @@ export class SmallCluster {
   }
 
   pass(ms: number): Promise<void> {
-    return this.world.runUntil(this.world.nowMs + ms)
+    return this.world.runFor(ms)
   }
 
   /** Waits until every shard has three voters. */
@@ -127,7 +127,7 @@ export class SmallCluster {
         const members = this.leaderOf(shard)?.replica?.raft.config.members ?? []
         return members.filter(({ voter }) => voter).length === 3
       })
-    await this.world.runUntil(this.world.nowMs + 20_000, isSettled)
+    await this.world.runFor(20_000, isSettled)
     if (!isSettled()) throw new Error('no cluster within 20 s')
   }
 
@@ -168,7 +168,7 @@ export class SmallCluster {
         onClose: () => {},
       })
       stream.write(request)
-      await this.world.runUntil(this.world.nowMs + 3_000, () => reply.endsWith(end))
+      await this.world.runFor(3_000, () => reply.endsWith(end))
       stream.destroy()
       if (reply !== '' && !reply.startsWith('SERVER_ERROR')) return reply
       await this.pass(200)

@@ -22,7 +22,7 @@ export class TwoShards extends SmallCluster {
         const { role, config } = this.shard(index)[0]?.replica?.raft ?? {}
         return role === 'leader' && config?.members.filter(({ voter }) => voter).length === 3
       })
-    await this.world.runUntil(this.world.nowMs + 30_000, isSettled)
+    await this.world.runFor(30_000, isSettled)
     if (!isSettled()) throw new Error('no cluster of two shards within 30 s')
     await this.pass(3_000)
   }

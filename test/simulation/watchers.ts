@@ -13,6 +13,7 @@ import type { StateMachine } from '../../src/server/keystore/state-machine.ts'
 import type { Replica } from '../../src/server/replica/replica.ts'
 import { fail } from './checkers.ts'
 import { BALANCER_CLIENT_PORT, type ServerProcess, Violation } from './cluster.ts'
+import { waitUntil } from './driver.ts'
 import { Host } from './host.ts'
 import { takeLocks } from './lockers.ts'
 import type { SimNetwork } from './network.ts'
@@ -91,11 +92,11 @@ export class Watchers {
   async checkConverged(): Promise<void> {
     const world = this.#world
     this.#isWriting = false
-    const endMs = world.nowMs + CONVERGE_MS
-    for (let why = this.#whyDiverged(); why !== null; why = this.#whyDiverged()) {
-      if (world.nowMs > endMs) fail('a watch converges on the store', why)
-      await world.runUntil(world.nowMs + 200)
-    }
+    await waitUntil(world, () => this.#whyDiverged(), {
+      timeoutMs: CONVERGE_MS,
+      checker: 'a watch converges on the store',
+      pass: () => world.runFor(200),
+    })
   }
 
   #whyDiverged(): string | null {

@@ -74,6 +74,11 @@ export class World {
     }
   }
 
+  /** Runs events for `ms`, or until `isDone` returns true. */
+  runFor(ms: number, isDone?: () => boolean): Promise<void> {
+    return this.runUntil(this.nowMs + ms, isDone)
+  }
+
   /** @returns a promise only if promises must settle, which most events do not need. */
   #run(run: () => void): Promise<void> | null {
     this.eventCount++

@@ -251,7 +251,7 @@ describe('a flush', () => {
     const isMigrating = () =>
       Boolean(leaderOf(scenario)?.replica?.machine.config.shard?.moves?.gift)
     leaderOf(scenario).server?.gateway.reshard(2)
-    await cluster.world.runUntil(cluster.world.nowMs + 30_000, isMigrating)
+    await cluster.world.runFor(30_000, isMigrating)
     const [first = 0, last = 0] =
       leaderOf(scenario).replica?.machine.config.shard?.moves?.gift?.range ?? []
     expect(pages.some((key) => hashOf(key) >= first && hashOf(key) <= last)).toBe(true)
@@ -269,7 +269,7 @@ describe('a flush', () => {
     leaderOf(scenario).server?.gateway.reshard(2)
     const configOfNew = () => leaderOfShard(cluster, 1)?.replica?.raft.config
     const hasKeys = () => Boolean(configOfNew()?.shard?.moves?.ranges.length)
-    await cluster.world.runUntil(cluster.world.nowMs + 30_000, hasKeys)
+    await cluster.world.runFor(30_000, hasKeys)
     expect(configOfNew()?.protocol).toBeGreaterThanOrEqual(SINCE.cacheMode)
   })
 

@@ -37,7 +37,7 @@ export async function within<T>(
     isDone = true
   }
   promise.then(end, end)
-  await cluster.world.runUntil(cluster.world.nowMs + ms, () => isDone)
+  await cluster.world.runFor(ms, () => isDone)
   if (!isDone) throw new Error(`nothing within ${ms} ms`)
   return promise
 }

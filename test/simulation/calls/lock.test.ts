@@ -51,7 +51,7 @@ test('a holder that is cut off is told before its successor acquires, and releas
   const second = waitFor(b, 'l')
   await cluster.pass(1_000)
   cutOff(cluster, 'a')
-  await cluster.world.runUntil(cluster.world.nowMs + 2_000, () => first.signal.aborted)
+  await cluster.world.runFor(2_000, () => first.signal.aborted)
   expect([first.signal.aborted, second]).toEqual([true, {}])
   await cluster.pass(3_000)
   expect(second.lock?.token).toBeGreaterThan(first.token)

@@ -74,7 +74,7 @@ export class Hunt {
     }
     this.isStopped = true
     heal(cluster)
-    await world.runUntil(world.nowMs + 400_000, () => this.running === 0)
+    await world.runFor(400_000, () => this.running === 0)
     if (this.running > 0) this.say(`${this.running} programs have not ended`)
     heal(cluster)
     await cluster.pass(10_000)
@@ -124,7 +124,7 @@ export class Hunt {
     const { cluster } = this
     const { world } = cluster
     this.checkClosed()
-    await world.runUntil(world.nowMs + 60_000, () => {
+    await world.runFor(60_000, () => {
       return cluster.shards.every((servers) => {
         const at = servers.map(({ replica }) => replica?.machine.appliedIndex ?? -1)
         return at.length === 3 && at.every((index) => index === at[0] && index > 0)

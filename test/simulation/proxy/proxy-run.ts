@@ -12,13 +12,11 @@ import * as faults from '../calls/faults.ts'
 import { within } from '../calls/in-sim.ts'
 import { heal, ProgramIo } from '../calls/world-of-calls.ts'
 import { fail } from '../checkers.ts'
-import { type ClientStats, SimClient } from '../clients.ts'
-import { BALANCER_CLIENT_PORT, type ServerProcess, Violation } from '../cluster.ts'
+import { SimClient } from '../clients.ts'
+import { BALANCER_CLIENT_PORT, type ServerProcess } from '../cluster.ts'
+import { Driver, type SimulationResult, waitUntil } from '../driver.ts'
 import { reshardRandomly } from '../faults/move-keys.ts'
 import type { FaultKind } from '../faults.ts'
-import { byKey, findViolation, type HistoryEntry, UndecidedError } from '../linearizability.ts'
-import { describe, describeReply } from '../operation.ts'
-import type { SimulationResult } from '../simulation.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { Health } from './health.ts'
 import { Neighbours, SECOND_BALANCER, startSecondCluster } from './neighbours.ts'
@@ -58,30 +56,19 @@ export function isProxyRun(seed: number): boolean {
 }
 
 export class ProxyRun {
-  readonly #seed: number
+  readonly #driver: Driver
   readonly #cluster: SmallCluster
   readonly #isCalm: boolean
   readonly #isOneShard: boolean
   readonly #isOld: boolean
   readonly #health: Health
   readonly #neighbours: Neighbours
-  readonly #counts = new Map<FaultKind, number>()
-  readonly #history: HistoryEntry[] = []
   readonly #batches = new Set<string>()
-  readonly #stats: ClientStats = {
-    operationCount: 0,
-    storedCount: 0,
-    refusedCount: 0,
-    unknownCount: 0,
-    surprises: [],
-  }
   #secondCluster: readonly ServerProcess[] = []
   #faultMs = 0
-  #wrong: readonly [checker: string, what: string] | null = null
 
   constructor(seed: number, onTrace: ((line: string) => void) | null) {
     const nth = Math.floor(seed / PROXY_SEEDS.step)
-    this.#seed = seed
     this.#isCalm = nth % 2 === 0
     this.#isOneShard = nth % 3 === 2
     // Before all servers are upgraded, a write may lack a number, and then fail with its server.
@@ -91,52 +78,32 @@ export class ProxyRun {
     this.#cluster = new SmallCluster(prepare, settings, seed, this.#isOneShard ? 1 : 2)
     this.#health = new Health(this.#cluster, POLITE_KEYS)
     this.#neighbours = new Neighbours(this.#cluster)
-    this.#cluster.world.onEvent = () => {
-      const [surprise] = this.#stats.surprises
-      if (surprise) fail('every reply is one of memcached to its request', surprise)
-      if (this.#wrong) fail(...this.#wrong)
-      for (const { replica, host } of this.#secondCluster) {
-        if (replica?.machine.items.count) fail('a client stays with its cluster', host.name)
-      }
-      for (const { replica, group } of this.#cluster.servers) {
-        const batch = replica?.machine.config.shard?.moves?.gift
-        if (batch && replica.raft.role === 'leader') this.#batches.add(`${group} ${batch.range}`)
-      }
-    }
+    this.#driver = new Driver(seed, this.#cluster.world, this.#cluster.network)
   }
 
   async run(): Promise<SimulationResult> {
-    let violation: string | null = null
-    let isUndecided = false
-    try {
-      await this.#run()
-    } catch (error) {
-      if (error instanceof UndecidedError) isUndecided = true
-      else if (error instanceof Violation) violation = error.message
-      else throw error
+    const result = await this.#driver.run(
+      this.#cluster.servers,
+      () => this.#run(),
+      () => this.#check(),
+    )
+    return { ...result, batchCount: this.#batches.size }
+  }
+
+  #check(): void {
+    for (const { replica, host } of this.#secondCluster) {
+      if (replica?.machine.items.count) fail('a client stays with its cluster', host.name)
     }
-    const { world, servers } = this.#cluster
-    const state = servers.map(({ host, group, replica }) => {
-      return `${host.name} ${group} ${replica?.raft.role ?? 'down'}`
-    })
-    return {
-      seed: this.#seed,
-      violation,
-      isUndecided,
-      state: state.join('\n'),
-      leaseCount: 0,
-      faults: this.#counts,
-      stats: this.#stats,
-      serverCount: servers.length,
-      batchCount: this.#batches.size,
-      eventCount: world.eventCount,
-      simulatedMs: world.nowMs,
+    for (const { replica, group } of this.#cluster.servers) {
+      const batch = replica?.machine.config.shard?.moves?.gift
+      if (batch && replica.raft.role === 'leader') this.#batches.add(`${group} ${batch.range}`)
     }
   }
 
   async #run(): Promise<void> {
     const cluster = this.#cluster
     const { world, network, servers } = cluster
+    const { history, stats } = this.#driver
     const proxy = new ProxyProcess(cluster, {
       balancers: BALANCERS,
       memoryBytes: world.chance(0.5) ? CLIENT_MEMORY_BYTES : undefined,
@@ -147,8 +114,18 @@ export class ProxyRun {
     const mix = world.pick(['plain', 'all', 'all'] as const)
     const clients = [[proxy], [proxy], [proxy], servers].map((targets, at) => {
       return new SimClient(
-        ...([world, network, `c${at + 1}`, targets, [], KEYS, this.#history, this.#stats] as const),
-        ...([1_500, mix, at === 0, () => this.#faultMs] as const),
+        world,
+        network,
+        `c${at + 1}`,
+        targets,
+        [],
+        KEYS,
+        history,
+        stats,
+        1_500,
+        mix,
+        at === 0,
+        () => this.#faultMs,
       )
     })
     const streamers = ['w1', 'w2', 'w3'].map((name) => {
@@ -178,13 +155,11 @@ export class ProxyRun {
       hasRead = true
       return areIdle()
     })
-    for (const { replyCount } of [...streamers, ...polite]) this.#stats.operationCount += replyCount
-    this.#checkHistory()
+    for (const { replyCount } of [...streamers, ...polite]) stats.operationCount += replyCount
+    this.#driver.checkHistory()
   }
 
-  readonly #onWrong = (...wrong: [checker: string, what: string]): void => {
-    this.#wrong ??= wrong
-  }
+  readonly #onWrong = (checker: string, what: string): void => this.#driver.failLater(checker, what)
 
   async #startPoliteClients(): Promise<PoliteClient[]> {
     const cluster = this.#cluster
@@ -286,28 +261,12 @@ export class ProxyRun {
   }
 
   #count(kind: FaultKind): void {
-    const { world } = this.#cluster
-    world.trace('!', () => kind)
-    this.#faultMs = world.nowMs
-    this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1)
+    this.#driver.countFault(kind)
+    this.#faultMs = this.#cluster.world.nowMs
   }
 
-  async #until(what: string, isDone: () => unknown): Promise<void> {
-    const endMs = this.#cluster.world.nowMs + HEAL_MS
-    while (!isDone()) {
-      if (this.#cluster.world.nowMs > endMs) fail('progress once faults are over', `no ${what}`)
-      await this.#cluster.pass(100)
-    }
-  }
-
-  #checkHistory(): void {
-    for (const [key, entries] of byKey(this.#history)) {
-      const lines = findViolation(entries)?.map((entry) => {
-        const { client, reply, startMs, endMs } = entry
-        const span = `[${startMs.toFixed(1)}, ${endMs.toFixed(1)}]`
-        return `  ${client} ${describe(entry)} -> ${describeReply(reply)} ${span}`
-      })
-      if (lines) fail('linearizable', `${key}, from here on:\n${lines.slice(0, 12).join('\n')}`)
-    }
+  #until(what: string, isDone: () => boolean): Promise<void> {
+    const whyNot = () => (isDone() ? null : `no ${what}`)
+    return waitUntil(this.#cluster.world, whyNot, { timeoutMs: HEAL_MS })
   }
 }

@@ -43,7 +43,7 @@ class Client {
     const { world } = this.#cluster
     this.stream.write(request)
     const isDone = () => this.isClosed || (end !== null && this.text.endsWith(end))
-    await world.runUntil(world.nowMs + 20_000, isDone)
+    await world.runFor(20_000, isDone)
     const { text } = this
     this.text = ''
     return text
@@ -328,7 +328,7 @@ longTest('clients see no error while the number of shards changes', async () => 
     streamer.readAll()
   }
   const areIdle = () => streamers.every(({ isIdle }) => isIdle)
-  await world.runUntil(world.nowMs + 20_000, areIdle)
+  await world.runFor(20_000, areIdle)
   expect([areIdle(), ...wrong, ...streamers.flatMap(({ errors }) => errors)]).toEqual([true])
 })
 

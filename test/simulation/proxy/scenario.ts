@@ -40,7 +40,7 @@ export class TimedClient {
   async reply(end: string | null = '\r\n'): Promise<string> {
     const { world } = this.#cluster
     const isDone = () => this.isClosed || (end !== null && this.text.endsWith(end))
-    await world.runUntil(world.nowMs + REPLY_MS_MAX, isDone)
+    await world.runFor(REPLY_MS_MAX, isDone)
     const { text } = this
     this.text = ''
     return text

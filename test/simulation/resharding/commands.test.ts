@@ -93,7 +93,7 @@ test('a server of a retired shard leaves only after its requests to other shards
   await cluster.pass(1_700)
   host.pause()
   talk.send('set k 0 0 1\r\nv\r\nget k\r\n')
-  await cluster.world.runUntil(cluster.world.nowMs + 500, () => gateway?.isHolding === true)
+  await cluster.world.runFor(500, () => gateway?.isHolding === true)
   expect(gateway?.isHolding).toBe(true)
   await cluster.pass(1_100)
   host.resume()
@@ -157,7 +157,7 @@ test('a server that still forwards the requests for its shard answers them as th
   const isVoter = () =>
     joiner.shard === 0 &&
     joiner.replica?.raft.config.members.some(({ id, voter }) => id === joiner.id && voter) === true
-  await world.runUntil(world.nowMs + 15_000, isVoter)
+  await world.runFor(15_000, isVoter)
   expect(joiner.server?.gateway.localView.itemsFor('k')).toBeNull()
   leaderOf(cluster, 0)?.kill(1e8)
   talks[0]?.send('set k 0 0 1\r\nv\r\n')

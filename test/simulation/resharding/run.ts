@@ -10,6 +10,7 @@ import { hashOf } from '../../../src/protocol/key-hash.ts'
 import * as faults from '../calls/faults.ts'
 import { type Fault, Hunt, heal } from '../calls/world-of-calls.ts'
 import { REQUEST_TIMEOUT_MS, type ServerProcess, SLOWNESS } from '../cluster.ts'
+import { Driver, waitUntil } from '../driver.ts'
 import { equip, GOOD_HARDWARE } from '../hardware.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { World } from '../world.ts'
@@ -72,6 +73,7 @@ export class ReshardingRun {
   readonly cluster: SmallCluster
   readonly scene: Scene
   readonly #limits = { memoryBytes: Number.POSITIVE_INFINITY, diskReserveBytes: 0 }
+  readonly #driver: Driver
   readonly #hunt: Hunt
   /** Timeout for each wait after the faults. */
   readonly #timeoutMs: number
@@ -93,6 +95,7 @@ export class ReshardingRun {
     this.#timeoutMs = isSlow ? 600_000 : 120_000
     const prepare = (cluster: SmallCluster) => this.#equip(cluster)
     this.cluster = new SmallCluster(prepare, settings, seed, shards, serverCount, shape)
+    this.#driver = new Driver(seed, this.cluster.world, this.cluster.network)
     const isPunctual = !isSlow && (trouble === 'none' || trouble === 'clocks')
     this.scene = new Scene(this.cluster, isPunctual ? 3_000 : this.#timeoutMs)
     const programs = shape.hasFlushes ? 0 : 1 // their model does not support flush_all
@@ -118,7 +121,12 @@ export class ReshardingRun {
   /** @returns the violations found. */
   async run(ms: number): Promise<string[]> {
     const { scene, shape } = this
-    await this.#run(ms).catch((error: Error) => scene.say(error.stack ?? ''))
+    await this.#driver
+      .run(this.cluster.servers, () => this.#run(ms))
+      .then(
+        ({ violation }) => violation !== null && scene.say(violation),
+        (error: Error) => scene.say(error.stack ?? ''),
+      )
     const errors = [...scene.errors, ...this.#hunt.errors]
     const isKind = ['none', 'clocks'].includes(shape.trouble) && shape.hardware === 'good'
     // A session ends with its shard, so the outcome of a write retried in it stays unknown.
@@ -172,13 +180,8 @@ export class ReshardingRun {
     })
   }
 
-  async #until(whyNot: () => string | null): Promise<void> {
-    const { world } = this.cluster
-    const endMs = world.nowMs + this.#timeoutMs
-    for (let why = whyNot(); why !== null; why = whyNot()) {
-      if (world.nowMs > endMs) throw new Error(`timed out: ${why}`)
-      await this.cluster.pass(100)
-    }
+  #until(whyNot: () => string | null): Promise<void> {
+    return waitUntil(this.cluster.world, whyNot, { timeoutMs: this.#timeoutMs })
   }
 
   // ---------------------------------------------------------------- changes and faults

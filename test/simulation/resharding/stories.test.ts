@@ -18,7 +18,7 @@ function plan(cluster: SmallCluster, count: number): void {
 }
 
 function until({ world }: SmallCluster, isDone: () => boolean): Promise<void> {
-  return world.runUntil(world.nowMs + 20_000, isDone)
+  return world.runFor(20_000, isDone)
 }
 
 /** Asks these servers again and again. @returns a function that ends it, and tells the errors that were heard. */

@@ -31,7 +31,7 @@ test.each([
   const { cluster, keys, request } = await started(4)
   request(2)
   await cluster.pass(20)
-  await cluster.world.runUntil(cluster.world.nowMs + 20_000, () => isDue(cluster))
+  await cluster.world.runFor(20_000, () => isDue(cluster))
   for (let tries = 0; tries < 1_000 && !request(null)?.isDone; tries++) await cluster.pass(5)
   await expectUnsharded(cluster, keys)
   expect(await reshard(cluster, 2)).toBe('done')
@@ -71,7 +71,7 @@ test('a shard that will not hold its part stops importing while it has room', as
   await keys.store(5_000)
   request(2)
   const imported = () => leaderOf(cluster, 1)?.replica?.machine.items.bytes ?? 0
-  await cluster.world.runUntil(cluster.world.nowMs + 30_000, () => imported() > 0)
+  await cluster.world.runFor(30_000, () => imported() > 0)
   const limit = (bytes: number) => {
     for (const { server, shard } of cluster.servers) {
       if (shard === 1) server?.gateway.setMemoryLimit(bytes)

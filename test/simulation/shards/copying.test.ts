@@ -43,7 +43,7 @@ test('a backup does not need an empty shard, and is restored as a complete backu
   const { world, servers } = cluster
   leaderOf(cluster, 0)?.server?.gateway.reshard(2)
   const founder = () => servers.find(({ replica, shard }) => replica && shard === 1)
-  await world.runUntil(world.nowMs + 10_000, () => founder()?.replica?.raft.role === 'leader')
+  await world.runFor(10_000, () => founder()?.replica?.raft.role === 'leader')
   await cluster.pass(50)
   leaderOf(cluster, 0)?.server?.gateway.reshard(null)
   for (const server of servers) if (server.shard === 1) server.retire()

@@ -324,7 +324,7 @@ test('the first shard is recovered when only a retired shard has logged its reti
   const survivor = leaderOf(cluster, 0) as ServerProcess
   const ending = leaderOf(cluster, 2) as ServerProcess
   const untilLogged = (server: ServerProcess) =>
-    world.runUntil(world.nowMs + 30_000, () => {
+    world.runFor(30_000, () => {
       return server.replica?.raft.config.shard?.moves?.plan?.ended.length === 1
     })
   survivor.server?.gateway.reshard(2)

@@ -4,7 +4,7 @@
  */
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { fail } from '../checkers.ts'
-import type { ClientStats } from '../clients.ts'
+import { type ClientStats, emptyStats } from '../clients.ts'
 import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
 import { Host } from '../host.ts'
 import type { SimNetwork } from '../network.ts'
@@ -30,6 +30,7 @@ interface Key {
 }
 
 export interface KeysOptions {
+  readonly stats?: ClientStats
   readonly prefix?: string
   readonly valueBytesMax?: number
   /** Whether a key may be evicted. Once it was seen missing, only a new write brings it back. */
@@ -37,13 +38,7 @@ export interface KeysOptions {
 }
 
 export class KnownKeys {
-  readonly stats: ClientStats = {
-    operationCount: 0,
-    storedCount: 0,
-    refusedCount: 0,
-    unknownCount: 0,
-    surprises: [],
-  }
+  readonly stats: ClientStats
   /** Flushes that may still reach a shard, and the end times of those with an unknown outcome. */
   #flushingCount = 0
   #unknownFlushesMs: number[] = []
@@ -58,8 +53,9 @@ export class KnownKeys {
     world: World,
     network: SimNetwork,
     servers: readonly ServerProcess[],
-    { prefix = 'k', valueBytesMax, mayVanish }: KeysOptions = {},
+    { prefix = 'k', valueBytesMax, mayVanish, stats = emptyStats() }: KeysOptions = {},
   ) {
+    this.stats = stats
     this.#mayVanish = mayVanish
     this.#world = world
     this.#servers = servers

@@ -31,7 +31,7 @@ class Talker {
     const { world } = this.#cluster
     this.#got = ''
     this.#stream.write(request)
-    await world.runUntil(world.nowMs + ms, () => end.test(this.#got.slice(-200)))
+    await world.runFor(ms, () => end.test(this.#got.slice(-200)))
     return this.#got
   }
 

@@ -22,13 +22,13 @@ import { recover } from '../../../src/server/offline/recover.ts'
 import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
 import { CRASH_POLICIES, type MemoryDisk } from '../../support/io/memory-disk.ts'
 import { fail } from '../checkers.ts'
-import { BalancerProcess, CLIENT_PORT, DATA, ServerProcess, Violation } from '../cluster.ts'
+import { BalancerProcess, CLIENT_PORT, DATA, ServerProcess } from '../cluster.ts'
+import { Driver, type SimulationResult, waitUntil } from '../driver.ts'
 import { EVICTION_EVERY, Evicting } from '../evicting.ts'
 import { reshardRandomly, reshardTo } from '../faults/move-keys.ts'
 import type { FaultKind } from '../faults.ts'
 import { SimNetwork } from '../network.ts'
 import { Ownership } from '../ownership.ts'
-import type { SimulationResult } from '../simulation.ts'
 import { SETTINGS } from '../small-cluster.ts'
 import { hasWatchers, Watchers } from '../watchers.ts'
 import { World } from '../world.ts'
@@ -49,7 +49,7 @@ const RESIZING_SEEDS = { first: 8, step: 16 } as const
 const NULL_LOGGER = { info: () => {}, warn: () => {}, error: () => {} }
 
 export class MovingRun {
-  readonly #seed: number
+  readonly #driver: Driver
   readonly #world: World
   readonly #network: SimNetwork
   readonly #servers: readonly ServerProcess[]
@@ -58,7 +58,6 @@ export class MovingRun {
   readonly #evicting: Evicting | null
   readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
   readonly #watched = new WeakSet<StateMachine>()
-  readonly #counts = new Map<FaultKind, number>()
   /** Probability of each event after a migration step. */
   readonly #ratios: Readonly<Record<'fault' | 'flush' | 'loss', number>>
   /** For each group, an earlier copy of one server's disk. */
@@ -70,14 +69,12 @@ export class MovingRun {
   #recoveryCount = 0
   #faultyUntilMs = 0
   #hasFaults = false
-  /** A deferred violation: the server would treat an exception as its own failure. */
-  #pending: unknown = null
 
   constructor(seed: number, onTrace: ((line: string) => void) | null) {
     const world = new World(seed)
     const network = new SimNetwork(world)
     world.onTrace = onTrace
-    this.#seed = seed
+    this.#driver = new Driver(seed, world, network)
     this.#world = world
     this.#network = network
     const balancer = new BalancerProcess(world, network, 'lb')
@@ -87,7 +84,7 @@ export class MovingRun {
     const zoneOf = (host: string) => `zone ${Number(host.slice(1)) % zoneCount}`
     const settings = { ...SETTINGS, segmentBytes: world.pick([16_000, 100_000]), zoneOf }
     const onFailure = ({ host }: ServerProcess, { stack }: Error) => {
-      this.#pending ??= new Violation(`no process ends by itself: ${host.name}: ${stack}`)
+      this.#driver.failLater('no process ends by itself', `${host.name}: ${stack}`)
     }
     this.#servers = Array.from({ length: world.pick([6, 6, 6, 7, 9]) }, (_, at) => {
       return new ServerProcess(world, network, `s${at + 1}`, ['lb'], settings, onFailure)
@@ -105,7 +102,10 @@ export class MovingRun {
     this.#evicting = seed % EVICTION_EVERY === 0 ? new Evicting(world, this.#servers, lists) : null
     if (this.#evicting) this.#ownership.wasEvicted = this.#evicting.wasEvicted
     const mayVanish = this.#evicting?.mayVanish
-    this.#keys = new KnownKeys(world, network, this.#servers, { mayVanish })
+    this.#keys = new KnownKeys(world, network, this.#servers, {
+      mayVanish,
+      stats: this.#driver.stats,
+    })
     this.#watchers = hasWatchers(seed)
       ? new Watchers(world, network, this.#servers, ['lb'], 24)
       : null
@@ -119,40 +119,24 @@ export class MovingRun {
       if (world.chance(2 * this.#ratios.fault)) this.#turnBack(source)
       else if (isFirst || world.chance(0.03)) this.#flushWithout(target)
     }
-    world.onEvent = () => {
-      if (this.#pending) throw this.#pending
-      if (network.invalidMessage) fail('no valid message is rejected', network.invalidMessage)
-      for (const server of this.#servers) this.#watch(server)
-      this.#watchers?.check()
-    }
   }
 
   async run(): Promise<SimulationResult> {
-    const violation = await this.#run().then(
-      () => null,
-      (error) => (error instanceof Violation ? error.message : Promise.reject(error)),
+    const result = await this.#driver.run(
+      this.#servers,
+      () => this.#run(),
+      () => this.#check(),
     )
-    const { eventCount, nowMs: simulatedMs } = this.#world
-    const state = this.#servers
-      .map(
-        ({ host, id, group, replica }) =>
-          `${host.name} ${id} ${group} ${replica?.raft.role ?? 'down'}`,
-      )
-      .join('\n')
     return {
-      seed: this.#seed,
-      violation,
-      isUndecided: false,
-      state,
-      eventCount,
-      simulatedMs,
-      faults: this.#counts,
-      stats: this.#keys.stats,
-      leaseCount: 0,
-      serverCount: this.#servers.length,
+      ...result,
       batchCount: this.#ownership.importedCount,
       evictedCount: this.#evicting?.evictedCount ?? 0,
     }
+  }
+
+  #check(): void {
+    for (const server of this.#servers) this.#watch(server)
+    this.#watchers?.check()
   }
 
   async #run(): Promise<void> {
@@ -194,17 +178,14 @@ export class MovingRun {
     })
   }
 
-  async #until(what: string, isDone: () => boolean): Promise<void> {
-    const endMs = this.#world.nowMs + HEAL_MS
-    while (!isDone()) {
-      if (this.#world.nowMs > endMs) fail('progress once faults are over', `waited for ${what}`)
-      await this.#pass()
-    }
+  #until(what: string, isDone: () => boolean): Promise<void> {
+    const whyNot = () => (isDone() ? null : `waited for ${what}`)
+    return waitUntil(this.#world, whyNot, { timeoutMs: HEAL_MS, pass: () => this.#pass() })
   }
 
   async #pass(): Promise<void> {
     const world = this.#world
-    await world.runUntil(world.nowMs + 100)
+    await world.runFor(100)
     // A shard with one server accepts no writes.
     const isOneAlone = this.#servers.some(
       ({ replica }) => replica?.raft.config.members.length === 1,
@@ -222,8 +203,7 @@ export class MovingRun {
   }
 
   #count(kind: FaultKind, lastsMs = 0): void {
-    this.#world.trace('!', () => kind)
-    this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + 1)
+    this.#driver.countFault(kind)
     if (lastsMs === 0) return
     this.#faultyUntilMs = Math.max(this.#faultyUntilMs, this.#world.nowMs + lastsMs)
   }
@@ -250,7 +230,7 @@ export class MovingRun {
         if (entry.config) look()
         this.#evicting?.checkReplicas(group, machine, entry)
       } catch (error) {
-        this.#pending ??= error
+        this.#driver.defer(error)
       }
       return reply
     }
@@ -453,9 +433,7 @@ export class MovingRun {
       : recoverLost(host.boot(), lost, { directory: DATA, address })
     recovering.then(
       () => survivor.kill(downMs),
-      (error) => {
-        this.#pending ??= error
-      },
+      (error) => this.#driver.defer(error),
     )
   }
 }

@@ -103,7 +103,7 @@ test.each(chosenSeeds(1))(
         }
         return replies.at(-1)?.startsWith(`${opaque} `) ?? false
       }
-      await world.runUntil(world.nowMs + 20_000, isDone)
+      await world.runFor(20_000, isDone)
       expect(replies.map((reply) => reply.slice(0, 60))).toEqual(
         expected.map((reply) => reply.slice(0, 60)),
       )

@@ -49,7 +49,7 @@ test.each(chosenSeeds(2))(
     }
     for (const client of clients) client.isStopped = true
     heal(cluster)
-    await world.runUntil(world.nowMs + 60_000, () => clients.every(({ isIdle }) => isIdle))
+    await world.runFor(60_000, () => clients.every(({ isIdle }) => isIdle))
     const wrong = clients.flatMap((client) => client.wrong)
     expect(wrong).toEqual([])
     for (const client of clients) expect([client.isIdle, client.oldest]).toEqual([true, ''])

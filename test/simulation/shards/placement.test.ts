@@ -62,7 +62,7 @@ test('a server stays in a shard that adds it while it is preparing to leave', as
   const isHolding = () => late.server?.gateway.isHolding === true
   for (let sent = 0; sent < 50 && !isHolding(); sent++) {
     cluster.connect(late).send(`set ${key} 0 0 1\r\nv\r\n`)
-    await world.runUntil(world.nowMs + 200, isHolding)
+    await world.runFor(200, isHolding)
   }
   expect(isHolding()).toBe(true)
   for (const { host } of cluster.shards[0] ?? []) network.cuts.delete(`${host.name}>s7`)

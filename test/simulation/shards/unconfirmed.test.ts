@@ -28,7 +28,7 @@ function cut(
 async function cutOffNewShard(cluster: SmallCluster): Promise<void> {
   const moves = () => leaderOf(cluster, 1)?.replica?.raft.config.shard?.moves
   leaderOf(cluster, 0)?.server?.gateway.reshard(2)
-  await cluster.world.runUntil(cluster.world.nowMs + 20_000, () => Boolean(moves()?.ranges.length))
+  await cluster.world.runFor(20_000, () => Boolean(moves()?.ranges.length))
   const [first = [], second = []] = [0, 1].map((index) =>
     cluster.servers.filter(({ shard }) => shard === index),
   )
@@ -41,7 +41,7 @@ async function cutOffNewShard(cluster: SmallCluster): Promise<void> {
 async function replyTo(cluster: SmallCluster, server: ServerProcess, line: string) {
   const talk = cluster.connect(server)
   talk.send(`${line}\r\n`)
-  await cluster.world.runUntil(cluster.world.nowMs + 15_000, () => talk.replies.endsWith('\n'))
+  await cluster.world.runFor(15_000, () => talk.replies.endsWith('\n'))
   return talk.replies
 }
 
