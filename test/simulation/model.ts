@@ -144,6 +144,26 @@ export function step(
   return { ...after, item, newest: Number(unique) }
 }
 
+/** The CAS unique that `predict` assumes for an existing item. */
+export const CURRENT_UNIQUE = '1'
+
+export interface Prediction {
+  /** The first word of the reply. */
+  readonly status: string
+  /** The key's value afterwards; null if it is missing. */
+  readonly value: string | null
+  /** The flags Z, X and W of the reply. */
+  readonly marks: string
+}
+
+/** Runs an operation for a client that is a key's only writer, and tracks only its value. */
+export function predict(value: string | null, operation: Operation): Prediction {
+  const plain = { unique: CURRENT_UNIQUE, flags: 0, isMortal: false, isStale: false, isWon: false }
+  const item = value === null ? null : { ...plain, value }
+  const { status, after, marks = '' } = run({ ...EMPTY, item }, operation)
+  return { status, value: after.item?.value ?? null, marks }
+}
+
 const REFUSALS = /^(END|EN|NOT_STORED|NS|EXISTS|EX|NOT_FOUND|NF|CLIENT_ERROR)$/
 
 /** Whether an operation with this reply leaves every state unchanged. */

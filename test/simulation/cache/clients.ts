@@ -10,10 +10,10 @@ import { Host } from '../host.ts'
 import type { SimNetwork } from '../network.ts'
 import { settlingPromises } from '../program.ts'
 import { ProxyProcess } from '../proxy/process.ts'
+import { MISSING, Register } from '../register.ts'
 import { ReplyReader, type WireReply } from '../replies.ts'
 import type { World } from '../world.ts'
 import { FillFaults, LIBRARY_HOST } from './faults.ts'
-import { CachedKey } from './model.ts'
 
 /** Unsharded and sharded seeds in cache mode. */
 export const CACHE_SEEDS = { first: 5, step: 10 } as const
@@ -30,6 +30,26 @@ const DELAY_MS_MAX = 6_000
 
 /** `failed`: it certainly had no effect. */
 type Outcome = 'done' | 'failed' | 'unknown'
+
+/** An evictable key. It may be missing at any time, but a value that is gone never returns. */
+class CachedKey extends Register {
+  /** Whether a write is in flight. After an unknown outcome it stays so, and the key is given up. */
+  isWriting = false
+  /** The value of the last acknowledged write. */
+  acknowledged = 0
+
+  /** Only hits are checked, so `MISSING` is never a valid result. */
+  constructor(name: string) {
+    super(name)
+    this.exclude(MISSING)
+  }
+
+  /** Call when a delete or a flush is sent. @returns what to call once it has succeeded. */
+  beginRemoval(): () => void {
+    const { acknowledged } = this
+    return () => this.excludeThrough(acknowledged)
+  }
+}
 
 export function hasCacheMode(seed: number): boolean {
   return [CACHE_SEEDS, SHARDED_CACHE_SEEDS].some(({ first, step }) => seed % step === first)
@@ -166,13 +186,17 @@ export class CacheClients {
   // ---------------------------------------------------------------- reads
 
   #read(keys: readonly CachedKey[], host?: string): void {
-    const checks = keys.map((key) => key.beginRead())
+    const reads = keys.map((key) => ({ key, check: key.beginRead(), removed: key.beginRemoval() }))
     const names = keys.map(({ name }) => name)
     const checkAll = (who: string, found: (name: string) => [number | null, string?]) => {
-      for (const [at, name] of names.entries()) {
-        const [value, unique] = found(name)
-        this.#world.trace(who, () => `${name} is ${value}`)
-        this.#wrong ??= checks[at]?.(value, unique) ?? null
+      for (const { key, check, removed } of reads) {
+        const [value, unique] = found(key.name)
+        this.#world.trace(who, () => `${key.name} is ${value}`)
+        if (value === null) removed()
+        else {
+          this.#wrong ??= check(value) ?? key.checkUnique(value, unique)
+          key.excludeThrough(value - 1)
+        }
       }
     }
     if (this.#library && !host && this.#world.chance(0.2)) {
@@ -199,7 +223,7 @@ export class CacheClients {
     // A read before the sets is pinned to them.
     const before = this.#world.chance(0.2) ? ['get c:absent\r\n'] : []
     const requests = keys.map((key) => {
-      const value = String(++key.written)
+      const value = String(key.beginWrite())
       const line = isMeta
         ? `ms ${key.name} ${value.length} c`
         : `set ${key.name} 0 0 ${value.length}`
@@ -234,7 +258,9 @@ export class CacheClients {
 
   #stored(key: CachedKey, unique?: string): void {
     this.#world.trace('cache-apps', () => `${key.name} is set to ${key.written}`)
-    this.#wrong ??= key.stored(key.written, unique)
+    key.acknowledged = key.written
+    key.excludeThrough(key.written - 1)
+    this.#wrong ??= key.checkUnique(key.written, unique)
     if (!this.#keys.includes(key)) return
     if (this.#world.chance(0.5)) this.#read([key])
     this.faults.acknowledged()
@@ -266,7 +292,7 @@ export class CacheClients {
       this.#endWrite(key, outcome)
       this.#deliverDelayed(key, key.written, this.#world.nowMs + DELAY_MS_MAX)
     }
-    library.set(key.name, String(++key.written)).then(
+    library.set(key.name, String(key.beginWrite())).then(
       () => end('done'),
       (error) => end(outcomeOfError(error)),
     )

@@ -1,5 +1,5 @@
 /**
- * Runs client library programs under faults, and checks them against a model of each key.
+ * Runs client library programs under faults, and checks them against model.ts.
  *
  * Each key belongs to one lane of sequential calls, so every reply is predictable. After an unknown
  * outcome the lane switches to a new key, and the old key must end with one of the two values.
@@ -9,6 +9,7 @@ import type { Io } from '../../../src/io/io.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { BALANCER_CLIENT_PORT, type Settings } from '../cluster.ts'
 import { Host } from '../host.ts'
+import { CURRENT_UNIQUE, type Operation, type Prediction, predict } from '../model.ts'
 import { settlingPromises } from '../program.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import type { World } from '../world.ts'
@@ -246,13 +247,15 @@ class Lane {
     this.#hunt.ended.set(this.#key, [this.#state])
   }
 
-  /** Makes a call and checks its reply against `expected`. */
+  /**
+   * Makes a call and checks its result against the model.
+   * @param resultOf Converts the predicted reply to the library's result.
+   */
   async #call<T>(
-    what: string,
-    after: State,
-    expected: T,
+    operation: Operation,
+    resultOf: (predicted: Prediction) => T,
     make: (options: { timeoutMs: number; signal?: AbortSignal }) => Promise<T>,
-    isRead = false,
+    what: string = operation.kind,
   ): Promise<void> {
     const hunt = this.#hunt
     const { world } = hunt.cluster
@@ -267,6 +270,9 @@ class Lane {
     const startMs = world.nowMs
     hunt.callCount++
     const before = this.#state
+    const predicted = predict(before, operation)
+    const expected = resultOf(predicted)
+    const after = predicted.value
     try {
       const reply = await make({ timeoutMs, ...(controller && { signal: controller.signal }) })
       if (show(reply) !== show(expected)) {
@@ -292,7 +298,7 @@ class Lane {
       }
       if (!error.definite) {
         hunt.unknownCount++
-        if (isRead) hunt.say(`a read is not definite: ${error.message}`)
+        if (operation.kind === 'get') hunt.say(`a read is not definite: ${error.message}`)
         this.#leave([before, after])
       }
     }
@@ -317,47 +323,45 @@ class Lane {
     const isNumber = isThere && /^\d{1,15}$/.test(state)
     const isLarge = world.chance(this.#hunt.plan.largeChance)
     const fragment = `<${this.#valueCount++}${isLarge ? 'x'.repeat(world.integer(1_000, 200_000)) : ''}>`
-    const kept = (state?.length ?? 0) > 400_000 ? '' : state
+    /** An empty or very long value is deleted instead of extended. */
+    const mayGrow = state !== '' && (state?.length ?? 0) <= 400_000
+    const set = (value: string) =>
+      this.#call(
+        { kind: 'set', value },
+        () => undefined,
+        (o) => client.set(key, value, o),
+      )
+    const remove = () => this.#call({ kind: 'delete' }, isSuccess, (o) => client.delete(key, o))
+    const store = (kind: 'add' | 'replace' | 'append' | 'prepend', value: string) =>
+      this.#call({ kind, value }, isSuccess, (o) => client[kind](key, value, o))
     switch (world.integer(0, 13)) {
       case 0:
-        return this.#call('set', fragment, undefined, (o) => client.set(key, fragment, o))
+        return set(fragment)
       case 1:
-        return this.#call('add', state ?? '7', !isThere, (o) => client.add(key, '7', o))
+        return store('add', '7')
       case 2:
-        return this.#call('replace', isThere ? fragment : null, isThere, (o) =>
-          client.replace(key, fragment, o),
-        )
+        return store('replace', fragment)
       case 3:
       case 4:
-        if (kept === '') return this.#call('delete', null, isThere, (o) => client.delete(key, o))
-        return this.#call('append', isThere ? state + fragment : null, isThere, (o) =>
-          client.append(key, fragment, o),
-        )
+        return mayGrow ? store('append', fragment) : remove()
       case 5:
-        if (kept === '') return this.#call('delete', null, isThere, (o) => client.delete(key, o))
-        return this.#call('prepend', isThere ? fragment + state : null, isThere, (o) =>
-          client.prepend(key, fragment, o),
-        )
+        return mayGrow ? store('prepend', fragment) : remove()
       case 6:
         if (world.chance(0.5)) return
-        return this.#call('delete', null, isThere, (o) => client.delete(key, o))
+        return remove()
       case 7:
-        return this.#call('touch', state, isThere, (o) => client.touch(key, 100_000, o))
-      case 8:
-        return this.#call(
-          'get',
-          state,
-          state === null ? null : Buffer.from(state),
-          (o) => client.get(key, o),
-          true,
+        return this.#call({ kind: 'touch', exptime: 100_000 }, isSuccess, (o) =>
+          client.touch(key, 100_000, o),
         )
+      case 8:
+        return this.#call({ kind: 'get' }, bufferOf, (o) => client.get(key, o))
       case 9:
-        if (kept === '') return
+        if (!mayGrow) return
         return this.#call(
-          'update',
-          `${state ?? ''}${fragment}`,
-          Buffer.from(`${state ?? ''}${fragment}`),
+          { kind: 'ms', mode: 'A', value: fragment, vivify: 0 },
+          bufferOf,
           (o) => client.update(key, (value) => `${value ?? ''}${fragment}`, o),
+          'update',
         )
       case 10: {
         const item = await client.gets(key).catch(() => undefined)
@@ -365,16 +369,21 @@ class Lane {
         if ((item === null) === isThere) this.#hunt.say(`gets ${key}: ${item}, not ${shown(state)}`)
         if (!item) return
         const isRight = world.chance(0.8)
-        return this.#call('cas', isRight ? fragment : state, isRight ? 'stored' : 'exists', (o) =>
-          client.cas(key, fragment, item.casUnique + (isRight ? 0n : 1n), o),
+        return this.#call(
+          { kind: 'cas', value: fragment, unique: isRight ? CURRENT_UNIQUE : '2' },
+          ({ status }) => status.toLowerCase(),
+          (o) => client.cas(key, fragment, item.casUnique + (isRight ? 0n : 1n), o),
         )
       }
       default: {
-        if (!isNumber) return this.#call('set', '5', undefined, (o) => client.set(key, '5', o))
+        if (!isNumber) return set('5')
         const count = world.chance(0.3) ? world.integer(2, 20) : 1
         if (count === 1) {
-          const sum = BigInt(state) + 1n
-          return this.#call('incr', String(sum), sum, (o) => client.incr(key, 1, o))
+          return this.#call(
+            { kind: 'incr', delta: 1 },
+            ({ status }) => BigInt(status),
+            (o) => client.incr(key, 1, o),
+          )
         }
         return this.#incrMany(key, BigInt(state), count)
       }
@@ -417,6 +426,14 @@ class Lane {
       this.#leave(Array.from({ length: most - least + 1 }, (_, at) => String(least + at)))
     }
   }
+}
+
+function isSuccess({ status }: Prediction): boolean {
+  return ['STORED', 'DELETED', 'TOUCHED'].includes(status)
+}
+
+function bufferOf({ value }: Prediction): Buffer | null {
+  return value === null ? null : Buffer.from(value)
 }
 
 function show(value: unknown): string {

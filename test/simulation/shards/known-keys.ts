@@ -1,6 +1,6 @@
 /**
- * Clients of a few hundred keys, with a model of each key's possible values. Each key has at most
- * one request in flight, so no search is needed. The model allows for writes lost in a recovery.
+ * Clients of a few hundred keys, each with at most one request in flight. Reads are checked with
+ * register.ts, allowing for flushes and for writes lost in a recovery. Values are padded with dots.
  */
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { fail } from '../checkers.ts'
@@ -8,25 +8,17 @@ import { type ClientStats, emptyStats } from '../clients.ts'
 import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
 import { Host } from '../host.ts'
 import type { SimNetwork } from '../network.ts'
+import { MISSING, Register } from '../register.ts'
 import type { World } from '../world.ts'
 
 /** Longer than a run, and shorter than the clock skew between shards. */
 const LIFETIME_S = 1_800
 const TIMEOUT_MS = 8_000
-const MISSING = 0
 
-interface Key {
-  readonly name: string
-  /** Number of values written; each value is its number, padded with dots. */
-  count: number
-  /** Values that a read may return. `late` has writes of unknown outcome, possible at any time. */
-  possible: Set<number>
-  readonly late: Set<number>
-  /** The value that each CAS unique was seen with. */
-  readonly uniques: Map<string, number>
+class Key extends Register {
   /** Counts flushes and data losses, to detect one during a request. */
-  upsets: number
-  isBusy: boolean
+  upsets = 0
+  isBusy = false
 }
 
 export interface KeysOptions {
@@ -62,15 +54,10 @@ export class KnownKeys {
     const host = new Host(world, network, 'client')
     this.#io = host.boot()
     this.#valueBytesMax = valueBytesMax ?? world.pick([10, 10, 40_000])
-    this.#keys = Array.from({ length: world.pick([20, 60, 200]) }, (_, at) => ({
-      name: `${prefix}${at}`,
-      count: 0,
-      upsets: 0,
-      isBusy: false,
-      possible: new Set([MISSING]),
-      late: new Set<number>(),
-      uniques: new Map(),
-    }))
+    this.#keys = Array.from(
+      { length: world.pick([20, 60, 200]) },
+      (_, at) => new Key(`${prefix}${at}`),
+    )
   }
 
   get isIdle(): boolean {
@@ -78,7 +65,7 @@ export class KnownKeys {
   }
 
   writeAll(): void {
-    for (const key of this.#keys) if (!key.isBusy) this.#write(key, ++key.count)
+    for (const key of this.#keys) if (!key.isBusy) this.#write(key, key.beginWrite())
   }
 
   readAll(): void {
@@ -92,14 +79,14 @@ export class KnownKeys {
     if (free.length === 0) return
     const key = world.pick(free)
     if (world.chance(0.5)) this.#read(key)
-    else this.#write(key, world.chance(0.2) ? MISSING : ++key.count)
+    else this.#write(key, world.chance(0.2) ? MISSING : key.beginWrite())
   }
 
   /** Allows the matching keys to revert to any earlier value. */
   lose(isLost: (hash: number) => boolean): void {
     for (const key of this.#keys.filter(({ name }) => isLost(hashOf(name)))) {
       key.upsets++
-      for (let value = 0; value <= key.count; value++) key.possible.add(value)
+      key.allowAll()
     }
   }
 
@@ -107,15 +94,14 @@ export class KnownKeys {
   flush(servers = this.#servers): void {
     this.#flushingCount++
     const before = this.#keys.map((key) => {
-      key.possible.add(MISSING)
-      return { key, upsets: ++key.upsets, count: key.isBusy ? key.count - 1 : key.count }
+      key.allow(MISSING)
+      return { key, upsets: ++key.upsets, count: key.isBusy ? key.written - 1 : key.written }
     })
     const onReply = (reply: string) => {
       if (reply !== 'OK\r\n') return void this.#unknownFlushesMs.push(this.#world.nowMs)
       this.#flushingCount--
       for (const { key, count, upsets } of before) {
-        if (key.upsets !== upsets) continue
-        for (let value = 1; value <= count; value++) key.possible.delete(value)
+        if (key.upsets === upsets) key.excludeThrough(count)
       }
     }
     this.#ask('flush_all\r\n', onReply, servers)
@@ -135,23 +121,26 @@ export class KnownKeys {
     // Sometimes pipeline a delete ahead of the write; the two must not be reordered.
     const ahead = value !== MISSING && world.chance(0.3) ? `delete ${key.name}\r\n` : ''
     this.#askFor(key, value === MISSING ? `delete ${key.name}\r\n` : ahead + set, (replies) => {
-      if (ahead) (/^(DELETED|NOT_FOUND)/.test(replies) ? key.possible : key.late).add(MISSING)
+      if (ahead && /^(DELETED|NOT_FOUND)/.test(replies)) key.allow(MISSING)
+      else if (ahead) key.allowLate(MISSING)
       const reply = replies.split('\r\n').at(-2) ?? ''
       if (/^(STORED|DELETED|NOT_FOUND)/.test(reply)) {
         this.stats.storedCount++
         return value
       }
-      if (/^SERVER_ERROR (not stored|out of)/.test(reply)) this.stats.refusedCount++
-      else {
+      if (/^SERVER_ERROR (not stored|out of)/.test(reply)) {
+        this.stats.refusedCount++
+        if (value !== MISSING) key.exclude(value)
+      } else {
         this.stats.unknownCount++
-        key.late.add(value)
+        key.allowLate(value)
       }
       return null
     })
   }
 
   #read(key: Key): void {
-    const before = [...key.possible]
+    const check = key.beginRead()
     this.#askFor(key, `mg ${key.name} c t v\r\n`, (reply) => {
       if (!/^(VA|EN)/.test(reply)) {
         this.stats.refusedCount++
@@ -163,19 +152,11 @@ export class KnownKeys {
         fail('lifetimes are the same in all shards', `${key.name} has ${leftS} s left`)
       }
       const value = Number(text)
-      const allowed = new Set([...before, ...key.possible, ...key.late])
-      if (this.#mayVanish?.(key.name)) allowed.add(MISSING)
-      if (!allowed.has(value)) {
-        fail(
-          'a key has what was written last',
-          `${key.name} (${hashOf(key.name)}) is ${value}, not ${[...allowed]}`,
-        )
-      }
-      if (unique === undefined) return value
-      if ((key.uniques.get(unique) ?? value) !== value) {
-        fail('a CAS unique names one version', `${key.name}: ${unique}`)
-      }
-      key.uniques.set(unique, value)
+      const isEvicted = value === MISSING && this.#mayVanish?.(key.name)
+      const wrong = isEvicted ? null : check(value)
+      if (wrong) fail('a key has what was written last', `${wrong} (hash ${hashOf(key.name)})`)
+      const reused = key.checkUnique(value, unique)
+      if (reused) fail('a CAS unique names one version', reused)
       return value
     })
   }
@@ -189,8 +170,9 @@ export class KnownKeys {
       key.isBusy = false
       const value = judge(reply)
       if (value === null) return
-      if (key.upsets === upsets) key.possible = new Set(wasFlushing ? [MISSING] : [])
-      key.possible.add(value)
+      if (key.upsets !== upsets) return key.allow(value)
+      key.holds(value)
+      if (wasFlushing) key.allow(MISSING)
     })
   }
 

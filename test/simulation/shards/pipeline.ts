@@ -1,9 +1,11 @@
 /**
  * A client with private keys in all shards that sends long pipelines on one connection, reads the
- * replies in bursts, and checks each against a model. A key is abandoned after an unknown outcome.
+ * replies in bursts, and checks each against model.ts. A key is abandoned after an unknown outcome.
  */
 import { CLIENT_PORT } from '../cluster.ts'
 import { Host } from '../host.ts'
+import { type Operation, type Prediction, predict } from '../model.ts'
+import { encode } from '../operation.ts'
 import type { SmallCluster } from '../small-cluster.ts'
 
 export interface PipelineOptions {
@@ -188,27 +190,36 @@ export class Pipeline {
 
   // ---------------------------------------------------------------- requests
 
-  /** A request with a one-line reply. `expected` returns that reply and the key's next value. */
+  /**
+   * A request with a one-line reply.
+   * @param operation Null if the request does not use the key.
+   * @param replyOf Formats the reply that the model predicts.
+   */
   #line(
     text: string,
     key: string,
-    expected: (state: string | null) => readonly [reply: string, after: string | null],
-    isWrite = true,
+    operation: Operation | null,
+    replyOf: (predicted: Prediction) => string,
   ): Asked {
     const take = (got: string, at: number) => {
       const end = got.indexOf('\r\n', at)
       if (end === -1) return null
       // An item created by `mg` has the Z flag until it is written.
       const line = got.slice(at, end).replace(/ Z$/, '')
-      const [reply, after] = expected(this.#items.get(key) ?? null)
-      if (/^SERVER_ERROR/.test(line)) this.#fail(line, [key], isWrite)
-      else if (line === reply) this.#items.set(key, after)
+      const predicted = predict(this.#items.get(key) ?? null, operation ?? { kind: 'get' })
+      const reply = replyOf(predicted)
+      if (/^SERVER_ERROR/.test(line)) this.#fail(line, [key], operation !== null)
+      else if (line === reply) this.#items.set(key, predicted.value)
       else if (!this.#lost.has(key)) {
         this.#say(`${text.slice(0, 80)} -> ${line.slice(0, 80)}, not ${reply}`)
       }
       return end + 2 - at
     }
     return { text, take }
+  }
+
+  #classic(key: string, operation: Operation): Asked {
+    return this.#line(encode([key], operation), key, operation, ({ status }) => status)
   }
 
   #value(): string {
@@ -224,60 +235,44 @@ export class Pipeline {
     const nth = this.#requestCount++
     const key = world.pick(this.#keys)
     const value = this.#value()
-    const stored = 'STORED'
-    const data = `${value.length}\r\n${value}\r\n`
+    const echo = ({ status }: Prediction) => `${status} O${nth} k${key}`
     switch (world.integer(0, 15)) {
       case 0:
       case 1:
-        return this.#line(`set ${key} 0 0 ${data}`, key, () => [stored, value])
+        return this.#classic(key, { kind: 'set', value })
       case 2:
-        return this.#line(`add ${key} 0 0 ${data}`, key, (state) =>
-          state === null ? [stored, value] : ['NOT_STORED', state],
-        )
+        return this.#classic(key, { kind: 'add', value })
       case 3:
-        return this.#line(`replace ${key} 0 0 ${data}`, key, (state) =>
-          state === null ? ['NOT_STORED', state] : [stored, value],
-        )
+        return this.#classic(key, { kind: 'replace', value })
       case 4:
-        return this.#line(`append ${key} 0 0 3\r\n+${nth % 10}+\r\n`, key, (state) =>
-          state === null ? ['NOT_STORED', state] : [stored, `${state}+${nth % 10}+`],
-        )
+        return this.#classic(key, { kind: 'append', value: `+${nth % 10}+` })
       case 5:
-        return this.#line(`delete ${key}\r\n`, key, (state) => [
-          state === null ? 'NOT_FOUND' : 'DELETED',
-          null,
-        ])
+        return this.#classic(key, { kind: 'delete' })
       case 6:
-        return this.#line(`touch ${key} 100000\r\n`, key, (state) => [
-          state === null ? 'NOT_FOUND' : 'TOUCHED',
-          state,
-        ])
-      case 7:
-        return this.#line(`ms ${key} ${value.length} O${nth} k\r\n${value}\r\n`, key, () => [
-          `HD O${nth} k${key}`,
-          value,
-        ])
+        return this.#classic(key, { kind: 'touch', exptime: 100_000 })
+      case 7: {
+        const text = `ms ${key} ${value.length} O${nth} k\r\n${value}\r\n`
+        return this.#line(text, key, { kind: 'ms', mode: 'S', value }, echo)
+      }
       case 8:
-        return this.#line(`md ${key} O${nth} k\r\n`, key, (state) => [
-          `${state === null ? 'NF' : 'HD'} O${nth} k${key}`,
-          null,
-        ])
-      case 9:
-        return this.#line(
-          `mg ${key} O${nth} s k${world.chance(0.5) ? ` T${50_000 + nth}` : ''}\r\n`,
-          key,
-          (state) => [
-            state === null ? `EN O${nth} k${key}` : `HD O${nth} s${state.length} k${key}`,
-            state,
-          ],
+        return this.#line(`md ${key} O${nth} k\r\n`, key, { kind: 'md' }, echo)
+      case 9: {
+        const text = `mg ${key} O${nth} s k${world.chance(0.5) ? ` T${50_000 + nth}` : ''}\r\n`
+        return this.#line(text, key, { kind: 'mg' }, (predicted) =>
+          predicted.value === null
+            ? echo(predicted)
+            : `HD O${nth} s${predicted.value.length} k${key}`,
         )
+      }
       case 10:
-        return this.#line('mn\r\n', key, (state) => ['MN', state], false)
+        return this.#line('mn\r\n', key, null, () => 'MN')
       case 11:
-        return this.#line(`mg ${key} O${nth} s N0\r\n`, key, (state) => [
-          `HD O${nth} s${state?.length ?? 0}${state === null ? ' W' : ''}`,
-          state ?? '',
-        ])
+        return this.#line(
+          `mg ${key} O${nth} s N0\r\n`,
+          key,
+          { kind: 'mg', vivify: 0 },
+          (predicted) => `HD O${nth} s${predicted.value?.length} ${predicted.marks}`.trimEnd(),
+        )
       case 12:
         return this.#get('gat 90000', this.#someKeys(20))
       default:
