@@ -1,12 +1,15 @@
 /** Invariants checked throughout a run. A checker throws a Violation that starts with its name. */
 import { crc32 } from 'node:zlib'
 import { hashOf } from '../../src/protocol/key-hash.ts'
+import type { KeystoreItem } from '../../src/server/keystore/item.ts'
+import { KeystoreCorruptError, readKeystore } from '../../src/server/keystore/keystore-file.ts'
 import type { StateMachine } from '../../src/server/keystore/state-machine.ts'
 import type { LogEntry } from '../../src/server/log/record.ts'
 import { EMPTY_CONFIG, isQuorum, isSingleChange, voterIds } from '../../src/server/raft/config.ts'
 import { furthest, isUpToDate } from '../../src/server/raft/term-runs.ts'
 import type { Config, EntryId } from '../../src/server/raft/types.ts'
 import type { Replica } from '../../src/server/replica/replica.ts'
+import { MemoryDisk } from '../support/io/memory-disk.ts'
 import { DATA, type ServerProcess, Violation } from './cluster.ts'
 import type { Host } from './host.ts'
 import { Ownership } from './ownership.ts'
@@ -178,6 +181,7 @@ export class Checkers {
     }
     this.#items.set(replica, machine.items)
     this.#checkDigest(host, machine)
+    this.#watchSnapshots(host)
     const apply = machine.apply.bind(machine)
     machine.apply = (entry, onReply, beforeRun) => {
       const hasNumbered = entry.memory.subarray(entry.bodyStart, entry.end).includes('once ')
@@ -203,6 +207,48 @@ export class Checkers {
         this.#pending ??= error
       }
       return reply
+    }
+  }
+
+  /** Checks each snapshot that the server has written, just before it replaces the previous one. */
+  #watchSnapshots(host: Host): void {
+    const { disk } = host
+    disk.onMutation = ({ kind, path }) => {
+      if (kind !== 'rename' || !path.endsWith('/keystore')) return
+      const written = `${path}.tmp`
+      // A snapshot from the leader has another name, and is checked once it is loaded.
+      if (!disk.files().includes(written)) return
+      this.#checkSnapshot(host, disk.bytes(written)).catch((error) => {
+        this.#pending ??= error
+      })
+    }
+  }
+
+  /** Reads a copy, so that the check does not change the course of a seed. */
+  async #checkSnapshot(host: Host, bytes: Buffer): Promise<void> {
+    const disk = new MemoryDisk()
+    const path = `${DATA}/keystore`
+    await disk.makeDirectory(DATA)
+    disk.put(path, bytes)
+    const items: [string, KeystoreItem][] = []
+    const sessions: [string, string][] = []
+    const header = await readKeystore(
+      disk,
+      path,
+      (key, item) => void items.push([key, item]),
+      (id, text) => void sessions.push([id, text]),
+    ).catch((error) => {
+      // A fault may have flipped a bit, or a crash may have left the file incomplete.
+      if (error instanceof KeystoreCorruptError) return null
+      throw error
+    })
+    if (header?.clusterId !== this.group) return
+    const known = this.#committed.get(header.index)
+    if (
+      known?.digest != null &&
+      known.digest !== digestOfParts(header.flushAtMs, sessions, items)
+    ) {
+      fail('a snapshot equals the state at its index', `${host.name} at ${header.index}`)
     }
   }
 
@@ -340,8 +386,16 @@ export function fail(checker: string, what: string): never {
 }
 
 export function digestOf({ items, flushAtMs, sessions }: StateMachine): number {
+  return digestOfParts(flushAtMs, sessions.encoded(), items)
+}
+
+function digestOfParts(
+  flushAtMs: number,
+  sessions: Iterable<readonly [id: string, text: string]>,
+  items: Iterable<readonly [key: string, item: KeystoreItem]>,
+): number {
   const lines = [`flush at ${flushAtMs}`]
-  for (const [id, text] of sessions.encoded()) lines.push(`session ${id} ${text}`)
+  for (const [id, text] of sessions) lines.push(`session ${id} ${text}`)
   for (const [key, { flags, expiresAtMs, casUnique, marks, value }] of items) {
     lines.push(`${key} ${flags} ${expiresAtMs} ${casUnique} ${marks} ${crc32(value)}`)
   }
