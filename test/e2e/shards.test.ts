@@ -53,7 +53,7 @@ test('leaders of both shards and the load balancer die: clients of other servers
     if (Math.random() < 0.5 || round === 0) await cluster.killBalancer()
     await Promise.all(dying.map((server) => cluster.killServer(server)))
     await delay(1_500)
-    await Promise.all(counters.map((counter) => counter.stop()))
+    await Promise.all(counters.map((counter) => counter.stopAfter(2)))
     expect(counters.flatMap(({ faults }) => faults)).toEqual([])
     if (!cluster.balancer) cluster.startBalancer()
     for (const server of dying) cluster.startServer(server)

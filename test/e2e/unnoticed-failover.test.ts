@@ -42,7 +42,7 @@ test('clients of other servers notice no failover', { timeout: 300_000 }, async 
     await delay(300)
     await cluster.killServer(dying)
     await delay(1_500)
-    await Promise.all(counters.map((counter) => counter.stop()))
+    await Promise.all(counters.map((counter) => counter.stopAfter(6)))
     expect(counters.flatMap(({ faults }) => faults)).toEqual([])
     cluster.startServer(dying)
     await cluster.ready()

@@ -15,7 +15,8 @@ export class Counter {
   #knownCount = 0
   #begunCount = 0
   #client: TextClient | null = null
-  #isStopped = false
+  /** The count at which the client stops. */
+  #lastCount = 0
   #running: Promise<void> = Promise.resolve()
   count = 0
   readonly faults: string[] = []
@@ -40,18 +41,19 @@ export class Counter {
 
   async start({ cport }: ServerProcess): Promise<void> {
     this.#client = await TextClient.connect(cport)
-    this.#isStopped = false
+    this.#lastCount = Number.POSITIVE_INFINITY
     this.#running = this.#run(this.#client as TextClient)
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true
+  /** Stops once the count has advanced by `more`, or at the first fault. */
+  async stopAfter(more: number): Promise<void> {
+    this.#lastCount = Math.min(this.#lastCount, this.count + more)
     await this.#running
     this.#client?.close()
   }
 
   async #run(client: TextClient): Promise<void> {
-    while (!this.#isStopped) {
+    while (this.count < this.#lastCount) {
       const next = this.count + 1
       const suffix = `${next};`
       this.#begunCount = next
@@ -85,6 +87,6 @@ export class Counter {
     const line = request === '' ? await client.line() : await client.request(request)
     if (line === expected) return
     this.faults.push(`${request.trim()} -> ${line}`)
-    this.#isStopped = true
+    this.#lastCount = 0
   }
 }
