@@ -3,6 +3,8 @@ import { defineConfig, type Plugin } from 'vitest/config'
 import { NO_SKIPS } from './test/support/no-skips.ts'
 
 const ROOT = import.meta.dirname
+/** The simulator sets this variable to run a test against a planted bug. */
+const BUILT_DIRECTORY = process.env.BUILT_DIRECTORY ?? join(ROOT, 'dist')
 
 /**
  * `npm test` has just built `src`, and tests take it from `dist`. Node runs that as it is, which is faster than
@@ -15,7 +17,7 @@ const BUILT: Plugin = {
     if (!process.env.BUILT || !importer || !source.startsWith('.')) return null
     const [, name] =
       /^(src\/(?!page\/).*)\.ts$/.exec(relative(ROOT, join(dirname(importer), source))) ?? []
-    return name === undefined ? null : join(ROOT, 'dist', `${name}.js`)
+    return name === undefined ? null : join(BUILT_DIRECTORY, `${name}.js`)
   },
 }
 
@@ -38,7 +40,7 @@ const SETTINGS = {
   // Simulations allocate quickly, and collect less often with a larger young generation.
   execArgv: ['--max-semi-space-size=64'],
   setupFiles: ['test/support/setup.ts'],
-  server: { deps: { external: [/\/dist\/src\//] } },
+  server: { deps: { external: [/\/dist\/src\//, /\/dist-test\//] } },
   env: {
     // A server takes a second port for it, which another test may have drawn.
     RAFTCACHED_HPORT: '0',

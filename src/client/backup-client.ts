@@ -7,7 +7,8 @@
 
 import { type Address, addressText, type Io, type Stream, type Timer, TlsError } from '../io/io.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
-import { exchange, WRONG_PROTOCOL } from './exchange.ts'
+import { WRONG_PROTOCOL } from '../protocol/words.ts'
+import { exchange } from './exchange.ts'
 import { deniedBy, LoginError } from './login.ts'
 
 /** Timeout for connecting and logging in; the same as for other requests to a server. */

@@ -3,7 +3,8 @@
 import { type Address, addressText, type Io, isLoopback, TLS_WANTED, TlsError } from '../io/io.ts'
 import { MIB } from '../protocol/bytes.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
-import { exchange, WRONG_PROTOCOL } from './exchange.ts'
+import { WRONG_PROTOCOL } from '../protocol/words.ts'
+import { exchange } from './exchange.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
 /** The kind of process to query. Servers answer the same queries on their client port. */

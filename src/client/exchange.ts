@@ -4,8 +4,6 @@
  */
 import type { Address, Io, Stream, StreamHandler } from '../io/io.ts'
 
-export const WRONG_PROTOCOL = 'does not speak this protocol'
-
 export interface ExchangeOptions {
   readonly request: Uint8Array | string
   /** Matches what ends the reply. */

@@ -14,7 +14,8 @@ import { type Io, TLS_WANTED } from '../io/io.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { FORMAT_ERROR } from '../protocol/memcached/replies.ts'
-import { exchange, WRONG_PROTOCOL } from './exchange.ts'
+import { WRONG_PROTOCOL } from '../protocol/words.ts'
+import { exchange } from './exchange.ts'
 
 export interface Login {
   /** The user name, without spaces. */

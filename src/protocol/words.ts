@@ -1,5 +1,8 @@
 /** Builds parts of messages for people. Pure. */
 
+/** Follows the name of a peer whose reply cannot be parsed. */
+export const WRONG_PROTOCOL = 'does not speak this protocol'
+
 /** Such as `1 key` or `2 keys`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`

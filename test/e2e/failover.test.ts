@@ -1,6 +1,6 @@
 /**
  * What a user counts on: acknowledged writes survive kill -9 of anything, and
- * writes go on. Real processes, real sockets, real files. Three leaders die in a test, with
+ * writes go on. Real processes, real sockets, real files. Two leaders die in a test, with
  * LONG=1 ten.
  */
 import { setTimeout as delay } from 'node:timers/promises'
@@ -12,6 +12,7 @@ import { checkPausedLeader } from '../support/paused-leader.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const DEATHS = process.env.LONG ? 10 : 2
+const WRITES_PER_ROUND = 500
 
 let cluster: TestCluster
 
@@ -33,6 +34,12 @@ async function gapMs(load: Load): Promise<number> {
   return performance.now() - sinceMs
 }
 
+/** Waits until the load has stored enough new keys for a loss to show. */
+async function moreWrites(load: Load): Promise<void> {
+  const count = load.stored.size + WRITES_PER_ROUND
+  await eventually(`${count} acknowledged writes`, () => load.stored.size >= count)
+}
+
 describe('failover', () => {
   test('leaders killed under load: nothing acknowledged is lost', {
     timeout: 120_000,
@@ -40,7 +47,7 @@ describe('failover', () => {
     const load = new Load(cluster)
     const gaps: number[] = []
     for (let round = 0; round < DEATHS; round++) {
-      await delay(300)
+      await moreWrites(load)
       const leader = await cluster.leader()
       await cluster.killServer(leader)
       gaps.push(Math.round(await gapMs(load)))
@@ -54,7 +61,6 @@ describe('failover', () => {
         `${load.unknown.size} unknown; gaps in ms: ${gaps.join(' ')}`,
     )
     for (const server of cluster.servers) await load.check(server)
-    expect(load.stored.size).toBeGreaterThan(1_000)
   })
 
   test('leaders stopped under load transfer leadership and answer the requests in flight', {
@@ -63,7 +69,7 @@ describe('failover', () => {
     const load = new Load(cluster)
     const gaps: number[] = []
     for (let round = 0; round < DEATHS; round++) {
-      await delay(300)
+      await moreWrites(load)
       const leader = await cluster.leader()
       load.takeLongestGapMs()
       await cluster.killServer(leader, 'SIGTERM')
@@ -86,7 +92,7 @@ describe('failover', () => {
   }, async () => {
     const load = new Load(cluster)
     for (let round = 0; round < DEATHS; round++) {
-      await delay(700)
+      await moreWrites(load)
       await Promise.all(cluster.servers.map((server) => cluster.killServer(server)))
       const order = [...cluster.servers].sort(() => Math.random() - 0.5)
       for (const server of order) {
@@ -98,7 +104,6 @@ describe('failover', () => {
     }
     await load.stop()
     for (const server of cluster.servers) await load.check(server)
-    expect(load.stored.size).toBeGreaterThan(500)
   })
 
   test('load balancer killed and restarted under load: no write fails', {
@@ -106,15 +111,14 @@ describe('failover', () => {
   }, async () => {
     const load = new Load(cluster)
     for (let round = 0; round < DEATHS; round++) {
-      await delay(500)
+      await moreWrites(load)
       await cluster.killBalancer()
-      await delay(700)
+      await Promise.all([delay(700), moreWrites(load)])
       cluster.startBalancer()
       await cluster.ready()
     }
     await load.stop()
     expect([...load.refused, ...load.unknown]).toEqual([])
-    expect(load.stored.size).toBeGreaterThan(500)
     for (const server of cluster.servers) await load.check(server)
   })
 

@@ -5,12 +5,17 @@
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
+/** A test file, relative to test/, and the title of a test in it. */
+export type Scenario = readonly [file: string, title: string]
+
 export interface Canary {
   readonly name: string
   /** Describes the bug in the results table. */
   readonly what: string
   /** File paths are relative to dist-test/src. */
   readonly edits: readonly (readonly [file: string, find: string, replace: string])[]
+  /** A scripted test that fails with the bug. Only bugs that few seeds expose have a scenario. */
+  readonly scenario?: Scenario
 }
 
 export const CANARIES: readonly Canary[] = [
@@ -892,6 +897,17 @@ export const CANARIES: readonly Canary[] = [
         'server/requests/forwarder.js',
         'this.#outbox.applied(run.run,',
         'if (run.isNew && run.done === 0) this.first(); this.#outbox.applied(run.run,',
+      ],
+    ],
+  },
+  {
+    name: 'streamed-gat-overtaken',
+    what: 'a write overtakes the rest of a streamed gat once a part of it has been logged',
+    edits: [
+      [
+        'server/memcached/read-queue.js',
+        'this.isChanging = false;',
+        'this.isChanging = false; this.streamed = null;',
       ],
     ],
   },

@@ -7,6 +7,7 @@
  * that were known when it was sent or that precede it on its connection, and none that follow it.
  */
 import type { Stream } from '../../src/io/io.ts'
+import { PART_KEYS } from '../../src/server/memcached/get-reply.ts'
 import { CLIENT_PORT, REQUEST_TIMEOUT_MS, type ServerProcess } from './cluster.ts'
 import { Host } from './host.ts'
 import type { HistoryEntry } from './linearizability.ts'
@@ -23,6 +24,11 @@ const IN_FLIGHT_MAX = 4 * DEPTH_MAX
 /** In a round, all clients send this many bursts at about the same time. */
 const BURSTS_PER_ROUND = 8
 const SLOW_SYNC_MS = [10, 45] as const
+/** Fraction of text reads that are a `gat` with so many keys that its reply is streamed. */
+const STREAMED_RATIO = 0.003
+const ABSENT_KEYS = Array.from({ length: PART_KEYS }, (_, at) => `deep.${at}`)
+/** Longer than a run. */
+const TOUCH_S = 100_000
 
 export interface DeepPipelinesOptions {
   /** The range of pauses between rounds. */
@@ -220,7 +226,8 @@ export class DeepPipelines {
       const value = String(this.#writes.push(write) - 1)
       const isMeta = isText && world.chance(0.3)
       operation = isMeta ? { kind: 'ms', mode: 'S', value } : { kind: 'set', value }
-    } else if (isText && world.chance(0.3)) operation = { kind: 'mg' }
+    } else if (isText && world.chance(STREAMED_RATIO)) return this.#askStreamed(client, connection)
+    else if (isText && world.chance(0.3)) operation = { kind: 'mg' }
     else {
       operation = { kind: world.pick(['get', 'gets'] as const) }
       if (isText && world.chance(0.2)) keys = [...world.pick(this.#clients).keys]
@@ -228,11 +235,21 @@ export class DeepPipelines {
     return this.#ask(client, connection, keys, operation)
   }
 
+  /** Touches a key of each client, each in its own part of the reply, and its own key last. */
+  #askStreamed(client: Client, connection: Connection): string {
+    const owners = [...this.#clients.filter((other) => other !== client), client]
+    const keys = owners.map((owner) => this.#world.pick(owner.keys))
+    const sentKeys = keys.flatMap((key, at) => (at === 0 ? key : [...ABSENT_KEYS, key]))
+    return this.#ask(client, connection, keys, { kind: 'gat', exptime: TOUCH_S }, sentKeys)
+  }
+
+  /** @param sentKeys The keys of the request: `keys`, and others that do not exist. */
   #ask(
     client: Client,
     { talk, requests }: Connection,
     keys: readonly string[],
     operation: Operation,
+    sentKeys = keys,
   ): string {
     const isWrite = operation.kind === 'set' || operation.kind === 'ms'
     const pending = { client: client.name, operation, reply: undefined, startMs: 0, endMs: 0 }
@@ -241,7 +258,7 @@ export class DeepPipelines {
       number: this.#writes.length - 1,
       floors: isWrite ? null : keys.map((key) => this.#known.get(this.#sequenceOf(key)) ?? 0),
     })
-    return talk.ask(keys, operation)
+    return talk.ask(sentKeys, operation)
   }
 
   /** Names the sequence of writes that keep their order with those of this key. */

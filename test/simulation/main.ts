@@ -4,30 +4,22 @@
  * npm run sim -- --proxy            runs only the seeds that focus on the proxy
  * npm run sim -- --minutes 40       sets a time limit; without --seeds, runs until then
  * npm run sim -- --seed 17 --trace  replays one seed and prints every event
- * npm run sim -- --bug NAME         plants a bug and counts the seeds until it is found
+ * npm run sim -- --bug NAME         plants a bug, and looks for it with seeds or its scenario
  * npm run sim -- --bugs             does so for every bug (with --shards: every sharding bug)
  *
  * Exits with status 1 at the first violation, printing the seed, the checker and the last events.
  * With --bug, exits with status 1 if the bug is not found.
  */
-import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import { Command } from 'commander'
-import { CACHE_SEEDS, SHARDED_CACHE_SEEDS } from './cache/clients.ts'
-import { CANARIES, type Canary, plant } from './canaries.ts'
+import { isCount } from '../../src/protocol/cluster/shape.ts'
+import { CANARIES } from './canaries.ts'
 import type { SimulationResult } from './driver.ts'
+import { BUG_SEEDS_MAX, findBugs, needsShards } from './find-bugs.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
-import { READER_SEEDS } from './readers.ts'
+import { runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY, simulate } from './simulation.ts'
 
 const LAST_EVENTS = 80
-/** A planted bug must be found within this many seeds. */
-const BUG_SEEDS_MAX = 2_000
-/** Most objects are short-lived, so a larger young generation reduces GC copying. */
-const YOUNG_MB = 64
-const COMPILED = join(import.meta.dirname, '..', '..')
 
 interface Flags {
   readonly seeds?: string
@@ -36,24 +28,12 @@ interface Flags {
   readonly minutes?: number
   readonly seed?: number
   readonly trace?: boolean
-  readonly bug?: string
+  readonly bug?: readonly string[]
   readonly bugs?: boolean
+  readonly maxSeeds?: number
 }
 
-interface Seeds {
-  readonly first: number
-  readonly count: number
-  readonly step: number
-}
-
-interface Run {
-  readonly results: readonly SimulationResult[]
-  readonly failed: SimulationResult | null
-  readonly seconds: number
-}
-
-if (isMainThread) process.exitCode = await main()
-else parentPort?.on('message', async (seed) => parentPort?.postMessage(await simulate(seed)))
+process.exitCode = await main()
 
 async function main(): Promise<number> {
   const program = new Command('sim')
@@ -64,12 +44,25 @@ async function main(): Promise<number> {
     .option('--minutes <number>', 'start no new seed after this time', Number)
     .option('--seed <number>', 'one seed', Number)
     .option('--trace', 'print every event of that seed')
-    .option('--bug <name>', `plant a bug: ${CANARIES.map(({ name }) => name).join(', ')}`)
+    .option('--bug <names...>', `plant these bugs: ${CANARIES.map(({ name }) => name).join(', ')}`)
     .option('--bugs', 'plant every bug in turn')
+    .option(
+      '--max-seeds <count>',
+      `seeds to try for each bug (default: none if it has a scenario, otherwise ${BUG_SEEDS_MAX})`,
+      Number,
+    )
     .parse()
   const flags = program.opts<Flags>()
-  if (flags.bugs) return findBugs(flags.shards ? CANARIES.filter(needsShards) : CANARIES)
-  if (flags.bug !== undefined) return findBugs(CANARIES.filter(({ name }) => name === flags.bug))
+  if (flags.bugs || flags.bug) {
+    const { bug: names, shards, maxSeeds } = flags
+    const unknown = names?.find((name) => !CANARIES.some((canary) => canary.name === name))
+    if (unknown !== undefined) program.error(`there is no bug named ${unknown}: see --help`)
+    if (maxSeeds !== undefined && !isCount(maxSeeds)) program.error('--max-seeds takes a count')
+    const canaries = CANARIES.filter(
+      (canary) => names?.includes(canary.name) ?? (!shards || needsShards(canary)),
+    )
+    return (await findBugs(canaries, maxSeeds)) ? 0 : 1
+  }
   if (flags.seed !== undefined) return replay(flags.seed, flags.trace === true)
   const { minutes, seeds = minutes === undefined ? '1-200' : '1-1000000000' } = flags
   const [from = 1, last = from] = seeds.split('-').map(Number)
@@ -84,18 +77,6 @@ async function main(): Promise<number> {
 function seedsFor({ shards, proxy }: Flags): Omit<Seeds, 'count'> {
   const step = shards ? SHARDS_EVERY : 1
   return proxy ? PROXY_SEEDS : { first: step, step }
-}
-
-function seedsToFind(canary: Canary): Omit<Seeds, 'count'> {
-  const { name } = canary
-  if (name.startsWith('reads-')) return READER_SEEDS
-  if (name.startsWith('fill-')) return CACHE_SEEDS
-  if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
-  return seedsFor({ shards: needsShards(canary), proxy: name.startsWith('proxy-') })
-}
-
-function needsShards({ name }: Canary): boolean {
-  return /^(shard|move)-/.test(name)
 }
 
 async function replay(seed: number, isTraced: boolean): Promise<number> {
@@ -114,7 +95,7 @@ async function replay(seed: number, isTraced: boolean): Promise<number> {
 }
 
 async function checkSeeds(seeds: Seeds, minutes?: number): Promise<number> {
-  const { results, failed, seconds } = await runSeeds(seeds, COMPILED, minutes)
+  const { results, failed, seconds } = await runSeeds(seeds, { minutes })
   process.stdout.write(`${describe(results)}\n`)
   const rate = (results.length / seconds).toFixed(1)
   process.stdout.write(`${results.length} seeds in ${seconds.toFixed(1)} s, ${rate} per second\n`)
@@ -129,55 +110,6 @@ async function checkSeeds(seeds: Seeds, minutes?: number): Promise<number> {
   process.stdout.write('\n1 violation; the same seed again:\n\n')
   await replay(failed.seed, false)
   return 1
-}
-
-async function findBugs(canaries: readonly Canary[]): Promise<number> {
-  if (canaries.length === 0) throw new Error('no such bug: see --help')
-  let missedCount = 0
-  process.stdout.write('| bug | what | found after seeds | in | by |\n|---|---|---|---|---|\n')
-  for (const canary of canaries) {
-    const seeds = { ...seedsToFind(canary), count: BUG_SEEDS_MAX }
-    const { results, failed, seconds } = await runSeeds(seeds, plant(canary, COMPILED))
-    const checker = failed?.violation?.split(':')[0] ?? ''
-    if (failed === null) missedCount++
-    const count = failed === null ? `not in ${results.length}` : results.length
-    const time = `${seconds.toFixed(0)} s`
-    process.stdout.write(`| ${canary.name} | ${canary.what} | ${count} | ${time} | ${checker} |\n`)
-  }
-  return missedCount === 0 ? 0 : 1
-}
-
-/** Runs seeds on all cores until the first violation. */
-async function runSeeds(
-  { first, count, step }: Seeds,
-  compiled: string,
-  minutes = Number.POSITIVE_INFINITY,
-): Promise<Run> {
-  const startMs = performance.now()
-  const results: SimulationResult[] = []
-  let failed: SimulationResult | null = null
-  const workers: Worker[] = []
-  const main = pathToFileURL(join(compiled, 'test', 'simulation', 'main.js'))
-  await new Promise<void>((resolve, reject) => {
-    let begunCount = 0
-    // Assign one seed at a time, because run times vary a hundredfold.
-    const begin = (worker: Worker) => worker.postMessage(first + step * begunCount++)
-    while (workers.length < Math.min(availableParallelism(), count)) {
-      const worker = new Worker(main, { resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB } })
-      begin(worker)
-      workers.push(worker)
-      worker.on('error', reject)
-      worker.on('message', (result: SimulationResult) => {
-        results.push(result)
-        if (result.violation !== null) failed ??= result
-        if (begunCount < count && performance.now() - startMs < minutes * 60_000) begin(worker)
-        if (failed !== null || results.length === begunCount) resolve()
-        if (results.length % 1_000 === 0) process.stderr.write(`${results.length} seeds\n`)
-      })
-    }
-  })
-  for (const worker of workers) await worker.terminate()
-  return { results, failed, seconds: (performance.now() - startMs) / 1000 }
 }
 
 function describe(results: readonly SimulationResult[]): string {

@@ -9,6 +9,7 @@
  */
 import { type Address, addressText, type Io, type Stream, TlsError } from '../../io/io.ts'
 import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
+import { WRONG_PROTOCOL } from '../../protocol/words.ts'
 import { LoginError } from '../login.ts'
 import { ProtocolError, type ReplyHandler, ReplyParser, type ValueHeader } from './reply-parser.ts'
 
@@ -326,7 +327,7 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
 
   #onReplyError(error: unknown): void {
     if (!(error instanceof ProtocolError)) throw error
-    this.abandon(`does not speak this protocol: ${error.message}`)
+    this.abandon(`${WRONG_PROTOCOL}: ${error.message}`)
   }
 
   onValueStart(header: ValueHeader): void {

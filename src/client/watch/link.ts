@@ -16,6 +16,7 @@ import {
   parseRanges,
   UNCONFIRMED_MS_MAX,
 } from '../../protocol/memcached/follow.ts'
+import { WRONG_PROTOCOL } from '../../protocol/words.ts'
 import type { WatchedItem } from '../api.ts'
 import { ProtocolError, ReplyParser } from '../cluster/reply-parser.ts'
 import { type ErrorCode, StoreError } from '../errors.ts'
@@ -72,7 +73,7 @@ export class Link extends ItemCollector {
           parser.push(chunk)
         } catch (error) {
           if (!(error instanceof ProtocolError)) throw error
-          this.#lose('protocol', `does not speak this protocol: ${error.message}`)
+          this.#lose('protocol', `${WRONG_PROTOCOL}: ${error.message}`)
         }
       },
       onEnd: () => this.#lose('unreachable', 'closed the connection'),

@@ -5,6 +5,7 @@
  * null for unknown values. Property names are part of the public JSON format.
  */
 
+import { WRONG_PROTOCOL } from '../words.ts'
 import { BACKUP_STATUS } from './backup-record.ts'
 import { areConditions, NOTED } from './conditions.ts'
 import { areRanges } from './hash-ranges.ts'
@@ -179,7 +180,7 @@ export type ClusterStatus = Shaped<typeof CLUSTER_STATUS>
  */
 export function parseStatus([line = '']: readonly string[], who: string): ClusterStatus {
   const status = parseObject(line)
-  if (!hasShape(status, CLUSTER_STATUS)) throw new Error(`${who} does not speak this protocol`)
+  if (!hasShape(status, CLUSTER_STATUS)) throw new Error(`${who} ${WRONG_PROTOCOL}`)
   return status
 }
 

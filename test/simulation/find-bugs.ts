@@ -1,0 +1,131 @@
+/** Plants bugs, looks for each with seeds or its scenario, and prints a table of the results. */
+import { execFile } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { dirname, join } from 'node:path'
+import { CACHE_SEEDS, SHARDED_CACHE_SEEDS } from './cache/clients.ts'
+import { type Canary, plant, type Scenario } from './canaries.ts'
+import { PROXY_SEEDS } from './proxy/proxy-run.ts'
+import { READER_SEEDS } from './readers.ts'
+import { COMPILED, runSeeds, type Seeds } from './run-seeds.ts'
+import { SHARDS_EVERY } from './simulation.ts'
+
+/** By default, a bug without a scenario must be found within this many seeds. */
+export const BUG_SEEDS_MAX = 2_000
+const SLOWEST_COUNT = 5
+const EVIDENCE_LENGTH_MAX = 120
+const ROOT = dirname(COMPILED)
+const VITEST = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs')
+/** A patch that fails in this way uses a name that no longer exists, and proves nothing. */
+const BROKEN_PATCH = /is not defined|is not a function|must be declared/
+
+interface Finding {
+  /** The seeds or the scenario that found the bug; null if none did. */
+  readonly by: string | null
+  /** The violation, or why there was none. */
+  readonly evidence: string
+}
+
+export function needsShards({ name }: Canary): boolean {
+  return /^(shard|move)-/.test(name)
+}
+
+/**
+ * Looks for as many bugs at once as there are cores.
+ * @param seedsMax The seeds to try for each bug before its scenario.
+ * @returns whether all were found.
+ */
+export async function findBugs(canaries: readonly Canary[], seedsMax?: number): Promise<boolean> {
+  const cores = availableParallelism()
+  const workerCount = Math.ceil(cores / canaries.length)
+  const waiting = [...canaries]
+  const times: { name: string; seconds: number }[] = []
+  const missed: string[] = []
+  const findWaiting = async () => {
+    for (let canary = waiting.shift(); canary; canary = waiting.shift()) {
+      const startMs = performance.now()
+      const count = seedsMax ?? (canary.scenario ? 0 : BUG_SEEDS_MAX)
+      const { by, evidence } = await findBug(canary, count, workerCount)
+      const { name, what } = canary
+      const seconds = Math.round((performance.now() - startMs) / 1000)
+      const isFound = by !== null && !BROKEN_PATCH.test(evidence)
+      times.push({ name, seconds })
+      if (!isFound) missed.push(name)
+      const summary = evidence.split('\n')[0]?.slice(0, EVIDENCE_LENGTH_MAX)
+      const cells = [name, what, isFound ? by : 'NOT FOUND', `${seconds} s`, summary]
+      process.stdout.write(`| ${cells.join(' | ')} |\n`)
+    }
+  }
+  process.stdout.write('| bug | what | found by | in | evidence |\n|---|---|---|---|---|\n')
+  await Promise.all(Array.from({ length: cores }, findWaiting))
+
+  const slowest = times.sort((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_COUNT)
+  const lines = [
+    `${canaries.length - missed.length} of ${canaries.length} bugs found`,
+    `slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds} s`).join(', ')}`,
+  ]
+  if (missed.length > 0) lines.push(`not found: ${missed.join(', ')}`)
+  process.stdout.write(`\n${lines.join('\n')}\n`)
+  return missed.length === 0
+}
+
+async function findBug(canary: Canary, count: number, workerCount: number): Promise<Finding> {
+  const compiled = plant(canary, COMPILED)
+  try {
+    const seeds = { ...seedsToFind(canary), count }
+    const { results, failed } = await runSeeds(seeds, { compiled, workerCount })
+    if (failed?.violation) {
+      return { by: `seed ${failed.seed} (${results.length} tried)`, evidence: failed.violation }
+    }
+    if (canary.scenario) return await findByScenario(canary.scenario, compiled)
+    return { by: null, evidence: `no violation in ${results.length} seeds` }
+  } catch (error) {
+    return { by: null, evidence: `the search failed: ${error}` }
+  } finally {
+    rmSync(compiled, { recursive: true })
+  }
+}
+
+function seedsToFind(canary: Canary): Omit<Seeds, 'count'> {
+  const { name } = canary
+  if (name.startsWith('reads-')) return READER_SEEDS
+  if (name.startsWith('fill-')) return CACHE_SEEDS
+  if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
+  if (name.startsWith('proxy-')) return PROXY_SEEDS
+  if (needsShards(canary)) return { first: SHARDS_EVERY, step: SHARDS_EVERY }
+  // Odd seeds have neither shards nor a proxy, so they are cheaper.
+  return { first: 1, step: 2 }
+}
+
+/** A scenario finds a bug if it fails with the bug and passes without it. */
+async function findByScenario(scenario: Scenario, planted: string): Promise<Finding> {
+  const failure = await failureOf(scenario, planted)
+  if (failure === null) return { by: null, evidence: 'its scenario passes' }
+  if ((await failureOf(scenario, COMPILED)) !== null) {
+    return { by: null, evidence: 'its scenario fails without the bug, too' }
+  }
+  return { by: 'its scenario', evidence: failure }
+}
+
+interface TestResult {
+  readonly title: string
+  readonly status: string
+  readonly failureMessages: readonly string[]
+}
+
+/** Runs a scenario against a compiled tree. @returns null if it passes. */
+async function failureOf([file, title]: Scenario, compiled: string): Promise<string | null> {
+  const pattern = `${title.replace(/\W/g, '\\$&')}$`
+  const args = [VITEST, 'run', join('test', file), '--testNamePattern', pattern, '--reporter=json']
+  const options = { cwd: ROOT, env: { ...process.env, BUILT: '1', BUILT_DIRECTORY: compiled } }
+  const output = await new Promise<string>((resolve) => {
+    execFile(process.execPath, args, options, (_error, stdout) => resolve(stdout))
+  })
+  const report: { testResults: { assertionResults: TestResult[] }[] } = JSON.parse(
+    output.slice(output.indexOf('{"numTotalTestSuites"')),
+  )
+  const tests = report.testResults.flatMap(({ assertionResults }) => assertionResults)
+  const test = tests.find((each) => each.title === title)
+  if (!test) throw new Error(`${file} has no test "${title}"`)
+  return test.status === 'passed' ? null : test.failureMessages.join('\n')
+}
