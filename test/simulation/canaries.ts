@@ -18,6 +18,10 @@ export interface Canary {
   readonly scenario?: Scenario
 }
 
+function raftScript(name: string): Scenario {
+  return ['unit/server/raft/raft.test.ts', `raft/${name}.txt`]
+}
+
 export const CANARIES: readonly Canary[] = [
   {
     name: 'watch-lost-delete',
@@ -68,6 +72,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'fill-resent',
     what: 'a client accepts a provisional reply to a write that it has sent twice',
+    scenario: [
+      'simulation/cache/cache-mode.test.ts',
+      'that was sent twice cannot replace a newer value after a power loss',
+    ],
     edits: [['client/cluster/retry.js', 'request.inDoubtCount === 1', 'true']],
   },
   {
@@ -411,6 +419,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'forgotten-vote',
     what: 'the term is persisted before a vote is granted, but the vote is not',
+    scenario: [
+      'unit/server/log/vote-file.test.ts',
+      'what was written last is read, also after a crash',
+    ],
     edits: [['server/log/vote-file.js', "vote || '-'", "'-'"]],
   },
   {
@@ -498,9 +510,9 @@ export const CANARIES: readonly Canary[] = [
     edits: [['server/raft/raft.js', 'if (this.#hasCommittedOwn) {', 'if (true) {']],
   },
   {
-    // Seeds rarely find this: it needs over three voters. The script read_follower_five covers it.
     name: 'asker-is-enough',
     what: "a follower's ReadIndex request confirms the leader without a quorum",
+    scenario: raftScript('read_follower_five'),
     edits: [
       [
         'server/raft/raft.js',
@@ -512,6 +524,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'asker-before-noop',
     what: "a leader answers a follower's ReadIndex request before committing an entry of its term",
+    scenario: raftScript('read_follower_own_term'),
     edits: [
       ['server/raft/raft.js', 'if (isConfirmed && this.#hasCommittedOwn)', 'if (isConfirmed)'],
     ],
@@ -633,6 +646,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'torn-record',
     what: 'a torn record is accepted as complete',
+    scenario: ['unit/server/log/record.test.ts', 'command: any flipped bit is detected'],
     edits: [
       [
         'server/log/record.js',
@@ -686,15 +700,21 @@ export const CANARIES: readonly Canary[] = [
     ],
   },
   {
-    // Sessions mask this, so seeds rarely find it. The replica's unit tests cover it.
     name: 'overtaking',
     what: 'a write overtakes an earlier one of its connection that awaits a retry',
+    scenario: [
+      'unit/server/replica/replica.test.ts',
+      'no write overtakes a refused one that awaits its retry',
+    ],
     edits: [['server/requests/forwarder.js', 'if (waitingCount > 0)', 'if (false)']],
   },
   {
-    // Seeds rarely find this; log-store.test.ts covers it.
     name: 'forgotten-debt',
     what: 'a log truncated by corruption forgets its repair target',
+    scenario: [
+      'integration/server/log/log-store.test.ts',
+      'before the last seal ends the log there, and reports the location and repair target',
+    ],
     edits: [
       [
         'server/log/log-store.js',
@@ -706,12 +726,16 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'not-alone',
     what: 'a segment is created while a write to the previous one is in flight',
+    scenario: [
+      'integration/server/log/log-store.test.ts',
+      'operations that wait for the log are not starved by writes',
+    ],
     edits: [['server/log/log-store.js', 'while (this.#isWriting)', 'while (false)']],
   },
   {
-    // Seeds rarely find this; the Raft script `snapshot` covers it.
     name: 'unheard-snapshot',
     what: 'a redundant snapshot is not acknowledged',
+    scenario: raftScript('snapshot'),
     edits: [
       ['server/raft/raft.js', 'this.#isAckDue = true;\n        const isHere', 'const isHere'],
     ],
@@ -719,6 +743,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'cut-too-far',
     what: 'the log is compacted up to a snapshot that is not written yet',
+    scenario: [
+      'integration/server/power-cut.test.ts',
+      'a power cut at any disk operation keeps acknowledged writes and leaves no partial one',
+    ],
     edits: [
       [
         'server/snapshots/keystore-files.js',
@@ -832,6 +860,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'lease-without-margin',
     what: 'a lease has no margin for voters with faster clocks',
+    scenario: raftScript('lease'),
     edits: [['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '1']],
   },
   {
@@ -930,6 +959,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'promise-lost-on-standing',
     what: 'a voter campaigns while it must withhold its vote',
+    scenario: raftScript('lease_closed'),
     edits: [
       ['server/raft/raft.js', 'if (this.#keepsPromises && this.#isWithholding) {', 'if (false) {'],
     ],

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
+import type { Server } from '../../../src/server/server.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
 import type { ServerProcess } from '../cluster.ts'
 import { Scenario, set } from '../proxy/scenario.ts'
@@ -208,6 +209,40 @@ describe('a fill', () => {
     await cluster.pass(5_000)
     expect(await hits(scenario, ['page11'])).toBe(0)
     expect(uniqueIn(await cluster.ask('ms page11 1 c\r\nw\r\n'))).toBeGreaterThan(lost + 256 * 100)
+  })
+
+  test('that was sent twice cannot replace a newer value after a power loss', async () => {
+    const scenario = await withSlowDisks()
+    const { cluster } = scenario
+    const library = await clientOf(cluster, 'program')
+    await within(cluster, 5_000, library.set('warm', 'v'))
+    await cluster.pass(1_000)
+
+    // The network holds the first attempt back and breaks its connection, so the library retries.
+    // Only the leader acknowledges fills early, so the retry must not reach a follower.
+    const leader = leaderOf(scenario)
+    for (const { host } of cluster.servers) {
+      if (host !== leader.host) cluster.network.cuts.add(`program>${host.name}`)
+    }
+    const { gateway } = leader.server as Server
+    const write = gateway.write.bind(gateway)
+    let delayed = ''
+    gateway.write = (command) => {
+      gateway.write = write
+      delayed = command.toString('latin1')
+      cluster.world.after(0, () => {
+        const streams = [...cluster.network.streams].filter(({ host }) => host.name === 'program')
+        for (const stream of streams) cluster.network.breakStream(stream)
+      })
+    }
+    await within(cluster, 5_000, library.set('page', 'old'))
+    expect(delayed).toMatch(/^once .*set page /s)
+
+    for (const server of cluster.servers) server.losePower({ contents: 'lose', names: 'keep' }, 100)
+    await cluster.pass(5_000)
+    expect(await cluster.ask(set('page', 'new'))).toBe('STORED\r\n')
+    await cluster.ask(delayed)
+    expect(await cluster.ask('get page\r\n', undefined, 'END\r\n')).toContain('\r\nnew\r\n')
   })
 
   test('waits for the disk once the unapplied entries are old', async () => {
