@@ -16,7 +16,7 @@ const TLS_TEXTS: Readonly<Record<TlsMode, string>> = {
 export function describeAccessDifferences(all: readonly NamedAccess[]): string[] {
   const servers = all.filter(({ login }) => login !== undefined)
   const logins = group(servers, ({ login }) => (login ? 'required' : 'no --auth-file'))
-  const modes = group(all, ({ tls }) => TLS_TEXTS[tls])
+  const modes = group(all, ({ tls }) => TLS_TEXTS[tls] ?? `TLS mode ${tls}`)
   return [
     ...(logins.length > 1 ? [`not all servers require a login: ${logins.join('; ')}`] : []),
     ...(modes.length > 1 ? [`TLS settings differ: ${modes.join('; ')}`] : []),

@@ -12,6 +12,8 @@ import { SHARDS_EVERY } from './simulation.ts'
 
 /** By default, a bug without a scenario must be found within this many seeds. */
 export const BUG_SEEDS_MAX = 2_000
+/** Each of these seeds reshards continuously, and costs a fraction of other sharded seeds. */
+const MOVING_SEEDS = { first: 2 * SHARDS_EVERY, step: 2 * SHARDS_EVERY }
 const SLOWEST_COUNT = 5
 const EVIDENCE_LENGTH_MAX = 120
 const ROOT = dirname(COMPILED)
@@ -86,13 +88,13 @@ async function findBug(canary: Canary, count: number, workerCount: number): Prom
   }
 }
 
-function seedsToFind(canary: Canary): Omit<Seeds, 'count'> {
-  const { name } = canary
+function seedsToFind({ name }: Canary): Omit<Seeds, 'count'> {
   if (name.startsWith('reads-')) return READER_SEEDS
   if (name.startsWith('fill-')) return CACHE_SEEDS
   if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
   if (name.startsWith('proxy-')) return PROXY_SEEDS
-  if (needsShards(canary)) return { first: SHARDS_EVERY, step: SHARDS_EVERY }
+  if (name.startsWith('move-')) return MOVING_SEEDS
+  if (name.startsWith('shard-')) return { first: 2 * SHARDS_EVERY, step: SHARDS_EVERY }
   // Odd seeds have neither shards nor a proxy, so they are cheaper.
   return { first: 1, step: 2 }
 }

@@ -21,7 +21,6 @@ import {
   isPort,
   isText,
   listOf,
-  oneOf,
   optional,
   orNull,
   parseObject,
@@ -39,13 +38,12 @@ export const MEMBERS_MAX = 16
 const LISTED_MAX = 1_000
 
 /** `mutual`: clients need a certificate. */
-const TLS_MODES = ['off', 'optional', 'required', 'mutual'] as const
-export type TlsMode = (typeof TLS_MODES)[number]
+export type TlsMode = 'off' | 'optional' | 'required' | 'mutual'
 
 export const CLIENT_ACCESS = {
   /** Absent for a load balancer, which has no users. */
   login: optional(isBoolean),
-  tls: oneOf(...TLS_MODES),
+  tls: extensible<TlsMode>(),
   /** Seconds until its certificate chain expires; negative afterwards. */
   certificateLeftS: optional(isInteger),
 }

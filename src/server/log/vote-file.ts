@@ -7,9 +7,10 @@
  *
  *     vote <term> <server id voted for, or -> <crc32>\n
  */
-import { type Disk, type DiskFile, isUnreadable, type WithRoom } from '../../io/io.ts'
+import { codeOf, type Disk, type DiskFile, isUnreadable, type WithRoom } from '../../io/io.ts'
 import { checkedLine, readCheckedLine, seedOf } from '../../protocol/checked-line.ts'
 import type { HardState } from '../raft/types.ts'
+import { adviceOnStartingOver } from './start-over.ts'
 
 const COPY_BYTES = 4096
 const COPY_COUNT = 2
@@ -53,7 +54,12 @@ export class VoteFile {
     owner: string,
   ): Promise<{ file: VoteFile; hardState: HardState }> {
     const path = `${directory}/vote`
-    const file = await disk.open(path, { create: false })
+    const file = await disk.open(path, { create: false }).catch((error) => {
+      if (codeOf(error) !== 'ENOENT') throw error
+      throw new Error(
+        `${path} is missing, so this server's last vote is unknown: put the file back if it was moved, or ${adviceOnStartingOver(directory)}`,
+      )
+    })
     const copies = await readVoteCopies(file, owner)
     const newestAt = newestCopy(copies)
     const newest = copies[newestAt]?.hardState

@@ -280,7 +280,7 @@ describe('corruption', () => {
   test('a missing file is an error, not term 0', async () => {
     const disk = new MemoryDisk()
     await disk.makeDirectory('data')
-    await expect(read(disk)).rejects.toMatchObject({ code: 'ENOENT' })
+    await expect(read(disk)).rejects.toThrow(/^data\/vote is missing, .*: put the file back/)
   })
 })
 
