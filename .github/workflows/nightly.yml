@@ -36,4 +36,4 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm ci
-      - run: npm run sim -- --bugs
+      - run: npm run sim -- --bugs --max-seeds 300

@@ -103,6 +103,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'reads-non-voter',
     what: "a learner's reply counts toward the quorum that confirms a read",
+    scenario: [
+      'simulation/proxy/round-trips.test.ts',
+      'reports no term as a learner, and neither does the proxy',
+    ],
     edits: [
       ['server/replica/replica.js', 'if (!isVoter || log.needsRepair', 'if (log.needsRepair'],
       [
@@ -121,6 +125,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'cluster-switched',
     what: 'a client follows a load balancer to another cluster',
+    scenario: [
+      'simulation/proxy/identity.test.ts',
+      'a second cluster is refused with an error that names both, until the first returns',
+    ],
     edits: [['client/cluster/identity.js', '2 * knownCount > this.#addresses.size', 'true']],
   },
   {
@@ -137,6 +145,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'shard-kept-at-hand',
     what: "another shard's prefetched items are served to later reads",
+    scenario: [
+      'integration/server/shards/two-shards.test.ts',
+      'the result of one get is not reused for a later get',
+    ],
     edits: [
       ['server/shards/routing/read-router.js', 'view.release();', 'this.kept = view;'],
       [
@@ -159,6 +171,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-unconfirmed-flush',
     what: 'a flush_all is answered OK without a report from the shard that is importing keys',
+    scenario: [
+      'simulation/shards/unconfirmed.test.ts',
+      'flush_all is not OK while a new shard with keys is cut off',
+    ],
     edits: [
       [
         'server/shards/routing/flush-all.js',
@@ -188,6 +204,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'shard-false-miss',
     what: 'keys of an unresponsive shard are reported as missing',
+    scenario: [
+      'unit/server/shards/routing/remote-reads.test.ts',
+      'an unanswered read is retried after a while, and finally fails',
+    ],
     edits: [
       [
         'server/shards/routing/remote-reads.js',
@@ -348,6 +368,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'evict-by-local-reads',
     what: 'a server that applies an eviction spares the items that its own clients have read',
+    scenario: [
+      'unit/server/keystore/eviction.test.ts',
+      'an eviction removes only the items that are unchanged and still evictable',
+    ],
     edits: [
       [
         'server/keystore/item-store.js',
@@ -364,6 +388,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-leftovers',
     what: 'a recovered shard keeps items that have migrated away',
+    scenario: [
+      'unit/server/shards/migration/planner.test.ts',
+      'a recovered shard removes the items of the ranges that have migrated away',
+    ],
     edits: [['server/shards/migration/planner.js', 'foreignRanges(recovered)', '[]']],
   },
   {
@@ -386,6 +414,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'move-recovered-owner',
     what: 'a shard recovered from old data claims the ranges that it owned then',
+    scenario: [
+      'unit/server/shards/migration/planner.test.ts',
+      'ownership stays unique if shards are recovered from any earlier state and gossip is late',
+    ],
     edits: [
       ['protocol/cluster/shard-map.js', 'if (moves?.isUnsure)\n        return [];', ''],
       ['protocol/cluster/shard-map.js', 'if (moves.isUnsure)\n        return false;', ''],
@@ -406,6 +438,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'hasty-candidate',
     what: 'a candidate does not extend its timeout when disks are slow',
+    scenario: raftScript('vote_patience'),
     edits: [
       ['server/raft/raft.js', 'DISK_DELAY_FACTOR * (this.#nowMs - this.#savingSinceMs)', '0'],
       ['server/raft/raft.js', 'Math.min(VOTE_BACKOFF_MAX, 2 * this.#voteBackoff)', '1'],
@@ -414,6 +447,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'slow-is-silent',
     what: 'followers that are syncing or receiving a large value count as unresponsive',
+    scenario: raftScript('check_quorum_hung_disk'),
     edits: [['server/raft/raft.js', 'if (message.busy !== undefined) {', 'if (false) {']],
   },
   {
@@ -428,6 +462,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'outcome-forgotten',
     what: 'the results of forwarded batches are dropped before their sender has them',
+    scenario: [
+      'integration/server/keystore/sessions.test.ts',
+      'a batch is applied once, and a retry gets the same outcomes, even after a restart',
+    ],
     edits: [['server/keystore/sessions.js', 'Math.min(run.heard, session.run)', 'session.run']],
   },
   {
@@ -454,6 +492,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'number-after-end',
     what: "a late duplicate of a client's completed write is applied",
+    scenario: [
+      'integration/server/keystore/sessions.test.ts',
+      'are not applied once the client has acknowledged or abandoned them',
+    ],
     edits: [['server/keystore/sessions.js', 'if (number <= session.heard)', 'if (false)']],
   },
   {
@@ -464,6 +506,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'old-leader-believed',
     what: "an old leader's out-of-space error is trusted although a newer leader may have the batch",
+    scenario: [
+      'unit/server/requests/outbox.test.ts',
+      'a refusal for lack of space is not final if a newer leader may have applied the write',
+    ],
     edits: [['server/requests/outbox.js', 'if (write.openCount === 1)', 'if (true)']],
   },
   {
@@ -575,6 +621,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'sets-uncounted',
     what: "batched sets count as one toward an entry's command limit",
+    scenario: [
+      'unit/server/replica/replica.test.ts',
+      'each count toward the limit of an entry, so no two share a sequence number',
+    ],
     edits: [
       [
         'server/replica/parts.js',
@@ -658,6 +708,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'old-log-elected',
     what: 'votes are granted to candidates with outdated logs',
+    scenario: raftScript('vote_log_up_to_date'),
     edits: [
       [
         'server/raft/raft-log.js',
@@ -680,6 +731,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'copy-trusted',
     what: 'a server whose data directory was copied votes without being confirmed',
+    scenario: [
+      'integration/server/relocation/copied-directory.test.ts',
+      'if a voter is down, a moved server waits, reports it, and an operator can confirm it',
+    ],
     edits: [['server/member.js', 'if (why === null)', 'if (true)']],
   },
   {
@@ -690,6 +745,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'time-goes-back',
     what: "log time starts from the voters' estimate, even if the log is ahead of it",
+    scenario: raftScript('log_time_behind'),
     edits: [
       ['server/raft/raft.js', 'Math.max(this.log.lastTimeMs, medianMs)', 'medianMs'],
       [
@@ -758,6 +814,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'forgotten-flush',
     what: 'a snapshot does not restore a pending flush_all',
+    scenario: ['unit/server/keystore/state-machine.test.ts', 'a pending flush survives a restore'],
     edits: [
       ['server/keystore/state-machine.js', 'this.#flushAtMs = flushAtMs;', 'this.#flushAtMs = 0;'],
     ],
@@ -769,12 +826,12 @@ export const CANARIES: readonly Canary[] = [
       [
         'server/memcached/connection.js',
         'this.store.write(command, slot);',
-        `const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
+        `{ const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
         const held = verb === 'incr' && !meta ? this.store.localView.itemsFor(key)?.get(key) : undefined;
         const sum = held && String(BigInt(String(held.value).trim()) + BigInt(delta));
         const set = held && Buffer.from(\`set \${key} \${held.flags} 0 \${sum.length}\\r\\n\${sum}\\r\\n\`);
         slot.sum = sum;
-        this.store.write(set ?? command, slot);`,
+        this.store.write(set ?? command, slot); }`,
       ],
       [
         'server/memcached/connection.js',
@@ -797,6 +854,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'win-twice',
     what: 'the recache winner is chosen from the item as it was when the request arrived',
+    scenario: [
+      'unit/server/memcached/connection.test.ts',
+      'of two competing reads, only the first wins',
+    ],
     edits: [
       [
         'server/memcached/read-queue.js',
@@ -850,11 +911,10 @@ export const CANARIES: readonly Canary[] = [
       ],
     ],
   },
-  // Hundreds of seeds did not expose violations of some lease rules, so only the lease_* scripts in
-  // test/testdata/raft cover those.
   {
     name: 'lease-too-long',
     what: 'a lease outlasts the time for which voters withhold their votes',
+    scenario: raftScript('lease'),
     edits: [['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '1.5']],
   },
   {
@@ -866,6 +926,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'lease-from-answer',
     what: "a lease starts at the quorum's reply instead of at the request",
+    scenario: raftScript('lease_sent'),
     edits: [
       ['server/raft/lease.js', 'confirmed(round) {', 'confirmed(round, monotonicMs, wallMs) {'],
       [
@@ -883,11 +944,13 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'lease-by-one-clock',
     what: 'a lease uses only the monotonic clock, which stops during a suspend',
+    scenario: raftScript('lease_wall_clock'),
     edits: [['server/raft/lease.js', ' && this.#covers(wallMs - since.wallMs)', '']],
   },
   {
     name: 'lease-through-handover',
     what: 'a leader keeps its lease during a leadership transfer',
+    scenario: raftScript('lease_handover'),
     edits: [
       [
         'server/raft/raft.js',
@@ -899,6 +962,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'lease-before-noop',
     what: 'a new leader holds a lease before committing an entry of its term',
+    scenario: raftScript('lease_own_term'),
     edits: [
       [
         'server/raft/raft.js',
@@ -943,11 +1007,13 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'promise-lost-at-start',
     what: 'a restarted voter does not withhold its vote',
+    scenario: raftScript('lease_start'),
     edits: [['server/raft/raft.js', 'if (this.#keepsPromises)\n', 'if (false)\n']],
   },
   {
     name: 'promise-lost-at-close',
     what: "a voter stops withholding its vote when the leader's connection closes",
+    scenario: raftScript('lease_closed'),
     edits: [
       [
         'server/raft/raft.js',

@@ -26,7 +26,8 @@ const BURSTS_PER_ROUND = 8
 const SLOW_SYNC_MS = [10, 45] as const
 /** Fraction of text reads that are a `gat` with so many keys that its reply is streamed. */
 const STREAMED_RATIO = 0.003
-const ABSENT_KEYS = Array.from({ length: PART_KEYS }, (_, at) => `deep.${at}`)
+/** Fills a part of a reply with misses. The key is short, because a line has a length limit. */
+const ABSENT_KEYS = Array.from({ length: PART_KEYS }, () => '-')
 /** Longer than a run. */
 const TOUCH_S = 100_000
 

@@ -28,6 +28,8 @@ interface Finding {
   readonly evidence: string
 }
 
+const cleanSeeds = new Map<number, Promise<boolean>>()
+
 export function needsShards({ name }: Canary): boolean {
   return /^(shard|move)-/.test(name)
 }
@@ -77,6 +79,9 @@ async function findBug(canary: Canary, count: number, workerCount: number): Prom
     const seeds = { ...seedsToFind(canary), count }
     const { results, failed } = await runSeeds(seeds, { compiled, workerCount })
     if (failed?.violation) {
+      if (!(await isClean(failed.seed))) {
+        return { by: null, evidence: `seed ${failed.seed} fails without the bug, too` }
+      }
       return { by: `seed ${failed.seed} (${results.length} tried)`, evidence: failed.violation }
     }
     if (canary.scenario) return await findByScenario(canary.scenario, compiled)
@@ -88,6 +93,15 @@ async function findBug(canary: Canary, count: number, workerCount: number): Prom
   }
 }
 
+/** Whether a seed has no violation without a planted bug. Many bugs are found by the same seed. */
+function isClean(seed: number): Promise<boolean> {
+  const clean =
+    cleanSeeds.get(seed) ??
+    runSeeds({ first: seed, count: 1, step: 1 }, {}).then(({ failed }) => failed === null)
+  cleanSeeds.set(seed, clean)
+  return clean
+}
+
 function seedsToFind({ name }: Canary): Omit<Seeds, 'count'> {
   if (name.startsWith('reads-')) return READER_SEEDS
   if (name.startsWith('fill-')) return CACHE_SEEDS
@@ -95,6 +109,8 @@ function seedsToFind({ name }: Canary): Omit<Seeds, 'count'> {
   if (name.startsWith('proxy-')) return PROXY_SEEDS
   if (name.startsWith('move-')) return MOVING_SEEDS
   if (name.startsWith('shard-')) return { first: 2 * SHARDS_EVERY, step: SHARDS_EVERY }
+  // Seeds with readers seldom use leases.
+  if (/^(lease|promise)-/.test(name)) return { first: 1, step: 4 }
   // Odd seeds have neither shards nor a proxy, so they are cheaper.
   return { first: 1, step: 2 }
 }

@@ -3,6 +3,8 @@ import { NO_SESSION } from '../../../../src/protocol/commands/session-lines.ts'
 import type { Forward } from '../../../../src/server/peers/peer-messages.ts'
 import { Outbox, type Outgoing, RUN_COMMANDS_MAX } from '../../../../src/server/requests/outbox.ts'
 
+const SESSION = 7
+
 const applied = (reply: string, index: number) => ({ kind: 'applied', reply, index }) as const
 
 /** A write that is long enough to be a batch of its own. */
@@ -18,7 +20,6 @@ const write = (): Outgoing => ({
 })
 
 test('a write that the leader has applied is not sent again in a new session', () => {
-  const SESSION = 7
   const sent: Forward[] = []
   const finished: Outgoing[] = []
   const outbox = new Outbox<Outgoing>({
@@ -40,4 +41,28 @@ test('a write that the leader has applied is not sent again in a new session', (
   sent.length = 0
   outbox.send(200)
   expect([sent.length, finished.length]).toEqual([0, 2])
+})
+
+test.each([
+  ['is final if only one leader has received the write', ['old'], 1],
+  ['is not final if a newer leader may have applied the write', ['old', 'new'], 0],
+])('a refusal for lack of space %s', (_, leaders, finishedCount) => {
+  const raft = { id: 'follower', term: 1, leaderId: 'old' }
+  const finished: Outgoing[] = []
+  const outbox = new Outbox<Outgoing>({
+    raft,
+    bringsValues: false,
+    nextId: () => 1,
+    send: () => true,
+    finish: (each) => void finished.push(each),
+  })
+  outbox.add(write())
+  outbox.send(0)
+  outbox.opened(1, applied('OPEN', SESSION), 0)
+  for (const [at, leaderId] of leaders.entries()) {
+    Object.assign(raft, { term: at + 1, leaderId })
+    outbox.send(100 * at)
+  }
+  outbox.answered(SESSION, RUN_COMMANDS_MAX, { kind: 'notStored', why: 'out of disk space' }, 200)
+  expect(finished).toHaveLength(finishedCount)
 })

@@ -5,6 +5,7 @@ import { nextEpoch } from '../../../../../src/protocol/cluster/cluster-id.ts'
 import {
   ALL_HASHES,
   difference,
+  type HashRange,
   overlap,
   widthOf,
 } from '../../../../../src/protocol/cluster/hash-ranges.ts'
@@ -34,6 +35,8 @@ class Shards {
   /** What others know, which may be old. */
   known = [...this.states]
 
+  /** For each shard, the ranges whose items it has removed. */
+  readonly gone: HashRange[][] = this.states.map(() => [])
   readonly groups = this.states.map(({ index }) => groupIdOf('c', index))
 
   viewOf(state: ShardState): KnownShard {
@@ -71,6 +74,7 @@ class Shards {
       memoryOf: () => ({ isRecent: true }),
     })
     if (!step) return false
+    if (step.kind === 'change') this.gone[index]?.push(...step.gone)
     if (step.kind !== 'take') this.states[index] = step.state
     else {
       const { outgoing, from } = step.offers[0] as Offer
@@ -189,6 +193,26 @@ test('a write sent before a range migrated away is not accepted once the range i
   const back = shards.states[0] as ShardState
   const { epoch } = migrationStateOf(back)
   expect([acceptsHash(back, 500, 0), acceptsHash(back, 500, epoch)]).toEqual([false, true])
+})
+
+test('a recovered shard removes the items of the ranges that have migrated away', () => {
+  const shards = new Shards()
+  const old = shards.states[1] as ShardState
+  const run = () => {
+    for (let at = 0; at < 200; at++) {
+      shards.step(at % COUNT, false)
+      shards.tell(at % COUNT)
+    }
+  }
+  shards.states[0] = planned(shards.states[0] as ShardState, { firsts: [0, 100, 200] }, 'c', 0)
+  run()
+  shards.states[1] = { ...old, moves: { ...migrationStateOf(old), isUnsure: true } }
+  shards.tell(1)
+  shards.gone[1] = []
+  run()
+  const migrated = difference(rangesOf(old), rangesOf(shards.states[1] as ShardState))
+  expect(widthOf(migrated)).toBeGreaterThan(0)
+  expect(difference(migrated, shards.gone[1])).toEqual([])
 })
 
 test('a recovered shard owns its recorded ranges, minus those others own, plus unowned ones', () => {
