@@ -36,4 +36,4 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm ci
-      - run: npm run sim -- --bugs --max-seeds 300
+      - run: npm run sim -- --bugs --rare-seeds 50

@@ -6,6 +6,7 @@
  * and the voters are taken from the reachable server with the most recent log.
  */
 import { addressText } from '../io/io.ts'
+import { MIB } from '../protocol/bytes.ts'
 import {
   type HealthCondition,
   NORMAL_STATES,
@@ -120,7 +121,7 @@ export function faultsOf(member: Noted): HealthCondition[] {
 }
 
 /** A smaller lag is normal, because some entries are always in flight. */
-const FAR_BEHIND = { entries: 1_000, bytes: 64 * 2 ** 20 } as const
+const FAR_BEHIND = { entries: 1_000, bytes: 64 * MIB } as const
 
 export function isLagging({ lag, lagBytes }: MemberOverview): boolean {
   return (lag ?? 0) >= FAR_BEHIND.entries || (lagBytes ?? 0) >= FAR_BEHIND.bytes

@@ -1,5 +1,6 @@
 /** Previews and runs a change of the shard count. */
 
+import { MIB } from '../protocol/bytes.ts'
 import { HASHES, widthOf } from '../protocol/cluster/hash-ranges.ts'
 import { askFirstShard, waitUntil, whyNotDone } from './ask-leader.ts'
 import type { ClusterAccess } from './cluster.ts'
@@ -9,7 +10,7 @@ import { overviewOf, shardsOf } from './overview.ts'
 
 /** The approximate migration rate of an idle cluster. */
 const KEYS_PER_SECOND = 20_000
-const BYTES_PER_SECOND = 15 * 1024 * 1024
+const BYTES_PER_SECOND = 15 * MIB
 
 /** How long to wait for reassigned servers to join their new shards. */
 const JOINING_MS = 10_000
@@ -96,7 +97,7 @@ export function describeResharding(observation: Observation, count: number): str
   if (movedWidth === 0 && shards.length === count) return 'no keys need to move'
   const seconds = Math.ceil(Math.max(movedKeys / KEYS_PER_SECOND, movedBytes / BYTES_PER_SECOND))
   const keys = Math.round(movedKeys).toLocaleString('en-US')
-  const mebibytes = Math.ceil(movedBytes / 2 ** 20).toLocaleString('en-US')
+  const mebibytes = Math.ceil(movedBytes / MIB).toLocaleString('en-US')
   const live = members.filter(({ alive }) => alive === true).length
   const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} ${keys === '1' ? 'key moves' : 'keys move'}, ${mebibytes} MiB, in ${duration(seconds)} or more`
   const [least, most] = [Math.floor(live / count), Math.ceil(live / count)]

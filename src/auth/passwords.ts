@@ -6,6 +6,7 @@
  * Passwords are latin1 strings, one character per byte.
  */
 import { scrypt, timingSafeEqual } from 'node:crypto'
+import { MIB } from '../protocol/bytes.ts'
 
 export const HASH_START = '$scrypt$'
 export const SALT_BYTES = 16
@@ -13,7 +14,7 @@ export const SALT_BYTES = 16
 /** 32 MiB and about 0.1 s. Hashes created by other tools may cost up to four times as much. */
 const COST = 15
 const HASH_BYTES = 32
-const MEMORY_BYTES_MAX = 160 * 1024 * 1024
+const MEMORY_BYTES_MAX = 160 * MIB
 const HASH = /^\$scrypt\$ln=(1[0-7]),r=8,p=1\$([A-Za-z0-9+/]{11,86})\$([A-Za-z0-9+/]{43})$/
 
 export function isHash(text: string): boolean {

@@ -9,6 +9,7 @@
  * second server. One timer serves all pending calls.
  */
 import type { Io } from '../io/io.ts'
+import { MIB } from '../protocol/bytes.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import { errorReplyOf, newShardIn } from '../protocol/memcached/error-replies.ts'
 import { Alarm } from './alarm.ts'
@@ -31,7 +32,7 @@ import { type LibraryRequest, UNEXPECTED } from './requests.ts'
 
 /** Limits on the count and size of pending calls; further calls fail with `busy`. */
 export const CALLS_MAX = 100_000
-export const CALL_BYTES_MAX = 256 * 1024 * 1024
+export const CALL_BYTES_MAX = 256 * MIB
 
 const ADVICE = 'it may have happened: read the key before you repeat it'
 

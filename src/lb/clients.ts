@@ -21,7 +21,7 @@ import type {
   Timer,
 } from '../io/io.ts'
 import { RefusedStreams } from '../io/refused-streams.ts'
-import { NO_BYTES } from '../protocol/bytes.ts'
+import { MIB, NO_BYTES } from '../protocol/bytes.ts'
 
 /** The limits on one client's replies in one slice. */
 const SLICE_LINES_MAX = 16
@@ -37,7 +37,7 @@ const NEWLINE = 10
 
 /** A client's requests wait while more than this is unsent. */
 const UNSENT_BYTES_MAX = 64 * 1024
-const ALL_UNSENT_BYTES_MAX = 64 * 1024 * 1024
+const ALL_UNSENT_BYTES_MAX = 64 * MIB
 /** The fraction of the remaining total that one client may use. */
 const REMAINDER_FRACTION = 1 / 64
 

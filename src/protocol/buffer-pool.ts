@@ -6,12 +6,13 @@
  * Release only when nothing refers to the bytes, because the next borrower overwrites them.
  */
 
+import { MIB } from './bytes.ts'
 import { anyBuffer, ownBuffer } from './mapped-memory.ts'
 
 /** Node.js allocates shorter buffers cheaply, and longer ones are rare. */
-const POOLED_BYTES = { min: 2 * 1024, max: 4 * 1024 * 1024 } as const
+const POOLED_BYTES = { min: 2 * 1024, max: 4 * MIB } as const
 /** The limit on unused memory in the pool. */
-export const SPARE_BYTES_MAX = 8 * 1024 * 1024
+export const SPARE_BYTES_MAX = 8 * MIB
 /** Capacities have this many significant bits, so at most an eighth of a buffer is wasted. */
 const CAPACITY_BITS = 4
 

@@ -4,9 +4,10 @@
  */
 
 /// <reference lib="es2024.arraybuffer" />
+import { MIB } from './bytes.ts'
 
 /** glibc maps a buffer of this size by itself, whatever was allocated and freed before. */
-export const ALWAYS_MAPPED_BYTES = 32 * 1024 * 1024
+export const ALWAYS_MAPPED_BYTES = 32 * MIB
 
 /**
  * V8 maps a resizable buffer itself, so it can have any size. JavaScript accesses its elements five
@@ -17,7 +18,7 @@ export function mappedBuffer(length: number): ArrayBuffer {
 }
 
 /** Ordinary requests and batches are shorter, and are parsed faster in plain buffers. */
-const PLAIN_BYTES_MAX = 2 * 1024 * 1024
+const PLAIN_BYTES_MAX = 2 * MIB
 
 /** Like `Buffer.allocUnsafeSlow`, but a buffer of several MB is mapped. */
 export function ownBuffer(length: number): Buffer {

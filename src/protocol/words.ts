@@ -1,4 +1,5 @@
 /** Builds parts of messages for people. Pure. */
+import { MIB } from './bytes.ts'
 
 /** Follows the name of a peer whose reply cannot be parsed. */
 export const WRONG_PROTOCOL = 'does not speak this protocol'
@@ -16,6 +17,6 @@ export function listed(names: readonly (string | number)[]): string {
 /** Rounded down, with at least two digits from 10 KiB on. */
 export function sizeText(bytes: number): string {
   if (bytes >= 10 * 2 ** 30) return `${Math.floor(bytes / 2 ** 30)} GiB`
-  if (bytes >= 10 * 2 ** 20) return `${Math.floor(bytes / 2 ** 20)} MiB`
+  if (bytes >= 10 * MIB) return `${Math.floor(bytes / MIB)} MiB`
   return `${Math.floor(bytes / 2 ** 10)} KiB`
 }

@@ -7,7 +7,7 @@
 import { endStream } from '../io/end-stream.ts'
 import type { Stream, StreamHandler } from '../io/io.ts'
 import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
-import { LOWER_G, LOWER_S } from '../protocol/bytes.ts'
+import { LOWER_G, LOWER_S, MIB } from '../protocol/bytes.ts'
 import { isOpen, SESSION_OVER } from '../protocol/commands/session-lines.ts'
 import { hashOf } from '../protocol/key-hash.ts'
 import { textOf } from '../protocol/latin1.ts'
@@ -49,7 +49,7 @@ import type { Upstream } from './upstream.ts'
 /** The servers enforce the configured item size, which may change at any time. */
 const LIMITS = { itemSizeMax: ITEM_SIZE_BOUNDS.max }
 /** Unread replies beyond this are dropped, and read again later. */
-const UNREAD_BYTES_MAX = 8 * 1024 * 1024
+const UNREAD_BYTES_MAX = 8 * MIB
 const RELAYS_MAX = 1_000
 /** Enough of a reply to hold the reason for a denial. */
 const AUDITED_BYTES_MAX = 1_024

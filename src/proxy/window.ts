@@ -8,10 +8,11 @@
  *   Such a client continues when it gets a reply, so it needs no turn.
  */
 import type { Clock, Io, Timers } from '../io/io.ts'
+import { MIB } from '../protocol/bytes.ts'
 import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
 
 /** The limit of the large requests in flight, and the total of all shares. */
-export const WINDOW_BYTES = 4 * 1024 * 1024
+export const WINDOW_BYTES = 4 * MIB
 /** Shares shrink only as replies arrive, so for a moment they can exceed the window. */
 const FOLLOWING_BYTES_MAX = 2 * WINDOW_BYTES
 

@@ -18,7 +18,7 @@ import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { LogStore } from './log/log-store.ts'
-import { VoteCorruptError, VoteFile } from './log/vote-file.ts'
+import { VoteCorruptError, VoteFile, VoteMissingError } from './log/vote-file.ts'
 import { isSameAddress } from './members/membership.ts'
 import { configProtocol } from './raft/config.ts'
 import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
@@ -74,6 +74,9 @@ export async function identifyStandalone(
     return { identity: found, arrival }
   } catch (error) {
     // A replicated server would start over without its data, but this one has the only copy.
+    if (error instanceof VoteMissingError) {
+      throw corruptionError(directory, `${directory}/vote is missing`)
+    }
     throw error instanceof VoteCorruptError ? corruptionError(directory, error.message) : error
   }
 }

@@ -194,6 +194,8 @@ longTest('a copy is served at another address, and a corrupt directory is recove
   expect(await get('third', served.port + 2)).toBe('v')
   await served.kill()
 
+  rmSync(join(copy, 'vote'))
+  await expect(served.start('--data', copy)).rejects.toThrow('vote is missing: run store recover')
   writeFileSync(join(copy, 'vote'), 'garbage')
   const logs = join(served.data, 'groups', '0', 'log')
   const log = join(logs, readdirSync(logs).sort().at(-1) ?? '')

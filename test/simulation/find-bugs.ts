@@ -10,16 +10,16 @@ import { READER_SEEDS } from './readers.ts'
 import { COMPILED, runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY } from './simulation.ts'
 
-/** By default, a bug without a scenario must be found within this many seeds. */
-export const BUG_SEEDS_MAX = 2_000
+/** A bug without a scenario must be found within this many seeds. */
+const BUG_SEEDS_MAX = 2_000
 /** Each of these seeds reshards continuously, and costs a fraction of other sharded seeds. */
 const MOVING_SEEDS = { first: 2 * SHARDS_EVERY, step: 2 * SHARDS_EVERY }
 const SLOWEST_COUNT = 5
 const EVIDENCE_LENGTH_MAX = 120
 const ROOT = dirname(COMPILED)
 const VITEST = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs')
-/** A patch that fails in this way uses a name that no longer exists, and proves nothing. */
-const BROKEN_PATCH = /is not defined|is not a function|must be declared/
+/** Failures that prove nothing: a patch uses a name that no longer exists, or the machine is busy. */
+const INCONCLUSIVE = /\b(Type|Reference|Syntax)Error\b|\b(Test|Hook) timed out/
 
 interface Finding {
   /** The seeds or the scenario that found the bug; null if none did. */
@@ -36,10 +36,10 @@ export function needsShards({ name }: Canary): boolean {
 
 /**
  * Looks for as many bugs at once as there are cores.
- * @param seedsMax The seeds to try for each bug before its scenario.
+ * @param rareSeedCount The seeds to try for a bug with a scenario, before that scenario.
  * @returns whether all were found.
  */
-export async function findBugs(canaries: readonly Canary[], seedsMax?: number): Promise<boolean> {
+export async function findBugs(canaries: readonly Canary[], rareSeedCount = 0): Promise<boolean> {
   const cores = availableParallelism()
   const workerCount = Math.ceil(cores / canaries.length)
   const waiting = [...canaries]
@@ -48,11 +48,11 @@ export async function findBugs(canaries: readonly Canary[], seedsMax?: number): 
   const findWaiting = async () => {
     for (let canary = waiting.shift(); canary; canary = waiting.shift()) {
       const startMs = performance.now()
-      const count = seedsMax ?? (canary.scenario ? 0 : BUG_SEEDS_MAX)
+      const count = canary.scenario ? rareSeedCount : BUG_SEEDS_MAX
       const { by, evidence } = await findBug(canary, count, workerCount)
       const { name, what } = canary
       const seconds = Math.round((performance.now() - startMs) / 1000)
-      const isFound = by !== null && !BROKEN_PATCH.test(evidence)
+      const isFound = by !== null && !INCONCLUSIVE.test(evidence)
       times.push({ name, seconds })
       if (!isFound) missed.push(name)
       const summary = evidence.split('\n')[0]?.slice(0, EVIDENCE_LENGTH_MAX)
@@ -145,5 +145,7 @@ async function failureOf([file, title]: Scenario, compiled: string): Promise<str
   const tests = report.testResults.flatMap(({ assertionResults }) => assertionResults)
   const test = tests.find((each) => each.title === title)
   if (!test) throw new Error(`${file} has no test "${title}"`)
-  return test.status === 'passed' ? null : test.failureMessages.join('\n')
+  if (test.status === 'failed') return test.failureMessages.join('\n')
+  if (test.status === 'passed') return null
+  throw new Error(`the test "${title}" did not run`)
 }

@@ -14,7 +14,7 @@ import { Command } from 'commander'
 import { isCount } from '../../src/protocol/cluster/shape.ts'
 import { CANARIES } from './canaries.ts'
 import type { SimulationResult } from './driver.ts'
-import { BUG_SEEDS_MAX, findBugs, needsShards } from './find-bugs.ts'
+import { findBugs, needsShards } from './find-bugs.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY, simulate } from './simulation.ts'
@@ -30,7 +30,7 @@ interface Flags {
   readonly trace?: boolean
   readonly bug?: readonly string[]
   readonly bugs?: boolean
-  readonly maxSeeds?: number
+  readonly rareSeeds?: number
 }
 
 process.exitCode = await main()
@@ -46,22 +46,18 @@ async function main(): Promise<number> {
     .option('--trace', 'print every event of that seed')
     .option('--bug <names...>', `plant these bugs: ${CANARIES.map(({ name }) => name).join(', ')}`)
     .option('--bugs', 'plant every bug in turn')
-    .option(
-      '--max-seeds <count>',
-      `seeds to try for each bug (default: none if it has a scenario, otherwise ${BUG_SEEDS_MAX})`,
-      Number,
-    )
+    .option('--rare-seeds <count>', "seeds to try before a bug's scenario (default: 0)", Number)
     .parse()
   const flags = program.opts<Flags>()
   if (flags.bugs || flags.bug) {
-    const { bug: names, shards, maxSeeds } = flags
+    const { bug: names, shards, rareSeeds } = flags
     const unknown = names?.find((name) => !CANARIES.some((canary) => canary.name === name))
     if (unknown !== undefined) program.error(`there is no bug named ${unknown}: see --help`)
-    if (maxSeeds !== undefined && !isCount(maxSeeds)) program.error('--max-seeds takes a count')
+    if (rareSeeds !== undefined && !isCount(rareSeeds)) program.error('--rare-seeds takes a count')
     const canaries = CANARIES.filter(
       (canary) => names?.includes(canary.name) ?? (!shards || needsShards(canary)),
     )
-    return (await findBugs(canaries, maxSeeds)) ? 0 : 1
+    return (await findBugs(canaries, rareSeeds)) ? 0 : 1
   }
   if (flags.seed !== undefined) return replay(flags.seed, flags.trace === true)
   const { minutes, seeds = minutes === undefined ? '1-200' : '1-1000000000' } = flags

@@ -1,6 +1,7 @@
 /** Lists the machine's processes: from /proc on Linux, and with `ps` elsewhere. */
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
+import { MIB } from '../../../src/protocol/bytes.ts'
 
 export interface ProcessEntry {
   readonly pid: number
@@ -15,7 +16,7 @@ export interface ProcessEntry {
 }
 
 const ROUNDS_MAX = 20
-const PS_OUTPUT_BYTES_MAX = 256 * 1024 * 1024
+const PS_OUTPUT_BYTES_MAX = 256 * MIB
 const PS_TIMEOUT_MS = 5_000
 const PS_LINE = /^ *(\d+) +(\d+) +(\S+) +(\w+ \w+ +\d+ [\d:]+ \d+)(.*)$/
 

@@ -7,6 +7,7 @@ import { basename, dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { Disk, DiskFile } from '../../../src/io/io.ts'
 import { replaceFile } from '../../../src/io/replace-file.ts'
+import { MIB } from '../../../src/protocol/bytes.ts'
 import { cantWrite, FileError } from '../outcome.ts'
 
 export interface Checkpoint {
@@ -21,7 +22,7 @@ export interface Checkpoint {
   readonly lineEnds?: number
 }
 
-const CHUNK_BYTES = 1024 * 1024
+const CHUNK_BYTES = MIB
 
 export class CheckpointFile {
   readonly #disk: Disk

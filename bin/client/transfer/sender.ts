@@ -9,11 +9,12 @@ import { explain } from '../../../src/admin/explain.ts'
 import type { WriteOptions } from '../../../src/client/api.ts'
 import { type ErrorCode, StoreError } from '../../../src/client/errors.ts'
 import { asError, type Io, sleep, type Timer } from '../../../src/io/io.ts'
+import { MIB } from '../../../src/protocol/bytes.ts'
 import { InterruptedError } from '../outcome.ts'
 import type { TransferItem } from './item-line.ts'
 
 export const IN_FLIGHT_MAX = 256
-const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
+const IN_FLIGHT_BYTES_MAX = 8 * MIB
 const RETRY_MS = 30_000
 const RETRY_PAUSE_MS = 200
 /** How long an interrupted run waits for outstanding replies. */

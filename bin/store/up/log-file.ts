@@ -1,8 +1,9 @@
 /** An append-only log file that is rotated to `PATH.1` when it is too large. */
 import fs from 'node:fs'
+import { MIB } from '../../../src/protocol/bytes.ts'
 import { destinationOf, isStream } from '../../lib/destination.ts'
 
-const BYTES_MAX = 10 * 1024 * 1024
+const BYTES_MAX = 10 * MIB
 
 export class LogFile {
   readonly #path: string

@@ -2,13 +2,14 @@
 import type { ChildProcess } from 'node:child_process'
 import split2 from 'split2'
 import type { Clock } from '../../../src/io/io.ts'
+import { MIB } from '../../../src/protocol/bytes.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { createReadable } from '../../lib/readable-log.ts'
 import { ClusterEvents } from './events.ts'
 import { LogFile } from './log-file.ts'
 
 /** A longer log line is dropped, so that a member cannot exhaust this process's memory. */
-const LINE_LIMIT = { maxLength: 1024 * 1024, skipOverflow: true }
+const LINE_LIMIT = { maxLength: MIB, skipOverflow: true }
 
 const readable = createReadable({
   colorize: false,

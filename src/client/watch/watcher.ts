@@ -3,6 +3,7 @@
  * after a failure or a migration. All watches share one connection per server.
  */
 import { type Address, addressText, asError, type Io, type Timer } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import {
   ALL_HASHES,
   type HashRange,
@@ -21,7 +22,7 @@ import { Watch, type WatchOwner } from './watch.ts'
 
 /** The default time after which a watch that is out of sync reports it. */
 export const WATCH_TIMEOUT_MS = 5_000
-const MEMORY_BYTES = 1024 * 1024 * 1024
+const MEMORY_BYTES = 1024 * MIB
 /** A server that failed is the last choice for this long. */
 const AVOID_MS = 30_000
 

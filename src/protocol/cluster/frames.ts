@@ -5,11 +5,11 @@
  */
 
 import { DecoderMemory } from '../buffer-pool.ts'
-import { NO_BYTES } from '../bytes.ts'
+import { MIB, NO_BYTES } from '../bytes.ts'
 
 const PREFIX_BYTES = 8
-export const HEADER_BYTES_MAX = 1024 * 1024
-export const PAYLOAD_BYTES_MAX = 64 * 1024 * 1024
+export const HEADER_BYTES_MAX = MIB
+export const PAYLOAD_BYTES_MAX = 64 * MIB
 
 /** Space after a partial frame, for the rest of the chunk that completes it. */
 const SLACK_BYTES = 64 * 1024

@@ -7,6 +7,7 @@
  * earlier copy. Nothing is retransmitted: every such message is repeated by its sender.
  */
 import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib'
+import { MIB } from '../bytes.ts'
 
 /** Fits the smallest IPv6 MTU even through a tunnel, so that IP never fragments a datagram. */
 export const DATAGRAM_BYTES_MAX = 1_200
@@ -18,7 +19,7 @@ const MARKER = 0xfb
 const HEAD_BYTES = 7
 const SLICE_BYTES = CONTENT_BYTES_MAX - HEAD_BYTES
 const PARTS_MAX = 255
-const MESSAGE_BYTES_MAX = 1024 * 1024
+const MESSAGE_BYTES_MAX = MIB
 /** Above this number of parts of incomplete messages, the oldest message is dropped. */
 const PENDING_MAX = 2_048
 

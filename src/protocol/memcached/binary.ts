@@ -14,7 +14,7 @@
  */
 
 import { DecoderMemory } from '../buffer-pool.ts'
-import { LINE_END, NO_BYTES } from '../bytes.ts'
+import { LINE_END, MIB, NO_BYTES } from '../bytes.ts'
 import { type CasUnique, casOfWords } from '../cas-unique.ts'
 import {
   canonicalLine,
@@ -46,7 +46,7 @@ const EXPTIME_BYTES = 4
 /** An `incr` with this exptime does not create a missing item. */
 const NO_INITIAL = 0xffff_ffff
 /** A longer request closes the connection instead of being skipped. */
-const BODY_BYTES_MAX = 1024 * 1024 * 1024
+const BODY_BYTES_MAX = 1024 * MIB
 const LOGIN_BYTES_MAX = 16_384
 /** A longer incomplete request counts toward the client memory limit. */
 const LONG_BYTES = 16 * 1024

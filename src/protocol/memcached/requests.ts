@@ -4,6 +4,7 @@
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
 
+import { MIB } from '../bytes.ts'
 import { SETTINGS, type SettingName } from '../cluster/settings.ts'
 import { canonicalLine, KEY_BYTES_MAX, type Options, parseOptions } from '../commands/commands.ts'
 import { ALL } from '../commands/flush-lines.ts'
@@ -369,5 +370,5 @@ function parseMemoryLimit(mebibytes: string | null, noreply: boolean): Request {
   if (Number(mebibytes) > max) {
     return answer('MEMLIMIT_ADJUST_FAILED input value is megabytes not bytes')
   }
-  return { kind: 'memoryLimit', limitBytes: Number(mebibytes) * 2 ** 20, noreply }
+  return { kind: 'memoryLimit', limitBytes: Number(mebibytes) * MIB, noreply }
 }

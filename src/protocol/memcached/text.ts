@@ -21,6 +21,7 @@ import {
   LOWER_G,
   LOWER_O,
   LOWER_T,
+  MIB,
   NO_BYTES,
   SPACE,
 } from '../bytes.ts'
@@ -45,7 +46,7 @@ export type { Request } from './requests.ts'
 
 /** A longer unterminated line gets an error and closes the connection, unless it is a get. */
 export const LINE_BYTES_MAX = 2_048
-const GET_LINE_BYTES_MAX = 1024 * 1024
+const GET_LINE_BYTES_MAX = MIB
 /** The keys of a longer line are decoded lazily. */
 const LONG_LINE_BYTES = 16 * 1024
 /** The number of keys of a long line that are decoded immediately. */

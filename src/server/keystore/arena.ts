@@ -10,6 +10,8 @@
  * A location encodes a segment and an offset in 16-byte units or, if its highest bit is set, the ID
  * of a large record. 0 means none.
  */
+
+import { MIB } from '../../protocol/bytes.ts'
 import { casOfWords, highWordOf, lowWordOf } from '../../protocol/cas-unique.ts'
 import { hashOfBytes } from '../../protocol/key-hash.ts'
 import { mappedBuffer } from '../../protocol/mapped-memory.ts'
@@ -75,7 +77,7 @@ const CLEAN_FACTOR_MIN = 8
 /** Additional work factor, multiplied by the dead share in excess of `DEAD_SHARE`. */
 const CLEAN_FACTOR_GROWTH = 96
 /** Work limit per change or step, which takes a few milliseconds. */
-const CLEAN_WORK_MAX = 2 * 1024 * 1024
+const CLEAN_WORK_MAX = 2 * MIB
 /** Cost of updating the index for a moved record, in equivalent bytes copied. */
 const MOVE_WORK = 256
 /** After a search that found nothing to compact, the next one waits for changes of this size. */

@@ -46,7 +46,7 @@ const SESSION = 64
 /** Bytes encoded or parsed before yielding to other work. A single item may exceed this. */
 const CHUNK_BYTES = 128 * 1024
 /** Long values cost little to encode, so they may extend a chunk to this size for fewer writes. */
-const LONG_CHUNK_BYTES = 1024 * 1024
+const LONG_CHUNK_BYTES = MIB
 const LONG_VALUE_BYTES = 4 * 1024
 /** Maximum overhead per item: five numbers, spaces and line endings. */
 const FRAMING_BYTES = 80
@@ -58,7 +58,7 @@ const SESSION_BYTES_MAX = 2 ** 29
 const WRAPPERS = { gzip: '\x1f\x8b\x08', zstd: '(\xb5/\xfd', xz: '\xfd7zXZ', age: 'age-encryption' }
 const BLANK = 32
 
-import { CR, LF, ZERO } from '../../protocol/bytes.ts'
+import { CR, LF, MIB, ZERO } from '../../protocol/bytes.ts'
 import { counted } from '../../protocol/words.ts'
 import type { CacheState } from './cache-state.ts'
 

@@ -7,6 +7,8 @@
  * idempotent writes arrive through several servers, so each is applied once but in any order,
  * unless it names its predecessor. All state depends only on the log, including log time.
  */
+
+import { MIB } from '../../protocol/bytes.ts'
 import { parseCas } from '../../protocol/cas-unique.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { KEY_MOVED_ERROR } from '../../protocol/commands/migration-lines.ts'
@@ -33,9 +35,9 @@ export const SESSION_MS = 60_000
 /** Maximum time counted between two entries, so that sessions do not expire during an outage. */
 export const ENTRY_GAP_MS_MAX = 5_000
 /** Value bytes retained per session; further outcomes are kept without their values. */
-const VALUE_BYTES_MAX = 4 * 1024 * 1024
+const VALUE_BYTES_MAX = 4 * MIB
 /** The same for all clients together. */
-const CLIENT_VALUE_BYTES_MAX = 64 * 1024 * 1024
+const CLIENT_VALUE_BYTES_MAX = 64 * MIB
 
 export interface Outcome {
   readonly reply: CommandReply

@@ -6,11 +6,13 @@
  * If many blocks stay unused for a while, one slab at a time is drained: it hands out no more
  * blocks, the owner moves its data out, and the slab is then freed.
  */
+
+import { MIB } from '../../protocol/bytes.ts'
 import { ALWAYS_MAPPED_BYTES, free } from '../../protocol/mapped-memory.ts'
 
 /** Unused blocks that are kept: a share of those in use, plus as many again up to a limit. */
 const SPARE_SHARE = 1 / 8
-const SPARE_BYTES = 16 * 1024 * 1024
+const SPARE_BYTES = 16 * MIB
 /** More are kept for this long, because the next snapshot or write may need them. */
 const SURPLUS_MS = 5_000
 

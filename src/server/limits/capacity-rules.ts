@@ -7,6 +7,7 @@
  * entries that other servers stored long ago. Each server reports its `DiskHealth` to the leader.
  */
 
+import { MIB } from '../../protocol/bytes.ts'
 import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { isCount, oneOf, type Shaped } from '../../protocol/cluster/shape.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
@@ -28,7 +29,7 @@ export const DEFAULT_LIMITS: Limits = {
   diskReserveBytes: null,
 }
 
-const RESERVE_BYTES = 256 * 1024 * 1024
+const RESERVE_BYTES = 256 * MIB
 const RESERVE_RATIO = 1 / 8
 
 /** The fraction of the reserve that the log may use before the next snapshot compacts it. */
@@ -40,7 +41,7 @@ export function defaultReserveBytes(diskBytes: number): number {
 }
 
 /** The size of the reserve file, which is deleted when a write runs out of space. */
-const FILE_BYTES = 8 * 1024 * 1024
+const FILE_BYTES = 8 * MIB
 const FILE_RATIO = 1 / 32
 /** After deletion, the reserve counts as this multiple of the file's size: `scarce` initially. */
 export const FILE_SHARES = 4

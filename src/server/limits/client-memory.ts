@@ -9,9 +9,10 @@
  * then deadlock waiting for memory for their replies.
  */
 import type { Clock, Timers } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
 
-export const CLIENT_MEMORY_BYTES = 256 * 1024 * 1024
-export const CLIENT_MEMORY_BYTES_MIN = 1024 * 1024
+export const CLIENT_MEMORY_BYTES = 256 * MIB
+export const CLIENT_MEMORY_BYTES_MIN = MIB
 /** What a connection may always hold in each pool. */
 export const LITTLE_BYTES = 16 * 1024
 /** The fraction of the remainder that a connection may hold once a pool is half full. */

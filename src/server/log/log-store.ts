@@ -31,6 +31,7 @@ import {
   type Timers,
   type WithRoom,
 } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { isUpToDate, NO_ENTRY, TermRuns } from '../raft/term-runs.ts'
 import type { Config, EntryId } from '../raft/types.ts'
@@ -48,7 +49,7 @@ import {
 import { adviceOnStartingOver } from './start-over.ts'
 import { LogCorruptError, StoredEntries } from './stored-entries.ts'
 
-const BATCH_BYTES_MAX = 4 * 1024 * 1024
+const BATCH_BYTES_MAX = 4 * MIB
 /** At startup, a run of this many segments is merged if it totals at most this share of one. */
 const SHORT_COUNT_MIN = 8
 const SHORT_COUNT_MAX = 64
@@ -98,7 +99,7 @@ export interface LogStoreOptions {
   readonly onCommitted?: (commitIndex: number) => void
 }
 
-export const SEGMENT_BYTES = 16 * 1024 * 1024
+export const SEGMENT_BYTES = 16 * MIB
 
 export class LogStore {
   onStable: (id: EntryId) => void = () => {}

@@ -12,6 +12,7 @@
  */
 
 import type { DiskFile } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { checkedLine, readCheckedLine } from '../../protocol/checked-line.ts'
 import type { EntryId } from '../raft/types.ts'
 import { BODY_BYTES_MAX, type LogEntry, type RecordReader, type Seal } from './record.ts'
@@ -20,7 +21,7 @@ export type ReadableFile = Pick<DiskFile, 'read' | 'size'>
 
 const FORMAT = 2
 const HEADER_BYTES_MAX = 200
-const SCAN_CHUNK_BYTES = 1024 * 1024
+const SCAN_CHUNK_BYTES = MIB
 
 export interface SegmentHeader {
   readonly clusterId: string

@@ -18,6 +18,14 @@ const COPY_COUNT = 2
 /** Both copies are corrupt, so this server may have cast a vote that is now unknown. */
 export class VoteCorruptError extends Error {}
 
+export class VoteMissingError extends Error {
+  constructor(directory: string) {
+    super(
+      `${directory}/vote is missing, so this server's last vote is unknown: put the file back if it was moved, or ${adviceOnStartingOver(directory)}`,
+    )
+  }
+}
+
 export class VoteFile {
   /** Runs a write, and may retry it after an out-of-space error. */
   withRoom: WithRoom = (write) => write()
@@ -46,7 +54,7 @@ export class VoteFile {
   /**
    * Reads the newer copy and rewrites both, the older first: readable data may not be durable, and
    * the next write relies on two valid copies.
-   * @throws VoteCorruptError if neither copy is valid.
+   * @throws VoteCorruptError if neither copy is valid, and VoteMissingError if there is no file.
    */
   static async open(
     disk: Disk,
@@ -56,9 +64,7 @@ export class VoteFile {
     const path = `${directory}/vote`
     const file = await disk.open(path, { create: false }).catch((error) => {
       if (codeOf(error) !== 'ENOENT') throw error
-      throw new Error(
-        `${path} is missing, so this server's last vote is unknown: put the file back if it was moved, or ${adviceOnStartingOver(directory)}`,
-      )
+      throw new VoteMissingError(directory)
     })
     const copies = await readVoteCopies(file, owner)
     const newestAt = newestCopy(copies)

@@ -12,6 +12,8 @@
  * A follower that still makes no headway is abandoned for a while: its disk or link may be too slow
  * for the load, and it must not slow down the cluster forever.
  */
+
+import { MIB } from '../../protocol/bytes.ts'
 import type { ServerId } from '../raft/types.ts'
 
 export interface CatchUpRules {
@@ -29,7 +31,7 @@ export interface CatchUpRules {
 
 export const DEFAULT_CATCH_UP: CatchUpRules = {
   silentMs: 10_000,
-  nearBytes: 16 * 1024 * 1024,
+  nearBytes: 16 * MIB,
   soonMs: 10_000,
   hopelessMs: 60_000,
   againMs: 600_000,
@@ -45,7 +47,7 @@ const POLLS_MIN = 3
 const WRITTEN_RATIO = 0.5
 const LEAST_RATIO = 0.1
 /** Absolute minimum limit. After an idle period, the relative minimum would block every write. */
-const LEAST_BYTES_PER_MS = (1024 * 1024) / 1_000
+const LEAST_BYTES_PER_MS = MIB / 1_000
 /** Token bucket size, as time at the allowed rate. */
 const BURST_MS = 100
 /**

@@ -1,4 +1,6 @@
 /** Describes memcached requests for the audit trail, without their values. Pure. */
+
+import { MIB } from '../../protocol/bytes.ts'
 import { settingNamed } from '../../protocol/cluster/settings.ts'
 import { parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen } from '../../protocol/commands/session-lines.ts'
@@ -20,7 +22,7 @@ export function auditedAction(request: Request): string | null {
     case 'stats':
       return statsAction(request.words)
     case 'memoryLimit':
-      return `cache_memlimit ${request.limitBytes / 2 ** 20}`
+      return `cache_memlimit ${request.limitBytes / MIB}`
     case 'remove':
       return `remove-server ${request.server}${request.isForced ? ' anyway' : ''}`
     case 'transferLeadership':

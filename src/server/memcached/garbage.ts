@@ -2,9 +2,10 @@
  * Decides when to force a garbage collection: once client memory use has stayed far below its peak
  * for a while. Node.js frees that memory late, and not at all while it is mostly idle.
  */
+import { MIB } from '../../protocol/bytes.ts'
 
 /** A smaller peak is not worth a collection. */
-const PEAK_BYTES_MIN = 32 * 1024 * 1024
+const PEAK_BYTES_MIN = 32 * MIB
 /** Usage counts as low at or below this fraction of the peak. */
 const LOW_FRACTION = 1 / 8
 const LOW_CHECKS_MIN = 3

@@ -1,5 +1,6 @@
 /** A connection's share of the client memory limit. A failed check schedules a later resume. */
 import { STALLED_MS } from '../../io/end-stream.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { HOLD_UP_MS, Holding, LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { ReadView } from '../requests/read-view.ts'
 import { PART_BYTES } from './get-reply.ts'
@@ -8,9 +9,9 @@ import type { Shared } from './shared.ts'
 
 /** The limit of unanswered requests. A batch of plain sets may exceed it. */
 const IN_FLIGHT_MAX = 1_024
-const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
+const IN_FLIGHT_BYTES_MAX = 8 * MIB
 /** The limit of unsent replies together with the memory reserved for pinned reads. */
-const PINNED_BYTES_MAX = 2 * 1024 * 1024
+const PINNED_BYTES_MAX = 2 * MIB
 
 export class MemoryBudget {
   /** Whether the connection holds more than `LITTLE_BYTES` in either pool. */

@@ -5,12 +5,14 @@
  * A kept view may serve only reads that arrived before its barrier. Once an earlier read of the
  * connection fetches again, the view may be older than what that read returns, and must be released.
  */
+
+import { MIB } from '../../protocol/bytes.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
 
 /** The most that one connection keeps: one full response from each shard. */
-const KEPT_BYTES_MAX = 16 * 1024 * 1024
+const KEPT_BYTES_MAX = 16 * MIB
 
 export class PrefetchedItems {
   readonly #context: Context

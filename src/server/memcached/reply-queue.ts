@@ -1,5 +1,6 @@
 /** A connection's requests in flight. Writes their replies in request order. */
 import type { Stream } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import type { FoundItem } from '../keystore/item.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { Stats } from '../service/stats.ts'
@@ -11,7 +12,7 @@ import { type Reply, Slot } from './slots.ts'
 /** What each request in flight counts against the client memory limit, besides its own bytes. */
 const REQUEST_BYTES = 1_024
 /** While more than this is unsent, no requests are accepted and no reads executed. */
-const UNSENT_BYTES_MAX = 1024 * 1024
+const UNSENT_BYTES_MAX = MIB
 /** A longer value is written from the arena instead of being copied into the shared buffer. */
 const COPIED_BYTES_MAX = 32 * 1024
 

@@ -8,6 +8,7 @@
  */
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
 import { migrationStateOf } from '../../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
@@ -22,7 +23,7 @@ import { readShardFile, writeShardFile } from '../shards/topology/shard-file.ts'
 import { type Restored, restore } from '../snapshots/restore.ts'
 import { beginGroup } from './begin-group.ts'
 
-const REPLAY_BYTES = 4 * 1024 * 1024
+const REPLAY_BYTES = 4 * MIB
 
 export interface Recovery {
   readonly serverId: string

@@ -24,7 +24,7 @@ import {
   type Timer,
   TlsError,
 } from '../../io/io.ts'
-import { BRACE } from '../../protocol/bytes.ts'
+import { BRACE, MIB } from '../../protocol/bytes.ts'
 import {
   type Ack,
   datagramsFor,
@@ -57,7 +57,7 @@ import {
 import type { MessageRefusal } from './validate.ts'
 
 /** If more than this is queued for a peer, it is not reading, and messages to it are dropped. */
-const STREAM_BYTES_MAX = 64 * 1024 * 1024
+const STREAM_BYTES_MAX = 64 * MIB
 const RECONNECT_MS = 50
 /** Maximum number of incoming streams that have not sent a hello yet. */
 const UNIDENTIFIED_MAX = 128

@@ -10,10 +10,12 @@
  *
  * Source: etcd's raft, tracker; Ongaro's thesis, 10.2.1 on pipelining.
  */
+
+import { MIB } from '../../protocol/bytes.ts'
 import type { LogRead } from './types.ts'
 
 const INFLIGHT_APPENDS_MAX = 256
-const INFLIGHT_BYTES_MAX = 16 * 1024 * 1024
+const INFLIGHT_BYTES_MAX = 16 * MIB
 const BACKOFF_MAX = 16
 /** Maximum size of the entries in a probe, though a single entry may be larger. */
 export const PROBE_BYTES_MAX = 64 * 1024

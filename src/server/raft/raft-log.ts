@@ -6,6 +6,7 @@
  * from the log files. The base entry and everything before it exist only in the snapshot.
  */
 
+import { MIB } from '../../protocol/bytes.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { EMPTY_CONFIG } from './config.ts'
 import { IndexRing } from './index-ring.ts'
@@ -18,7 +19,7 @@ import type { Config, Entry, EntryId } from './types.ts'
  * costs more than reading them from disk.
  */
 const TAIL_ENTRIES_MAX = 4_096
-const TAIL_LARGE_BYTES_MAX = 2 * 1024 * 1024
+const TAIL_LARGE_BYTES_MAX = 2 * MIB
 /** Up to this many entries may exceed 2 MiB, subject to the limit passed to `trim`. */
 const TAIL_ENTRIES_MIN = 64
 

@@ -17,6 +17,7 @@
  * rejections.
  */
 
+import { MIB } from '../../protocol/bytes.ts'
 import type { Role } from '../../protocol/cluster/status.ts'
 import { violated } from '../../protocol/invariant.ts'
 import {
@@ -94,7 +95,7 @@ export const DEFAULT_TIMING: RaftTiming = {
   batchBytes: 256 * 1024,
 }
 
-const APPEND_BYTES_MAX = 1024 * 1024
+const APPEND_BYTES_MAX = MIB
 /** Size of the driver's log reads; larger than an append, to amortize their latency. */
 const READ_BYTES_MAX = 4 * APPEND_BYTES_MAX
 /**
@@ -110,15 +111,15 @@ const DISK_DELAY_MAX_MS = 30_000
 const VOTE_BACKOFF_MAX = 16
 /** A follower that has been writing this long without an acknowledgement has a stalled disk. */
 const WRITING_MAX_MS = 10_000
-const APPLY_BYTES_MAX = 4 * 1024 * 1024
+const APPLY_BYTES_MAX = 4 * MIB
 /** Proposals are refused while more than this is proposed and not yet applied. */
-const UNAPPLIED_BYTES_MAX = 64 * 1024 * 1024
+const UNAPPLIED_BYTES_MAX = 64 * MIB
 /** Commands share their entry's timestamp, so a command this much later starts a new entry. */
 const JOIN_MS = 10
 /** A leader ticks with each heartbeat, so after this long without a tick it was paused. */
 const TICK_OVERDUE_MS = 250
 /** Maximum size of the entries cached in memory for lagging followers. */
-const TAIL_BYTES_MAX = 8 * 1024 * 1024
+const TAIL_BYTES_MAX = 8 * MIB
 
 export interface RaftOptions<E extends Entry> {
   readonly id: ServerId

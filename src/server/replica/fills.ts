@@ -5,6 +5,8 @@
  * The reply waits only for a confirmation of this leader's term. From then on the fill is pending:
  * no read of its key may be served until it is applied, or until it is certain to be lost.
  */
+
+import { MIB } from '../../protocol/bytes.ts'
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { type Command, commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { isOnceAt, type Once, readOnce } from '../../protocol/commands/session-lines.ts'
@@ -20,7 +22,7 @@ import type { Parts } from './parts.ts'
 import { ByEntry, UnappliedKeys } from './unapplied.ts'
 
 /** While the unapplied entries are larger or older than this, fills wait like other writes. */
-const UNAPPLIED_BYTES_MAX = 4 * 1024 * 1024
+const UNAPPLIED_BYTES_MAX = 4 * MIB
 const UNAPPLIED_MS_MAX = 500
 
 /** A write that consists of fills. */

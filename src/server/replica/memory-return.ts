@@ -1,13 +1,15 @@
 /** Returns the memory of removed items to the operating system, also while the server is idle. */
+
+import { MIB } from '../../protocol/bytes.ts'
 import type { Parts } from './parts.ts'
 
 const CHECK_MS = 250
 /** A collection is forced once the garbage exceeds this share of the items plus this amount. */
 const GARBAGE_SHARE = 1 / 16
-const GARBAGE_BYTES = 16 * 1024 * 1024
+const GARBAGE_BYTES = 16 * MIB
 /** Less garbage, down to the minimum, is collected after this time. */
 const GARBAGE_MS = 10_000
-const GARBAGE_BYTES_MIN = 4 * 1024 * 1024
+const GARBAGE_BYTES_MIN = 4 * MIB
 
 export class MemoryReturn {
   readonly #parts: Parts

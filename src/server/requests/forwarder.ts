@@ -5,7 +5,7 @@
  */
 
 import type { Clock } from '../../io/io.ts'
-import { NO_BYTES } from '../../protocol/bytes.ts'
+import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { routeOfCommand } from '../../protocol/commands/command-shard.ts'
 import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
@@ -32,7 +32,7 @@ import type { ClientState, Waiter, Write } from './writes.ts'
 const RETRY_MS = 20
 /** How many writes may wait for a leader, and their bytes. More are refused. */
 const WAITING_MAX = 65_536
-const WAITING_BYTES_MAX = 64 * 1024 * 1024
+const WAITING_BYTES_MAX = 64 * MIB
 /** How long a lack of disk space is assumed to last. */
 const DISK_LACK_MS = 1_000
 

@@ -1,3 +1,4 @@
+import { MIB } from '../../protocol/bytes.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { PeerMessage } from '../peers/peer-messages.ts'
@@ -11,7 +12,7 @@ import { inFrames } from './outbox.ts'
 import type { ClientState, Write } from './writes.ts'
 
 /** Limit for the values cached for forwarded gets. */
-const GET_VALUES_BYTES_MAX = 64 * 1024 * 1024
+const GET_VALUES_BYTES_MAX = 64 * MIB
 
 /** The leader's answer to a forwarded get. The value is still missing. */
 interface Valueless {

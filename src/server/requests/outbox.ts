@@ -6,6 +6,7 @@
  * outcome is unknown only if the write times out or the session expires.
  */
 
+import { MIB } from '../../protocol/bytes.ts'
 import { MOVED_REPLY } from '../../protocol/commands/migration-lines.ts'
 import { GAP, NO_SESSION, OPEN, VOID, VOIDED } from '../../protocol/commands/session-lines.ts'
 import type { Sessions } from '../keystore/sessions.ts'
@@ -20,7 +21,7 @@ import type { ServerId } from '../raft/types.ts'
 export const RUN_COMMANDS_MAX = 256
 const RUN_BYTES_MAX = 16 * 1024
 /** Limits for one message. */
-const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
+const MESSAGE_BYTES_MAX = 4 * MIB
 const MESSAGE_ITEMS_MAX = 1_000
 /** Delay before a refused batch is resent. */
 const RETRY_MS = 20

@@ -9,6 +9,7 @@
  */
 
 import { type Address, addressText, type SocketFile } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import {
   type EvictionLists,
   isEvicting,
@@ -86,7 +87,7 @@ const SUBCOMMANDS = [
 
 const END = 'END\r\n'
 /** The size of memcached's slab pages. */
-const PAGE_BYTES = 2 ** 20
+const PAGE_BYTES = MIB
 /** memcached's counters per slab class. */
 const CLASS_COUNTS = [
   'get_hits',

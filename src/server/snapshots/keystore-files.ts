@@ -11,6 +11,7 @@
 import { type Io, isOutOfSpace } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { APART_MS } from '../../protocol/commands/absolute-times.ts'
 import { NO_CACHE_STATE } from '../keystore/cache-state.ts'
 import type { ItemsView } from '../keystore/items-view.ts'
@@ -33,7 +34,7 @@ const GROWTH_SEGMENTS = { min: 1, max: 8 } as const
 
 /** The memory that a file may retain: a share of the items, plus a constant. */
 const RETAINED_SHARE = 1 / 8
-const RETAINED_BYTES = 4 * 1024 * 1024
+const RETAINED_BYTES = 4 * MIB
 
 export interface KeystoreFilesOptions {
   readonly io: Io

@@ -11,6 +11,7 @@
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import {
   KeystoreCorruptError,
@@ -33,7 +34,7 @@ export const SNAPSHOT = 'snapshot'
 export const SNAPSHOT_PART = 'snapshot.part'
 export const KEYSTORE = 'keystore'
 
-const REPLAY_BYTES = 4 * 1024 * 1024
+const REPLAY_BYTES = 4 * MIB
 const PROGRESS_MS = 1_000
 
 export interface RestoreOptions {

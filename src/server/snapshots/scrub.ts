@@ -5,13 +5,14 @@
  */
 import { type Disk, sleep, type Timer, type Timers } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { KeystoreCorruptError, readKeystore } from '../keystore/keystore-file.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { ReadableFile } from '../log/segment.ts'
 
 export const SCRUB_INTERVAL_MS = 24 * 60 * 60 * 1_000
 /** The scrub pauses after this many bytes, to leave disk bandwidth for other work. */
-const CHUNK_BYTES = 1024 * 1024
+const CHUNK_BYTES = MIB
 const PAUSE_MS = 20
 
 export interface ScrubberOptions {

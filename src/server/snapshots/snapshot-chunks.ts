@@ -25,6 +25,7 @@ import {
   type Timer,
 } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import {
   KeystoreCorruptError,
   type KeystoreHeader,
@@ -36,7 +37,7 @@ import { SNAPSHOT, SNAPSHOT_PART } from './restore.ts'
 
 export const SNAPSHOT_CHUNK_BYTES = 256 * 1024
 /** Rate limit per peer; low, so that a joining server barely affects clients. */
-const BYTES_PER_MS = (32 * 1024 * 1024) / 1_000
+const BYTES_PER_MS = (32 * MIB) / 1_000
 /** Rate limit while the log is growing so fast that writes would end up waiting for this peer. */
 const URGENT_BYTES_PER_MS = 16 * BYTES_PER_MS
 /** Size multiplier for urgent chunks, since a busy server is slow to acknowledge each chunk. */

@@ -25,7 +25,7 @@ export interface Violation {
   readonly history: readonly Recorded[]
 }
 
-export interface Verdict {
+export interface HistoryCheck {
   readonly keyCount: number
   readonly violations: readonly Violation[]
   readonly undecidedKeys: readonly string[]
@@ -100,7 +100,7 @@ export class History {
       this.gap = { sinceMs, untilMs: nowMs }
   }
 
-  check(): Verdict {
+  check(): HistoryCheck {
     const histories = byKey(this.entries)
     const violations: Violation[] = []
     const undecidedKeys: string[] = []

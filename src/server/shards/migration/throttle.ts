@@ -2,6 +2,7 @@
  * Throttles outgoing migrations. Pure. Batches are sized to block clients little longer than the
  * disks require, with pauses while clients are active. Both are bounded, so a migration completes.
  */
+import { MIB } from '../../../protocol/bytes.ts'
 
 /** The intended size of a batch. A batch is at most twice as large, unless it is a single hash. */
 export interface BatchSize {
@@ -9,7 +10,7 @@ export interface BatchSize {
   readonly bytes: number
 }
 
-const FULL: BatchSize = { count: 1_000, bytes: 1024 * 1024 }
+const FULL: BatchSize = { count: 1_000, bytes: MIB }
 /** The initial and minimum batch size, as a fraction of `FULL.bytes`. */
 const SHARE_MIN = 1 / 16
 /** Target duration, or twice the fastest batch: on slow disks, a smaller batch would not help. */

@@ -1,11 +1,13 @@
 /** Serves reads of this shard for servers of other shards, in order of arrival. */
+
+import { MIB } from '../../../protocol/bytes.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { ReadsRequest, ReadsResp } from '../../peers/peer-messages.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
 
 /** Limit for the total size of the values in a response; a single value may exceed it. */
-const ANSWER_BYTES = 1024 * 1024
+const ANSWER_BYTES = MIB
 
 export type ReadsAnswer = Pick<ReadsResp, 'failure' | 'items'>
 

@@ -6,7 +6,10 @@ import { address, done, failover, prefix, untilGone } from './failover.mjs'
 
 const client = new Memcached(address, {
   // By default it marks a server dead for five hours after five errors.
-  ...{ failures: 1_000_000, retry: 100, retries: 1, minTimeout: 100 },
+  failures: 1_000_000,
+  retry: 100,
+  retries: 1,
+  minTimeout: 100,
 })
 
 function ask(method, ...args) {
