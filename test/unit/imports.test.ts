@@ -17,6 +17,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/protocol/cluster/shape.ts',
     'src/protocol/cluster/shard-state.ts',
     'src/protocol/cluster/status.ts',
+    'src/protocol/bytes.ts',
     'src/protocol/invariant.ts',
     'src/protocol/cluster/settings.ts',
   ],
