@@ -3,10 +3,11 @@
  * system of its own, which something else fills. Needs root, to mount them.
  */
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
+import { reserveFileBytes } from '../../src/server/limits/capacity-rules.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { makeDirectory } from '../support/processes.ts'
@@ -15,6 +16,7 @@ import { TextClient } from '../support/text-client.ts'
 const MIB = 2 ** 20
 const DISK_BYTES = 64 * MIB
 const RESERVE_BYTES = 16 * MIB
+const RESERVE_FILE_BYTES = reserveFileBytes(RESERVE_BYTES)
 const OUT = 'SERVER_ERROR out of disk space'
 
 const mounts: string[] = []
@@ -173,6 +175,11 @@ test.skipIf(!isAble)(
   },
   async () => {
     await writesEverywhere()
+    // A server writes this file some seconds after it starts, and needs its space on a full disk.
+    for (const { directory } of cluster.servers) {
+      const isWritten = () => statSync(join(directory, 'reserve')).size === RESERVE_FILE_BYTES
+      await eventually('a reserve file', isWritten)
+    }
     for (const server of cluster.servers) fill(server, RESERVE_BYTES / 2)
     for (const server of cluster.servers) {
       await eventually('a refusal', async () => (await write(server)) === OUT)

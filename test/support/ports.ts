@@ -5,11 +5,18 @@ import { createServer } from 'node:net'
 const PORT_RANGES = 3
 const PORT_RANGE = 7_000
 const FIRST_PORT = 10_000 + PORT_RANGE * (Number(process.env.VITEST_POOL_ID ?? 1) % PORT_RANGES)
+/** Left free after each block, for processes that derive further ports from theirs. */
+const PORTS_BETWEEN = 32
+
+/** Ports are taken in turn, because those that a test has not bound yet also look free. */
+let nextOffset = Math.floor(Math.random() * PORT_RANGE)
 
 /** The first of `count` consecutive free ports, below the ephemeral range. */
 export async function freePorts(count: number): Promise<number> {
   for (;;) {
-    const first = FIRST_PORT + Math.floor(Math.random() * (PORT_RANGE - count))
+    if (nextOffset + count > PORT_RANGE) nextOffset = 0
+    const first = FIRST_PORT + nextOffset
+    nextOffset += count + PORTS_BETWEEN
     const ports = Array.from({ length: count }, (_, at) => first + at)
     const free = await Promise.all(ports.map(isFree))
     if (free.every(Boolean)) return first
