@@ -348,7 +348,10 @@ class Simulation {
     if (this.#readers) this.#readers.isStopped = true
     this.#cache?.stop()
     this.#limits.memoryBytes = Number.POSITIVE_INFINITY
-    for (const { server } of this.#servers) server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
+    // A copy that is still starting may yet replace its original.
+    for (const process of this.#servers.flatMap((each) => [each, each.copy])) {
+      process?.server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
+    }
     world.trace('!', () => 'faults stop')
     for (const { host } of this.#servers)
       equip(host, this.#network, withEnoughSpace(this.#hardware))

@@ -33,7 +33,9 @@ export async function fuzzPorts(
   for (const [at, server] of cluster.servers.entries()) {
     cluster.startServer(server, '--hport', `${hport + 1 + at}`)
   }
-  await cluster.ready(50_000)
+  await cluster.ready(50_000).catch((error) => {
+    throw new Error(`${error.message}\n${cluster.log.slice(-4_000)}`)
+  })
   const { cport, sport } = await cluster.leader()
   const samples = [
     await clientHello({}),
