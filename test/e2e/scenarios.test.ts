@@ -61,11 +61,8 @@ async function launch(count: number, ...flags: string[]): Promise<void> {
 
 /** Starts one more server, with an empty directory. */
 async function addServer(): Promise<ServerProcess> {
-  const { lbcport, lbsport, servers, directory } = cluster
-  // Those that are dead just now come back.
-  const taken = [lbcport, lbsport, ...servers.flatMap(({ cport, sport }) => [cport, sport])]
-  let port = await freePorts(2)
-  while (taken.includes(port) || taken.includes(port + 1)) port = await freePorts(2)
+  const { servers, directory } = cluster
+  const port = await freePorts(2)
   const server: ServerProcess = {
     place: HERE,
     cport: port,

@@ -34,9 +34,7 @@ test(
     const { directory, servers, lbcport } = cluster
     await run('tar', ['-xzf', releaseFile('8ffca87/data.tar.gz'), '-C', directory])
     renameSync(join(directory, 'data', BALANCER), join(directory, 'lb'))
-    let hport = await freePorts(1)
-    const lastPort = servers.at(-1)?.sport ?? 0
-    while (hport >= lbcport && hport <= lastPort) hport = await freePorts(1)
+    const hport = await freePorts(1)
     cluster.startBalancer()
     cluster.sharedFlags.push('--auth-file', join(directory, 'users'))
     for (const [at, server] of servers.entries()) {

@@ -30,10 +30,8 @@ async function exported(path: string, ...flags: string[]): Promise<string[]> {
 
 /** Starts the cluster whose data is unpacked in its directory. @returns the first HTTP port. */
 async function startCluster(cluster: TestCluster): Promise<number> {
-  const { directory, servers, lbcport } = cluster
-  let hport = await freePorts(1)
-  const lastPort = servers.at(-1)?.sport ?? 0
-  while (hport >= lbcport && hport <= lastPort) hport = await freePorts(1)
+  const { directory, servers } = cluster
+  const hport = await freePorts(1)
   renameSync(join(directory, 'data', BALANCER), join(directory, 'lb'))
   cluster.startBalancer()
   for (const [at, server] of servers.entries()) {
