@@ -1,6 +1,6 @@
 /**
  * Eviction in a simulated run: it keeps changing the settings, and checks that replicas agree after
- * each eviction. The clients' models check the keys: only those of `mayVanish` may go missing.
+ * each eviction. The clients check the keys: only those of `mayVanish` may go missing.
  */
 import type { EvictionLists } from '../../src/protocol/cluster/eviction-settings.ts'
 import type { AppliedEntry, StateMachine } from '../../src/server/keystore/state-machine.ts'

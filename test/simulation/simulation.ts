@@ -277,7 +277,14 @@ class Simulation {
     this.#evicting = hasEviction ? new Evicting(world, this.#servers, lists) : null
     if (this.#evicting) this.#useCache(this.#evicting)
     this.#cache = hasCacheMode(seed)
-      ? new CacheClients(world, this.#network, this.#servers, balancerNames, hasReaders(seed))
+      ? new CacheClients(
+          world,
+          this.#network,
+          this.#servers,
+          balancerNames,
+          this.#driver.history,
+          hasReaders(seed),
+        )
       : null
     this.#couriers = new Couriers(world, this.#servers)
     this.#votes = new Checkers(this.#servers)
@@ -316,7 +323,7 @@ class Simulation {
     this.#checkGroups()
     this.#watchers?.check()
     this.#readers?.check()
-    this.#cache?.check()
+    this.#cache?.faults.check()
     this.#votes.checkPending()
     this.#turns.check()
     this.#failures.check(this.#world.nowMs, this.#driver.stats, this.#servers)
@@ -375,7 +382,7 @@ class Simulation {
     this.#ownership.wasEvicted = evicting.mayVanish
     const world = this.#world
     const options = { prefix: 'c:', valueBytesMax: 300, mayVanish: evicting.mayVanish }
-    const keys = new KnownKeys(world, this.#network, this.#servers, options)
+    const keys = new KnownKeys(world, this.#network, this.#servers, this.#driver.history, options)
     const ask = (): void => {
       if (evicting.isStopped) return
       keys.askAny()

@@ -1,16 +1,18 @@
 /**
  * Uses a cluster in cache mode: fills, overwrites, deletes, reads and flushes evictable keys at any
- * server, through a proxy and with the library. The other clients of the run check the kept keys.
+ * server, through a proxy and with the library. The other clients of the run use the kept keys.
+ * Each value is the number of its write.
  */
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
 import type { Io } from '../../../src/io/io.ts'
-import { fail } from '../checkers.ts'
 import { BALANCER_CLIENT_PORT, CLIENT_PORT, type ServerProcess } from '../cluster.ts'
 import { Host } from '../host.ts'
+import type { HistoryEntry } from '../linearizability.ts'
+import type { Reply } from '../model.ts'
 import type { SimNetwork } from '../network.ts'
 import { settlingPromises } from '../program.ts'
 import { ProxyProcess } from '../proxy/process.ts'
-import { MISSING, Register } from '../register.ts'
+import { FLUSH, Recorder, setOf } from '../recorder.ts'
 import { ReplyReader, type WireReply } from '../replies.ts'
 import type { World } from '../world.ts'
 import { FillFaults, LIBRARY_HOST } from './faults.ts'
@@ -32,23 +34,14 @@ const DELAY_MS_MAX = 6_000
 type Outcome = 'done' | 'failed' | 'unknown'
 
 /** An evictable key. It may be missing at any time, but a value that is gone never returns. */
-class CachedKey extends Register {
-  /** Whether a write is in flight. After an unknown outcome it stays so, and the key is given up. */
-  isWriting = false
+interface CachedKey {
+  readonly name: string
+  /** The value of the last write. */
+  written: number
   /** The value of the last acknowledged write. */
-  acknowledged = 0
-
-  /** Only hits are checked, so `MISSING` is never a valid result. */
-  constructor(name: string) {
-    super(name)
-    this.exclude(MISSING)
-  }
-
-  /** Call when a delete or a flush is sent. @returns what to call once it has succeeded. */
-  beginRemoval(): () => void {
-    const { acknowledged } = this
-    return () => this.excludeThrough(acknowledged)
-  }
+  acknowledged: number
+  /** Whether a write is in flight. After an unknown outcome it stays so, and the key is given up. */
+  isWriting: boolean
 }
 
 export function hasCacheMode(seed: number): boolean {
@@ -60,13 +53,13 @@ export class CacheClients {
   readonly #world: World
   readonly #servers: readonly ServerProcess[]
   readonly #apps: Io
+  readonly #recorder: Recorder
   readonly #keys: CachedKey[]
   readonly #pages: CachedKey[]
   #keyCount = 0
   #library: Client | null = null
   /** The library writes one key at a time, because later writes would disable a delayed copy. */
   #isLibraryWriting = false
-  #wrong: string | null = null
   #isStopped = false
 
   /** @param hasProxy Whether the run has a proxy already. */
@@ -75,6 +68,7 @@ export class CacheClients {
     network: SimNetwork,
     servers: readonly ServerProcess[],
     balancerNames: readonly string[],
+    history: HistoryEntry[],
     hasProxy: boolean,
   ) {
     const balancers = balancerNames.map((host) => ({ host, port: BALANCER_CLIENT_PORT }))
@@ -82,6 +76,7 @@ export class CacheClients {
     this.#servers = servers
     this.faults = new FillFaults(world, network, servers)
     this.#apps = new Host(world, network, 'cache-apps').boot()
+    this.#recorder = new Recorder(world, history, 'cache-apps')
     this.#keys = Array.from({ length: KEY_COUNT }, () => this.#newKey())
     this.#pages = Array.from({ length: PAGE_COUNT }, () => this.#newKey())
     if (!hasProxy) new ProxyProcess({ world, network }, { balancers })
@@ -97,11 +92,6 @@ export class CacheClients {
     this.#isStopped = this.faults.isStopped = true
   }
 
-  check(): void {
-    this.faults.check()
-    if (this.#wrong !== null) fail('an evictable key never returns an old value', this.#wrong)
-  }
-
   #every(pauseMsMax: number, run: () => void): void {
     this.#world.after(this.#world.between(0, pauseMsMax), () => {
       if (this.#isStopped) return
@@ -111,7 +101,7 @@ export class CacheClients {
   }
 
   #newKey(): CachedKey {
-    return new CachedKey(`c:fill${++this.#keyCount}`)
+    return { name: `c:fill${++this.#keyCount}`, written: 0, acknowledged: 0, isWriting: false }
   }
 
   async #connectLibrary(io: Io, balancers: Parameters<typeof connect>[0]): Promise<void> {
@@ -186,30 +176,28 @@ export class CacheClients {
   // ---------------------------------------------------------------- reads
 
   #read(keys: readonly CachedKey[], host?: string): void {
-    const reads = keys.map((key) => ({ key, check: key.beginRead(), removed: key.beginRemoval() }))
     const names = keys.map(({ name }) => name)
-    const checkAll = (who: string, found: (name: string) => [number | null, string?]) => {
-      for (const { key, check, removed } of reads) {
-        const [value, unique] = found(key.name)
-        this.#world.trace(who, () => `${key.name} is ${value}`)
-        if (value === null) removed()
-        else {
-          this.#wrong ??= check(value) ?? key.checkUnique(value, unique)
-          key.excludeThrough(value - 1)
-        }
+    const entries = names.map((name) => this.#recorder.begin(name, { kind: 'gets' }))
+    const endAll = (who: string, hitOf: (name: string) => Omit<Reply, 'status'> | undefined) => {
+      for (const entry of entries) {
+        const hit = hitOf(entry.key)
+        this.#world.trace(who, () => `${entry.key} is ${hit?.value ?? 'missing'}`)
+        this.#recorder.end(entry, { status: hit ? 'VALUE' : 'END', ...hit })
       }
     }
     if (this.#library && !host && this.#world.chance(0.2)) {
       this.#library.get(names).then((values) => {
-        checkAll(LIBRARY_HOST, (name) => [values.get(name) ? Number(values.get(name)) : null])
+        endAll(LIBRARY_HOST, (name) =>
+          values.get(name) ? { value: `${values.get(name)}` } : undefined,
+        )
       }, outcomeOfError)
       return
     }
     const onReply = (reply: WireReply | null) => {
       if (reply?.line !== 'END') return
-      checkAll('cache-apps', (name) => {
+      endAll('cache-apps', (name) => {
         const hit = reply.hits.find(({ key }) => key === name)
-        return hit ? [Number(hit.value), hit.unique as string] : [null]
+        return hit && { value: hit.value, unique: hit.unique as string }
       })
     }
     this.#ask([`gets ${names.join(' ')}\r\n`], onReply, host)
@@ -222,21 +210,21 @@ export class CacheClients {
     const isMeta = this.#world.chance(0.5)
     // A read before the sets is pinned to them.
     const before = this.#world.chance(0.2) ? ['get c:absent\r\n'] : []
+    const entries = keys.map((key) => this.#beginSet(key))
     const requests = keys.map((key) => {
-      const value = String(key.beginWrite())
+      const value = String(key.written)
       const line = isMeta
         ? `ms ${key.name} ${value.length} c`
         : `set ${key.name} 0 0 ${value.length}`
-      key.isWriting = true
       return `${line}\r\n${value}\r\n`
     })
     const onReply = (reply: WireReply | null, position: number, isSent: boolean) => {
       const at = position - before.length
-      const key = keys[at]
-      if (!key) return
+      const [key, entry] = [keys[at], entries[at]]
+      if (!key || !entry) return
       const outcome = outcomeOf(reply, isSent)
-      if (outcome === 'done') this.#stored(key, /^HD c(\d+)/.exec(reply?.line ?? '')?.[1])
-      this.#endWrite(key, outcome)
+      if (outcome === 'done') this.#stored(key, entry, /^HD c(\d+)/.exec(reply?.line ?? '')?.[1])
+      this.#endWrite(key, entry, outcome)
       if (at === keys.length - 1) onEnd()
     }
     this.#ask([...before, ...requests], onReply, host)
@@ -256,17 +244,22 @@ export class CacheClients {
     this.#set([key], setAgain, newer.host.name)
   }
 
-  #stored(key: CachedKey, unique?: string): void {
+  #beginSet(key: CachedKey): HistoryEntry {
+    key.isWriting = true
+    return this.#recorder.begin(key.name, setOf(++key.written, true))
+  }
+
+  #stored(key: CachedKey, entry: HistoryEntry, unique?: string): void {
     this.#world.trace('cache-apps', () => `${key.name} is set to ${key.written}`)
     key.acknowledged = key.written
-    key.excludeThrough(key.written - 1)
-    this.#wrong ??= key.checkUnique(key.written, unique)
+    this.#recorder.end(entry, unique ? { status: 'STORED', unique } : { status: 'STORED' })
     if (!this.#keys.includes(key)) return
     if (this.#world.chance(0.5)) this.#read([key])
     this.faults.acknowledged()
   }
 
-  #endWrite(key: CachedKey, outcome: Outcome): void {
+  #endWrite(key: CachedKey, entry: HistoryEntry, outcome: Outcome): void {
+    if (outcome === 'failed') this.#recorder.discard(entry)
     if (outcome !== 'unknown') key.isWriting = false
     for (const list of outcome === 'unknown' ? [this.#keys, this.#pages] : []) {
       if (list.includes(key)) list[list.indexOf(key)] = this.#newKey()
@@ -274,25 +267,26 @@ export class CacheClients {
   }
 
   #delete(key: CachedKey): void {
-    const removed = key.beginRemoval()
+    const entry = this.#recorder.begin(key.name, { kind: 'delete' })
     key.isWriting = true
     this.#ask([`delete ${key.name}\r\n`], (reply, _, isSent) => {
       const outcome = outcomeOf(reply, isSent)
-      if (outcome === 'done') removed()
-      this.#endWrite(key, outcome)
+      if (reply && outcome === 'done') this.#recorder.end(entry, { status: reply.line })
+      this.#endWrite(key, entry, outcome)
     })
   }
 
   #setByLibrary(key: CachedKey, library: Client): void {
-    key.isWriting = this.#isLibraryWriting = true
+    const entry = this.#beginSet(key)
+    this.#isLibraryWriting = true
     this.faults.delayableKey = key.name
     const end = (outcome: Outcome) => {
       this.faults.delayableKey = null
-      if (outcome === 'done') this.#stored(key)
-      this.#endWrite(key, outcome)
+      if (outcome === 'done') this.#stored(key, entry)
+      this.#endWrite(key, entry, outcome)
       this.#deliverDelayed(key, key.written, this.#world.nowMs + DELAY_MS_MAX)
     }
-    library.set(key.name, String(key.beginWrite())).then(
+    library.set(key.name, String(key.written)).then(
       () => end('done'),
       (error) => end(outcomeOfError(error)),
     )
@@ -333,11 +327,16 @@ export class CacheClients {
     )
     if (!isOn || this.#isStopped) return
     const keys = [...this.#keys, ...this.#pages]
-    const removals = keys.map((key) => key.beginRemoval())
+    // Each key gets its own entry, because the kept keys stay.
+    const entries = keys.map(({ name }) => this.#recorder.begin(name, FLUSH))
     this.#ask(['flush_all\r\n'], (reply) => {
+      // Whatever a failed flush has removed could also have been evicted.
+      for (const entry of entries) {
+        if (reply?.line === 'OK') this.#recorder.end(entry, { status: 'OK' })
+        else this.#recorder.discard(entry)
+      }
       if (reply?.line !== 'OK') return
       this.#world.trace('cache-apps', () => 'flushed')
-      for (const removed of removals) removed()
       this.#read(keys)
     })
   }

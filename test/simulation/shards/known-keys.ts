@@ -1,24 +1,41 @@
 /**
- * Clients of a few hundred keys, each with at most one request in flight. Reads are checked with
- * register.ts, allowing for flushes and for writes lost in a recovery. Values are padded with dots.
+ * Clients of a few hundred keys, each with at most one request in flight. Each value is the number
+ * of its write, padded with dots.
+ *
+ * Two faults are not linearizable: a recovery may restore any earlier value, and a flush that has
+ * not succeeded reaches the shards at different times. If a reply has a result that such a fault
+ * permits, the history gets the write or the removal that explains it.
  */
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { fail } from '../checkers.ts'
 import { type ClientStats, emptyStats } from '../clients.ts'
 import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
 import { Host } from '../host.ts'
+import type { HistoryEntry } from '../linearizability.ts'
+import type { Reply } from '../model.ts'
 import type { SimNetwork } from '../network.ts'
-import { MISSING, Register } from '../register.ts'
+import { FLUSH, Recorder, setOf } from '../recorder.ts'
 import type { World } from '../world.ts'
 
 /** Longer than a run, and shorter than the clock skew between shards. */
 const LIFETIME_S = 1_800
 const TIMEOUT_MS = 8_000
 
-class Key extends Register {
-  /** Counts flushes and data losses, to detect one during a request. */
-  upsets = 0
+class Key {
+  readonly name: string
+  /** The number of the last write. */
+  written = 0
   isBusy = false
+  /** The start of the last request whose reply determined the value. */
+  knownMs = 0
+  /** When its shard was last lost. */
+  lostMs = Number.NEGATIVE_INFINITY
+  /** A recovery restores old CAS uniques, which model.ts forbids, so the history omits them. */
+  readonly valuesByUnique = new Map<string, string>()
+
+  constructor(name: string) {
+    this.name = name
+  }
 }
 
 export interface KeysOptions {
@@ -34,7 +51,10 @@ export class KnownKeys {
   /** Flushes that may still reach a shard, and the end times of those with an unknown outcome. */
   #flushingCount = 0
   #unknownFlushesMs: number[] = []
+  /** When `#flushingCount` was last above 0. */
+  #flushedMs = Number.NEGATIVE_INFINITY
   readonly #world: World
+  readonly #recorder: Recorder
   readonly #servers: readonly ServerProcess[]
   readonly #io: ReturnType<Host['boot']>
   readonly #keys: readonly Key[]
@@ -45,6 +65,7 @@ export class KnownKeys {
     world: World,
     network: SimNetwork,
     servers: readonly ServerProcess[],
+    history: HistoryEntry[],
     { prefix = 'k', valueBytesMax, mayVanish, stats = emptyStats() }: KeysOptions = {},
   ) {
     this.stats = stats
@@ -53,6 +74,7 @@ export class KnownKeys {
     this.#servers = servers
     const host = new Host(world, network, 'client')
     this.#io = host.boot()
+    this.#recorder = new Recorder(world, history, host.name)
     this.#valueBytesMax = valueBytesMax ?? world.pick([10, 10, 40_000])
     this.#keys = Array.from(
       { length: world.pick([20, 60, 200]) },
@@ -65,7 +87,7 @@ export class KnownKeys {
   }
 
   writeAll(): void {
-    for (const key of this.#keys) if (!key.isBusy) this.#write(key, key.beginWrite())
+    for (const key of this.#keys) if (!key.isBusy) this.#set(key)
   }
 
   readAll(): void {
@@ -79,30 +101,29 @@ export class KnownKeys {
     if (free.length === 0) return
     const key = world.pick(free)
     if (world.chance(0.5)) this.#read(key)
-    else this.#write(key, world.chance(0.2) ? MISSING : key.beginWrite())
+    else if (world.chance(0.2)) this.#delete(key)
+    else this.#set(key)
   }
 
   /** Allows the matching keys to revert to any earlier value. */
   lose(isLost: (hash: number) => boolean): void {
-    for (const key of this.#keys.filter(({ name }) => isLost(hashOf(name)))) {
-      key.upsets++
-      key.allowAll()
-    }
+    for (const key of this.#keys) if (isLost(hashOf(key.name))) key.lostMs = this.#world.nowMs
   }
 
   /** @param servers One of these gets the request. */
   flush(servers = this.#servers): void {
     this.#flushingCount++
-    const before = this.#keys.map((key) => {
-      key.allow(MISSING)
-      return { key, upsets: ++key.upsets, count: key.isBusy ? key.written - 1 : key.written }
-    })
+    const startMs = this.#world.nowMs
+    const entry = this.#recorder.begin('*', FLUSH)
     const onReply = (reply: string) => {
-      if (reply !== 'OK\r\n') return void this.#unknownFlushesMs.push(this.#world.nowMs)
-      this.#flushingCount--
-      for (const { key, count, upsets } of before) {
-        if (key.upsets === upsets) key.excludeThrough(count)
+      if (reply !== 'OK\r\n') {
+        this.#recorder.discard(entry)
+        this.#unknownFlushesMs.push(this.#world.nowMs)
+        return
       }
+      this.#recorder.end(entry, { status: 'OK' })
+      this.#endFlushes(1)
+      for (const key of this.#keys) key.knownMs = Math.max(key.knownMs, startMs)
     }
     this.#ask('flush_all\r\n', onReply, servers)
   }
@@ -110,70 +131,101 @@ export class KnownKeys {
   /** Declares that each flush abandoned before `beforeMs` has reached all shards or never will. */
   flushesSettled(beforeMs: number): void {
     const open = this.#unknownFlushesMs.filter((ms) => ms >= beforeMs)
-    this.#flushingCount -= this.#unknownFlushesMs.length - open.length
+    this.#endFlushes(this.#unknownFlushesMs.length - open.length)
     this.#unknownFlushesMs = open
   }
 
-  #write(key: Key, value: number): void {
+  #endFlushes(count: number): void {
+    if (this.#flushingCount > 0) this.#flushedMs = this.#world.nowMs
+    this.#flushingCount -= count
+  }
+
+  #set(key: Key): void {
     const world = this.#world
-    const text = `${value}`.padEnd(this.#valueBytesMax * world.random() ** 12, '.')
+    const text = `${++key.written}`.padEnd(this.#valueBytesMax * world.random() ** 12, '.')
     const set = `set ${key.name} 0 ${world.pick([0, LIFETIME_S])} ${text.length}\r\n${text}\r\n`
     // Sometimes pipeline a delete ahead of the write; the two must not be reordered.
-    const ahead = value !== MISSING && world.chance(0.3) ? `delete ${key.name}\r\n` : ''
-    this.#askFor(key, value === MISSING ? `delete ${key.name}\r\n` : ahead + set, (replies) => {
-      if (ahead && /^(DELETED|NOT_FOUND)/.test(replies)) key.allow(MISSING)
-      else if (ahead) key.allowLate(MISSING)
-      const reply = replies.split('\r\n').at(-2) ?? ''
-      if (/^(STORED|DELETED|NOT_FOUND)/.test(reply)) {
-        this.stats.storedCount++
-        return value
+    const ahead = world.chance(0.3) ? this.#recorder.begin(key.name, { kind: 'delete' }) : undefined
+    const entry = this.#recorder.begin(key.name, this.#setOf(key, key.written), ahead)
+    if (ahead) this.#write(key, `delete ${key.name}\r\n${set}`, [ahead, entry])
+    else this.#write(key, set, [entry])
+  }
+
+  #delete(key: Key): void {
+    const entry = this.#recorder.begin(key.name, { kind: 'delete' })
+    this.#write(key, `delete ${key.name}\r\n`, [entry])
+  }
+
+  #write(key: Key, requests: string, entries: readonly HistoryEntry[]): void {
+    this.#askFor(key, requests, (replies, end) => {
+      const lines = replies.split('\r\n')
+      for (const [at, entry] of entries.entries()) {
+        const status = lines[at] ?? ''
+        if (/^(STORED|DELETED|NOT_FOUND)/.test(status)) {
+          this.stats.storedCount++
+          end(entry, { status })
+        } else if (/^SERVER_ERROR (not stored|out of)/.test(status)) {
+          this.stats.refusedCount++
+          this.#recorder.discard(entry)
+        } else this.stats.unknownCount++
       }
-      if (/^SERVER_ERROR (not stored|out of)/.test(reply)) {
-        this.stats.refusedCount++
-        if (value !== MISSING) key.exclude(value)
-      } else {
-        this.stats.unknownCount++
-        key.allowLate(value)
-      }
-      return null
     })
   }
 
   #read(key: Key): void {
-    const check = key.beginRead()
-    this.#askFor(key, `mg ${key.name} c t v\r\n`, (reply) => {
-      if (!/^(VA|EN)/.test(reply)) {
-        this.stats.refusedCount++
-        return null
-      }
-      const [, unique, leftS = -1, text = MISSING] =
-        /^VA \d+ c(\d+) t(\S+)\r\n(\d+)/.exec(reply) ?? []
+    const entry = this.#recorder.begin(key.name, { kind: 'get' })
+    this.#askFor(key, `mg ${key.name} c t v\r\n`, (reply, end) => {
+      if (reply.startsWith('EN')) return end(entry, { status: 'END' })
+      if (!reply.startsWith('VA')) return void this.stats.refusedCount++
+      const [, unique = '', leftS, value = ''] = /^VA \d+ c(\d+) t(\S+)\r\n(\d+)/.exec(reply) ?? []
       if (Number(leftS) !== -1 && Math.abs(Number(leftS) - LIFETIME_S) > LIFETIME_S / 2) {
         fail('lifetimes are the same in all shards', `${key.name} has ${leftS} s left`)
       }
-      const value = Number(text)
-      const isEvicted = value === MISSING && this.#mayVanish?.(key.name)
-      const wrong = isEvicted ? null : check(value)
-      if (wrong) fail('a key has what was written last', `${wrong} (hash ${hashOf(key.name)})`)
-      const reused = key.checkUnique(value, unique)
-      if (reused) fail('a CAS unique names one version', reused)
-      return value
+      const known = key.valuesByUnique.get(unique) ?? value
+      if (known !== value) {
+        fail(
+          'a CAS unique names one version',
+          `${key.name} has ${unique} for ${known} and ${value}`,
+        )
+      }
+      key.valuesByUnique.set(unique, value)
+      end(entry, { status: 'VALUE', value })
     })
   }
 
-  /** @param judge Returns the key's value if the reply determines it. */
-  #askFor(key: Key, request: string, judge: (reply: string) => number | null): void {
-    const { upsets } = key
-    const wasFlushing = this.#flushingCount > 0
+  #setOf(key: Key, value: number) {
+    return setOf(value, this.#mayVanish?.(key.name) ?? false)
+  }
+
+  /** @param onReplies Calls `end` for each request that has succeeded. */
+  #askFor(
+    key: Key,
+    requests: string,
+    onReplies: (replies: string, end: (entry: HistoryEntry, reply: Reply) => void) => void,
+  ): void {
+    const { knownMs } = key
+    const startMs = this.#world.nowMs
     key.isBusy = true
-    this.#ask(request, (reply) => {
+    this.#ask(requests, (replies) => {
       key.isBusy = false
-      const value = judge(reply)
-      if (value === null) return
-      if (key.upsets !== upsets) return key.allow(value)
-      key.holds(value)
-      if (wasFlushing) key.allow(MISSING)
+      onReplies(replies, (entry, reply) => {
+        this.#recorder.end(entry, reply)
+        this.#explainByFaults(key, entry, knownMs)
+        key.knownMs = Math.max(key.knownMs, startMs)
+      })
     })
+  }
+
+  /** Adds to the history what the faults since `sinceMs` may have done to cause this reply. */
+  #explainByFaults(key: Key, entry: HistoryEntry, sinceMs: number): void {
+    const { status, value = key.written } = entry.reply as Reply
+    const isLost = key.lostMs >= sinceMs
+    if (status === 'END' || status === 'NOT_FOUND') {
+      const isFlushed = this.#flushingCount > 0 || this.#flushedMs >= sinceMs
+      if (isLost || isFlushed) this.#recorder.addFault(isLost ? 'recovery' : 'flush', entry, FLUSH)
+    } else if (isLost && status !== 'STORED' && Number(value) <= key.written) {
+      this.#recorder.addFault('recovery', entry, this.#setOf(key, Number(value)))
+    }
   }
 
   /** @param onReply Receives an empty string if there is no reply. */

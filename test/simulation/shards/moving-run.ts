@@ -2,7 +2,7 @@
  * A seed that focuses on migrations. It has fewer faults than simulation.ts, but injects them right
  * after migration steps: leader crashes and pauses, partitions between shards, flushes, and
  * requests for the migrating keys. Whole shards are also lost, and recovered from an older disk or
- * from none. That loses writes, so the clients use their own model (known-keys.ts).
+ * from none. That loses writes, which the clients allow for (known-keys.ts).
  *
  * A third of these seeds lose several shards at once while the shard count changes, and pause a
  * recovering shard until the others have moved on.
@@ -102,7 +102,7 @@ export class MovingRun {
     this.#evicting = seed % EVICTION_EVERY === 0 ? new Evicting(world, this.#servers, lists) : null
     if (this.#evicting) this.#ownership.wasEvicted = this.#evicting.wasEvicted
     const mayVanish = this.#evicting?.mayVanish
-    this.#keys = new KnownKeys(world, network, this.#servers, {
+    this.#keys = new KnownKeys(world, network, this.#servers, this.#driver.history, {
       mayVanish,
       stats: this.#driver.stats,
     })
@@ -176,6 +176,7 @@ export class MovingRun {
         return replica && [...replica.machine.items].every(([key]) => replica.hasHash(hashOf(key)))
       })
     })
+    this.#driver.checkHistory()
   }
 
   #until(what: string, isDone: () => boolean): Promise<void> {
