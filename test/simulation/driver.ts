@@ -2,6 +2,7 @@
  * Drives one seed: checks the invariants after every event, waits for conditions, and reports the
  * result. Each kind of run supplies its own cluster, clients, faults and further invariants.
  */
+import { hashOf } from '../../src/protocol/key-hash.ts'
 import { fail } from './checkers.ts'
 import { type ClientStats, emptyStats } from './clients.ts'
 import { type ServerProcess, Violation } from './cluster.ts'
@@ -149,7 +150,7 @@ export class Driver {
       }
       if (!left) continue
       const lines = left.slice(0, HISTORY_LINES).map(describeEntry)
-      fail('linearizable', `${key}, from here on:\n${lines.join('\n')}`)
+      fail('linearizable', `${key} (hash ${hashOf(key)}), from here on:\n${lines.join('\n')}`)
     }
     if (undecided) throw undecided
   }

@@ -36,7 +36,7 @@ export interface HistoryEntry {
   /** Infinity while unknown. */
   endMs: number
   /** The previous request on this connection, for any key. It must take effect first. */
-  readonly after?: HistoryEntry | undefined
+  after?: HistoryEntry | undefined
 }
 
 /** The search throws UndecidedError after this many steps. */

@@ -3,7 +3,7 @@ import type { HistoryEntry } from './linearizability.ts'
 import type { Operation, Reply } from './model.ts'
 import type { World } from './world.ts'
 
-/** Shorter than any network delay. A request thus follows a reply that arrived as it was sent. */
+/** Shorter than any network delay. Orders a request after a reply at the same instant. */
 const SENDING_MS = 1e-6
 
 export const FLUSH: Operation = { kind: 'flush_all', delay: 0 }
@@ -53,11 +53,12 @@ export class Recorder {
   }
 
   /**
-   * Records that a fault changed a key while a request, which has just ended, was in flight.
+   * Records that a fault changed a key just before a request, which has ended, took effect.
    * @param fault Takes the place of the client's name in a report.
    */
-  addFault(fault: string, during: HistoryEntry, operation: Operation): void {
+  addFault(fault: string, request: HistoryEntry, operation: Operation): void {
     const reply = { status: operation.kind === 'set' ? 'STORED' : 'OK' }
-    this.#history.push({ ...during, client: fault, operation, reply })
+    request.after = { ...request, client: fault, operation, reply }
+    this.#history.push(request.after)
   }
 }

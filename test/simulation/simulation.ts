@@ -272,7 +272,7 @@ class Simulation {
       hasRoom && world.chance(DEEP_RATIO)
         ? new DeepPipelines(world, this.#network, this.#servers, deep)
         : null
-    // The keys of the linearizability check match `evict` too, but are kept.
+    // The keys of `SimClient` match `evict` too, but are kept.
     const lists = { evict: ['c:', 'k', 'n'], keep: ['k', 'n'] }
     this.#evicting = hasEviction ? new Evicting(world, this.#servers, lists) : null
     if (this.#evicting) this.#useCache(this.#evicting)
@@ -368,13 +368,14 @@ class Simulation {
     for (const client of this.#clients) client.isStopped = true
     const disorder = this.#pipelines?.violation()
     if (disorder) fail('pipelined requests take effect in order', disorder)
-    this.#driver.checkHistory()
     await this.#watchers?.checkConverged()
     if (this.#network.bufferedBytesMax > STREAM_BYTES_MAX) {
       fail('bounded queues', `a stream held ${this.#network.bufferedBytesMax} bytes`)
     }
     await this.#checkFairShares()
     await new Operator(world, this.#network, this.#balancers).checkHealed(this.#servers)
+    // Last, because an undecided search ends the run.
+    this.#driver.checkHistory()
   }
 
   /** Reads and writes more evictable keys than fit, until the faults stop. */

@@ -327,7 +327,7 @@ export class CacheClients {
     )
     if (!isOn || this.#isStopped) return
     const keys = [...this.#keys, ...this.#pages]
-    // Each key gets its own entry, because the kept keys stay.
+    // Not recorded for '*': in cache mode a flush removes only evictable keys.
     const entries = keys.map(({ name }) => this.#recorder.begin(name, FLUSH))
     this.#ask(['flush_all\r\n'], (reply) => {
       // Whatever a failed flush has removed could also have been evicted.

@@ -2,9 +2,9 @@
  * Clients of a few hundred keys, each with at most one request in flight. Each value is the number
  * of its write, padded with dots.
  *
- * Two faults are not linearizable: a recovery may restore any earlier value, and a flush that has
- * not succeeded reaches the shards at different times. If a reply has a result that such a fault
- * permits, the history gets the write or the removal that explains it.
+ * Two faults are not linearizable: a recovery may restore any earlier value, and a flush reaches the
+ * shards at different times. If a reply has a result that such a fault permits, the history gets
+ * the write or the removal that explains it.
  */
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { fail } from '../checkers.ts'
@@ -30,7 +30,7 @@ class Key {
   knownMs = 0
   /** When its shard was last lost. */
   lostMs = Number.NEGATIVE_INFINITY
-  /** A recovery restores old CAS uniques, which model.ts forbids, so the history omits them. */
+  /** The value of each CAS unique. Not in the history, because a recovery restores old uniques. */
   readonly valuesByUnique = new Map<string, string>()
 
   constructor(name: string) {
