@@ -94,6 +94,11 @@ export const CANARIES: readonly Canary[] = [
     edits: [['server/keystore/state-machine.js', 'Math.min(last, owned[1])', 'last']],
   },
   {
+    name: 'cache-flush-outdated',
+    what: 'a shard applies a flush in cache mode with outdated eviction settings',
+    edits: [['server/keystore/state-machine.js', 'this.evictionVersion < version', 'false']],
+  },
+  {
     name: 'reads-old-probe',
     what: "a voter's reply confirms reads that began after it was asked",
     edits: [

@@ -323,7 +323,7 @@ class Simulation {
     this.#checkGroups()
     this.#watchers?.check()
     this.#readers?.check()
-    this.#cache?.faults.check()
+    this.#cache?.check()
     this.#votes.checkPending()
     this.#turns.check()
     this.#failures.check(this.#world.nowMs, this.#driver.stats, this.#servers)

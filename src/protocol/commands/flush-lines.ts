@@ -1,11 +1,12 @@
 /**
  * Log lines for flushes in cache mode, where `flush_all` removes nothing by itself.
  *
- *     flush_all <exptime> all\r\n      removes all items, as `flush_all` does without cache mode
- *     flush_range <first> <last>\r\n   removes the evictable items at the start of this hash range
- *     flushed <time>\r\n               the delayed flush that began at this log time is complete
+ *     flush_all <exptime> all\r\n                removes all items, as without cache mode
+ *     flush_range <first> <last> <version>\r\n   removes the evictable items at the range's start
+ *     flushed <time>\r\n                         the delayed flush of this log time is complete
  *
  * The shard that owns `first` applies a `flush_range`, and replies with the hash to continue at.
+ * It refuses the command if its eviction settings are older than `version`.
  */
 import type { HashRange } from '../cluster/hash-ranges.ts'
 import { hasVerb } from './table.ts'
@@ -15,14 +16,27 @@ export const ALL = 'all'
 const ALL_END = ` ${ALL}\r\n`
 const NEXT = 'NEXT '
 
-/**
- * The internal reply to a `flush_all` whose server has to remove the evictable items. Only a server
- * that does not know it passes it on to the client.
- */
-export const FLUSH_IS_SELECTIVE = 'SERVER_ERROR cache mode is on: upgrade this server to flush'
+/** Begins the internal replies. Only a server that does not know them passes them to the client. */
+const UPGRADE = 'SERVER_ERROR cache mode is on: upgrade this server to flush'
+const SELECTIVE = `${UPGRADE} with eviction version `
 
-/** The same for a delayed flush, which the leader of shard 0 begins when it is due. */
-export const FLUSH_IS_SCHEDULED = `${FLUSH_IS_SELECTIVE} with a delay`
+/** The internal reply to a delayed flush, which the leader of shard 0 begins when it is due. */
+export const FLUSH_IS_SCHEDULED = `${UPGRADE} with a delay`
+
+export const SETTINGS_ARE_OUTDATED = 'SERVER_ERROR a shard has outdated eviction settings'
+
+/**
+ * The internal reply to a `flush_all` whose server has to remove the evictable items.
+ * @param version Of shard 0's eviction settings.
+ */
+export function selectiveReply(version: number): string {
+  return `${SELECTIVE}${version}`
+}
+
+/** @returns null unless this is a `selectiveReply`. */
+export function versionInReply(reply: string): number | null {
+  return reply.startsWith(SELECTIVE) ? Number(reply.slice(SELECTIVE.length)) : null
+}
 
 /** @param command A `flush_all`, which may be numbered. */
 export function isFlushOfAll(command: Buffer): boolean {
@@ -33,8 +47,8 @@ export function withoutAll(command: Buffer): Buffer {
   return Buffer.from(command.toString('latin1').replace(ALL_END, '\r\n'))
 }
 
-export function flushRangeLine([first, last]: HashRange): Buffer {
-  return Buffer.from(`flush_range ${first} ${last}\r\n`)
+export function flushRangeLine([first, last]: HashRange, version: number): Buffer {
+  return Buffer.from(`flush_range ${first} ${last} ${version}\r\n`)
 }
 
 export function isFlushRange(command: Buffer): boolean {
@@ -45,6 +59,11 @@ export function isFlushRange(command: Buffer): boolean {
 export function rangeToFlush(command: Buffer): HashRange {
   const [, first, last] = command.toString('latin1').split(' ')
   return [Number(first), Number(last)]
+}
+
+/** @param command A `flush_range`. */
+export function versionToFlush(command: Buffer): number {
+  return Number(command.toString('latin1').split(' ')[3])
 }
 
 export function nextHashReply(hash: number): string {

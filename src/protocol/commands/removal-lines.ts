@@ -19,7 +19,7 @@ export interface Victim {
   readonly expiresAtMs: number
 }
 
-const LINE = /^(?:evict(?: [!-~]+ \d+ \d+)+|sweep(?: \d+)+|flush_range \d+ \d+|flushed \d+)\r\n$/
+const LINE = /^(?:evict(?: [!-~]+ \d+ \d+)+|sweep(?: \d+)+|flush_range(?: \d+){3}|flushed \d+)\r\n$/
 
 /** Whether this is one of these lines, or of those in flush-lines.ts. */
 export function isRemovalLine(command: Buffer): boolean {

@@ -23,10 +23,12 @@ import {
 } from '../../protocol/commands/commands.ts'
 import {
   FLUSH_IS_SCHEDULED,
-  FLUSH_IS_SELECTIVE,
   flushedTimeIn,
   nextHashReply,
   rangeToFlush,
+  SETTINGS_ARE_OUTDATED,
+  selectiveReply,
+  versionToFlush,
 } from '../../protocol/commands/flush-lines.ts'
 import {
   itemToLoad,
@@ -134,8 +136,8 @@ const NOT_FOUND: CommandReply = { line: 'NOT_FOUND' }
 const DELETED: CommandReply = { line: 'DELETED' }
 const TOUCHED: CommandReply = { line: 'TOUCHED' }
 const MOVED_AWAY: CommandReply = { line: MOVED_REPLY }
-const SELECTIVE: CommandReply = { line: FLUSH_IS_SELECTIVE }
 const SCHEDULED: CommandReply = { line: FLUSH_IS_SCHEDULED }
+const OUTDATED: CommandReply = { line: SETTINGS_ARE_OUTDATED }
 const OPENED: CommandReply = { line: 'OPEN' }
 const TOO_MANY_SESSIONS: CommandReply = { line: 'SERVER_ERROR too many sessions' }
 const VOID_REPLY: CommandReply = { line: VOIDED }
@@ -206,6 +208,10 @@ export class StateMachine {
   /** A new shard inherits the setting, possibly before all of its members support it. */
   get isCacheMode(): boolean {
     return this.#config.cacheMode === 'on' && configProtocol(this.#config) >= SINCE.cacheMode
+  }
+
+  get evictionVersion(): number {
+    return this.#config.eviction?.version ?? 0
   }
 
   get cache(): CacheState {
@@ -465,7 +471,7 @@ export class StateMachine {
         for (const bucket of bucketsIn(command)) this.#items.sweepBuckets(bucket, 1, this.#timeMs)
         return OK
       case 'flush_range':
-        return this.#applyFlushRange(rangeToFlush(command))
+        return this.#applyFlushRange(rangeToFlush(command), versionToFlush(command))
       case 'flushed':
         this.#cache = withFlushComplete(this.#cache, flushedTimeIn(command))
         return OK
@@ -680,17 +686,18 @@ export class StateMachine {
 
   /** A pending flush of all items stays. See service/cache-flushes.ts for the rest. */
   #applyCacheFlush(exptime: number): CommandReply {
-    if (exptime <= 0) return SELECTIVE
+    if (exptime <= 0) return { line: selectiveReply(this.evictionVersion) }
     const atMs = expiryOf(exptime, this.#timeMs)
     if (atMs > this.#timeMs) this.#cache = withPendingFlush(this.#cache, atMs)
     return SCHEDULED
   }
 
   /** Stops at the first hash that this shard does not own, because its items may be migrating. */
-  #applyFlushRange([first, last]: HashRange): CommandReply {
+  #applyFlushRange([first, last]: HashRange, version: number): CommandReply {
     const { shard } = this.#config
     const owned = shard ? rangesOf(shard).find((range) => isIn(range, first)) : ALL_HASHES
     if (!owned) return MOVED_AWAY
+    if (this.evictionVersion < version) return OUTDATED
     return { line: nextHashReply(this.#items.flushEvictable([first, Math.min(last, owned[1])])) }
   }
 

@@ -137,7 +137,7 @@ export class Admin {
   awaitEviction(version: number): Changed {
     const { raft, machine } = this.#parts
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
-    const applied = machine.config.eviction?.version ?? 0
+    const applied = machine.evictionVersion
     const why = applied >= version ? String(applied) : 'the eviction settings have not arrived yet'
     return this.#whyUnsupported(SINCE.eviction) ?? { isDone: applied >= version, why }
   }

@@ -11,11 +11,11 @@ import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
   FLUSH_IS_SCHEDULED,
-  FLUSH_IS_SELECTIVE,
   flushedLine,
   flushRangeLine,
   isFlushOfAll,
   nextHashIn,
+  versionInReply,
   withoutAll,
 } from '../../protocol/commands/flush-lines.ts'
 import { isOnceAt, readOnce } from '../../protocol/commands/session-lines.ts'
@@ -52,6 +52,8 @@ export interface CacheFlushesOptions {
 /** One pass over the hash space. It completes the flushes that were logged before it began. */
 class Scan {
   leftCount = PARTS
+  /** A shard needs at least this version of the eviction settings, which reach it by gossip. */
+  version = 0
   /** Why a part has failed; null if none has. */
   failure: string | null = null
   readonly waiters = new Set<() => void>()
@@ -82,11 +84,11 @@ export class CacheFlushes {
     const isOfAll = isFlushOfAll(command)
     const onLogged = (outcome: WriteOutcome): void => {
       if (outcome.kind !== 'applied') return waiter.done(outcome)
-      const isScheduled = outcome.reply === FLUSH_IS_SCHEDULED
-      if (!isScheduled && outcome.reply !== FLUSH_IS_SELECTIVE) waiter.done(outcome)
+      const version = versionInReply(outcome.reply)
+      if (version === null && outcome.reply !== FLUSH_IS_SCHEDULED) waiter.done(outcome)
       else if (isOfAll) waiter.done(WAS_BEHIND)
-      else if (isScheduled) waiter.done({ ...outcome, reply: 'OK' })
-      else this.#complete(once && `${once.session} ${once.number}`, outcome.index, waiter)
+      else if (version === null) waiter.done({ ...outcome, reply: 'OK' })
+      else this.#complete(once && `${once.session} ${once.number}`, version, outcome.index, waiter)
     }
     // Older members do not know the option, and have no cache mode either.
     const config = replica()?.raft.config
@@ -102,7 +104,7 @@ export class CacheFlushes {
     const name = `${replica.raft.term} ${dueMs}`
     if (name === this.#delayed) return
     this.#delayed = name
-    const scan = this.#nextScan()
+    const scan = this.#nextScan(replica.machine.evictionVersion)
     scan.waiters.add(() => {
       const isComplete = scan.failure === null && replica === this.#options.replica()
       if (!isComplete || !replica.proposeInternal(flushedLine(dueMs), 1)) this.#delayed = ''
@@ -110,8 +112,8 @@ export class CacheFlushes {
   }
 
   /** @param number Identifies a numbered flush. */
-  #complete(number: string | null, index: number, waiter: Waiter): void {
-    const scan = number === null ? this.#nextScan() : this.#scanOf(number)
+  #complete(number: string | null, version: number, index: number, waiter: Waiter): void {
+    const scan = number === null ? this.#nextScan(version) : this.#scanOf(number, version)
     const answer = (): void => {
       timer?.cancel()
       scan.waiters.delete(answer)
@@ -125,10 +127,10 @@ export class CacheFlushes {
     else scan.waiters.add(answer)
   }
 
-  #scanOf(number: string): Scan {
+  #scanOf(number: string, version: number): Scan {
     const known = this.#numbered.get(number)
     if (known && known.failure === null) return known
-    const scan = this.#nextScan()
+    const scan = this.#nextScan(version)
     const [oldest = ''] = this.#numbered.keys()
     if (this.#numbered.size >= NUMBERED_MAX) this.#numbered.delete(oldest)
     this.#numbered.set(number, scan)
@@ -136,9 +138,10 @@ export class CacheFlushes {
   }
 
   /** A scan that has not begun before this call. It never ends during the call. */
-  #nextScan(): Scan {
+  #nextScan(version: number): Scan {
     this.#queued ??= new Scan()
     const scan = this.#queued
+    scan.version = Math.max(scan.version, version)
     if (!this.#running) this.#startQueued()
     return scan
   }
@@ -165,7 +168,7 @@ export class CacheFlushes {
         this.#endPart(scan)
       })
     }
-    write(flushRangeLine([first, last]), waiterOf(new ClientState(), done))
+    write(flushRangeLine([first, last], scan.version), waiterOf(new ClientState(), done))
   }
 
   #endPart(scan: Scan): void {

@@ -1,7 +1,8 @@
 /** Cache mode in a simulated cluster: early fills, and flushes that spare the kept keys. */
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
+import type { Replica } from '../../../src/server/replica/replica.ts'
 import type { Server } from '../../../src/server/server.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
 import type { ServerProcess } from '../cluster.ts'
@@ -295,6 +296,27 @@ describe('a flush', () => {
     expect(await reshard(cluster, 2)).toBe('done')
     expect([await hits(scenario, pages), await hits(scenario, sessions)]).toEqual([0, 200])
     expect(leaderOfShard(cluster, 1)?.replica?.machine.config.cacheMode).toBe('on')
+  })
+
+  test.each([
+    ['at once', 0],
+    ['with a delay', 1],
+  ])('%s waits for a shard whose eviction settings are outdated', async (_, delayS) => {
+    const scenario = await started(2)
+    const { cluster } = scenario
+    const carts = keys('cart:', 200)
+    await store(scenario, [...sessions, ...carts])
+    const replica = cluster.leaderOf(1)?.replica as Replica
+    const withheld = vi.spyOn(replica.admin, 'adoptEviction').mockReturnValue(false)
+    await configure(cluster, 'eviction keep cart:')
+    const flusher = scenario.connect(leaderOf(scenario))
+    flusher.send(`flush_all ${delayS}\r\n`)
+    await cluster.pass(delayS * 2_500 + 300)
+    expect(flusher.text).toBe(delayS === 0 ? '' : 'OK\r\n')
+    withheld.mockRestore()
+    await cluster.pass(2_000)
+    expect(flusher.text).toBe('OK\r\n')
+    expect([await hits(scenario, sessions), await hits(scenario, carts)]).toEqual([0, 200])
   })
 
   test('needs no upgrade of a new shard after its first keys', async () => {

@@ -16,6 +16,7 @@ import { FLUSH, Recorder, setOf } from '../recorder.ts'
 import { ReplyReader, type WireReply } from '../replies.ts'
 import type { World } from '../world.ts'
 import { FillFaults, LIBRARY_HOST } from './faults.ts'
+import { LateSettings } from './late-settings.ts'
 
 /** Unsharded and sharded seeds in cache mode. */
 export const CACHE_SEEDS = { first: 5, step: 10 } as const
@@ -50,6 +51,7 @@ export function hasCacheMode(seed: number): boolean {
 
 export class CacheClients {
   readonly faults: FillFaults
+  readonly #lateSettings: LateSettings
   readonly #world: World
   readonly #servers: readonly ServerProcess[]
   readonly #apps: Io
@@ -75,6 +77,7 @@ export class CacheClients {
     this.#world = world
     this.#servers = servers
     this.faults = new FillFaults(world, network, servers)
+    this.#lateSettings = new LateSettings(world, servers)
     this.#apps = new Host(world, network, 'cache-apps').boot()
     this.#recorder = new Recorder(world, history, 'cache-apps')
     this.#keys = Array.from({ length: KEY_COUNT }, () => this.#newKey())
@@ -88,8 +91,15 @@ export class CacheClients {
     this.#every(FLUSH_PAUSE_MS, () => this.#fillPagesAndFlush())
   }
 
+  /** Call after each event. */
+  check(): void {
+    this.faults.check()
+    this.#lateSettings.check()
+  }
+
   stop(): void {
     this.#isStopped = this.faults.isStopped = true
+    this.#lateSettings.stop()
   }
 
   #every(pauseMsMax: number, run: () => void): void {
