@@ -240,7 +240,11 @@ export class ServerProcess extends Process {
     const name = `${host.name}'`
     world.trace(host.name, () => `is copied to ${name}`)
     const copy = new ServerProcess(
-      ...([world, this.network, name, this.#balancerHosts, this.#settings] as const),
+      world,
+      this.network,
+      name,
+      this.#balancerHosts,
+      this.#settings,
       this.#onFailure,
     )
     copy.host.disk = host.disk.copied(copy.host.diskOptions, isClone)

@@ -250,13 +250,23 @@ class Simulation {
         ? new Filler(world, this.#network, 'filler', this.#servers, surprises, fillerBytes)
         : isSmall
           ? new Filler(
-              ...([world, this.#network, 'filler', this.#servers, surprises] as const),
-              ...([DATA_VALUE_BYTES, DATA_KEYS] as const),
+              world,
+              this.#network,
+              'filler',
+              this.#servers,
+              surprises,
+              DATA_VALUE_BYTES,
+              DATA_KEYS,
             )
           : null
     const mayVanish = mix === 'all'
     this.#lifetimes = new Lifetimes(
-      ...([world, this.#network, 'lifetimes', this.#servers, surprises, mayVanish] as const),
+      world,
+      this.#network,
+      'lifetimes',
+      this.#servers,
+      surprises,
+      mayVanish,
     )
     this.#program = world.chance(PROGRAM_RATIO)
       ? new Program(world, this.#network, 'program', balancerNames, surprises, shardCount)
@@ -461,7 +471,9 @@ class Simulation {
     const probes = this.#servers.map(
       (server, at) =>
         new Probe(
-          ...([world, this.#network, `p${at + 1}`] as const),
+          world,
+          this.#network,
+          `p${at + 1}`,
           () => (this.#servers[at] ?? server).host,
           PROBE_MS + moreRequestMs,
         ),

@@ -121,11 +121,21 @@ export const COMMANDS: ReadonlyMap<string, CommandSpec<Counter>> = new Map(Objec
 
 /** The log's other lines: Raft's own entries, and those of sessions, migration and removal. */
 export const INTERNAL_VERBS = [
-  ...(['noop', 'time', 'config'] as const),
-  ...(['open', 'once', 'by', 'void'] as const),
-  ...(['moved', 'wipe', 'load'] as const),
-  ...(['evict', 'sweep', 'flush_range', 'flushed'] as const),
-]
+  'noop',
+  'time',
+  'config',
+  'open',
+  'once',
+  'by',
+  'void',
+  'moved',
+  'wipe',
+  'load',
+  'evict',
+  'sweep',
+  'flush_range',
+  'flushed',
+] as const
 export type LogVerb = Verb | (typeof INTERNAL_VERBS)[number]
 
 const VERBS_BY_INITIAL: LogVerb[][] = Array.from({ length: 256 }, () => [])

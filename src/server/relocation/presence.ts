@@ -225,7 +225,11 @@ export class Presence {
     const position = this.#waiting?.position ?? this.#options.position()
     if (!position || message.life === life) return
     const resp = {
-      ...({ type: 'inquiryResp', from: self.id, to: from, life: message.life, settledMs } as const),
+      type: 'inquiryResp' as const,
+      from: self.id,
+      to: from,
+      life: message.life,
+      settledMs,
       knownMs: duplicates.settledMs(from),
       at: null,
       ...position,

@@ -199,20 +199,16 @@ const OPCODES = {
 /** A complete request that does not close the connection. */
 function randomPacket(dice: Dice, itemSizeMax: number): string {
   const kind = dice.weighted([
-    ...([
-      [6, 'store'],
-      [3, 'key'],
-      [2, 'join'],
-      [2, 'sum'],
-      [2, 'touch'],
-      [1, 'bare'],
-    ] as const),
-    ...([
-      [1, 'flush'],
-      [1, 'stat'],
-      [1, 'unknown'],
-    ] as const),
-  ])
+    [6, 'store'],
+    [3, 'key'],
+    [2, 'join'],
+    [2, 'sum'],
+    [2, 'touch'],
+    [1, 'bare'],
+    [1, 'flush'],
+    [1, 'stat'],
+    [1, 'unknown'],
+  ] as const)
   const number = () => dice.pick([0, 0, 1, 60, 2 ** 31, 2 ** 32 - 1, dice.integer(0, 2 ** 32 - 1)])
   const long = () => (BigInt(number()) << 32n) | BigInt(number())
   const fields = {

@@ -49,7 +49,11 @@ class RelocationCluster {
 
   add(name: string): ServerProcess {
     const server = new ServerProcess(
-      ...([this.world, this.network, name, ['lb'], SETTINGS] as const),
+      this.world,
+      this.network,
+      name,
+      ['lb'],
+      SETTINGS,
       ({ host }, error) => void this.ends.push(`${host.name}: ${error.message}`),
     )
     this.servers.push(server)

@@ -176,7 +176,11 @@ describe('invalid input', () => {
 
 describe('a report needs each field, with the right type', () => {
   const counts = [
-    ...(['term', 'lastTerm', 'lastIndex', 'commitIndex', 'appliedIndex'] as const),
+    'term',
+    'lastTerm',
+    'lastIndex',
+    'commitIndex',
+    'appliedIndex',
     'requestCount',
   ] as const
   const names = ['id', 'cip', 'sip'] as const

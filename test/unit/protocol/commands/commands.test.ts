@@ -133,7 +133,12 @@ function spell(made: Made): { bytes: Buffer; command: Partial<Command> } {
   }
   const store = verb as StoreVerb
   const line = canonicalStore(
-    ...([store, word, `${flags}`, `${exptime}`, value.length, `${number}`] as const),
+    store,
+    word,
+    `${flags}`,
+    `${exptime}`,
+    value.length,
+    `${number}`,
     words.map((option) => ` ${option}`).join(''),
   )
   const casUnique = verb === 'cas' ? number : 0
