@@ -24,9 +24,10 @@ const BUILT: Plugin = {
 /** Clusters are waited for half the time: three files at once keep two cores busy. */
 const WORKERS = 3
 
-/** They measure time, or take both cores themselves. */
+/** They measure time, depend on the timeouts of other programs, or take both cores themselves. */
 const ALONE = [
   'test/e2e/failover.test.ts',
+  'test/compat/clients/maintenance.test.ts',
   'test/compat/release/upgrade.test.ts',
   ...(process.env.LONG ? ['test/e2e/membership.test.ts'] : []),
   'test/{stress,*/io,compat/memcached-suite}/**/*.test.ts',
