@@ -3,7 +3,7 @@
  *
  *     flush_all <exptime> all\r\n                removes all items, as without cache mode
  *     flush_range <first> <last> <version>\r\n   removes the evictable items at the range's start
- *     flushed <time>\r\n                         the delayed flush of this log time is complete
+ *     flushed <time>\r\n                         ends the delayed flush that began at this time
  *
  * The shard that owns `first` applies a `flush_range`, and replies with the hash to continue at.
  * It refuses the command if its eviction settings are older than `version`.
@@ -18,12 +18,13 @@ const NEXT = 'NEXT '
 
 /** Begins the internal replies. Only a server that does not know them passes them to the client. */
 const UPGRADE = 'SERVER_ERROR cache mode is on: upgrade this server to flush'
-const SELECTIVE = `${UPGRADE} with eviction version `
+const SELECTIVE = `${UPGRADE}; the eviction settings have version `
 
 /** The internal reply to a delayed flush, which the leader of shard 0 begins when it is due. */
 export const FLUSH_IS_SCHEDULED = `${UPGRADE} with a delay`
 
-export const SETTINGS_ARE_OUTDATED = 'SERVER_ERROR a shard has outdated eviction settings'
+/** The reply to a refused `flush_range`. If the flush times out, its error ends with this text. */
+export const SETTINGS_ARE_OUTDATED = 'a shard has not received the eviction settings: flush again'
 
 /**
  * The internal reply to a `flush_all` whose server has to remove the evictable items.
