@@ -509,6 +509,15 @@ export const CANARIES: readonly Canary[] = [
     edits: [['server/keystore/sessions.js', 'if (run.run > session.run + 1)', 'if (false)']],
   },
   {
+    name: 'resend-postponed',
+    what: 'later batches of forwarded writes postpone the resend timeout of a lost batch',
+    scenario: [
+      'simulation/calls/forwarded.test.ts',
+      'a busy follower recovers when the leader loses a batch on an open connection',
+    ],
+    edits: [['server/requests/outbox.js', 'due[0]?.number === this.#heardRun + 1', 'true']],
+  },
+  {
     name: 'old-leader-believed',
     what: "an old leader's out-of-space error is trusted although a newer leader may have the batch",
     scenario: [

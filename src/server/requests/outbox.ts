@@ -27,7 +27,7 @@ const MESSAGE_ITEMS_MAX = 1_000
 const RETRY_MS = 20
 /** The send window after a refusal. It doubles with each completed batch. */
 const BURST_BYTES = 256 * 1024
-/** Resend timeout, with backoff. Open connections lose nothing, so it allows for slow links. */
+/** Resend timeout, with backoff. A loss is usually reported, so the timeout allows for slow links. */
 const TIMEOUT_MS = { min: 2_000, max: 16_000 } as const
 const SLOW_BYTES_PER_MS = 200
 /** Maximum number of unanswered batches, including those that no client waits for. */
@@ -104,8 +104,13 @@ export class Outbox<T extends Outgoing> {
   /** The send window. */
   #burstBytes = Number.POSITIVE_INFINITY
   #notBeforeMs = 0
-  /** When the pending responses count as lost. */
+  /**
+   * When the response to the oldest batch, or to opening a session, counts as lost. Later batches
+   * must not postpone it: they may be sent and answered indefinitely while the oldest is missing.
+   */
   #answerDueMs = Number.POSITIVE_INFINITY
+  /** The value of `#heardRun` when `#answerDueMs` was set. */
+  #timedRun = 0
   #timeoutMs: number = TIMEOUT_MS.min
 
   constructor(options: OutboxOptions<T>) {
@@ -158,6 +163,7 @@ export class Outbox<T extends Outgoing> {
     if (!this.isDue(nowMs)) return
     const { term, leaderId } = this.#options.raft
     if (this.#runs.size === 0 && nowMs - this.#usedMs > IDLE_MS) this.#setSession(null)
+    if (this.#heardRun !== this.#timedRun) this.#heard(nowMs)
     const isAnyOpen = this.#runs.size > 0 || this.#openId !== null
     const isLate = isAnyOpen && nowMs >= this.#answerDueMs
     const isLost = this.#isLost || isLate
@@ -167,12 +173,11 @@ export class Outbox<T extends Outgoing> {
     this.#isAnyMissing = false
     this.#to = leaderId
     this.#term = term
-    if (this.#session === null) this.#open()
+    if (this.#session === null) this.#open(nowMs)
     else {
       if (isLost) for (const run of this.#runs.values()) run.isOut = false
       this.#sendDue(isAnyMissing, nowMs)
     }
-    this.#awaitAnswer(nowMs)
   }
 
   /** Sends new batches, and those that the leader is missing. */
@@ -187,6 +192,7 @@ export class Outbox<T extends Outgoing> {
       if (due.length > 0 && bytes > this.#burstBytes) break
       due.push(run)
     }
+    if (due[0]?.number === this.#heardRun + 1) this.#awaitAnswer(nowMs)
     this.#sendRuns(due.filter(({ isSent }) => isSent))
     this.#sendRuns(due.filter(({ isSent }) => !isSent))
     if (due.length < missing.length) {
@@ -196,7 +202,8 @@ export class Outbox<T extends Outgoing> {
     if (this.#runs.size === 0 && this.#confirmedRun < this.#lastRun) this.#sendPart([], false)
   }
 
-  #open(): void {
+  #open(nowMs: number): void {
+    this.#awaitAnswer(nowMs)
     if (this.#queue.length === 0) return
     this.#openId = this.#options.nextId()
     const { id: from, leaderId, term } = this.#options.raft
@@ -322,7 +329,6 @@ export class Outbox<T extends Outgoing> {
     const at = id % RUN_COMMANDS_MAX
     const write = run?.writes[at]
     if (session !== this.#session || !run || !write) return
-    this.#heard(nowMs)
     if (outcome.kind === 'applied') {
       if (outcome.reply === NO_SESSION) this.#endSession(run.number)
       else if (outcome.reply === GAP) this.#sendAgain(run, nowMs)
@@ -395,6 +401,7 @@ export class Outbox<T extends Outgoing> {
   }
 
   #awaitAnswer(nowMs: number): void {
+    this.#timedRun = this.#heardRun
     this.#answerDueMs = nowMs + this.#timeoutMs + this.#runBytes / SLOW_BYTES_PER_MS
   }
 

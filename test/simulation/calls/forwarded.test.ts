@@ -1,5 +1,6 @@
 /** Writes that followers forward, where links or disks are slow. */
 import { expect, test } from 'vitest'
+import type { Replica } from '../../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { longTest } from '../../support/long.ts'
 import type { ServerProcess } from '../cluster.ts'
@@ -60,6 +61,27 @@ function keepWriting(
   }
   return counts
 }
+
+test('a busy follower recovers when the leader loses a batch on an open connection', async () => {
+  const cluster = new SmallCluster()
+  await cluster.settle()
+  const follower = cluster.servers.find((server) => server !== cluster.leader)
+  const counts = keepWriting(cluster, follower, 1, 10, 50)
+  keepWriting(cluster, follower, 5, 10, 70)
+  await cluster.pass(2_000)
+  // The follower sees the same if a refusal is sent on a connection that it has already closed.
+  const replica = cluster.leader?.replica as Replica
+  const receive = replica.receive.bind(replica)
+  replica.receive = (message) => {
+    if (message.type === 'forward') replica.receive = receive
+    else receive(message)
+  }
+  await cluster.pass(5_000)
+  const before = { ...counts }
+  await cluster.pass(5_000)
+  expect(counts.applied).toBeGreaterThan(before.applied + 50)
+  expect([counts.notStored, counts.unknown]).toEqual([before.notStored, before.unknown])
+})
 
 /** So many clients of one follower write without a pause. @returns how many sets were made in 20 s. */
 async function setsMade(

@@ -102,9 +102,11 @@ export class RemoteReads {
     request.answer = answer
     let isComplete = true
     for (const { id, request: oldest } of this.#asked) {
-      if (!oldest.answer) break
-      this.receiving(answer.from, nowMs)
+      // A lost response delays the later responses only while a client waits for it.
+      if (!oldest.answer && awaitedReads(oldest).some((read) => this.#open.has(read))) break
       this.#asked.take(id)
+      if (!oldest.answer) continue
+      this.receiving(answer.from, nowMs)
       const left = this.#take(oldest, oldest.answer).filter((read) => this.#open.has(read))
       if (left.length === 0) continue
       isComplete = false

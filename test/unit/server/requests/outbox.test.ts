@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { NO_SESSION } from '../../../../src/protocol/commands/session-lines.ts'
+import { GAP, NO_SESSION } from '../../../../src/protocol/commands/session-lines.ts'
 import type { Forward } from '../../../../src/server/peers/peer-messages.ts'
 import { Outbox, type Outgoing, RUN_COMMANDS_MAX } from '../../../../src/server/requests/outbox.ts'
 
@@ -65,4 +65,56 @@ test.each([
   }
   outbox.answered(SESSION, RUN_COMMANDS_MAX, { kind: 'notStored', why: 'out of disk space' }, 200)
   expect(finished).toHaveLength(finishedCount)
+})
+
+test.each([
+  ['refusal', applied(GAP, 9)],
+  ['refusal', { kind: 'refused', why: 'an earlier write was refused' } as const],
+  ['outcome', applied('STORED', 9)],
+])('a batch whose %s was lost is resent while later batches get %j', (_, outcome) => {
+  const sent: Forward[] = []
+  const outbox = new Outbox<Outgoing>({
+    raft: { id: 'server', term: 1, leaderId: 'leader' },
+    bringsValues: true,
+    nextId: () => 1,
+    send: (message) => sent.push(message) > 0,
+    finish: () => {},
+  })
+  const short = () => ({ ...write(), command: Buffer.alloc(10), waiter: {} })
+  outbox.add(short())
+  outbox.send(0)
+  outbox.opened(1, applied('OPEN', SESSION), 0)
+  outbox.send(0)
+  const resentAtMs: number[] = []
+  for (let nowMs = 100; nowMs <= 3_000; nowMs += 100) {
+    sent.length = 0
+    outbox.add(short())
+    outbox.send(nowMs)
+    for (const { id } of sent.flatMap(({ requests }) => requests)) {
+      if (id === RUN_COMMANDS_MAX) resentAtMs.push(nowMs)
+      else outbox.answered(SESSION, id, outcome, nowMs)
+    }
+  }
+  expect(resentAtMs).toEqual([2_100])
+})
+
+test('no batch is resent while the oldest batches keep completing', () => {
+  const sent: Forward[] = []
+  const outbox = new Outbox<Outgoing>({
+    raft: { id: 'follower', term: 1, leaderId: 'leader' },
+    bringsValues: false,
+    nextId: () => 1,
+    send: (message) => sent.push(message) > 0,
+    finish: () => {},
+  })
+  for (let count = 0; count < 10; count++) outbox.add(write())
+  outbox.send(0)
+  outbox.opened(1, applied('OPEN', SESSION), 0)
+  outbox.send(0)
+  sent.length = 0
+  for (let run = 1; run < 10; run++) {
+    outbox.applied(run, 0, applied('STORED', run))
+    outbox.send(run * 1_500)
+  }
+  expect(sent).toEqual([])
 })

@@ -164,3 +164,14 @@ test('when one read times out, the others keep waiting for the same reply', () =
   answer(1, 2)
   expect(ended).toEqual(['k1: late', 'k2: k2'])
 })
+
+test('a lost response stops delaying later responses once its reads have timed out', () => {
+  readUntil(2_000, 'k1')
+  reads.ask('a', 0)
+  readUntil(4_000, 'k2')
+  reads.ask('a', 0)
+  reads.receiving('a', 1_900) // the long response to the second request
+  reads.expire(2_000, 'timed out')
+  answer(2, 1, null, 2_100)
+  expect(ended).toEqual(['k1: timed out', 'k2: k2'])
+})
