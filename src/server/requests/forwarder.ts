@@ -374,6 +374,7 @@ export class Forwarder {
       if (session) this.#outbox.answered(session, id, outcome, nowMs)
       else if (!this.#outbox.opened(id, outcome, nowMs)) this.#legacy?.answered(id, outcome)
     }
+    this.#outbox.noteProgress(nowMs)
   }
 
   /** A new batch is about to be applied here. */

@@ -25,9 +25,9 @@ const MESSAGE_BYTES_MAX = 4 * MIB
 const MESSAGE_ITEMS_MAX = 1_000
 /** Delay before a refused batch is resent. */
 const RETRY_MS = 20
-/** The send window after a refusal. It doubles with each completed batch. */
+/** The send window after a refusal or a timeout. It doubles with each completed batch. */
 const BURST_BYTES = 256 * 1024
-/** Resend timeout, with backoff. A loss is usually reported, so the timeout allows for slow links. */
+/** Resend timeout, with backoff. A closed connection causes most resends, so it can be long. */
 const TIMEOUT_MS = { min: 2_000, max: 16_000 } as const
 const SLOW_BYTES_PER_MS = 200
 /** Maximum number of unanswered batches, including those that no client waits for. */
@@ -163,12 +163,16 @@ export class Outbox<T extends Outgoing> {
     if (!this.isDue(nowMs)) return
     const { term, leaderId } = this.#options.raft
     if (this.#runs.size === 0 && nowMs - this.#usedMs > IDLE_MS) this.#setSession(null)
-    if (this.#heardRun !== this.#timedRun) this.#heard(nowMs)
+    this.noteProgress(nowMs)
     const isAnyOpen = this.#runs.size > 0 || this.#openId !== null
     const isLate = isAnyOpen && nowMs >= this.#answerDueMs
     const isLost = this.#isLost || isLate
     const isAnyMissing = isLost || this.#isAnyMissing
-    if (isLate) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS.max)
+    if (isLate) {
+      this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS.max)
+      this.#burstBytes = BURST_BYTES
+    }
+    if (term !== this.#term) this.#timeoutMs = TIMEOUT_MS.min
     this.#mustResend = false
     this.#isAnyMissing = false
     this.#to = leaderId
@@ -348,6 +352,11 @@ export class Outbox<T extends Outgoing> {
     }
   }
 
+  /** Restarts the resend timeout if the oldest batch has completed. */
+  noteProgress(nowMs: number): void {
+    if (this.#heardRun !== this.#timedRun) this.#heard(nowMs)
+  }
+
   /** Called just before a command of a batch is applied here for the first time. */
   beforeApply(number: number, at: number): void {
     const write = this.#runs.get(number)?.writes[at]
@@ -402,7 +411,10 @@ export class Outbox<T extends Outgoing> {
 
   #awaitAnswer(nowMs: number): void {
     this.#timedRun = this.#heardRun
-    this.#answerDueMs = nowMs + this.#timeoutMs + this.#runBytes / SLOW_BYTES_PER_MS
+    // Allow for a slow link, but not for batches that the send window holds back.
+    const oldestBytes = this.#runs.get(this.#timedRun + 1)?.bytes ?? 0
+    const bytes = Math.min(this.#runBytes, oldestBytes + this.#burstBytes)
+    this.#answerDueMs = nowMs + this.#timeoutMs + bytes / SLOW_BYTES_PER_MS
   }
 
   /** Schedules a batch to be resent after the retry delay. */

@@ -100,13 +100,18 @@ export class RemoteReads {
     const request = this.#asked.get(answer.id)?.request
     if (!request) return true
     request.answer = answer
+    return this.#deliver(nowMs)
+  }
+
+  /** Completes reads in the order of their requests. Returns false if some must be resent. */
+  #deliver(nowMs: number): boolean {
     let isComplete = true
     for (const { id, request: oldest } of this.#asked) {
       // A lost response delays the later responses only while a client waits for it.
       if (!oldest.answer && awaitedReads(oldest).some((read) => this.#open.has(read))) break
       this.#asked.take(id)
       if (!oldest.answer) continue
-      this.receiving(answer.from, nowMs)
+      this.receiving(oldest.answer.from, nowMs)
       const left = this.#take(oldest, oldest.answer).filter((read) => this.#open.has(read))
       if (left.length === 0) continue
       isComplete = false
@@ -182,6 +187,7 @@ export class RemoteReads {
     if (late.length === 0) return 0
     this.#new = this.#new.filter(({ deadlineMs }) => deadlineMs > nowMs)
     for (const read of late) this.#end(read, why)
+    this.#deliver(nowMs)
     return late.length
   }
 

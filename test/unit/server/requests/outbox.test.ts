@@ -118,3 +118,62 @@ test('no batch is resent while the oldest batches keep completing', () => {
   }
   expect(sent).toEqual([])
 })
+
+/** An outbox with a session. `resend` returns the numbers of the batches that it sends again. */
+function openOutbox() {
+  const raft = { id: 'server', term: 1, leaderId: 'leader' }
+  const sent: Forward[] = []
+  const outbox = new Outbox<Outgoing>({
+    raft,
+    bringsValues: true,
+    nextId: () => 1,
+    send: (message) => sent.push(message) > 0,
+    finish: () => {},
+  })
+  const add = (count: number, bytes: number, nowMs: number) => {
+    for (let at = 0; at < count; at++) {
+      outbox.add({ ...write(), command: Buffer.alloc(bytes), waiter: {} })
+    }
+    outbox.send(nowMs)
+  }
+  const resend = (nowMs: number) => {
+    sent.length = 0
+    outbox.send(nowMs)
+    return sent.flatMap(({ requests }) => requests.map(({ id }) => id / RUN_COMMANDS_MAX))
+  }
+  add(1, 10, 0)
+  outbox.opened(1, applied('OPEN', SESSION), 0)
+  outbox.send(0)
+  return { raft, outbox, add, resend }
+}
+
+test('a backlog of refused batches does not extend the resend timeout', () => {
+  const { outbox, add, resend } = openOutbox()
+  add(200, 100_000, 0)
+  for (let run = 1; run <= 201; run++) {
+    outbox.answered(SESSION, run * RUN_COMMANDS_MAX, { kind: 'refused', why: 'busy' }, 0)
+  }
+  expect(resend(20)).toContain(1) // its refusal is lost
+  expect(resend(4_000)).toContain(1)
+})
+
+test('a timeout resends no more than the send window at once', () => {
+  const { add, resend } = openOutbox()
+  add(200, 100_000, 1_000)
+  expect(resend(2_100)).toEqual([1, 2, 3])
+})
+
+test('the timeout of a batch counts from the completion of its predecessor', () => {
+  const { outbox, add, resend } = openOutbox()
+  add(1, 10, 1)
+  outbox.answered(SESSION, RUN_COMMANDS_MAX, applied('STORED', 9), 5)
+  outbox.noteProgress(5)
+  expect([resend(2_001), resend(2_010)]).toEqual([[], [2]])
+})
+
+test('the backoff ends with a new leader', () => {
+  const { raft, resend } = openOutbox()
+  for (const nowMs of [20_000, 40_000, 60_000]) expect(resend(nowMs)).toEqual([1])
+  Object.assign(raft, { term: 2, leaderId: 'new' })
+  expect([resend(61_000), resend(63_100)]).toEqual([[1], [1]])
+})

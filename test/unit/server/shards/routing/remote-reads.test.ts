@@ -175,3 +175,14 @@ test('a lost response stops delaying later responses once its reads have timed o
   answer(2, 1, null, 2_100)
   expect(ended).toEqual(['k1: timed out', 'k2: k2'])
 })
+
+test('a response that waits behind a lost response is delivered when the lost reads time out', () => {
+  readUntil(2_000, 'k1')
+  reads.ask('a', 0)
+  readUntil(2_800, 'k2')
+  reads.ask('a', 0)
+  reads.receiving('a', 1_900)
+  answer(2, 1, null, 1_950)
+  reads.expire(2_000, 'timed out')
+  expect(ended).toEqual(['k1: timed out', 'k2: k2'])
+})
