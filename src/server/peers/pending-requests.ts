@@ -5,6 +5,9 @@
  */
 import type { ServerId } from '../raft/types.ts'
 
+/** The long messages that postpone an attempt may be unrelated to it, and may never end. */
+const POSTPONED_MS_MAX = 60_000
+
 export interface PendingRequest<T> {
   readonly id: number
   readonly request: T
@@ -12,6 +15,8 @@ export interface PendingRequest<T> {
   to: ServerId | null
   /** When the latest attempt counts as lost. */
   dueMs: number
+  /** How far `dueMs` may be postponed. */
+  limitMs: number
 }
 
 /** Random, so that a late response to an earlier process of this server does not match. */
@@ -50,9 +55,16 @@ export class PendingRequests<T> {
 
   /** The caller sends the request with the returned ID, and deletes it if that fails. */
   add(request: T, to: ServerId | null, dueMs: number): PendingRequest<T> {
-    const pending = { id: this.#nextId++, request, to, dueMs }
+    const pending = { id: this.#nextId++, request, to, dueMs, limitMs: dueMs + POSTPONED_MS_MAX }
     this.#pending.set(pending.id, pending)
     return pending
+  }
+
+  /** Records another attempt, which the caller sends. */
+  sendAgain(pending: PendingRequest<T>, to: ServerId, dueMs: number): void {
+    pending.to = to
+    pending.dueMs = dueMs
+    pending.limitMs = dueMs + POSTPONED_MS_MAX
   }
 
   get(id: number): PendingRequest<T> | undefined {
@@ -76,14 +88,17 @@ export class PendingRequests<T> {
   /** A long message from the peer is still arriving. On a slow link, a retry would delay it. */
   postpone(peer: ServerId, untilMs: number): void {
     for (const pending of this.#pending.values()) {
-      if (pending.to === peer) pending.dueMs = Math.max(pending.dueMs, untilMs)
+      if (pending.to !== peer) continue
+      pending.dueMs = Math.max(pending.dueMs, Math.min(untilMs, pending.limitMs))
     }
   }
 
   /** The peer will not respond, so its requests are due by `atMs`. */
   expedite(peer: ServerId, atMs: number): void {
     for (const pending of this.#pending.values()) {
-      if (pending.to === peer) pending.dueMs = Math.min(pending.dueMs, atMs)
+      if (pending.to !== peer) continue
+      pending.dueMs = Math.min(pending.dueMs, atMs)
+      pending.limitMs = pending.dueMs
     }
   }
 }

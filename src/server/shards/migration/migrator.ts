@@ -289,8 +289,7 @@ export class Migrator {
     if (to === undefined) return
     const isSent = send({ type: 'pull', from: self, to, gift: outgoing.id, after }) !== null
     const timeoutMs = Math.min(TIMEOUT_MS * 2 ** askedCount, TIMEOUT_MS_MAX)
-    pull.to = to
-    pull.dueMs = isSent ? nowMs + timeoutMs : 0
+    this.#imports.sendAgain(pull, to, isSent ? nowMs + timeoutMs : 0)
     pull.request.askedCount++
     flush()
   }

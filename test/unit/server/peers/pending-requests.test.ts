@@ -28,3 +28,21 @@ test("a peer's activity or loss moves only its own deadlines, and only in one di
   pending.expedite('b', 250)
   expect([first.dueMs, second.dueMs]).toEqual([250, 200])
 })
+
+test('long messages cannot postpone an attempt indefinitely', () => {
+  const pending = new PendingRequests<string>(1)
+  const request = pending.add('pull', 'a', 500)
+  pending.postpone('a', 600_000)
+  expect(request.dueMs).toBe(60_500)
+})
+
+test('an attempt that is known to be lost is not postponed, but the next attempt is', () => {
+  const pending = new PendingRequests<string>(1)
+  const request = pending.add('pull', 'a', 500)
+  pending.expedite('a', 50)
+  pending.postpone('a', 900)
+  expect(request.dueMs).toBe(50)
+  pending.sendAgain(request, 'a', 550)
+  pending.postpone('a', 900)
+  expect(request.dueMs).toBe(900)
+})
