@@ -28,6 +28,7 @@ const WORKERS = 3
 const ALONE = [
   'test/e2e/failover.test.ts',
   'test/e2e/http/greedy.test.ts',
+  'test/e2e/restarts.test.ts',
   'test/compat/clients/maintenance.test.ts',
   'test/compat/release/upgrade.test.ts',
   ...(process.env.LONG ? ['test/e2e/membership.test.ts'] : []),
