@@ -32,6 +32,7 @@ export interface TestFile extends Wants {
 const NO_SLABS = 'counters of slab classes: items are not kept in slabs here'
 const NO_RECLAIM = 'counts what an LRU reclaims: there is none here'
 const VALUE_STAYS = 'a value that is too large does not remove the one that is there'
+const ERROR_BEFORE_CLOSE = 'a line that is too long gets an error before the connection closes'
 const SWEPT_LATER = 'expired items leave memory when their turn comes, not with the next set'
 const GONE = 'what is expired or flushed is not there to be found and counted'
 const LOGS_IN_BOTH = 'clients log in with either protocol here'
@@ -52,7 +53,11 @@ export const RUN: readonly TestFile[] = [
   {
     name: 'getset',
     seconds: 600,
-    mayFail: { 'foo_1049600 == <undef>': VALUE_STAYS, 'foo_1051648 == <undef>': VALUE_STAYS },
+    mayFail: {
+      'foo_1049600 == <undef>': VALUE_STAYS,
+      'foo_1051648 == <undef>': VALUE_STAYS,
+      'close if no get found in 2k': ERROR_BEFORE_CLOSE,
+    },
   },
   { name: 'incrdecr' },
   { name: 'issue_104' },
@@ -126,7 +131,7 @@ export const RUN: readonly TestFile[] = [
     name: 'stats',
     flags: ['--max-connections', '1024'],
     setup: 'item-size-max 1024',
-    mayFailAtProxy: { '#80': OF_SERVER },
+    help: '--unix-socket',
     mayFail: {
       '#81': 'evictions are off: nothing is evicted here',
       'expected count of stats values': 'counters of slabs and LRUs are left out here',
