@@ -50,15 +50,19 @@ test('by prefix', async () => {
 test('a listing yields to other clients after every 128 items', async () => {
   const { machine } = served.store
   const itemsAfter = machine.itemsAfter.bind(machine)
-  /** The number of items scanned in each turn of the event loop. */
+  /** The number of items scanned before each return to the event loop. */
   const scanned: number[] = []
   let count = 0
   const spy = vi.spyOn(machine, 'itemsAfter').mockImplementation((after, looksMax) => {
     if (count === 0) {
-      setImmediate(() => {
-        scanned.push(count)
-        count = 0
-      })
+      // A tick queued by a microtask runs after all microtasks. Unlike setImmediate, it also
+      // precedes the timer of the next step on a slow machine.
+      queueMicrotask(() =>
+        process.nextTick(() => {
+          scanned.push(count)
+          count = 0
+        }),
+      )
     }
     const part = itemsAfter(after, looksMax)
     count += part.items.length
