@@ -14,7 +14,7 @@ export interface FixedParts {
   readonly roles: Readonly<Record<string, string>>
 }
 
-/** A system that never syncs. */
+/** A system whose syncs are not counted. */
 export class FixedSystem implements System {
   readonly name: SystemName
   readonly protocol: Protocol

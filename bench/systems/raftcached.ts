@@ -118,16 +118,21 @@ export class Raftcached implements System {
     ]
   }
 
-  async syncCount(): Promise<number | null> {
-    let sum = 0
-    for (const endpoint of this.endpoints()) {
-      const reply = await ask(endpoint, 'stats\r\n', /END\r\n$/)
-      const count = /STAT log_syncs (\d+)/.exec(reply)?.[1]
-      if (count === undefined) return null
-      sum += Number(count)
-    }
-    return sum
+  syncCount(): Promise<number | null> {
+    return countLogSyncs(this.endpoints())
   }
+}
+
+/** Asks the servers, because strace does not see the syncs of a log that uses O_DSYNC. */
+export async function countLogSyncs(endpoints: readonly Endpoint[]): Promise<number | null> {
+  let sum = 0
+  for (const endpoint of endpoints) {
+    const reply = await ask(endpoint, 'stats\r\n', /END\r\n$/)
+    const count = /STAT log_syncs (\d+)/.exec(reply)?.[1]
+    if (count === undefined) return null
+    sum += Number(count)
+  }
+  return sum
 }
 
 function endpointOf({ place, cport }: ServerProcess, ca: string | undefined): Endpoint {

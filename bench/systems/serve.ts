@@ -1,9 +1,16 @@
 /** `store serve` with default settings, except for enough memory for every row. */
 import { freePorts } from '../../test/support/ports.ts'
 import { commandPath } from '../../test/support/processes.ts'
-import { SyncingSystem } from './fixed-system.ts'
+import { FixedSystem } from './fixed-system.ts'
 import { ask, Programs } from './programs.ts'
+import { countLogSyncs } from './raftcached.ts'
 import type { System } from './system.ts'
+
+class ServeSystem extends FixedSystem {
+  override syncCount(): Promise<number | null> {
+    return countLogSyncs(this.endpoints())
+  }
+}
 
 export async function startServe(memoryMib = 1024, ...flags: string[]): Promise<System> {
   const endpoint = { host: '127.0.0.1', port: await freePorts(1) }
@@ -14,7 +21,7 @@ export async function startServe(memoryMib = 1024, ...flags: string[]): Promise<
       return [commandPath('store'), 'serve', ...options, '--data', directory]
     })
     await programs.ready('store serve answers', () => ask(endpoint, 'get k\r\n', /END\r\n$/))
-    return new SyncingSystem({
+    return new ServeSystem({
       name: 'serve',
       protocol: 'memcached',
       programs,

@@ -7,9 +7,10 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import type { RowResult } from '../../../bench/results.ts'
-import { findProgram } from '../../../bench/systems/programs.ts'
+import { ask, findProgram } from '../../../bench/systems/programs.ts'
+import { startServe } from '../../../bench/systems/serve.ts'
 import type { SubjectName } from '../../../bench/systems/system.ts'
 import { MEMBER_NODE_FLAGS } from '../../../bin/store/up/cluster.ts'
 import { longTest } from '../../support/long.ts'
@@ -100,6 +101,14 @@ longTest(
   },
   300_000,
 )
+
+test('counts the log syncs of `store serve`', async () => {
+  const system = await startServe(64)
+  onTestFinished(() => system.stop())
+  const before = await system.syncCount()
+  await ask(await system.leader(), 'set k 0 0 1\r\nx\r\n', /STORED\r\n$/)
+  expect(await system.syncCount()).toBeGreaterThan(before ?? Number.POSITIVE_INFINITY)
+})
 
 longTest(
   'measures another build, which gets the same flags for Node',
