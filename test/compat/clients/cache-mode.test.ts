@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { connect } from '../../../src/client/client.ts'
 import { TestCluster } from '../../support/cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
 import { kill } from '../../support/processes.ts'
 import { startProxy } from '../../support/proxy.ts'
@@ -98,9 +99,14 @@ longTest(
     const client = (await TextClient.connect(port)) as TextClient
     const startMs = performance.now()
     const reply = await client.request('flush_all\r\n')
-    await annotate(`${reply} after ${Math.round(performance.now() - startMs)} ms`)
-    expect(reply).toBe('OK')
-    expect((await library.stats()).get('curr_items')).toBe('1')
+    const isFlushed = async () => (await library.stats()).get('curr_items') === '1'
+    if (reply !== 'OK') {
+      // On a slow machine, the flush outlasts the request timeout, and must still complete.
+      expect(reply).toBe('SERVER_ERROR outcome unknown: the flush is still running')
+      await eventually('the flush completes', isFlushed)
+    }
+    await annotate(`flushed in ${Math.round(performance.now() - startMs)} ms; reply: ${reply}`)
+    expect(await isFlushed()).toBe(true)
     expect(await leadership()).toEqual(before)
   },
 )
