@@ -27,6 +27,7 @@ const WORKERS = 3
 /** They measure time, depend on the timeouts of other programs, or take both cores themselves. */
 const ALONE = [
   'test/e2e/failover.test.ts',
+  'test/e2e/greedy-clients.test.ts',
   'test/e2e/http/greedy.test.ts',
   'test/e2e/restarts.test.ts',
   'test/compat/clients/maintenance.test.ts',
