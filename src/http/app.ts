@@ -131,16 +131,15 @@ function serveHttp(server: Server, parts: ServerParts): Promise<HttpFront | null
 /** A server's routes and access rules. */
 export function frontOf(server: Server, parts: ServerParts): FrontParts {
   const { io, client, events, clientMemoryBytes = CLIENT_MEMORY_BYTES } = parts
-  const { gateway } = server
+  const { gateway, reports, users, audit } = server
   const replies = new Map<number, number>()
-  const { users } = gateway
   /** A server may have only password hashes, so it queries its peers with the caller's login. */
   const clusterFor = ({ login }: HttpCall): ClusterAccess => {
     const servers = withLogin(io, login)
     return { asked: [reachable(client)], whom: 'server', io: servers, servers }
   }
   const { observed, status } = sharedStatus(io, clusterFor)
-  logProblems(io.timers, events, () => (server.isStopped ? null : diagnoseSelf(gateway)))
+  logProblems(io.timers, events, () => (server.isStopped ? null : diagnoseSelf(reports)))
   const watchers = new Watchers({
     io,
     users,
@@ -151,7 +150,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
   const page = pageOfServer(server, { ...parts, clusterFor, observed })
   return {
     memoryBytes: clientMemoryBytes / 2,
-    login: users ? { users, audit: gateway.audit } : undefined,
+    login: users ? { users, audit } : undefined,
     replies,
     hosts: () => [...(parts.flags.httpHost ?? []), ...server.clientHosts],
     origins: (asked) => page.origins(parts.flags.httpHost ?? [], asked),
@@ -164,7 +163,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
         status,
         events,
         unixMs: () => gateway.unixMs,
-        metrics: () => metricsText(gateway, replies) + problemMetricsText(diagnoseSelf(gateway)),
+        metrics: () => metricsText(reports, replies) + problemMetricsText(diagnoseSelf(reports)),
       }).concat(page.routes),
       () => gateway.whyRefused,
     ),

@@ -1,11 +1,9 @@
 /**
  * The connection of one client to the proxy. It decodes requests with the servers' decoders, turns
- * them into operations for its pipeline, and writes the replies in order. Its limits and its
- * backpressure are those of a server's connection.
+ * them into operations for its pipeline, and writes the replies in order.
  */
 
-import { endStream } from '../io/end-stream.ts'
-import type { Stream, StreamHandler } from '../io/io.ts'
+import type { Stream } from '../io/io.ts'
 import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
 import { LOWER_G, LOWER_S, MIB } from '../protocol/bytes.ts'
 import { isOpen, SESSION_OVER } from '../protocol/commands/session-lines.ts'
@@ -19,16 +17,12 @@ import { FORMAT_ERROR } from '../protocol/memcached/replies.ts'
 import type { Request } from '../protocol/memcached/requests.ts'
 import { LINE_BYTES_MAX, RequestDecoder } from '../protocol/memcached/text.ts'
 import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
-import { REFUSALS_MAX } from '../server/memcached/access.ts'
 import { auditedAction } from '../server/memcached/actions.ts'
 import { Arrivals } from '../server/memcached/arrivals.ts'
+import { ClientSocket, type Login, type SocketHost } from '../server/memcached/client-socket.ts'
 import { answerDiscovery } from '../server/memcached/discovery.ts'
 import { Keys } from '../server/memcached/keys.ts'
-import type { Accepted } from '../server/memcached/listener.ts'
-import { MemoryBudget } from '../server/memcached/memory-budget.ts'
 import { encoderOf } from '../server/memcached/reply-encoders.ts'
-import { ReplyQueue } from '../server/memcached/reply-queue.ts'
-import type { Shared } from '../server/memcached/shared.ts'
 import { Slot } from '../server/memcached/slots.ts'
 import { errorOfLine, packetRead, packetWrite } from './binary-operations.ts'
 import { Operation } from './operation.ts'
@@ -62,14 +56,9 @@ export interface ConnectionOptions {
   readonly discover: (stream: Stream) => Promise<Discovered>
 }
 
-export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
-  readonly budget: MemoryBudget
-  readonly #stream: Stream
+export class ProxyConnection extends ClientSocket implements PipelineOwner {
   readonly #upstream: Upstream
-  readonly #shared: Shared
-  readonly #replies: ReplyQueue
-  readonly #text = new RequestDecoder(LIMITS)
-  #decoder: RequestDecoder | BinaryDecoder = this.#text
+  readonly #text: RequestDecoder
   /** Both are null until the client has logged in, if it must. */
   #pool: Pool | null = null
   #pipeline: Pipeline | null = null
@@ -78,42 +67,29 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
   /** Starts a request that has to wait until all earlier replies are written. */
   #held: (() => void) | null = null
   #relay: Relay | null = null
-  /** Whether the login requirement, or the verdict on a login, is awaited. */
-  #isLoginPending = false
-  #refusalCount = 0
   #user: string | null = null
   readonly #arrivals: Arrivals
   /** When the input that is being decoded arrived. */
   #arrivedMs = 0
-  #activeMs = 0
-  #isEnded = false
-  #isPaused = false
-  #isDraining = false
   #isFinished = false
-  #onDrained: (() => void) | null = null
   readonly #options: ConnectionOptions
-  readonly #onClosed: () => void
   readonly #cancelWait: (() => void) | null = null
 
-  constructor(stream: Stream, options: ConnectionOptions, shared: Shared, onClosed: () => void) {
+  constructor(stream: Stream, options: ConnectionOptions, host: SocketHost) {
+    const text = new RequestDecoder(LIMITS)
+    super(stream, text, host)
     const { upstream } = options
-    this.#stream = stream
+    this.#text = text
     this.#options = options
     this.#upstream = upstream
-    this.#shared = shared
-    this.#onClosed = onClosed
-    this.#activeMs = upstream.io.clock.monotonicMs()
-    this.#arrivals = new Arrivals(upstream.io.clock)
-    this.#replies = new ReplyQueue(this, stream, shared.flushes, upstream.metrics.stats)
-    const resume = () => this.onDrain()
-    this.budget = new MemoryBudget(shared, this.#replies, this.#activeMs, resume, resume)
+    this.#arrivals = new Arrivals(this.clock)
     stream.handle(this)
     if (upstream.isProbed) this.#begin()
     else {
-      this.#isLoginPending = true
+      this.isLoginPending = true
       this.#cancelWait = upstream.whenProbed(() => {
         this.#begin()
-        this.#endLogin()
+        this.resumeAfterLogin()
       })
     }
   }
@@ -135,12 +111,12 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
     if (isUnused && this.#pool?.login === null && !this.#pool.isVerified) {
       // It connected before any server had answered, and may be about to log in.
       this.#pool = this.#pipeline = null
-      this.#decoder.needsAuth = true
+      this.decoder.needsAuth = true
       return
     }
     this.#pipeline?.abort()
     this.#parts = this.#held = null
-    this.#isDraining = true
+    this.isDraining = true
     this.destroy()
     this.#finishIfDone()
   }
@@ -148,38 +124,37 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
   // ---------------------------------------------------------------- the stream
 
   onData(chunk: Buffer): void {
-    if (this.#isDraining) return
-    const nowMs = this.#upstream.io.clock.monotonicMs()
-    this.#activeMs = nowMs
+    if (this.isDraining) return
+    const nowMs = this.clock.monotonicMs()
+    this.activeMs = nowMs
     this.#arrivedMs = this.#arrivals.arrivalOf(nowMs)
     this.#upstream.metrics.stats.bytesRead += chunk.length
-    if (chunk[0] === LOWER_G && !this.#replies.first && !this.#isPaused && this.#hasRoom()) {
+    if (chunk[0] === LOWER_G && !this.replies.first && !this.isPaused && this.#hasRoom()) {
       const key = this.#text.singleGetKey(chunk)
       if (key !== null) return this.#add(new SingleGet('get', key), nowMs)
     }
-    if (chunk[0] === LOWER_S && !this.#isPaused && this.#hasRoom()) {
+    if (chunk[0] === LOWER_S && !this.isPaused && this.#hasRoom()) {
       if (this.#text.countSets(chunk, 1) === 1) return this.#add(plainSet(chunk), nowMs)
     }
-    this.#decoder.push(chunk)
-    this.#takeRequests(nowMs)
-    this.#decoder.settle(this.budget.awaitedBytes === this.#decoder.awaitedBytes)
+    this.decoder.push(chunk)
+    this.takeRequests(nowMs)
+    this.settleDecoder()
   }
 
   onEnd(): void {
-    this.#isEnded = true
-    this.#replies.scheduleFlush()
+    this.end()
   }
 
   onDrain(): void {
     this.countMemory()
     this.#resumeRelay()
     this.#pipeline?.advance()
-    this.#takeRequests()
+    this.takeRequests()
   }
 
   /** Writes that were received are still carried out: with `noreply`, a client need not wait. */
   onClose(): void {
-    this.#replies.isClosed = true
+    this.replies.isClosed = true
     this.#cancelWait?.()
     this.#endRelay()
     if (this.#pipeline) this.#pipeline.isAbandoned = true
@@ -188,86 +163,58 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
   }
 
   #finishIfDone(): void {
-    if (!this.#replies.isClosed || this.#isFinished || this.#pipeline?.isIdle === false) return
+    if (!this.replies.isClosed || this.#isFinished || this.#pipeline?.isIdle === false) return
     this.#isFinished = true
     this.#pool?.users.delete(this.#onRevoked)
-    this.budget.close()
-    this.#onDrained?.()
-    this.#onClosed()
+    this.release()
   }
 
   flush(): void {
-    const replies = this.#replies
+    const { replies } = this
     if (!replies.isFlushDue || replies.isClosed) return
     replies.writeReady()
     if (replies.first) this.#pipeline?.advance() // reads may have waited for these to be written
-    if (this.#isPaused) this.#takeRequests()
-    const isInputLeft = this.#isPaused && !this.#isDraining
-    if (this.#isEnded && !replies.first && !isInputLeft && !this.#isLoginPending) {
-      endStream(this.#stream, this.#upstream.io.timers)
-      if (this.#stream.bufferedBytes === 0) this.#onDrained?.()
-    }
+    if (this.isPaused) this.takeRequests()
+    const isInputLeft = this.isPaused && !this.isDraining
+    if (this.isEnded && !replies.first && !isInputLeft && !this.isLoginPending) this.endStream()
   }
 
   countMemory(): void {
-    if (!this.#replies.isClosed) this.budget.count(this.#decoder.heldBytes, 0)
+    if (!this.replies.isClosed) this.budget.count(this.decoder.heldBytes, 0)
   }
 
   // ---------------------------------------------------------------- the listener
 
-  get isUnauthenticated(): boolean {
-    return this.#decoder.needsAuth || this.#pool === null
+  override get isUnauthenticated(): boolean {
+    return super.isUnauthenticated || this.#pool === null
   }
 
-  get isSending(): boolean {
-    return this.#stream.bufferedBytes > 0
+  protected get isRequestWaiting(): boolean {
+    return this.#held !== null || this.#parts !== null
   }
 
-  quietMs(nowMs: number): number | null {
-    if (this.#held || this.#parts || this.#isPaused) return null
-    return this.#replies.first ? 0 : nowMs - this.#activeMs
-  }
-
-  facts(nowMs: number): ReturnType<Accepted['facts']> {
-    return { remote: this.#stream.remote, idleS: Math.floor((nowMs - this.#activeMs) / 1000) }
-  }
-
-  check(nowMs: number, idleMaxMs: number): void {
-    const { isSending } = this
-    if (this.#replies.first || isSending) this.#activeMs = nowMs
-    const isIdle = idleMaxMs > 0 && nowMs - this.#activeMs > idleMaxMs
-    if (isIdle || this.budget.isStalled(nowMs, this.#activeMs, isSending)) return this.destroy()
-    if (this.budget.isAnyCounted) this.countMemory()
-    this.budget.check()
+  override check(nowMs: number, idleMaxMs: number): void {
+    super.check(nowMs, idleMaxMs)
     this.#resumeRelay()
   }
 
-  drain(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onDrained = resolve
-      this.#isDraining = true
-      this.#held = null
-      this.#stream.resume() // a paused stream does not report that it closed
-      this.onEnd()
-    })
-  }
-
-  destroy(): void {
-    this.#stream.destroy()
+  override drain(): Promise<void> {
+    this.#held = null
+    return super.drain()
   }
 
   // ---------------------------------------------------------------- accepting requests
 
   #hasRoom(): boolean {
-    return !this.#isLoginPending && !this.#relay && this.budget.hasRoomForRequest()
+    return !this.isLoginPending && !this.#relay && this.budget.hasRoomForRequest()
   }
 
-  #takeRequests(nowMs = this.#upstream.io.clock.monotonicMs()): void {
+  protected takeRequests(nowMs = this.clock.monotonicMs()): void {
     const { budget } = this
     let isAllTaken = false
-    while (!isAllTaken && !this.#replies.isClosed && this.#hasRoom()) {
+    while (!isAllTaken && !this.replies.isClosed && this.#hasRoom()) {
       const held = this.#held
-      if (held && this.#replies.first) break
+      if (held && this.replies.first) break
       if (held) {
         this.#held = null
         held()
@@ -276,35 +223,23 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
         if (part.done) this.#parts = null
         else this.#add(part.value, nowMs)
       } else {
-        const request = this.#isDraining ? null : this.#decoder.next()
+        const request = this.isDraining ? null : this.decoder.next()
         isAllTaken = request === null
         if (!request) break
         budget.awaitedBytes = 0
         this.#dispatch(request, nowMs)
       }
     }
-    if (isAllTaken && !this.#isPaused && this.#decoder.heldBytes === 0)
-      this.#arrivals.unreadMs = null
-    const mayReceive = isAllTaken && this.#mayReceive(nowMs)
+    if (isAllTaken && !this.isPaused && this.decoder.heldBytes === 0) this.#arrivals.unreadMs = null
+    const mayReceive = isAllTaken && this.mayReceive()
     if (!mayReceive || budget.awaitedBytes > 0 || budget.isAnyCounted) this.countMemory()
-    if (mayReceive !== this.#isPaused) return
-    this.#isPaused = !mayReceive
+    if (mayReceive !== this.isPaused) return
     this.#arrivals.pausedMs = mayReceive ? null : nowMs
-    if (mayReceive) this.#stream.resume()
-    else if (!this.#isDraining) this.#stream.pause()
-    if (this.#isEnded) this.#replies.scheduleFlush()
-  }
-
-  /** Whether there is memory for the rest of an incomplete request. */
-  #mayReceive(nowMs: number): boolean {
-    if (this.#decoder.awaitedBytes <= this.budget.awaitedBytes) return true
-    if (!this.budget.reserve(this.#decoder)) return false
-    this.#activeMs = nowMs
-    return true
+    this.setPaused(!mayReceive)
   }
 
   #dispatch(request: Request, nowMs: number): void {
-    const replies = this.#replies
+    const { replies } = this
     switch (request.kind) {
       case 'get':
       case 'getLocal': {
@@ -347,7 +282,7 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
       case 'answer':
         return replies.add(request.bytes ?? (request.line === '' ? '' : `${request.line}\r\n`))
       case 'discovery':
-        return answerDiscovery(request, replies, this.#options.discover(this.#stream))
+        return answerDiscovery(request, replies, this.#options.discover(this.stream))
       case 'follow': // it covers one shard, and the client has to choose the server
         return replies.add(
           'SERVER_ERROR watches ended: this is a proxy, so connect to a server\r\n',
@@ -376,30 +311,30 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
     const { needsAuth } = this.#text
     // Until a server has answered, SASL is offered: clients take its refusal as final.
     const offersLogin = needsAuth || this.#upstream.needsAuth !== false
-    this.#decoder = new BinaryDecoder({ ...LIMITS, needsAuth: offersLogin })
-    this.#decoder.needsAuth = needsAuth
-    this.#decoder.push(rest)
+    this.decoder = new BinaryDecoder({ ...LIMITS, needsAuth: offersLogin })
+    this.decoder.needsAuth = needsAuth
+    this.decoder.push(rest)
   }
 
   /** @returns a function to call with the reply; null if the request is not audited. */
   #audit(request: Request): ((reply: string) => void) | null {
     const action = auditedAction(request)
     if (action === null) return null
-    return this.#upstream.audit.forward({ user: this.#user, from: this.#stream.remote }, action)
+    return this.#upstream.audit.forward({ user: this.#user, from: this.stream.remote }, action)
   }
 
   /** Rejects a line that might make a server close the connection. */
   #isLineTooLong(): boolean {
     const isTooLong = this.#text.lineBytes > LINE_BYTES_MAX / 2
-    if (isTooLong) this.#replies.add(`${FORMAT_ERROR}\r\n`)
+    if (isTooLong) this.replies.add(`${FORMAT_ERROR}\r\n`)
     return isTooLong
   }
 
   #write(request: RequestOf<'write'>, nowMs: number): void {
     const { command, noreply, meta, once, packet } = request
     // The proxy numbers all writes itself. A client that is refused a session sends no numbers.
-    if (once) return this.#replies.add(noreply ? '' : `${SESSION_OVER}\r\n`)
-    if (isOpen(command)) return this.#replies.add('ERROR\r\n')
+    if (once) return this.replies.add(noreply ? '' : `${SESSION_OVER}\r\n`)
+    if (isOpen(command)) return this.replies.add('ERROR\r\n')
     if (meta && !packet) {
       if (!this.#isLineTooLong()) this.#add(metaWrite(meta, command), nowMs)
       return
@@ -410,14 +345,14 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
   }
 
   #add(operation: Operation, nowMs: number): void {
-    this.#replies.push(operation)
+    this.replies.push(operation)
     this.#pipeline?.add(operation, this.#arrivedMs, nowMs)
   }
 
   // ---------------------------------------------------------------- the pipeline
 
   onSettled(operation: Operation, line: string, nowMs: number): void {
-    const replies = this.#replies
+    const { replies } = this
     this.#upstream.metrics.settled(operation.isWrite, line, nowMs - operation.arrivedMs)
     operation.audit?.(line)
     if (replies.isClosed) return this.#finishIfDone()
@@ -433,14 +368,14 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
   }
 
   wantsValues(): boolean {
-    return this.#replies.isClosed || this.#replies.hasRoom()
+    return this.replies.isClosed || this.replies.hasRoom()
   }
 
   mayHold(bytes: number, isNext: boolean, isWrite: boolean): boolean {
-    const replies = this.#replies
+    const { replies } = this
     const total = bytes + replies.unsentBytes()
     if (total <= LITTLE_BYTES || replies.isClosed) return true
-    if (isWrite) return !this.#shared.replies.isFull
+    if (isWrite) return !this.shared.replies.isFull
     const isWanted = total <= UNREAD_BYTES_MAX || (isNext && replies.hasRoom())
     return isWanted && this.budget.hasRoomForReply(bytes)
   }
@@ -452,45 +387,29 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
 
   // ---------------------------------------------------------------- logins and relays
 
-  #logIn(request: RequestOf<'auth'>): void {
-    const replies = this.#replies
-    const encoder = encoderOf(request)
+  #logIn(login: Login): void {
     // A text login cannot express a user with a space, and no account has one.
-    const user = request.user.includes(' ') ? '' : textOf(request.user)
-    this.#isLoginPending = true
-    this.#upstream.logIn({ user, password: textOf(request.password) }, (verdict) => {
-      if (replies.isClosed) return
+    const user = login.user.includes(' ') ? '' : textOf(login.user)
+    this.isLoginPending = true
+    this.#upstream.logIn({ user, password: textOf(login.password) }, (verdict) => {
+      if (this.replies.isClosed) return
       if (verdict === 'refused') {
         this.#upstream.metrics.stats.add('auth_errors')
-        this.#upstream.audit.refusedLogin({ user: null, from: this.#stream.remote }, false)
-        replies.add(encoder.login(request, false))
-        if (++this.#refusalCount === REFUSALS_MAX) this.#close()
+        this.#upstream.audit.refusedLogin({ user: null, from: this.stream.remote }, false)
+        this.answerLogin(login, verdict)
       } else if ('why' in verdict) {
-        replies.add(encoder.failure(request, { code: 'notRead', message: verdict.why }))
-        this.#close()
+        this.answerLogin(login, verdict)
       } else {
         this.#use(verdict)
-        this.#user = request.user
-        this.#decoder.needsAuth = false
-        replies.add(encoder.login(request, true))
+        this.#user = login.user
+        this.answerLogin(login, 'accepted')
       }
-      this.#endLogin()
+      this.resumeAfterLogin()
     })
   }
 
-  /** Requests that arrived meanwhile are taken by the next flush. */
-  #endLogin(): void {
-    this.#isLoginPending = false
-    this.#replies.scheduleFlush()
-  }
-
-  #close(): void {
-    this.#decoder.close()
-    this.onEnd()
-  }
-
   #startRelay(request: Request, line: string): void {
-    const replies = this.#replies
+    const { replies } = this
     const { metrics, requestTimeoutMs, io } = this.#upstream
     const wasBehindFailure = this.#arrivals.failedMs > this.#arrivedMs
     const waitedMs = wasBehindFailure ? io.clock.monotonicMs() - this.#arrivedMs : 0
@@ -521,7 +440,7 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
         this.#endRelay()
         if (failure !== null) this.onTimeout()
         // The client could mistake an error line for a part of the reply.
-        if (failure !== null && isAnyRelayed && !packet) return this.#stream.destroy()
+        if (failure !== null && isAnyRelayed && !packet) return this.stream.destroy()
         if (failure !== null) return replies.fill(slot, failureOf(request, failure))
         const error = errorOfLine(text.trimEnd())
         const isDenied = error?.code === 'denied'
@@ -532,7 +451,7 @@ export class ProxyConnection implements StreamHandler, PipelineOwner, Accepted {
   }
 
   #mayRelay(): boolean {
-    return this.#replies.hasRoom() && this.budget.hasRoomForReply(0)
+    return this.replies.hasRoom() && this.budget.hasRoomForReply(0)
   }
 
   #resumeRelay(): void {

@@ -29,8 +29,8 @@ export class ProxyServer {
     const shared = { upstream, discover: (stream: Stream) => this.#discover(stream) }
     this.#options = options
     this.#upstream = upstream
-    this.#clients = new ClientListener(options, upstream.metrics.stats, (stream, pools, closed) => {
-      return new ProxyConnection(stream, shared, pools, closed)
+    this.#clients = new ClientListener(options, upstream.metrics.stats, (stream, host) => {
+      return new ProxyConnection(stream, shared, host)
     })
     const { flushes } = this.#clients
     upstream.onReplies = () => flushes.run()

@@ -38,8 +38,10 @@ import { type Arrival, markSuperseded, writeFingerprint } from './relocation/fin
 import { type Confirmed, Presence } from './relocation/presence.ts'
 import { createLog, type InitialState } from './replica/open.ts'
 import { Replica } from './replica/replica.ts'
+import type { Administration } from './service/administration.ts'
 import type { Admission } from './service/admission.ts'
 import type { ClientGateway } from './service/client-gateway.ts'
+import type { Reports } from './service/reports.ts'
 import { newestPlan } from './shards/migration/planner.ts'
 import type { BalancersNow } from './shards/migration/reshard.ts'
 import { ReadsForOthers } from './shards/routing/reads-for-others.ts'
@@ -68,6 +70,8 @@ export interface Found {
 export interface MemberOptions extends ServerOptions {
   readonly transport: PeerTransport
   readonly gateway: ClientGateway
+  readonly admin: Administration
+  readonly reports: Reports
   readonly clients: Clients
   readonly admission: Admission
   /** The HTTP port to advertise; 0 if there is none. */
@@ -240,7 +244,7 @@ export class Member {
     const { life } = this.#peers
     const hport = this.#options.httpPort() || undefined
     const shards = (this.#shards ?? this.#known)?.position.count
-    const { access } = this.#gateway
+    const { access } = this.#options.reports
     const was = this.#options.before?.id
     const shared = { life, requestCount, protocol, hport, zone, shards, was, access }
     if (this.#replica) return { ...this.#replica.info.report(), ...shared }
@@ -386,7 +390,7 @@ export class Member {
     this.#validator = new MessageValidator()
     this.#findShards(replica)
     this.#gateway.replica = replica
-    replica.proposer.memoryLimitBytes = this.#gateway.memoryLimitBytes
+    replica.proposer.memoryLimitBytes = this.#options.admin.memoryLimitBytes
     this.#peers.join(cluster, GROUP, settledMs)
     this.#updateReplica()
     replica.start()

@@ -3,6 +3,7 @@
  * opens at once. Clients stay connected when the server moves to another shard under a new ID.
  */
 import { PeerTransport } from '../auth/peer-transport.ts'
+import type { Users } from '../auth/users.ts'
 import { asError, type FileLock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
@@ -13,8 +14,13 @@ import type { ServerOptions } from './options.ts'
 import type { HeardBalancer } from './peers/balancer-link.ts'
 import { UNSETTLED } from './relocation/fingerprint.ts'
 import type { Replica } from './replica/replica.ts'
+import { readerOf } from './requests/reads.ts'
+import { Administration } from './service/administration.ts'
 import { Admission } from './service/admission.ts'
+import { Audit } from './service/audit.ts'
+import { Backups } from './service/backup.ts'
 import { ClientGateway } from './service/client-gateway.ts'
+import { Reports } from './service/reports.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
 import { identifyStandalone } from './standalone.ts'
@@ -29,7 +35,13 @@ const LAST_REPLY_MS = 500
 export class Server {
   readonly #options: ServerOptions
   readonly #lock: FileLock
-  readonly #gateway: ClientGateway
+  /** The data path, for memcached and HTTP clients. */
+  readonly gateway: ClientGateway
+  readonly admin: Administration
+  readonly reports: Reports
+  readonly audit: Audit
+  /** null if no login is required. */
+  readonly users: Users | null
   readonly #transport: PeerTransport
   readonly #clients: Clients
   readonly #admission: Admission
@@ -45,36 +57,57 @@ export class Server {
     this.#admission = admission
     this.#options = options
     this.#lock = lock
-    const { io, client: address, socket, clientMemoryBytes: memoryBytes } = options
+    const { io, logger, client: address, socket, clientMemoryBytes: memoryBytes } = options
     const { connectionsMax = CONNECTIONS_MAX, idleTimeoutMs = 0 } = options
-    this.#transport = new PeerTransport(io, options.logger, options.keys)
-    this.#gateway = new ClientGateway({
-      transport: this.#transport,
+    this.#transport = new PeerTransport(io, logger, options.keys)
+    this.audit = new Audit(io, logger)
+    this.users = options.users ?? null
+    const gateway = new ClientGateway({
       io,
-      logger: options.logger,
+      requestTimeoutMs: options.requestTimeoutMs,
+      admission,
+      whyNoReplica: () => this.#member.whyNoReplica,
+    })
+    this.gateway = gateway
+    this.admin = new Administration({
+      gateway,
+      logger,
+      memoryLimitBytes: (options.limits ?? DEFAULT_LIMITS).memoryBytes,
+      onShutdown: options.onShutdown,
+      clusterId: () => this.group,
+      balancersNow: () => this.#member.balancersNow,
+    })
+    this.reports = new Reports({
+      io,
+      gateway,
+      admin: this.admin,
+      transport: this.#transport,
       version: options.version ?? null,
       client: address,
       hasSeveralAddresses: (options.listen?.length ?? 0) > 1,
       socket,
       zone: options.zone,
       balancers: options.balancers,
-      requestTimeoutMs: options.requestTimeoutMs,
-      memoryLimitBytes: (options.limits ?? DEFAULT_LIMITS).memoryBytes,
       connectionsMax,
       idleTimeoutMs,
-      users: options.users,
+      needsAuth: this.users !== null,
       tls: options.tls,
-      admission,
-      onShutdown: options.onShutdown,
-      clusterId: () => this.#member.group,
+      clusterId: () => this.group,
       serverId: () => this.id,
       heardBalancers: () => this.balancers,
-      balancersNow: () => this.#member.balancersNow,
-      whyNoReplica: () => this.#member.whyNoReplica,
       connectionCount: () => this.#clients.count,
       clientBytes: () => this.#clients.heldBytes,
       connections: (nowMs) => this.#clients.facts(nowMs),
     })
+    const backups = new Backups({
+      disk: io.disk,
+      barrier: (done) => gateway.barrier(readerOf(done)),
+      writeKeystore: async () => {
+        if (!gateway.replica) throw new Error('this server is stopping')
+        return gateway.replica.keystore.writeNow()
+      },
+    })
+    const { admin, reports, users, audit } = this
     const limits = { connectionsMax, idleTimeoutMs, memoryBytes }
     const whyRefused = () => admission.whyRefused
     this.#clients = new Clients(
@@ -87,10 +120,10 @@ export class Server {
         whyRefused,
         ...limits,
       },
-      this.#gateway,
+      { store: gateway, admin, reports, backups, users, audit },
     )
     admission.onChange = () =>
-      admission.isServing ? this.#gateway.resumeWaiting() : this.#clients.destroy()
+      admission.isServing ? this.gateway.resumeWaiting() : this.#clients.destroy()
     this.#member = this.#createMember(found)
   }
 
@@ -137,7 +170,9 @@ export class Server {
     const options = {
       ...this.#options,
       transport: this.#transport,
-      gateway: this.#gateway,
+      gateway: this.gateway,
+      admin: this.admin,
+      reports: this.reports,
       clients: this.#clients,
       admission: this.#admission,
       httpPort: () => this.#httpPort,
@@ -155,11 +190,6 @@ export class Server {
   /** The ID of its shard's group; null until it belongs to a cluster. */
   get group(): string | null {
     return this.#member.group
-  }
-
-  /** Serves client requests. An embedding program may use it too. */
-  get gateway(): ClientGateway {
-    return this.#gateway
   }
 
   get replica(): Replica | null {
@@ -213,7 +243,7 @@ export class Server {
     logger.info({}, `server ${before.id} has left its shard, and joins another one as a new server`)
     const views = before.shards?.gossip.views.filter((view) => view !== null) ?? []
     await before.retire()
-    this.#gateway.leave()
+    this.gateway.leave()
     before.replica?.keystore.abandon()
     await before.stop()
     await before.close()

@@ -298,7 +298,7 @@ export class ServerProcess extends Process {
     if (this.host.epoch !== epoch) return
     this.server = server
     this.#id = server.id
-    server.gateway.setMemoryLimit(limits.memoryBytes) // may have changed during startup
+    server.admin.setMemoryLimit(limits.memoryBytes) // may have changed during startup
   }
 
   /** Shuts down gracefully, as on SIGTERM. */

@@ -23,7 +23,7 @@ async function started(settings = {}) {
 type Started = Awaited<ReturnType<typeof started>>
 
 function limitMemory({ cluster }: Started, bytes: number): void {
-  for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(bytes)
+  for (const { server } of cluster.servers) server?.admin.setMemoryLimit(bytes)
 }
 
 function cutServers({ cluster: { hosts, network } }: Started): void {
@@ -48,7 +48,7 @@ test.each([
   await cluster.world.runFor(10_000, () => talk.replies !== '')
   expect(talk.replies).toMatch(/^SERVER_ERROR/)
   expect((await operator.problems())[0]).toMatchObject({ code, severity: 'critical' })
-  const own = leader.server ? diagnoseSelf(leader.server.gateway) : []
+  const own = leader.server ? diagnoseSelf(leader.server.reports) : []
   expect(own[0]?.severity).toBe('critical')
 
   limitMemory(all, Number.POSITIVE_INFINITY)
@@ -57,7 +57,7 @@ test.each([
   expect(await codes()).toEqual([])
   expect(await cluster.ask(SET)).toBe('STORED\r\n')
   for (const { server } of cluster.servers)
-    expect(server && diagnoseSelf(server.gateway)).toEqual([])
+    expect(server && diagnoseSelf(server.reports)).toEqual([])
 })
 
 test('after a failover, the dead leader is the only problem', async () => {
@@ -76,7 +76,7 @@ test('a follower that lacks a few large entries is reported with their size', as
     await cluster.ask(`set key 0 0 100000\r\n${'x'.repeat(100_000)}\r\n`, leader)
   }
   await cluster.pass(4_000)
-  const members = leader.server?.gateway.status().members ?? []
+  const members = leader.server?.reports.status().members ?? []
   expect(members.map((each) => Math.round((each.lagBytes ?? -1e5) / 1e5))).toEqual(
     members.map((each) => (each.id === id ? 4 : 0)),
   )
@@ -107,7 +107,7 @@ test('a server reports the requests that it refused while it was loading its dat
   talk.send(SET)
   await cluster.pass(4_500)
   expect(talk.replies).toContain('this server is starting')
-  const codes = server.server && diagnoseSelf(server.server.gateway).map(({ code }) => code)
+  const codes = server.server && diagnoseSelf(server.server.reports).map(({ code }) => code)
   expect(codes).toEqual(['requestsFailed'])
 })
 

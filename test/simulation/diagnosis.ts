@@ -91,7 +91,7 @@ export class FailureWatch {
     // A server that is down cannot be asked, which `store status` reports by itself. If it was down
     // during this second, its record of the refusals has ended with the process.
     if (this.#running.some((server) => !before.includes(server))) return
-    if (servers.some(({ server }) => !server || diagnoseSelf(server.gateway).length > 0)) return
+    if (servers.some(({ server }) => !server || diagnoseSelf(server.reports).length > 0)) return
     fail('requests that keep failing have a diagnosis', `refused for ${this.#failingS} s`)
   }
 }

@@ -48,11 +48,10 @@ export class Evicting {
       const { bytes = 0, keptBytes = 0 } = replica?.machine.items ?? {}
       const share = this.#world.between(0.3, 1)
       const limitBytes = Math.ceil(keptBytes + share * (bytes - keptBytes))
-      if (bytes > keptBytes) server?.gateway.setMemoryLimit(limitBytes)
+      if (bytes > keptBytes) server?.admin.setMemoryLimit(limitBytes)
     }
     this.#world.after(lastsMs, () => {
-      for (const { server } of this.#servers)
-        server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
+      for (const { server } of this.#servers) server?.admin.setMemoryLimit(Number.POSITIVE_INFINITY)
     })
   }
 

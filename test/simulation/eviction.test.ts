@@ -153,7 +153,7 @@ test('a lower memory limit evicts without further writes', async () => {
   const cluster = await start()
   await store(cluster, cluster.leader, keys('page', CAPACITY / 2))
   await configure(cluster, 'evict page')
-  cluster.leader?.server?.gateway.setMemoryLimit(LIMIT / 10)
+  cluster.leader?.server?.admin.setMemoryLimit(LIMIT / 10)
   await cluster.pass(500)
   for (const { replica } of cluster.servers) expect(replica?.machine.items.count).toBe(20)
 })
@@ -200,7 +200,7 @@ test('a large, full store searches for expired items in bounded steps', async ()
   for (let at = 0; at < 120_000; at++) {
     machine.restoreItem(`${at}`, { ...item, expiresAtMs: at % 20 === 0 ? raft.logTimeMs : 0 })
   }
-  server.server?.gateway.setMemoryLimit(machine.items.bytes)
+  server.server?.admin.setMemoryLimit(machine.items.bytes)
   const search = vi.spyOn(machine.items, 'findExpired')
   // Imports do not wait, so the part of the search that is left must not count as free memory.
   const fits = Array.from({ length: 10 }, () => proposer.hasRoomFor(Buffer.alloc(500_000), 1))

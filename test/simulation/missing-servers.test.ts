@@ -50,11 +50,12 @@ test('a server that died is reported across leaders and load balancers, until co
   await cluster.pass(8_000)
   expect(cluster.leader).not.toBe(leader)
   expect(await problems()).toEqual(lost)
-  const gateway = cluster.leader?.server?.gateway
-  expect(gateway && diagnoseSelf(gateway)).toMatchObject([{ code: 'serverLost' }])
-  expect(gateway?.remove(follower.id ?? '')).toMatch(/^waiting/)
+  const { reports, admin } = cluster.leader?.server ?? {}
+  const remove = () => admin?.run({ kind: 'remove', server: follower.id ?? '' })
+  expect(reports && diagnoseSelf(reports)).toMatchObject([{ code: 'serverLost' }])
+  expect(remove()).toMatch(/^waiting/)
   await cluster.pass(500)
-  expect(gateway?.remove(follower.id ?? '')).toMatch(/^removed/)
+  expect(remove()).toMatch(/^removed/)
   expect(await problems()).toEqual([])
 })
 

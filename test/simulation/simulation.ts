@@ -367,7 +367,7 @@ class Simulation {
     this.#limits.memoryBytes = Number.POSITIVE_INFINITY
     // A copy that is still starting may yet replace its original.
     for (const process of this.#servers.flatMap((each) => [each, each.copy])) {
-      process?.server?.gateway.setMemoryLimit(Number.POSITIVE_INFINITY)
+      process?.server?.admin.setMemoryLimit(Number.POSITIVE_INFINITY)
     }
     world.trace('!', () => 'faults stop')
     for (const { host } of this.#servers)

@@ -177,7 +177,7 @@ async function serve(flags: ServeFlags): Promise<string> {
       clientMemoryBytes: undefined,
     })
   })
-  server.gateway.setVerbosity(flags.verbose ?? 0)
+  server.admin.verbosity = flags.verbose ?? 0
   const shouldEvict = role.standalone?.evicts === true
   const isProtected = shouldEvict && !isEvicting(server.replica?.raft.config.eviction)
   if (isProtected) logger.warn({ directory }, EVICTION_STAYS_OFF)

@@ -37,7 +37,7 @@ export function keepRecord(
     timers.after(1_000 - (clock.wallMs() % 1_000), count)
   }
   count()
-  server.gateway.recent = (isAll, withAudit) => {
+  server.reports.recent = (isAll, withAudit) => {
     const nowMs = clock.monotonicMs()
     const silent = server.balancers.filter(({ isSilent }) => isSilent)
     return {

@@ -65,7 +65,7 @@ export function pageOfServer(server: Server, parts: PageParts) {
     (gateway.isSharded && !gateway.replica) || server.report().was !== undefined
   const routes = [
     ...pageRoutes(parts, { id: () => server.id, servers, ownEvents: () => [], hasMoved }),
-    ...changeRoutes({ ...parts, plan: () => recentPlanOf(server), audit: gateway.audit }),
+    ...changeRoutes({ ...parts, plan: () => recentPlanOf(server), audit: server.audit }),
     usageRoute(parts),
   ]
   return { routes, origins: originsNow }

@@ -1,16 +1,12 @@
 /** A connection's authentication state. Credentials are rechecked whenever the users change. */
 import { ownerOf, type User } from '../../auth/permissions.ts'
 import type { Credentials, PasswordCheck, Users } from '../../auth/users.ts'
-import type { Timers } from '../../io/io.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { confined, denial, whyDenied } from '../service/permission.ts'
 import { actionOf } from './actions.ts'
 import type { Context } from './context.ts'
 
 const REVOKED = 'this user or password is not valid any more'
-/** The delay before rejecting a wrong password, and the failures that close the connection. */
-const REFUSAL_MS = 300
-export const REFUSALS_MAX = 5
 
 export class Access {
   readonly #users: Users
@@ -21,8 +17,6 @@ export class Access {
   /** The version of the user list at the last credential check. */
   #version = 0
   #isChecking = false
-  #refusalCount = 0
-  isRefusalDelayed = false
 
   /** @param onKnown Called when an asynchronous password check completes. */
   constructor(users: Users, onKnown: () => void) {
@@ -72,15 +66,6 @@ export class Access {
         this.#owner = ownerOf(verdict)
       }
       done(verdict)
-    })
-  }
-
-  /** Delays the reply to a wrong password, to slow down guessing. */
-  delayRefusal(timers: Timers, done: (isLast: boolean) => void): void {
-    this.isRefusalDelayed = true
-    timers.after(REFUSAL_MS, () => {
-      this.isRefusalDelayed = false
-      done(++this.#refusalCount === REFUSALS_MAX)
     })
   }
 

@@ -9,14 +9,13 @@
  * client that has half-closed the connection still gets every reply.
  */
 
-import { endStream } from '../../io/end-stream.ts'
-import type { Clock, Stream, StreamHandler, Timers } from '../../io/io.ts'
+import type { Stream } from '../../io/io.ts'
 import { LOWER_G, LOWER_S } from '../../protocol/bytes.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { anyBuffer } from '../../protocol/mapped-memory.ts'
-import { BinaryDecoder } from '../../protocol/memcached/binary.ts'
+import { BinaryDecoder, type BinaryLimits } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import {
   clientConfirmsLine,
@@ -33,18 +32,18 @@ import { readerOf } from '../requests/reads.ts'
 import { ClientState } from '../requests/writes.ts'
 import type { Actor } from '../service/audit.ts'
 import { BackupReply } from '../service/backup.ts'
+import type { ClientServices } from '../service/client-services.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import { replyLine } from '../service/outcome-lines.ts'
-import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { Access } from './access.ts'
 import { actionOf, auditedAction, flushAction } from './actions.ts'
-import { answerAbout } from './answers.ts'
+import { answerAdminCommand } from './answers.ts'
 import { Backlog } from './backlog.ts'
+import { ClientSocket, type Login, type SocketHost } from './client-socket.ts'
 import { ConnectionWatches } from './connection-watches.ts'
 import type { Context } from './context.ts'
 import { Deadlines, keysToRead } from './deadlines.ts'
 import { answerDiscovery } from './discovery.ts'
-import { MemoryBudget } from './memory-budget.ts'
 import { pinningOf } from './pinned-reads.ts'
 import {
   answerGet,
@@ -56,8 +55,6 @@ import {
 } from './read-commands.ts'
 import { ReadQueue } from './read-queue.ts'
 import { encoderOf, type Framing, setsReply } from './reply-encoders.ts'
-import { ReplyQueue } from './reply-queue.ts'
-import type { Shared } from './shared.ts'
 import { GetSlot, SetsSlot, WriteSlot } from './slots.ts'
 import { WriteOrder } from './write-order.ts'
 
@@ -65,34 +62,26 @@ import { WriteOrder } from './write-order.ts'
 const BATCH_MAX = 64
 /** The memory that must be available before a `stats` reply is built. */
 const STATS_BYTES = 256 * 1024
+/** The delay before a wrong password is refused, which slows down guessing. */
+const REFUSAL_MS = 300
 const TOO_MANY_LOGINS = 'too many passwords wait to be checked: try again'
 /** A value that is not on this server is assumed to have this fraction of the largest size. */
 const UNKNOWN_VALUE_SHARE = 1 / 4
 const PLAIN_TEXT: Framing = {}
 
-type Login = Extract<Request, { readonly kind: 'auth' }>
 type WriteRequest = Omit<Extract<Request, { readonly kind: 'write' }>, 'kind'>
 
-export class Connection implements StreamHandler, Context {
-  readonly #stream: Stream
+export class Connection extends ClientSocket implements Context {
   readonly store: ClientStore
-  readonly #clock: Clock
-  readonly shared: Shared
   readonly client = new ClientState()
-  readonly replies: ReplyQueue
-  readonly budget: MemoryBudget
   readonly writes = new WriteOrder()
   readonly deadlines: Deadlines
   /** Created by the first read that cannot take the fast path. */
   #reads: ReadQueue | null = null
-  #decoder: RequestDecoder | BinaryDecoder
-  /** The same decoder if the client uses the text protocol, which has fast paths. */
+  /** The decoder if the client uses the text protocol, which has fast paths. */
   #text: RequestDecoder | null
   /** null if no login is required. */
   readonly #access: Access | null
-  #onDrained: (() => void) | null = null
-  /** When the client last sent something or waited for a reply. */
-  #activeMs = 0 // a number from the start: V8 then stores later fractions in place
   /** Reused for sets or a get that arrive while nothing is in flight, which is the common case. */
   readonly #fastSets = new SetsSlot(this, this.client)
   readonly #fastGet = new GetSlot(this, this.client)
@@ -106,172 +95,111 @@ export class Connection implements StreamHandler, Context {
   #isEndDue = false
   /** The backup that is being sent. Meanwhile no request is accepted or answered. */
   #backup: BackupReply | null = null
-  #isEnded = false
-  #isPaused = false
   // Rarely used fields come last, for cache locality.
-  readonly #timers: Timers
-  readonly #onClosed: () => void
+  readonly services: ClientServices
   /** Created by the first `follow`. */
   #watches: ConnectionWatches | null = null
   /** The barrier of the held request, if that is a local read that needs one. */
   #localBarrier: 'pending' | 'passed' | null = null
 
-  constructor(
-    stream: Stream,
-    store: ClientStore,
-    { timers, clock }: { readonly timers: Timers; readonly clock: Clock },
-    shared: Shared,
-    onClosed: () => void,
-  ) {
-    this.#stream = stream
+  constructor(stream: Stream, services: ClientServices, host: SocketHost) {
+    const { store, users } = services
+    const text = new RequestDecoder(store)
+    text.needsAuth = users !== null
+    super(stream, text, host)
+    this.services = services
     this.store = store
-    this.#timers = timers
-    this.#clock = clock
-    this.shared = shared
-    this.#onClosed = onClosed
-    this.#activeMs = clock.monotonicMs()
-    this.replies = new ReplyQueue(this, stream, shared.flushes, store.stats)
-    this.budget = new MemoryBudget(
-      shared,
-      this.replies,
-      this.#activeMs,
-      () => this.#takeRequests(),
-      () => this.onDrain(),
-    )
-    this.deadlines = new Deadlines(store, clock, timers, () => this.#takeRequests())
-    this.#access = store.users && new Access(store.users, () => this.#onUserKnown())
-    this.#text = new RequestDecoder(store)
-    this.#text.needsAuth = store.needsAuth
-    this.#decoder = this.#text
+    this.#text = text
+    this.deadlines = new Deadlines(store, this.clock, this.timers, () => this.takeRequests())
+    this.#access = users && new Access(users, () => this.#onUserKnown())
     stream.handle(this)
   }
 
   // ---------------------------------------------------------------- the stream
 
   onData(chunk: Buffer): void {
-    if (this.#onDrained) return
-    this.#activeMs = this.#clock.monotonicMs()
+    if (this.isDraining) return
+    this.activeMs = this.clock.monotonicMs()
     this.store.stats.bytesRead += chunk.length
-    const arrivedMs = this.deadlines.arrivalOf(this.#activeMs)
+    const arrivedMs = this.deadlines.arrivalOf(this.activeMs)
     if (this.#held || this.#backlog) {
       this.#backlog ??= new Backlog()
       this.#backlog.add(chunk, arrivedMs)
-      return this.#takeRequests()
+      return this.takeRequests()
     }
     this.#arrivedMs = arrivedMs
     if (this.#hasAllKeys() && (this.#takeSets(chunk) || this.#takeGet(chunk))) return
     this.replies.isBuffering = true
-    this.#decoder.push(chunk)
-    this.#takeRequests()
+    this.decoder.push(chunk)
+    this.takeRequests()
     this.replies.isBuffering = false
     this.#held &&= withOwnBytes(this.#held)
-    this.#settleDecoder()
+    this.settleDecoder()
     this.replies.writeBuffered()
     this.flush()
   }
 
   onEnd(): void {
     if (this.#held || this.#backlog) this.#isEndDue = true
-    else this.#end()
-  }
-
-  #end(): void {
-    this.#isEnded = true
-    this.replies.scheduleFlush()
+    else this.end()
   }
 
   onDrain(): void {
     this.countMemory()
     this.#backup?.drained()
     this.#resumeReads()
-    this.#takeRequests()
+    this.takeRequests()
   }
 
   onClose(): void {
     this.replies.isClosed = true
-    this.budget.close()
     this.#backup?.closed()
     this.#watches?.close()
-    this.#onDrained?.()
-    this.#onClosed()
+    this.release()
   }
 
-  /** Writes the replies that are ready, and resumes work that was waiting for buffer space. */
   flush(): void {
     const { replies } = this
     if (!replies.isFlushDue || replies.isClosed) return
     replies.writeReady()
     this.#resumeReads()
-    if (this.#isPaused || this.#held || !this.#hasRoom()) this.#takeRequests() // otherwise no input is left
-    if (this.#isPaused && this.#decoder.heldBytes > 0 && !this.#onDrained) return // input is left
-    if (this.#isEnded && !replies.first && !this.#held && !this.#backup && this.#isUserKnown()) {
-      endStream(this.#stream, this.#timers)
-      if (this.#stream.bufferedBytes === 0) this.#onDrained?.() // otherwise `onClose` calls it
+    if (this.isPaused || this.#held || !this.#hasRoom()) this.takeRequests() // otherwise no input is left
+    if (this.isPaused && this.decoder.heldBytes > 0 && !this.isDraining) return // input is left
+    if (this.isEnded && !replies.first && !this.#held && !this.#backup && this.#isUserKnown()) {
+      this.endStream()
     }
   }
 
-  // ---------------------------------------------------------------- the server
+  // ---------------------------------------------------------------- the listener
 
-  /** Whether a login is required and has not succeeded yet. */
-  get isUnauthenticated(): boolean {
-    return this.#decoder.needsAuth
+  protected get isRequestWaiting(): boolean {
+    return this.#held !== null || this.#backlog !== null
   }
 
-  /** Whether replies wait for the client to read them. */
-  get isSending(): boolean {
-    return this.#stream.bufferedBytes > 0
+  protected override get isSubscribed(): boolean {
+    return this.#watches?.isAny === true
   }
 
-  /** The time since its last input; 0 while it awaits a reply; null while requests wait to begin. */
-  quietMs(nowMs: number): number | null {
-    if (this.#held || this.#backlog || this.#isPaused) return null
-    return this.replies.first ? 0 : nowMs - this.#activeMs
+  protected override get isTransferring(): boolean {
+    return this.#backup !== null
   }
 
-  facts(nowMs: number): ConnectionFacts {
-    return {
-      remote: this.#stream.remote,
-      idleS: Math.max(0, Math.floor((nowMs - this.#activeMs) / 1000)),
-    }
+  override check(nowMs: number, idleMaxMs: number): void {
+    if (this.#access?.isRevoked) this.destroy()
+    else super.check(nowMs, idleMaxMs)
   }
 
-  /**
-   * Called periodically. Disconnects a client that is stalled or idle, or whose login was revoked.
-   * @param idleMaxMs How long a client may send nothing; 0 for no limit.
-   */
-  check(nowMs: number, idleMaxMs: number): void {
-    const { isSending } = this
-    if (this.replies.first || isSending || this.#backup || this.#watches?.isAny)
-      this.#activeMs = nowMs
-    const isIdle = idleMaxMs > 0 && nowMs - this.#activeMs > idleMaxMs
-    if (isIdle) this.store.stats.add('idle_kicks')
-    // A backup has its own time limits.
-    const isStalled = this.budget.isStalled(nowMs, this.#activeMs, isSending && !this.#backup)
-    if (isIdle || isStalled || this.#access?.isRevoked) return this.destroy()
-    if (this.budget.isAnyCounted) this.countMemory()
-    this.budget.check()
-  }
-
-  /** Accepts no more requests, and ends the stream when those in flight are answered. */
-  drain(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onDrained = resolve
-      this.#held = null
-      if (this.#isPaused) this.#stream.resume() // a paused stream does not report that it closed
-      this.#end()
-    })
-  }
-
-  destroy(): void {
-    this.#stream.destroy()
+  override drain(): Promise<void> {
+    this.#held = null
+    return super.drain()
   }
 
   // ---------------------------------------------------------------- accepting requests
 
-  #takeRequests(): void {
-    if (this.#onDrained) return
+  protected takeRequests(): void {
+    if (this.isDraining) return
     const { replies, budget, writes, deadlines } = this
-    deadlines.inputMs = replies.isBuffering ? this.#activeMs : this.#clock.monotonicMs()
+    deadlines.inputMs = replies.isBuffering ? this.activeMs : this.clock.monotonicMs()
     writes.countAtInput = writes.count
     let isAllTaken = false
     while (!replies.isClosed && this.#hasRoom()) {
@@ -296,27 +224,20 @@ export class Connection implements StreamHandler, Context {
       else this.#refuseLate(request)
     }
     this.#reads?.endInput()
-    if (isAllTaken && !this.#isPaused && this.#decoder.heldBytes === 0) deadlines.unreadMs = null
+    if (isAllTaken && !this.isPaused && this.decoder.heldBytes === 0) deadlines.unreadMs = null
     if (isAllTaken && this.#isEndDue) {
       this.#isEndDue = false
-      this.#end()
+      this.end()
     }
-    const mayReceive = isAllTaken ? this.#mayReceive() : this.#mayReadAhead()
-    if (!replies.isBuffering) this.#settleDecoder() // the backlog may have given it chunks
+    const mayReceive = isAllTaken ? this.mayReceive() : this.#mayReadAhead()
+    if (!replies.isBuffering) this.settleDecoder() // the backlog may have given it chunks
     const isMore = this.#held !== null || budget.awaitedBytes > 0 || !mayReceive
     if (isMore || budget.isAnyCounted) this.countMemory()
     const shouldPause = !mayReceive || !this.#hasRoom()
-    if (shouldPause !== this.#isPaused) {
-      this.#isPaused = shouldPause
+    if (shouldPause !== this.isPaused) {
       deadlines.pausedMs = shouldPause ? deadlines.inputMs : null
-      if (shouldPause) this.#stream.pause()
-      else this.#stream.resume()
-      if (this.#isEnded) replies.scheduleFlush()
+      this.setPaused(shouldPause)
     }
-  }
-
-  #settleDecoder(): void {
-    this.#decoder.settle(this.budget.awaitedBytes === this.#decoder.awaitedBytes)
   }
 
   /** Passes the oldest chunk to the decoder. @returns false if there is none. */
@@ -325,7 +246,7 @@ export class Connection implements StreamHandler, Context {
     if (!next) this.#backlog = null
     else {
       this.#arrivedMs = next.arrivedMs
-      this.#decoder.push(next.chunk)
+      this.decoder.push(next.chunk)
     }
     return next !== undefined
   }
@@ -362,17 +283,17 @@ export class Connection implements StreamHandler, Context {
   #nextRequest(): Request | null {
     const max = this.#hasAllKeys() ? BATCH_MAX : 1
     // A batch of gets has one barrier, which an unavailable shard would fail for all of them.
-    const request = this.#decoder.next(max, this.store.isSharded ? 1 : max)
+    const request = this.decoder.next(max, this.store.isSharded ? 1 : max)
     return request && this.#access ? this.#access.permit(request, this) : request
   }
 
   get #actor(): Actor {
-    return { user: this.#access?.name ?? null, from: this.#stream.remote }
+    return { user: this.#access?.name ?? null, from: this.stream.remote }
   }
 
   deny(action: string, why: string): void {
     this.store.stats.deniedCount++
-    this.store.audit.denied(this.#actor, action, why)
+    this.services.audit.denied(this.#actor, action, why)
   }
 
   #hasAllKeys(): boolean {
@@ -380,11 +301,11 @@ export class Connection implements StreamHandler, Context {
   }
 
   #isUserKnown(): boolean {
-    return this.#access === null || this.#access.isKnown
+    return this.#access === null || (this.#access.isKnown && !this.isLoginPending)
   }
 
   #onUserKnown(): void {
-    this.#takeRequests()
+    this.takeRequests()
     this.replies.scheduleFlush()
   }
 
@@ -392,19 +313,10 @@ export class Connection implements StreamHandler, Context {
     return this.#isUserKnown() && this.#backup === null && this.budget.hasRoomForRequest()
   }
 
-  /** Whether there is memory for the rest of an incomplete request. */
-  #mayReceive(): boolean {
-    if (this.#decoder.awaitedBytes <= this.budget.awaitedBytes) return true
-    if (!this.budget.reserve(this.#decoder)) return false
-    if (this.#isPaused) this.#activeMs = this.#clock.monotonicMs()
-    return true
-  }
-
-  /** Updates the memory accounting. Needed only if usage is or was above `LITTLE_BYTES`. */
   countMemory(): void {
     if (this.replies.isClosed) return
     const waitingBytes = (this.#held ? ownBytes(this.#held) : 0) + (this.#backlog?.bytes ?? 0)
-    this.budget.count(this.#decoder.heldBytes, waitingBytes)
+    this.budget.count(this.decoder.heldBytes, waitingBytes)
   }
 
   #mustWait(request: Request): boolean {
@@ -432,8 +344,6 @@ export class Connection implements StreamHandler, Context {
         return this.replies.first !== null
       case 'confirmReads': // no earlier read may be executed under the new delegation
         return request.confirmer === 'client' && this.replies.first !== null
-      case 'answer':
-        return this.#access?.isRefusalDelayed === true
       default:
         return false
     }
@@ -451,7 +361,7 @@ export class Connection implements StreamHandler, Context {
       const done = () => {
         if (this.#localBarrier !== 'pending') return
         this.#localBarrier = 'passed'
-        this.#timers.soon(() => this.#takeRequests())
+        this.timers.soon(() => this.takeRequests())
       }
       this.store.barrier(readerOf(done))
     }
@@ -474,7 +384,7 @@ export class Connection implements StreamHandler, Context {
       case 'packetTouch':
         // The client may discard a reply that it confirms itself, and with it the news of a change.
         if (this.client.delegation && mayChangeItem(request)) this.#setDelegation(null)
-        return startRead(this.#readQueue(), request, this.#decoder.lineBytes)
+        return startRead(this.#readQueue(), request, this.decoder.lineBytes)
       case 'confirmReads': {
         const delegation = request.confirmer === 'client' ? this.store.delegate() : null
         this.#setDelegation(delegation)
@@ -493,8 +403,8 @@ export class Connection implements StreamHandler, Context {
         return this.#writeSets(request.commands, request.count, request.packets)
       case 'binary':
         this.#text = null
-        this.#decoder = new BinaryDecoder(this.store)
-        return this.#decoder.push(request.rest)
+        this.decoder = new BinaryDecoder(binaryLimitsOf(this.services))
+        return this.decoder.push(request.rest)
       case 'auth':
         return this.#authenticate(request)
       case 'backup':
@@ -507,27 +417,27 @@ export class Connection implements StreamHandler, Context {
         return replies.add(request.bytes ?? (request.line === '' ? '' : `${request.line}\r\n`))
       case 'stats': {
         const action = auditedAction(request)
-        if (action !== null) this.store.audit.record(this.#actor, action, 'OK')
+        if (action !== null) this.services.audit.record(this.#actor, action, 'OK')
         return answerStats(this.#readQueue(), request)
       }
       case 'shutdown':
         return this.#shutDown(request.isValid, request.noreply)
       case 'quit':
-        return this.#end()
+        return this.end()
       case 'discovery':
-        return answerDiscovery(request, replies, this.store.discover(this.#stream))
+        return answerDiscovery(request, replies, this.services.reports.discover(this.stream))
       case 'cluster':
-        return replies.add(this.store.answer(request.question, this.#stream))
+        return replies.add(this.services.reports.answer(request.question, this.stream))
       default:
-        return answerAbout(request, this.store, replies, this.#actor)
+        return answerAdminCommand(request, this.services, replies, this.#actor)
     }
   }
 
   #sendBackup(request: Request): void {
-    this.#backup = new BackupReply(this.#stream, this.#timers)
-    const audit = this.store.audit.begin(this.#actor, actionOf(request))
+    this.#backup = new BackupReply(this.stream, this.timers)
+    const audit = this.services.audit.begin(this.#actor, actionOf(request))
     void this.#backup
-      .send(() => this.store.openBackup())
+      .send(() => this.services.backups.open())
       .then((outcome) => {
         audit(outcome)
         this.#backup = null
@@ -537,46 +447,39 @@ export class Connection implements StreamHandler, Context {
   }
 
   #authenticate(login: Login): void {
-    const { store, replies } = this
-    const encoder = encoderOf(login)
+    const { store, users, audit } = this.services
     store.stats.add('auth_cmds')
     this.#access?.logIn(login, (verdict) => {
-      if (verdict === 'wrong') {
-        store.stats.add('auth_errors')
-        const actor = { user: login.user, from: this.#stream.remote }
-        store.audit.refusedLogin(actor, store.users?.has(login.user) === true)
-        this.#held = { kind: 'answer', line: '', bytes: encoder.login(login, false) }
-        this.#access?.delayRefusal(this.#timers, (isLast) => {
-          if (isLast) this.#dispatch(this.#decoder.close())
-          this.#takeRequests()
-        })
-      } else if (verdict === 'busy') {
-        replies.add(encoder.failure(login, { code: 'notRead', message: TOO_MANY_LOGINS }))
-        this.#dispatch(this.#decoder.close())
-      } else {
-        this.#decoder.needsAuth = false
-        replies.add(encoder.login(login, true))
-      }
+      if (verdict === 'busy') return this.answerLogin(login, { why: TOO_MANY_LOGINS })
+      if (verdict !== 'wrong') return this.answerLogin(login, 'accepted')
+      store.stats.add('auth_errors')
+      const actor = { user: login.user, from: this.stream.remote }
+      audit.refusedLogin(actor, users?.has(login.user) === true)
+      this.isLoginPending = true
+      this.timers.after(REFUSAL_MS, () => {
+        this.answerLogin(login, 'refused')
+        this.resumeAfterLogin()
+      })
     })
   }
 
   #shutDown(isValid: boolean, noreply: boolean): void {
-    const { mayShutDown } = this.store
-    if (!mayShutDown || !isValid) {
+    const { admin, audit } = this.services
+    if (!admin.shutDown || !isValid) {
       const mode = 'CLIENT_ERROR invalid shutdown mode\r\n'
-      const line = mayShutDown ? mode : 'SERVER_ERROR: shutdown not enabled\r\n'
-      this.store.audit.denied(this.#actor, 'shutdown', line.trimEnd())
+      const line = admin.shutDown ? mode : 'SERVER_ERROR: shutdown not enabled\r\n'
+      audit.denied(this.#actor, 'shutdown', line.trimEnd())
       return this.replies.add(noreply ? '' : line)
     }
-    this.store.audit.record(this.#actor, 'shutdown', 'OK')
-    this.#end()
-    this.store.shutDown()
+    audit.record(this.#actor, 'shutdown', 'OK')
+    this.end()
+    admin.shutDown()
   }
 
   // ---------------------------------------------------------------- reads
 
   nowS(): number {
-    return Math.floor(this.#clock.wallMs() / 1000)
+    return Math.floor(this.clock.wallMs() / 1000)
   }
 
   isFastGetWaiting(): boolean {
@@ -657,7 +560,7 @@ export class Connection implements StreamHandler, Context {
     replies.isBuffering = true
     if (typeof items === 'string') replies.add(items)
     else answerGet(this, items, key, false)
-    if (this.#isPaused || this.#held || this.#isEnded) replies.scheduleFlush()
+    if (this.isPaused || this.#held || this.isEnded) replies.scheduleFlush()
     replies.isBuffering = false
     replies.writeBuffered()
     this.flush()
@@ -672,11 +575,11 @@ export class Connection implements StreamHandler, Context {
     const command = commandOf(request)
     const kind = stats.kindOf(asked)
     const replyBytes = meta?.readReply ? this.#expectedValueBytes(meta.key) : 0
-    const bytes = this.#decoder.lineBytes + command.length + replyBytes
+    const bytes = this.decoder.lineBytes + command.length + replyBytes
     const slot = new WriteSlot(this, this.client, bytes, kind, noreply, meta, packet)
     this.replies.push(slot)
     const isFlush = kind.verb === 'flush_all'
-    if (isFlush) slot.audit = this.store.audit.begin(this.#actor, flushAction(asked))
+    if (isFlush) slot.audit = this.services.audit.begin(this.#actor, flushAction(asked))
     if (isFlush) this.writes.isFlushing = true
     if (request.once) {
       slot.isNumbered = true
@@ -796,6 +699,16 @@ export class Connection implements StreamHandler, Context {
     if (outcome.kind === 'applied') this.store.stats.set(slot.count)
     slot.reply = setsReply(slot, outcome)
     this.#endWrite(slot, outcome)
+  }
+}
+
+/** The item size may change while the connection is open. */
+function binaryLimitsOf({ store, users }: ClientServices): BinaryLimits {
+  return {
+    needsAuth: users !== null,
+    get itemSizeMax() {
+      return store.itemSizeMax
+    },
   }
 }
 

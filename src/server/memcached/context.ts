@@ -1,4 +1,5 @@
 import type { ClientState } from '../requests/writes.ts'
+import type { ClientServices } from '../service/client-services.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import type { Deadlines } from './deadlines.ts'
 import type { MemoryBudget } from './memory-budget.ts'
@@ -9,6 +10,7 @@ import type { WriteOrder } from './write-order.ts'
 /** The parts of a connection that reads use. */
 export interface Context {
   readonly store: ClientStore
+  readonly services: ClientServices
   readonly shared: Shared
   readonly client: ClientState
   readonly replies: ReplyQueue

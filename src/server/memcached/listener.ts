@@ -14,9 +14,10 @@ import {
   type Timer,
 } from '../../io/io.ts'
 import { RefusedStreams } from '../../io/refused-streams.ts'
-import type { ClientStore } from '../service/client-store.ts'
+import type { ClientServices } from '../service/client-services.ts'
 import type { Stats } from '../service/stats.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
+import type { ClientSocket, SocketHost } from './client-socket.ts'
 import { Connection } from './connection.ts'
 import type { FlushQueue } from './flush-queue.ts'
 import { GcTrigger } from './garbage.ts'
@@ -56,12 +57,7 @@ export interface ClientsOptions {
   readonly memoryBytes?: number | undefined
 }
 
-/** A client's connection, to a server or to a proxy. */
-export type Accepted = Pick<
-  Connection,
-  'isUnauthenticated' | 'facts' | 'quietMs' | 'isSending' | 'check' | 'drain' | 'destroy'
->
-type Accept = (stream: Stream, shared: Shared, onClosed: () => void) => Accepted
+type Accept = (stream: Stream, host: SocketHost) => ClientSocket
 
 export class ClientListener {
   readonly #shared: Shared
@@ -69,10 +65,10 @@ export class ClientListener {
   readonly #options: ClientsOptions
   readonly #stats: Stats
   readonly #createConnection: Accept
-  readonly #connections = new Set<Accepted>()
+  readonly #connections = new Set<ClientSocket>()
   /** When each connection was accepted, if the sockets are kept. */
-  readonly #acceptedMs = new WeakMap<Accepted, number>()
-  readonly #unauthenticated = new PendingLogins<Accepted>()
+  readonly #acceptedMs = new WeakMap<ClientSocket, number>()
+  readonly #unauthenticated = new PendingLogins<ClientSocket>()
   readonly #refused: RefusedStreams
   readonly #listeners: Listener[] = []
   #checkTimer: Timer | null = null
@@ -176,10 +172,11 @@ export class ClientListener {
       evicted.destroy()
     }
     stats.add('total_connections')
-    const connection: Accepted = this.#createConnection(stream, this.#shared, () => {
+    const onClosed = (): void => {
       this.#connections.delete(connection)
       this.#unauthenticated.delete(connection)
-    })
+    }
+    const connection = this.#createConnection(stream, { io, shared: this.#shared, stats, onClosed })
     if (this.#connections.size === 0) this.#checkConnections()
     this.#connections.add(connection)
     if (this.#options.areSocketsKept) this.#acceptedMs.set(connection, io.clock.monotonicMs())
@@ -212,9 +209,7 @@ export class ClientListener {
 
 /** The clients of a server. */
 export class Clients extends ClientListener {
-  constructor(options: ClientsOptions, store: ClientStore) {
-    super(options, store.stats, (stream, shared, onClosed) => {
-      return new Connection(stream, store, options.io, shared, onClosed)
-    })
+  constructor(options: ClientsOptions, services: ClientServices) {
+    super(options, services.store.stats, (stream, host) => new Connection(stream, services, host))
   }
 }

@@ -191,9 +191,9 @@ function nextValues(
 }
 
 export function answerStats(queue: ReadQueue, request: RequestOf<'stats'>): void {
-  const { store, replies } = queue.context
+  const { services, replies } = queue.context
   const encoder = encoderOf(request)
-  const parts = store.statsReply(request.words, request.prefix)
+  const parts = services.reports.statsReply(request.words, request.prefix)
   if (typeof parts === 'string') return replies.add(encoder.stats(request, parts))
   const { prepare = (done) => done() } = parts
   const buildPart = (reply: StreamedReply) =>

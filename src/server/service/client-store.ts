@@ -1,10 +1,6 @@
-/** The interface through which client connections use the server. See `ClientGateway`. */
+/** The data path of a server, as memcached and HTTP clients use it. See `ClientGateway`. */
 
-import type { Users } from '../../auth/users.ts'
-import type { LocalEnd } from '../../io/io.ts'
-import type { SettingName } from '../../protocol/cluster/settings.ts'
 import type { Options } from '../../protocol/commands/commands.ts'
-import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
@@ -13,15 +9,7 @@ import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { Watches } from '../watch/watches.ts'
-import type { Audit } from './audit.ts'
-import type { Backup } from './backup.ts'
 import type { Stats } from './stats.ts'
-
-/** The parts of a long reply. The iterator's return value is the last line. */
-export interface PartsOfReply extends Iterator<string, string> {
-  /** If present, call it before each `next` and wait for `done`. */
-  readonly prepare?: (done: () => void) => void
-}
 
 export interface ClientStore {
   readonly stats: Stats
@@ -70,42 +58,6 @@ export interface ClientStore {
   readonly isExpiryOverdue?: boolean
   /** The reply and the change that a get with these options would produce for `item`. */
   preview(item: KeystoreItem | undefined, options: Options): GetResult
-  /** The reply to `stats <words>`, in parts if it is long. `prefix` restricts key listings. */
-  statsReply(words: readonly string[], prefix?: string): string | PartsOfReply
-  /** Only `stats settings` shows this level; it does not change what is logged. */
-  setVerbosity(level: number): void
-  setMemoryLimit(bytes: number): void
-  readonly mayShutDown: boolean
-  shutDown(): void
-  /** Whether clients must log in as one of the `users`. */
-  readonly needsAuth: boolean
-  readonly users: Users | null
-  readonly audit: Audit
-  /** The members of all shards for `config get cluster`, or why they are not known. */
-  discover(end: LocalEnd): Promise<Discovered | string>
-  /** This and the administrative methods below return a reply whose last line is `end`. */
-  answer(question: 'get-servers' | 'status', end?: LocalEnd): string
-  /**
-   * Removes a server from the cluster, now or as soon as possible.
-   * @param isForced Allows the removal even if it reduces the shard to two voters.
-   */
-  remove(server: string, isForced?: boolean): string
-  /** Transfers leadership from `server` to another voter. */
-  transferLeadership(server: string): string
-  /** Changes a setting of this shard. */
-  changeSetting(name: SettingName, word: string): string
-  /** Replaces an eviction list, or reports whether a version of the settings has arrived. */
-  changeEviction(words: readonly string[]): string
-  /** Records the result of a backup; without words, replies with the cluster's time. */
-  recordBackup(words: readonly string[]): string
-  /** Reassigns a server of this shard to another shard. */
-  moveServer(server: string, shard: number): string
-  /** Reshards the cluster to the given number of shards. */
-  changeShardCount(wanted: string, plan?: string): string
-  /** Calls back once it is certain that no later leader exists, or with the reason for doubt. */
-  confirmTerm(done: (failure: string | null) => void): void
-  /** @throws Error with a one-line reason. */
-  openBackup(): Promise<Backup>
 }
 
 /** Calls back with the items in which to look up the key synchronously, or with an error. */

@@ -11,7 +11,12 @@ import { itemBytes } from '../keystore/item-store.ts'
 import type { ItemsPart } from '../keystore/state-machine.ts'
 import type { ListQuestion } from '../peers/peer-messages.ts'
 import type { ListedItem, ListedPart, OnListed } from '../shards/routing/lists.ts'
-import type { PartsOfReply } from './client-store.ts'
+
+/** The parts of a long reply. The iterator's return value is the last line. */
+export interface PartsOfReply extends Iterator<string, string> {
+  /** If present, call it before each `next` and wait for `done`. */
+  readonly prepare?: (done: () => void) => void
+}
 
 /** The slab class that all items are reported in. */
 export const CLASS = 1

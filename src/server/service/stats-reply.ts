@@ -22,7 +22,7 @@ import { DUMPS, PROTOCOL_VERSION } from '../../protocol/memcached/requests.ts'
 import type { Removals } from '../keystore/item-store.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
 import type { MemoryUse } from '../replica/info.ts'
-import type { PartsOfReply } from './client-store.ts'
+import type { PartsOfReply } from './dump-reply.ts'
 import { CLASS, cachedumpReply, dumpReply, type ItemLists } from './dump-reply.ts'
 import type { Stats } from './stats.ts'
 

@@ -13,7 +13,7 @@ import { observation, status } from '../../support/bin/sightings.ts'
 /** What `store status --server` sees through a server of shard 1. */
 function observe(cluster: TwoShards): Observation {
   const statuses = [...cluster.shard(1), ...cluster.shard(0)].flatMap(
-    ({ server }) => server?.gateway.status() ?? [],
+    ({ server }) => server?.reports.status() ?? [],
   )
   const told = new Map(statuses.map((each) => [each.server ?? '', each]))
   const asked = statuses[0] as ClusterStatus

@@ -26,8 +26,8 @@ test('shards that cannot reach each other', async () => {
   await cluster.pass(8_000)
   expect(await problemsOf(cluster)).toEqual(['shardUnreachable', 'shardUnreachable'])
   // By itself, a server cannot tell this from a shard that has no leader.
-  const gateway = cluster.shard(0)[1]?.server?.gateway
-  expect(gateway && diagnoseSelf(gateway)).toMatchObject([{ code: 'noLeader', shard: 1 }])
+  const reports = cluster.shard(0)[1]?.server?.reports
+  expect(reports && diagnoseSelf(reports)).toMatchObject([{ code: 'noLeader', shard: 1 }])
   cluster.network.cuts.clear()
   await cluster.pass(10_000)
   expect(await problemsOf(cluster)).toEqual([])
@@ -41,7 +41,7 @@ test('a migration to a shard that is full', async () => {
     expect(await cluster.ask(request)).toBe('STORED\r\n')
   }
   // The plan fits when it is made.
-  const first = cluster.shard(0)[0]?.server?.gateway
+  const first = cluster.shard(0)[0]?.server?.admin
   first?.setMemoryLimit(Number.POSITIVE_INFINITY)
   first?.reshard(1)
   first?.setMemoryLimit(200_000)
@@ -49,8 +49,8 @@ test('a migration to a shard that is full', async () => {
   expect(await problemsOf(cluster)).not.toContain('migrationStalled')
   await cluster.pass(25_000)
   expect(await problemsOf(cluster)).toContain('migrationStalled')
-  const gateway = cluster.shard(0)[0]?.server?.gateway
-  expect(gateway && diagnoseSelf(gateway).map(({ code }) => code)).toContain('migrationStalled')
+  const reports = cluster.shard(0)[0]?.server?.reports
+  expect(reports && diagnoseSelf(reports).map(({ code }) => code)).toContain('migrationStalled')
   expect(await cluster.ask('flush_all\r\n')).toBe('OK\r\n')
   await cluster.pass(20_000)
   expect(await problemsOf(cluster)).toEqual([])

@@ -286,7 +286,7 @@ describe('a flush', () => {
     await store(scenario, [...sessions, ...pages])
     const isMigrating = () =>
       Boolean(leaderOf(scenario)?.replica?.machine.config.shard?.moves?.gift)
-    leaderOf(scenario).server?.gateway.reshard(2)
+    leaderOf(scenario).server?.admin.reshard(2)
     await cluster.world.runFor(30_000, isMigrating)
     const [first = 0, last = 0] =
       leaderOf(scenario).replica?.machine.config.shard?.moves?.gift?.range ?? []
@@ -323,7 +323,7 @@ describe('a flush', () => {
     const scenario = await started(1, 6)
     const { cluster } = scenario
     await store(scenario, pages)
-    leaderOf(scenario).server?.gateway.reshard(2)
+    leaderOf(scenario).server?.admin.reshard(2)
     const configOfNew = () => leaderOfShard(cluster, 1)?.replica?.raft.config
     const hasKeys = () => Boolean(configOfNew()?.shard?.moves?.ranges.length)
     await cluster.world.runFor(30_000, hasKeys)

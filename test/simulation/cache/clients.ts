@@ -123,7 +123,8 @@ export class CacheClients {
 
   #turnOn(): void {
     for (const { server, replica } of this.#leaders) {
-      if (!replica?.raft.config.cacheMode) server?.gateway.changeSetting('cache-mode', 'on')
+      if (!replica?.raft.config.cacheMode)
+        server?.admin.run({ kind: 'setting', name: 'cache-mode', word: 'on' })
     }
   }
 

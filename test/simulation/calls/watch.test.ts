@@ -180,7 +180,7 @@ test('an evicted item is reported as deleted', async () => {
   const client = await clientOf(cluster, 'c')
   const prefix = read(client.watch({ prefix: 'k' }))
   cluster.leader?.replica?.admin.changeEviction({ evict: ['k'] })
-  for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(20_000)
+  for (const { server } of cluster.servers) server?.admin.setMemoryLimit(20_000)
   await cluster.pass(500)
   const keys = Array.from({ length: 40 }, (_, at) => `k${at}`)
   for (const key of keys) await within(cluster, 5_000, client.set(key, 'v'.repeat(1_000)))

@@ -15,8 +15,8 @@ export function reshardRandomly(
   servers: readonly ServerProcess[],
   least = 1,
 ): boolean {
-  const { gateway, replica } = firstLeader(servers)?.server ?? {}
-  if (!gateway || !replica) return false
+  const { admin, replica } = firstLeader(servers)?.server ?? {}
+  if (!admin || !replica) return false
   const { plan } = replica.machine.config.shard?.moves ?? {}
   const before = plan?.firsts.length ?? replica.machine.config.shard?.count ?? 1
   const most = Math.min(SHARDS_MAX, Math.floor(servers.length / 2))
@@ -26,11 +26,11 @@ export function reshardRandomly(
   // Another base moves keys even if the count stays, and gives each shard several ranges.
   const derived = layoutOf(count, world.integer(1, BASE_MAX))
   const wanted = world.chance(0.1) ? null : world.pick([count, contiguous, derived, derived])
-  return gateway.reshard(wanted).isRefused !== true
+  return admin.reshard(wanted).isRefused !== true
 }
 
 export function reshardTo(servers: readonly ServerProcess[], count: number): boolean {
-  const result = firstLeader(servers)?.server?.gateway.reshard(count)
+  const result = firstLeader(servers)?.server?.admin.reshard(count)
   return result !== undefined && result.isRefused !== true
 }
 

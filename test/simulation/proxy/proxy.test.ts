@@ -319,7 +319,7 @@ longTest('clients see no error while the number of shards changes', async () => 
     await cluster.ask(`shard-count ${count}\r\n`, cluster.leaderOf(0) ?? undefined, 'end\r\n')
     const isDone = () =>
       new Set(servers.map(({ shard }) => shard)).size === count &&
-      servers.every(({ server }) => server?.replica && !server.gateway.status().moving)
+      servers.every(({ server }) => server?.replica && !server.reports.status().moving)
     for (let second = 0; second < 60 && !isDone(); second++) await cluster.pass(1_000)
     expect(isDone()).toBe(true)
   }

@@ -106,7 +106,7 @@ test('a shrink that cannot fit is refused with the numbers, unless the items are
   const cluster = await clusterOf(2, 4)
   const keys = new Keys(cluster, 300)
   await keys.store(1_000)
-  for (const { server } of cluster.servers) server?.gateway.setMemoryLimit(250 * 1_024)
+  for (const { server } of cluster.servers) server?.admin.setMemoryLimit(250 * 1_024)
   await cluster.pass(3_500)
   expect(await reshard(cluster, 1, 0.3)).toMatch(
     /^shard 0 would hold about 3\d\d KiB that cannot be evicted \(1\d\d KiB now\), and the most that its memory limit and disk allow is 250 KiB/,

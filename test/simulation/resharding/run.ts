@@ -215,13 +215,17 @@ export class ReshardingRun {
     const { id, shard, host } = world.pick(servers)
     world.trace('!', () => `shards add ${host.name} ${count - 1}`)
     return () => {
-      const reply = this.#leaderOf(shard)?.server?.gateway.moveServer(id ?? '', count - 1)
+      const reply = this.#leaderOf(shard)?.server?.admin.run({
+        kind: 'moveServer',
+        server: id ?? '',
+        shard: count - 1,
+      })
       return /^(done|refused)/.test(reply ?? '')
     }
   }
 
   #reshard(wanted: number | null): boolean {
-    const { isDone = false, why } = this.#leaderOf(0)?.server?.gateway.reshard(wanted) ?? {}
+    const { isDone = false, why } = this.#leaderOf(0)?.server?.admin.reshard(wanted) ?? {}
     this.#why = why ?? 'shard 0 has no leader'
     return isDone
   }
@@ -244,7 +248,7 @@ export class ReshardingRun {
 
   #limitMemory(bytes: number): void {
     this.#limits.memoryBytes = bytes
-    for (const { server } of this.cluster.servers) server?.gateway.setMemoryLimit(bytes)
+    for (const { server } of this.cluster.servers) server?.admin.setMemoryLimit(bytes)
   }
 
   /** Ends the faults, except for slow disks and slow links. */

@@ -14,7 +14,7 @@ async function clusterOf(shards: number, serverCount: number): Promise<SmallClus
 
 /** Asks for so many shards, and does not wait for them. */
 function plan(cluster: SmallCluster, count: number): void {
-  leaderOf(cluster, 0)?.server?.gateway.reshard(count)
+  leaderOf(cluster, 0)?.server?.admin.reshard(count)
 }
 
 function until({ world }: SmallCluster, isDone: () => boolean): Promise<void> {

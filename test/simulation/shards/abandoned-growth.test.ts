@@ -12,7 +12,7 @@ async function started(serverCount: number, diskReserveBytes = 0) {
   const keys = new Keys(cluster, 300)
   await keys.store(1_000)
   const leader = leaderOf(cluster, 0) as ServerProcess
-  const request = (count: number | null, plan = 0) => leader.server?.gateway.reshard(count, plan)
+  const request = (count: number | null, plan = 0) => leader.server?.admin.reshard(count, plan)
   return { cluster, keys, leader, request }
 }
 
@@ -39,7 +39,7 @@ test.each([
 })
 
 const SHORTAGES = {
-  memory: ({ server }: ServerProcess) => server?.gateway.setMemoryLimit(100_000),
+  memory: ({ server }: ServerProcess) => server?.admin.setMemoryLimit(100_000),
   'disk space': ({ host }: ServerProcess) => {
     host.disk.diskBytes = 400_000
   },
@@ -74,7 +74,7 @@ test('a shard that will not hold its part stops importing while it has room', as
   await cluster.world.runFor(30_000, () => imported() > 0)
   const limit = (bytes: number) => {
     for (const { server, shard } of cluster.servers) {
-      if (shard === 1) server?.gateway.setMemoryLimit(bytes)
+      if (shard === 1) server?.admin.setMemoryLimit(bytes)
     }
   }
   limit(600_000)

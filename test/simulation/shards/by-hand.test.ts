@@ -12,7 +12,7 @@ async function moveOne(cluster: SmallCluster): Promise<string> {
   const { id } = cluster.servers.find((server) => server.shard === 0 && server !== leader) ?? {}
   let answer = 'waiting'
   for (let tries = 0; tries < 20 && answer.startsWith('waiting'); tries++) {
-    answer = leader?.server?.gateway.moveServer(id ?? '', 1) ?? ''
+    answer = leader?.server?.admin.run({ kind: 'moveServer', server: id ?? '', shard: 1 }) ?? ''
     await cluster.pass(100)
   }
   return answer

@@ -34,7 +34,7 @@ longTest.each(chosenSeeds(1))(
     const ask = () => {
       if (hunt.callCount > 0 && world.chance(0.03)) wanted = world.integer(1, SHARDS)
       // In the end each key is looked for in the shard that it was founded with.
-      leaderOf(cluster, 0)?.server?.gateway.reshard(world.nowMs > 50_000 ? SHARDS : wanted)
+      leaderOf(cluster, 0)?.server?.admin.reshard(world.nowMs > 50_000 ? SHARDS : wanted)
       world.after(100, ask)
     }
     ask()

@@ -41,11 +41,11 @@ function call(done: () => void): void {
 test('a backup does not need an empty shard, and is restored as a complete backup', async () => {
   const cluster = await clusterWith(100)
   const { world, servers } = cluster
-  leaderOf(cluster, 0)?.server?.gateway.reshard(2)
+  leaderOf(cluster, 0)?.server?.admin.reshard(2)
   const founder = () => servers.find(({ replica, shard }) => replica && shard === 1)
   await world.runFor(10_000, () => founder()?.replica?.raft.role === 'leader')
   await cluster.pass(50)
-  leaderOf(cluster, 0)?.server?.gateway.reshard(null)
+  leaderOf(cluster, 0)?.server?.admin.reshard(null)
   for (const server of servers) if (server.shard === 1) server.retire()
   const { io } = new ProgramIo(world, cluster, 'operator')
   await within(cluster, 1_000, io.disk.makeDirectory('backups'))

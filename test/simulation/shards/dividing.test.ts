@@ -38,7 +38,7 @@ test('all servers stop during a migration, and those of the target shard return 
   await keys.store()
   const takenIds = new Set<number>()
   for (let ms = 0; ms < 60_000 && takenIds.size < 3; ms++) {
-    if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.gateway.reshard(2)
+    if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.admin.reshard(2)
     await cluster.pass(1)
     const { taken = {} } = leaderOf(cluster, 1)?.replica?.machine.config.shard?.moves ?? {}
     for (const { id } of Object.values(taken)) takenIds.add(id)
@@ -172,7 +172,7 @@ test.each(['heard of', 'named'])(
     const cluster = await clusterOf(1, 7)
     let founder: ServerProcess | undefined
     for (let ms = 0; ms < 20_000 && !founder; ms++) {
-      if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.gateway.reshard(2)
+      if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.admin.reshard(2)
       await cluster.pass(1)
       const { plan } = leaderOf(cluster, 0)?.replica?.machine.config.shard?.moves ?? {}
       const isNamed = typeof plan?.groups[1] === 'string'
@@ -253,7 +253,7 @@ test('the first plan is lost when only the load balancer has received it', async
       network.cuts.add(`${from.host.name}>${to.host.name}`)
     }
   }
-  survivor.server?.gateway.reshard(3)
+  survivor.server?.admin.reshard(3)
   await cluster.pass(400)
   survivor.kill(1e8)
   host.disk = olderDisk
@@ -273,7 +273,7 @@ test('the first shard is lost with its plan, and recovered with the shard count 
       cluster.network.cuts.add(`${from.host.name}>${to.host.name}`)
     }
   }
-  survivor.server?.gateway.reshard(3)
+  survivor.server?.admin.reshard(3)
   await cluster.pass(400)
   for (const server of own) server.swapDisk(server === survivor ? 1e8 : 2_000)
   const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
@@ -291,7 +291,7 @@ test('a retiring shard lends a server to a shard that was recovered with only on
   const cluster = await clusterOf(2)
   await new Keys(cluster, 8_000).store()
   const survivor = leaderOf(cluster, 0) as ServerProcess
-  survivor.server?.gateway.reshard(1)
+  survivor.server?.admin.reshard(1)
   await cluster.pass(30)
   for (const server of cluster.servers) if (server.shard === 0) server.kill(1e8)
   const recovering = recover(survivor.host.boot(), NOBODY, DATA, true)
@@ -327,7 +327,7 @@ test('the first shard is recovered when only a retired shard has logged its reti
     world.runFor(30_000, () => {
       return server.replica?.raft.config.shard?.moves?.plan?.ended.length === 1
     })
-  survivor.server?.gateway.reshard(2)
+  survivor.server?.admin.reshard(2)
   await untilLogged(survivor)
   const { host } = survivor
   const olderDisk = host.disk.copied(host.diskOptions, false) // the entry is not written yet

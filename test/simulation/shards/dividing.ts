@@ -16,7 +16,7 @@ export async function reshard(
 ): Promise<string> {
   let why = ''
   for (let tries = 0; tries < seconds * 10; tries++) {
-    const divided = leaderOf(cluster, 0)?.server?.gateway.reshard(count)
+    const divided = leaderOf(cluster, 0)?.server?.admin.reshard(count)
     if (divided?.isDone) return 'done'
     why = divided?.why ?? 'no leader'
     meanwhile()

@@ -16,7 +16,7 @@ function leaderOfFirst({ servers }: SmallCluster): ServerProcess | undefined {
 async function divide(cluster: SmallCluster, count: number): Promise<string> {
   let why = ''
   for (let tries = 0; tries < 400; tries++) {
-    const divided = leaderOfFirst(cluster)?.server?.gateway.reshard(count)
+    const divided = leaderOfFirst(cluster)?.server?.admin.reshard(count)
     if (divided?.isDone) return 'done'
     why = divided?.why ?? 'no leader'
     await cluster.pass(100)

@@ -338,7 +338,7 @@ export class MovingRun {
       leader.host.pause()
       world.after(lastsMs, () => leader.host.resume())
     } else if (kind === 'out of memory') {
-      const limit = (bytes: number) => leader.server?.gateway.setMemoryLimit(bytes)
+      const limit = (bytes: number) => leader.server?.admin.setMemoryLimit(bytes)
       limit((leader.replica?.machine.items.bytes ?? 0) + world.pick([0, 20_000]))
       world.after(lastsMs, () => limit(Number.POSITIVE_INFINITY))
     } else {

@@ -55,7 +55,7 @@ test.each([
   await cluster.pass(5_000)
   // A remaining shard reports the shrink. Without one, the retired shards must be recreated.
   if (after === 1) {
-    expect(survivor.server?.gateway.reshard(1).why).toContain('is waiting for shard 1')
+    expect(survivor.server?.admin.reshard(1).why).toContain('is waiting for shard 1')
     for (let shard = 1; shard < before; shard++) {
       const server = emptied[shard - 1] as ServerProcess
       await recreate(cluster, shard, server)

@@ -65,7 +65,7 @@ longTest('a source shard that is down does not block the batch of another', asyn
   const cluster = await clusterOf(3, 6)
   await new Keys(cluster, 9_000).store()
   const movesIn = (shard: number) => leaderOf(cluster, shard)?.replica?.machine.config.shard?.moves
-  leaderOf(cluster, 0)?.server?.gateway.reshard(1)
+  leaderOf(cluster, 0)?.server?.admin.reshard(1)
   const isHeard = () => Boolean(leaderOf(cluster, 0)?.server?.shards?.states[1]?.moves?.gift)
   await cluster.world.runUntil(20_000, isHeard)
   for (const server of cluster.servers) if (server.shard === 1) server.retire()
@@ -146,12 +146,12 @@ longTest('a full target shard reports that, and accepts the keys once it has spa
   const cluster = await clusterOf(2, 4)
   const keys = new Keys(cluster, 1_000)
   await keys.store(100)
-  const gateway = leaderOf(cluster, 0)?.server?.gateway
-  gateway?.reshard(1) // the plan still fits
-  gateway?.setMemoryLimit(110_000)
+  const admin = leaderOf(cluster, 0)?.server?.admin
+  admin?.reshard(1) // the plan still fits
+  admin?.setMemoryLimit(110_000)
   expect(await reshard(cluster, 1, 3)).toContain('shard 0 has declined the last batch')
   expect(await keys.count()).toBe(1_000)
-  gateway?.setMemoryLimit(1e9)
+  admin?.setMemoryLimit(1e9)
   expect(await reshard(cluster, 1)).toBe('done')
   expect(await keys.count()).toBe(1_000)
 })

@@ -24,7 +24,13 @@ function followersOf(cluster: SmallCluster, shard: number): [ServerProcess, ...S
 }
 
 function move(cluster: SmallCluster, { id, shard }: ServerProcess, to: number): string {
-  return leaderOf(cluster, shard)?.server?.gateway.moveServer(id ?? '', to) ?? ''
+  return (
+    leaderOf(cluster, shard)?.server?.admin.run({
+      kind: 'moveServer',
+      server: id ?? '',
+      shard: to,
+    }) ?? ''
+  )
 }
 
 longTest('a spare replaces a dead voter of another shard', async () => {

@@ -8,7 +8,11 @@ longTest('a server that changes shards accepts large values throughout', async (
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
   const bytes = 2 * 1024 * 1024
   await cluster.pass(4_000)
-  leaderOf(cluster, 0)?.server?.gateway.changeSetting('item-size', String(bytes))
+  leaderOf(cluster, 0)?.server?.admin.run({
+    kind: 'setting',
+    name: 'item-size',
+    word: String(bytes),
+  })
   await cluster.pass(1_000)
   const seen = new Set<number | undefined>()
   const look = () => {

@@ -27,7 +27,7 @@ function cut(
 /** Splits a cluster in two, and disconnects the shards when the new one owns its first keys. */
 async function cutOffNewShard(cluster: SmallCluster): Promise<void> {
   const moves = () => leaderOf(cluster, 1)?.replica?.raft.config.shard?.moves
-  leaderOf(cluster, 0)?.server?.gateway.reshard(2)
+  leaderOf(cluster, 0)?.server?.admin.reshard(2)
   await cluster.world.runFor(20_000, () => Boolean(moves()?.ranges.length))
   const [first = [], second = []] = [0, 1].map((index) =>
     cluster.servers.filter(({ shard }) => shard === index),
@@ -83,7 +83,7 @@ test('flush_all is refused at a follower that does not know that there are shard
 
 test.each(FLUSHES)('%s is OK at every server while keys move', async (line) => {
   const { cluster } = await clusterOf(2, 6)
-  leaderOf(cluster, 0)?.server?.gateway.reshard(3)
+  leaderOf(cluster, 0)?.server?.admin.reshard(3)
   const talks = cluster.servers.map((server) => cluster.connect(server))
   let count = 0
   const flush = () => talks[count++ % talks.length]?.send(`${line}\r\n`)

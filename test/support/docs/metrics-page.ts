@@ -56,12 +56,12 @@ async function scrape(): Promise<{ server: string; balancer: string }> {
   const cluster = new TwoShards({ limits })
   await cluster.settle()
   const atMs = Math.floor(cluster.leaderOf(0)?.server?.gateway.unixMs ?? 0)
-  cluster.leaderOf(0)?.server?.gateway.recordBackup([String(atMs), '0'])
+  cluster.leaderOf(0)?.server?.admin.run({ kind: 'recordBackup', words: [String(atMs), '0'] })
   await cluster.ask(`set ${keyOf(0, 'k')} 0 0 1\r\nv\r\n`)
-  const gateway = cluster.leaderOf(0)?.server?.gateway
-  if (!gateway) throw new Error('shard 0 has no leader')
-  const { transport, replica, memoryUse } = gateway
-  const statsReply = gateway.statsReply.bind(gateway)
+  const reports = cluster.leaderOf(0)?.server?.reports
+  if (!reports) throw new Error('shard 0 has no leader')
+  const { transport, replica, memoryUse } = reports
+  const statsReply = reports.statsReply.bind(reports)
   const source = { transport, replica, memoryUse, version: '0', statsReply }
   const shards = [{ shard: 0, leader: null }]
   return {

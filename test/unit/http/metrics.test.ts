@@ -33,8 +33,8 @@ test('a histogram counts up to each bound, the bound included', () => {
 async function shown(member: Member | null, ...beginnings: string[]) {
   const server = await new Machine().startServer()
   const source = {
-    statsReply: server.gateway.statsReply.bind(server.gateway),
-    transport: server.gateway.transport,
+    statsReply: server.reports.statsReply.bind(server.reports),
+    transport: server.reports.transport,
     version: '1.2.3',
   }
   const text = metricsText({ ...source, replica: member?.replica ?? null }, new Map([[200, 7]]))

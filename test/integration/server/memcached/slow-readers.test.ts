@@ -6,7 +6,6 @@ import tls from 'node:tls'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import type { ServerTls, Stream } from '../../../../src/io/io.ts'
 import { LITTLE_BYTES } from '../../../../src/server/limits/client-memory.ts'
-import { Connection } from '../../../../src/server/memcached/connection.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import { makePair } from '../../../support/auth/certificates.ts'
 import { freePorts } from '../../../support/ports.ts'
@@ -86,7 +85,7 @@ async function serve(store: ReplicaStore, secure: ServerTls | undefined) {
   const address = { host: '127.0.0.1', port: await freePorts(1) }
   const onStream = (stream: Stream) => {
     streams.push(stream)
-    new Connection(stream, store, io, shared, () => {})
+    store.connect(stream, io, shared)
   }
   const listener = await io.network.listen(address, onStream, true, secure)
   onTestFinished(async () => {

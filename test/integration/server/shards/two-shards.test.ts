@@ -210,7 +210,7 @@ test('the result of one get is not reused for a later get', async () => {
   await cluster.settle()
   const [reader] = cluster.shard(0) as [ServerProcess]
   const [leader] = cluster.shard(1) as [ServerProcess]
-  reader.server?.gateway.changeSetting('reads', 'lease')
+  reader.server?.admin.run({ kind: 'setting', name: 'reads', word: 'lease' })
   const key = keyOf(1, 'k')
   expect(await cluster.ask(`set ${key} 0 0 3\r\nold\r\n`, leader)).toBe('STORED\r\n')
   await cluster.pass(2_000)

@@ -10,16 +10,23 @@ import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import { DUMPS } from '../../../../src/protocol/memcached/requests.ts'
 import type { KeystoreItem } from '../../../../src/server/keystore/item-store.ts'
 import { type ItemsPart, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
+import type { SocketHost } from '../../../../src/server/memcached/client-socket.ts'
 import { Connection } from '../../../../src/server/memcached/connection.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import type { OverlapView, ReadView } from '../../../../src/server/requests/read-view.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
+import type { AdminRequest } from '../../../../src/server/service/admin-commands.ts'
 import { Audit } from '../../../../src/server/service/audit.ts'
 import type { Backup } from '../../../../src/server/service/backup.ts'
-import type { ClientStore, PartsOfReply } from '../../../../src/server/service/client-store.ts'
-import { dumpReply, listsWithin } from '../../../../src/server/service/dump-reply.ts'
+import type { ClientServices } from '../../../../src/server/service/client-services.ts'
+import type { ClientStore } from '../../../../src/server/service/client-store.ts'
+import {
+  dumpReply,
+  listsWithin,
+  type PartsOfReply,
+} from '../../../../src/server/service/dump-reply.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import { Watches } from '../../../../src/server/watch/watches.ts'
 import { ManualTimers } from '../../io/manual-timers.ts'
@@ -193,20 +200,42 @@ export class ReplicaStore implements ClientStore {
     return this.machine.itemsAfter(key, looksMax)
   }
 
-  setVerbosity(level: number): void {
-    this.calls.push(`verbosity ${level}`)
+  /** Echoes a change of the cluster, and describes other commands in `calls`. */
+  run(request: AdminRequest): string {
+    switch (request.kind) {
+      case 'verbosity':
+        this.calls.push(`verbosity ${request.level}`)
+        return request.noreply ? '' : 'OK\r\n'
+      case 'memoryLimit':
+        this.calls.push(`memory limit ${request.limitBytes}`)
+        return request.noreply ? '' : 'OK\r\n'
+      case 'remove':
+        return `remove ${request.server}\r\nend\r\n`
+      case 'transferLeadership':
+        return `waiting ${request.server}\r\nend\r\n`
+      case 'setting':
+        return `${request.name} ${request.word}\r\nend\r\n`
+      case 'moveServer':
+        return `waiting ${request.server} ${request.shard}\r\nend\r\n`
+      case 'reshard':
+        return `waiting ${request.wanted}\r\nend\r\n`
+      default:
+        return `done ${request.words.join(' ')}\r\nend\r\n`
+    }
   }
 
-  setMemoryLimit(bytes: number): void {
-    this.calls.push(`memory limit ${bytes}`)
+  get shutDown(): (() => void) | null {
+    return this.mayShutDown ? () => void this.calls.push('shut down') : null
   }
 
-  shutDown(): void {
-    this.calls.push('shut down')
+  get services(): ClientServices {
+    const { users, audit } = this
+    const backups = { open: () => this.openBackup() }
+    return { store: this, admin: this, reports: this, backups, users, audit }
   }
 
-  get needsAuth(): boolean {
-    return this.users !== null
+  connect(stream: Stream, io: SocketHost['io'], shared = new Shared(io)): Connection {
+    return new Connection(stream, this.services, { io, shared, stats: this.stats, onClosed() {} })
   }
 
   async discover(): Promise<string> {
@@ -217,36 +246,8 @@ export class ReplicaStore implements ClientStore {
     return `${question}\r\nend\r\n`
   }
 
-  remove(server: string): string {
-    return `remove ${server}\r\nend\r\n`
-  }
-
-  transferLeadership(server: string): string {
-    return `waiting ${server}\r\nend\r\n`
-  }
-
   confirmTerm(done: (failure: string | null) => void): void {
     this.barriers.push(done)
-  }
-
-  changeSetting(name: string, word: string): string {
-    return `${name} ${word}\r\nend\r\n`
-  }
-
-  moveServer(server: string, shard: number): string {
-    return `waiting ${server} ${shard}\r\nend\r\n`
-  }
-
-  changeShardCount(wanted: string): string {
-    return `waiting ${wanted}\r\nend\r\n`
-  }
-
-  changeEviction(words: readonly string[]): string {
-    return `done ${words.join(' ')}\r\nend\r\n`
-  }
-
-  recordBackup(words: readonly string[]): string {
-    return `done ${words.join(' ')}\r\nend\r\n`
   }
 
   openBackup(): Promise<Backup> {
@@ -291,13 +292,7 @@ export class ConnectionHarness {
       passedMs: () => this.nowMs,
       wallMs: () => START_MS + this.nowMs,
     }
-    this.connection = new Connection(
-      this.#stream(),
-      store,
-      { timers, clock },
-      shared ?? new Shared({ timers, clock }),
-      () => {},
-    )
+    this.connection = store.connect(this.#stream(), { timers, clock }, shared)
   }
 
   receive(text: string | Buffer): void {

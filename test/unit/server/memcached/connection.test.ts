@@ -209,7 +209,10 @@ describe('reads that need no confirmation', () => {
       new ConnectionHarness(store, shared),
       new ConnectionHarness(store, shared),
     ]
-    store.setVerbosity = () => gone.connection.destroy()
+    store.run = () => {
+      gone.connection.destroy()
+      return 'OK\r\n'
+    }
     gone.receive('get k\r\nverbosity 1\r\nget k\r\n')
     client.receive('get none\r\n')
     expect(client.repliesAtOnce()).toBe('END\r\n')
@@ -642,7 +645,7 @@ describe('server commands', () => {
     ['no leader', 'waiting no leader\r\nend\r\nOK\r\n'],
   ])('only a confirmed leader reports a change as made: %s', (failure, replies) => {
     const client = new ConnectionHarness()
-    client.store.remove = (server) => `removed ${server}\r\nend\r\n`
+    client.store.run = ({ kind }) => (kind === 'remove' ? 'removed a\r\nend\r\n' : 'OK\r\n')
     client.receive('remove-server a\r\nverbosity 1\r\n')
     expect(client.replies()).toBe('')
     client.store.confirm(failure)

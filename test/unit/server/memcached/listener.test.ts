@@ -29,7 +29,10 @@ async function serverWith(connectionsMax: number, users: ReadonlyMap<string, str
   const store = Object.assign(new ReplicaStore(), {
     users: users && usersOf(...[...users].map((login) => login.join(':'))),
   })
-  const clients = new Clients({ io, addresses: [address], connectionsMax, idleTimeoutMs: 0 }, store)
+  const clients = new Clients(
+    { io, addresses: [address], connectionsMax, idleTimeoutMs: 0 },
+    store.services,
+  )
   await clients.listen()
   return {
     store,

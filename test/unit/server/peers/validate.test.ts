@@ -9,7 +9,7 @@ import { SmallCluster } from '../../../simulation/small-cluster.ts'
 
 const SET = 'set k 0 0 1\r\nv\r\n'
 const termOf = ({ replica }: ServerProcess) => replica?.raft.term ?? 0
-const droppedBy = ({ server }: ServerProcess) => server?.gateway.transport.status.dropped
+const droppedBy = ({ server }: ServerProcess) => server?.reports.transport.status.dropped
 
 async function start() {
   const cluster = new SmallCluster()

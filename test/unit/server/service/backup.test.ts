@@ -1,8 +1,6 @@
 /** Streaming a backup to clients that are slow, disconnect, or are too many. */
 import { expect, test } from 'vitest'
 import type { Stream, StreamHandler } from '../../../../src/io/io.ts'
-import { Connection } from '../../../../src/server/memcached/connection.ts'
-import { Shared } from '../../../../src/server/memcached/shared.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
 import { type Backup, Backups } from '../../../../src/server/service/backup.ts'
@@ -59,7 +57,7 @@ function connect(open: () => Promise<Backup>, timers = new ManualTimers()) {
     openBackup: open,
   })
   const clock = { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => 0 }
-  new Connection(fake, store, { timers, clock }, new Shared({ timers, clock }), () => {})
+  store.connect(fake, { timers, clock })
   const settled = async () => {
     for (let round = 0; round < 5; round++) {
       timers.fire()

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { Removals, type StoredItem } from '../../../../src/server/keystore/item-store.ts'
-import type { PartsOfReply } from '../../../../src/server/service/client-store.ts'
+import type { PartsOfReply } from '../../../../src/server/service/dump-reply.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import { type ServerFacts, statsReply } from '../../../../src/server/service/stats-reply.ts'
 

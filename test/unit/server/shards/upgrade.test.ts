@@ -36,7 +36,7 @@ test('a second shard is refused while a server is older, and the reason names it
   const [old, ...others] = cluster.servers
   for (const server of others) server.upgrade()
   await cluster.pass(6_000)
-  const divided = leaderOf(cluster, 0)?.server?.gateway.reshard(2)
+  const divided = leaderOf(cluster, 0)?.server?.admin.reshard(2)
   expect(divided).toMatchObject({ isRefused: true, why: expect.stringContaining(`${old?.id}`) })
 })
 
@@ -60,6 +60,6 @@ test('a second shard is refused while a load balancer is older', async () => {
   }
   const cluster = new SmallCluster(asOlder, {}, 1, 1, 4)
   await cluster.pass(6_000)
-  const divided = leaderOf(cluster, 0)?.server?.gateway.reshard(2)
+  const divided = leaderOf(cluster, 0)?.server?.admin.reshard(2)
   expect(divided).toMatchObject({ isRefused: true, why: expect.stringContaining('lb:5001') })
 })

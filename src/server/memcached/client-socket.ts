@@ -1,0 +1,217 @@
+/**
+ * What a client's connection does at a server and at a proxy alike: memory admission, backpressure,
+ * the idle timeout, the reply to a login, and shutdown. A subclass executes the requests.
+ */
+import { endStream } from '../../io/end-stream.ts'
+import type { Clock, Stream, StreamHandler, Timers } from '../../io/io.ts'
+import type { BinaryDecoder } from '../../protocol/memcached/binary.ts'
+import type { Request } from '../../protocol/memcached/requests.ts'
+import type { RequestDecoder } from '../../protocol/memcached/text.ts'
+import type { Stats } from '../service/stats.ts'
+import type { ConnectionFacts } from '../service/stats-reply.ts'
+import { MemoryBudget } from './memory-budget.ts'
+import { encoderOf } from './reply-encoders.ts'
+import { ReplyQueue } from './reply-queue.ts'
+import type { Shared } from './shared.ts'
+
+/** The number of refused logins that closes the connection. */
+const REFUSALS_MAX = 5
+
+export type Login = Extract<Request, { readonly kind: 'auth' }>
+
+/** What the listener provides to each connection. */
+export interface SocketHost {
+  readonly io: { readonly timers: Timers; readonly clock: Clock }
+  readonly shared: Shared
+  readonly stats: Stats
+  /** Called once the connection has closed and has nothing left to do. */
+  readonly onClosed: () => void
+}
+
+export abstract class ClientSocket implements StreamHandler {
+  protected readonly stream: Stream
+  protected readonly clock: Clock
+  readonly shared: Shared
+  readonly replies: ReplyQueue
+  readonly budget: MemoryBudget
+  protected decoder: RequestDecoder | BinaryDecoder
+  /** When the client last sent something or waited for a reply. */
+  protected activeMs = 0 // a number from the start: V8 then stores later fractions in place
+  /** No more requests will arrive. The stream ends after the last reply. */
+  protected isEnded = false
+  protected isPaused = false
+  /** Input is ignored, because the process is stopping. */
+  protected isDraining = false
+  /** No request is decoded until the verdict on a login is known. */
+  protected isLoginPending = false
+  // Rarely used fields come last, for cache locality.
+  protected readonly timers: Timers
+  readonly #host: SocketHost
+  #onDrained: (() => void) | null = null
+  #refusalCount = 0
+
+  /** The subclass calls `stream.handle(this)` once its own fields are set. */
+  constructor(stream: Stream, decoder: RequestDecoder, host: SocketHost) {
+    const { io, shared, stats } = host
+    this.stream = stream
+    this.decoder = decoder
+    this.clock = io.clock
+    this.timers = io.timers
+    this.shared = shared
+    this.#host = host
+    this.activeMs = io.clock.monotonicMs()
+    this.replies = new ReplyQueue(this, stream, shared.flushes, stats)
+    this.budget = new MemoryBudget(
+      shared,
+      this.replies,
+      this.activeMs,
+      () => this.takeRequests(),
+      () => this.onDrain(),
+    )
+  }
+
+  abstract onData(chunk: Buffer): void
+  abstract onEnd(): void
+  abstract onDrain(): void
+  abstract onClose(): void
+  /** Writes the replies that are ready, and resumes work that was waiting for buffer space. */
+  abstract flush(): void
+  /** Updates the memory accounting. Needed only if usage is or was above `LITTLE_BYTES`. */
+  abstract countMemory(): void
+  /** Starts as many of the received requests as possible. */
+  protected abstract takeRequests(): void
+  /** Whether a request that was received has not begun yet. */
+  protected abstract get isRequestWaiting(): boolean
+
+  // ---------------------------------------------------------------- admission
+
+  /** Whether there is memory for the rest of an incomplete request. */
+  protected mayReceive(): boolean {
+    if (this.decoder.awaitedBytes <= this.budget.awaitedBytes) return true
+    if (!this.budget.reserve(this.decoder)) return false
+    if (this.isPaused) this.activeMs = this.clock.monotonicMs()
+    return true
+  }
+
+  /** Makes the decoder copy the bytes that it still needs, because the chunk's memory is reused. */
+  protected settleDecoder(): void {
+    this.decoder.settle(this.budget.awaitedBytes === this.decoder.awaitedBytes)
+  }
+
+  protected setPaused(isPaused: boolean): void {
+    this.isPaused = isPaused
+    if (!isPaused) this.stream.resume()
+    else if (!this.isDraining) this.stream.pause()
+    if (this.isEnded) this.replies.scheduleFlush()
+  }
+
+  // ---------------------------------------------------------------- timeouts
+
+  /** Whether replies wait for the client to read them. */
+  get isSending(): boolean {
+    return this.stream.bufferedBytes > 0
+  }
+
+  /** Whether the client waits for data that is not a queued reply. */
+  protected get isSubscribed(): boolean {
+    return false
+  }
+
+  /** Whether a transfer with its own time limits is using the stream. */
+  protected get isTransferring(): boolean {
+    return false
+  }
+
+  facts(nowMs: number): ConnectionFacts {
+    return {
+      remote: this.stream.remote,
+      idleS: Math.max(0, Math.floor((nowMs - this.activeMs) / 1000)),
+    }
+  }
+
+  /**
+   * Called periodically. Disconnects a client that is stalled or idle.
+   * @param idleMaxMs How long a client may send nothing; 0 for no limit.
+   */
+  check(nowMs: number, idleMaxMs: number): void {
+    const { isSending, isTransferring, budget } = this
+    if (this.replies.first || isSending || isTransferring || this.isSubscribed) {
+      this.activeMs = nowMs
+    }
+    const isIdle = idleMaxMs > 0 && nowMs - this.activeMs > idleMaxMs
+    if (isIdle) this.#host.stats.add('idle_kicks')
+    const isStalled = budget.isStalled(nowMs, this.activeMs, isSending && !isTransferring)
+    if (isIdle || isStalled) return this.destroy()
+    if (budget.isAnyCounted) this.countMemory()
+    budget.check()
+  }
+
+  // ---------------------------------------------------------------- logins
+
+  /** Whether a login is required and has not succeeded yet. */
+  get isUnauthenticated(): boolean {
+    return this.decoder.needsAuth
+  }
+
+  /** @param verdict With `why`, the password could not be checked, and the connection is closed. */
+  protected answerLogin(
+    login: Login,
+    verdict: 'accepted' | 'refused' | { readonly why: string },
+  ): void {
+    const encoder = encoderOf(login)
+    if (typeof verdict === 'string') this.replies.add(encoder.login(login, verdict === 'accepted'))
+    else this.replies.add(encoder.failure(login, { code: 'notRead', message: verdict.why }))
+    if (verdict === 'accepted') this.decoder.needsAuth = false
+    else if (verdict !== 'refused' || ++this.#refusalCount === REFUSALS_MAX) {
+      this.decoder.close()
+      this.end()
+    }
+  }
+
+  /** The next flush takes the requests that arrived meanwhile. */
+  protected resumeAfterLogin(): void {
+    this.isLoginPending = false
+    this.replies.scheduleFlush()
+  }
+
+  // ---------------------------------------------------------------- shutdown
+
+  /** The time since its last input; 0 while it awaits a reply; null while requests wait to begin. */
+  quietMs(nowMs: number): number | null {
+    if (this.isRequestWaiting || this.isPaused) return null
+    return this.replies.first ? 0 : nowMs - this.activeMs
+  }
+
+  /** Accepts no more requests, and ends the stream when those in flight are answered. */
+  drain(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onDrained = resolve
+      this.isDraining = true
+      if (this.isPaused) this.stream.resume() // a paused stream does not report that it closed
+      this.end()
+    })
+  }
+
+  destroy(): void {
+    this.stream.destroy()
+  }
+
+  /** Ends the stream after the last reply. */
+  protected end(): void {
+    this.isEnded = true
+    this.replies.scheduleFlush()
+  }
+
+  /** Call it once `isEnded` is set and every request has been answered. */
+  protected endStream(): void {
+    endStream(this.stream, this.timers)
+    if (!this.isSending) this.#onDrained?.() // otherwise `release` calls it
+  }
+
+  /** Call it once the stream has closed and no request is left. */
+  protected release(): void {
+    this.budget.close()
+    this.#onDrained?.()
+    this.#host.onClosed()
+  }
+}

@@ -1,0 +1,17 @@
+/** Everything that a client connection may use of its server. */
+import type { Users } from '../../auth/users.ts'
+import type { Administration } from './administration.ts'
+import type { Audit } from './audit.ts'
+import type { Backups } from './backup.ts'
+import type { ClientStore } from './client-store.ts'
+import type { Reports } from './reports.ts'
+
+export interface ClientServices {
+  readonly store: ClientStore
+  readonly admin: Pick<Administration, 'run' | 'confirmTerm' | 'shutDown'>
+  readonly reports: Pick<Reports, 'statsReply' | 'answer' | 'discover'>
+  readonly backups: Pick<Backups, 'open'>
+  /** null if no login is required. */
+  readonly users: Users | null
+  readonly audit: Audit
+}
