@@ -7,11 +7,11 @@ import type { Client, WriteOptions } from '../../src/client/api.ts'
 import type { Disk } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { decodeUtf8 } from '../../src/protocol/latin1.ts'
-import { printable } from '../../src/protocol/printable.ts'
+import { printable, valueJson } from '../../src/protocol/printable.ts'
 import { describeStatus } from '../lib/status-screen.ts'
 import { hashImage } from './image-hash.ts'
 import { UsageError } from './outcome.ts'
-import { type CliReply, done, noSuchKey, notDone, quotedValue, shown, valueJson } from './reply.ts'
+import { type CliReply, done, noSuchKey, notDone, quotedValue, shown } from './reply.ts'
 
 /** What commands need to run. */
 export interface CliContext {

@@ -8,12 +8,12 @@ import { StoreError } from '../../src/client/errors.ts'
 import { LoginError } from '../../src/client/login.ts'
 import type { Io } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
+import { FileError } from '../../src/transfer/errors.ts'
 import { type ClusterFlags, clusterWith, readCredentials } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { balancersOf } from '../lib/flags.ts'
 import { throughSocket } from '../lib/standalone.ts'
 import type { CliContext } from './commands.ts'
-import { FileError } from './outcome.ts'
 
 export interface ClientFlags extends ClusterFlags {
   readonly json?: boolean

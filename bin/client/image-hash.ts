@@ -11,7 +11,7 @@
  * average_hash.
  */
 import type { Disk } from '../../src/io/io.ts'
-import { FileError } from './outcome.ts'
+import { FileError } from '../../src/transfer/errors.ts'
 
 const FORMATS = ['jpeg', 'png', 'gif', 'webp']
 /** The largest image. Each pixel takes three bytes while it is hashed. */

@@ -3,7 +3,7 @@ import { fstatSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { StoreError } from '../../src/client/errors.ts'
 import { ITEM_SIZE_BOUNDS } from '../../src/protocol/bounds.ts'
-import { FileError } from './outcome.ts'
+import { FileError } from '../../src/transfer/errors.ts'
 
 export function openInput(): Readable {
   assertNoDirectory(process.stdin.fd)

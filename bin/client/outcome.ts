@@ -1,8 +1,10 @@
 /**
  * The client's exit statuses, which tell a script whether it may retry without parsing messages.
  */
+
 import { StoreError } from '../../src/client/errors.ts'
 import { LoginError } from '../../src/client/login.ts'
+import { FileError, InterruptedError } from '../../src/transfer/errors.ts'
 
 export const EXIT = {
   done: 0,
@@ -34,20 +36,6 @@ export const EXIT_HELP = `Exit status:
 
 /** The command or its arguments are invalid. */
 export class UsageError extends Error {}
-
-/** A local file can't be read or written. */
-export class FileError extends Error {}
-
-/** A signal interrupted the command. */
-export class InterruptedError extends Error {}
-
-/** Returns a handler that rethrows a disk error as a FileError. */
-export function cantWrite(path: string): (error: NodeJS.ErrnoException) => never {
-  return (error) => {
-    if (error instanceof FileError) throw error
-    throw new FileError(`${path} can't be written (${error.code ?? error.message})`)
-  }
-}
 
 export function exitStatusOf(error: unknown): number {
   if (error instanceof UsageError) return EXIT.usage

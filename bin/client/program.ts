@@ -25,7 +25,7 @@ import { commandOf, PUT_GET_HELP, type PutGetFlags } from './put-get.ts'
 import { runScript } from './script.ts'
 import { Session } from './session.ts'
 import { assertIntact, runSingle, type SingleFlags } from './single.ts'
-import { runExport, runImport } from './transfer/command.ts'
+import { runExport, runImport } from './transfer.ts'
 import { checkWatchTarget, runWatch, WATCH_HELP, type WatchFlags } from './watch.ts'
 
 /** Commands with the flag `--raw`, which prints only the value. */

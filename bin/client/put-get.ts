@@ -4,10 +4,10 @@
  */
 import { shardOf } from '../../src/client/placing.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
-import { printable } from '../../src/protocol/printable.ts'
+import { printable, valueJson } from '../../src/protocol/printable.ts'
 import { type CliCommand, type CliContext, callOptions, keyAndValue } from './commands.ts'
 import { UsageError } from './outcome.ts'
-import { type CliReply, done, noSuchKey, valueJson } from './reply.ts'
+import { type CliReply, done, noSuchKey } from './reply.ts'
 
 export interface PutGetFlags {
   readonly put?: string

@@ -1,7 +1,6 @@
 /** A command's reply in three forms: text for a person, exact bytes for a pipe, and JSON. */
 
-import { decodeUtf8 } from '../../src/protocol/latin1.ts'
-import { onOneLine, printable } from '../../src/protocol/printable.ts'
+import { onOneLine, printable, valueJson } from '../../src/protocol/printable.ts'
 
 export interface CliReply {
   /** False for a negative answer, such as a missing key, which is not an error. */
@@ -40,12 +39,6 @@ export function shown(before: string, value: Buffer, json: object): CliReply {
 
 export function noSuchKey(key: string): CliReply {
   return notDone(`no such key: ${printable(Buffer.from(key))}`, { key, found: false })
-}
-
-/** The value in JSON: as text if it is UTF-8, else in base64. */
-export function valueJson(value: Buffer): { value: string } | { base64: string } {
-  const text = decodeUtf8(value)
-  return text === null ? { base64: value.toString('base64') } : { value: text }
 }
 
 /** The value in quotes, as it could be typed. */

@@ -1,8 +1,8 @@
 /** Splits a script into lines. It is UTF-8, or UTF-16 with a byte order mark. */
 import split2 from 'split2'
+import { IMPORT_LINE_BYTES_MAX } from '../../src/transfer/line-reader.ts'
+import { streamAsUtf8 } from '../../src/transfer/utf16-file.ts'
 import { UsageError } from './outcome.ts'
-import { IMPORT_LINE_BYTES_MAX } from './transfer/line-reader.ts'
-import { streamAsUtf8 } from './transfer/utf16-file.ts'
 
 /** A CR at the end of the input so far may still be followed by its LF. */
 const ANY_LINE_END = /\r?\n|\r(?!$)/

@@ -2,9 +2,13 @@
 import type { Client, WatchEvent, WatchOptions } from '../../src/client/api.ts'
 import { keyBytes } from '../../src/client/key-strings.ts'
 import { decodeUtf8 } from '../../src/protocol/latin1.ts'
-import { onOneLine, printableJson, printableMessage } from '../../src/protocol/printable.ts'
+import {
+  onOneLine,
+  printableJson,
+  printableMessage,
+  valueJson,
+} from '../../src/protocol/printable.ts'
 import { EXIT, errorJson, UsageError } from './outcome.ts'
-import { valueJson } from './reply.ts'
 import { assertIntact } from './single.ts'
 
 export interface WatchFlags {

@@ -7,7 +7,7 @@ import { lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import type { Disk } from '../../src/io/io.ts'
-import { FileError } from '../client/outcome.ts'
+import { FileError } from '../../src/transfer/errors.ts'
 
 export interface OutputDestination {
   /** A `stream` is a pipe, a device, a socket, or another open file of the process. */

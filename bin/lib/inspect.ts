@@ -1,16 +1,9 @@
 /** The output format that `store log` and `store keystore` share. */
 
-import { printable } from '../../src/protocol/printable.ts'
-
 /** The part of the help that explains how keys and values are printed. */
 export const ESCAPES = `Keys and values are escaped so that each entry stays on one line: a backslash is \\\\, and
 line ends and tabs are \\n, \\r and \\t. Other control bytes and invisible characters are \\xHH,
 as is every non-ASCII byte of a value that is not UTF-8. bash's printf %b reverses this.`
-
-/** Prints a key, which is latin1 text with one character for each byte. */
-export function printableKey(key: string): string {
-  return printable(Buffer.from(key, 'latin1'))
-}
 
 /** The time in ISO format; the number itself if it is too large for a Date. */
 export function isoTime(timeMs: number): string {

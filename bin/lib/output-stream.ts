@@ -3,7 +3,7 @@ import fs from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { promisify } from 'node:util'
-import { cantWrite } from '../client/outcome.ts'
+import { cantWrite } from '../../src/transfer/errors.ts'
 import { destinationOf, type OutputDestination } from './destination.ts'
 
 /** The path that means standard input or output. */

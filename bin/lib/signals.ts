@@ -5,6 +5,13 @@ const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export type StopSignal = (typeof STOP_SIGNALS)[number]
 
+/** The exit status after each signal, as shells define it. */
+export const SIGNAL_EXIT: Readonly<Record<StopSignal, number>> = {
+  SIGHUP: 129,
+  SIGINT: 130,
+  SIGTERM: 143,
+}
+
 /** The standard streams that are terminals. Read at startup, because they may disappear. */
 const terminals = [0, 1, 2].filter((fd) => isatty(fd))
 export const HAS_TERMINAL = terminals.length > 0

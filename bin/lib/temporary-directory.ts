@@ -4,9 +4,8 @@ import { rmSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { cantWrite } from '../client/outcome.ts'
-import { SIGNAL_EXIT } from './backup.ts'
-import { onStopSignal } from './signals.ts'
+import { cantWrite } from '../../src/transfer/errors.ts'
+import { onStopSignal, SIGNAL_EXIT } from './signals.ts'
 
 /** Removes the directory afterwards, and also if the process exits or is interrupted. */
 export async function withTemporaryDirectory<T>(

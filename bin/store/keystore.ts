@@ -1,7 +1,7 @@
 /** `store keystore`: prints a snapshot or a backup, one line for each item. */
 import type { Command } from 'commander'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
-import { printable, printableMessage } from '../../src/protocol/printable.ts'
+import { printable, printableKey, printableMessage } from '../../src/protocol/printable.ts'
 import { findData, isFile } from '../../src/server/inspect/data-directory.ts'
 import { type KeystoreItem, STALE, WON } from '../../src/server/keystore/item-store.ts'
 import {
@@ -10,7 +10,7 @@ import {
   wallTimeOf,
 } from '../../src/server/keystore/keystore-file.ts'
 import { KEYSTORE, SNAPSHOT } from '../../src/server/snapshots/restore.ts'
-import { ESCAPES, isoTime, printableKey } from '../lib/inspect.ts'
+import { ESCAPES, isoTime } from '../lib/inspect.ts'
 import { io } from '../lib/io.ts'
 import { printing } from '../lib/output.ts'
 

@@ -73,3 +73,14 @@ function escaped(character: string, encoding: 'latin1' | 'utf8'): string {
   const hex = (byte: number) => `\\x${byte.toString(16).padStart(2, '0')}`
   return SHORT[character] ?? [...Buffer.from(character, encoding)].map(hex).join('')
 }
+
+/** Prints a key, which is latin1 text with one character for each byte. */
+export function printableKey(key: string): string {
+  return printable(Buffer.from(key, 'latin1'))
+}
+
+/** The value in JSON: as text if it is UTF-8, else in base64. */
+export function valueJson(value: Buffer): { value: string } | { base64: string } {
+  const text = decodeUtf8(value)
+  return text === null ? { base64: value.toString('base64') } : { value: text }
+}

@@ -1,5 +1,5 @@
 /**
- * Imports point one way: bin -> http -> admin | lb | proxy -> server -> client | auth -> protocol, io. Raft
+ * Imports point one way: bin -> http | transfer -> admin | lb | proxy -> server -> client | auth -> protocol, io. Raft
  * imports only itself, and only src/io touches the outside world, so that all decision logic can
  * run in the simulator.
  */
@@ -54,6 +54,17 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/io',
   ],
   'src/admin': ['src/client', 'src/protocol', 'src/io', 'src/page/snapshot.ts'],
+  'src/transfer': [
+    'src/admin',
+    'src/client',
+    'src/server/keystore',
+    'src/server/raft/types.ts',
+    'src/protocol',
+    'src/io',
+    'node:path',
+    'node:string_decoder',
+    'node:zlib',
+  ],
   'src/http': [
     'src/admin',
     'src/auth',
@@ -68,6 +79,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/page': [],
   bin: [
+    'src/transfer',
     'src/auth',
     'src/admin',
     'src/http',
@@ -96,6 +108,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   'bin/client': [
     'bin/lib',
+    'src/transfer',
     'src/admin',
     'src/server',
     'src/client',
@@ -107,8 +120,6 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:path',
     'node:readline',
     'node:stream',
-    'node:string_decoder',
-    'node:zlib',
     'commander',
     'split2',
   ],
@@ -119,7 +130,7 @@ const MAY_IMPORT_REAL_IO = ['bin/lib/io.ts', 'src/client/client.ts']
 
 /** Globals that reach clocks, dice and timers past `Io`; `io.process` is not one. */
 const FORBIDDEN_GLOBALS =
-  /(?<![.\w])(Date\.now|new Date|performance\.now|Math\.random|setTimeout|setInterval|setImmediate|process\.)/
+  /(?<![.\w])(Date\.now|new Date\b(?!\([^)])|performance\.now|Math\.random|setTimeout|setInterval|setImmediate|process\.)/
 
 function sourceFiles(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
@@ -229,5 +240,7 @@ test('the rules detect violations', () => {
   expect(importsOf('src/server/replica/replica.ts')).toContain('src/server/raft/raft.ts')
   expect(FORBIDDEN_GLOBALS.test('const now = Date.now()')).toBe(true)
   expect(FORBIDDEN_GLOBALS.test('if (process.pid) return')).toBe(true)
+  expect(FORBIDDEN_GLOBALS.test('new Date().getTime()')).toBe(true)
+  expect(FORBIDDEN_GLOBALS.test('new Date(timeMs)')).toBe(false)
   expect(FORBIDDEN_GLOBALS.test('io.process.pid')).toBe(false)
 })

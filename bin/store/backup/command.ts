@@ -9,7 +9,10 @@ import { recordBackup } from '../../../src/admin/record-backup.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { counted } from '../../../src/protocol/words.ts'
-import { type SavedBackup, takeBackup } from '../../lib/backup.ts'
+import { BackupDirectory } from '../../../src/transfer/backup/directory.ts'
+import { runSchedule } from '../../../src/transfer/backup/schedule.ts'
+import type { SavedBackup } from '../../../src/transfer/backup/take.ts'
+import { takeBackupWithProgress } from '../../lib/backup.ts'
 import { copyToOutput } from '../../lib/backup-pipe.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
 import { isStream, type OutputDestination, withRegularFiles } from '../../lib/destination.ts'
@@ -19,8 +22,6 @@ import { printProgress } from '../../lib/output.ts'
 import { outputDestination, withOutputStream } from '../../lib/output-stream.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
-import { BackupDirectory } from './directory.ts'
-import { runSchedule } from './schedule.ts'
 import { checkTarget } from './target.ts'
 
 interface BackupFlags extends ClusterFlags {
@@ -106,7 +107,7 @@ async function connect(flags: BackupFlags): Promise<ClusterAccess> {
 
 async function backUpToFile(cluster: ClusterAccess, path: string): Promise<void> {
   const startMs = io.clock.monotonicMs()
-  process.stdout.write(describe(await takeBackup(cluster, path)))
+  process.stdout.write(describe(await takeBackupWithProgress(cluster, path)))
   await record(cluster, startMs)
 }
 
@@ -122,7 +123,7 @@ async function backUpToStream(
     return withTemporaryDirectory('backup', async (directory) => {
       const path = join(directory, 'backup')
       const startMs = io.clock.monotonicMs()
-      const backup = await takeBackup(cluster, path)
+      const backup = await takeBackupWithProgress(cluster, path)
       await copyToOutput(path, output)
       return { backup, startMs }
     })
@@ -136,7 +137,7 @@ async function backUpToDirectory(
   cluster: ClusterAccess,
   to: string,
   { every: everyMs = 0, keep = Number.POSITIVE_INFINITY }: BackupFlags,
-  take = takeBackup,
+  take = takeBackupWithProgress,
 ): Promise<void> {
   const startMs = io.clock.monotonicMs()
   const directory = await BackupDirectory.open(cluster, to).catch(recordFailure)
@@ -153,12 +154,12 @@ async function backUpToDirectory(
 }
 
 function backUpOnSchedule(to: string, everyMs: number, flags: BackupFlags): Promise<never> {
-  // `takeBackup` handles signals itself, to remove its unfinished files.
+  // `takeBackupWithProgress` handles signals itself, to remove its unfinished files.
   let isTaking = false
   onStopSignal(() => isTaking || exit(0))
-  const take: typeof takeBackup = (cluster, path) => {
+  const take: typeof takeBackupWithProgress = (cluster, path) => {
     isTaking = true
-    return takeBackup(cluster, path).finally(() => {
+    return takeBackupWithProgress(cluster, path).finally(() => {
       isTaking = false
     })
   }

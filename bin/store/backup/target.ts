@@ -3,7 +3,7 @@ import { basename, dirname } from 'node:path'
 import type { Disk } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
 import { readKeystoreHeader } from '../../../src/server/keystore/keystore-file.ts'
-import { cantWrite } from '../../client/outcome.ts'
+import { cantWrite } from '../../../src/transfer/errors.ts'
 import type { OutputDestination } from '../../lib/destination.ts'
 
 /** @throws Error if the backup cannot be written there, or needs `--force`. */

@@ -3,13 +3,18 @@ import { stat } from 'node:fs/promises'
 import type { Client } from '../../../src/client/api.ts'
 import type { Inspector } from '../../../src/client/inspect.ts'
 import { counted } from '../../../src/protocol/words.ts'
+import {
+  type LiveCounts,
+  type Pass,
+  restoreLive,
+  type Skip,
+} from '../../../src/transfer/restore-live.ts'
+import { describeTransient } from '../../../src/transfer/transient.ts'
 import { withClient } from '../../client/connection.ts'
-import { describeTransient } from '../../client/transfer/transient.ts'
 import { withBackupFile } from '../../lib/backup-pipe.ts'
 import type { ClusterFlags } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
 import { describeProgress, ProgressLine, printing, printProgress } from '../../lib/output.ts'
-import { type LiveCounts, type Pass, restoreLive, type Skip } from './live.ts'
 
 /** Without a terminal, progress is printed as a line at this interval. */
 const PROGRESS_LINE_MS = 10_000

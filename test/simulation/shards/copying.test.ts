@@ -1,8 +1,8 @@
 /** Lists of keys and backups of a cluster whose number of shards changes meanwhile. */
 import { expect, test } from 'vitest'
-import { takeBackup } from '../../../bin/lib/backup.ts'
 import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
 import { dumpReply } from '../../../src/server/service/dump-reply.ts'
+import { takeBackup } from '../../../src/transfer/backup/take.ts'
 import { within } from '../calls/in-sim.ts'
 import { ProgramIo } from '../calls/world-of-calls.ts'
 import { BALANCER_CLIENT_PORT, CLIENT_PORT } from '../cluster.ts'

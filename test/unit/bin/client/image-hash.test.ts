@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
 import { averageHash, hashImage } from '../../../../bin/client/image-hash.ts'
-import { FileError } from '../../../../bin/client/outcome.ts'
+import { FileError } from '../../../../src/transfer/errors.ts'
 import { io, makeDirectory } from '../../../support/processes.ts'
 import { ROOT } from '../../../support/root.ts'
 

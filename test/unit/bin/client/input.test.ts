@@ -2,8 +2,8 @@ import { closeSync, openSync, rmSync } from 'node:fs'
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
 import { assertNoDirectory, readValue } from '../../../../bin/client/input.ts'
-import { FileError } from '../../../../bin/client/outcome.ts'
 import { ITEM_SIZE_BOUNDS } from '../../../../src/protocol/bounds.ts'
+import { FileError } from '../../../../src/transfer/errors.ts'
 import { makeDirectory } from '../../../support/processes.ts'
 
 test('a directory is not read as an empty value', () => {

@@ -1,6 +1,5 @@
 /** Which servers `store backup` queries and which data it accepts, against mock servers. */
 import { describe, expect, test } from 'vitest'
-import { type SavedBackup, takeBackup } from '../../../../bin/lib/backup.ts'
 import { withLogin } from '../../../../src/client/login.ts'
 import type { ShardPosition } from '../../../../src/protocol/cluster/shard-state.ts'
 import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
@@ -9,6 +8,7 @@ import {
   readKeystoreHeader,
   writeKeystore,
 } from '../../../../src/server/keystore/keystore-file.ts'
+import { type SavedBackup, takeBackup } from '../../../../src/transfer/backup/take.ts'
 import { member, status } from '../../../support/bin/sightings.ts'
 import { FakeCluster, type FakeNode, watch } from '../../../support/client/fake-cluster.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
@@ -48,7 +48,7 @@ async function play(said: ClusterStatus, later = said) {
   const io = { ...cluster.io, disk }
   const servers = withLogin(io, null)
   const start = (purpose?: 'export'): Promise<SavedBackup> =>
-    takeBackup({ io, servers, whom: 'load balancer', asked: [LB] }, PATH, purpose)
+    takeBackup({ io, servers, whom: 'load balancer', asked: [LB] }, PATH, purpose && { purpose })
   const take = (purpose?: 'export'): Promise<SavedBackup> => cluster.run(start(purpose))
   const server = (at: number, file: Buffer): FakeNode => cluster.node(7000 + at, () => reply(file))
   return { cluster, disk, start, take, server }

@@ -3,28 +3,24 @@
  *
  * It takes a backup from a server and converts it. The backup stays next to the output until all
  * lines are written, so an interrupted export resumes with the same items; if the backup was
- * incomplete, it starts over. For a stream, the backup is temporary and always removed.
+ * incomplete, it starts over.
  *
  * Items expired at that index are skipped. A pending delayed `flush_all` becomes an expiry time.
  */
-import { dirname, join } from 'node:path'
-import type { ClusterAccess } from '../../../src/admin/cluster.ts'
-import type { Io } from '../../../src/io/io.ts'
-import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
-import { escapeJson } from '../../../src/protocol/printable.ts'
-import type { KeystoreItem } from '../../../src/server/keystore/item-store.ts'
+import { dirname } from 'node:path'
+import type { ClusterAccess } from '../admin/cluster.ts'
+import type { Io } from '../io/io.ts'
+import { readOnlyDisk } from '../io/read-only-disk.ts'
+import type { KeystoreItem } from '../server/keystore/item-store.ts'
 import {
   KeystoreCorruptError,
   type KeystoreHeader,
   readKeystore,
   readKeystoreHeader,
   wallTimeOf,
-} from '../../../src/server/keystore/keystore-file.ts'
-import { takeBackup } from '../../lib/backup.ts'
-import { type OutputDestination, withRegularFiles } from '../../lib/destination.ts'
-import { withOutputStream } from '../../lib/output-stream.ts'
-import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
-import { cantWrite, FileError } from '../outcome.ts'
+} from '../server/keystore/keystore-file.ts'
+import { takeBackup } from './backup/take.ts'
+import { cantWrite, FileError } from './errors.ts'
 import { exportLine } from './item-line.ts'
 
 export interface ExportTask {
@@ -44,9 +40,8 @@ export interface Exported {
   readonly index: number
 }
 
-export async function exportFile(task: ExportTask): Promise<Exported> {
-  const { clusterId, path, onResume } = task
-  const cluster = withRegularFiles(task.cluster)
+export async function exportFile(task: ExportTask, take = takeBackup): Promise<Exported> {
+  const { cluster, clusterId, path, onResume } = task
   const { disk } = cluster.io
   await disk.list(dirname(path)).catch(cantWrite(path))
   const backupPath = `${path}.backup`
@@ -57,30 +52,13 @@ export async function exportFile(task: ExportTask): Promise<Exported> {
     )
   }
   if (old) onResume(backupPath, old.index)
-  else await takeBackup(cluster, backupPath, 'export')
+  else await take(cluster, backupPath, { purpose: 'export' })
   const exported = await writeLines(cluster.io, backupPath, path)
   await disk.remove(backupPath)
   return exported
 }
 
-/** Writes the lines to standard output, a pipe or a device, respecting backpressure. */
-export function exportToStream(
-  cluster: ClusterAccess,
-  destination: OutputDestination,
-): Promise<Exported> {
-  return withOutputStream(destination, (output) =>
-    withTemporaryDirectory('export', async (directory) => {
-      const backupPath = join(directory, 'backup')
-      await takeBackup(cluster, backupPath, 'export')
-      return convert(cluster.io, backupPath, async (lines) => {
-        if (lines.length > 0)
-          await output.write(joinLines(output.isTerminal ? lines.map(escapeJson) : lines))
-      })
-    }),
-  )
-}
-
-function joinLines(lines: readonly string[]): Buffer {
+export function joinLines(lines: readonly string[]): Buffer {
   return Buffer.from(lines.map((line) => `${line}\n`).join(''))
 }
 
@@ -95,7 +73,7 @@ async function writeLines(io: Io, backupPath: string, path: string): Promise<Exp
     offset += text.length
   }
   try {
-    const exported = await convert(io, backupPath, write)
+    const exported = await convertToLines(io, backupPath, write)
     await file.datasync().catch(cantWrite(part))
     await disk.rename(part, path).catch(cantWrite(path))
     await disk.syncDirectory(dirname(path))
@@ -109,7 +87,7 @@ async function writeLines(io: Io, backupPath: string, path: string): Promise<Exp
 }
 
 /** Converts a backup into lines. Each read waits until the previous read's lines are written. */
-async function convert(
+export async function convertToLines(
   io: Io,
   backupPath: string,
   write: (lines: readonly string[]) => Promise<void>,

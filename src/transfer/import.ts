@@ -9,12 +9,11 @@
  * same command resumes from there, and stores any later lines again.
  */
 import { crc32 } from 'node:zlib'
-import { explain } from '../../../src/admin/explain.ts'
-import type { DiskFile, Io } from '../../../src/io/io.ts'
-import { decodeUtf8 } from '../../../src/protocol/latin1.ts'
-import { regularFilesOnly } from '../../lib/destination.ts'
-import { FileError, InterruptedError } from '../outcome.ts'
+import { explain } from '../admin/explain.ts'
+import type { Disk, DiskFile, Io } from '../io/io.ts'
+import { decodeUtf8 } from '../protocol/latin1.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
+import { FileError, InterruptedError } from './errors.ts'
 import { parseItemLine, type TransferItem } from './item-line.ts'
 import {
   type FileLine,
@@ -35,6 +34,8 @@ const CHECKPOINT_MS = 250
 export interface ImportTask {
   readonly client: TransferClient
   readonly io: Io
+  /** The disk for the checkpoint, if not that of `io`. */
+  readonly checkpointDisk?: Disk
   readonly path: string
   /** The cluster's id. */
   readonly cluster: string | null
@@ -76,7 +77,7 @@ export async function importFile(task: ImportTask): Promise<Imported> {
     const file = await asUtf8(readable)
     const layout = await jsonLayoutOf(file)
     const hasObjects = layout !== 'lines'
-    const checkpointFile = new CheckpointFile(regularFilesOnly(io.disk), path)
+    const checkpointFile = new CheckpointFile(task.checkpointDisk ?? io.disk, path)
     const found = await checkpointFile.read(task.cluster, file)
     // Earlier versions read such files as lines, and left a checkpoint when they rejected them.
     const isResumable = found !== null && hasObjects === (found.lineEnds !== undefined)

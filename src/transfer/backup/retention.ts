@@ -6,9 +6,9 @@
  * Positions alone would not do: they tie while a cluster's longest log is idle, and go back if its
  * disks are rolled back.
  */
-import { epochOf, isSuccessor } from '../../../src/protocol/cluster/cluster-id.ts'
-import { withoutShard } from '../../../src/protocol/cluster/shard-map.ts'
-import { indexOfUniques, type KeystoreHeader } from '../../../src/server/keystore/keystore-file.ts'
+import { epochOf, isSuccessor } from '../../protocol/cluster/cluster-id.ts'
+import { withoutShard } from '../../protocol/cluster/shard-map.ts'
+import { indexOfUniques, type KeystoreHeader } from '../../server/keystore/keystore-file.ts'
 
 export interface StoredBackup {
   readonly name: string

@@ -4,9 +4,9 @@
  * A silent server may only be slow, so it is not given up: the next server is asked as well, and
  * whichever sends data cancels the other requests. At most one request therefore writes the file.
  */
-import type { FetchEvents } from '../../src/client/backup-client.ts'
-import { LoginError } from '../../src/client/login.ts'
-import { type Address, asError } from '../../src/io/io.ts'
+import type { FetchEvents } from '../../client/backup-client.ts'
+import { LoginError } from '../../client/login.ts'
+import { type Address, asError } from '../../io/io.ts'
 
 export interface Failover<T> {
   /** In order of preference. */

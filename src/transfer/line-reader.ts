@@ -3,8 +3,8 @@
  * multi-line JSON objects, or one array of objects. The chunks of a long item are joined only once,
  * so the time is linear in the file size.
  */
-import type { DiskFile } from '../../../src/io/io.ts'
-import { ITEM_SIZE_BOUNDS } from '../../../src/protocol/bounds.ts'
+import type { DiskFile } from '../io/io.ts'
+import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
 
 type ReadFile = Pick<DiskFile, 'read'>
 

@@ -1,17 +1,17 @@
 /** Which files `store backup --to` deletes, and when `--every` runs. */
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { BackupDirectory } from '../../../../../bin/store/backup/directory.ts'
-import { oldestFirst, ownBackups } from '../../../../../bin/store/backup/retention.ts'
-import { runSchedule } from '../../../../../bin/store/backup/schedule.ts'
-import type { ClusterAccess } from '../../../../../src/admin/cluster.ts'
-import { recordBackup } from '../../../../../src/admin/record-backup.ts'
-import type { KeystoreHeader } from '../../../../../src/server/keystore/keystore-file.ts'
-import { backupFile } from '../../../../support/bin/backup-file.ts'
-import { member, status } from '../../../../support/bin/sightings.ts'
-import { FakeCluster, watch } from '../../../../support/client/fake-cluster.ts'
-import { MemoryDisk } from '../../../../support/io/memory-disk.ts'
-import { makeDirectory, io as realIo } from '../../../../support/processes.ts'
+import type { ClusterAccess } from '../../../../src/admin/cluster.ts'
+import { recordBackup } from '../../../../src/admin/record-backup.ts'
+import type { KeystoreHeader } from '../../../../src/server/keystore/keystore-file.ts'
+import { BackupDirectory } from '../../../../src/transfer/backup/directory.ts'
+import { oldestFirst, ownBackups } from '../../../../src/transfer/backup/retention.ts'
+import { runSchedule } from '../../../../src/transfer/backup/schedule.ts'
+import { backupFile } from '../../../support/bin/backup-file.ts'
+import { member, status } from '../../../support/bin/sightings.ts'
+import { FakeCluster, watch } from '../../../support/client/fake-cluster.ts'
+import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { makeDirectory, io as realIo } from '../../../support/processes.ts'
 
 const FILE = backupFile([['k', 'v']])
 const nameAt = (time: string, id = 'c1'): string => `raftcached-${id}-${time}Z.keystore`

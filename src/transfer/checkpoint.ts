@@ -5,10 +5,10 @@
  */
 import { basename, dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
-import type { Disk, DiskFile } from '../../../src/io/io.ts'
-import { replaceFile } from '../../../src/io/replace-file.ts'
-import { MIB } from '../../../src/protocol/bytes.ts'
-import { cantWrite, FileError } from '../outcome.ts'
+import type { Disk, DiskFile } from '../io/io.ts'
+import { replaceFile } from '../io/replace-file.ts'
+import { MIB } from '../protocol/bytes.ts'
+import { cantWrite, FileError } from './errors.ts'
 
 export interface Checkpoint {
   readonly cluster: string | null

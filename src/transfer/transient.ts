@@ -1,5 +1,5 @@
 /** Which items a live restore omits. Pure. */
-import { type KeystoreItem, PINNED, STALE, WON } from '../../../src/server/keystore/item.ts'
+import { type KeystoreItem, PINNED, STALE, WON } from '../server/keystore/item.ts'
 
 /**
  * Whether the item is a lock, an invalidated item, or the placeholder that `mg` with `N` creates.

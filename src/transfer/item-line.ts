@@ -10,7 +10,7 @@
  *
  * A line is either stored exactly or rejected.
  */
-import { valueJson } from '../reply.ts'
+import { valueJson } from '../protocol/printable.ts'
 
 export interface TransferItem {
   /** On export, the key's bytes as latin1 text; on import, ordinary text. */

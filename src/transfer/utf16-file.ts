@@ -5,7 +5,7 @@
  * byte FF, which never occurs in UTF-8, so the reader can report the line that contains it.
  */
 import { StringDecoder } from 'node:string_decoder'
-import type { DiskFile } from '../../../src/io/io.ts'
+import type { DiskFile } from '../io/io.ts'
 
 type ReadFile = Pick<DiskFile, 'read' | 'size' | 'close'>
 

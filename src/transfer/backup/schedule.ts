@@ -1,5 +1,5 @@
 /** Decides when `store backup --every` runs. */
-import { type Io, sleep } from '../../../src/io/io.ts'
+import { type Io, sleep } from '../../io/io.ts'
 
 /** The wait after a failure. It doubles with each further one, up to the interval. */
 const RETRY_MS = 10_000

@@ -4,22 +4,18 @@
  * The file is read twice: its checksum is at the end, and nothing may be stored before that is
  * verified. An existing key is left alone by `add`, so a concurrent write always wins.
  */
-import type { WriteOptions } from '../../../src/client/api.ts'
-import { StoreError } from '../../../src/client/errors.ts'
-import { keyText } from '../../../src/client/requests.ts'
-import type { Io } from '../../../src/io/io.ts'
-import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
-import { bytesOf, textOf } from '../../../src/protocol/latin1.ts'
-import {
-  type OnItem,
-  readKeystore,
-  wallTimeOf,
-} from '../../../src/server/keystore/keystore-file.ts'
-import type { TransferItem } from '../../client/transfer/item-line.ts'
-import { occupantOf, overwrite, type TransferClient } from '../../client/transfer/overwrite.ts'
-import { Sender } from '../../client/transfer/sender.ts'
-import { isTransient } from '../../client/transfer/transient.ts'
-import { printableKey } from '../../lib/inspect.ts'
+import type { WriteOptions } from '../client/api.ts'
+import { StoreError } from '../client/errors.ts'
+import { keyText } from '../client/requests.ts'
+import type { Io } from '../io/io.ts'
+import { readOnlyDisk } from '../io/read-only-disk.ts'
+import { bytesOf, textOf } from '../protocol/latin1.ts'
+import { printableKey } from '../protocol/printable.ts'
+import { type OnItem, readKeystore, wallTimeOf } from '../server/keystore/keystore-file.ts'
+import type { TransferItem } from './item-line.ts'
+import { occupantOf, overwrite, type TransferClient } from './overwrite.ts'
+import { Sender } from './sender.ts'
+import { isTransient } from './transient.ts'
 
 /** The latest time that a Date can have. */
 const TIME_MS_MAX = 8.64e15

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
+import type { DiskFile } from '../../../src/io/io.ts'
 import {
   type FileLine,
   IMPORT_LINE_BYTES_MAX,
@@ -7,9 +8,8 @@ import {
   type ReadPosition,
   readLines,
   readObjects,
-} from '../../../../../bin/client/transfer/line-reader.ts'
-import { asUtf8 } from '../../../../../bin/client/transfer/utf16-file.ts'
-import type { DiskFile } from '../../../../../src/io/io.ts'
+} from '../../../src/transfer/line-reader.ts'
+import { asUtf8 } from '../../../src/transfer/utf16-file.ts'
 
 /** A file that hands out no more than `pieceBytes` at a time. */
 function fileOf(text: string | Buffer, pieceBytes: number): DiskFile {

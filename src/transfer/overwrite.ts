@@ -4,9 +4,9 @@
  * No command does that in one step. `add` and `cas` make the write depend on the item that was
  * inspected, so a lock that is acquired meanwhile survives too.
  */
-import type { CallOptions, Client, WriteOptions } from '../../../src/client/api.ts'
-import { StoreError } from '../../../src/client/errors.ts'
-import { INSPECT, type Inspector } from '../../../src/client/inspect.ts'
+import type { CallOptions, Client, WriteOptions } from '../client/api.ts'
+import { StoreError } from '../client/errors.ts'
+import { INSPECT, type Inspector } from '../client/inspect.ts'
 import type { TransferItem } from './item-line.ts'
 
 export type TransferClient = Pick<Client, 'add' | 'cas' | 'get' | 'replace'> & Inspector

@@ -1,13 +1,13 @@
 /** What `store restore --live` stores. */
 import { expect, test } from 'vitest'
-import { type LiveRestore, restoreLive } from '../../../../../bin/store/restore/live.ts'
-import { StoreError } from '../../../../../src/client/errors.ts'
-import { INSPECT } from '../../../../../src/client/inspect.ts'
-import { PINNED, STALE, WON } from '../../../../../src/server/keystore/item.ts'
-import { backupFile } from '../../../../support/bin/backup-file.ts'
-import { FakeClient } from '../../../../support/bin/client/fake-client.ts'
-import { FakeCluster } from '../../../../support/client/fake-cluster.ts'
-import { MemoryDisk } from '../../../../support/io/memory-disk.ts'
+import { StoreError } from '../../../src/client/errors.ts'
+import { INSPECT } from '../../../src/client/inspect.ts'
+import { PINNED, STALE, WON } from '../../../src/server/keystore/item.ts'
+import { type LiveRestore, restoreLive } from '../../../src/transfer/restore-live.ts'
+import { backupFile } from '../../support/bin/backup-file.ts'
+import { FakeClient } from '../../support/bin/client/fake-client.ts'
+import { FakeCluster } from '../../support/client/fake-cluster.ts'
+import { MemoryDisk } from '../../support/io/memory-disk.ts'
 
 const NOW_MS = new FakeCluster().wallMs
 /** Its log time is 1,000, and it was taken a minute ago. */

@@ -10,9 +10,9 @@ import {
   type HashRange,
   without,
   withRange,
-} from '../../src/protocol/cluster/hash-ranges.ts'
-import { rangesOf } from '../../src/protocol/cluster/shard-map.ts'
-import type { Config } from '../../src/server/raft/types.ts'
+} from '../../protocol/cluster/hash-ranges.ts'
+import { rangesOf } from '../../protocol/cluster/shard-map.ts'
+import type { Config } from '../../server/raft/types.ts'
 
 export interface Shares {
   /** For each snapshot, the hash ranges to take from it. */

@@ -1,19 +1,27 @@
 /** Runs `client import` and `client export`, and shows their progress and results. */
 
-import type { ClusterAccess } from '../../../src/admin/cluster.ts'
-import type { Client } from '../../../src/client/api.ts'
-import type { Inspector } from '../../../src/client/inspect.ts'
-import type { Io } from '../../../src/io/io.ts'
-import { printableMessage } from '../../../src/protocol/printable.ts'
-import { counted } from '../../../src/protocol/words.ts'
-import { isStream } from '../../lib/destination.ts'
-import { ProgressLine } from '../../lib/output.ts'
-import { outputDestination } from '../../lib/output-stream.ts'
-import type { CliContext } from '../commands.ts'
-import { EXIT, UsageError } from '../outcome.ts'
-import type { Checkpoint } from './checkpoint.ts'
-import { exportFile, exportToStream } from './export.ts'
-import { importFile } from './import.ts'
+import { join } from 'node:path'
+import type { ClusterAccess } from '../../src/admin/cluster.ts'
+import type { Client } from '../../src/client/api.ts'
+import type { Inspector } from '../../src/client/inspect.ts'
+import type { Io } from '../../src/io/io.ts'
+import { escapeJson, printableMessage } from '../../src/protocol/printable.ts'
+import { counted } from '../../src/protocol/words.ts'
+import type { Checkpoint } from '../../src/transfer/checkpoint.ts'
+import { convertToLines, type Exported, exportFile, joinLines } from '../../src/transfer/export.ts'
+import { importFile } from '../../src/transfer/import.ts'
+import { takeBackupWithProgress } from '../lib/backup.ts'
+import {
+  isStream,
+  type OutputDestination,
+  regularFilesOnly,
+  withRegularFiles,
+} from '../lib/destination.ts'
+import { ProgressLine } from '../lib/output.ts'
+import { outputDestination, withOutputStream } from '../lib/output-stream.ts'
+import { withTemporaryDirectory } from '../lib/temporary-directory.ts'
+import type { CliContext } from './commands.ts'
+import { EXIT, UsageError } from './outcome.ts'
 
 const note = (text: string) => process.stderr.write(`client: ${printableMessage(text)}\n`)
 
@@ -33,6 +41,7 @@ export async function runImport(
   const imported = await importFile({
     client: client as Client & Inspector,
     io,
+    checkpointDisk: regularFilesOnly(io.disk),
     path,
     cluster,
     timeoutMs,
@@ -75,13 +84,16 @@ export async function runExport(
   }
   const exported = isStream(destination)
     ? await exportToStream(cluster, destination)
-    : await exportFile({
-        cluster,
-        path: destination.path,
-        clusterId: (await status()).cluster,
-        onResume: (backupPath, index) =>
-          note(`resuming from ${backupPath}, as of entry ${index}; remove it to start over`),
-      })
+    : await exportFile(
+        {
+          cluster: withRegularFiles(cluster),
+          path: destination.path,
+          clusterId: (await status()).cluster,
+          onResume: (backupPath, index) =>
+            note(`resuming from ${backupPath}, as of entry ${index}; remove it to start over`),
+        },
+        takeBackupWithProgress,
+      )
   const { items, odd, index } = exported
   if (odd > 0) note(`${counted(odd, 'key')} not text: client import can't store them`)
   const line = `exported ${counted(items, 'item')}, as of entry ${index}`
@@ -90,4 +102,18 @@ export async function runExport(
   else if (flags.json) process.stderr.write(`${result}\n`)
   else note(result)
   return EXIT.done
+}
+
+/** Writes the lines to standard output, a pipe or a device. The backup is a temporary file. */
+function exportToStream(cluster: ClusterAccess, destination: OutputDestination): Promise<Exported> {
+  return withOutputStream(destination, (output) =>
+    withTemporaryDirectory('export', async (directory) => {
+      const backupPath = join(directory, 'backup')
+      await takeBackupWithProgress(cluster, backupPath, { purpose: 'export' })
+      return convertToLines(cluster.io, backupPath, async (lines) => {
+        if (lines.length > 0)
+          await output.write(joinLines(output.isTerminal ? lines.map(escapeJson) : lines))
+      })
+    }),
+  )
 }

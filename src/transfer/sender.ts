@@ -5,12 +5,12 @@
  * retried for RETRY_MS, so it must be idempotent. But an attempt with an unknown outcome may still
  * take effect at any later time, so the same run sends no later item with that key.
  */
-import { explain } from '../../../src/admin/explain.ts'
-import type { WriteOptions } from '../../../src/client/api.ts'
-import { type ErrorCode, StoreError } from '../../../src/client/errors.ts'
-import { asError, type Io, sleep, type Timer } from '../../../src/io/io.ts'
-import { MIB } from '../../../src/protocol/bytes.ts'
-import { InterruptedError } from '../outcome.ts'
+import { explain } from '../admin/explain.ts'
+import type { WriteOptions } from '../client/api.ts'
+import { type ErrorCode, StoreError } from '../client/errors.ts'
+import { asError, type Io, sleep, type Timer } from '../io/io.ts'
+import { MIB } from '../protocol/bytes.ts'
+import { InterruptedError } from './errors.ts'
 import type { TransferItem } from './item-line.ts'
 
 export const IN_FLIGHT_MAX = 256

@@ -5,16 +5,16 @@
  * therefore share the directory, and a new, empty cluster never displaces its predecessor's backups.
  */
 import { join } from 'node:path'
-import type { ClusterAccess } from '../../../src/admin/cluster.ts'
-import { fetchStatus } from '../../../src/admin/fetch-status.ts'
-import { type Disk, type FileLock, sleep } from '../../../src/io/io.ts'
-import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
-import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
-import { withoutShard } from '../../../src/protocol/cluster/shard-map.ts'
-import { readKeystoreHeader } from '../../../src/server/keystore/keystore-file.ts'
-import { cantWrite } from '../../client/outcome.ts'
-import { type SavedBackup, takeBackup } from '../../lib/backup.ts'
+import type { ClusterAccess } from '../../admin/cluster.ts'
+import { fetchStatus } from '../../admin/fetch-status.ts'
+import { type Disk, type FileLock, sleep } from '../../io/io.ts'
+import { readOnlyDisk } from '../../io/read-only-disk.ts'
+import { originOf } from '../../protocol/cluster/cluster-id.ts'
+import { withoutShard } from '../../protocol/cluster/shard-map.ts'
+import { readKeystoreHeader } from '../../server/keystore/keystore-file.ts'
+import { cantWrite } from '../errors.ts'
 import { oldestFirst, ownBackups, type StoredBackup } from './retention.ts'
+import { type SavedBackup, takeBackup } from './take.ts'
 
 /** Captures the cluster ID, the time, and the suffix of a file that `takeBackup` left unfinished. */
 const NAME =
