@@ -30,13 +30,11 @@ const COMPILE_TESTS = { program: 'tsc', args: ['-p', 'tsconfig.sim.json'] }
 /** @type {Record<string, Record<string, Task>>} */
 const SCRIPTS = {
   suite: {
-    integration: vitest('fault tests, simulated scenarios and real clusters', [
-      'test/integration/',
-      'test/simulation/',
-      'test/e2e/',
-    ]),
-    compat: vitest('client libraries, the browser, examples and upgrades', ['test/compat/']),
-    stress: vitest("a short fuzzer run and the benchmark's tests", ['test/stress/']),
+    ci: suite('ci', 'the part of the slower suites that .ci/run chooses'),
+    integration: suite('integration', 'fault tests, simulated scenarios and real clusters'),
+    compat: suite('compat', 'client libraries, the browser, examples and upgrades'),
+    stress: suite('stress', "a short fuzzer run and the benchmark's tests"),
+    all: compiled('the gate for a release: every test and planted bug', 'test/release-gate/main'),
     long: vitest('every test, with more rounds and fresh seeds; takes hours', [], { LONG: '1' }),
   },
   check: {
@@ -105,6 +103,15 @@ function vitest(purpose, args, env = {}) {
     setup: [BUILD],
     command: { program: 'vitest', args: ['run', ...args], env: { BUILT: '1', ...env } },
   }
+}
+
+/**
+ * @param {string} name A suite of test/suites.ts.
+ * @param {string} purpose
+ * @returns {Task}
+ */
+function suite(name, purpose) {
+  return vitest(purpose, [], { SUITE: name })
 }
 
 /**

@@ -1,6 +1,8 @@
 import { dirname, join, relative } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
-import { NO_SKIPS } from './test/support/no-skips.ts'
+import { filesOf, runsAlone } from './test/suites.ts'
+import { NO_SKIPS } from './test/support/runner/no-skips.ts'
+import { ProgressReporter } from './test/support/runner/progress.ts'
 
 const ROOT = import.meta.dirname
 /** The simulator sets this variable to run a test against a planted bug. */
@@ -24,20 +26,15 @@ const BUILT: Plugin = {
 /** Clusters are waited for half the time: three files at once keep two cores busy. */
 const WORKERS = 3
 
-/** They measure time, depend on the timeouts of other programs, or take both cores themselves. */
-const ALONE = [
-  'test/e2e/failover.test.ts',
-  'test/e2e/greedy-clients.test.ts',
-  'test/e2e/http/greedy.test.ts',
-  'test/e2e/restarts.test.ts',
-  'test/compat/clients/maintenance.test.ts',
-  'test/compat/release/upgrade.test.ts',
-  ...(process.env.LONG ? ['test/e2e/membership.test.ts'] : []),
-  'test/{stress,*/io,compat/memcached-suite}/**/*.test.ts',
-]
+const { SUITE, ALL, LONG, CI, PARTS } = process.env
+const FILES = filesOf(SUITE)
+const isAlone = (file: string): boolean => runsAlone(file, Boolean(ALL || LONG))
+const isSlowRun = Boolean(SUITE || ALL || LONG)
 
 const SETTINGS = {
-  testTimeout: 60_000,
+  // The runner limits how long a test waits instead.
+  testTimeout: 0,
+  runner: 'test/support/runner/runner.ts',
   hookTimeout: 60_000,
   // Some files have only long tests (test/support/long.ts).
   passWithNoTests: true,
@@ -57,15 +54,18 @@ const SETTINGS = {
 
 export default defineConfig({
   test: {
-    reporters: process.env.CI ? ['default', NO_SKIPS] : ['default'],
+    reporters: [
+      'default',
+      ...(CI ? [NO_SKIPS] : []),
+      ...(isSlowRun ? [new ProgressReporter(Number(PARTS ?? 1))] : []),
+    ],
     projects: [
       {
         plugins: [BUILT],
         test: {
           ...SETTINGS,
           name: 'together',
-          include: ['test/**/*.test.ts'],
-          exclude: ALONE,
+          include: FILES.filter((file) => !isAlone(file)),
           maxWorkers: WORKERS,
           // What is compiled serves the next file, too.
           isolate: false,
@@ -77,7 +77,7 @@ export default defineConfig({
         test: {
           ...SETTINGS,
           name: 'alone',
-          include: ALONE,
+          include: FILES.filter(isAlone),
           fileParallelism: false,
           sequence: { groupOrder: 2 },
         },

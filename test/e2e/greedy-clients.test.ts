@@ -1,13 +1,15 @@
 /**
- * Clients that want much of the leader: others are served meanwhile, nobody else comes to lead, and
- * the memory stays within what clients may take. `LONG=1` has all kinds of them.
+ * Greedy clients at the leader: other clients are still served, no election takes place, and memory
+ * stays within the clients' limit. The long tests add more kinds of greedy clients.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { HAS_LONG_TESTS } from '../support/long.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const MIB = 1024 * 1024
@@ -19,7 +21,7 @@ const LOOK_MS = process.env.LONG ? 5_000 : 1_500
 const VALUE_COUNT = process.env.LONG ? 1_000 : 200
 
 /** How many there are of each kind. */
-const KINDS: readonly (readonly [kind: string, count: number])[] = process.env.LONG
+const KINDS: readonly (readonly [kind: string, count: number])[] = HAS_LONG_TESTS
   ? [
       ['long gets', 50],
       ['unread gets', 100],

@@ -135,15 +135,11 @@ test('resharding keeps values of 100 bytes', { timeout: 2_400_000 }, () => {
 })
 
 longTest('no request fails at the default request timeout', { timeout: 2_400_000 }, () => {
-  const keyCount = Number(process.env.KEYS ?? 1_000_000)
+  const keyCount = Number(process.env.KEYS ?? (IS_LONG ? 1_000_000 : 30_000))
   return moveAll({ keyCount, bytes: [100, 100], serverCount: 9, counts: [3, 2], isCalm: true })
 })
 
-longTest(
-  'resharding keeps 512 MiB of values between 100 KiB and 1 MiB',
-  { timeout: 2_400_000 },
-  () => {
-    const bytes = [100 * 1_024, 1_024 * 1_024] as const
-    return moveAll({ keyCount: 954, bytes, serverCount: 9, counts: [3, 2] })
-  },
-)
+longTest('resharding keeps values between 100 KiB and 1 MiB', { timeout: 2_400_000 }, () => {
+  const bytes = [100 * 1_024, 1_024 * 1_024] as const
+  return moveAll({ keyCount: IS_LONG ? 954 : 60, bytes, serverCount: 9, counts: [3, 2] })
+})

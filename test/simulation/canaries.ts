@@ -177,7 +177,7 @@ export const CANARIES: readonly Canary[] = [
     name: 'move-unconfirmed-flush',
     what: 'a flush_all is answered OK without a report from the shard that is importing keys',
     scenario: [
-      'simulation/shards/unconfirmed.test.ts',
+      'simulation/shards/flush-with-stale-map.test.ts',
       'flush_all is not OK while a new shard with keys is cut off',
     ],
     edits: [

@@ -4,7 +4,7 @@ import { cleanResults } from './clean-results.ts'
 
 const COUNT = process.env.LONG ? 1_000 : 4
 
-test('further seeds are clean', { timeout: 1_800_000 }, async () => {
+test('further seeds are clean', async () => {
   const first = process.env.LONG ? Math.floor(Math.random() * 1e9) : 1_001
   console.log(`fresh seeds ${first} to ${first + COUNT - 1}`)
   await cleanResults(first, COUNT)

@@ -1,6 +1,6 @@
 /**
- * The checker against histories that one copy of an item really gave, against the
- * same with one reply changed, and against a search without any shortcut.
+ * The linearizability checker, tested with valid histories, with histories that have one changed
+ * reply, and against an exhaustive search.
  */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -210,7 +210,7 @@ function forPeople(history: readonly HistoryEntry[]): string {
 const someMakes = fc.constantFrom(TEXTS, COUNTS)
 const DISTINCT = 'abcdefghijklmnopqrstuvwxyz'
 
-test('the histories of a single copy are linearizable', { timeout: 600_000 }, () => {
+test('the histories of a single copy are linearizable', () => {
   fc.assert(
     fc.property(someMakes, fc.array(draw, { minLength: 10, maxLength: 60 }), (makes, draws) => {
       expect(findViolation(historyOf(makes, draws, DISTINCT))).toBeNull()
@@ -219,9 +219,7 @@ test('the histories of a single copy are linearizable', { timeout: 600_000 }, ()
   )
 })
 
-test('the optimized and the exhaustive search agree, on valid and invalid histories', {
-  timeout: 600_000,
-}, () => {
+test('the optimized and the exhaustive search agree, on valid and invalid histories', () => {
   const counts = { true: 0, false: 0 }
   fc.assert(
     fc.property(

@@ -162,7 +162,6 @@ test('the waits for an unavailable shard do not add up', async () => {
 
 longTest.each(chosenSeeds(2))(
   'deep pipelines keep their order through failovers, snapshots and migrations: seed %d',
-  { timeout: 120_000 },
   async (seed) => {
     const isSharded = seed % 2 === 0
     const settings = { segmentBytes: 16_000 }

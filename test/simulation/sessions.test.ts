@@ -1,4 +1,4 @@
-/** Clients of servers that live notice nothing of leaders that die: each write has its outcome, once. */
+/** Each forwarded write is applied once and gets its outcome, although leaders are killed. */
 import { expect, test } from 'vitest'
 import type { WriteOutcome } from '../../src/server/peers/peer-outcomes.ts'
 import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
@@ -41,9 +41,7 @@ class Counter {
   }
 }
 
-test('sessions survive leaders that die while followers forward to them', {
-  timeout: 120_000,
-}, async () => {
+test('sessions survive leaders that die while followers forward to them', async () => {
   const cluster = new SmallCluster(() => {}, { requestTimeoutMs: 20_000, segmentBytes: 4_000 })
   await cluster.settle()
   await cluster.pass(3_000)

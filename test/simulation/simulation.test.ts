@@ -1,7 +1,4 @@
-/**
- * A short slice of the simulator: fixed seeds, and the same seed twice; fresh-seeds.test.ts has
- * seeds that nobody has run before. `npm run sim` runs them by the thousand.
- */
+/** Fixed simulator seeds, their determinism, and whether the planted bugs still fit the code. */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -13,9 +10,7 @@ import { cleanResults } from './clean-results.ts'
 import { isProxyRun } from './proxy/proxy-run.ts'
 import { isMovingRun, simulate } from './simulation.ts'
 
-test('fixed seeds are clean, and each is a minute of faults and operations', {
-  timeout: 600_000,
-}, async () => {
+test('fixed seeds are clean, and each is a minute of faults and operations', async () => {
   const results = await cleanResults(1, process.env.LONG ? 48 : 5)
   const general = results.filter(({ seed }) => !isMovingRun(seed) && !isProxyRun(seed))
   for (const { faults, stats, simulatedMs } of general) {

@@ -1,11 +1,12 @@
 /**
- * Tests that only `npm run suite -- long` has (LONG=1), or a run that names its seeds (SEEDS=1-50).
+ * Tests that are too slow for the other suites. They run at their smallest size in
+ * `npm run suite -- all` (ALL=1) or with chosen seeds (SEEDS=1-50), and at full size with LONG=1.
  * Other runs do not register them, so a skipped test always means that something is missing.
  */
 import { describe, test } from 'vitest'
 
-const IS_LONG = Boolean(process.env.LONG || process.env.SEEDS)
+export const HAS_LONG_TESTS = Boolean(process.env.ALL || process.env.LONG || process.env.SEEDS)
 const omitted: unknown = Object.assign(() => {}, { each: () => () => {} })
 
-export const longTest = IS_LONG ? test : (omitted as typeof test)
-export const longDescribe = IS_LONG ? describe : (omitted as typeof describe)
+export const longTest = HAS_LONG_TESTS ? test : (omitted as typeof test)
+export const longDescribe = HAS_LONG_TESTS ? describe : (omitted as typeof describe)

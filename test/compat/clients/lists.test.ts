@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
-import { longTest } from '../../support/long.ts'
+import { HAS_LONG_TESTS, longTest } from '../../support/long.ts'
 import { kill } from '../../support/processes.ts'
 import { LIBRARIES } from './libraries.ts'
 import { LISTS } from './lists.ts'
@@ -52,7 +52,7 @@ function start(name: string, servers: string): void {
 }
 
 beforeAll(async () => {
-  if (!process.env.LONG) return
+  if (!HAS_LONG_TESTS) return
   cluster = await TestCluster.start()
   const servers = cluster.servers.map(({ cport }) => `127.0.0.1:${cport}`).join()
   for (const name of names) start(name, servers)

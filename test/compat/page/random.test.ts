@@ -1,6 +1,6 @@
 /**
  * Does random harm to a cluster, and compares what each process tells the page with what is true.
- * With LONG=1. SEED and STEPS choose the run; TRACE=1 prints it.
+ * SEED and STEPS choose the run; TRACE=1 prints it.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'

@@ -1,7 +1,6 @@
 /**
- * A cluster of a release becomes one of this version, process by process, as docs/guides/upgrade.md
- * says ("Upgrade"), while clients ask for all there is. The release is built from the git history,
- * unless `RELEASE` names a built checkout or an installed package of it:
+ * Rolling upgrades from each release under load, as docs/guides/upgrade.md describes them. A release
+ * is built from the Git history, unless `RELEASE` names a built checkout or an installed package:
  *
  *     RELEASE=DIR npx vitest run test/compat/release/upgrade -t 8ffca87
  */
@@ -16,6 +15,7 @@ import { History, type Recorded } from '../../stress/torture/history.ts'
 import { addKey } from '../../support/auth/guarded-cluster.ts'
 import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
+import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { runCli } from '../../support/run-cli.ts'
 import { TestStandalone } from '../../support/standalone.ts'
@@ -81,9 +81,16 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['e9968e6', 1, 'with'],
   ['8ffca87', 1, 'without'],
   ['d31fd55', 2, 'without'],
+  ['5ed72ac', 1, 'without'],
 ]
-if (process.env.LONG)
-  UPGRADES.push(['e9968e6', 1, 'without'], ['8ffca87', 2, 'without'], ['d31fd55', 1, 'without'])
+if (HAS_LONG_TESTS) {
+  UPGRADES.push(
+    ['e9968e6', 1, 'without'],
+    ['8ffca87', 2, 'without'],
+    ['d31fd55', 1, 'without'],
+    ['5ed72ac', 2, 'without'],
+  )
+}
 
 test.each(UPGRADES)(
   'release %s with %i shard(s) upgrades %s a cluster key, under load, and loses nothing',

@@ -1,12 +1,12 @@
 /**
- * Three million keys are listed by prefix while a client writes, and the server holds no memory for
- * the list. The write latencies are printed. Only with LONG=1.
+ * Many keys are listed by prefix while a client writes, and the server holds no memory for the
+ * list. The write latencies are printed.
  */
 import { afterAll, beforeAll, expect } from 'vitest'
 import { fill, rssOf } from '../../../bench/measure.ts'
 import type { ServerProcess } from '../../support/cluster.ts'
 import { HttpCluster } from '../../support/http/cluster.ts'
-import { longTest } from '../../support/long.ts'
+import { HAS_LONG_TESTS, longTest } from '../../support/long.ts'
 import { TextClient } from '../../support/text-client.ts'
 
 const KEYS = 3_000_000
@@ -19,7 +19,7 @@ let http: HttpCluster
 let leader: ServerProcess
 
 beforeAll(async () => {
-  if (!process.env.LONG) return
+  if (!HAS_LONG_TESTS) return
   http = await HttpCluster.start()
   leader = await http.cluster.leader()
   await fill(leader, { keyCount: KEYS, valueBytes: 10 })

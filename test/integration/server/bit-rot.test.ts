@@ -8,10 +8,12 @@
  * entries are sealed first: until then (10 ms after the last write), a corrupt last batch looks
  * like a torn one and is truncated. restore.test.ts covers a corrupt identity.
  */
+
 import { beforeAll, describe, expect, test } from 'vitest'
 import type { Replica } from '../../../src/server/replica/replica.ts'
 import { readerOf } from '../../../src/server/requests/reads.ts'
 import type { CrashPolicy, MemoryDisk } from '../../support/io/memory-disk.ts'
+import { unlessHung } from '../../support/runner/hang-guard.ts'
 import {
   CheckingClient,
   createDisks,
@@ -159,14 +161,18 @@ async function checkRepair(
 describe('a bit flipped anywhere on one of three servers', () => {
   let scene: Scene
 
-  beforeAll(async () => {
-    scene = await createScene()
-    const files = rottenFiles(scene.disks)
-    expect(files).toContain(`${GROUP}/keystore`)
-    expect(files).toContain(VOTE)
-    expect(files).not.toContain(`${GROUP}/log/000000000001.log`)
-    expect(logsOf(scene.disks).length).toBeGreaterThanOrEqual(3)
-  })
+  beforeAll(
+    () =>
+      unlessHung(async () => {
+        scene = await createScene()
+        const files = rottenFiles(scene.disks)
+        expect(files).toContain(`${GROUP}/keystore`)
+        expect(files).toContain(VOTE)
+        expect(files).not.toContain(`${GROUP}/log/000000000001.log`)
+        expect(logsOf(scene.disks).length).toBeGreaterThanOrEqual(3)
+      }),
+    0,
+  )
 
   async function flipEach(isFullLate: boolean): Promise<void> {
     const { disks, client } = scene

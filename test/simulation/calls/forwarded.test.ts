@@ -109,7 +109,6 @@ async function setsMade(
 
 longTest.each([[8, 1_000_000, 100, 0]])(
   '%d clients writing %d bytes at %d Mbit/s, with syncs of %d ms, are as fast as without sessions',
-  { timeout: 120_000 },
   async (...load) => {
     const before = await setsMade({ oldRatio: 1, oldProtocol: 6 }, ...load)
     const now = await setsMade({}, ...load)
@@ -139,13 +138,7 @@ async function madeWhileHeld(settings: object, clients: number, bytes: number) {
   return cluster.network.deliveredBytes / Math.max(1, applied)
 }
 
-longTest(
-  'throttled writes are not resent repeatedly',
-  {
-    timeout: 120_000,
-  },
-  async () => {
-    // Three times is the least: to the leader, and to two followers.
-    expect(await madeWhileHeld({}, 100, 100_000)).toBeLessThan(1_000_000)
-  },
-)
+longTest('throttled writes are not resent repeatedly', async () => {
+  // Three times is the least: to the leader, and to two followers.
+  expect(await madeWhileHeld({}, 100, 100_000)).toBeLessThan(1_000_000)
+})

@@ -1,4 +1,4 @@
-/** Calls of the library at random, compared with a plain model. */
+/** Random library calls under faults, compared with a model. */
 import { expect, test } from 'vitest'
 import * as faults from './faults.ts'
 import { chosenSeeds } from './in-sim.ts'
@@ -60,14 +60,10 @@ function wildOf(seed: number): Partial<Plan> {
   }
 }
 
-test.each(seeds)(
-  'random library calls match the model: seed %d',
-  { timeout: 120_000 },
-  async (seed) => {
-    const hunt = new Hunt(planOf(seed))
-    await hunt.run()
-    const { callCount, wrong } = hunt
-    expect(callCount).toBeGreaterThan(100)
-    expect(wrong).toEqual([])
-  },
-)
+test.each(seeds)('random library calls match the model: seed %d', async (seed) => {
+  const hunt = new Hunt(planOf(seed))
+  await hunt.run()
+  const { callCount, wrong } = hunt
+  expect(callCount).toBeGreaterThan(100)
+  expect(wrong).toEqual([])
+})

@@ -6,7 +6,9 @@
  */
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
 import type { Io } from '../../../src/io/io.ts'
-import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
+import { isIn } from '../../../src/protocol/cluster/hash-ranges.ts'
+import { rangesOf } from '../../../src/protocol/cluster/shard-map.ts'
+import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { BALANCER_CLIENT_PORT, type Settings } from '../cluster.ts'
 import { Host } from '../host.ts'
 import { CURRENT_UNIQUE, type Operation, type Prediction, predict } from '../model.ts'
@@ -131,14 +133,17 @@ export class Hunt {
         return at.length === 3 && at.every((index) => index === at[0] && index > 0)
       })
     })
+    const unchecked = new Set(this.ended.keys())
     for (const server of cluster.servers) {
       const machine = server.replica?.machine
       if (!machine) {
         this.say(`${server.host.name} is not up at the end`)
         continue
       }
+      const { shard } = machine.config
       for (const [key, states] of this.ended) {
-        if (shardOfKey(key, cluster.shards.length) !== server.shard) continue
+        if (shard && !rangesOf(shard).some((range) => isIn(range, hashOf(key)))) continue
+        unchecked.delete(key)
         const value = machine.get(key)?.value.toString() ?? null
         if (!states.includes(value)) {
           const which = states.map(shown).join(' or ')
@@ -146,6 +151,7 @@ export class Hunt {
         }
       }
     }
+    if (unchecked.size > 0) this.say(`no shard owns ${[...unchecked].join(', ')}`)
     for (const servers of cluster.shards) {
       const sessions = servers.map(({ replica }) =>
         JSON.stringify([...(replica?.machine.sessions.encoded() ?? [])].sort()),

@@ -334,7 +334,6 @@ longTest('clients see no error while the number of shards changes', async () => 
 
 test.each(chosenSeeds(1))(
   'histories through the proxy are linearizable and ordered under faults: run %d',
-  { timeout: 120_000 },
   async (nth) => {
     const run = new ProxyRun(PROXY_SEEDS.first + (nth - 1) * PROXY_SEEDS.step, null)
     const { violation, stats } = await run.run()

@@ -8,7 +8,6 @@ const { upgrade, pauseLong, ...usual } = faults
 
 test.each(chosenSeeds(1))(
   'library calls match the model with several shards: seed %d',
-  { timeout: 120_000 },
   async (seed) => {
     const hunt = new Hunt({
       seed,

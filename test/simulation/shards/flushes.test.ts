@@ -1,6 +1,6 @@
 /**
- * flush_all between writes of others, with keys of all shards: what was acknowledged after its OK is there,
- * and nothing that was acknowledged before it was sent.
+ * `flush_all` among writes to all shards: it removes every write acknowledged before it was sent,
+ * and no write that began after its reply.
  */
 import { expect, test } from 'vitest'
 import { chosenSeeds } from '../calls/in-sim.ts'
@@ -16,7 +16,6 @@ interface Version {
 
 test.each(chosenSeeds(1))(
   'flush_all removes exactly the earlier writes, in all shards: seed %d',
-  { timeout: 120_000 },
   async (seed) => {
     const cluster = new SmallCluster(() => {}, {}, seed, 2 + (seed % 2))
     const { world, network, servers } = cluster

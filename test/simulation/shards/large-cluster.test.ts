@@ -94,10 +94,8 @@ test('2 shards of five servers form, lose a zone, heal and reshard', async () =>
   await loseZoneAndReshard(2, [3])
 })
 
-longTest(
-  '16 shards of five servers form, lose a zone, heal and reshard',
-  { timeout: 900_000 },
-  async () => expectQuiet(await loseZoneAndReshard(16, [15, 16])),
+longTest('16 shards of five servers form, lose a zone, heal and reshard', async () =>
+  expectQuiet(await loseZoneAndReshard(16, [15, 16])),
 )
 
 // The simulated network rejects a datagram above 1,200 bytes.

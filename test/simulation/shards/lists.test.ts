@@ -1,4 +1,4 @@
-/** Lists of all keys while others come and go: what is there all the time is listed once. */
+/** Key listings during concurrent writes: a key that exists throughout is listed exactly once. */
 import { expect, test } from 'vitest'
 import { chosenSeeds } from '../calls/in-sim.ts'
 import { CLIENT_PORT } from '../cluster.ts'
@@ -52,7 +52,6 @@ class Talker {
 
 test.each(chosenSeeds(1))(
   'a key that exists throughout a listing is listed once: seed %d',
-  { timeout: 120_000 },
   async (seed) => {
     const cluster = new SmallCluster(() => {}, {}, seed, 2 + (seed % 2))
     const { world } = cluster

@@ -1,3 +1,4 @@
+/** No hash has two owners in any schedule of the planner; see ownership-model.ts. */
 import { expect, test } from 'vitest'
 import { OwnershipModel } from './ownership-model.ts'
 
@@ -17,4 +18,4 @@ test('each hash has one owner through recoveries, growths, shrinks and late repo
     recoveryCount += model.recoveryCount
   }
   expect(recoveryCount).toBeGreaterThan(FIRST_SEEDS.length)
-}, 900_000)
+})

@@ -1,4 +1,4 @@
-/** Long pipelines for keys of all shards, in an unkind world: each reply is the expected one. */
+/** Long pipelines for keys of all shards get the expected replies under faults. */
 import { expect, test } from 'vitest'
 import * as faults from '../calls/faults.ts'
 import { chosenSeeds } from '../calls/in-sim.ts'
@@ -10,7 +10,6 @@ const { upgrade, pauseLong, killAll, losePowerAll, breakClientStreams, ...usual 
 
 test.each(chosenSeeds(2))(
   'long pipelines across shards get the expected replies under faults: seed %d',
-  { timeout: 120_000 },
   async (seed) => {
     const isLittle = seed % 4 === 3
     const cluster = new SmallCluster(

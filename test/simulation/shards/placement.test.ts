@@ -1,4 +1,4 @@
-/** Servers go to the shards that need them, and never at the cost of their own. */
+/** Rebalancing moves servers to the shards that need them, without endangering their own shard. */
 import { expect, test } from 'vitest'
 import { layoutOf } from '../../../src/protocol/cluster/layout.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'

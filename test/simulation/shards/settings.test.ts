@@ -1,4 +1,4 @@
-/** What was decided for a cluster holds for servers that are on their way to another shard. */
+/** Cluster settings apply to a server while it changes shards. */
 import { expect } from 'vitest'
 import { longTest } from '../../support/long.ts'
 import { SmallCluster } from '../small-cluster.ts'

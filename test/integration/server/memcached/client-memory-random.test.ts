@@ -237,9 +237,7 @@ class Greed {
   }
 }
 
-test('every client is answered in order, and no memory remains in use', {
-  timeout: 300_000,
-}, () => {
+test('every client is answered in order, and no memory remains in use', () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const greed = new Greed(seed)
     try {

@@ -1,7 +1,9 @@
 /** How often the values of other shards cross the network, in simulated time. */
+
 import { beforeAll, expect, test } from 'vitest'
 import type { ServerProcess } from '../../../simulation/cluster.ts'
 import { SmallCluster } from '../../../simulation/small-cluster.ts'
+import { unlessHung } from '../../../support/runner/hang-guard.ts'
 
 const VALUE_BYTES = 300_000
 const KEYS = Array.from({ length: 36 }, (_, at) => `key${at}`)
@@ -30,18 +32,22 @@ async function trafficOf(gets: readonly (readonly string[])[]): Promise<number> 
 
 let singleBytes = 0
 
-beforeAll(async () => {
-  await cluster.settle()
-  await cluster.pass(3_000)
-  for (const key of KEYS) {
-    const set = `set ${key} 0 0 ${VALUE_BYTES}\r\n${valueFor(key)}\r\n`
-    expect(await cluster.ask(set)).toBe('STORED\r\n')
-  }
-  await cluster.pass(1_000)
-  // Reads that arrive later cannot use what was fetched before them.
-  cluster.network.splitRatio = 0
-  for (const key of KEYS) singleBytes += await trafficOf([[key]])
-})
+beforeAll(
+  () =>
+    unlessHung(async () => {
+      await cluster.settle()
+      await cluster.pass(3_000)
+      for (const key of KEYS) {
+        const set = `set ${key} 0 0 ${VALUE_BYTES}\r\n${valueFor(key)}\r\n`
+        expect(await cluster.ask(set)).toBe('STORED\r\n')
+      }
+      await cluster.pass(1_000)
+      // Reads that arrive later cannot use what was fetched before them.
+      cluster.network.splitRatio = 0
+      for (const key of KEYS) singleBytes += await trafficOf([[key]])
+    }),
+  0,
+)
 
 test.each([
   ['one get', KEYS.length],

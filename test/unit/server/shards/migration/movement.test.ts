@@ -152,7 +152,6 @@ function reshardRandomly(base: number, times: number): void {
 
 longTest.each([1, 2, 3, 7, 11, 16])(
   'each of 100 random sizes moves the minimum, from %i shard(s)',
-  { timeout: 120_000 },
   (base) => reshardRandomly(base, 100),
 )
 
@@ -163,7 +162,7 @@ test('shards that have as many ranges as they may get no more, and still finish'
   expect(leaders.rangesMost).toBe(RANGES_MAX)
 })
 
-longTest('plans that are replaced halfway stay within the limit', { timeout: 120_000 }, () => {
+longTest('plans that are replaced halfway stay within the limit', () => {
   const [world, leaders] = [new World(1), new Leaders(8, 1_000)]
   for (let left = 500; left > 0; left--)
     leaders.begin(world.integer(1, SHARDS_MAX), 8, world.integer(1, 200))

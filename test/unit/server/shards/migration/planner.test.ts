@@ -174,7 +174,7 @@ test('ownership stays unique if shards are recovered from any earlier state and 
     }
     expect(widthOf(shards.states.flatMap(rangesOf)), `seed ${seed}`).toBe(2 ** 32)
   }
-}, 600_000)
+})
 
 test('a write sent before a range migrated away is not accepted once the range is back', () => {
   const shards = new Shards()

@@ -1,4 +1,4 @@
-/** Memcached clients of servers that live, while leaders die: each reply is the expected one. */
+/** Memcached clients at followers get exactly the expected replies while leaders are killed. */
 import { expect } from 'vitest'
 import { longTest } from '../../support/long.ts'
 import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
@@ -111,7 +111,6 @@ class PlainClient {
 
 longTest.each(seeds)(
   'memcached clients get the expected replies while leaders die: seed %d',
-  { timeout: 100_000 },
   async (seed) => {
     const cluster = await started(
       { requestTimeoutMs: 20_000, segmentBytes: seed % 2 ? 1e6 : 4_000 },
@@ -119,11 +118,11 @@ longTest.each(seeds)(
     )
     const { world, network } = cluster
     const valueBytes = [10, 3_000, 100_000][seed % 3] as number
-    let _count = 0
+    const counts: number[] = []
     const wrong: string[] = []
     for (let death = 0; death < 6; death++) {
       const { leader } = cluster
-      if (!leader) throw new Error('nobody leads')
+      if (!leader) throw new Error('there is no leader')
       const others = cluster.servers.filter((server) => server !== leader)
       const clients = Array.from({ length: 8 }, (_, at) => {
         const host = new Host(world, network, `c${death}-${at}`)
@@ -138,9 +137,10 @@ longTest.each(seeds)(
       for (const client of clients) {
         if (client.isWaiting) wrong.push('no answer')
         wrong.push(...client.wrong)
-        _count += client.count
+        counts.push(client.count)
       }
     }
     expect(wrong).toEqual([])
+    expect(Math.min(...counts)).toBeGreaterThan(10)
   },
 )

@@ -1,4 +1,4 @@
-/** What the seeds of random.test.ts have found, or came close to: each test is a story of its own. */
+/** Scripted scenarios for the resharding bugs that random.test.ts has found. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { clientOf, within } from '../calls/in-sim.ts'

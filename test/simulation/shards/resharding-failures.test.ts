@@ -1,4 +1,4 @@
-/** What went wrong once while the number of shards was changed: each test is a story of its own. */
+/** Regression scenarios for resharding: failures, recoveries and changes of the plan. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recover } from '../../../src/server/offline/recover.ts'

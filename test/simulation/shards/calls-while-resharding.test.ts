@@ -1,4 +1,4 @@
-/** Calls of the library while the number of shards changes again and again, compared with a plain model. */
+/** Library calls during continuous resharding, compared with a model. */
 import { expect } from 'vitest'
 import { longTest } from '../../support/long.ts'
 import * as faults from '../calls/faults.ts'
@@ -12,7 +12,6 @@ const { upgrade, pauseLong, ...usual } = faults
 /** Odd seeds have no faults, and then no call may fail. */
 longTest.each(chosenSeeds(1))(
   'library calls match the model during resharding: seed %d',
-  { timeout: 300_000 },
   async (seed) => {
     const isCalm = seed % 2 === 1
     const hunt = new Hunt({
@@ -33,7 +32,7 @@ longTest.each(chosenSeeds(1))(
     let wanted = SHARDS
     const ask = () => {
       if (hunt.callCount > 0 && world.chance(0.03)) wanted = world.integer(1, SHARDS)
-      // In the end each key is looked for in the shard that it was founded with.
+      // The final check expects as many shards as there were at the start.
       leaderOf(cluster, 0)?.server?.admin.reshard(world.nowMs > 50_000 ? SHARDS : wanted)
       world.after(100, ask)
     }

@@ -1,4 +1,4 @@
-/** How large pieces are, how long they take, and what they bring with them. Most of it only with LONG=1. */
+/** The size, duration and contents of migration batches. */
 import { expect, test } from 'vitest'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { longTest } from '../../support/long.ts'
@@ -156,17 +156,13 @@ longTest('a full target shard reports that, and accepts the keys once it has spa
   expect(await keys.count()).toBe(1_000)
 })
 
-longTest(
-  'the maximum number of shards is halved and then restored',
-  { timeout: 900_000 },
-  async () => {
-    const cluster = await clusterOf(16, 32)
-    const keys = new Keys(cluster, 500)
-    await keys.store()
-    for (const count of [8, 16]) {
-      expect(await reshard(cluster, count, 90)).toBe('done')
-      await cluster.pass(5_000)
-    }
-    expect(await keys.count()).toBe(500)
-  },
-)
+longTest('the maximum number of shards is halved and then restored', async () => {
+  const cluster = await clusterOf(16, 32)
+  const keys = new Keys(cluster, 500)
+  await keys.store()
+  for (const count of [8, 16]) {
+    expect(await reshard(cluster, count, 90)).toBe('done')
+    await cluster.pass(5_000)
+  }
+  expect(await keys.count()).toBe(500)
+})

@@ -1,4 +1,4 @@
-/** What takes the page minutes to show: that it can stay open, and a move of keys. With LONG=1. */
+/** The web page stays open without leaking memory, and shows a resharding. */
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Browser, Page, Request } from 'playwright-core'

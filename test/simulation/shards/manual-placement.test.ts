@@ -1,4 +1,4 @@
-/** Somebody decides by hand which shard a server belongs to. */
+/** An operator assigns a server to a shard. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { longTest } from '../../support/long.ts'

@@ -1,6 +1,6 @@
 /**
- * Real processes whose disks take no more though they say that much is free, as where there is a quota.
- * Each server has a small file system of its own. Needs root, to mount it.
+ * Servers whose writes fail although the file system reports free space, as with a quota. Each server
+ * has a small file system of its own, so the test needs root.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'

@@ -1,26 +1,20 @@
-/** Single stories about numbered writes of clients. */
+/** The library's idempotent writes across failovers, outages and upgrades. */
 import { expect, test } from 'vitest'
 import type { StoreError } from '../../../src/client/client.ts'
 import { longTest } from '../../support/long.ts'
 import { clientOf, started, within } from './in-sim.ts'
 
-longTest(
-  'clients that stored much at once and exited do not block other writers',
-  {
-    timeout: 110_000,
-  },
-  async () => {
-    const cluster = await started({ requestTimeoutMs: 10_000 })
-    for (let nth = 0; nth < 20; nth++) {
-      const client = await clientOf(cluster, `bulk${nth}`, { timeoutMs: 30_000 })
-      const sets = Array.from({ length: 10_000 }, (_, at) => client.set(`k${at}`, 'v'))
-      await within(cluster, 30_000, Promise.all(sets))
-      await within(cluster, 1_000, client.close())
-    }
-    const client = await clientOf(cluster, 'other')
-    await within(cluster, 6_000, client.set('k', 'v'))
-  },
-)
+longTest('clients that stored much at once and exited do not block other writers', async () => {
+  const cluster = await started({ requestTimeoutMs: 10_000 })
+  for (let nth = 0; nth < 20; nth++) {
+    const client = await clientOf(cluster, `bulk${nth}`, { timeoutMs: 30_000 })
+    const sets = Array.from({ length: 10_000 }, (_, at) => client.set(`k${at}`, 'v'))
+    await within(cluster, 30_000, Promise.all(sets))
+    await within(cluster, 1_000, client.close())
+  }
+  const client = await clientOf(cluster, 'other')
+  await within(cluster, 6_000, client.set('k', 'v'))
+})
 
 test('incr of a non-numeric value reports that, although the leader dies', async () => {
   const codes = new Set<string>()

@@ -1,4 +1,4 @@
-/** Values read with `gat` from a server that lives, while the leader dies. */
+/** `gat` at a follower returns its value although the leader is killed. */
 import { expect, test } from 'vitest'
 import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
 import { Host } from '../host.ts'
@@ -6,7 +6,6 @@ import { started } from './in-sim.ts'
 
 test.each([10_000, 300_000, 1_000_000])(
   'gat returns values of %d bytes while the leader dies',
-  { timeout: 60_000 },
   async (bytes) => {
     const cluster = await started({ requestTimeoutMs: 20_000, segmentBytes: 1e9 })
     const value = 'x'.repeat(bytes)

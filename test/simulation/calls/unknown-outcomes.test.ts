@@ -1,6 +1,6 @@
 /**
- * One program that makes one call at a time, flushes of everything included, and gives up early. Once a
- * later write is answered, what was unknown has happened or never will: so a read tells for good.
+ * One program makes sequential calls with short timeouts. Once a later write is acknowledged, a write
+ * with an unknown outcome has either been applied or never will be.
  */
 import { expect, test } from 'vitest'
 import { connect, StoreError } from '../../../src/client/client.ts'
@@ -13,7 +13,6 @@ const { upgrade, pauseLong, ...usual } = faults
 
 test.each(seeds)(
   'a write with an unknown outcome never takes effect after a later write: seed %d',
-  { timeout: 100_000 },
   async (seed) => {
     const cluster = await started({ segmentBytes: seed % 2 ? 1e6 : 4_000 }, seed)
     const { world } = cluster
@@ -21,7 +20,7 @@ test.each(seeds)(
     const client = await within(cluster, 5_000, connect('lb:5002', { io: program.io }))
     const wrong: string[] = []
     let count = 0
-    let _unknown = 0
+    let unknownCount = 0
     let isStopped = false
 
     const work = async () => {
@@ -48,7 +47,7 @@ test.each(seeds)(
         } catch (error) {
           if (!(error instanceof StoreError)) throw error
           if (error.definite) continue
-          _unknown++
+          unknownCount++
           for (let isSure = false; !isSure; ) {
             isSure = await client.set('marker', 'x', { timeoutMs: 300_000 }).then(
               () => true,
@@ -81,5 +80,6 @@ test.each(seeds)(
     heal(cluster)
     await within(cluster, 400_000, working)
     expect(wrong).toEqual([])
+    expect(unknownCount).toBeGreaterThan(0)
   },
 )

@@ -1,6 +1,6 @@
 /**
- * Several programs change the same keys: with `update`, `incr` and `append`. What they have heard is there
- * once, and what they don't know is there once at most. Their machines stand still now and then as well.
+ * Several programs change the same keys with `update`, `incr` and `append`, under faults and pauses.
+ * An acknowledged change is applied once, and a change with an unknown outcome at most once.
  */
 import { expect } from 'vitest'
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
@@ -17,7 +17,6 @@ const KEYS = ['a', 'b', 'c']
 
 longTest.each(seeds)(
   'concurrent updates of shared keys are applied at most once: seed %d',
-  { timeout: 100_000 },
   async (seed) => {
     const cluster = await started({ segmentBytes: seed % 2 ? 1e6 : 4_000 }, seed)
     const { world, network } = cluster
@@ -26,8 +25,6 @@ longTest.each(seeds)(
     const unsure = new Set<string>()
     let sum = 0
     let openSum = 0
-    let _count = 0
-    let _errors = 0
     let isStopped = false
     const hosts: Host[] = []
 
@@ -39,7 +36,6 @@ longTest.each(seeds)(
         const timeoutMs = world.pick(seed % 3 === 0 ? [60_000] : [20, 500, 5_000, 60_000])
         const isIncr = world.chance(0.3)
         const isAppend = world.chance(0.5)
-        _count++
         try {
           if (isIncr) {
             await client.incr('sum', 1, { timeoutMs })
@@ -52,7 +48,6 @@ longTest.each(seeds)(
           }
         } catch (error) {
           if (!(error instanceof StoreError)) throw error
-          _errors++
           if (error.definite) continue
           if (timeoutMs === 60_000) wrong.push(error.message)
           if (isIncr) openSum++
@@ -109,5 +104,6 @@ longTest.each(seeds)(
     if (total < sum || total > sum + openSum)
       wrong.push(`sum ${total}, not ${sum} to ${sum + openSum}`)
     expect(wrong).toEqual([])
+    expect(Math.min(sure.size, sum)).toBeGreaterThan(10)
   },
 )

@@ -1,4 +1,4 @@
-/** The page, a cluster key, TLS and users together, while keys and servers change shards. With LONG=1. */
+/** The web page with a cluster key, TLS and users, during resharding. */
 import { once } from 'node:events'
 import https from 'node:https'
 import { setTimeout as delay } from 'node:timers/promises'

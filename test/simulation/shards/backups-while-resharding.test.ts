@@ -1,4 +1,4 @@
-/** Lists of keys and backups of a cluster whose number of shards changes meanwhile. */
+/** Key listings and backups during resharding. */
 import { expect, test } from 'vitest'
 import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
 import { dumpReply } from '../../../src/server/service/dump-reply.ts'

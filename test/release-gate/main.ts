@@ -1,0 +1,87 @@
+/**
+ * `npm run suite -- all`, the gate for a release: every test, the long ones at their smallest size,
+ * the packaging test, a short torture run and every planted bug. Later steps run even if one fails.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { Command } from 'commander'
+import { CANARIES } from '../simulation/canaries.ts'
+import { ROOT } from '../support/root.ts'
+import { orphanedTests } from '../support/runner/orphans.ts'
+
+interface Step {
+  readonly name: string
+  /** The arguments of `node`. */
+  readonly args: readonly string[]
+  readonly env?: Readonly<Record<string, string>>
+}
+
+const TORTURE_SECONDS = '20'
+
+const program = new Command('npm run suite -- all')
+  .description('Runs every test and every planted bug.')
+  .option('--shard <part/parts>', 'run only this part, such as 1/4', '1/1')
+  .parse()
+const { shard } = program.opts<{ shard: string }>()
+const [part = 0, partCount = 0] = /^(\d+)\/(\d+)$/.exec(shard)?.slice(1).map(Number) ?? []
+if (part < 1 || part > partCount) program.error(`--shard ${shard} names no part: use 1/4 to 4/4`)
+
+const orphans = orphanedTests(ROOT)
+if (orphans.length > 0) {
+  program.error(`no suite runs ${orphans.join(', ')}: move or rename, or edit test/suites.ts`)
+}
+
+const results: string[] = []
+for (const step of stepsOfPart()) {
+  console.log(`\n=== ${step.name}\n`)
+  const startMs = performance.now()
+  const isPassed = await run(step)
+  const minutes = ((performance.now() - startMs) / 60_000).toFixed(1)
+  results.push(`${isPassed ? 'passed' : 'FAILED'} ${minutes.padStart(5)} min  ${step.name}`)
+  if (!isPassed) process.exitCode = 1
+}
+console.log(`\n=== part ${shard}\n\n${results.join('\n')}`)
+
+function stepsOfPart(): Step[] {
+  const isInPart = (_: unknown, at: number): boolean => at % partCount === part - 1
+  const compiled = (name: string, source: string, ...args: string[]): Step => {
+    return { name, args: ['--enable-source-maps', `dist-test/test/${source}/main.js`, ...args] }
+  }
+  const vitest = join('node_modules', 'vitest', 'vitest.mjs')
+  const bugs = CANARIES.filter(isInPart).map(({ name }) => name)
+  const programs = [
+    compiled('packaging', 'compat/install'),
+    compiled('torture', 'stress/torture', '--seconds', TORTURE_SECONDS),
+  ]
+  return [
+    {
+      name: 'tests',
+      args: [vitest, 'run', `--shard=${shard}`],
+      // With CI set, a skipped test fails the run.
+      env: { ALL: '1', BUILT: '1', CI: '1', PARTS: `${partCount}` },
+    },
+    ...programs.filter(isInPart),
+    ...(bugs.length > 0 ? [compiled('planted bugs', 'simulation', '--bug', ...bugs)] : []),
+  ]
+}
+
+/** @returns whether the step passed. Exits if a signal interrupts it. */
+async function run({ args, env }: Step): Promise<boolean> {
+  const child = spawn(process.execPath, args, {
+    cwd: ROOT,
+    stdio: 'inherit',
+    env: { ...process.env, ...env },
+  })
+  let isInterrupted = false
+  // The terminal sends SIGINT to the child as well, and a second signal would cut its cleanup short.
+  const interrupt = (signal: NodeJS.Signals): void => {
+    isInterrupted = true
+    if (signal === 'SIGTERM') child.kill(signal)
+  }
+  process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
+  const [status] = await once(child, 'exit')
+  process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
+  if (isInterrupted) process.exit(130)
+  return status === 0
+}

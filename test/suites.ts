@@ -1,0 +1,52 @@
+/** Which test files run where. See docs/internals/testing.md. */
+import { readdirSync } from 'node:fs'
+import { ROOT } from './support/root.ts'
+
+/** The directories of `test` that each suite runs. Every test file must be in one of them. */
+export const SUITES: Readonly<Record<string, readonly string[]>> = {
+  fast: ['unit', 'smoke'],
+  integration: ['integration', 'simulation', 'e2e'],
+  compat: ['compat'],
+  stress: ['stress'],
+}
+
+/** The files of the slower suites that `.ci/run` runs, by area, without `.test.ts`. */
+export const CI_FILES: Readonly<Record<string, readonly string[]>> = {}
+
+/**
+ * Files and directories that measure time, depend on the timeouts of other programs, or take both
+ * cores themselves.
+ */
+export const ALONE: readonly string[] = [
+  'test/e2e/failover.test.ts',
+  'test/e2e/greedy-clients.test.ts',
+  'test/e2e/http/greedy.test.ts',
+  'test/e2e/restarts.test.ts',
+  'test/compat/clients/maintenance.test.ts',
+  'test/compat/memcached-suite/',
+  'test/compat/release/upgrade.test.ts',
+  'test/integration/io/',
+  'test/stress/',
+  'test/unit/io/',
+]
+
+/** These run alone if they include their long tests. */
+export const ALONE_IF_LONG: readonly string[] = ['test/e2e/membership.test.ts']
+
+export function runsAlone(file: string, hasLongTests: boolean): boolean {
+  return [...ALONE, ...(hasLongTests ? ALONE_IF_LONG : [])].some((path) => file.startsWith(path))
+}
+
+/** @param suite A key of `SUITES`, `ci`, or undefined for all files. */
+export function filesOf(suite: string | undefined): string[] {
+  if (suite === 'ci') {
+    return Object.values(CI_FILES).flatMap((names) => names.map((name) => `test/${name}.test.ts`))
+  }
+  const directories = suite === undefined ? Object.values(SUITES).flat() : SUITES[suite]
+  if (!directories) throw new Error(`there is no suite named ${suite}: see test/suites.ts`)
+  return directories.flatMap((directory) =>
+    readdirSync(`${ROOT}/test/${directory}`, { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.test.ts'))
+      .map((name) => `test/${directory}/${name}`),
+  )
+}
