@@ -11,13 +11,66 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** The files of the slower suites that `.ci/run` runs, by area, without `.test.ts`. */
-export const CI_FILES: Readonly<Record<string, readonly string[]>> = {}
+export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
+  storage: [
+    'integration/server/power-cut',
+    'integration/server/bit-rot',
+    'integration/server/log/no-space',
+    'integration/server/keystore/keystore-file',
+    'integration/server/inspect/verify',
+    'integration/server/relocation/copied-directory',
+  ],
+  replication: [
+    'simulation/deposed',
+    'simulation/forming',
+    'simulation/missing-servers',
+    'simulation/slow',
+    'integration/server/replica/commands',
+    'e2e/client-failover',
+  ],
+  time: ['simulation/paused-expiry', 'simulation/calls/expiry-and-listing'],
+  limits: [
+    'simulation/memory-limit',
+    'simulation/lower-limit',
+    'integration/server/limits/no-space',
+    'integration/server/memcached/client-memory',
+  ],
+  cache: ['simulation/eviction', 'simulation/cache/cache-mode', 'simulation/cache/refused-sets'],
+  shards: [
+    'simulation/shards/stories',
+    'simulation/shards/flushes',
+    'simulation/shards/growing',
+    'simulation/shards/settings',
+    'simulation/resharding/regressions',
+    'integration/admin/lost-shard',
+  ],
+  library: [
+    'simulation/calls/idempotent-writes',
+    'simulation/calls/discovery',
+    'simulation/calls/lock',
+    'simulation/calls/watch',
+  ],
+  proxy: ['simulation/proxy/failover', 'simulation/proxy/identity', 'e2e/proxy'],
+  protocols: ['integration/protocol/memcached/text', 'simulation/long-gets', 'e2e/memcached-tool'],
+  http: ['e2e/http/history', 'e2e/metrics'],
+  security: ['e2e/auth/newcomer', 'integration/auth/tls', 'e2e/proxy-audit'],
+  operation: ['e2e/serve', 'simulation/diagnosis', 'simulation/backup-and-restore'],
+  deployment: ['compat/examples/deploy'],
+  applications: ['compat/clients/proxy', 'compat/page/browser'],
+  releases: [
+    'compat/release/data',
+    'compat/release/8ffca87',
+    'compat/release/d31fd55',
+    'compat/release/5ed72ac',
+  ],
+}
 
 /**
  * Files and directories that measure time, depend on the timeouts of other programs, or take both
  * cores themselves.
  */
 export const ALONE: readonly string[] = [
+  'test/e2e/clients.test.ts',
   'test/e2e/failover.test.ts',
   'test/e2e/greedy-clients.test.ts',
   'test/e2e/http/greedy.test.ts',
@@ -31,7 +84,12 @@ export const ALONE: readonly string[] = [
 ]
 
 /** These run alone if they include their long tests. */
-export const ALONE_IF_LONG: readonly string[] = ['test/e2e/membership.test.ts']
+export const ALONE_IF_LONG: readonly string[] = [
+  'test/compat/page/long-running.test.ts',
+  'test/compat/page/secured.test.ts',
+  'test/e2e/membership.test.ts',
+  'test/e2e/resharding.test.ts',
+]
 
 export function runsAlone(file: string, hasLongTests: boolean): boolean {
   return [...ALONE, ...(hasLongTests ? ALONE_IF_LONG : [])].some((path) => file.startsWith(path))

@@ -26,14 +26,24 @@ jobs:
           last=$((first + 99999))
           npm run sim -- --seeds "$first-$last" --minutes 120
 
-  planted-bugs:
+  all:
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the upgrade tests build earlier releases
       - uses: actions/setup-node@v5
         with:
           node-version: 24
           cache: npm
       - run: npm ci
-      - run: npm run sim -- --bugs --rare-seeds 50
+      # Some tests need root, for namespaces and mounts.
+      - run: sudo test/install-peers.sh
+      - run: |
+          sudo chown -R root: .
+          sudo env "PATH=$PATH" npm run suite -- all --shard ${{ matrix.part }}/4

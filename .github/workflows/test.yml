@@ -9,17 +9,20 @@ permissions:
   contents: read
 
 jobs:
-  lint:
+  gate:
     runs-on: ubuntu-latest
-    timeout-minutes: 10
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: 24
-          cache: npm
-      - run: npm ci
-      - run: npm run lint
+      # Some tests need root, for namespaces and mounts.
+      - run: |
+          sudo chown -R root: .
+          sudo env "PATH=$PATH" .ci/run
 
   linux:
     runs-on: ubuntu-latest

@@ -99,6 +99,8 @@ longTest.each(['--tls-optional', '--tls-ca'])(
         if (got === replies) stored.set(key, value)
         else if (!mayBeCut || !replies.startsWith(got)) {
           const error = /ERROR.*|\{"error.*?\}/.exec(got)
+          // A leader that was stopped may refuse the writes that it had not replicated.
+          if (error?.[0].includes('not stored: another leader took over')) continue
           faults.push(`${link}, HTTP ${isHttp}: ${got.length} of ${replies.length} bytes, ${error}`)
         }
         await delay(200)

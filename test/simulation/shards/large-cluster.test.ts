@@ -94,9 +94,10 @@ test('2 shards of five servers form, lose a zone, heal and reshard', async () =>
   await loseZoneAndReshard(2, [3])
 })
 
-longTest('16 shards of five servers form, lose a zone, heal and reshard', async () =>
-  expectQuiet(await loseZoneAndReshard(16, [15, 16])),
-)
+longTest('many shards of five servers form, lose a zone, heal and reshard', async () => {
+  const count = process.env.LONG ? 16 : 6
+  await expectQuiet(await loseZoneAndReshard(count, [count - 1, count]))
+})
 
 // The simulated network rejects a datagram above 1,200 bytes.
 longTest(

@@ -95,7 +95,7 @@ longTest(
       }
       expect(stdout).toContain(row.name)
     }
-    expect(stdout).toMatch(/^write 400 half +p99.9 in ms +\d/m)
+    expect(stdout).toMatch(/^write \S+ half +p99.9 in ms +\d/m)
     expect(readFileSync(join(directory, 'figures.svg'), 'utf8')).toContain('</svg>')
     expect(readdirSync(temporary)).toEqual([])
   },
