@@ -46,6 +46,11 @@ interface Flush {
   /** The command with its number. */
   readonly command: Buffer
   readonly isDelayed: boolean
+  /**
+   * For a delayed flush: the last flush that had run in shard 0; null until that is reported. Every
+   * shard runs that one too, even if it has been replaced there, so the reply must wait for that.
+   */
+  predecessor: number | null
   readonly deadlineMs: number
   /** By shard, the group that the command is in flight to, or that has acknowledged it. */
   readonly sent: Map<number, { readonly group: string | null; isAcknowledged: boolean }>
@@ -98,6 +103,8 @@ export class FlushAll {
     for (const flush of this.#flushes) {
       for (const [at, view] of views.entries()) {
         if (!view.state || !hasApplied(view, flush, at === 0)) continue
+        if (view.state.index === 0) flush.predecessor ??= Math.min(view.flush, flush.number)
+        if (view.flush < (flush.predecessor ?? flush.number)) continue
         flush.unconfirmed = difference(flush.unconfirmed, rangesOf(view.state))
       }
       if (flush.unconfirmed.length === 0) this.#finish(flush, null)
@@ -120,6 +127,7 @@ export class FlushAll {
       number,
       command: Buffer.from(`${line} ${number}\r\n`),
       isDelayed: Number(line.split(' ')[1]) > 0,
+      predecessor: null,
       deadlineMs: Math.ceil(io.clock.monotonicMs()) + requestTimeoutMs,
       sent: new Map([[0, { group: known[0] ?? null, isAcknowledged: true }]]),
       unconfirmed: [ALL_HASHES],
