@@ -15,7 +15,14 @@ import { measureFills, SYNC_MS } from './cache/fills.ts'
 import { OVERFLOW, overflow, type Sizes } from './cache/overflow.ts'
 import { type Misses, readThrough } from './cache/read-through.ts'
 import { measureResident, type Resident } from './cache/resident.ts'
-import { mixedSizes, readTrace, shifting, type Workload, zipf } from './cache/workloads.ts'
+import {
+  mixedSizes,
+  pagesAmongUnread,
+  readTrace,
+  shifting,
+  type Workload,
+  zipf,
+} from './cache/workloads.ts'
 import { endOnSignals } from './ending.ts'
 import { mib, say, seconds } from './measure.ts'
 import { runCommand } from './run-command.ts'
@@ -68,8 +75,9 @@ await runCommand('bench cache', async () => {
   const { only, requests } = flags
   if (only === 'fills') return compareFills()
   if (!only || only === 'misses') {
+    const builtIn = [zipf, mixedSizes, shifting, pagesAmongUnread].map((each) => each(requests))
     const traces = command.args.map((path) => readTrace(path, requests))
-    await compareMisses([zipf(requests), mixedSizes(requests), shifting(requests), ...traces])
+    await compareMisses([...builtIn, ...traces])
   }
   if (!only || only === 'writes') await compareWrites()
   if (!only || only === 'memory') await compareMemory()
@@ -93,8 +101,11 @@ async function compareMisses(workloads: readonly Workload[]): Promise<void> {
     errors.push(...ours.errors)
     if (theirs.errors.length > 0)
       say(`${workload.name}: memcached refused ${theirs.errors.length} writes: ${theirs.errors[0]}`)
-    const counts = [limitMib, workload.keys.length, theirs.missCount, ours.missCount].map(countText)
-    rows.push([workload.name, ...counts, (ours.missCount / theirs.missCount).toFixed(3)])
+    const { name, keys, firstMissCount = 0 } = workload
+    const theirCount = theirs.missCount - firstMissCount
+    const ourCount = ours.missCount - firstMissCount
+    const counts = [limitMib, keys.length, theirCount, ourCount].map(countText)
+    rows.push([name, ...counts, theirCount > 0 ? (ourCount / theirCount).toFixed(3) : ''])
   }
   const killed = killLeader ? ', leader killed halfway' : ''
   say(`Read-through cache, values of ${valueBytes} bytes unless mixed${killed}\n`)

@@ -23,6 +23,7 @@ export interface ServeOptions {
   readonly memoryLimit?: number
   /** Prefixes of keys that are never evicted. */
   readonly keep?: readonly string[]
+  /** Default: as in the data directory, and initially off. */
   readonly cacheMode?: boolean
 }
 
@@ -64,7 +65,10 @@ export async function serve(options: ServeOptions = {}): Promise<RunningServer> 
 function assertValid(options: ServeOptions): void {
   const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name))
   if (unknown) throw new TypeError(`serve has no option ${unknown}: use ${OPTIONS.join(', ')}`)
-  const { port = 0, memoryLimit = MIB, keep = [] } = options
+  const { port = 0, memoryLimit = MIB, keep = [], data } = options
+  if (data !== undefined && (typeof data !== 'string' || data.trim() === '')) {
+    throw new TypeError('data must be the path of a directory: omit it for a temporary one')
+  }
   if (!Number.isInteger(port) || port < 0 || port > 65_535) {
     throw new RangeError('port must be an integer from 0 to 65535')
   }
@@ -78,7 +82,7 @@ async function start(
   options: ServeOptions & Required<Pick<ServeOptions, 'host' | 'port' | 'data'>>,
   cleanUp: () => void,
 ): Promise<RunningServer> {
-  const { host, port, data: directory, memoryLimit, keep, cacheMode = false } = options
+  const { host, port, data: directory, memoryLimit, keep, cacheMode } = options
   const client = { host, port }
   let failure: Error | undefined
   let onKilled = (): void => {}
@@ -115,7 +119,8 @@ async function start(
   const close = async (): Promise<void> => {
     stopped ??= Promise.race([server.stop(), killed]).catch(onFailure)
     await stopped
-    if (failure) await killed
+    // Connections that have ended leave timers behind, which would keep the process alive.
+    await (failure ? killed : contained.kill())
     cleanUp()
     if (failure) throw failure
   }

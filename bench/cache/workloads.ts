@@ -13,6 +13,8 @@ export interface Workload {
   readonly keys: Int32Array
   /** The size of each key's value, if the sizes differ. */
   readonly valueBytesOf?: (key: number) => number
+  /** Misses that are not counted, because no cache could avoid them. */
+  readonly firstMissCount?: number
 }
 
 /** A repeatable sequence of numbers from 0 to 1 (Park and Miller's generator). */
@@ -55,6 +57,16 @@ export function mixedSizes(count: number): Workload {
 export function shifting(count: number): Workload {
   const keys = zipf(count).keys.map((key, at) => key + ZIPF_KEYS * Math.floor(at / SHIFT_REQUESTS))
   return { name: 'shifting popularity', keys }
+}
+
+/** 100 pages of 100 kB that are read in turn, among values of 1 kB that are never read again. */
+export function pagesAmongUnread(count: number): Workload {
+  const [pageCount, every] = [100, 200]
+  const keys = Int32Array.from({ length: count }, (_, at) => {
+    return at % every === 0 ? (at / every) % pageCount : pageCount + at
+  })
+  const valueBytesOf = (key: number) => (key < pageCount ? 100_000 : 1_000)
+  return { name: 'pages among unread', keys, valueBytesOf, firstMissCount: new Set(keys).size }
 }
 
 /** Reads up to `count` keys, which are big-endian 32-bit integers. The file may end in `.xz`. */

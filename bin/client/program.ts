@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { explain } from '../../src/admin/explain.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
 import { addClusterFlags } from '../lib/cluster-flags.ts'
-import { createProgram } from '../lib/environment.ts'
+import { createProgram, HELP_HINT } from '../lib/environment.ts'
 import { parseCount, parseSeconds } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { CLI_COMMANDS, CLI_OPTIONS, type CliCommand as ClientCommand } from './commands.ts'
@@ -33,9 +33,9 @@ const HAS_RAW = ['get', 'read', 'iget']
 
 export function clientProgram(): Command {
   const program = createProgram('client')
+    .showHelpAfterError(HELP_HINT)
     .description('Reads and writes keys of a raftcached cluster, found through its load balancer.')
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? EXIT.done : EXIT.usage))
-    .showHelpAfterError()
     .addHelpText(
       'after',
       `

@@ -95,7 +95,7 @@ export async function runExport(
         takeBackupWithProgress,
       )
   const { items, odd, index } = exported
-  if (odd > 0) note(`${counted(odd, 'key')} not text: client import can't store them`)
+  if (odd > 0) note(`${counted(odd, 'key')} not text: see the field keyBase64`)
   const line = `exported ${counted(items, 'item')}, as of entry ${index}`
   const result = flags.json ? JSON.stringify(exported) : line
   if (!isStream(destination)) process.stdout.write(`${result}\n`)

@@ -11,6 +11,9 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 
 const MANIFEST = createRequire(import.meta.url)('raftcached/package.json') as { version: string }
 
+/** Follows an error in the arguments. The whole help would hide the error. */
+export const HELP_HINT = 'Add --help to see the options.'
+
 export const VERSION = MANIFEST.version
 
 const PREFIX = 'RAFTCACHED_'
@@ -66,7 +69,10 @@ class EnvironmentCommand extends Command {
   override addOption(option: Option): this {
     // It selects what is deleted, so a variable that was meant for `watch` must not set it.
     const isTypedOnly = this.name() === 'delete' && option.long === '--prefix'
-    if (!isTypedOnly) addVariable(option)
+    // The variable of `--x` also stands for `--no-x`.
+    const isTwin =
+      option.negate && this.options.some((each) => each.long === `--${option.long?.slice(5)}`)
+    if (!isTypedOnly && !isTwin) addVariable(option)
     return super.addOption(option)
   }
 }
@@ -94,6 +100,11 @@ function readSwitch(command: Command, option: Option): void {
   if (!isSwitch || envVar === undefined || command.getOptionValueSource(name) !== 'env') return
   const word = process.env[envVar]?.toLowerCase() ?? ''
   if (ON.includes(word)) return
+  // With both `--x` and `--no-x`, off differs from absent.
+  const hasNegation = command.options.some((each) => each.negate && each.attributeName() === name)
+  if (OFF.includes(word) && hasNegation && !option.negate) {
+    return void command.setOptionValueWithSource(name, false, 'env')
+  }
   if (OFF.includes(word)) return forget(command, option)
   command.error(
     `error: option '${option.flags}' value '${word}' from env '${envVar}' is invalid. 1 for on, or 0 for off.`,

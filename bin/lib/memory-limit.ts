@@ -1,6 +1,8 @@
 /** How a server's memory limit relates to the memory of its machine or cgroup. */
+
 import { totalmem } from 'node:os'
 import { MIB } from '../../src/protocol/bytes.ts'
+import { clientMemoryFor } from '../../src/server/limits/client-memory.ts'
 import { machineMemoryBytes } from './io.ts'
 
 /** The formula of docs/guides/size.md. */
@@ -10,9 +12,16 @@ const PEAK_BASE_BYTES = 130 * MIB
 const DEFAULT_FACTOR = 3
 const DEFAULT_BASE_BYTES = 128 * MIB
 
+export interface MemoryFlags {
+  /** Infinity for no limit. */
+  readonly memoryLimit: number
+  readonly clientMemory?: number | undefined
+}
+
 /** The most resident memory that a server with this limit needs. */
-export function peakMemoryBytes(limitBytes: number): number {
-  return PEAK_FACTOR * limitBytes + PEAK_BASE_BYTES
+export function peakMemoryBytes(limitBytes: number, clientBytes = 0): number {
+  const extraBytes = Math.max(0, clientBytes - clientMemoryFor(limitBytes))
+  return PEAK_FACTOR * limitBytes + PEAK_BASE_BYTES + extraBytes
 }
 
 /**
@@ -31,23 +40,27 @@ export function defaultMemoryLimit(
 
 /**
  * @param flag The flag that sets the limit of each server.
- * @param limitBytes Infinity for no limit.
  * @returns a warning if the servers may outgrow their cgroup; otherwise null.
  */
 export function cgroupWarning(
   flag: string,
-  limitBytes: number,
+  { memoryLimit: limitBytes, clientMemory }: MemoryFlags,
   serverCount = 1,
   memoryBytes = machineMemoryBytes(),
   isContainer = memoryBytes < totalmem(),
 ): string | null {
-  const neededBytes = serverCount * peakMemoryBytes(limitBytes)
+  const neededBytes = serverCount * peakMemoryBytes(limitBytes, clientMemory)
   if (!isContainer || neededBytes <= memoryBytes) return null
   const who = serverCount === 1 ? 'this server' : `the ${serverCount} servers`
+  const isRaised = clientMemory !== undefined && clientMemory > clientMemoryFor(limitBytes)
+  const clients = isRaised ? ` and ${Math.ceil(clientMemory / MIB)} MiB for clients` : ''
   const need = Number.isFinite(limitBytes)
-    ? `with a memory limit of ${Math.ceil(limitBytes / MIB)} MiB, ${who} may need ${Math.ceil(neededBytes / MIB)} MiB`
+    ? `with a memory limit of ${Math.ceil(limitBytes / MIB)} MiB${clients}, ${who} may need ${Math.ceil(neededBytes / MIB)} MiB`
     : `without a memory limit, ${who} may need any amount of memory`
-  const fittingMib = Math.floor((memoryBytes / serverCount - PEAK_BASE_BYTES) / PEAK_FACTOR / MIB)
-  const lower = fittingMib > 0 ? `use ${flag} ${fittingMib}m, or ` : ''
+  const share = memoryBytes / serverCount
+  let fittingMib = Math.floor((share - PEAK_BASE_BYTES) / PEAK_FACTOR / MIB)
+  while (fittingMib > 0 && peakMemoryBytes(fittingMib * MIB, clientMemory) > share) fittingMib--
+  const lowerLimit = fittingMib > 0 ? `use ${flag} ${fittingMib}m, or ` : ''
+  const lower = `${lowerLimit}${isRaised ? 'lower --client-memory, or ' : ''}`
   return `${need}, but the cgroup allows ${Math.floor(memoryBytes / MIB)} MiB, beyond which Linux kills or throttles the process: ${lower}raise the cgroup's limit`
 }

@@ -27,8 +27,21 @@ export interface ClientsFlags {
   readonly verbose?: boolean
 }
 
+export const DERIVED_CLIENT_MEMORY = 'an eighth of the memory limit, from 32m to 256m'
+
+export function clientMemoryOption(defaultText: string): Option {
+  return new Option(
+    '--client-memory <size>',
+    `memory limit for in-flight requests and replies; near the limit, the connections using the most are paused (default: ${defaultText})`,
+  ).argParser(parseClientMemory)
+}
+
 /** Adds the flags for client connections that servers and proxies share. */
-export function addConnectionFlags(command: Command, socketHelp: string): Command {
+export function addConnectionFlags(
+  command: Command,
+  socketHelp: string,
+  clientMemoryDefault = DERIVED_CLIENT_MEMORY,
+): Command {
   return command
     .option(
       '--max-connections <count>',
@@ -36,11 +49,7 @@ export function addConnectionFlags(command: Command, socketHelp: string): Comman
       parseCount,
       CONNECTIONS_MAX,
     )
-    .option(
-      '--client-memory <size>',
-      'memory limit for in-flight requests and replies; near the limit, the connections using the most are paused (default: 256m)',
-      parseClientMemory,
-    )
+    .addOption(clientMemoryOption(clientMemoryDefault))
     .option(
       '--idle-timeout <seconds>',
       'close client connections that are idle for this long; 0 for never',

@@ -105,7 +105,8 @@ export function register(program: Command): void {
         const peer = { host: sip, port: flags.sport }
         const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
         const memoryBytes = (flags.memoryLimit ?? defaultMemoryLimit(1)) || Number.POSITIVE_INFINITY
-        const warning = cgroupWarning('--memory-limit', memoryBytes)
+        const { clientMemory: clientMemoryBytes } = flags
+        const warning = cgroupWarning('--memory-limit', { ...flags, memoryLimit: memoryBytes })
         if (warning) logger.warn({}, warning)
         const stop = () => process.kill(process.pid, 'SIGTERM')
         limitHeap(slabBytes)
@@ -129,7 +130,7 @@ export function register(program: Command): void {
               diskReserveBytes: flags.diskReserve ?? null,
             },
             idleTimeoutMs: flags.idleTimeout * 1000,
-            ...(flags.clientMemory === undefined ? {} : { clientMemoryBytes: flags.clientMemory }),
+            clientMemoryBytes,
             users,
             allowAnonymous: flags.allowAnonymous,
             ...(flags.enableShutdown ? { onShutdown: stop } : {}),
@@ -141,7 +142,7 @@ export function register(program: Command): void {
               stop()
             },
           })
-          return withHttp(server, { ...http, clientMemoryBytes: flags.clientMemory })
+          return withHttp(server, { ...http, clientMemoryBytes })
         })
         logger.info(
           { directory },

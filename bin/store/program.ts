@@ -1,6 +1,6 @@
 /** Builds the `store` program. Subcommands are loaded on demand, so that each starts quickly. */
 import type { Command } from 'commander'
-import { createProgram } from '../lib/environment.ts'
+import { createProgram, HELP_HINT } from '../lib/environment.ts'
 import { reportFailure } from '../lib/errors.ts'
 
 /** In the order of `store --help`. */
@@ -32,8 +32,8 @@ const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): 
 /** @param word The first command-line argument. Without it, the program has every subcommand. */
 export async function storeProgram(word = ''): Promise<Command> {
   const program = createProgram('store')
+    .showHelpAfterError(HELP_HINT)
     .description('A durable, replicated key-value store that any memcached client can use.')
-    .showHelpAfterError()
   if (word === '--version' || word === '-V') return program
   // `completion` needs every subcommand. An alias is not in the table, so it loads them all too.
   const only = word === 'completion' ? undefined : SUBCOMMANDS.get(word)

@@ -55,6 +55,7 @@ export function register(program: Command): void {
   addConnectionFlags(
     command,
     'accept clients on this Unix socket; on TCP only with --cip or --cport',
+    '256m',
   )
   addHttpFlags(addTlsFlags(command), '--cport plus 1000')
     .option('--upstream-tls', 'connect to the cluster with TLS; implied by the next three flags')

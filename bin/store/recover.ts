@@ -95,7 +95,8 @@ async function recoverShard(
   if (!isForced) throw new Error('nothing was changed; add --force to do it')
   await recoverLost(cluster.io, lost, { directory, address: FIRST_ADDRESS })
   const more = isSingle ? '' : ', then others with empty directories'
-  process.stdout.write(
-    `Done. Start a server with the same --data${more}.\nApply the settings of store config again.\n`,
-  )
+  const settings = lost.settings
+    ? 'The shard has the settings of the other shards.'
+    : 'No server has reported its settings: apply those of store config again, before any flush.'
+  process.stdout.write(`Done. Start a server with the same --data${more}.\n${settings}\n`)
 }

@@ -19,7 +19,8 @@ export function register(program: Command): void {
       'after',
       `
 A prefix is the part of a key before its first ID, or a longer prefix of store config keep or
-evict. Items that are never evicted are "kept". A shard with more than 10,000 items is sampled.
+evict. Items that are never evicted are "kept". A shard with more than 10,000 items is sampled,
+its long items by their sizes.
 
 Examples:
   store usage

@@ -1,7 +1,9 @@
 /** Sends admin requests to shard leaders, and retries them until the change is complete. */
+
 import { askBalancers } from '../client/balancer-client.ts'
+import { ClusterIdentity, OtherClusterError } from '../client/cluster/identity.ts'
 import { LoginError } from '../client/login.ts'
-import { type Address, sleep } from '../io/io.ts'
+import { type Address, type Io, sleep } from '../io/io.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { printable } from '../protocol/printable.ts'
@@ -45,7 +47,8 @@ export async function changeAllShards(
     if (why !== null) return why
     // That list may be out of date. The log of shard 0 decides which shards exist.
     const asked = [leaderAddress(listed.status, listed.shards[0] ?? listed.status)]
-    return askAll(await fetchShards({ ...cluster, io: cluster.servers, asked, whom: 'server' }))
+    const io = serversOf(cluster, listed.status)
+    return askAll(await fetchShards({ ...cluster, io, asked, whom: 'server' }))
   }
   await waitUntil(cluster, ask, timeoutMs, say)
 }
@@ -178,12 +181,21 @@ async function askLeaderOf<T>(
   read: (lines: string[]) => T,
 ): Promise<T> {
   const address = leaderAddress(status, known)
+  const io = serversOf(cluster, status)
   // Parse afterwards, so that a rejection is not mistaken for an unreachable server.
-  return read(await askBalancers(cluster.servers, [address], request, (lines) => lines, 'server'))
+  return read(await askBalancers(io, [address], request, (lines) => lines, 'server'))
+}
+
+/** An Io that reaches only servers of the cluster that has sent `status`. */
+function serversOf({ servers, asked }: ClusterAccess, status: ClusterStatus): Io {
+  const identity = new ClusterIdentity(asked)
+  for (const address of asked) identity.admit(status, address)
+  return identity.check(servers)
 }
 
 /** Returns the message of a retryable error, and rethrows any other error. */
 function reasonOf(error: Error): string {
+  if (error.cause instanceof OtherClusterError) return error.message
   if (error instanceof LoginError || error instanceof RefusedError) throw error
   return error.message
 }

@@ -5,11 +5,15 @@
  * shard, or only its group from before an earlier recovery.
  */
 
+import { askBalancers } from '../client/balancer-client.ts'
+import { addressOf } from '../client/cluster/status-reply.ts'
 import { isSuccessor, originOf } from '../protocol/cluster/cluster-id.ts'
+import { SETTINGS, type SettingValues, withSetting } from '../protocol/cluster/settings.ts'
 import { clusterOfGroup, type LostShard } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import type { ClusterAccess } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
+import { readStats } from './observe.ts'
 
 const TIMEOUT_MS = 2_000
 
@@ -26,7 +30,33 @@ export async function findLostShard(cluster: ClusterAccess, name: string): Promi
       `server ${survivor} of shard ${name} is still running: stop it, and recover its directory without --lost`,
     )
   }
-  return { ...lost, isSingle: statuses.some(({ isSingle }) => isSingle) }
+  const settings = await fetchSettings(cluster, first, answers, lost.group)
+  return { ...lost, isSingle: statuses.some(({ isSingle }) => isSingle), settings }
+}
+
+/** The settings of the first surviving server that reports them, preferably a leader. */
+async function fetchSettings(
+  { servers }: ClusterAccess,
+  { members, shards = [] }: ClusterStatus,
+  answers: Answers['answers'],
+  group: string,
+): Promise<SettingValues | undefined> {
+  const survivors = members.filter(({ id }) => {
+    const { cluster = null, shards } = answers.get(id) ?? {}
+    return shards && cluster !== null && clusterOfGroup(cluster) === clusterOfGroup(group)
+  })
+  const leaders = survivors.filter(({ id }) => shards.some(({ leader }) => leader === id))
+  const addresses = [...new Set([...leaders, ...survivors])].map(addressOf)
+  const read = (lines: string[]): SettingValues => {
+    const stats = readStats(lines)
+    let values: SettingValues = {}
+    for (const setting of SETTINGS) {
+      const word = setting.canonical(stats.get(setting.stat) ?? '')
+      if (word !== null && word !== setting.defaultWord) values = withSetting(values, setting, word)
+    }
+    return values
+  }
+  return askBalancers(servers, addresses, 'stats settings', read, 'server').catch(() => undefined)
 }
 
 interface Answers {

@@ -9,6 +9,20 @@ import { StoreError } from './errors.ts'
 /** Names that this and other libraries use for options that make a write conditional. */
 const CONDITION_NAME =
   /^(cas(_?(unique|token|id|value))?$|unique$|etag$|if|only_?if|unless|[nx]x$|condition$|dry_?run$)/i
+/** Names for the version or value that a write expects to find. */
+const COMPARISON_NAME =
+  /^(version|rev(ision)?|generation|token|match|where|when|compare.*|expect.*|prev(ious)?(_?(value|index|version))?|old_?value)$/i
+/** Names of options that forbid overwriting if they are false, or if they are true. */
+const OVERWRITE_NAME = /^((allow_?)?(overwrite|override|replace)|clobber|(prev_?)?exists?)$/i
+const NO_OVERWRITE_NAME =
+  /^(no_?(overwrite|clobber)|exclusive|(create|add)_?only|must_?not_?exist)$/i
+/** Names of options that select keys. */
+const SELECTION_NAME = /prefix|pattern|match|namespace|^(keys?|tags?|filter|scope|only|where)$/i
+/** Names of options that limit a wait. */
+const WAIT_NAME =
+  /wait|time_?out|deadline|block|^(max_?)?(tries|attempts|retry|retries|retry_?count)$|^(try|try_?once|if_?available)$/i
+/** Those among them that forbid waiting if they are true. */
+const NO_WAIT_NAME = /^(no|try|if)/i
 const CALL_OPTIONS = ['timeoutMs', 'signal', 'read']
 
 /**
@@ -27,8 +41,39 @@ export function checkWrite(
   for (const [name, value] of givenIn(options)) {
     const isCompared = casUnique !== undefined && value === casUnique
     if (isCompared || value === false || !CONDITION_NAME.test(name)) continue
-    const advice = 'use add, replace, cas or delete(key, { casUnique }) for a conditional write'
-    throw invalid(verb, `there is no option ${name}: ${advice}`)
+    throw noSuchCondition(verb, name)
+  }
+  const isDestructive = verb === 'set' || verb === 'replace' || verb === 'delete'
+  if (!isDestructive || casUnique !== undefined || !options) return
+  for (const [name, value] of Object.entries(options)) {
+    if (isLikelyCondition(verb, name, value)) throw noSuchCondition(verb, name)
+  }
+}
+
+/** These names may be a program's own, so they are refused only where a value would be lost. */
+function isLikelyCondition(verb: string, name: string, value: unknown): boolean {
+  // An item has no `version`, so `delete(key, { version: item.version })` passes undefined.
+  if (COMPARISON_NAME.test(name))
+    return value !== false && (verb === 'delete' || value !== undefined)
+  if (verb === 'delete') return false
+  return value === false
+    ? OVERWRITE_NAME.test(name)
+    : value === true && NO_OVERWRITE_NAME.test(name)
+}
+
+function noSuchCondition(verb: string, name: string): StoreError {
+  const advice = 'use add, replace, cas or delete(key, { casUnique }) for a conditional write'
+  return invalid(verb, `there is no option ${name}: ${advice}`)
+}
+
+/** @throws StoreError `invalid` if `lock` would wait without limit, although an option sets one. */
+export function checkLock(options: { readonly timeoutMs?: number } | undefined): void {
+  if (options?.timeoutMs !== undefined) return
+  for (const [name, value] of givenIn(options)) {
+    const isUnlimited = value === null || value === Infinity || value === !NO_WAIT_NAME.test(name)
+    const isLimit = typeof value === 'boolean' || Number(value) >= 0
+    if (!WAIT_NAME.test(name) || isUnlimited || !isLimit) continue
+    throw invalid('lock', `there is no option ${name}: use timeoutMs, which is 0 to try once`)
   }
 }
 
@@ -44,8 +89,10 @@ export function checkAllKeys(
   own: readonly string[],
 ): void {
   checkPositions(verb, options, surplus)
-  for (const [name] of givenIn(options)) {
+  for (const [name, value] of Object.entries(options ?? {})) {
     if (own.includes(name) || CALL_OPTIONS.includes(name)) continue
+    // A selection that is undefined by mistake must not widen a flush to all keys.
+    if (value === undefined && !(verb === 'flushAll' && SELECTION_NAME.test(name))) continue
     throw invalid(verb, `there is no option ${name}: use ${own.join(', ')}, timeoutMs or signal`)
   }
 }

@@ -15,7 +15,7 @@ export class Call implements Retryable {
   readonly request: LibraryRequest
   readonly isWrite: boolean
   readonly timeoutMs: number
-  readonly deadlineMs: number
+  deadlineMs: number
   readonly bytes: number
   readonly resolve: (result: unknown) => void
   readonly reject: (error: StoreError) => void

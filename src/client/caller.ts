@@ -11,7 +11,7 @@
 import type { Io } from '../io/io.ts'
 import { MIB } from '../protocol/bytes.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
-import { errorReplyOf, newShardIn } from '../protocol/memcached/error-replies.ts'
+import { errorReplyOf, isProgress, newShardIn } from '../protocol/memcached/error-replies.ts'
 import { Alarm } from './alarm.ts'
 import { backoffMs } from './backoff.ts'
 import { Attempt, type AttemptOwner, Call } from './call.ts'
@@ -241,7 +241,9 @@ export class Caller implements RouteOwner, AttemptOwner {
       return false
     }
     const failure = failureOf(reply, call.request, connection.server)
-    const decision = afterRefusal(call, reply, this.#io.clock.monotonicMs())
+    const nowMs = this.#io.clock.monotonicMs()
+    const decision = afterRefusal(call, reply, nowMs)
+    if (call.request.isLong && isProgress(reply)) call.deadlineMs = nowMs + call.timeoutMs
     if (reply.kind === 'sessionOver' && call.number) this.numbers.onSessionExpired(call.number)
     if (decision === 'redirect') this.#redirect(call, failure, newShardIn(reply))
     else if (decision === 'backOff') this.#backOff(call, failure)

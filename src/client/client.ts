@@ -6,7 +6,7 @@
 import type { Io } from '../io/io.ts'
 import { createNodeIo } from '../io/node-js.ts'
 import { contextFor } from '../io/tls.ts'
-import { checkAllKeys, checkWrite } from './ambiguous-calls.ts'
+import { checkAllKeys, checkLock, checkWrite } from './ambiguous-calls.ts'
 import type {
   CallOptions,
   Change,
@@ -46,8 +46,11 @@ import {
   getAndTouchRequest,
   getManyRequest,
   getRequest,
+  isAboveAnyLimit,
   type LibraryRequest,
   type LibraryStoreVerb,
+  removeOldValueRequest,
+  setListedRequest,
   statsRequest,
   storeRequest,
   timeLeftRequest,
@@ -190,7 +193,15 @@ class ShardsClient implements Client, Inspector {
     options?: WriteOptions | number,
     ...surplus: unknown[]
   ): Promise<void> {
-    return this.#store('set', key, value, options, surplus)
+    const stored = this.#store<void>('set', key, value, options, surplus)
+    if (!isAboveAnyLimit(value)) return stored
+    // No server sees such a value, so none would remove the old one.
+    return stored.catch(async (error: StoreError) => {
+      const limits = typeof options === 'number' ? undefined : options
+      const remove = () => this.#call('set', limits, () => removeOldValueRequest(key))
+      if (error.code === 'tooLarge') await remove().catch(() => {})
+      throw error
+    })
   }
 
   add(
@@ -250,6 +261,9 @@ class ShardsClient implements Client, Inspector {
     return this.#call(verb, typeof given === 'number' ? undefined : given, () => {
       const options = writeOptionsOf(verb, given)
       checkWrite(verb, options, surplus, casUnique)
+      if (verb === 'set' && options && Object.hasOwn(options, IS_LISTED)) {
+        return setListedRequest(key, value, options, this.#wallMs)
+      }
       return storeRequest(verb, key, value, options, this.#wallMs, casUnique)
     })
   }
@@ -335,7 +349,8 @@ class ShardsClient implements Client, Inspector {
     const options: FlushOptions | undefined = typeof given === 'number' ? { delayS: given } : given
     return this.#call('flushAll', given, () => {
       checkAllKeys('flushAll', options, surplus, ['delayS', 'all'])
-      return flushRequest(options?.delayS ?? 0, options?.all === true, this.#wallMs)
+      const request = flushRequest(options?.delayS ?? 0, options?.all === true, this.#wallMs)
+      return { ...request, isLong: options?.timeoutMs === undefined }
     })
   }
 
@@ -393,6 +408,7 @@ class ShardsClient implements Client, Inspector {
   async lock(name: string, given?: LockOptions): Promise<Lock> {
     if (this.#closing) throw closedError('lock')
     const { expiresInS = LEASE_S, timeoutMs, signal } = writeOptionsOf('lock', given) ?? {}
+    checkLock(given)
     if (timeoutMs !== 0) checkedTimeout('lock', timeoutMs, 0)
     return this.#locker.lock({ name, expiresInS, timeoutMs: timeoutMs ?? null, signal })
   }

@@ -7,8 +7,10 @@
  * A request is latin1 text, one character per byte. Short values are inlined, because one string
  * for many requests is the cheapest socket write. Long values stay Buffers.
  */
+
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { ALL } from '../protocol/commands/flush-lines.ts'
+import { REFUSED_FLAG } from '../protocol/commands/refused-sets.ts'
 import { errorReplyOf, isTooOld } from '../protocol/memcached/error-replies.ts'
 import { UINT64_MAX, UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { CountOptions, Item, Value, WriteOptions } from './api.ts'
@@ -32,6 +34,8 @@ export interface LibraryRequest {
   /** A long value, to be sent after the text and followed by a line end. */
   readonly body: Buffer | null
   readonly readReply: ReplyReader
+  /** Whether its timeout begins again whenever a server reports progress. */
+  readonly isLong?: boolean
 }
 
 /** @returns the result of the call, or UNEXPECTED if the reply does not match the request. */
@@ -47,11 +51,11 @@ export type LibraryStoreVerb = 'set' | 'add' | 'replace' | 'append' | 'prepend' 
 
 /** Values up to this length are copied into the text. */
 const TEXT_BYTES_MAX = 2 * 1024
-/** The limit for all keys of one `get`; servers accept a line of 1 MiB. */
+/** The limit for all keys of one `get`; released servers accept a line of 1 MiB. */
 const KEYS_BYTES_MAX = 512 * 1024
 /** The longest relative time; memcached treats a larger number as Unix time. */
 const RELATIVE_S_MAX = 30 * 24 * 3_600
-const LEASE_S_MAX = 24 * 3_600
+export const LEASE_S_MAX = 24 * 3_600
 const UINT32_MAX = 2 ** 32 - 1
 const SECONDS_MAX = 100 * 365 * 24 * 3_600
 
@@ -74,6 +78,7 @@ const STORE_REPLIES: Readonly<Record<LibraryStoreVerb, ReplyReader>> = {
 }
 const readDeleted = words({ DELETED: true, NOT_FOUND: false })
 const readDeletedListed = words({ HD: true, NF: false })
+const readSetListed = words({ HD: undefined })
 const readTouched = words({ TOUCHED: true, NOT_FOUND: false })
 const readFlushed = words({ OK: undefined })
 const readDeletedIf = words({ HD: 'deleted', EX: 'exists', NF: 'notFound' })
@@ -159,6 +164,17 @@ export function storeRequest(
   return writeValue(verb, key, line, value, bytes, STORE_REPLIES[verb])
 }
 
+/** Whether no cluster accepts this value. */
+export function isAboveAnyLimit(value: Value): boolean {
+  const bytes = typeof value === 'string' ? Buffer.byteLength(value) : value?.length
+  return bytes > ITEM_SIZE_BOUNDS.max
+}
+
+/** Removes the old value of an evictable key, in place of a `set` that is not sent. */
+export function removeOldValueRequest(key: string): LibraryRequest {
+  return write('set', key, `md ${keyText('set', key)} C0 ${REFUSED_FLAG}\r\n`, readDeletedIf)
+}
+
 /** Like `cas`, but keeps the expiry. The result is `tooOld` if the cluster lacks support for it. */
 export function casKeepingRequest(
   key: string,
@@ -185,11 +201,29 @@ export function deleteRequest(key: string): LibraryRequest {
 
 /** Like `deleteRequest`, for any key that a server has listed. */
 export function deleteListedRequest(key: string): LibraryRequest {
+  const [word, flag] = listedKeyWords(key)
+  return write('delete', key, `md ${word}${flag}\r\n`, readDeletedListed)
+}
+
+/** Like a `set`, for any key that a server has listed. */
+export function setListedRequest(
+  key: string,
+  value: Value,
+  options: WriteOptions | undefined,
+  wallMs: () => number,
+): LibraryRequest {
+  const [word, flag] = listedKeyWords(key)
+  const bytes = byteLength('set', key, value)
+  const fields = `F${flagsOf('set', key, options)} T${expiryOf('set', key, options, wallMs)}`
+  const line = `ms ${word} ${bytes}${flag} ${fields}\r\n`
+  return writeValue('set', key, line, value, bytes, readSetListed)
+}
+
+function listedKeyWords(key: string): [word: string, flag: string] {
   const bytes = keyBytes(key)
   const encoded = Buffer.from(bytes, 'latin1').toString('base64')
   // A key that is too long to be encoded was stored as it is.
-  const words = encoded.length <= KEY_BYTES_MAX ? `${encoded} b` : bytes
-  return write('delete', key, `md ${words}\r\n`, readDeletedListed)
+  return encoded.length <= KEY_BYTES_MAX ? [encoded, ' b'] : [bytes, '']
 }
 
 /** Deletes the item only if it still has this CAS unique. */
@@ -356,6 +390,15 @@ export function keyText(verb: string, key: string): string {
   const text = isAscii ? key : utf8Of(verb, key)
   if (text.length < 1 || text.length > KEY_BYTES_MAX) throw badKey(verb, key)
   return text
+}
+
+export function isLibraryKey(key: string): boolean {
+  try {
+    keyText('set', key)
+    return true
+  } catch {
+    return false
+  }
 }
 
 function utf8Of(verb: string, key: unknown): string {

@@ -62,6 +62,8 @@ interface Parts {
 
 export interface ServerParts extends Parts {
   readonly clientMemoryBytes: number | undefined
+  /** Whether HTTP is not served at the server's advertised address. */
+  readonly isPrivate?: boolean
 }
 
 /** Starts HTTP for a server, and stops the server if that fails. */
@@ -69,14 +71,14 @@ export async function withHttp(server: Server, parts: ServerParts) {
   try {
     const front = await serveHttp(server, parts)
     if (front) {
-      server.httpPort = front.address.port
+      if (!parts.isPrivate) server.httpPort = front.address.port
       server.drainOthers = () => front.drain()
     }
     const stop = async () => {
       await server.stop()
       await front?.stop()
     }
-    return { server, stop }
+    return { server, stop, httpPort: front?.address.port }
   } catch (error) {
     await server.stop()
     throw error

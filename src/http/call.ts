@@ -180,15 +180,22 @@ export class HttpCall {
   /**
    * Reads the body. If it is too long or does not fit in memory, replies with an error and does not
    * call `done`. The memory stays reserved until `done` returns.
+   * @param beforeError Runs before such an error is sent, and then calls `send`.
    */
-  body(bytesMax: number, done: (body: Buffer) => void): void {
+  body(
+    bytesMax: number,
+    done: (body: Buffer) => void,
+    beforeError = (send: () => void): void => send(),
+  ): void {
     const { request, response } = this
     const budget = this.#budgets.bodies
     const share = new Reservation(budget)
     const announcedBytes = Number(request.headers['content-length'] ?? 0)
-    const tooLarge = () => this.fail('tooLarge', `the body is longer than ${bytesMax} bytes`)
+    const tooLarge = () =>
+      beforeError(() => this.fail('tooLarge', `the body is longer than ${bytesMax} bytes`))
+    const busy = () => beforeError(() => this.#failBusy())
     if (announcedBytes > bytesMax) return tooLarge()
-    if (!share.mayGrow(announcedBytes)) return this.#failBusy()
+    if (!share.mayGrow(announcedBytes)) return busy()
     const chunks: Buffer[] = []
     /** How many leading chunks are the result of a merge. */
     let joinedCount = 0
@@ -205,7 +212,7 @@ export class HttpCall {
     const take = (chunk: Buffer) => {
       bytes += chunk.length
       if (bytes > bytesMax) return end(tooLarge)
-      if (!share.grow(bytes)) return end(() => this.#failBusy())
+      if (!share.grow(bytes)) return end(busy)
       this.#shortenTimeout(budget)
       chunks.push(chunk)
       if (chunks.length - joinedCount === CHUNKS_MAX) {

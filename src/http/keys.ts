@@ -5,7 +5,15 @@ import type { WatchEvent } from '../client/api.ts'
 import { splitAddress } from '../client/where.ts'
 import { httpDate, REQUEST_STALLED_MS } from '../io/http.ts'
 import { isLoopback, isOnThisMachine } from '../io/io.ts'
-import { fitsCommand, keyCommand, NO_OPTIONS, needsBase64 } from '../protocol/commands/commands.ts'
+import { SINCE } from '../protocol/cluster/versions.ts'
+import {
+  fitsCommand,
+  keyCommand,
+  NO_OPTIONS,
+  needsBase64,
+  parseCommand,
+} from '../protocol/commands/commands.ts'
+import { refusedSet } from '../protocol/commands/refused-sets.ts'
 import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
 import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protocol/numbers.ts'
@@ -39,6 +47,7 @@ const CHANGES = ['incr', 'decr', 'append', 'prepend', 'touch']
 const WHICH_CHANGE = 'specify one of ?incr=1, ?decr=1, ?append, ?prepend and ?touch=60'
 const NO_KEY = 'there is no such key'
 const OTHER_VERSION = 'the key has another version'
+const TOO_LONG = 'the value would exceed the item size limit'
 const KEY_EXISTS = 'the key exists'
 /** Attempts of a conditional write while other clients keep changing its key. */
 const ATTEMPTS_MAX = 10
@@ -192,7 +201,7 @@ class Keys {
     if (exptime === null) return
     const flags = canonicalFlags(call.header(FLAGS_HEADER.toLowerCase()) ?? '0')
     if (flags === null) return call.fail('invalid', `${FLAGS_HEADER} must be a 32-bit number`)
-    call.body(this.#store.itemSizeMax, (body) => {
+    const write = (body: Buffer) =>
       this.#writeIf(call, (condition) => {
         const unique = 'unique' in condition ? [condition.unique] : []
         const verb = verbFor(condition)
@@ -200,7 +209,10 @@ class Keys {
         const words = [flags, exptime, body.length, ...unique, ...options]
         return keyCommand(verb, call.parameter, words, body)
       })
-    })
+    const { match, noneMatch } = preconditionsOf(call)
+    const beforeError = (send: () => void) =>
+      match || noneMatch ? send() : removeOldValue(this.#store, call, send)
+    call.body(this.#store.itemSizeMax, write, beforeError)
   }
 
   delete(call: HttpCall): void {
@@ -295,22 +307,32 @@ class Keys {
       const answer =
         (isConflict && onConflict) || (() => answerApplied(call, line, `"${unique}"`, condition))
       const isJoin = call.request.method === 'POST'
-      if (line === 'NOT_STORED' && isJoin) this.#answerNotJoined(call, answer)
-      else answer()
+      if (line !== 'NOT_STORED' || !isJoin) answer()
+      else if (item) call.fail('tooLarge', TOO_LONG)
+      else this.#answerNotJoined(call, command, answer)
     })
   }
 
-  /** A failed append means a missing key, which `answer` reports, or a value that is too long. */
-  #answerNotJoined(call: HttpCall, answer: () => void): void {
+  /**
+   * The key was missing, which `answer` reports. But before protocol 13, the result is the same for a
+   * value that is too long; the reason is then taken from a later state in which the command fails.
+   */
+  #answerNotJoined(call: HttpCall, command: Buffer, answer: () => void): void {
     const store = this.#store
-    const done = (items: Items | string) => {
-      if (typeof items === 'string' || !items.get(call.parameter)) return answer()
-      call.fail('tooLarge', 'the value would exceed the item size limit')
-    }
-    const items = store.localView.itemsFor(call.parameter)
-    if (items) done(items)
-    else whenReadable(store, call.parameter, call.client, done)
+    if (store.speaks(SINCE.joinReasons)) return answer()
+    whenReadable(store, call.parameter, call.client, (items) => {
+      if (typeof items === 'string') return call.fail('notStored', `not stored: ${items}`)
+      const item = items.look(call.parameter)
+      const bytes = item ? item.value.length + parseCommand(command).value.length : 0
+      if (bytes > store.itemSizeMax) call.fail('tooLarge', TOO_LONG)
+      else answer()
+    })
   }
+}
+
+/** Removes the old value of an evictable key whose new value is refused; see refused-sets.ts. */
+export function removeOldValue(store: ClientStore, call: HttpCall, done: () => void): void {
+  store.write(refusedSet(call.parameter, 'too_large'), waiterOf(call.client, done))
 }
 
 function answerApplied(call: HttpCall, line: string, tag: string, condition: Precondition): void {

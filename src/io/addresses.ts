@@ -1,14 +1,15 @@
 /** Resolves hosts to IP addresses. For a dual-stack name, both families are bound and dialed. */
+
 import { lookup } from 'node:dns'
 import net from 'node:net'
-import { performance } from 'node:perf_hooks'
 import { type HostAddress, HostAddresses, type OnFound } from './host-addresses.ts'
+import { clearTimeout, monotonicMs, setTimeout } from './real-time.ts'
 
 /** The errors of binding an address that this machine does not have. */
 const NOT_LOCAL = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
 
 const hostAddresses = new HostAddresses({
-  monotonicMs: () => performance.now(),
+  monotonicMs,
   after(delayMs, fn) {
     const timer = setTimeout(fn, delayMs)
     return { cancel: () => clearTimeout(timer) }

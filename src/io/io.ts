@@ -170,8 +170,16 @@ export function addressText({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
+/** How many connections may wait to be accepted, by default. */
+export const BACKLOG = 1024
+
+export interface WithBacklog {
+  /** Default: `BACKLOG`. The operating system has a limit of its own. */
+  readonly backlog?: number | undefined
+}
+
 /** A Unix socket to listen on. */
-export interface SocketFile {
+export interface SocketFile extends WithBacklog {
   readonly path: string
   /** The file mode. Connecting requires write permission. */
   readonly mode: number
@@ -257,7 +265,7 @@ export interface Network {
    * @param tls If given, a stream delivers data only after its handshake.
    */
   listen(
-    local: Address,
+    local: Address & WithBacklog,
     onStream: (stream: Stream) => void,
     hasSharedReads?: boolean,
     tls?: ListenTls,

@@ -22,7 +22,6 @@ import {
 import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
-import { performance } from 'node:perf_hooks'
 import { promisify } from 'node:util'
 import { findAddresses, listenOnEachFamily, lookUpAll } from './addresses.ts'
 import { cgroupMemoryBytes } from './cgroup-memory.ts'
@@ -30,9 +29,10 @@ import { NodeDatagramSocket } from './datagrams.ts'
 import { collectGarbage } from './heap.ts'
 import { isInherited, listenOnInherited } from './inherited-sockets.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
-import { codeOf, TLS_WANTED } from './io.ts'
+import { BACKLOG, codeOf, TLS_WANTED } from './io.ts'
 import { lockFile } from './lock.ts'
 import { createPassingTime } from './passing-time.ts'
+import { clearTimeout, monotonicMs, setImmediate, setTimeout, wallMs } from './real-time.ts'
 import { listenAtFile } from './socket-file.ts'
 import { NodeStream, SharedReadStream } from './socket-stream.ts'
 import { startTls, TlsAcceptor } from './tls.ts'
@@ -44,11 +44,7 @@ const DELAY_MS_MAX = 2 ** 31 - 1
 const KEEPALIVE_S = 7_200
 
 export function createNodeIo(): Io {
-  const clocks = {
-    monotonicMs: () => performance.now(),
-    wallMs: () => Date.now(),
-    uptimeMs: () => os.uptime() * 1000,
-  }
+  const clocks = { monotonicMs, wallMs, uptimeMs: () => os.uptime() * 1000 }
   return {
     clock: { ...clocks, passedMs: createPassingTime(clocks) },
     random: {
@@ -262,14 +258,19 @@ const nodeNetwork: Network = {
   findAddresses,
   bindDatagrams: NodeDatagramSocket.bind,
 
-  async listen({ host, port }, onStream, hasSharedReads = false, tls = undefined) {
+  async listen(
+    { host, port, backlog = BACKLOG },
+    onStream,
+    hasSharedReads = false,
+    tls = undefined,
+  ) {
     const create = () =>
       createListener(onStream, hasSharedReads, tls, (socket) => ({
         host: socket.remoteAddress ?? '?',
         port: socket.remotePort ?? 0,
       }))
     if (!isInherited({ host, port })) {
-      return listenerOf(await listenOnEachFamily({ host, port, backlog: 1024 }, create))
+      return listenerOf(await listenOnEachFamily({ host, port, backlog }, create))
     }
     const server = create()
     await listenOnInherited(server, { host, port })

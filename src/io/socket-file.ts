@@ -4,15 +4,15 @@
  * A dead process leaves its socket file behind, which blocks the next listener, so a socket that
  * refuses connections is removed. A live socket, or a file of any other kind, is left alone.
  */
+
 import { accessSync, chmodSync, constants, lstatSync, statSync, unlinkSync } from 'node:fs'
 import net from 'node:net'
 import { dirname } from 'node:path'
 import type { SocketFile } from './io.ts'
+import { BACKLOG } from './io.ts'
 
 /** The maximum length of a socket path, excluding the terminating NUL. */
 export const SOCKET_PATH_BYTES_MAX = process.platform === 'linux' ? 107 : 103
-
-const BACKLOG = 1024
 
 /** Removes a stale socket. @throws Error if no socket can be created at this path. */
 export async function prepareSocketFile(path: string): Promise<void> {
@@ -44,14 +44,17 @@ function creationError(path: string, { code }: NodeJS.ErrnoException): Error {
  * Makes `server` listen at a Unix socket. The file is removed when the server closes.
  * @throws Error with a message that says what to do.
  */
-export async function listenAtFile(server: net.Server, { path, mode }: SocketFile): Promise<void> {
+export async function listenAtFile(
+  server: net.Server,
+  { path, mode, backlog = BACKLOG }: SocketFile,
+): Promise<void> {
   await prepareSocketFile(path)
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error) => reject(creationError(path, error)))
     // Keep other users from connecting before the file has its mode.
     const umask = process.umask(0o077)
     try {
-      server.listen({ path, backlog: BACKLOG }, resolve)
+      server.listen({ path, backlog }, resolve)
     } finally {
       process.umask(umask)
     }

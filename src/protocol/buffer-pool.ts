@@ -90,6 +90,11 @@ function capacityFor(length: number): number {
   return (length + step - 1) & -step
 }
 
+/** Whether a decoder that needs this many bytes would hold far more than its budget counts. */
+export function isOversized({ length }: Buffer, neededBytes: number): boolean {
+  return length > 2 * neededBytes + 16 * 1024
+}
+
 /** A decoder that is never settled holds no more loans than this. */
 const LOANS_MAX = 32
 

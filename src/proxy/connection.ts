@@ -6,6 +6,7 @@
 import type { Stream } from '../io/io.ts'
 import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
 import { LOWER_G, LOWER_S, MIB } from '../protocol/bytes.ts'
+import { parseCommand } from '../protocol/commands/commands.ts'
 import { isOpen, SESSION_OVER } from '../protocol/commands/session-lines.ts'
 import { hashOf } from '../protocol/key-hash.ts'
 import { textOf } from '../protocol/latin1.ts'
@@ -19,7 +20,11 @@ import { LINE_BYTES_MAX, RequestDecoder } from '../protocol/memcached/text.ts'
 import { LITTLE_BYTES } from '../server/limits/client-memory.ts'
 import { auditedAction } from '../server/memcached/actions.ts'
 import { Arrivals } from '../server/memcached/arrivals.ts'
-import { ClientSocket, type Login, type SocketHost } from '../server/memcached/client-socket.ts'
+import {
+  ClientSocket,
+  type LoginRequest,
+  type SocketHost,
+} from '../server/memcached/client-socket.ts'
 import { answerDiscovery } from '../server/memcached/discovery.ts'
 import { Keys } from '../server/memcached/keys.ts'
 import { encoderOf } from '../server/memcached/reply-encoders.ts'
@@ -36,6 +41,8 @@ import {
   MetaRead,
   metaWrite,
   plainSet,
+  RefusedSet,
+  type Retrieval,
   SingleGet,
 } from './text-operations.ts'
 import type { Upstream } from './upstream.ts'
@@ -64,6 +71,8 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   #pipeline: Pipeline | null = null
   /** The remaining operations of a request with many keys. */
   #parts: Iterator<Operation, void> | null = null
+  /** The get whose line continues in the next request. */
+  #retrieval: Retrieval | null = null
   /** Starts a request that has to wait until all earlier replies are written. */
   #held: (() => void) | null = null
   #relay: Relay | null = null
@@ -125,6 +134,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
 
   onData(chunk: Buffer): void {
     if (this.isDraining) return
+    this.countInput(chunk)
     const nowMs = this.clock.monotonicMs()
     this.activeMs = nowMs
     this.#arrivedMs = this.#arrivals.arrivalOf(nowMs)
@@ -240,14 +250,21 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
 
   #dispatch(request: Request, nowMs: number): void {
     const { replies } = this
+    const begun = this.#retrieval
+    this.#retrieval = null
     switch (request.kind) {
       case 'get':
       case 'getLocal': {
         const { keys, more } = request
         const verb = request.kind === 'getLocal' ? 'get-local' : request.withCas ? 'gets' : 'get'
-        if (keys.length === 1 && !more) return this.#add(new SingleGet(verb, keys[0] ?? ''), nowMs)
+        if (keys.length === 1 && !more && !begun)
+          return this.#add(new SingleGet(verb, keys[0] ?? ''), nowMs)
         const pool = this.#pool as Pool
-        this.#parts = getParts(verb, new Keys(keys, more), (hash) => pool.shardOf(hash))
+        const retrieval = begun ?? { verb, failure: null }
+        const { isInLine } = this.#text
+        if (isInLine) this.#retrieval = retrieval
+        const shardOf = (hash: number) => pool.shardOf(hash)
+        this.#parts = getParts(retrieval, new Keys(keys, more), !isInLine, shardOf)
         return
       }
       case 'gat': {
@@ -335,6 +352,10 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     // The proxy numbers all writes itself. A client that is refused a session sends no numbers.
     if (once) return this.replies.add(noreply ? '' : `${SESSION_OVER}\r\n`)
     if (isOpen(command)) return this.replies.add('ERROR\r\n')
+    if (request.refusal) {
+      const reply = noreply ? '' : encoderOf(request).failure(request, request.refusal)
+      return this.#add(new RefusedSet(parseCommand(command).key, reply), nowMs)
+    }
     if (meta && !packet) {
       if (!this.#isLineTooLong()) this.#add(metaWrite(meta, command), nowMs)
       return
@@ -387,7 +408,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
 
   // ---------------------------------------------------------------- logins and relays
 
-  #logIn(login: Login): void {
+  #logIn(login: LoginRequest): void {
     // A text login cannot express a user with a space, and no account has one.
     const user = login.user.includes(' ') ? '' : textOf(login.user)
     this.isLoginPending = true

@@ -22,6 +22,7 @@ import type { Io } from '../io/io.ts'
 import {
   type ErrorReply,
   errorReplyOf,
+  isProgress,
   isTooOld,
   NOT_STORED,
   newShardIn,
@@ -352,6 +353,7 @@ export class Pipeline implements OperationOwner {
     const { numbers, refresher } = (operation.route as SharedRoute).route
     const { refusalMs, number } = operation
     const decision = afterRefusal(operation, reply, nowMs)
+    if (isProgress(reply)) this.#answered(operation, nowMs)
     if (kind === 'sessionOver' && number) numbers.onSessionExpired(number)
     if (decision === 'redirect') {
       const shard = newShardIn(reply)

@@ -5,6 +5,8 @@
 
 import { LF, SPACE } from '../protocol/bytes.ts'
 import { hashOfCommand } from '../protocol/commands/command-shard.ts'
+import { keyWord } from '../protocol/commands/commands.ts'
+import { REFUSED_FLAG } from '../protocol/commands/refused-sets.ts'
 import { hashOf, hashOfBytes } from '../protocol/key-hash.ts'
 import { errorReplyOf, OUTCOME_UNKNOWN } from '../protocol/memcached/error-replies.ts'
 import { type MetaGet, type MetaRequest, PEEK_FLAG } from '../protocol/memcached/meta.ts'
@@ -52,6 +54,21 @@ export function classicWrite(command: Buffer, noreply: boolean): Operation {
   return write
 }
 
+/** Removes the old value of a `set` that the proxy has refused. The reply is that refusal. */
+export class RefusedSet extends Operation {
+  readonly #reply: string
+
+  constructor(key: string, reply: string) {
+    const [word, isEncoded] = keyWord(key)
+    super(`md ${word}${isEncoded ? ' b' : ''} C0 ${REFUSED_FLAG}\r\n`, hashOf(key), 'write')
+    this.#reply = reply
+  }
+
+  override encode(): Reply {
+    return this.#reply
+  }
+}
+
 /** The fast path of `classicWrite`, for a `set` whose key is not encoded. */
 export function plainSet(command: Buffer): Operation {
   const keyStart = 'set '.length
@@ -63,7 +80,7 @@ export function plainSet(command: Buffer): Operation {
 // ---------------------------------------------------------------- get, gat
 
 /** What the parts of one request share. */
-interface Retrieval {
+export interface Retrieval {
   /** The words before the keys. */
   readonly verb: string
   /** The error line of the first part that failed. */
@@ -122,13 +139,16 @@ function partlyTouched(line: string): string {
   return `${OUTCOME_UNKNOWN}: not all keys were touched: ${error.message}`
 }
 
-/** The parts of a `get` with several keys, created as they are needed. */
+/**
+ * The parts of a `get` with several keys, created as they are needed.
+ * @param endsLine Whether these are the last keys of the retrieval.
+ */
 export function* getParts(
-  verb: string,
+  retrieval: Retrieval,
   keys: Keys,
+  endsLine: boolean,
   shardOf: (hash: number) => number,
 ): Generator<Operation, void> {
-  const retrieval = { verb, failure: null }
   while (keys.next !== undefined) {
     const shard = shardOf(hashOf(keys.next))
     const part: string[] = []
@@ -136,7 +156,7 @@ export function* getParts(
       part.push(keys.next)
       keys.advance()
     } while (part.length < PART_KEYS && keys.next && shardOf(hashOf(keys.next)) === shard)
-    yield new Part(retrieval, part, keys.next === undefined)
+    yield new Part(retrieval, part, endsLine && keys.next === undefined)
   }
 }
 

@@ -7,12 +7,14 @@ import type { PeerTransport } from '../auth/peer-transport.ts'
 import { asError, type Timer } from '../io/io.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
+import { describeList, NO_EVICTION } from '../protocol/cluster/eviction-settings.ts'
 import { clusterOfGroup, shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { renew } from './identify.ts'
-import { CLIENT_MEMORY_BYTES } from './limits/client-memory.ts'
+import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
+import { clientMemoryFor } from './limits/client-memory.ts'
 import { GROUP } from './log/group-directory.ts'
 import { type Identity, saveIdentity } from './log/identity.ts'
 import { VoteFile } from './log/vote-file.ts'
@@ -32,7 +34,7 @@ import { MessageValidator } from './peers/validate.ts'
 import { memberOf } from './raft/config.ts'
 import { DEFAULT_TIMING } from './raft/raft.ts'
 import { furthest, isUpToDate, NO_ENTRY } from './raft/term-runs.ts'
-import type { EntryId } from './raft/types.ts'
+import type { Config, EntryId } from './raft/types.ts'
 import { ConfirmedMoves } from './relocation/confirmed-moves.ts'
 import { type Arrival, markSuperseded, writeFingerprint } from './relocation/fingerprint.ts'
 import { type Confirmed, Presence } from './relocation/presence.ts'
@@ -47,7 +49,7 @@ import type { BalancersNow } from './shards/migration/reshard.ts'
 import { ReadsForOthers } from './shards/routing/reads-for-others.ts'
 import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
-import { assertStandalone, lead } from './standalone.ts'
+import { assertStandalone, lead, sheddingOf } from './standalone.ts'
 
 /** The fraction of client memory available to writes that wait for a leaderless shard. */
 const HELD_PART = 1 / 8
@@ -304,7 +306,7 @@ export class Member {
   ): Promise<void> {
     const { io, directory, logger, requestTimeoutMs, onLeave, onFailure } = this.#options
     const { timing, membership, segmentBytes, snapshotChunkBytes, scrubIntervalMs } = this.#options
-    const { limits, slowness, protocol } = this.#options
+    const { limits, slowness, protocol, standalone } = this.#options
     const { serverId, clusterId } = this.#identity
     const isMember = clusterId === cluster
     if (clusterId !== null && !isMember) {
@@ -355,7 +357,8 @@ export class Member {
         ...(limits ? { limits } : {}),
         ...(slowness ? { slowness } : {}),
         ...(protocol ? { protocol } : {}),
-        isStandalone: this.#options.standalone !== undefined,
+        isStandalone: standalone !== undefined,
+        shedding: standalone && limits && sheddingOf(standalone, limits.memoryBytes),
         isUnconfirmed: this.#arrival.isUnconfirmed === true,
         protocolOf: (id) => this.#peers.protocolOf(id),
         life: this.#peers.life,
@@ -456,7 +459,8 @@ export class Member {
     views: readonly ShardView[],
   ): ShardRouter {
     const { io, directory, requestTimeoutMs } = this.#options
-    const { clientMemoryBytes = CLIENT_MEMORY_BYTES, protocol = PROTOCOL } = this.#options
+    const { limits = DEFAULT_LIMITS, protocol = PROTOCOL } = this.#options
+    const { clientMemoryBytes = clientMemoryFor(limits.memoryBytes) } = this.#options
     return new ShardRouter({
       io,
       replica,
@@ -680,6 +684,14 @@ export class Member {
     // A growing server is the only voter, so its clients need not wait for an election timeout.
     else if (this.#replica?.raft.config.growth && this.#replica.raft.isVoter)
       this.#replica.admin.campaign()
+    if (this.#replica) this.#logSettings(this.#replica.raft.config)
+  }
+
+  /** These settings persist, so the flags of a start do not show them. */
+  #logSettings({ eviction = NO_EVICTION, cacheMode }: Config): void {
+    const [evict, keep] = [eviction.evict, eviction.keep].map(describeList)
+    const settings = `evict ${evict}, keep ${keep}, cache mode ${cacheMode ?? 'off'}`
+    this.#options.logger.info({}, `eviction settings in force: ${settings}`)
   }
 
   /** Stops background activity. In-flight requests are still answered. */

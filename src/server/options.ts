@@ -51,10 +51,12 @@ export interface ServerOptions {
   readonly slowness?: SlownessRules
   /** Maximum number of concurrent client connections. */
   readonly connectionsMax?: number
+  /** How many client connections may wait to be accepted. */
+  readonly backlog?: number | undefined
   /** Idle connections are closed after this time; 0 disables the timeout. */
   readonly idleTimeoutMs?: number
-  /** Memory limit for the in-flight requests and replies of all clients. */
-  readonly clientMemoryBytes?: number
+  /** Memory limit for the in-flight requests and replies of all clients; see `clientBudgetOf`. */
+  readonly clientMemoryBytes?: number | undefined
   /** If absent, clients need no login. */
   readonly users?: Users | undefined
   /** Serve without users even if all other members require a login. */

@@ -2,12 +2,14 @@
  * A server: its data directory, its client port, and its cluster identity (member.ts). The port
  * opens at once. Clients stay connected when the server moves to another shard under a new ID.
  */
+
 import { PeerTransport } from '../auth/peer-transport.ts'
 import type { Users } from '../auth/users.ts'
 import { asError, type FileLock } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
+import { clientBudgetOf } from './limits/client-memory.ts'
 import { advertisedAddress, type Found, Member, type MemberOptions } from './member.ts'
 import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
@@ -57,7 +59,8 @@ export class Server {
     this.#admission = admission
     this.#options = options
     this.#lock = lock
-    const { io, logger, client: address, socket, clientMemoryBytes: memoryBytes } = options
+    const { io, logger, client: address, socket } = options
+    const { memoryBytes: memoryLimitBytes } = options.limits ?? DEFAULT_LIMITS
     const { connectionsMax = CONNECTIONS_MAX, idleTimeoutMs = 0 } = options
     this.#transport = new PeerTransport(io, logger, options.keys)
     this.audit = new Audit(io, logger)
@@ -72,7 +75,7 @@ export class Server {
     this.admin = new Administration({
       gateway,
       logger,
-      memoryLimitBytes: (options.limits ?? DEFAULT_LIMITS).memoryBytes,
+      memoryLimitBytes,
       onShutdown: options.onShutdown,
       clusterId: () => this.group,
       balancersNow: () => this.#member.balancersNow,
@@ -108,13 +111,18 @@ export class Server {
       },
     })
     const { admin, reports, users, audit } = this
-    const limits = { connectionsMax, idleTimeoutMs, memoryBytes }
+    const limits = {
+      connectionsMax,
+      idleTimeoutMs,
+      ...clientBudgetOf(options.clientMemoryBytes, memoryLimitBytes),
+    }
     const whyRefused = () => admission.whyRefused
     this.#clients = new Clients(
       {
         io,
         addresses: options.listen ?? [address],
         socket,
+        backlog: options.backlog,
         areSocketsKept: options.areSocketsKept,
         tls: options.tls,
         whyRefused,
@@ -262,7 +270,7 @@ export class Server {
     if (this.#isStopped) return
     this.#isStopped = true
     await this.#clients.close()
-    if (this.#isOnlyAddress) await this.#clients.linger()
+    await (this.#isOnlyAddress ? this.#clients.linger() : this.#clients.serveReceived())
     await this.#moving
     await this.#member.replica?.admin.transferVote()
     await this.#member.retire()

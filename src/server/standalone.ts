@@ -6,8 +6,10 @@
  * restored cluster with one member, so an ordinary server can start from it and accept more
  * members. Once the log names another member, the directory cannot be served standalone.
  */
+
 import { type Io, sleep } from '../io/io.ts'
 import {
+  type EvictionLists,
   isEvicting,
   NO_EVICTION,
   type PrefixList,
@@ -27,6 +29,7 @@ import { type Arrival, checkLocation } from './relocation/fingerprint.ts'
 import type { Changed } from './replica/admin.ts'
 import { createLog, writeFirstEntry } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
+import type { SheddingRules } from './snapshots/shedding.ts'
 
 const POLL_MS = 1
 /** The limit for the election, and for each configuration change at startup. */
@@ -46,8 +49,8 @@ export interface StandaloneSettings {
   /** Whether the operator chose the memory limit. */
   readonly hasOwnLimit?: boolean
   readonly keep?: PrefixList | undefined
-  /** Turns cache mode on. It is turned off together with eviction. */
-  readonly isCacheMode?: boolean
+  /** Cache mode is also turned off together with eviction. */
+  readonly isCacheMode?: boolean | undefined
 }
 
 /**
@@ -122,6 +125,17 @@ function corruptionError(directory: string, what: string): Error {
   )
 }
 
+/** A start drops only items that are evictable once these settings are in force. */
+export function sheddingOf(
+  { evicts, keep }: StandaloneSettings,
+  limitBytes: number,
+): SheddingRules {
+  const listsAfter = (logged: EvictionLists = NO_EVICTION): EvictionLists => {
+    return { evict: evicts ? logged.evict : [], keep: keep ?? logged.keep }
+  }
+  return { limitBytes, listsAfter }
+}
+
 /** Elects this server, and commits its current address, protocol version and settings. */
 export async function lead(
   { clock, timers }: Io,
@@ -170,8 +184,16 @@ export async function lead(
       'cache mode needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit --cache-mode',
     )
   }
-  if (!evicts) await complete(() => admin.changeSetting('cache-mode', 'off'))
+  if (!evicts || isCacheMode === false)
+    await complete(() => admin.changeSetting('cache-mode', 'off'))
   await complete(() => admin.changeEviction(lists))
   if (isCacheMode) await complete(() => admin.changeSetting('cache-mode', 'on'))
+  if (replica.hasShed) {
+    await replica.keystore.writeNow().catch((error: Error) => {
+      throw new Error(
+        `the items that fit the lower memory limit can't be saved (${error.message}): free some disk space, or start with the previous -m`,
+      )
+    })
+  }
   proposer.memoryLimitBytes = memoryLimitBytes
 }

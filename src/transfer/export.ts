@@ -7,10 +7,13 @@
  *
  * Items expired at that index are skipped. A pending delayed `flush_all` becomes an expiry time.
  */
+
 import { dirname } from 'node:path'
 import type { ClusterAccess } from '../admin/cluster.ts'
+import { LEASE_S_MAX } from '../client/requests.ts'
 import type { Io } from '../io/io.ts'
 import { readOnlyDisk } from '../io/read-only-disk.ts'
+import { PINNED } from '../server/keystore/item.ts'
 import type { KeystoreItem } from '../server/keystore/item-store.ts'
 import {
   KeystoreCorruptError,
@@ -22,6 +25,7 @@ import {
 import { takeBackup } from './backup/take.ts'
 import { cantWrite, FileError } from './errors.ts'
 import { exportLine } from './item-line.ts'
+import { isTransient } from './transient.ts'
 
 export interface ExportTask {
   readonly cluster: ClusterAccess
@@ -34,7 +38,7 @@ export interface ExportTask {
 
 export interface Exported {
   readonly items: number
-  /** Items whose keys are not text, which `client import` can't store. A `--json` field. */
+  /** Items whose keys are not text. A `--json` field. */
   readonly odd: number
   /** The last log entry that the items include. */
   readonly index: number
@@ -104,7 +108,8 @@ export async function convertToLines(
     const atMs = expiryOf(item, header)
     if (atMs !== 0 && atMs <= header.timeMs) return
     const expiresAtMs = atMs === 0 ? 0 : wallTimeOf(header, atMs)
-    const line = exportLine({ key, value: item.value, flags: item.flags, expiresAtMs })
+    const { value, flags } = item
+    const line = exportLine({ key, value, flags, expiresAtMs, isTransient: isMarked(item, header) })
     items++
     if (line.startsWith('{"keyBase64"')) odd++
     lines.push(line)
@@ -125,6 +130,12 @@ function badBackup(path: string): (error: unknown) => never {
     if (!(error instanceof KeystoreCorruptError)) throw error
     throw new FileError(`${path}: ${error.message}: remove it to start over`)
   }
+}
+
+/** A pinned item that outlasts any lease is data, and earlier versions exported it as such. */
+function isMarked(item: KeystoreItem, { timeMs }: KeystoreHeader): boolean {
+  const isLease = item.expiresAtMs !== 0 && item.expiresAtMs <= timeMs + 1_000 * LEASE_S_MAX
+  return isTransient(isLease ? item : { ...item, marks: item.marks & ~PINNED })
 }
 
 function expiryOf({ expiresAtMs }: KeystoreItem, { flushAtMs }: KeystoreHeader): number {

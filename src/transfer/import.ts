@@ -98,7 +98,7 @@ interface PendingLine {
   readonly endOffset: number
   readonly endLines: number
   readonly crc: number
-  /** null if the line needs no storing: it is empty, or its item has expired. */
+  /** null if the line needs no storing: it is empty, or its item is transient or has expired. */
   readonly item: TransferItem | null
   readonly isExpired: boolean
   isDone: boolean
@@ -112,6 +112,7 @@ class Import {
   readonly #pending: PendingLine[] = []
   readonly #sender: Sender
   #hasWarnedOfZone = false
+  #hasWarnedOfTransient = false
   #savedMs: number
 
   constructor(task: ImportTask, file: CheckpointFile, from: Checkpoint) {
@@ -180,7 +181,8 @@ class Import {
     }
     const expiresAtMs = item?.expiresAtMs ?? 0
     const isExpired = expiresAtMs !== 0 && expiresAtMs <= io.clock.wallMs()
-    if (isExpired) item = null
+    if (item?.isTransient && !isExpired) this.#warnOfTransient(where)
+    if (isExpired || item?.isTransient) item = null
     const { endOffset, endLines } = line
     return { where, endOffset, endLines, crc, item, isExpired, isDone: false }
   }
@@ -190,6 +192,13 @@ class Import {
     this.#hasWarnedOfZone = true
     const rule = 'all such times are read as UTC; add an offset such as +01:00 for another zone'
     this.#task.onWarning(`${this.#task.path}: ${where}: expiresAt has no time zone: ${rule}`)
+  }
+
+  #warnOfTransient(where: string): void {
+    if (this.#hasWarnedOfTransient) return
+    this.#hasWarnedOfTransient = true
+    const what = 'locks, placeholders and invalidated items are not imported'
+    this.#task.onWarning(`${this.#task.path}: ${where}: skipped, like any later such line: ${what}`)
   }
 
   #hasRoomFor({ item }: PendingLine): boolean {

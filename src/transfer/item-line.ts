@@ -4,12 +4,16 @@
  *     {"key":"greeting","value":"hello","flags":0,"expiresAt":"2026-12-31T23:59:59.000Z"}
  *
  * A value that is not UTF-8 is written in `base64` instead of `value`. A key that is not UTF-8, or
- * has control characters, is written in `keyBase64` instead of `key`. `flags` may be missing if it
+ * has control characters, is written in `keyBase64` instead of `key`; one with a space, in both.
+ * `flags` may be missing if it
  * is 0, and `expiresAt` if the item does not expire. On import a field that is null counts as
  * missing, a key may be an integer, and a time without a zone is UTC.
  *
  * A line is either stored exactly or rejected.
  */
+
+import { keyString } from '../client/key-strings.ts'
+import { fitsCommand, KEY_BYTES_MAX } from '../protocol/commands/commands.ts'
 import { valueJson } from '../protocol/printable.ts'
 
 export interface TransferItem {
@@ -19,6 +23,10 @@ export interface TransferItem {
   readonly flags: number
   /** Unix time in milliseconds; 0 if the item does not expire. */
   readonly expiresAtMs: number
+  /** Whether the key was given in base64. It may then have any bytes; see key-strings.ts. */
+  readonly isEncoded?: boolean
+  /** See transient.ts. */
+  readonly isTransient?: boolean
 }
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: matching them is the purpose
@@ -26,20 +34,22 @@ const CONTROL = /[\x00-\x1f\x7f]/
 const FLAGS_MAX = 2 ** 32 - 1
 /** The latest time that a Date can have. */
 const TIME_MS_MAX = 8.64e15
-const FIELDS = ['key', 'value', 'base64', 'flags', 'expiresAt']
+const FIELDS = ['key', 'keyBase64', 'value', 'base64', 'flags', 'expiresAt', 'transient']
 
-export function exportLine({ key, value, flags, expiresAtMs }: TransferItem): string {
+export function exportLine({ key, value, flags, expiresAtMs, isTransient }: TransferItem): string {
   const shownKey = valueJson(Buffer.from(key, 'latin1'))
   const isText = 'value' in shownKey && !CONTROL.test(key)
   return JSON.stringify({
-    ...(isText
-      ? { key: shownKey.value }
+    ...(isText ? { key: shownKey.value } : {}),
+    ...(isText && !key.includes(' ')
+      ? {}
       : { keyBase64: Buffer.from(key, 'latin1').toString('base64') }),
     ...valueJson(value),
     ...(flags === 0 ? {} : { flags }),
     ...(expiresAtMs === 0
       ? {}
       : { expiresAt: new Date(Math.min(expiresAtMs, TIME_MS_MAX)).toISOString() }),
+    ...(isTransient ? { transient: true } : {}),
   })
 }
 
@@ -52,18 +62,22 @@ export function parseItemLine(line: string, onNoZone = (): void => {}): Transfer
   const fields = parseObject(line)
   const { value, base64, expiresAt } = fields
   const flags = fields.flags ?? 0
-  if ('keyBase64' in fields) {
-    throw new Error('its key is not text, which this client cannot store')
-  }
   const unknown = Object.keys(fields).find((name) => !FIELDS.includes(name))
   if (unknown !== undefined)
     throw new Error(`no such field: ${unknown}; the fields are ${FIELDS.join(', ')}`)
-  const key = parseKey(fields.key ?? undefined)
+  const text = fields.key ?? undefined
+  const encoded = fields.keyBase64 ?? undefined
+  const key = encoded === undefined ? parseKey(text) : parseEncodedKey(encoded, text)
   if (!Number.isInteger(flags) || (flags as number) < 0 || (flags as number) > FLAGS_MAX) {
     throw new Error(`flags must be a number from 0 to ${FLAGS_MAX}, not ${shown(flags)}`)
   }
+  const transient = fields.transient ?? false
+  if (typeof transient !== 'boolean')
+    throw new Error(`transient must be true or false, not ${shown(transient)}`)
   const item = {
     key,
+    ...(encoded === undefined ? {} : { isEncoded: true }),
+    ...(transient ? { isTransient: true } : {}),
     value: parseValue(value ?? undefined, base64 ?? undefined),
     flags: flags as number,
     expiresAtMs: expiresAt === undefined || expiresAt === null ? 0 : parseTime(expiresAt, onNoZone),
@@ -99,6 +113,20 @@ function parseKey(key: unknown): string {
     throw new Error('its key is neither a string nor an integer below 2^53: put it in quotes')
   }
   assertText('key', key)
+  return key
+}
+
+function parseEncodedKey(encoded: unknown, text: unknown): string {
+  const bytes = Buffer.from(String(encoded), 'base64')
+  if (bytes.toString('base64') !== encoded) throw new Error('its keyBase64 is not base64')
+  const latin1 = bytes.toString('latin1')
+  if (bytes.length === 0 || bytes.length > KEY_BYTES_MAX || !fitsCommand(latin1)) {
+    throw new Error(
+      `its keyBase64 must have 1 to ${KEY_BYTES_MAX} bytes, or 186 with a space or line feed`,
+    )
+  }
+  const key = keyString(latin1)
+  if (text !== undefined && text !== key) throw new Error('its key and keyBase64 differ')
   return key
 }
 

@@ -4,12 +4,15 @@
  * No command does that in one step. `add` and `cas` make the write depend on the item that was
  * inspected, so a lock that is acquired meanwhile survives too.
  */
+
 import type { CallOptions, Client, WriteOptions } from '../client/api.ts'
 import { StoreError } from '../client/errors.ts'
 import { INSPECT, type Inspector } from '../client/inspect.ts'
+import { IS_LISTED } from '../client/list-keys.ts'
+import { isLibraryKey } from '../client/requests.ts'
 import type { TransferItem } from './item-line.ts'
 
-export type TransferClient = Pick<Client, 'add' | 'cas' | 'get' | 'replace'> & Inspector
+export type TransferClient = Pick<Client, 'add' | 'cas' | 'get' | 'replace' | 'set'> & Inspector
 
 /** After this many lost races, the key is taken for a busy value such as a counter, and replaced. */
 const CONFLICTS_MAX = 10
@@ -40,9 +43,14 @@ export async function occupantOf(
 /** @returns false if the key is a held lock, which is left alone. */
 export async function overwrite(
   client: TransferClient,
-  { key, value }: TransferItem,
+  { key, value, isEncoded }: TransferItem,
   options: WriteOptions,
 ): Promise<boolean> {
+  if (isEncoded && !isLibraryKey(key)) {
+    const listed = { ...options, [IS_LISTED]: true }
+    await client.set(key, value, listed) // no lock can have such a key
+    return true
+  }
   const { flags: _flags, expiresAt: _expiresAt, ...callOptions } = options
   for (let conflicts = 0; ; conflicts++) {
     if (await client.add(key, value, options)) return true

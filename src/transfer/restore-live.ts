@@ -4,12 +4,14 @@
  * The file is read twice: its checksum is at the end, and nothing may be stored before that is
  * verified. An existing key is left alone by `add`, so a concurrent write always wins.
  */
+
 import type { WriteOptions } from '../client/api.ts'
 import { StoreError } from '../client/errors.ts'
-import { keyText } from '../client/requests.ts'
+import { keyBytes, keyString } from '../client/key-strings.ts'
+import { isLibraryKey } from '../client/requests.ts'
 import type { Io } from '../io/io.ts'
 import { readOnlyDisk } from '../io/read-only-disk.ts'
-import { bytesOf, textOf } from '../protocol/latin1.ts'
+import { bytesOf } from '../protocol/latin1.ts'
 import { printableKey } from '../protocol/printable.ts'
 import { type OnItem, readKeystore, wallTimeOf } from '../server/keystore/keystore-file.ts'
 import type { TransferItem } from './item-line.ts'
@@ -82,11 +84,11 @@ export async function restoreLive(task: LiveRestore): Promise<LiveCounts> {
   const onItem: OnItem = (bytes, item, header) => {
     if (!selection.has(bytes)) return
     const { value, flags, expiresAtMs: logMs } = item
-    const key = libraryKeyOf(bytes)
+    const key = keyString(bytes)
     const expiresAtMs = logMs === 0 ? 0 : Math.min(wallTimeOf(header, logMs), TIME_MS_MAX)
     if (logMs !== 0 && expiresAtMs <= io.clock.wallMs()) counts.expired++
     else if (isTransient(item)) counts.transient++
-    else if (key === null) skip('unsupported', bytes)
+    else if (!isLibraryKey(key)) skip('unsupported', bytes)
     else if (value.length > task.itemSizeMax) skip('oversized', bytes)
     else batch.push({ key, value, flags, expiresAtMs })
   }
@@ -97,7 +99,7 @@ export async function restoreLive(task: LiveRestore): Promise<LiveCounts> {
       void sender.send(item, `key ${item.key}`, async (options) => {
         const outcome = await restoreItem(task, item, options).catch(asOversized)
         if (outcome === 'restored' || outcome === 'existing') counts[outcome]++
-        else skip(outcome, bytesOf(item.key))
+        else skip(outcome, keyBytes(item.key))
       })
     }
   }
@@ -133,7 +135,7 @@ async function restoreItem(
     const occupant = await occupantOf(client, key, {})
     if (occupant && !overwrites) return 'existing'
     if (occupant?.isLock) return 'locked'
-    onKey(occupant ? 'overwrite' : 'create', printableKey(bytesOf(key)))
+    onKey(occupant ? 'overwrite' : 'create', printableKey(keyBytes(key)))
     return 'restored'
   }
   if (overwrites) return (await overwrite(client, item, options)) ? 'restored' : 'locked'
@@ -178,15 +180,5 @@ class Selection {
     throw new Error(
       `${path} has ${missing.join(' and ')}, so nothing was restored: store keystore lists its keys`,
     )
-  }
-}
-
-/** @returns the key as the client library takes it; null if it cannot. */
-function libraryKeyOf(bytes: string): string | null {
-  const text = textOf(bytes)
-  try {
-    return keyText('set', text) === bytes ? text : null
-  } catch {
-    return null
   }
 }

@@ -1,4 +1,4 @@
-/** Which items a live restore omits. Pure. */
+/** Which items a live restore and an import omit. Pure. */
 import { type KeystoreItem, PINNED, STALE, WON } from '../server/keystore/item.ts'
 
 /**

@@ -1,4 +1,5 @@
 /** The formula of the sizing guide, against real processes that get no Node.js flags. */
+
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { withCluster } from '../../bench/cache/cluster.ts'
@@ -7,6 +8,7 @@ import { ask } from '../../bench/systems/programs.ts'
 import { startServe } from '../../bench/systems/serve.ts'
 import { peakMemoryBytes } from '../../bin/lib/memory-limit.ts'
 import { eventually } from '../support/eventually.ts'
+import { TestStandalone } from '../support/standalone.ts'
 
 const MIB = 2 ** 20
 const guide = readFileSync(new URL('../../docs/guides/size.md', import.meta.url), 'utf8')
@@ -20,6 +22,7 @@ test('the warning about cgroups uses the formula of the guide', () => {
 test.each([
   { limitMib: 64, min: 100, max: 100_000 },
   { limitMib: 64, min: 100_000, max: 100_000 },
+  { limitMib: 64, min: 1_000_000, max: 1_000_000 },
   { limitMib: 8, min: 100, max: 100 },
 ])(
   'store serve -m $limitMib with values of $min to $max bytes stays within the formula, and a flush returns its memory',
@@ -37,6 +40,49 @@ test.each([
   },
   180_000,
 )
+
+async function standalone(...flags: string[]): Promise<TestStandalone> {
+  const served = await TestStandalone.prepare()
+  onTestFinished(() => served.stop())
+  await served.start('--cache-mode', '--keep', 'session:', ...flags)
+  return served
+}
+
+async function load(
+  served: TestStandalone,
+  prefix: string,
+  count: number,
+  bytes: number,
+  depth: number,
+) {
+  const client = await served.connect()
+  const value = 'x'.repeat(bytes)
+  for (let first = 0; first < count; first += depth) {
+    const setAt = (at: number) => `set ${prefix}${first + at} 0 0 ${bytes} noreply\r\n${value}\r\n`
+    const sets = Array.from({ length: depth }, (_, at) => setAt(at))
+    expect(await client.request(`${sets.join('')}mn\r\n`)).toBe('MN')
+  }
+  client.close()
+}
+
+test('bulk writes of 50 clients stay within the formula', async () => {
+  const served = await standalone('-m', '64')
+  await Promise.all(Array.from({ length: 50 }, (_, at) => load(served, `${at}:`, 400, 20_000, 200)))
+  expect(await served.stats()).toMatchObject({ total_items: '20000' })
+  expect(memoryOf(served.pid, 'VmHWM')).toBeLessThan(formula(64 * MIB))
+}, 180_000)
+
+test('growing values, and then a restart with a lower limit, stay within the formula', async () => {
+  const served = await standalone('-m', '384')
+  await load(served, 'session:', 1, 10, 1)
+  for (const bytes of [50_000, 200_000])
+    await load(served, `${bytes}:`, (440 * MIB) / bytes, bytes, 10)
+  expect(memoryOf(served.pid, 'VmHWM')).toBeLessThan(formula(384 * MIB))
+  await served.kill()
+  await served.start('-m', '64')
+  expect(await (await served.connect()).request('mg session:0\r\n')).toBe('HD')
+  expect(memoryOf(served.pid, 'VmHWM')).toBeLessThan(formula(64 * MIB))
+}, 180_000)
 
 test('every member of a cluster stays within the formula', async () => {
   const { peakBytes, errors } = await withCluster(64 * MIB, (_, system) => {

@@ -1,5 +1,7 @@
 /** `store serve`, as real processes. */
 
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
 import {
   chmodSync,
   cpSync,
@@ -10,13 +12,16 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
+import net from 'node:net'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { isOnlyStandalone } from '../../bin/lib/standalone.ts'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { ask } from '../../src/client/balancer-client.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { longTest } from '../support/long.ts'
+import { freePorts } from '../support/ports.ts'
 import { io } from '../support/processes.ts'
 import { runCli, tryCli } from '../support/run-cli.ts'
 import { TestStandalone } from '../support/standalone.ts'
@@ -71,6 +76,90 @@ test('kill -9 loses no acknowledged write, and options combine with store config
   await served.start('-M', '--keep', 'none')
   const settings = await served.stats('settings')
   expect([settings.evictions, settings.keep_prefixes]).toEqual(['off', undefined])
+})
+
+test('a variable turns cache mode off again, and every start logs the settings', async () => {
+  for (const [word, mode] of [
+    ['1', 'on'],
+    ['', 'on'],
+    ['0', 'off'],
+  ] as const) {
+    served.env = { RAFTCACHED_CACHE_MODE: word }
+    await served.start(...(word === '1' ? ['--keep', 'session:'] : []))
+    expect(served.log).toContain(`in force: evict all, keep session:, cache mode ${mode}`)
+    expect(await served.stats('settings')).toMatchObject({ cache_mode: mode })
+    await served.kill()
+  }
+})
+
+test('an export and an import carry any key, and no lock', async () => {
+  await served.start()
+  const client = await served.connect()
+  const keys = ['\xff\xfe', 'a b', 'a\r\nb', '\x01'].map((key) => btoa(key))
+  for (const key of keys) await client.request(`ms ${key} 1 b F7 T600\r\nv\r\n`)
+  expect(await client.request('ms lock 1 H T600\r\nv\r\n')).toBe('HD')
+  const file = [join(served.directory, 'items.jsonl'), '--server', served.address]
+  await runCli('client', ['export', ...file])
+  await client.request('flush_all\r\n')
+  await runCli('client', ['import', ...file])
+  for (const key of keys)
+    expect(await client.request(`mg ${key} b f t\r\n`)).toMatch(/^HD f7 t[56]\d\d$/)
+  expect(await served.stats()).toMatchObject({ curr_items: '4' })
+})
+
+test('-b sets the backlog', async () => {
+  await served.start('-b', '77')
+  const listed = execFileSync('ss', ['-Hltn', `sport = :${served.port}`], { encoding: 'utf8' })
+  expect(listed).toMatch(/^LISTEN +\d+ +77 /)
+})
+
+test('a refused flag gets its reason, and no help text', async () => {
+  const { stderr } = await tryCli('store', served.args('-S'))
+  expect(stderr).toMatch(/^error: option '-S, --enable-sasl' is not supported: .*\n.*--help.*\n$/)
+})
+
+test('SIGTERM executes the requests that wait in sockets and in the backlog', async () => {
+  await served.start()
+  await set('count', '0')
+  process.kill(served.pid, 'SIGSTOP')
+  const counts = [20_000, ...Array(30).fill(10)]
+  for (const count of counts) {
+    const socket = net.connect(served.port, '127.0.0.1').on('error', () => {})
+    onTestFinished(() => void socket.destroy())
+    socket.write('incr count 1 noreply\r\n'.repeat(count))
+    await once(socket, 'connect')
+  }
+  const stopped = served.kill('SIGTERM')
+  process.kill(served.pid, 'SIGCONT')
+  await stopped
+  await served.start()
+  expect(await get('count')).toBe('20300')
+})
+
+test('a member that serves HTTP only on another address advertises no HTTP port', async () => {
+  const cluster = await TestCluster.prepare(0)
+  onTestFinished(() => cluster.stop())
+  const lbhport = await freePorts(1)
+  cluster.startBalancer('--hport', `${lbhport}`)
+  await served.start()
+  await runCli('store', ['config', 'growth', 'on', '--server', served.address])
+  await served.kill()
+  const join = ['--join', `127.0.0.1:${cluster.lbsport}`, '--sport', `${served.port + 2}`]
+  for (const [hip, hport] of [
+    ['127.0.0.1', served.port + 1],
+    ['127.0.0.2', undefined],
+  ] as const) {
+    await served.start(...join, '--hip', hip)
+    expect(served.log).toContain(`web page at http://${hip}:${served.port + 1}`)
+    await eventually('the load balancer redirects to a reachable port only', async () => {
+      const { members } = await fetchStatus(io, [local(cluster.lbcport)])
+      const url = `http://127.0.0.1:${lbhport}/v1/keys/k`
+      const location = (await fetch(url, { redirect: 'manual' })).headers.get('location')
+      const expected = hport ? `http://127.0.0.1:${hport}/v1/keys/k` : null
+      return members[0]?.alive === true && location === expected
+    })
+    await served.kill()
+  }
 })
 
 test('a start on a busy port writes nothing to the data directory', async () => {

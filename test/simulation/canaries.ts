@@ -54,6 +54,11 @@ export const CANARIES: readonly Canary[] = [
     edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
   },
   {
+    name: 'fill-confirmed-in-order',
+    what: 'the leader takes the last confirmed fill for the last logged fill',
+    edits: [['server/replica/fills.js', 'Math.max(this.#lastIndex, id.index)', 'id.index']],
+  },
+  {
     name: 'fill-overwrites',
     what: 'an overwrite is acknowledged before it is durable',
     edits: [['server/replica/fills.js', ' && machine.look(key) === undefined', '']],

@@ -3,6 +3,7 @@ import { EMPTY_CONFIG, voterIds } from '../../src/server/raft/config.ts'
 import { CRASH_POLICIES } from '../support/io/memory-disk.ts'
 import { type BalancerProcess, DATA, type Process, type ServerProcess } from './cluster.ts'
 import { copyDisk } from './faults/copied-disk.ts'
+import { lapseLease } from './faults/lapsed-lease.ts'
 import { moveKeys } from './faults/move-keys.ts'
 import { returnUnderLoad } from './faults/return-under-load.ts'
 import { scaleDown } from './faults/scale-down.ts'
@@ -28,6 +29,7 @@ export type FaultKind =
   | 'second cluster'
   | 'stranded readers'
   | 'power loss after a fill'
+  | 'lapsed lease'
 
 type DrawnKind =
   | 'kill'
@@ -238,6 +240,16 @@ export class Faults {
     })
   }
 
+  /** Adds a fault for the runs in cache mode. It has no effect without leases. */
+  startLapsing(beforeRenewal: Parameters<typeof lapseLease>[1]): void {
+    this.#world.after(this.#world.between(2_000, 8_000), () => {
+      if (this.#isStopped) return
+      this.#world.trace('!', () => 'lapsed lease')
+      if (lapseLease(this.#setting, beforeRenewal)) this.#count('lapsed lease')
+      this.startLapsing(beforeRenewal)
+    })
+  }
+
   /** Keeps a migration in progress for most of a sharded run. */
   #moveKeys(): void {
     if (this.#isStopped) return
@@ -249,6 +261,7 @@ export class Faults {
   stop(): void {
     this.#isStopped = true
     this.#network.cuts.clear()
+    this.#network.datagramsLostTo.clear()
     this.#network.slowTo.clear()
     this.#network.slowLinks.clear()
     Object.assign(this.#network.weather, {

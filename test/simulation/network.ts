@@ -76,6 +76,8 @@ export class SimNetwork {
   splitRatio = 0.1
   /** `from>to` for each direction that is cut. */
   readonly cuts = new Set<string>()
+  /** Hosts that receive no datagrams, while their streams are unaffected. */
+  readonly datagramsLostTo = new Set<string>()
   /** Extra delay of datagrams to these hosts. */
   readonly slowTo = new Map<string, number>()
   /** Extra delay of streams, by `from>to`. */
@@ -226,7 +228,8 @@ export class SimNetwork {
       const lateMs = isVote ? world.between(0, weather.voteDelayMs) : 0
       const slowMs = this.slowTo.get(to.host) ?? 0
       world.after(this.delayMs() + lateMs + slowMs, () => {
-        if (!this.isCut(from.name, to.host)) this.inject(arrived, local, to)
+        const isLost = this.isCut(from.name, to.host) || this.datagramsLostTo.has(to.host)
+        if (!isLost) this.inject(arrived, local, to)
       })
     }
   }

@@ -78,7 +78,7 @@ const OPERATIONS_MIN = 200
 /** Fraction of seeds that use only basic commands. */
 const PLAIN_RATIO = 0.4
 /** The peer protocols of the releases. */
-const RELEASED_PROTOCOLS = [6, 10, 11]
+const RELEASED_PROTOCOLS = [6, 10, 11, 12]
 /** Fraction of seeds that enable lease reads. */
 const LEASE_RATIO = 0.5
 /** The same for seeds with readers, which confirm reads only without a lease. */
@@ -352,6 +352,8 @@ class Simulation {
     for (const balancer of this.#balancers) balancer.startAfter(world.between(0, 500))
     this.#faults.start()
     if (this.#readers || this.#cache) this.#faults.startStranding()
+    const cache = this.#cache
+    if (cache) this.#faults.startLapsing((leader, leftMs) => cache.fillInTurn(leader, leftMs))
     await world.runUntil(FAULTS_MS)
 
     this.#faults.stop()

@@ -13,6 +13,8 @@ export class TestStandalone {
   readonly port: number
   /** The standard error output of the latest process. */
   log = ''
+  /** Added to the environment of later starts. */
+  env: Record<string, string> = {}
   #process: ChildProcess | null = null
 
   private constructor(port: number) {
@@ -27,6 +29,10 @@ export class TestStandalone {
     return `127.0.0.1:${this.port}`
   }
 
+  get pid(): number {
+    return this.#process?.pid as number
+  }
+
   /** The arguments of `store`. */
   args(...flags: string[]): string[] {
     const ports = ['-p', `${this.port}`, '--hport', `${this.port + 1}`]
@@ -36,7 +42,10 @@ export class TestStandalone {
   /** Resolves once it listens. @throws Error with its output if it exits instead. */
   start(...flags: string[]): Promise<void> {
     const argv = [commandPath('store'), ...this.args(...flags)]
-    const child = spawn(process.execPath, argv, { stdio: ['ignore', 'ignore', 'pipe'] })
+    const child = spawn(process.execPath, argv, {
+      stdio: ['ignore', 'ignore', 'pipe'],
+      env: { ...process.env, ...this.env },
+    })
     this.#process = child
     this.log = ''
     return new Promise((resolve, reject) => {

@@ -34,6 +34,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:os',
     'node:path',
     'node:perf_hooks',
+    'node:timers',
     'node:tls',
     'node:v8',
     'node:vm',

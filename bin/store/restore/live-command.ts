@@ -22,7 +22,7 @@ const PROGRESS_LINE_MS = 10_000
 const UNSUPPORTED_NAMED_MAX = 10
 
 const SKIP_REASONS: Readonly<Record<Skip, string>> = {
-  unsupported: 'it is not text without spaces',
+  unsupported: 'it has a space or a control character',
   oversized: 'its value is too large',
   locked: 'it is a held lock',
 }
@@ -87,7 +87,7 @@ function assertComplete({ unsupported, oversized }: LiveCounts): void {
   const problems: string[] = []
   if (unsupported > 0) {
     problems.push(
-      `keys that are not text without spaces were skipped (${unsupported}): only store restore --data restores them`,
+      `keys with spaces or control characters were skipped (${unsupported}): only store restore --data restores them`,
     )
   }
   if (oversized > 0) {

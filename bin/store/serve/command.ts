@@ -5,7 +5,7 @@ import { isAbsolute, join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
-import { addressText } from '../../../src/io/io.ts'
+import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { slabBytes } from '../../../src/server/keystore/slabs.ts'
 import { Server } from '../../../src/server/server.ts'
@@ -57,9 +57,10 @@ export function register(program: Command): void {
 memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
 override the options in --config. A -d in that file is ignored, as in Debian's scripts.
 
--I, --keep and --cache-mode change the settings of store config, which persist. -M turns eviction
-and cache mode off. Without -M, a list from store config evict stays in force. If eviction was
-off, it is turned on only if the store is empty, or if -m is given and the items fit.
+-I, --keep and --cache-mode change the settings of store config, which persist. --no-cache-mode
+turns cache mode off, and -M turns eviction off too. Without -M, a list from store config evict
+stays in force. If eviction was off, it is turned on only if the store is empty, or if -m is given
+and the items fit.
 
 It also accepts clients on the sockets that systemd passes to it. To grow into a cluster, run
 store config growth on, and restart it with --join.
@@ -119,7 +120,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   if (flags.join) ignored.push(...settingsFlags(flags).map((flag) => `${flag} (use store config)`))
   else if (flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
-  const warning = cgroupWarning('-m', flags.memoryLimit)
+  const warning = cgroupWarning('-m', flags)
   if (warning) logger.warn({}, warning)
   const { hport = path === null ? undefined : 0, httpHost = [] } = flags
   if (listen.some(({ host, port }) => host === flags.hip && port === hport)) {
@@ -134,8 +135,9 @@ async function serve(flags: ServeFlags): Promise<string> {
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stop)
 
+  const { clientMemory: clientMemoryBytes } = flags
   limitHeap(slabBytes)
-  const { server } = await runUntilStopped(directory, async () => {
+  const { server, httpPort: port } = await runUntilStopped(directory, async () => {
     const server = await Server.start({
       io,
       logger,
@@ -156,6 +158,8 @@ async function serve(flags: ServeFlags): Promise<string> {
         diskReserveBytes: flags.diskReserve ?? null,
       },
       connectionsMax: limits.connectionsMax,
+      backlog: flags.listenBacklog,
+      clientMemoryBytes,
       idleTimeoutMs: 1_000 * idleTimeoutS(flags),
       ...(flags.enableShutdown ? { onShutdown: stop } : {}),
       onLeave: () => {
@@ -172,9 +176,12 @@ async function serve(flags: ServeFlags): Promise<string> {
       pageFiles,
       flags: httpFlags,
       host: flags.hip,
+      // A load balancer would redirect clients to the port at --sip.
+      isPrivate:
+        flags.join !== undefined && flags.hip !== flags.sip && !isWildcardAddress(flags.hip),
       io: path === null ? tcpIo : throughSocket(io, client),
       httpConnectionsMax: limits.httpConnectionsMax,
-      clientMemoryBytes: undefined,
+      clientMemoryBytes,
     })
   })
   server.admin.verbosity = flags.verbose ?? 0
@@ -183,7 +190,6 @@ async function serve(flags: ServeFlags): Promise<string> {
   if (isProtected) logger.warn({ directory }, EVICTION_STAYS_OFF)
   if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
 
-  const { hport: port } = server.report()
   const page = port && `${tls ? 'https' : 'http'}://${addressText({ host: flags.hip, port })}`
   const where = [...listen.map(addressText), ...(socket ? [socket.path] : [])].join(', ')
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`

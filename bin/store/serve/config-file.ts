@@ -3,21 +3,23 @@
  *
  * Debian's start scripts pass the options to a shell, so a line may have several, and quotes group
  * words. They ignore `-d`, because the caller decides whether the server runs in the background.
+ *
+ * A `#` within a word is part of it, as in `--keep app#sess:`, unless a space follows or the line is
+ * then invalid, as in `-m 64#megabytes`.
  */
 import { Command, type OptionValues } from 'commander'
 import { linesOf } from '../../lib/credentials/secret-file.ts'
 import { addServeOptions } from './options.ts'
 
-/** Quoted text, an escaped character, a comment, or any other character. */
-const TOKEN = /"([^"]*)"|'([^']*)'|\\(.)|(#.*)|(.)/gsu
+/** Quoted text, an escaped character, or any other character. */
+const TOKEN = /"([^"]*)"|'([^']*)'|\\(.)|(.)/gsu
 
 /** @returns the options that the file sets. @throws Error that names the first invalid line. */
 export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
-  const command = addServeOptions(new Command().helpOption(false))
-  command.exitOverride().configureOutput({ outputError: () => {} })
+  const command = createParser()
   for (const [at, line] of linesOf(withoutInvalidUtf8(bytes), path).entries()) {
     try {
-      parseLine(command, line)
+      parseLine(command, wordsOf(line, isValidWithHashes(line)))
     } catch (error) {
       const why = (error as Error).message.replace(/^error: /, '')
       throw new Error(`${path}: line ${at + 1}: ${why}`)
@@ -27,14 +29,28 @@ export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
   return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => isSet(name)))
 }
 
+function createParser(): Command {
+  const command = addServeOptions(new Command().helpOption(false))
+  return command.exitOverride().configureOutput({ outputError: () => {} })
+}
+
+function isValidWithHashes(line: string): boolean {
+  if (!/\S#/.test(line)) return false
+  try {
+    parseLine(createParser(), wordsOf(line, true))
+    return true
+  } catch {
+    return false
+  }
+}
+
 /** Old files have comments in Latin-1. Invalid bytes become U+FFFD, which no value may contain. */
 function withoutInvalidUtf8(bytes: Buffer): Buffer {
   const isUtf16 = bytes.includes(0)
   return isUtf16 ? bytes : Buffer.from(bytes.toString())
 }
 
-function parseLine(command: Command, line: string): void {
-  const [first, ...rest] = wordsOf(line)
+function parseLine(command: Command, [first, ...rest]: readonly string[]): void {
   if (first === undefined) return
   if (`${first}${rest}`.includes('\ufffd')) throw new Error('not UTF-8: save the file as UTF-8')
   const words = first === 'logfile' ? [`--logfile=${rest.join(' ')}`] : [first, ...rest]
@@ -48,11 +64,14 @@ function parseLine(command: Command, line: string): void {
   if (unknown.length > 0) throw new Error(`unknown option '${unknown[0]}': see store serve --help`)
 }
 
-function wordsOf(line: string): string[] {
+/** @param keepsHashes Whether a `#` within a word is part of it. */
+function wordsOf(line: string, keepsHashes: boolean): string[] {
   const words: string[] = []
   let word: string | null = null
-  for (const [, double, single, escaped, comment, plain] of line.matchAll(TOKEN)) {
-    if (comment !== undefined) break
+  for (const token of line.matchAll(TOKEN)) {
+    const [, double, single, escaped, plain] = token
+    const isInWord = keepsHashes && word !== null && !/^#+\s+\S/.test(line.slice(token.index))
+    if (plain === '#' && !isInWord) break
     if (plain !== undefined && /["'“”‘’]/.test(plain)) {
       throw new Error(`the quotation mark ${plain} is unmatched or typographic: use "..."`)
     }

@@ -1,7 +1,8 @@
 /** The options of `store serve`: memcached's, with memcached's meaning, and a few of its own. */
+
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { splitAddress } from '../../../src/client/where.ts'
-import type { Address } from '../../../src/io/io.ts'
+import { type Address, BACKLOG } from '../../../src/io/io.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { addKeyFlags, type KeyFlags } from '../../lib/credentials/security.ts'
@@ -18,6 +19,7 @@ import {
   parseSeconds,
   parseSocketPath,
 } from '../../lib/flags.ts'
+import { clientMemoryOption, DERIVED_CLIENT_MEMORY } from '../../lib/service-flags.ts'
 import { STANDALONE } from '../../lib/standalone.ts'
 
 export interface ServeFlags extends TlsFlags, KeyFlags {
@@ -34,6 +36,8 @@ export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly keep?: readonly string[]
   readonly cacheMode?: boolean
   readonly connLimit: number
+  readonly listenBacklog?: number
+  readonly clientMemory?: number
   readonly maxItemSize?: number
   readonly authFile?: string
   readonly user?: string
@@ -69,7 +73,6 @@ const IGNORED = [
   '-k, --lock-memory',
   '-r, --enable-coredumps',
   '-R, --max-reqs-per-event <count>',
-  '-b, --listen-backlog <count>',
   '-B, --protocol <name>',
   '-C, --disable-cas',
   '-e, --memory-file <path>',
@@ -135,7 +138,14 @@ export function addServeOptions(command: Command): Command {
       '--cache-mode',
       'do not wait for the disk to store absent evictable keys; flush_all spares kept keys',
     )
+    .option('--no-cache-mode', 'turn cache mode off (default: unchanged, initially off)')
     .option('-c, --conn-limit <count>', 'maximum number of connections', parseCount, 1024)
+    .option(
+      '-b, --listen-backlog <count>',
+      `how many connections may wait to be accepted (default: ${BACKLOG})`,
+      parseBacklog,
+    )
+    .addOption(clientMemoryOption(DERIVED_CLIENT_MEMORY))
     .option(
       '-I, --max-item-size <size>',
       'maximum size of a value, up to 16m (default: unchanged, initially 1m)',
@@ -263,6 +273,12 @@ function parseMemory(text: string): number {
   const bytes = parseCapacity(/^[\d.]+$/.test(text.trim()) ? `${text.trim()}m` : text)
   if (bytes < MIB) throw new InvalidArgumentError('at least 1 megabyte.')
   return bytes
+}
+
+/** Like memcached, this accepts any text. Without a positive number, the default applies. */
+function parseBacklog(text: string): number {
+  const count = Number.parseInt(text, 10)
+  return count > 0 ? Math.min(count, 2 ** 31 - 1) : BACKLOG
 }
 
 function parseMask(text: string): number {

@@ -51,7 +51,7 @@ export async function serveModeOf(
       evicts: !flags.disableEvictions,
       hasOwnLimit: flags.hasOwnLimit === true,
       keep: flags.keep && parsePrefixList(flags.keep),
-      isCacheMode: flags.cacheMode === true,
+      isCacheMode: flags.cacheMode,
     })
   }
   if (isWildcardAddress(sip)) {
@@ -83,6 +83,7 @@ export function settingsFlags(flags: ServeFlags): string[] {
     '-M': flags.disableEvictions,
     '--keep': flags.keep,
     '--cache-mode': flags.cacheMode,
+    '--no-cache-mode': flags.cacheMode === false,
   }
   return Object.entries(given).flatMap(([flag, value]) => (value ? flag : []))
 }

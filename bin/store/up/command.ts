@@ -93,7 +93,11 @@ Examples:
       runService('store up', () => {
         const memoryLimit = flags.memoryLimit ?? defaultMemoryLimit(flags.servers)
         const limitBytes = memoryLimit || Number.POSITIVE_INFINITY
-        const warning = cgroupWarning('--memory-limit', limitBytes, flags.servers)
+        const warning = cgroupWarning(
+          '--memory-limit',
+          { ...flags, memoryLimit: limitBytes },
+          flags.servers,
+        )
         if (warning) process.stderr.write(`store up: ${warning}\n`)
         warnAbout(flags.authFile)
         warnAbout(flags.clusterKey, 'keys')

@@ -35,7 +35,7 @@ export class Directory {
   readonly #balancers: readonly Address[]
   readonly #seeds: readonly Address[]
   readonly #intervalMs: number
-  readonly #identity = new ClusterIdentity()
+  readonly #identity: ClusterIdentity
   readonly #refreshers = new Map<number, Refresher>()
   /** The index of the balancer that last named a leader; it is asked first. */
   #firstBalancer = 0
@@ -59,6 +59,7 @@ export class Directory {
     this.#serversIo = serversIo
     this.#balancers = balancers
     this.#seeds = seeds
+    this.#identity = new ClusterIdentity([...balancers, ...seeds])
     this.#intervalMs = intervalMs
   }
 
@@ -106,8 +107,8 @@ export class Directory {
       new Refresher({
         io: this.#io,
         intervalMs: this.#intervalMs,
-        refresh: (suspect, signal) =>
-          suspect === null ? this.refresh(shard, signal) : this.#search(shard, suspect, signal),
+        refresh: (signal) => this.refresh(shard, signal),
+        search: (suspect, isDue, signal) => this.#search(shard, suspect, isDue, signal),
         onRefreshed: () => this.onRefreshed(),
       })
     this.#refreshers.set(keyOfShard(shard), refresher)
@@ -135,7 +136,12 @@ export class Directory {
    * Asks whether a silent leader has a successor. Its followers know that first, and any reply ends
    * the query, because the next follows at once.
    */
-  async #search(shard: ShardPosition, suspect: string, signal: AbortSignal): Promise<ShardServers> {
+  async #search(
+    shard: ShardPosition,
+    suspect: string,
+    isDue: boolean,
+    signal: AbortSignal,
+  ): Promise<ShardServers | null> {
     const known = this.newest(shard) ?? this.seeds
     // A seed may be another name of the leader, which would hold up the search.
     const members = known.voters.length > 1 ? known.voters : known.servers
@@ -148,7 +154,10 @@ export class Directory {
       count % OUTSIDERS_EVERY === 0
         ? [...outsiders, ...followers]
         : [...followers, ...this.#balancerCandidates]
-    return candidates.length === 0 ? known : this.#ask(shard, candidates, 1, signal)
+    // A leader that is only slow may be the only server to know of new members.
+    const suspects = known.servers.filter((address) => addressText(address) === suspect)
+    if (isDue) candidates.push(...this.#serverCandidates(suspects))
+    return candidates.length === 0 ? null : this.#ask(shard, candidates, 1, signal)
   }
 
   /** @param askedCountMin How many candidates to ask before accepting that there is no leader. */
@@ -159,7 +168,7 @@ export class Directory {
     signal: AbortSignal,
   ): Promise<ShardServers> {
     const accept = (status: ClusterStatus, { address, whom }: Candidate): boolean => {
-      const why = this.#identity.admit(status)
+      const why = this.#identity.admit(status, address)
       if (why !== null) throw new Error(`${whom} ${addressText(address)} ${why}`)
       const routing = routingOf(status)
       if (routing !== this.#routing) this.version++

@@ -5,8 +5,11 @@
  * The client follows a recovery, which keeps the cluster's original ID. It follows a new ID only if
  * most of the server addresses that it knew report that ID, as after a restore in place. That
  * cluster must have a leader, because a server on its own also lists members that have left it.
+ *
+ * Only an address that the client was given can introduce an ID. An address from a reply may belong
+ * to another cluster on this side of a tunnel.
  */
-import { addressText, type Io } from '../../io/io.ts'
+import { type Address, addressText, type Io } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { parseObject } from '../../protocol/cluster/shape.ts'
 import { clusterOfGroup } from '../../protocol/cluster/shard-map.ts'
@@ -18,23 +21,40 @@ import { addressOf } from './status-reply.ts'
 
 const STATUS_QUERY = { request: 'status\r\n', terminator: /\r\nend\r\n/, replyBytesMax: MIB }
 
+/** A server is not of the expected cluster. */
+export class OtherClusterError extends LoginError {
+  constructor(message: string) {
+    super(message, false)
+  }
+}
+
 export class ClusterIdentity {
+  readonly #given: ReadonlySet<string>
   /** Without a shard or a recovery suffix; null until a reply has named one. */
   #cluster: string | null = null
   /** The addresses of its servers, according to the latest reply. */
   #addresses = new Set<string>()
+  /** The IDs of its servers, which identify it until it has formed. */
+  #serverIds = new Set<unknown>()
+  #isForming = false
   /** The other cluster that has answered since this one last had a leader. */
   #refused: string | null = null
 
+  /** @param given The addresses of load balancers and servers that the user has named. */
+  constructor(given: readonly Address[]) {
+    this.#given = new Set(given.map(addressText))
+  }
+
   /** Why the client does not use the other cluster that has answered; null if none has. */
   get whyStaying(): string | null {
-    if (this.#refused === null) return null
+    if (this.#refused === null || this.#cluster === null) return null
     return `this client belongs to cluster ${this.#cluster}, but has found cluster ${this.#refused}: start the servers of the former, or restart the client to switch`
   }
 
   /** Accepts a reply to `status`. @returns why it is not of this cluster; null if it is. */
-  admit(status: ClusterStatus): string | null {
+  admit(status: ClusterStatus, from: Address): string | null {
     const cluster = clusterOf(status.cluster)
+    if (!this.#isGiven(from) && !this.#isOwn(cluster, status.server)) return this.#refuse(cluster)
     const members = status.members.filter((member) => clusterOf(member.cluster) === cluster)
     if (this.#cluster !== null && cluster !== this.#cluster) {
       const running = members.filter(({ alive }) => alive !== false)
@@ -44,12 +64,22 @@ export class ClusterIdentity {
       if (!isSuccessor || !status.leader) return this.#refuse(cluster)
     }
     this.#cluster = cluster
+    this.#serverIds = new Set(status.members.map(({ id }) => id))
+    this.#isForming = status.members.every((member) => member.cluster === null)
     if (status.leader) this.#refused = null
     // Without a leader, a reply may list only the servers that have returned so far.
     if (status.leader || this.#addresses.size === 0) {
       this.#addresses = new Set(members.map((member) => addressText(addressOf(member))))
     }
     return null
+  }
+
+  #isGiven(address: Address): boolean {
+    return this.#given.has(addressText(address))
+  }
+
+  #isOwn(cluster: string | null, serverId: unknown): boolean {
+    return this.#cluster === null ? this.#serverIds.has(serverId) : cluster === this.#cluster
   }
 
   #refuse(cluster: string | null): string {
@@ -66,12 +96,13 @@ export class ClusterIdentity {
   check(io: Io): Io {
     const onReply = (reply: string | null): LoginError | undefined => {
       if (reply === null) return new LoginError(WRONG_PROTOCOL, false)
-      const cluster = clusterOf(parseObject(reply)?.cluster)
-      return cluster === this.#cluster ? undefined : new LoginError(this.#refuse(cluster), false)
+      const { cluster: group, server } = parseObject(reply) ?? {}
+      const cluster = clusterOf(group)
+      return this.#isOwn(cluster, server) ? undefined : new OtherClusterError(this.#refuse(cluster))
     }
     const options = { ...STATUS_QUERY, onReply }
     const connect: Io['network']['connect'] = (remote, handler) =>
-      this.#cluster === null
+      this.#cluster === null && (this.#isGiven(remote) || !this.#isForming)
         ? io.network.connect(remote, handler)
         : exchange(io, remote, options, handler)
     return { ...io, network: { ...io.network, connect } }

@@ -16,8 +16,12 @@ export interface RefresherOptions {
   readonly io: Io
   /** The maximum delay between a reply and the next query. */
   readonly intervalMs: number
-  /** @param suspect A silent leader, which is not asked. */
-  refresh(suspect: string | null, signal: AbortSignal): Promise<ShardServers>
+  refresh(signal: AbortSignal): Promise<ShardServers>
+  /**
+   * @param suspect A silent leader. It is asked last, and only if a regular query `isDue`.
+   * @returns null if there was no address to ask.
+   */
+  search(suspect: string, isDue: boolean, signal: AbortSignal): Promise<ShardServers | null>
   onRefreshed(): void
 }
 
@@ -74,24 +78,29 @@ export class Refresher {
 
   /** Queries the directory now. No query may be in flight. */
   async run(): Promise<void> {
-    const { io, intervalMs, refresh, onRefreshed } = this.#options
+    const { io, intervalMs, refresh, search, onRefreshed } = this.#options
     const running = new AbortController()
     const suspect = this.#suspect
     const startedMs = io.clock.monotonicMs()
     this.#running = running
     this.#isSearching = suspect !== null
-    const learned = await refresh(suspect, running.signal).catch((error: Error) => error)
-    if (running.signal.aborted) return
+    const { signal } = running
+    const isDue = startedMs >= this.#dueMs
+    const query = suspect === null ? refresh(signal) : search(suspect, isDue, signal)
+    const learned = await query.catch((error: Error) => error)
+    if (signal.aborted) return
     this.#running = null
-    this.error = learned instanceof Error ? learned : null
-    const hasLeader = !(learned instanceof Error) && learned.leader !== null
-    this.#failureCount = hasLeader ? 0 : this.#failureCount + 1
     this.#endedMs = io.clock.monotonicMs()
     const { least, most } = SUSPECT_PAUSE_MS
     const scaledMs = PAUSE_PER_QUERY_MS * (this.#endedMs - startedMs)
     this.#suspectPauseMs = Math.min(most, Math.max(least, scaledMs))
-    this.#pauseMs = hasLeader ? PAUSE_MS : backoffMs(this.#failureCount, io.random)
-    this.#dueMs = this.#endedMs + (hasLeader ? intervalMs : this.#pauseMs)
+    if (learned !== null) {
+      this.error = learned instanceof Error ? learned : null
+      const hasLeader = !(learned instanceof Error) && learned.leader !== null
+      this.#failureCount = hasLeader ? 0 : this.#failureCount + 1
+      this.#pauseMs = hasLeader ? PAUSE_MS : backoffMs(this.#failureCount, io.random)
+      this.#dueMs = this.#endedMs + (hasLeader ? intervalMs : this.#pauseMs)
+    }
     onRefreshed()
   }
 

@@ -33,12 +33,14 @@ export function readFields(
   call: HttpCall,
   bytesMax: number,
   done: (fields: Readonly<Record<string, unknown>>) => void,
+  beforeError?: Parameters<HttpCall['body']>[2],
 ): void {
-  call.body(bytesMax, (body) => {
+  const parse = (body: Buffer): void => {
     const fields = objectIn(body.toString())
     if (fields) done(fields)
     else refuse(call, 400, 'The body is not a JSON object')
-  })
+  }
+  call.body(bytesMax, parse, beforeError)
 }
 
 function objectIn(text: string): Record<string, unknown> | null {

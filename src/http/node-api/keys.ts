@@ -8,7 +8,7 @@ import { fitsCommand, keyCommand } from '../../protocol/commands/commands.ts'
 import type { ReplyError } from '../../protocol/memcached/replies.ts'
 import { type ClientStore, whenReadable } from '../../server/service/client-store.ts'
 import type { HttpCall } from '../call.ts'
-import { writeKey } from '../keys.ts'
+import { removeOldValue, writeKey } from '../keys.ts'
 import type { HttpRoute } from '../routes.ts'
 import { readFields, refuse, replyJson } from './answers.ts'
 
@@ -59,20 +59,22 @@ function get(call: HttpCall, { store, wallMs }: ShardedKeysOptions): void {
 
 function put(call: HttpCall, options: ShardedKeysOptions): void {
   const { itemSizeMax } = options.store
-  readFields(call, JSON_BYTES_PER_BYTE * itemSizeMax + FIELDS_BYTES_MAX, ({ value, ...rest }) => {
+  const beforeError = (send: () => void) => removeOldValue(options.store, call, send)
+  const store = ({ value, ...rest }: Readonly<Record<string, unknown>>): void => {
     if (value === undefined || value === null) return refuse(call, 400, 'Value is missing')
     if (typeof value !== 'string') return refuse(call, 400, 'Value is not a string')
     if (!isMetadata(rest[METADATA])) return refuse(call, 400, 'Causal metadata is not a string')
     const bytes = Buffer.from(value)
     if (bytes.toString() !== value) return refuse(call, 400, 'Value contains an unpaired surrogate')
-    if (bytes.length > itemSizeMax) return refuse(call, 400, 'Value is too long')
+    if (bytes.length > itemSizeMax) return beforeError(() => refuse(call, 400, 'Value is too long'))
     const command = keyCommand('set', call.parameter, [0, 0, bytes.length, 'replaced'], bytes)
     write(call, options, command, (reply, known) => {
       const replaced = reply === 'REPLACED'
       const message = replaced ? 'Updated successfully' : 'Added successfully'
       replyJson(call, replaced ? 200 : 201, { message, replaced, ...known })
     })
-  })
+  }
+  readFields(call, JSON_BYTES_PER_BYTE * itemSizeMax + FIELDS_BYTES_MAX, store, beforeError)
 }
 
 /** A client without metadata sends an empty string or omits the field. */

@@ -132,4 +132,6 @@ export interface LostShard {
   /** The total shard count. */
   readonly count: number
   readonly isSingle: boolean
+  /** Those of a surviving shard; absent if no server has reported them. */
+  readonly settings?: SettingValues | undefined
 }

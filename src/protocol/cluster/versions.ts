@@ -1,5 +1,5 @@
 /**
- * Peer protocol versions. The releases speak 6, 10 and 11.
+ * Peer protocol versions. The releases speak 6, 10, 11 and 12.
  *
  * To allow rolling upgrades, a server announces its version in its hello and sends only messages
  * that the peer's version supports. Once all members speak a later version, the configuration
@@ -7,7 +7,7 @@
  */
 
 /** The version of this program. */
-export const PROTOCOL = 12
+export const PROTOCOL = 13
 
 /** The oldest version that a peer may speak. */
 export const OLDEST_PEER_PROTOCOL = 6
@@ -64,4 +64,8 @@ export const SINCE = {
   cacheMode: 12,
   /** The setting `growth`. */
   growth: 12,
+  /** A `delete` that stands for a refused `set` (refused-sets.ts). */
+  refusedSets: 13,
+  /** The reply to an `append` or `prepend` that would be too long describes the item. */
+  joinReasons: 13,
 } as const

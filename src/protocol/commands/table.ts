@@ -22,6 +22,8 @@ export const OPTIONS = {
   keep: null,
   replaced: null,
   pin: null,
+  too_large: null,
+  no_memory: null,
   base64: null,
 } as const
 export type OptionName = keyof typeof OPTIONS
@@ -69,7 +71,17 @@ const TABLE = {
   delete: {
     ...WRITE,
     operands: ['key'],
-    options: ['compare', 'unique', 'stale', 'clear', 'flags', 'exptime', 'base64'],
+    options: [
+      'compare',
+      'unique',
+      'stale',
+      'clear',
+      'flags',
+      'exptime',
+      'too_large',
+      'no_memory',
+      'base64',
+    ],
     effect: 'removes',
     counters: { miss: 'delete_misses', hit: 'delete_hits', conflict: 'delete_misses' },
     since: FIRST_PROTOCOL,

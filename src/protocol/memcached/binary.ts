@@ -13,7 +13,7 @@
  * Source: memcached's protocol_binary.h and proto_bin.c as of 1.6.45.
  */
 
-import { DecoderMemory } from '../buffer-pool.ts'
+import { DecoderMemory, isOversized } from '../buffer-pool.ts'
 import { LINE_END, MIB, NO_BYTES } from '../bytes.ts'
 import { type CasUnique, casOfWords } from '../cas-unique.ts'
 import {
@@ -23,6 +23,7 @@ import {
   keyCommand,
   type Options,
 } from '../commands/commands.ts'
+import { REFUSALS, type RefusalName } from '../commands/refused-sets.ts'
 import type { StoreVerb, Verb } from '../commands/table.ts'
 import {
   errorPacket,
@@ -34,8 +35,7 @@ import {
   STATUS,
   successPacket,
 } from './binary-replies.ts'
-import { NO_MEMORY, TOO_LARGE } from './replies.ts'
-import { PROTOCOL_VERSION, type Request } from './requests.ts'
+import { PROTOCOL_VERSION, type Request, refusedSetRequest } from './requests.ts'
 import { SetsText } from './sets-text.ts'
 import type { DecoderLimits } from './text.ts'
 
@@ -110,6 +110,8 @@ export class BinaryDecoder {
   /** Whether to close the connection after the last returned request. */
   #isLast = false
   #closed = false
+  /** Whether the incomplete request is to be rejected for lack of memory. */
+  #isRefused = false
   readonly #limits: BinaryLimits
   /** Whether the client must authenticate before its requests are accepted. */
   needsAuth: boolean
@@ -145,7 +147,8 @@ export class BinaryDecoder {
    */
   settle(hasRoom = true): void {
     const left = this.#end - this.#start
-    if (!this.#owned && left > 0) this.#moveTo(Math.max(left, hasRoom ? this.#unfinishedBytes : 0))
+    const length = Math.max(left, hasRoom ? this.#unfinishedBytes : 0)
+    if (left > 0 && (!this.#owned || isOversized(this.#buffer, length))) this.#moveTo(length)
     this.#memory.settle(this.#buffer)
   }
 
@@ -174,7 +177,7 @@ export class BinaryDecoder {
    * kept: it is being discarded, is too large, or comes from an unauthenticated client.
    */
   get #unfinishedBytes(): number {
-    const isKept = !this.#discard && !this.#closed && !this.needsAuth
+    const isKept = !this.#discard && !this.#isRefused && !this.#closed && !this.needsAuth
     if (!isKept || this.heldBytes < HEADER_BYTES) return 0
     const bodyBytes = this.#buffer.readUInt32BE(this.#start + 8)
     const bodyBytesMax = STORE_EXTRAS_BYTES + KEY_BYTES_MAX + this.#limits.itemSizeMax
@@ -183,10 +186,8 @@ export class BinaryDecoder {
 
   /** Rejects the incomplete request for lack of memory: discards it, then replies with an error. */
   refuse(): void {
-    const left = this.#unfinishedBytes
-    if (left === 0) return
-    // The key may not have arrived, and the reply does not need it.
-    this.#discard = { left, request: refusal(this.#packet(''), NO_MEMORY) }
+    if (this.#unfinishedBytes === 0) return
+    this.#isRefused = true // the key may not have arrived yet
     this.next() // discards the buffered bytes
   }
 
@@ -213,11 +214,11 @@ export class BinaryDecoder {
         this.#start = this.#end = 0
         return null
       }
-      const sets = this.needsAuth ? null : this.#takeSets(setsMax)
+      const sets = this.needsAuth || this.#isRefused ? null : this.#takeSets(setsMax)
       if (sets) return sets
       const head = this.#readHead()
       if (!head || 'kind' in head) return head
-      return this.#take(head)
+      return this.#isRefused ? this.#refuseValue(head, 'no_memory') : this.#take(head)
     }
     return null
   }
@@ -281,6 +282,14 @@ export class BinaryDecoder {
   #drop({ valueBytes }: Head, request: Request): Request | null {
     this.#discard = { left: this.lineBytes + valueBytes, request }
     return this.next()
+  }
+
+  #refuseValue(head: Head, reason: RefusalName): Request | null {
+    const { packet, cas } = head
+    this.#isRefused = false
+    const isSet = packet.opcode === OPCODE.set && cas === 0 && packet.key !== ''
+    const refused = isSet ? refusedSetRequest(packet.key, reason, { noreply: false, packet }) : null
+    return this.#drop(head, refused ?? refusal(packet, REFUSALS[reason]))
   }
 
   /** Rejects a write whose key, in base64, is too long for the log and snapshot formats. */
@@ -403,7 +412,7 @@ export class BinaryDecoder {
 
   #takeStore(head: Head): Request | null {
     const { packet, extrasBytes, valueBytes, cas, at } = head
-    if (valueBytes > this.#limits.itemSizeMax) return this.#drop(head, refusal(packet, TOO_LARGE))
+    if (valueBytes > this.#limits.itemSizeMax) return this.#refuseValue(head, 'too_large')
     if (!fitsCommand(packet.key)) return this.#dropKey(head)
     const valueStart = this.#start + this.lineBytes
     if (valueStart + valueBytes > this.#end) return null

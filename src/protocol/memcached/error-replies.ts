@@ -9,6 +9,8 @@ import { DENIED, OLDER_SERVERS, WOULD_CHANGE } from './replies.ts'
 /** The request was not applied, and never will be. */
 export const NOT_STORED = 'SERVER_ERROR not stored'
 export const OUTCOME_UNKNOWN = 'SERVER_ERROR outcome unknown'
+/** The reason that a numbered flush gets while its scan makes progress. */
+export const FLUSH_IS_RUNNING = 'the flush is still running'
 
 /** The first matching prefix decides. */
 const KINDS = [
@@ -73,6 +75,11 @@ export function errorReplyOf(line: string): ErrorReply | null {
 /** Whether the server, its leader or another member is too old for the request. */
 export function isTooOld({ kind }: ErrorReply): boolean {
   return kind === 'unknownFlag' || kind === 'olderLeader' || kind === 'olderMembers'
+}
+
+/** Whether the reply reports progress, so that the timeout of its request may begin again. */
+export function isProgress({ kind, reason }: ErrorReply): boolean {
+  return kind === 'unknown' && reason === FLUSH_IS_RUNNING
 }
 
 /** The shard that a `moved` reply names as the key's owner; null if the server knew none. */

@@ -19,6 +19,7 @@ import {
   type Options,
   parseOptions,
 } from '../commands/commands.ts'
+import { REFUSED_FLAG, refusedSet } from '../commands/refused-sets.ts'
 import { OPTIONS, type OptionName, type StoreVerb, type Verb } from '../commands/table.ts'
 import {
   type CanonicalNumber,
@@ -312,6 +313,9 @@ export function parseMetaDelete(words: readonly string[]): Parsed<MetaWrite> {
   const flags = parseFlags('md', words, 2)
   if ('error' in flags) return flags
   const { tokens, ...meta } = flags
+  if (words.includes(REFUSED_FLAG, 2) && tokens.get('C') === '0') {
+    return { meta, command: refusedSet(meta.key, 'too_large') }
+  }
   const isKept = tokens.has('I') || tokens.has('x')
   const kept = { E: 'unique', I: 'stale', T: 'exptime' } as const
   const options = optionWords(flags, {
@@ -380,7 +384,7 @@ export function metaWriteReply(
     if (letter === 'c' && (meta.code === 'ms' || isNumber)) {
       reply += ` c${isDone ? (item?.casUnique ?? newUnique(meta, index)) : 0}`
     } else if (letter === 's' && meta.code === 'ms') {
-      reply += ` s${item?.valueBytes ?? meta.valueBytes}`
+      reply += ` s${(isDone ? item?.valueBytes : undefined) ?? meta.valueBytes}`
     } else if (letter === 't' && isNumber) {
       reply += ` t${ttlS}`
     } else {

@@ -67,6 +67,8 @@ export function errorIn(line: string): ReplyError | null {
   if (!isClientError && !line.startsWith('SERVER_ERROR ')) return null
   const message = line.slice(line.indexOf(' ') + 1)
   if (isClientError) return { code: 'notNumber', message }
+  if (message === TOO_LARGE.message) return TOO_LARGE
+  if (message === NO_MEMORY.message) return NO_MEMORY
   return {
     code: /^(outcome unknown|session over)/.test(message) ? 'unknown' : 'notStored',
     message,

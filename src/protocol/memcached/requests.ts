@@ -6,8 +6,15 @@
 
 import { MIB } from '../bytes.ts'
 import { SETTINGS, type SettingName } from '../cluster/settings.ts'
-import { canonicalLine, KEY_BYTES_MAX, type Options, parseOptions } from '../commands/commands.ts'
+import {
+  canonicalLine,
+  fitsCommand,
+  KEY_BYTES_MAX,
+  type Options,
+  parseOptions,
+} from '../commands/commands.ts'
 import { ALL } from '../commands/flush-lines.ts'
+import { REFUSALS, type RefusalName, refusedSet } from '../commands/refused-sets.ts'
 import { shardToOpenIn } from '../commands/session-lines.ts'
 import { COMMANDS, type Operand } from '../commands/table.ts'
 import { canonicalExptime, canonicalUint32, canonicalUint64 } from '../numbers.ts'
@@ -25,7 +32,7 @@ import {
   parseMetaGet,
 } from './meta.ts'
 import { ACCEPT_PROVISIONAL } from './provisional.ts'
-import { FORMAT_ERROR } from './replies.ts'
+import { FORMAT_ERROR, type ReplyError } from './replies.ts'
 
 /** The emulated memcached version. Client libraries expect three numbers, the first at least 1. */
 export const PROTOCOL_VERSION = '1.6.45'
@@ -63,6 +70,8 @@ export type Request =
       readonly meta?: MetaRequest
       /** The `once` line that makes the write idempotent. */
       readonly once?: Buffer
+      /** Set if the command stands for a refused `set`: the reply, whatever the outcome. */
+      readonly refusal?: ReplyError
       /** Present for binary protocol clients, here and below. */
       readonly packet?: Packet
     }
@@ -145,6 +154,16 @@ const MEMORY_LIMIT_MIB = { min: 8, max: 1_000_000_000 } as const
 
 export function answer(line: string): Request {
   return { kind: 'answer', line }
+}
+
+/** The request that remains of a `set` whose value is discarded; null if its key has no item. */
+export function refusedSetRequest(
+  key: string,
+  reason: RefusalName,
+  framing: { readonly noreply: boolean; readonly packet?: Packet },
+): Request | null {
+  if (!fitsCommand(key)) return null
+  return { kind: 'write', command: refusedSet(key, reason), refusal: REFUSALS[reason], ...framing }
 }
 
 /**

@@ -12,7 +12,7 @@
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
  */
 
-import { DecoderMemory } from '../buffer-pool.ts'
+import { DecoderMemory, isOversized } from '../buffer-pool.ts'
 import {
   BINARY_MAGIC,
   CR,
@@ -25,8 +25,9 @@ import {
   NO_BYTES,
   SPACE,
 } from '../bytes.ts'
-import { canonicalStore, ITEM_SIZE_MAX, KEY_BYTES_MAX } from '../commands/commands.ts'
+import { canonicalStore, ITEM_SIZE_MAX, KEY_BYTES_MAX, parseCommand } from '../commands/commands.ts'
 import { PlainCommand } from '../commands/plain-commands.ts'
+import { REFUSALS, type RefusalName } from '../commands/refused-sets.ts'
 import { isOpen, onceOf, plainOnceEnd } from '../commands/session-lines.ts'
 import { isStoreVerb, type StoreVerb } from '../commands/table.ts'
 import {
@@ -39,14 +40,17 @@ import {
 import { isKeyLine, KeyLine } from './key-line.ts'
 import { areFlags, type MetaRequest, parseMetaSet } from './meta.ts'
 import { loggedRead } from './numbered-reads.ts'
-import { errorLine, FORMAT_ERROR, NO_MEMORY, TOO_LARGE } from './replies.ts'
-import { answer, parseLine, parseOther, type Request } from './requests.ts'
+import { errorLine, FORMAT_ERROR, TOO_LARGE } from './replies.ts'
+import { answer, parseLine, parseOther, type Request, refusedSetRequest } from './requests.ts'
 
 export type { Request } from './requests.ts'
 
 /** A longer unterminated line gets an error and closes the connection, unless it is a get. */
 export const LINE_BYTES_MAX = 2_048
-const GET_LINE_BYTES_MAX = MIB
+/** A longer get line is decoded as several requests. */
+const GET_PART_BYTES = 4 * MIB
+/** The memory that is reserved for a long get line at first. */
+const GET_LINE_BYTES = MIB
 /** The keys of a longer line are decoded lazily. */
 const LONG_LINE_BYTES = 16 * 1024
 /** The number of keys of a long line that are decoded immediately. */
@@ -62,7 +66,6 @@ const BAD_CHUNK = 'CLIENT_ERROR bad data chunk'
 export const TOO_LARGE_LINE = errorLine(TOO_LARGE)
 const NO_MEMORY_FOR_LINE = 'SERVER_ERROR out of memory reading request'
 const LINE_TOO_LONG = `CLIENT_ERROR line too long: a request line may have ${LINE_BYTES_MAX} bytes`
-const GET_TOO_LONG = `CLIENT_ERROR line too long: a get may have ${GET_LINE_BYTES_MAX} bytes; request fewer keys at once`
 
 /** The length of `get `, with the space. */
 const GET_BYTES = 4
@@ -98,10 +101,10 @@ export class RequestDecoder {
   #owned = false
   readonly #memory = new DecoderMemory()
   #pending: PendingStore | null = null
-  /** The bytes of a rejected data block left to discard, and the reply to send afterwards. */
-  #discard: { left: number; readonly line: string } | null = null
-  /** Whether the rest of the line is being discarded for lack of memory. */
-  #isLineDropped = false
+  /** The bytes of a rejected data block left to discard, and the request that remains. */
+  #discard: { left: number; readonly request: Request } | null = null
+  /** While the rest of a line is being discarded: the reply that follows. */
+  #droppedLineReply: string | null = null
   /** The length of the pending data block with user and password. */
   #authBytes: number | null = null
   #atStart = true
@@ -115,6 +118,8 @@ export class RequestDecoder {
   readonly #limits: DecoderLimits
   /** Whether the client must authenticate before its requests are accepted. */
   needsAuth = false
+  /** Whether the last request is a part of a get line that continues. Its reply must have no `END`. */
+  isInLine = false
   /** The length of the last request's line. Any string sliced from it keeps all of it in memory. */
   lineBytes = 0
   /** The last line that took no fast path, for a proxy to relay. Empty if it was a long one. */
@@ -176,9 +181,10 @@ export class RequestDecoder {
    */
   settle(hasRoom = true): void {
     const left = this.#end - this.#start
-    if (!this.#owned && left > 0) {
-      const wanted = this.#pending && hasRoom ? this.#blockEnd(this.#pending) - this.#start : 0
-      const kept = this.#memory.take(Math.max(left, wanted))
+    const wanted = this.#pending && hasRoom ? this.#blockEnd(this.#pending) - this.#start : 0
+    const length = Math.max(left, wanted)
+    if (left > 0 && (!this.#owned || isOversized(this.#buffer, length))) {
+      const kept = this.#memory.take(length)
       this.#buffer.copy(kept, 0, this.#start, this.#end)
       this.#rebase(kept)
     }
@@ -197,19 +203,26 @@ export class RequestDecoder {
       return bytes > LONG_LINE_BYTES ? bytes : 0
     }
     if (this.#discard || this.#authBytes !== null) return 0
-    return this.heldBytes > LONG_LINE_BYTES ? GET_LINE_BYTES_MAX : 0
+    if (this.heldBytes <= LONG_LINE_BYTES) return 0
+    return this.heldBytes > GET_LINE_BYTES ? GET_PART_BYTES : GET_LINE_BYTES
   }
 
   /** Rejects the incomplete request for lack of memory: discards it, then replies with an error. */
   refuse(): void {
     const pending = this.#pending
     if (pending) {
-      const { valueStart, valueBytes, noreply } = pending
+      const { valueStart, valueBytes, header, noreply } = pending
       this.#pending = null
       this.#advance(valueStart)
-      this.#refuseBlock(valueBytes, noreply ? '' : errorLine(NO_MEMORY))
-    } else this.#isLineDropped = true
+      this.#refuseValue(valueBytes, header, 'no_memory', noreply)
+    } else this.#droppedLineReply = NO_MEMORY_FOR_LINE
     this.next() // discards the buffered bytes
+  }
+
+  /** Discards the rest of a line, if `isInLine`, because a part has been answered with an error. */
+  skipLine(): void {
+    if (this.isInLine) this.#droppedLineReply = ''
+    this.isInLine = false
   }
 
   /**
@@ -218,6 +231,7 @@ export class RequestDecoder {
    * @param getsMax The same for single-key gets.
    */
   next(setsMax = 1, getsMax = 1): Request | null {
+    this.isInLine = false
     const request = this.#next(setsMax, getsMax)
     const once = this.#once
     if (!once || !request) return request
@@ -225,8 +239,9 @@ export class RequestDecoder {
     if (request.kind === 'write' && !isOpen(request.command)) return { ...request, once }
     if (request.kind === 'answer' || request.kind === 'quit') return request
     const read = loggedRead(request)
-    if (!read) return answer(FORMAT_ERROR)
-    return { ...read, once }
+    if (read) return { ...read, once }
+    this.skipLine()
+    return answer(FORMAT_ERROR)
   }
 
   #next(setsMax: number, getsMax: number): Request | null {
@@ -236,11 +251,11 @@ export class RequestDecoder {
         this.#advance(this.#start + dropped)
         this.#discard.left -= dropped
         if (this.#discard.left > 0) return null
-        const { line } = this.#discard
+        const { request } = this.#discard
         this.#discard = null
-        return answer(line)
+        return request
       }
-      if (this.#isLineDropped) return this.#dropLine()
+      if (this.#droppedLineReply !== null) return this.#dropLine(this.#droppedLineReply)
       if (this.#authBytes !== null) return this.#takeAuthBlock(this.#authBytes)
       if (this.#pending) return this.#takeBlock(this.#pending)
       if (this.#start === this.#end) {
@@ -262,8 +277,7 @@ export class RequestDecoder {
       const lineEnd = this.#buffer.indexOf(LF, this.#scanned)
       if (lineEnd === -1 || lineEnd >= this.#end) {
         this.#scanned = this.#end
-        const error = this.#lineLengthError()
-        return error === null ? null : this.#closeWith(error)
+        return this.#takeUnterminated()
       }
       const request = this.needsAuth ? this.#takeAuthLine(lineEnd) : this.#takeLine(lineEnd)
       if (request) return request
@@ -318,22 +332,42 @@ export class RequestDecoder {
     }
   }
 
-  #dropLine(): Request | null {
+  #dropLine(reply: string): Request | null {
     const found = this.#buffer.indexOf(LF, this.#start)
     const isEnd = found !== -1 && found < this.#end
     this.#advance(isEnd ? found + 1 : this.#end)
     if (!isEnd) return null
-    this.#isLineDropped = false
-    return answer(NO_MEMORY_FOR_LINE)
+    this.#droppedLineReply = null
+    return answer(reply)
   }
 
-  /** The reply if the unterminated line is too long; otherwise null. */
-  #lineLengthError(): string | null {
+  /** @returns null unless the unterminated line is too long to wait for its end. */
+  #takeUnterminated(): Request | null {
     const length = this.#end - this.#start
     if (length <= LINE_BYTES_MAX) return null
-    const begin = this.#buffer.toString('latin1', this.#start, this.#start + 106)
-    if (this.needsAuth || !/^ {0,100}get(s|-local)? /.test(begin)) return LINE_TOO_LONG
-    return length > GET_LINE_BYTES_MAX ? GET_TOO_LONG : null
+    const begin = this.#buffer.toString('latin1', this.#start, this.#start + 110)
+    const [, verb] = /^ {0,100}(get(?:s|-local)?) /.exec(begin) ?? []
+    if (this.needsAuth || verb === undefined) return this.#closeWith(LINE_TOO_LONG)
+    return length > GET_PART_BYTES ? this.#takeGetPart(verb) : null
+  }
+
+  /** Takes all but the last keys of a get line. Those remain as a line with the same verb. */
+  #takeGetPart(verb: string): Request {
+    const line = this.#buffer.subarray(this.#start, this.#end)
+    let keysEnd = line.length
+    while (line[keysEnd - 1] === SPACE || line[keysEnd - 1] === CR) keysEnd--
+    const cut = line.lastIndexOf(SPACE, keysEnd - 1)
+    const isValid = cut > 0 && line.length - cut <= LINE_BYTES_MAX
+    const request = isValid ? parseLongGet(line.subarray(line.indexOf(verb), cut)) : null
+    const rest = isValid ? Buffer.concat([Buffer.from(verb), line.subarray(cut)]) : NO_BYTES
+    this.lineBytes = line.length
+    this.line = ''
+    this.#advance(this.#end)
+    this.push(rest)
+    this.isInLine = true
+    if (request && request.kind !== 'answer') return request
+    this.skipLine()
+    return answer(FORMAT_ERROR)
   }
 
   /**
@@ -455,13 +489,14 @@ export class RequestDecoder {
     if (!isKeyGood || flags === null || exptime === null || cas === null) {
       return this.#refuseBlock(valueBytes, noreply ? '' : FORMAT_ERROR)
     }
-    if (valueBytes > this.#limits.itemSizeMax)
-      return this.#refuseBlock(valueBytes, noreply ? '' : TOO_LARGE_LINE)
     // append and prepend keep the item's own flags and exptime.
     const isJoin = verb === 'append' || verb === 'prepend'
     const header = isJoin
       ? canonicalStore(verb, key, '0', '0', valueBytes, cas)
       : canonicalStore(verb, key, flags, exptime, valueBytes, cas)
+    if (valueBytes > this.#limits.itemSizeMax) {
+      return this.#refuseValue(valueBytes, header, 'too_large', noreply)
+    }
     // If the numbers are canonical, equal lengths mean that there is no extra word or space.
     const isCanonical =
       !isJoin && lineLength === header.length - 2 && exptimeText === exptime && flagsText === flags
@@ -483,8 +518,10 @@ export class RequestDecoder {
     if (valueBytes === null || !areFlags(words.slice(3))) return answer(FORMAT_ERROR)
     const parsed = parseMetaSet(words, valueBytes)
     if ('error' in parsed) return this.#refuseBlock(valueBytes, parsed.error)
-    if (valueBytes > this.#limits.itemSizeMax) return this.#refuseBlock(valueBytes, TOO_LARGE_LINE)
     const { header, meta } = parsed
+    if (valueBytes > this.#limits.itemSizeMax) {
+      return this.#refuseValue(valueBytes, header, 'too_large', false)
+    }
     const [lineStart, valueStart] = [-1, this.#start]
     this.#pending = { lineStart, valueStart, valueBytes, header, noreply: false, meta }
     return this.#takeBlock(this.#pending)
@@ -492,7 +529,16 @@ export class RequestDecoder {
 
   /** Discards the announced data block, to stay in sync with the stream, then replies `line`. */
   #refuseBlock(valueBytes: number, line: string): null {
-    this.#discard = { left: valueBytes + 2, line }
+    this.#discard = { left: valueBytes + 2, request: answer(line) }
+    return null
+  }
+
+  /** Like `refuseBlock`, for a valid command. @param header Its line in canonical form. */
+  #refuseValue(valueBytes: number, header: string, reason: RefusalName, noreply: boolean): null {
+    const { verb, key } = parseCommand(Buffer.from(header, 'latin1'))
+    const refused = verb === 'set' ? refusedSetRequest(key, reason, { noreply }) : null
+    const request = refused ?? answer(noreply ? '' : errorLine(REFUSALS[reason]))
+    this.#discard = { left: valueBytes + 2, request }
     return null
   }
 

@@ -112,6 +112,8 @@ export class Arena implements Viewed {
   /** The memory of the smaller segments and of the large values. */
   #otherBytes = 0
   #longBytes = 0
+  /** Whether a large value has been stored since `shrink` last had nothing to do. */
+  hasNewLarge = false
   #victim: Victim | undefined
   #bytesUntilSearch = 0
   #view: ItemsView | null = null
@@ -351,13 +353,23 @@ export class Arena implements Viewed {
    * @returns whether there is more to do at once.
    */
   shrink(nowMs: number, owner: Owner): boolean {
-    if (this.#view) return false
+    // Large values cannot use the segments that smaller ones have left.
+    const isUrgent = this.hasNewLarge
+    if (this.#view && !isUrgent) return false
     if (this.#compact(CLEAN_WORK_MAX, owner)) return true
-    if (!this.#slabs.shrink(nowMs)) return false
-    const id = this.#segments.findIndex((each) => each && this.#slabs.isDraining(each.words))
+    const hasMore = this.#slabs.shrink(nowMs, isUrgent) && this.#drainSegment()
+    this.hasNewLarge &&= hasMore
+    return hasMore
+  }
+
+  /** Chooses a segment to move out of the draining slab. @returns false if the view prevents that. */
+  #drainSegment(): boolean {
+    const id = this.#segments.findIndex((each) => {
+      return each?.pinnedBytes === 0 && this.#slabs.isDraining(each.words)
+    })
     if (id === this.#activeId) this.#seal()
     if (this.#segments[id]) this.#victim = { id, offset: 0 }
-    return true
+    return id !== -1 || !this.#slabs.isWaitingForOwner
   }
 
   /** Compaction cannot free what the view retains. NaN while no segment is full. */
@@ -453,6 +465,7 @@ export class Arena implements Viewed {
       value = isMapped ? Buffer.from(mappedBuffer(length)) : Buffer.allocUnsafeSlow(length)
       given.copy(value, 0, start, end)
       this.#ownValues.add(value)
+      this.hasNewLarge = true
     }
     const item = { flags, expiresAtMs, casUnique, marks, value }
     this.#larges[id] = { key: key.toString(), item, isFetched, accessedS }

@@ -5,7 +5,8 @@
  * The victim is the item with the least use per byte: its idle time, multiplied by its size and
  * divided by a weight that grows with each use. So any item goes once it has been idle for long
  * enough, and a new one is not evicted before it could be read. A removed item leaves a ghost entry
- * for a while; if its key returns, it keeps its use count. The victim is chosen among the next
+ * for a while; if its key returns, it keeps its use count. But size never outweighs a read: an item
+ * that was asked for within a turnover stays while an older one never was. The victim is chosen among the next
  * entries under a clock hand. Kept items have no entries, so their number does not affect the cost.
  *
  * Time is counted in turnovers: one passes while as many bytes are added as the items have. That
@@ -20,6 +21,8 @@ const TURNOVER = 1024
 const BURST = TURNOVER / 32
 /** Idle time begins this long after a use, so that even the largest item can be read again. */
 const GRACE = TURNOVER / 16
+/** How long a new item may wait for its first read at the expense of an item in use. */
+const FIRST_READ = { least: TURNOVER / 8, most: TURNOVER / 4 } as const
 /** By use count: how many times longer an item may be idle than an unused item of its size. */
 const WEIGHTS = [1, 6, 10, 14, 18, 22, 26, 30]
 const GHOST_LIFETIME = 2 * TURNOVER
@@ -48,11 +51,13 @@ const UNMAPPED_BYTES_MAX = 64 * 1024
 const LIVE = 1
 const GHOST = 2
 const FETCHED = 4
-const USES_SHIFT = 3
+/** A command other than `set` has asked for the key, whichever value it had or lacked. */
+const WANTED = 8
+const USES_SHIFT = 4
 const USES_MAX = 7
-const SIZE_SHIFT = 6
+const SIZE_SHIFT = 7
 const SIZE_MASK = 31
-const TIME_SHIFT = 11
+const TIME_SHIFT = 12
 const TIME_MASK = 2 ** (32 - TIME_SHIFT) - 1
 
 /** Three size classes span a factor of four, from 32 bytes on. */
@@ -101,7 +106,9 @@ export class EvictionPolicy {
     const ghost = slots[slot + 1] as number
     const isRemembered = ghost !== 0 && this.#ageOf(ghost) < GHOST_LIFETIME
     slots[slot] = hash
-    slots[slot + 1] = this.#word(classOfSize(bytes), isRemembered ? usesOf(ghost) + 1 : 0, LIVE)
+    slots[slot + 1] = isRemembered
+      ? this.#word(classOfSize(bytes), usesOf(ghost) + 1, LIVE | (ghost & WANTED))
+      : this.#word(classOfSize(bytes), 0, LIVE)
     part.liveCount++
     if (ghost === 0) part.usedCount++
   }
@@ -112,7 +119,7 @@ export class EvictionPolicy {
     const { slots } = part
     const slot = find(slots, hash, LIVE)
     const word = slots[slot + 1] as number
-    slots[slot + 1] = this.#word(0, usesOf(word), GHOST)
+    slots[slot + 1] = this.#word(0, usesOf(word), GHOST | (word & WANTED))
     this.#liveCount--
     if (SPARSE * (--part.liveCount + 1) < slots.length / 2) this.#resize(part)
     return (word & FETCHED) !== 0
@@ -125,20 +132,23 @@ export class EvictionPolicy {
     const word = slots[slot + 1] as number
     const sizeClass = classOfSize(bytes)
     // The next read counts again, but at most once per burst.
-    if (this.#ageOf(word) >= BURST) slots[slot + 1] = this.#word(sizeClass, usesOf(word) + 1, LIVE)
+    if (this.#ageOf(word) >= BURST)
+      slots[slot + 1] = this.#word(sizeClass, usesOf(word) + 1, LIVE | (word & WANTED))
     else slots[slot + 1] = (word & ~(SIZE_MASK << SIZE_SHIFT)) | (sizeClass << SIZE_SHIFT)
   }
 
-  /** Records a logged command for any key. It is a use even if it changes nothing. */
+  /** Records a logged command other than `set`, for any key. It is a use even if it changes nothing. */
   used(hash: number): void {
     const { slots } = this.#partOf(hash)
     const slot = find(slots, hash, LIVE)
     const word = slots[slot + 1] as number
-    if (word === 0 || this.#ageOf(word) < BURST) return
-    slots[slot + 1] = this.#word(classOf(word), usesOf(word) + 1, LIVE)
+    if (word === 0) return
+    const isCounted = this.#ageOf(word) >= BURST
+    slots[slot + 1] =
+      WANTED | (isCounted ? this.#word(classOf(word), usesOf(word) + 1, LIVE) : word)
   }
 
-  /** Records a read at this server. If it counts, it becomes a hint for the others. */
+  /** Records a read at this server, hit or miss. If it counts, it becomes a hint for the others. */
   read(hash: number): void {
     if (this.readElsewhere(hash) && this.#hints.length < HINTS_MAX) this.#hints.push(hash)
   }
@@ -148,8 +158,9 @@ export class EvictionPolicy {
     const { slots } = this.#partOf(hash)
     const slot = find(slots, hash, LIVE)
     const word = slots[slot + 1] as number
-    if (word === 0 || ((word & FETCHED) !== 0 && this.#ageOf(word) < BURST)) return false
-    slots[slot + 1] = this.#word(classOf(word), usesOf(word) + 1, LIVE | FETCHED)
+    if (word === 0) return markWanted(slots, find(slots, hash, GHOST))
+    if ((word & FETCHED) !== 0 && this.#ageOf(word) < BURST) return false
+    slots[slot + 1] = this.#word(classOf(word), usesOf(word) + 1, LIVE | FETCHED | WANTED)
     return true
   }
 
@@ -177,6 +188,9 @@ export class EvictionPolicy {
     let victim: number | null = null
     let victimWord = 0
     let highest = Number.NEGATIVE_INFINITY
+    /** The oldest candidate that was never asked for. */
+    let unwanted: number | null = null
+    let unwantedAge = 0
     if (chosen.size >= this.#liveCount) return null
     const enough = NEARLY_AS_IDLE * this.#usualScore
     for (let seen = 0; seen < this.#liveCount; ) {
@@ -194,13 +208,27 @@ export class EvictionPolicy {
       if ((word & LIVE) === 0) continue
       seen++
       const score = this.#scoreOf(word)
-      if (score <= highest || chosen.has((slots[slot] as number) | 0)) continue
+      const isUnwanted = (word & WANTED) === 0 && this.#ageOf(word) > unwantedAge
+      if ((score <= highest && !isUnwanted) || chosen.has((slots[slot] as number) | 0)) continue
+      if (isUnwanted) {
+        unwanted = slots[slot] as number
+        unwantedAge = this.#ageOf(word)
+      }
+      if (score <= highest) continue
       highest = score
       victim = slots[slot] as number
       victimWord = word
     }
+    if (unwanted !== null && this.#outlasts(victimWord, unwantedAge)) return unwanted
     if (victim !== null) this.#noteVictim(victimWord, highest)
     return victim
+  }
+
+  /** Whether an item outlasts one of this age that was never asked for. */
+  #outlasts(word: number, unwantedAge: number): boolean {
+    const age = this.#ageOf(word)
+    const neededAge = Math.min(Math.max(age, FIRST_READ.least), FIRST_READ.most)
+    return (word & WANTED) !== 0 && age < TURNOVER && unwantedAge >= neededAge
   }
 
   /** The item with the highest score is evicted first. */
@@ -255,6 +283,14 @@ function createSlots(length: number): Uint32Array {
   const bytes = length * Uint32Array.BYTES_PER_ELEMENT
   if (bytes <= UNMAPPED_BYTES_MAX) return new Uint32Array(length)
   return new Uint32Array(mappedBuffer(bytes), 0, length)
+}
+
+/** @returns whether the slot has an entry that was not marked yet. */
+function markWanted(slots: Uint32Array, slot: number): boolean {
+  const word = slots[slot + 1] as number
+  if (word === 0 || (word & WANTED) !== 0) return false
+  slots[slot + 1] = word | WANTED
+  return true
 }
 
 function usesOf(word: number): number {

@@ -5,6 +5,7 @@
  * Compaction is incremental, so no call moves more than one index page or a bounded part of a
  * segment. The contents depend only on the calls made; the memory layout may vary by server.
  */
+
 import { type EvictionLists, isEvicting } from '../../protocol/cluster/eviction-settings.ts'
 import { ALL_HASHES, HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { Victim } from '../../protocol/commands/removal-lines.ts'
@@ -13,6 +14,7 @@ import { Evictable } from './evictable.ts'
 import { isExpired } from './expiry.ts'
 import { BUCKETS, bucketOf, ExpiryBounds, rangeOfBucket } from './expiry-bounds.ts'
 import { HashIndex } from './hash-index.ts'
+import { HEAVY_BYTES, HeavyItems } from './heavy-items.ts'
 import {
   FoundItem,
   isLarge,
@@ -42,6 +44,8 @@ export interface SampledItem {
   readonly valueBytes: number
   /** Whether it may not be evicted. */
   readonly isKept: boolean
+  /** How many items it stands for. */
+  readonly weight: number
 }
 
 export interface ItemMemory {
@@ -86,6 +90,8 @@ const COUNTED_AT_ONCE = 8_192
 const FLUSHED_AT_ONCE = 1_000
 /** A sweep is already costly, so it compacts no more than a write of this size would. */
 const SWEEP_CLEAN_BYTES = 64 * 1024
+/** About how many items a sample may look at, for its short and again for its long items. */
+const SAMPLE_LOOKS_MAX = 200_000
 /** Average index memory per item; the actual amount depends on how full the pages are. */
 const INDEX_BYTES = 16
 
@@ -111,6 +117,7 @@ export class ItemStore {
   readonly expiryBounds = new ExpiryBounds()
   #evictable: Evictable | null = null
   readonly #arena = new Arena()
+  readonly #heavy = new HeavyItems()
   readonly #index = new HashIndex(this.#arena)
   /** The current call's key and result. Both objects are reused. */
   readonly #key = new ItemKey()
@@ -187,8 +194,7 @@ export class ItemStore {
   look(key: string, nowS?: number): StoredItem | undefined {
     this.#key.is(key)
     const location = this.#index.get(this.#key)
-    if (location === 0) return undefined
-    const item = this.#arena.stored(location)
+    const item = location === 0 ? undefined : this.#arena.stored(location)
     if (nowS !== undefined) this.#noteRead(location, nowS)
     return item
   }
@@ -197,10 +203,9 @@ export class ItemStore {
   find(key: string, nowS?: number): FoundItem | null {
     this.#key.is(key)
     const location = this.#index.get(this.#key)
-    if (location === 0) return null
-    this.#arena.find(location, this.#found)
+    if (location !== 0) this.#arena.find(location, this.#found)
     if (nowS !== undefined) this.#noteRead(location, nowS)
-    return this.#found
+    return location === 0 ? null : this.#found
   }
 
   /** Records a logged command for this key, which protects its item from eviction like a read. */
@@ -264,28 +269,23 @@ export class ItemStore {
     this.#expiringCount = 0
     this.#bytes = 0
     this.expiryBounds.clear()
+    this.#heavy.clear()
     if (this.#evictable) this.#startCounting(this.#evictable.lists)
   }
 
   /** Removes the evictable items at the start of the range. @returns the first hash that is left. */
   flushEvictable([first, last]: HashRange): number {
-    const bytesBefore = this.#bytes
     let examinedCount = 0
-    const isGone = (location: number, hash: number): boolean => {
+    const isGone = (location: number): boolean => {
       examinedCount++
-      this.#pointKeyAt(location, hash)
-      const bytes = this.#evictableBytesAt(location)
-      if (bytes === 0) return false
-      this.#evictable?.change(this.#key, bytes, 0)
-      this.observer?.changed(this.#key)
-      this.#forget(location)
-      return true
+      return this.#evictableBytesAt(location) > 0
     }
+    const bytesBefore = this.#bytes
     let next = first
     while (next <= last && examinedCount < FLUSHED_AT_ONCE) {
       const isSmall = this.#count <= FLUSHED_AT_ONCE
       const end = isSmall ? last : Math.min(last, rangeOfBucket(bucketOf(next))[1])
-      this.#index.sweep(next, end, isGone)
+      this.#removeIn([next, end], isGone)
       next = end + 1
     }
     this.#arena.clean(Math.min(bytesBefore - this.#bytes, SWEEP_CLEAN_BYTES), this.#index)
@@ -401,24 +401,41 @@ export class ItemStore {
     return locations.map((location) => [this.#arena.key(location), this.#arena.stored(location)])
   }
 
-  /** All items if there are at most `count`; otherwise about that many, chosen by their hashes. */
+  /**
+   * All items if there are at most `count`. Otherwise up to about that many short items, chosen by
+   * their hashes, and as many long ones, chosen by their sizes.
+   */
   sample(count: number): SampledItem[] {
     const sample: SampledItem[] = []
-    const visit = (location: number, hash: number): void => {
-      this.#pointKeyAt(location, hash)
-      const { key, valueBytes } = this.#found
-      sample.push({ key, valueBytes, isKept: this.#evictableBytesAt(location) === 0 })
-    }
-    if (this.#count <= count) this.#index.forEachIn(ALL_HASHES, visit)
+    const take = (range: HashRange, isHeavy: boolean, weight: number): void =>
+      this.#index.forEachIn(range, (location, hash) => {
+        if (this.#arena.sizeAt(location) >= HEAVY_BYTES !== isHeavy) return
+        this.#pointKeyAt(location, hash)
+        const { key, valueBytes } = this.#found
+        sample.push({ key, valueBytes, isKept: this.#evictableBytesAt(location) === 0, weight })
+      })
+    const heavyCount = this.#heavy.count
+    const lightCount = this.#count - heavyCount
+    const bucketsMax = Math.ceil((BUCKETS * SAMPLE_LOOKS_MAX) / (this.#count || 1))
+    const wantedCount = Math.min(count, Math.ceil((lightCount * bucketsMax) / BUCKETS), lightCount)
     // A shard has no items in the buckets of other shards, which therefore cost little.
-    for (
-      let bucket = 0;
-      bucket < BUCKETS && sample.length < Math.min(count, this.#count);
-      bucket++
-    ) {
-      this.#index.forEachIn(rangeOfBucket(bucket), visit)
+    for (let bucket = 0; bucket < BUCKETS && sample.length < wantedCount; bucket++) {
+      take(rangeOfBucket(bucket), false, 1)
     }
-    return sample
+    const lightWeight = lightCount / sample.length
+    const light = sample.splice(0).map((item) => ({ ...item, weight: lightWeight }))
+    const heavyMax = Math.min(bucketsMax, Math.ceil((BUCKETS * count) / (heavyCount || 1)))
+    for (const { bucket, weight } of this.#heavy.choose(heavyMax)) {
+      take(rangeOfBucket(bucket), true, weight)
+    }
+    return [...light, ...sample]
+  }
+
+  /** Removes the items in a range that are chosen. Only for a store that is being loaded. */
+  removeIn(range: HashRange, isChosen: (key: ItemKey, marks: number) => boolean): void {
+    const bytesBefore = this.#bytes
+    this.#removeIn(range, (location) => isChosen(this.#key, this.#arena.marks(location)))
+    this.#arena.clean(bytesBefore - this.#bytes, this.#index)
   }
 
   /** Keys whose hashes are in this range, in the order of `itemsAfter`. */
@@ -439,6 +456,11 @@ export class ItemStore {
    */
   shrink(nowMs: number): boolean {
     return this.#arena.shrink(nowMs, this.#index) || this.#index.shrink(nowMs)
+  }
+
+  /** Whether `shrink` is urgent, because large values cannot use the memory that it frees. */
+  get hasNewLarge(): boolean {
+    return this.#arena.hasNewLarge
   }
 
   /** The memory that only the garbage collector can free. */
@@ -468,6 +490,7 @@ export class ItemStore {
       this.#index.set(key, this.#arena.append(key, fields, value, start, end))
       this.#count++
       this.#bytes += size + INDEX_BYTES
+      this.#heavy.change(key.hash, size, 1)
       if (before !== 0) changedBytes = Math.max(size, this.#forget(before))
     }
     if (fields.expiresAtMs !== 0) {
@@ -485,6 +508,18 @@ export class ItemStore {
     this.#evictable?.change(this.#key, this.#evictableBytesAt(location), 0)
     this.#arena.clean(this.#forget(location), this.#index)
     return expiresAtMs
+  }
+
+  /** @param isGone Decides on the item of the current key. */
+  #removeIn([first, last]: HashRange, isGone: (location: number) => boolean): void {
+    this.#index.sweep(first, last, (location, hash) => {
+      this.#pointKeyAt(location, hash)
+      if (!isGone(location)) return false
+      this.#evictable?.change(this.#key, this.#evictableBytesAt(location), 0)
+      this.observer?.changed(this.#key)
+      this.#forget(location)
+      return true
+    })
   }
 
   #sweepBucket(bucket: number, timeMs: number): void {
@@ -536,16 +571,17 @@ export class ItemStore {
   }
 
   #noteRead(location: number, nowS: number): void {
-    this.#arena.noteAccess(location, nowS)
+    if (location !== 0) this.#arena.noteAccess(location, nowS)
     this.#evictable?.policy.read(this.#key.hash)
   }
 
-  /** Releases an item that was removed from the index. @returns the size of its record. */
+  /** Releases the current key's item, which has left the index. @returns the size of its record. */
   #forget(location: number): number {
     if (this.#arena.expiresAtMs(location) !== 0) this.#expiringCount--
     const size = this.#arena.release(location)
     this.#count--
     this.#bytes -= size + INDEX_BYTES
+    this.#heavy.change(this.#key.hash, size, -1)
     return size
   }
 }

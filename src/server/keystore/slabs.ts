@@ -62,6 +62,12 @@ export class Slabs {
     this.spareBytes += this.#blockBytes
   }
 
+  /** Whether a slab is being drained, and still has blocks in use. */
+  get isWaitingForOwner(): boolean {
+    const slab = this.#draining
+    return slab !== null && slab.unused.length * this.#blockBytes < slab.carvedBytes
+  }
+
   /** Whether the owner should move its data out of this block, and release it. */
   isDraining(block: Uint32Array): boolean {
     return block.buffer === this.#draining?.buffer
@@ -69,18 +75,19 @@ export class Slabs {
 
   /**
    * Frees the slab that has been drained, or begins to drain one.
+   * @param isUrgent Whether other memory is growing, so that a surplus may not wait.
    * @returns whether there is more to do at once.
    */
-  shrink(nowMs: number): boolean {
-    const slab = this.#draining
-    if (slab) {
-      if (slab.unused.length * this.#blockBytes === slab.carvedBytes) this.#free(slab)
+  shrink(nowMs: number, isUrgent = false): boolean {
+    if (this.#draining) {
+      if (!this.isWaitingForOwner) this.#free(this.#draining)
       return true
     }
     const usedBytes = this.heldBytes - this.spareBytes
     const hasSurplus = this.spareBytes > SPARE_SHARE * usedBytes + Math.min(SPARE_BYTES, usedBytes)
     this.#surplusSinceMs = hasSurplus ? (this.#surplusSinceMs ?? nowMs) : null
-    if (nowMs - (this.#surplusSinceMs ?? nowMs) < SURPLUS_MS) return false
+    const hasWaited = nowMs - (this.#surplusSinceMs ?? nowMs) >= SURPLUS_MS
+    if (!hasSurplus || !(hasWaited || isUrgent)) return false
     this.#draining = [...this.#slabs.values()].reduce((emptiest, each) => {
       return each.unused.length > emptiest.unused.length ? each : emptiest
     })

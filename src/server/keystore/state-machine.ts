@@ -38,6 +38,7 @@ import {
   WIPED_MAX,
 } from '../../protocol/commands/migration-lines.ts'
 import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
+import { refusalIn } from '../../protocol/commands/refused-sets.ts'
 import { bucketsIn, victimsIn } from '../../protocol/commands/removal-lines.ts'
 import {
   isOnceAt,
@@ -54,7 +55,7 @@ import {
 import { hasVerb, type StoreVerb, verbAt } from '../../protocol/commands/table.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { hashOfBytes } from '../../protocol/key-hash.ts'
-import type { CommandReply, ItemReply } from '../../protocol/memcached/replies.ts'
+import { type CommandReply, errorLine, type ItemReply } from '../../protocol/memcached/replies.ts'
 import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { addDelta, mayBeNumber, parseNumber } from './arithmetic.ts'
@@ -518,7 +519,7 @@ export class StateMachine {
   }
 
   #applyCommand(command: Command, sequence: number): CommandReply {
-    this.#items.noteUse(command.key)
+    if (command.verb !== 'set') this.#items.noteUse(command.key)
     switch (command.verb) {
       case 'delete':
         return this.#applyDelete(command, sequence)
@@ -590,7 +591,13 @@ export class StateMachine {
     }
     const expected = options.get('compare')
     if (expected !== undefined && expected !== current.casUnique) return EXISTS
-    if (current.value.length + value.length > this.#itemSizeMax) return NOT_STORED
+    if (current.value.length + value.length > this.#itemSizeMax) {
+      // The item distinguishes this reply from that for a missing key.
+      const saysWhy = configProtocol(this.#config) >= SINCE.joinReasons
+      return saysWhy
+        ? { ...NOT_STORED, item: this.#replyOf(current, current.expiresAtMs) }
+        : NOT_STORED
+    }
     const parts = verb === 'append' ? [current.value, value] : [value, current.value]
     const { flags, expiresAtMs } = current
     const joined = { ...item, flags, expiresAtMs, value: Buffer.concat(parts) }
@@ -600,6 +607,12 @@ export class StateMachine {
 
   #applyDelete({ key, options }: Command, sequence: number): CommandReply {
     const current = this.look(key)
+    const refusal = refusalIn(options)
+    if (refusal && configProtocol(this.#config) >= SINCE.refusedSets) {
+      const isLock = ((current?.marks ?? 0) & PINNED) !== 0
+      if (!isLock && this.#items.isEvictableKey(key)) this.#items.delete(key)
+      return { line: errorLine(refusal) }
+    }
     if (!current) {
       this.#items.delete(key)
       return NOT_FOUND

@@ -11,6 +11,7 @@
 import type { Clock, Timers } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
 
+/** The default of a proxy, and the most that a server has by default. */
 export const CLIENT_MEMORY_BYTES = 256 * MIB
 export const CLIENT_MEMORY_BYTES_MIN = MIB
 /** What a connection may always hold in each pool. */
@@ -23,6 +24,26 @@ const STARVATION_MS = 5_000
 export const HOLD_UP_MS = 10_000
 /** Maximum number of waiters woken per event loop turn. */
 const WAKE_MAX = 16
+
+/** The default budget of a server with this memory limit. The formula of size.md includes it. */
+export function clientMemoryFor(memoryLimitBytes: number): number {
+  return Math.min(CLIENT_MEMORY_BYTES, Math.max(32 * MIB, Math.floor(memoryLimitBytes / 8)))
+}
+
+export interface ClientBudget {
+  readonly memoryBytes: number
+  readonly receivedBytes: number
+}
+
+/**
+ * A derived budget makes clients wait sooner than the largest one, but does not reject them sooner.
+ * @param chosenBytes The operator's limit, which includes everything.
+ */
+export function clientBudgetOf(chosenBytes: number | undefined, limitBytes: number): ClientBudget {
+  if (chosenBytes !== undefined) return { memoryBytes: chosenBytes, receivedBytes: 0 }
+  const memoryBytes = clientMemoryFor(limitBytes)
+  return { memoryBytes, receivedBytes: (CLIENT_MEMORY_BYTES - memoryBytes) / 2 }
+}
 
 export class MemoryPool {
   readonly #limitBytes: number
@@ -88,6 +109,7 @@ export class MemoryPool {
 
   wait(holding: Holding): void {
     this.#waiting.add(holding)
+    if (this.isAmple) this.#wakeSoon()
   }
 
   /** @returns whether the connection was waiting. */
@@ -145,7 +167,12 @@ export class Holding {
   /** Whether the connection may grow to `bytes`. If not, `onRoom` is called later. */
   mayHold(bytes: number): boolean {
     const { pool } = this
-    if (bytes <= pool.partBytes || (this.#isStarved && !pool.isFull)) {
+    // Memory that has just become free belongs to those that have waited for it.
+    const isInTurn = this.#waitsSinceMs !== null || !pool.isAnyoneWaiting
+    if (
+      bytes <= (isInTurn ? pool.partBytes : pool.shareBytes) ||
+      (this.#isStarved && !pool.isFull)
+    ) {
       this.#waitsSinceMs = null
       return true
     }

@@ -16,8 +16,10 @@ import type { Shared } from './shared.ts'
 
 /** The number of refused logins that closes the connection. */
 const REFUSALS_MAX = 5
+/** The size of one read. After a shorter read, the socket is empty. */
+const READ_BYTES = 64 * 1024
 
-export type Login = Extract<Request, { readonly kind: 'auth' }>
+export type LoginRequest = Extract<Request, { readonly kind: 'auth' }>
 
 /** What the listener provides to each connection. */
 export interface SocketHost {
@@ -40,6 +42,8 @@ export abstract class ClientSocket implements StreamHandler {
   /** No more requests will arrive. The stream ends after the last reply. */
   protected isEnded = false
   protected isPaused = false
+  /** The input since `takeIsStreaming`. A pause counts as a full read. */
+  #recentBytes = 0
   /** Input is ignored, because the process is stopping. */
   protected isDraining = false
   /** No request is decoded until the verdict on a login is known. */
@@ -85,6 +89,10 @@ export abstract class ClientSocket implements StreamHandler {
 
   // ---------------------------------------------------------------- admission
 
+  protected countInput(chunk: Buffer): void {
+    if (this.#recentBytes < READ_BYTES) this.#recentBytes += chunk.length
+  }
+
   /** Whether there is memory for the rest of an incomplete request. */
   protected mayReceive(): boolean {
     if (this.decoder.awaitedBytes <= this.budget.awaitedBytes) return true
@@ -100,6 +108,7 @@ export abstract class ClientSocket implements StreamHandler {
 
   protected setPaused(isPaused: boolean): void {
     this.isPaused = isPaused
+    this.#recentBytes = READ_BYTES
     if (!isPaused) this.stream.resume()
     else if (!this.isDraining) this.stream.pause()
     if (this.isEnded) this.replies.scheduleFlush()
@@ -155,7 +164,7 @@ export abstract class ClientSocket implements StreamHandler {
 
   /** @param verdict With `why`, the password could not be checked, and the connection is closed. */
   protected answerLogin(
-    login: Login,
+    login: LoginRequest,
     verdict: 'accepted' | 'refused' | { readonly why: string },
   ): void {
     const encoder = encoderOf(login)
@@ -175,6 +184,13 @@ export abstract class ClientSocket implements StreamHandler {
   }
 
   // ---------------------------------------------------------------- shutdown
+
+  /** Whether more input may wait in the socket, judging by the reads since the last call. */
+  takeIsStreaming(): boolean {
+    const isStreaming = this.#recentBytes >= READ_BYTES
+    this.#recentBytes = 0
+    return isStreaming
+  }
 
   /** The time since its last input; 0 while it awaits a reply; null while requests wait to begin. */
   quietMs(nowMs: number): number | null {

@@ -34,12 +34,12 @@ import type { Actor } from '../service/audit.ts'
 import { BackupReply } from '../service/backup.ts'
 import type { ClientServices } from '../service/client-services.ts'
 import type { ClientStore } from '../service/client-store.ts'
-import { replyLine } from '../service/outcome-lines.ts'
+import { outcomeOfRefused, replyLine } from '../service/outcome-lines.ts'
 import { Access } from './access.ts'
 import { actionOf, auditedAction, flushAction } from './actions.ts'
 import { answerAdminCommand } from './answers.ts'
 import { Backlog } from './backlog.ts'
-import { ClientSocket, type Login, type SocketHost } from './client-socket.ts'
+import { ClientSocket, type LoginRequest, type SocketHost } from './client-socket.ts'
 import { ConnectionWatches } from './connection-watches.ts'
 import type { Context } from './context.ts'
 import { Deadlines, keysToRead } from './deadlines.ts'
@@ -119,6 +119,7 @@ export class Connection extends ClientSocket implements Context {
 
   onData(chunk: Buffer): void {
     if (this.isDraining) return
+    this.countInput(chunk)
     this.activeMs = this.clock.monotonicMs()
     this.store.stats.bytesRead += chunk.length
     const arrivedMs = this.deadlines.arrivalOf(this.activeMs)
@@ -213,13 +214,15 @@ export class Connection extends ClientSocket implements Context {
       let verdict = deadlines.verdict(request, this.#arrivedMs)
       if (verdict === 'start' && this.#mustWait(request)) verdict = 'wait'
       if (verdict === 'refuse' && this.#isAnyInFlight()) verdict = 'wait'
-      if (verdict === 'wait') {
+      const isPart = this.#isInLine
+      if (verdict === 'wait' || (isPart && replies.first)) {
         if (request !== this.#held)
           this.#held = replies.isBuffering ? request : withOwnBytes(request)
         break
       }
       this.#held = null
       this.#localBarrier = null
+      if (isPart) replies.withholdEnd(() => this.#skipLine())
       if (verdict === 'start') this.#dispatch(request)
       else this.#refuseLate(request)
     }
@@ -238,6 +241,14 @@ export class Connection extends ClientSocket implements Context {
       deadlines.pausedMs = shouldPause ? deadlines.inputMs : null
       this.setPaused(shouldPause)
     }
+  }
+
+  get #isInLine(): boolean {
+    return this.decoder instanceof RequestDecoder && this.decoder.isInLine
+  }
+
+  #skipLine(): void {
+    if (this.decoder instanceof RequestDecoder) this.decoder.skipLine()
   }
 
   /** Passes the oldest chunk to the decoder. @returns false if there is none. */
@@ -310,7 +321,8 @@ export class Connection extends ClientSocket implements Context {
   }
 
   #hasRoom(): boolean {
-    return this.#isUserKnown() && this.#backup === null && this.budget.hasRoomForRequest()
+    const isBusy = this.#backup !== null || this.replies.isAnsweringPart
+    return !isBusy && this.#isUserKnown() && this.budget.hasRoomForRequest()
   }
 
   countMemory(): void {
@@ -446,7 +458,7 @@ export class Connection extends ClientSocket implements Context {
       })
   }
 
-  #authenticate(login: Login): void {
+  #authenticate(login: LoginRequest): void {
     const { store, users, audit } = this.services
     store.stats.add('auth_cmds')
     this.#access?.logIn(login, (verdict) => {
@@ -585,6 +597,7 @@ export class Connection extends ClientSocket implements Context {
       slot.isNumbered = true
       slot.mayBeProvisional = this.writes.acceptsProvisional && !noreply && !meta?.isQuiet
     }
+    slot.refusal = request.refusal ?? null
     slot.hasPinnedReads = this.#isAnyReadWaiting()
     slot.number = this.writes.begin(asked.length, kind.verb === 'append' || kind.verb === 'prepend')
     if (meta?.flags.includes('I')) this.writes.hasInvalidated = true
@@ -621,8 +634,9 @@ export class Connection extends ClientSocket implements Context {
   }
 
   /** Called with the outcome of a write. */
-  settle(slot: WriteSlot, outcome: WriteOutcome): void {
-    const { kind } = slot
+  settle(slot: WriteSlot, result: WriteOutcome): void {
+    const { kind, refusal } = slot
+    const outcome = refusal ? outcomeOfRefused(result, refusal) : result
     const { stats, localView } = this.store
     const line = replyLine(outcome)
     slot.audit?.(line)
@@ -634,13 +648,14 @@ export class Connection extends ClientSocket implements Context {
     if (line === 'TOUCHED' || line === 'VALUE')
       localView.itemsFor(kind.key)?.get(kind.key, this.nowS())
     if (outcome.kind === 'notStored' && outcome.lacks) stats.add('store_no_memory')
+    if (line === TOO_LARGE_LINE) stats.add('store_too_large')
     if (slot.meta?.readReply) this.#fillNumberedRead(slot, outcome, line)
     else {
       const isMarked = slot.isNumbered && outcome.kind === 'applied' && outcome.isProvisional
       slot.reply = (isMarked ? PROVISIONAL : '') + encoderOf(slot).written(slot, outcome, line)
     }
     if (kind.verb === 'flush_all') this.writes.isFlushing = false
-    this.#endWrite(slot, outcome)
+    this.#endWrite(slot, result)
   }
 
   /** Another client may have enlarged the value. If it does not fit, the reply says that it is lost. */

@@ -5,6 +5,7 @@
 
 import {
   type Address,
+  BACKLOG,
   type Io,
   type Listener,
   type ServerTls,
@@ -12,6 +13,7 @@ import {
   type Stream,
   sleep,
   type Timer,
+  type Timers,
 } from '../../io/io.ts'
 import { RefusedStreams } from '../../io/refused-streams.ts'
 import type { ClientServices } from '../service/client-services.ts'
@@ -45,6 +47,7 @@ export interface ClientsOptions {
   readonly addresses: readonly Address[]
   /** An additional Unix socket for clients. */
   readonly socket?: SocketFile | undefined
+  readonly backlog?: number | undefined
   /** Whether a service manager keeps the sockets open, so that new clients wait during a restart. */
   readonly areSocketsKept?: boolean | undefined
   /** Absent if TLS is disabled. */
@@ -55,6 +58,8 @@ export interface ClientsOptions {
   readonly idleTimeoutMs: number
   /** The memory limit for in-flight requests and replies of all clients. */
   readonly memoryBytes?: number | undefined
+  /** The limit of `Shared.received`. */
+  readonly receivedBytes?: number
 }
 
 type Accept = (stream: Stream, host: SocketHost) => ClientSocket
@@ -72,6 +77,7 @@ export class ClientListener {
   readonly #refused: RefusedStreams
   readonly #listeners: Listener[] = []
   #checkTimer: Timer | null = null
+  #acceptedCount = 0
   #isStopped = false
 
   constructor(options: ClientsOptions, stats: Stats, createConnection: Accept) {
@@ -79,7 +85,7 @@ export class ClientListener {
     this.#stats = stats
     this.#createConnection = createConnection
     this.#refused = new RefusedStreams(options.io.timers)
-    this.#shared = new Shared(options.io, options.memoryBytes)
+    this.#shared = new Shared(options.io, options.memoryBytes, options.receivedBytes)
   }
 
   /** The connections that have replies to write. */
@@ -88,13 +94,14 @@ export class ClientListener {
   }
 
   async listen(): Promise<void> {
-    const { addresses, socket, tls } = this.#options
+    const { addresses, socket, backlog, tls } = this.#options
     const { network } = this.#options.io
     const onStream = (stream: Stream) => this.#accept(stream)
     for (const address of addresses) {
-      this.#listeners.push(await network.listen(address, onStream, true, tls))
+      this.#listeners.push(await network.listen({ ...address, backlog }, onStream, true, tls))
     }
-    if (socket) this.#listeners.push(await network.listenAtFile(socket, onStream, true))
+    if (socket)
+      this.#listeners.push(await network.listenAtFile({ ...socket, backlog }, onStream, true))
   }
 
   get count(): number {
@@ -110,6 +117,16 @@ export class ClientListener {
   async close(): Promise<void> {
     this.#isStopped = true
     this.#checkTimer?.cancel()
+    // A client in the backlog may have sent its requests and left. Node accepts one per iteration.
+    const { clock, timers } = this.#options.io
+    const { areSocketsKept, backlog = BACKLOG } = this.#options
+    const endMs = clock.monotonicMs() + PAGE_MS
+    const countMax = areSocketsKept ? 0 : this.#acceptedCount + backlog
+    for (let count = 0; count < Math.min(this.#acceptedCount, countMax); ) {
+      if (clock.monotonicMs() >= endMs) break
+      count = this.#acceptedCount
+      await pollNetwork(timers)
+    }
     await Promise.all(this.#listeners.map((listener) => listener.close()))
   }
 
@@ -123,23 +140,38 @@ export class ClientListener {
    * Resolves once the requests that were received have begun, or after `PAGE_MS`.
    */
   async linger(): Promise<void> {
-    const { clock, timers } = this.#options.io
+    const { timers } = this.#options.io
     // New clients are waiting, so a client that does not read its replies gets no more time.
     if (this.#options.areSocketsKept) {
       timers.after(PAGE_MS, () => {
         for (const connection of this.#connections) if (connection.isSending) connection.destroy()
       })
     }
+    await this.#serveUntilQuiet(GRACE_MS)
+  }
+
+  /** Like `linger`, where clients have other servers: serves only the requests that have arrived. */
+  serveReceived(): Promise<void> {
+    return this.#serveUntilQuiet(0)
+  }
+
+  async #serveUntilQuiet(graceMs: number): Promise<void> {
+    const { clock, timers } = this.#options.io
     const startMs = clock.monotonicMs()
-    const served = new Set(this.#connections)
+    /** For each connection, when its socket last may have held more input. */
+    const served = new Map([...this.#connections].map((connection) => [connection, -QUIET_MS]))
+    for (const connection of served.keys()) connection.takeIsStreaming()
     for (let nowMs = startMs; served.size > 0 && nowMs < startMs + PAGE_MS; ) {
       await sleep(timers, LINGER_POLL_MS)
+      await pollNetwork(timers)
       nowMs = clock.monotonicMs()
-      const neededMs = nowMs < startMs + GRACE_MS ? QUIET_MS : 0
-      for (const connection of served) {
+      const neededMs = nowMs < startMs + graceMs ? QUIET_MS : 0
+      for (const [connection, streamedMs] of served) {
         const isYoung = nowMs < (this.#acceptedMs.get(connection) ?? -PAGE_MS) + PAGE_MS
         if (!this.#connections.has(connection)) served.delete(connection)
-        else if (!isYoung && (connection.quietMs(nowMs) ?? -1) >= neededMs) {
+        else if (connection.takeIsStreaming()) served.set(connection, nowMs)
+        else if (isYoung || nowMs < streamedMs + QUIET_MS) continue
+        else if ((connection.quietMs(nowMs) ?? -1) >= neededMs) {
           served.delete(connection)
           void connection.drain()
         }
@@ -162,6 +194,7 @@ export class ClientListener {
   #accept(stream: Stream): void {
     const { io, connectionsMax } = this.#options
     const stats = this.#stats
+    this.#acceptedCount++
     const why = this.#options.whyRefused?.()
     if (why) return this.#refused.refuse(stream, `SERVER_ERROR ${why}\r\n`)
     if (this.#connections.size >= connectionsMax) {
@@ -185,8 +218,10 @@ export class ClientListener {
 
   /** Approximate memory use of all clients. */
   get heldBytes(): number {
-    const { requests, replies } = this.#shared
-    return requests.bytes + replies.bytes + this.#connections.size * CONNECTION_BYTES
+    const { requests, replies, received } = this.#shared
+    return (
+      requests.bytes + replies.bytes + received.bytes + this.#connections.size * CONNECTION_BYTES
+    )
   }
 
   /** Checks all connections every second, as long as there are any. */
@@ -205,6 +240,11 @@ export class ClientListener {
       if (this.#connections.size > 0 || this.#garbage.isAny) this.#checkConnections()
     })
   }
+}
+
+/** Resolves after the event loop has read the sockets, in whichever phase it is now. */
+function pollNetwork(timers: Timers): Promise<void> {
+  return new Promise((resolve) => timers.soon(() => timers.soon(resolve)))
 }
 
 /** The clients of a server. */

@@ -27,6 +27,7 @@ export class MemoryBudget {
   readonly #queue: ReplyQueue
   readonly #requests: Holding
   readonly #replies: Holding
+  readonly #received: Holding
   /** The size of the last value that did not fit, and the size admitted for its retry. */
   #refusedBytes = 0
   #promisedBytes = 0
@@ -44,16 +45,20 @@ export class MemoryBudget {
     this.#queue = queue
     this.#requests = new Holding(shared.requests, onRequestRoom)
     this.#replies = new Holding(shared.replies, onReplyRoom)
+    this.#received = new Holding(shared.received, onRequestRoom)
     this.#sentAtMs = nowMs
   }
 
   /** The arguments are the sizes of the incomplete request and of the request awaiting its turn. */
   count(partialBytes: number, heldBytes: number): void {
-    const inputBytes = Math.max(this.awaitedBytes, partialBytes) + heldBytes
+    const received = this.#received
+    const isApart = this.awaitedBytes === 0 && (received.isAny || !received.pool.isFull)
+    received.set(isApart ? partialBytes : 0)
+    const inputBytes = (isApart ? 0 : Math.max(this.awaitedBytes, partialBytes)) + heldBytes
     this.#requests.set(this.#queue.requestBytes() + inputBytes)
     const reservedBytes = this.changingBytes + this.pinnedBytes + this.prefetchedBytes
     this.#replies.set(this.#queue.unsentBytes() + reservedBytes)
-    this.isAnyCounted = this.#requests.isAny || this.#replies.isAny
+    this.isAnyCounted = this.#requests.isAny || this.#replies.isAny || received.isAny
   }
 
   hasRoomForRequest(): boolean {
@@ -70,11 +75,16 @@ export class MemoryBudget {
 
   /** Reserves memory for the incoming request, or rejects it. @returns false if it must wait. */
   reserve(decoder: { readonly awaitedBytes: number; refuse(): void }): boolean {
-    if (this.#requests.pool.isNearlyFull) decoder.refuse()
+    if (this.#isRejecting) decoder.refuse()
     else if (!this.#requests.mayHold(this.#queue.requestBytes() + decoder.awaitedBytes))
       return false
     this.awaitedBytes = decoder.awaitedBytes
     return true
+  }
+
+  /** Whether there is no memory for the input of further connections that wait. */
+  get #isRejecting(): boolean {
+    return this.#requests.pool.isNearlyFull && this.#received.pool.isFull
   }
 
   hasRoomForReply(bytes: number): boolean {
@@ -145,5 +155,6 @@ export class MemoryBudget {
   close(): void {
     this.#requests.close()
     this.#replies.close()
+    this.#received.close()
   }
 }

@@ -159,7 +159,7 @@ function getMany(
   withCas: boolean,
 ): Reply | null {
   const values = nextValues(queue.context, view, keys, withCas)
-  if (keys.next === undefined) return values.take()
+  if (keys.next === undefined && !queue.context.replies.isAnsweringPart) return values.take()
   const buildPart = (reply: StreamedReply, nextView: ReadView) =>
     reply.sendValues(nextValues(queue.context, nextView, keys, withCas))
   queue.stream({ slot, keys, firstPart: values.takePart(), buildPart })

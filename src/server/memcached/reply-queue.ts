@@ -42,6 +42,8 @@ export class ReplyQueue {
   isAnyUnsent = false
   /** Input is being processed. Its replies may use the shared buffer and are written at the end. */
   isBuffering = false
+  /** Set while a part of a get line is being answered; see `withholdEnd`. */
+  #onPartFailed: (() => void) | null = null
   isFlushDue = false
   isClosed = false
 
@@ -103,7 +105,9 @@ export class ReplyQueue {
   }
 
   /** Sets a slot's reply, counts its memory, and schedules its write. */
-  fill(slot: Slot, reply: Reply): void {
+  fill(slot: Slot, given: Reply): void {
+    const onFailed = slot === this.first ? this.#onPartFailed : null
+    const reply = onFailed ? this.#endPart(given, onFailed) : given
     slot.reply = reply
     if (typeof reply === 'string') this.#readyBytes += reply.length
     else for (const { length } of reply) this.#readyBytes += length
@@ -111,10 +115,31 @@ export class ReplyQueue {
     this.scheduleFlush()
   }
 
+  /**
+   * Omits the `END` of the next reply, which answers a part of a get line. No other request may be
+   * in flight while `isAnsweringPart`.
+   * @param onFailed Called if the reply ends with an error instead.
+   */
+  withholdEnd(onFailed: () => void): void {
+    this.#onPartFailed = onFailed
+  }
+
+  get isAnsweringPart(): boolean {
+    return this.#onPartFailed !== null
+  }
+
+  #endPart(reply: Reply, onFailed: () => void): Reply {
+    this.#onPartFailed = null
+    if (reply === END_REPLY) return '' // the values of a long line are written before its end
+    onFailed()
+    return reply
+  }
+
   /** Adds a reply that is already complete. */
   add(reply: Reply): void {
     const { replies } = this.#flushes
-    if (this.isNext() && typeof reply === 'string' && replies.hasRoomFor(reply)) {
+    const mayBuffer = this.isNext() && !this.#onPartFailed
+    if (mayBuffer && typeof reply === 'string' && replies.hasRoomFor(reply)) {
       replies.addText(reply)
     } else this.fill(this.push(new Slot(0)), reply)
   }

@@ -10,16 +10,23 @@ export class Shared {
   readonly flushes: FlushQueue
   readonly requests: MemoryPool
   readonly replies: MemoryPool
+  /**
+   * Input that was read before its connection had to wait. Beyond this pool's limit it counts as
+   * requests, where enough of it causes rejections.
+   */
+  readonly received: MemoryPool
   readonly #timers: Timers
   readonly #parts: (() => void)[] = []
 
   constructor(
     io: { readonly timers: Timers; readonly clock: Clock },
     memoryBytes = CLIENT_MEMORY_BYTES,
+    receivedBytes = 0,
   ) {
     this.#timers = io.timers
     this.flushes = new FlushQueue(io.timers)
     this.requests = new MemoryPool(memoryBytes / 2, io)
+    this.received = new MemoryPool(receivedBytes, io)
     this.replies = new MemoryPool(memoryBytes / 2, io)
   }
 

@@ -4,6 +4,7 @@
  */
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { MetaRequest } from '../../protocol/memcached/meta.ts'
+import type { ReplyError } from '../../protocol/memcached/replies.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ReadView } from '../requests/read-view.ts'
 import type { Reader } from '../requests/reads.ts'
@@ -45,6 +46,8 @@ export class WriteSlot extends Slot implements Waiter {
   mayBeProvisional = true
   /** Whether it has a `once` line. Its reply then says whether it is provisional. */
   isNumbered = false
+  /** The error of the refused `set` that it stands for; null for any other write. */
+  refusal: ReplyError | null = null
   /** Records the reply in the audit trail; null for most writes. */
   audit: ((line: string) => void) | null = null
   readonly kind: WriteKind

@@ -3,9 +3,11 @@
  * an empty survivor. Normal shard recovery then assigns it the hash ranges that no other shard
  * owns, and any range that was migrating to it.
  */
+
 import type { Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
+import { SETTINGS } from '../../protocol/cluster/settings.ts'
 import { type LostShard, migrationStateOf, shardOfGroup } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
@@ -33,10 +35,13 @@ export async function recoverLost(
     const serverId = io.random.hex(4)
     const clusterId = nextEpoch(lost.group, serverId)
     const position = { index: shardOfGroup(lost.group), count: lost.count }
+    const { settings = {} } = lost
+    const inUse = SETTINGS.filter(({ field }) => settings[field] !== undefined)
     const config: Config = {
+      ...settings,
       members: [{ ...address, id: serverId, voter: true }],
       floor: lost.isSingle ? 1 : 2,
-      protocol: SINCE.shards,
+      protocol: Math.max(SINCE.shards, ...inUse.map(({ since }) => since)),
       shard: { ...position, moves: { ...migrationStateOf(position), ranges: [], isUnsure: true } },
     }
     const nowMs = Math.floor(io.clock.wallMs())

@@ -1,7 +1,7 @@
 /** Refusal messages for clients and operators. Pure. */
 
 import { OPEN, shardToOpenIn } from '../../protocol/commands/session-lines.ts'
-import { NO_MEMORY, OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
+import { errorLine, NO_MEMORY, OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
 import type { Refusal } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Lack, WriteOutcome } from './peer-outcomes.ts'
@@ -45,6 +45,13 @@ export const NOTHING_TO_EVICT: WriteOutcome = {
   kind: 'notStored',
   why: `${NO_MEMORY.message}: the remaining items cannot be evicted`,
   lacks: 'memory',
+}
+
+const NO_MEMORY_LINE = errorLine(NO_MEMORY)
+
+/** A `set` that was replaced in the log for lack of space has the outcome of any such write. */
+export function asRefusal(outcome: WriteOutcome): WriteOutcome {
+  return outcome.kind === 'applied' && outcome.reply === NO_MEMORY_LINE ? NOTHING_TO_EVICT : outcome
 }
 
 export function refusalText(refusal: Refusal['refused']): string {

@@ -120,7 +120,10 @@ export class Fills {
     raft.readIndex(this.#lastId)
   }
 
-  /** Handles the result of a request for a read index, if a fill has made it. */
+  /**
+   * Handles the result of a request for a read index, if a fill has made it. Results arrive in any
+   * order: a renewed lease confirms new requests while older ones still wait for their round.
+   */
   confirmed(readId: number): void {
     const fill = this.#unconfirmed.get(readId)
     if (!fill) return
@@ -128,7 +131,7 @@ export class Fills {
     const { id, waiter, hashes, sequence: index } = fill
     if (!this.#isLeading || !this.#proposals.isAwaiting(id, waiter)) return
     for (const hash of hashes) this.#pending.add(hash, id.index)
-    this.#lastIndex = id.index
+    this.#lastIndex = Math.max(this.#lastIndex, id.index)
     this.#proposals.answerEarly(id, waiter, {
       kind: 'applied',
       reply: 'STORED',

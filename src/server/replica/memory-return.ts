@@ -6,7 +6,7 @@ import type { Parts } from './parts.ts'
 const CHECK_MS = 250
 /** A collection is forced once the garbage exceeds this share of the items plus this amount. */
 const GARBAGE_SHARE = 1 / 16
-const GARBAGE_BYTES = 16 * MIB
+const GARBAGE_BYTES = 8 * MIB
 /** Less garbage, down to the minimum, is collected after this time. */
 const GARBAGE_MS = 10_000
 const GARBAGE_BYTES_MIN = 4 * MIB

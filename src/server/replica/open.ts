@@ -22,6 +22,7 @@ import type { RaftLogState } from '../raft/raft-log.ts'
 import type { Config, HardState, ServerId } from '../raft/types.ts'
 import type { RequestMetrics } from '../requests/metrics.ts'
 import { type Restored, restore } from '../snapshots/restore.ts'
+import type { SheddingRules } from '../snapshots/shedding.ts'
 
 export interface ReplicaOptions {
   readonly io: Io
@@ -46,6 +47,7 @@ export interface ReplicaOptions {
   readonly protocol?: number
   /** Whether writes are accepted with this server as the only voter. */
   readonly isStandalone?: boolean
+  readonly shedding?: SheddingRules | undefined
   /** See `Arrival`. */
   readonly isUnconfirmed?: boolean
   /** Returns a peer's protocol version; null if unknown. */

@@ -5,6 +5,7 @@ import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { isCanonical, parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
 import { MOVED } from '../../protocol/commands/migration-lines.ts'
+import { type RefusalName, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import {
   isOnceAt,
   isOpen,
@@ -14,7 +15,7 @@ import {
   runLine,
   VOID,
 } from '../../protocol/commands/session-lines.ts'
-import { specAt } from '../../protocol/commands/table.ts'
+import { hasVerb, specAt, verbAt } from '../../protocol/commands/table.ts'
 import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
 import { costBound, DEFAULT_LIMITS, definitelyFit, makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -77,11 +78,17 @@ export class Proposer {
     return 'refused' in id ? null : id
   }
 
-  propose(command: Buffer, epoch?: number): EntryId | Refusal | WriteOutcome {
+  /** @param onReady Receives the command that is about to be logged, which may be another. */
+  propose(
+    command: Buffer,
+    epoch?: number,
+    onReady?: (ready: Buffer) => void,
+  ): EntryId | Refusal | WriteOutcome {
     const ready = this.#prepare(command, epoch)
     if (!Buffer.isBuffer(ready)) return ready
     if (ready === MOVED) return MOVED_OUTCOME
     if (this.#isThrottled()) return BUSY
+    onReady?.(ready)
     return this.#raft.propose({ kind: 'command', command: ready })
   }
 
@@ -126,6 +133,7 @@ export class Proposer {
     if (spoken < PROTOCOL && spoken < protocolFor(command)) {
       return { kind: 'notStored', why: WHY_OLDER }
     }
+    if (verbAt(command) === '') return { kind: 'notStored', why: 'not a command' }
     if (isVoid(command)) return command
     if (isOpen(command)) {
       const why = whyNotOpen(command, this.#raft.config.shard?.count ?? 1)
@@ -164,13 +172,25 @@ export class Proposer {
     return Buffer.isBuffer(ready) ? Buffer.concat([bytes.subarray(0, once.end), ready]) : ready
   }
 
-  /** Frees memory for this command if necessary. Returns null if it may be proposed. */
-  #lackFor(command: Buffer): WriteOutcome | Refusal | null {
+  /**
+   * Frees memory for this command if necessary.
+   * @returns null if it may be proposed; otherwise its refusal, or the command to log in its place.
+   */
+  #lackFor(command: Buffer): Buffer | WriteOutcome | Refusal | null {
     if (this.#lacksDisk && !(makesRoom(command) && this.#mayMakeRoom)) return lackOutcome('disk')
     if (definitelyFit(command, 1, this.#freeBytes) || makesRoom(command)) return null
     const fit = this.#fitOfGrowth(command)
     if (fit !== 'never') return fit === 'now' ? null : BUSY
-    return this.#parts.machine.items.evictable ? NOTHING_TO_EVICT : lackOutcome('memory')
+    if (!this.#parts.machine.items.evictable) return lackOutcome('memory')
+    return this.#inPlaceOf(command, 'no_memory') ?? NOTHING_TO_EVICT
+  }
+
+  /** The command that removes the old value of a refused `set`; null if that has to stay. */
+  #inPlaceOf(command: Buffer, reason: RefusalName): Buffer | null {
+    const isKnown = configProtocol(this.#raft.config) >= SINCE.refusedSets
+    if (!isKnown || !hasVerb(command, 'set')) return null
+    const { key } = parseCommand(command)
+    return this.#parts.machine.items.isEvictableKey(key) ? refusedSet(key, reason) : null
   }
 
   /**

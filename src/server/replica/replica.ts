@@ -3,6 +3,8 @@ import { asError } from '../../io/io.ts'
 import { ownsHash } from '../../protocol/cluster/shard-map.ts'
 import type { Role } from '../../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { MOVED } from '../../protocol/commands/migration-lines.ts'
+import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { NOT_A_VOTER, termLine, voterName } from '../../protocol/memcached/client-confirmation.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
@@ -34,7 +36,7 @@ import { adoptSnapshot } from '../snapshots/restore.ts'
 import { AccessHints } from './access-hints.ts'
 import { Admin } from './admin.ts'
 import { ExpiryBarrier } from './expiry-barrier.ts'
-import { Fills } from './fills.ts'
+import { type Fill, Fills } from './fills.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recoverReplica } from './open.ts'
@@ -71,6 +73,8 @@ export class Replica {
   readonly keystore: KeystoreFiles
   readonly proposer: Proposer
   readonly fills: Fills
+  /** See `Restored`. */
+  readonly hasShed: boolean
   readonly clocks: GroupClocks
   readonly batching: Batching
   readonly metrics: RequestMetrics
@@ -112,6 +116,7 @@ export class Replica {
     })
     const { raft } = parts
     const machine = (): StateMachine => parts.machine
+    this.hasShed = recovered.hasShed === true
     this.#options = options
     this.#io = io
     this.#parts = parts
@@ -139,10 +144,15 @@ export class Replica {
         raft,
         machine,
         propose: (command, waiter, epoch) => {
-          const fill = this.fills.recognize(command, waiter, epoch)
-          const id = proposer.propose(command, epoch)
+          let fill = null as Fill | null
+          let isMoved = false
+          const id = proposer.propose(command, epoch, (ready) => {
+            fill = this.fills.recognize(ready, waiter, epoch)
+            isMoved = ready !== command && withoutNumber(ready).equals(MOVED)
+          })
           if ('refused' in id || 'kind' in id) return id
           proposals.trackOwn(id, waiter)
+          if (isMoved) proposals.noteMoved(waiter)
           if (fill) this.fills.proposed(fill, id)
           return null
         },

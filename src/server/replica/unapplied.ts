@@ -4,17 +4,24 @@ import { commandsIn } from '../../protocol/commands/commands.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import type { Parts } from './parts.ts'
 
-/** Values that each belong to a log entry. They must be added in the order of the log. */
+/** Values that each belong to the last of some log entries. They may be added in any order. */
 export class ByEntry<T> {
   readonly #indexes = new Map<T, number>()
+  readonly #values = new Map<number, T[]>()
+  /** The lowest key of `#values`. */
+  #firstIndex = Number.POSITIVE_INFINITY
 
   get isEmpty(): boolean {
     return this.#indexes.size === 0
   }
 
   add(value: T, index: number): void {
-    this.#indexes.delete(value)
+    if (index <= this.indexOf(value)) return
     this.#indexes.set(value, index)
+    const values = this.#values.get(index)
+    if (values) values.push(value)
+    else this.#values.set(index, [value])
+    this.#firstIndex = Math.min(this.#firstIndex, index)
   }
 
   /** @returns 0 if the value is absent. */
@@ -23,9 +30,15 @@ export class ByEntry<T> {
   }
 
   dropThrough(lastIndex: number): void {
-    for (const [value, index] of this.#indexes) {
-      if (index > lastIndex) return
-      this.#indexes.delete(value)
+    if (lastIndex < this.#firstIndex) return
+    this.#firstIndex = Number.POSITIVE_INFINITY
+    for (const [index, values] of this.#values) {
+      if (index > lastIndex) {
+        this.#firstIndex = Math.min(this.#firstIndex, index)
+        continue
+      }
+      for (const value of values) if (this.indexOf(value) === index) this.#indexes.delete(value)
+      this.#values.delete(index)
     }
   }
 }

@@ -17,7 +17,7 @@ import { makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Forward, ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
-import { MOVED_OUTCOME, refusalText, whyUnconfirmed } from '../peers/refusals.ts'
+import { asRefusal, MOVED_OUTCOME, refusalText, whyUnconfirmed } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import { IndexRing } from '../raft/index-ring.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
@@ -218,7 +218,8 @@ export class Forwarder {
     this.#options.onMoved(command, waiter, number)
   }
 
-  tell(waiter: Waiter, outcome: WriteOutcome): void {
+  tell(waiter: Waiter, logged: WriteOutcome): void {
+    const outcome = asRefusal(logged)
     this.#options.metrics.wrote(waiter.arrivedUs, waiter.count, outcome, this.#knowsLeader)
     this.#local?.onFinished(waiter.client)
     waiter.done(outcome)

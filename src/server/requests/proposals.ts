@@ -47,6 +47,7 @@ export class Proposals {
   readonly #options: ProposalsOptions
   /** By the index of the entry. */
   readonly #proposals = new IndexRing<Proposed>()
+  readonly #moved = new WeakSet<object>()
 
   constructor(options: ProposalsOptions) {
     this.#options = options
@@ -59,6 +60,18 @@ export class Proposals {
   trackOwn(id: EntryId, waiter: Waiter): void {
     if (waiter.deadlineMs < this.dueMs) this.dueMs = waiter.deadlineMs
     this.track(id, waiter)
+  }
+
+  /**
+   * This write is logged only as having moved, so it has no effect even if its entry never commits.
+   * That matters in a retired shard: no server could tell the client the outcome later.
+   */
+  noteMoved(waiter: Waiter): void {
+    this.#moved.add(waiter)
+  }
+
+  #uncertainOutcome(write: object, why: string): WriteOutcome {
+    return { kind: this.#moved.has(write) ? 'notStored' : 'unknown', why }
   }
 
   track({ index, term }: EntryId, write: Proposed['writes'][number]): void {
@@ -105,7 +118,7 @@ export class Proposals {
           continue
         }
         writes[at] = { count: write.count }
-        this.#options.forwarder.tell(write, { kind: 'unknown', why })
+        this.#options.forwarder.tell(write, this.#uncertainOutcome(write, why))
       }
     }
   }
@@ -146,7 +159,7 @@ export class Proposals {
   #giveUp(index: number): void {
     const why = 'leadership changed before it was confirmed'
     const writes = this.#takeProposed(index)?.writes ?? []
-    for (const write of writes) this.#settle(write, { kind: 'unknown', why })
+    for (const write of writes) this.#settle(write, this.#uncertainOutcome(write, why))
   }
 
   #takeProposed(index: number): Proposed | undefined {

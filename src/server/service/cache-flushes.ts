@@ -6,6 +6,7 @@
  * routed like writes of a key, so they wait for a migration, follow it, and survive a failover. Each
  * step is a legal eviction, so a scan may be repeated, and needs no replicated cursor.
  */
+
 import type { Clock, Timers } from '../../io/io.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
@@ -19,6 +20,7 @@ import {
   withoutAll,
 } from '../../protocol/commands/flush-lines.ts'
 import { isOnceAt, readOnce } from '../../protocol/commands/session-lines.ts'
+import { FLUSH_IS_RUNNING } from '../../protocol/memcached/error-replies.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -28,6 +30,8 @@ import { ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
 const PARTS = 8
 /** Delay before a failed step is repeated. */
 const RETRY_MS = 50
+/** Delay before a failed delayed flush is repeated. It doubles with each failure. */
+const RESCAN_MS = { least: 500, most: 30_000 } as const
 /**
  * A numbered flush gets "outcome unknown" after this long, and its sender repeats it. Other clients
  * of a proxy share its connection, and must not wait for the whole scan.
@@ -36,7 +40,7 @@ const ATTEMPT_MS = 100
 /** How many numbered flushes are remembered for their retries. */
 const NUMBERED_MAX = 1_000
 
-const STILL_RUNNING: WriteOutcome = { kind: 'unknown', why: 'the flush is still running' }
+const STILL_RUNNING: WriteOutcome = { kind: 'unknown', why: FLUSH_IS_RUNNING }
 const WAS_BEHIND: WriteOutcome = {
   kind: 'unknown',
   why: 'this server was behind, and has not flushed the kept items: flush again',
@@ -72,6 +76,9 @@ export class CacheFlushes {
   readonly #numbered = new Map<string, Scan>()
   /** The term and the time of the delayed flush that this server has last begun. */
   #delayed = ''
+  /** Consecutive failures of delayed flushes. */
+  #failureCount = 0
+  #retryAtMs = 0
 
   constructor(options: CacheFlushesOptions) {
     this.#options = options
@@ -102,12 +109,17 @@ export class CacheFlushes {
     const dueMs = replica?.machine.cache.dueFlushMs
     if (!dueMs || replica.raft.role !== 'leader') return
     const name = `${replica.raft.term} ${dueMs}`
-    if (name === this.#delayed) return
+    if (name === this.#delayed || this.#nowMs < this.#retryAtMs) return
     this.#delayed = name
     const scan = this.#nextScan(replica.machine.evictionVersion)
     scan.waiters.add(() => {
       const isComplete = scan.failure === null && replica === this.#options.replica()
-      if (!isComplete || !replica.proposeInternal(flushedLine(dueMs), 1)) this.#delayed = ''
+      if (isComplete && replica.proposeInternal(flushedLine(dueMs), 1)) this.#failureCount = 0
+      else {
+        const pauseMs = Math.min(RESCAN_MS.most, RESCAN_MS.least * 2 ** this.#failureCount++)
+        this.#retryAtMs = this.#nowMs + pauseMs
+        this.#delayed = ''
+      }
     })
   }
 

@@ -9,6 +9,7 @@ import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
+import { configProtocol } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
@@ -274,6 +275,11 @@ export class ClientGateway implements ClientStore {
 
   get itemSizeMax(): number {
     return this.replica?.raft.config.itemSizeMax ?? this.#itemSizeMaxBefore
+  }
+
+  speaks(protocol: number): boolean {
+    if (!this.replica || configProtocol(this.replica.machine.config) < protocol) return false
+    return this.shards?.gossip.views.every((view) => (view?.protocol ?? 0) >= protocol) ?? true
   }
 
   #whenJoined(run: () => void, refuse: (why: string) => void): void {

@@ -1,5 +1,5 @@
 /** Turns the outcome of a write into the error or the line that the client gets. */
-import { errorIn, errorLine, type ReplyError } from '../../protocol/memcached/replies.ts'
+import { errorIn, errorLine, type ReplyError, TOO_LARGE } from '../../protocol/memcached/replies.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 
 /** @returns null if the command was applied and has one of its usual replies. */
@@ -13,6 +13,16 @@ export function errorOf(outcome: WriteOutcome): ReplyError | null {
 
 export function replyLine(outcome: WriteOutcome): string {
   return outcome.kind === 'applied' ? outcome.reply : errorLine(errorOf(outcome) as ReplyError)
+}
+
+/**
+ * The outcome of a refused `set`, given that of the command in its place. The `set` has failed
+ * either way, so only the replies about its sequence number are passed on.
+ */
+export function outcomeOfRefused(outcome: WriteOutcome, refusal: ReplyError): WriteOutcome {
+  const error = outcome.kind === 'applied' ? errorIn(outcome.reply) : null
+  if (error !== null && error !== TOO_LARGE) return outcome
+  return { kind: 'applied', reply: errorLine(refusal), index: 0 }
 }
 
 /** The error of a request that made several writes; null if all were applied. */

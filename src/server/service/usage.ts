@@ -21,16 +21,15 @@ const COMMON_SHARE = 1 / 5
 
 export function usageOf(items: ItemStore): Usage {
   const sample = items.sample(SAMPLE_ITEMS)
-  const scale = items.count / (sample.length || 1)
   const { evict = [], keep = [] } = items.evictable?.lists ?? {}
   const configured = prefixesOf([...evict, ...keep]).sort((a, b) => b.length - a.length)
   const rows = groupsOf(sample, '', 0).flatMap(([shared, members]) => {
-    return members.map(({ key, valueBytes, isKept }) => {
+    return members.map(({ key, valueBytes, isKept, weight }) => {
       const longer = configured.find((each) => each.length > shared.length && key.startsWith(each))
       return {
         prefix: longer ?? shared,
-        items: 1,
-        bytes: itemBytes(key.length, valueBytes),
+        items: weight,
+        bytes: weight * itemBytes(key.length, valueBytes),
         isKept,
       }
     })
@@ -41,11 +40,13 @@ export function usageOf(items: ItemStore): Usage {
     examinedItems: sample.length,
     prefixes: mergedPrefixes(rows).map((row) => ({
       prefix: escapeKey(row.prefix),
-      items: Math.round(scale * row.items),
-      bytes: Math.round(scale * row.bytes),
+      items: Math.round(row.items),
+      bytes: Math.round(row.bytes),
       isKept: row.isKept,
     })),
-    largest: largestOf(sample).map((item) => ({ ...item, key: escapeKey(item.key) })),
+    largest: largestOf(sample).map(({ key, valueBytes, isKept }) => {
+      return { key: escapeKey(key), valueBytes, isKept }
+    }),
   }
 }
 
@@ -64,13 +65,18 @@ function groupsOf(items: readonly SampledItem[], prefix: string, depth: number):
   }
   const isWord = (segment: string) => !/\d/.test(segment)
   const areWordsNames = [...bySegment.keys()].filter(isWord).length <= NAMES_MAX
+  const commonCount = COMMON_SHARE * countOf(items)
   const groups: Group[] = []
   const rest: SampledItem[][] = []
   for (const [segment, members] of bySegment) {
-    const isCommon = members.length >= COMMON_SHARE * items.length
+    const isCommon = countOf(members) >= commonCount
     const isName = depth === 0 || isCommon || (areWordsNames && isWord(segment))
     if (segment === '' || members.length < 2 || !isName) rest.push(members)
     else groups.push(...groupsOf(members, prefix + segment, depth + 1))
   }
   return [...groups, [prefix, rest.flat()]]
+}
+
+function countOf(items: readonly SampledItem[]): number {
+  return items.reduce((sum, { weight }) => sum + weight, 0)
 }

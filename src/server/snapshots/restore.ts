@@ -8,10 +8,12 @@
  * Log corruption is harmless if the keystore file covers all the lost entries. Otherwise they must
  * be replicated from other servers, and the log records the last of them as its repair target.
  */
+
 import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { MIB } from '../../protocol/bytes.ts'
+import { isEvicting } from '../../protocol/cluster/eviction-settings.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import {
   KeystoreCorruptError,
@@ -27,6 +29,7 @@ import { LogCorruptError } from '../log/stored-entries.ts'
 import type { RaftLogState } from '../raft/raft-log.ts'
 import { NO_ENTRY } from '../raft/term-runs.ts'
 import type { Config } from '../raft/types.ts'
+import { Shedder, type SheddingRules, Survey } from './shedding.ts'
 
 /** A complete snapshot that has not yet replaced the keystore file. */
 export const SNAPSHOT = 'snapshot'
@@ -35,6 +38,7 @@ export const SNAPSHOT_PART = 'snapshot.part'
 export const KEYSTORE = 'keystore'
 
 const REPLAY_BYTES = 4 * MIB
+const GARBAGE_BYTES_MAX = 8 * MIB
 const PROGRESS_MS = 1_000
 
 export interface RestoreOptions {
@@ -46,6 +50,8 @@ export interface RestoreOptions {
   readonly segmentBytes?: number
   /** Modifies no file; appending to the log is not allowed. */
   readonly readOnly?: boolean
+  /** Only for a server that no other server has to agree with. */
+  readonly shedding?: SheddingRules | undefined
 }
 
 export interface Restored {
@@ -58,15 +64,69 @@ export interface Restored {
   readonly keystoreBytes: number
   /** The last entry that the keystore file covers; 0 if there is no file. */
   readonly keystoreIndex: number
+  /** Whether evictable items were dropped to stay within the memory limit; see shedding.ts. */
+  readonly hasShed?: boolean
+}
+
+interface Target {
+  readonly items: ItemStore
+  /** Is called for each item that is loaded, and after each entry that is applied. */
+  readonly onLoaded?: (entry?: LogEntry) => void
 }
 
 export async function restore(options: RestoreOptions): Promise<Restored> {
+  const { shedding, logger } = options
+  const items = new ItemStore()
+  if (!shedding) return restoreInto({ items }, options)
+  const survey = new Survey(items, shedding.limitBytes)
+  const targetOf = (watcher: Survey | Shedder): Target => {
+    const onLoaded = (entry?: LogEntry): void => {
+      watcher.onLoaded(entry)
+      if (survey.hasOverflowed) returnMemory(items, options.io)
+    }
+    return { items, onLoaded }
+  }
+  const surveyed = await restoreInto(targetOf(survey), options)
+  if (!survey.hasOverflowed) return surveyed
+  await surveyed.store.close()
+  items.clear()
+  items.setEviction(undefined)
+  const { tail, configs } = surveyed.raftLog
+  const lists = shedding.listsAfter(configs.at(-1)?.config.eviction)
+  if (!isEvicting(lists)) return restoreInto({ items }, options)
+  const limit = mib(shedding.limitBytes)
+  logger.info(
+    { isStarting: true },
+    `starting: dropping evictable items beyond the limit of ${limit}`,
+  )
+  for (const entry of tail) survey.spare(entry) // they are applied after the load
+  const shedder = new Shedder(items, shedding.limitBytes, lists, survey)
+  const restored = await restoreInto(targetOf(shedder), options)
+  shedder.dropRange()
+  return { ...restored, hasShed: shedder.hasDropped }
+}
+
+/** Does for dropped items what `MemoryReturn` does in a running server. */
+function returnMemory(items: ItemStore, { clock, process }: Io): void {
+  if (items.garbageBytes > GARBAGE_BYTES_MAX) {
+    process.freeMemory?.()
+    items.garbageCollected()
+  }
+  if (items.hasNewLarge) while (items.shrink(clock.monotonicMs()));
+}
+
+async function restoreInto(target: Target, options: RestoreOptions): Promise<Restored> {
   const { io, directory, group, clusterId, segmentBytes, readOnly = false } = options
   const at = groupDirectory(directory, group, clusterId)
   const progress = new Progress(options)
   if (!readOnly) await prepare(io.disk, at)
-  const { machine, header, bytes: keystoreBytes, isSnapshot } = await load(options, at, progress)
-  const replay = new Replay(machine)
+  const {
+    machine,
+    header,
+    bytes: keystoreBytes,
+    isSnapshot,
+  } = await load(options, at, target, progress)
+  const replay = new Replay(machine, target.onLoaded)
   let scannedBytes = 0
   const logOptions: LogStoreOptions = {
     disk: io.disk,
@@ -141,12 +201,11 @@ async function prepare(disk: Disk, at: string): Promise<void> {
  * Loads the newer of the keystore file and the snapshot. The older file is read only if the newer
  * one is corrupt, so that the items are in memory only once.
  */
-async function load(options: RestoreOptions, at: string, progress: Progress) {
+async function load(options: RestoreOptions, at: string, target: Target, progress: Progress) {
   const { disk } = options.io
   const [keystore, snapshot] = [`${at}/${KEYSTORE}`, `${at}/${SNAPSHOT}`]
-  const items = new ItemStore()
   const loadFrom = async (path: string) => {
-    const loaded = await loadFile(options, path, items, progress)
+    const loaded = await loadFile(options, path, target, progress)
     return { ...loaded, isSnapshot: path === snapshot && loaded.header !== null }
   }
   if (!(await disk.list(at)).includes(SNAPSHOT)) return loadFrom(keystore)
@@ -177,7 +236,7 @@ interface Loaded {
 async function loadFile(
   { io, logger, clusterId }: RestoreOptions,
   path: string,
-  items: ItemStore,
+  { items, onLoaded }: Target,
   progress: Progress,
 ): Promise<Loaded> {
   let readBytes = 0
@@ -186,7 +245,11 @@ async function loadFile(
     progress.log(() => `read ${mib(readBytes)} of ${path}`)
   })
   try {
-    return await loadKeystore(disk, path, clusterId, items)
+    const isWanted = (): boolean => {
+      onLoaded?.()
+      return true
+    }
+    return await loadKeystore(disk, path, clusterId, items, isWanted)
   } catch (error) {
     if (!(error instanceof KeystoreCorruptError)) throw error
     logger.warn(
@@ -265,11 +328,13 @@ class Replay {
   /** Total size of the applied entries. */
   grownBytes = 0
   readonly #machine: StateMachine
+  readonly #onApplied: Target['onLoaded']
   /** Entries not yet known to be committed, in order. */
   #entries: LogEntry[] = []
 
-  constructor(machine: StateMachine) {
+  constructor(machine: StateMachine, onApplied: Target['onLoaded']) {
     this.#machine = machine
+    this.#onApplied = onApplied
   }
 
   add(entry: LogEntry): void {
@@ -284,6 +349,7 @@ class Replay {
       count++
       if (entry.index !== this.#machine.appliedIndex + 1) continue
       this.#machine.apply(entry)
+      this.#onApplied?.(entry)
       this.grownBytes += entry.bytes
     }
     this.#entries.splice(0, count)

@@ -10,7 +10,6 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { connect } from '../../../src/client/client.ts'
 import { TestCluster } from '../../support/cluster.ts'
-import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
 import { kill } from '../../support/processes.ts'
 import { startProxy } from '../../support/proxy.ts'
@@ -100,12 +99,8 @@ longTest(
     const startMs = performance.now()
     const reply = await client.request('flush_all\r\n')
     const isFlushed = async () => (await library.stats()).get('curr_items') === '1'
-    if (reply !== 'OK') {
-      // On a slow machine, the flush outlasts the request timeout, and must still complete.
-      expect(reply).toBe('SERVER_ERROR outcome unknown: the flush is still running')
-      await eventually('the flush completes', isFlushed)
-    }
-    await annotate(`flushed in ${Math.round(performance.now() - startMs)} ms; reply: ${reply}`)
+    expect(reply).toBe('OK')
+    await annotate(`flushed in ${Math.round(performance.now() - startMs)} ms`)
     expect(await isFlushed()).toBe(true)
     expect(await leadership()).toEqual(before)
   },

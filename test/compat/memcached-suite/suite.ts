@@ -31,7 +31,7 @@ export interface TestFile extends Wants {
 
 const NO_SLABS = 'counters of slab classes: items are not kept in slabs here'
 const NO_RECLAIM = 'counts what an LRU reclaims: there is none here'
-const VALUE_STAYS = 'a value that is too large does not remove the one that is there'
+const VALUE_STAYS = 'a value that is too large does not remove the old value of a kept key'
 const ERROR_BEFORE_CLOSE = 'a line that is too long gets an error before the connection closes'
 const SWEPT_LATER = 'expired items leave memory when their turn comes, not with the next set'
 const GONE = 'what is expired or flushed is not there to be found and counted'

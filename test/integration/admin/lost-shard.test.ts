@@ -1,9 +1,11 @@
 /** `store recover --lost` needs only the surviving servers, whatever the load balancer knows. */
+
 import { expect, test } from 'vitest'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { findLostShard } from '../../../src/admin/lost-shard.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
+import { configure, keys } from '../../simulation/cache/scenario.ts'
 import {
   BALANCER_CLIENT_PORT,
   CLIENT_PORT,
@@ -51,7 +53,7 @@ async function loseAndRecover(cluster: SmallCluster, shard: number): Promise<voi
   cluster.balancer.forgetDisk()
   await cluster.pass(2_000)
   const lost = await find(cluster, shard)
-  expect(lost).toEqual({ group, count: 2, isSingle: false })
+  expect(lost).toMatchObject({ group, count: 2, isSingle: false })
   const io = first.host.boot()
   await outcomeOf(cluster, recoverLost(io, lost, { directory: DATA, address: ADDRESS }))
   first.kill(100)
@@ -71,6 +73,24 @@ test.each([0, 1])(
   },
 )
 
+test('a recovered shard 0 has the settings of the others, so a flush spares kept keys', async () => {
+  const cluster = await twoShards()
+  const key = keys('session:', 20).find((each) => shardOfKey(each, 2) === 1)
+  await configure(cluster, 'eviction keep session:')
+  await configure(cluster, 'eviction evict all')
+  await cluster.pass(2_000)
+  for (const shard of [0, 1]) {
+    await configure(cluster, 'cache-mode on', shard)
+    await configure(cluster, 'item-size-max 2048', shard)
+  }
+  await cluster.ask(`set ${key} 0 0 1\r\nx\r\n`)
+  await loseAndRecover(cluster, 0)
+  const settings = { cacheMode: 'on', itemSizeMax: 2_048, eviction: { keep: ['session:'] } }
+  expect(cluster.leaderOf(0)?.replica?.raft.config).toMatchObject(settings)
+  expect(await cluster.ask('flush_all\r\n')).toBe('OK\r\n')
+  expect(await cluster.ask(`mg ${key}\r\n`)).toBe('HD\r\n')
+})
+
 test('a surviving server can be asked instead of a load balancer', async () => {
   const cluster = await twoShards()
   const [kept = [], lost = []] = cluster.shards
@@ -79,7 +99,7 @@ test('a surviving server can be asked instead of a load balancer', async () => {
   await expect(find(cluster, 1, kept[0])).rejects.toThrow(/ of shard 1 is still running: /)
   for (const server of lost) server.retire()
   await cluster.pass(5_000)
-  expect(await find(cluster, 1, kept[0])).toEqual({ group, count: 2, isSingle: false })
+  expect(await find(cluster, 1, kept[0])).toMatchObject({ group, count: 2, isSingle: false })
 })
 
 test('a shard is not given up while one of its servers is loading its data', async () => {

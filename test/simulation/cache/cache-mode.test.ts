@@ -1,72 +1,22 @@
 /** Cache mode in a simulated cluster: early fills, and flushes that spare the kept keys. */
+
 import { describe, expect, test, vi } from 'vitest'
 import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import type { Replica } from '../../../src/server/replica/replica.ts'
 import type { Server } from '../../../src/server/server.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
-import type { ServerProcess } from '../cluster.ts'
 import { Scenario, set } from '../proxy/scenario.ts'
 import { leaderOf as leaderOfShard, reshard } from '../shards/dividing.ts'
 import { SmallCluster } from '../small-cluster.ts'
+import { configure, followerOf, hits, keys, leaderOf, started, store } from './scenario.ts'
 
 const SYNC_MS = 100
-
-async function configure(cluster: SmallCluster, request: string, shard = 0): Promise<string> {
-  for (let tries = 0; tries < 100; tries++) {
-    const reply = await cluster.ask(
-      `${request}\r\n`,
-      cluster.leaderOf(shard) ?? undefined,
-      'end\r\n',
-    )
-    if (!reply.startsWith('waiting')) return reply.split('\r\n')[0] ?? ''
-    await cluster.pass(20)
-  }
-  throw new Error(`${request} is still pending`)
-}
-
-async function started(shards = 1, serverCount = 3 * shards): Promise<Scenario> {
-  const scenario = await new Scenario(
-    new SmallCluster(() => {}, {}, 1, shards, serverCount),
-  ).ready()
-  const { cluster } = scenario
-  await configure(cluster, 'eviction keep session:')
-  await configure(cluster, 'eviction evict all')
-  await cluster.pass(2_000)
-  for (let shard = 0; shard < shards; shard++) {
-    expect(await configure(cluster, 'cache-mode on', shard)).toBe('done on')
-  }
-  return scenario
-}
 
 async function withSlowDisks(shards = 1): Promise<Scenario> {
   const scenario = await started(shards)
   for (const host of scenario.cluster.hosts) host.syncDelayMs = [SYNC_MS, SYNC_MS]
   return scenario
-}
-
-function leaderOf({ cluster }: Scenario): ServerProcess {
-  return cluster.leaderOf(0) as ServerProcess
-}
-
-function followerOf(scenario: Scenario): ServerProcess {
-  return scenario.cluster.servers.find((each) => each !== leaderOf(scenario)) as ServerProcess
-}
-
-function keys(prefix: string, count: number): string[] {
-  return Array.from({ length: count }, (_, at) => `${prefix}${at}`)
-}
-
-async function store(scenario: Scenario, names: readonly string[]): Promise<void> {
-  const sets = names.map((key) => set(key, 'v')).join('')
-  const stored = 'STORED\r\n'.repeat(names.length)
-  expect((await scenario.connect(leaderOf(scenario)).ask(sets, stored)) === stored).toBe(true)
-}
-
-async function hits(scenario: Scenario, names: readonly string[]): Promise<number> {
-  const reply = await scenario.cluster.ask(`get ${names.join(' ')}\r\n`, undefined, 'END\r\n')
-  expect(reply).toMatch(/END\r\n$/)
-  return reply.match(/^VALUE /gm)?.length ?? 0
 }
 
 describe('the setting', () => {
@@ -344,6 +294,38 @@ describe('a flush', () => {
     expect(leaderOf(scenario).replica?.machine.items.count).toBe(1)
   })
 
+  test('that outlasts the request timeout is awaited by the proxy and the library', async () => {
+    const scenario = await started()
+    const { cluster } = scenario
+    const library = await clientOf(cluster, 'program')
+    const flushes = [
+      async () => expect(await scenario.connect().ask('flush_all\r\n')).toBe('OK\r\n'),
+      () => within(cluster, 30_000, library.flushAll()),
+    ]
+    for (const flush of flushes) {
+      for (const host of cluster.hosts) host.syncDelayMs = [1, 1]
+      await store(scenario, keys('page:', 80_000))
+      for (const host of cluster.hosts) host.syncDelayMs = [300, 300]
+      const startMs = cluster.world.nowMs
+      await flush()
+      expect(cluster.world.nowMs - startMs).toBeGreaterThan(5_000)
+      expect(leaderOf(scenario).replica?.machine.items.count).toBe(0)
+    }
+  })
+
+  test('with a delay that keeps failing is repeated with growing pauses', async () => {
+    const scenario = await started()
+    const replica = leaderOf(scenario).replica as Replica
+    const completion = vi.spyOn(replica, 'proposeInternal').mockReturnValue(false)
+    await scenario.cluster.ask('flush_all 1\r\n')
+    await scenario.cluster.pass(10_000)
+    expect(completion.mock.calls.length).toBeGreaterThan(2)
+    expect(completion.mock.calls.length).toBeLessThan(8)
+    completion.mockRestore()
+    await scenario.cluster.pass(20_000)
+    expect(replica.machine.cache.dueFlushMs).toBeFalsy()
+  })
+
   test('with a delay survives restarts, and keeps its meaning when cache mode ends', async () => {
     const scenario = await started(2)
     const { cluster } = scenario
@@ -362,4 +344,27 @@ describe('a flush', () => {
     await cluster.pass(5_000)
     expect(await hits(scenario, pages)).toBe(pages.length)
   })
+})
+
+test('a follower reads a fill that a renewed lease has confirmed ahead of an older fill', async () => {
+  const scenario = await started()
+  const { cluster } = scenario
+  expect(await configure(cluster, 'read-mode lease')).toBe('done lease')
+  const leader = leaderOf(scenario)
+  const [first, second] = [cluster.connect(leader), cluster.connect(leader)]
+  const reader = cluster.connect(followerOf(scenario))
+  await cluster.pass(1_000)
+  cluster.network.datagramsLostTo.add(leader.host.name)
+  await cluster.pass(600)
+  for (const host of cluster.hosts) host.syncDelayMs = [400, 400]
+  first.send(set('first', 'v'))
+  await cluster.pass(50)
+  second.send(set('second', 'v'))
+  await cluster.pass(50)
+  cluster.network.datagramsLostTo.clear()
+  await cluster.world.runFor(300, () => first.replies !== '' && second.replies !== '')
+  expect([first.replies, second.replies]).toEqual(['STORED\r\n', 'STORED\r\n'])
+  reader.send('get second\r\n')
+  await cluster.pass(1_500)
+  expect(reader.replies).toBe('VALUE second 0 1\r\nv\r\nEND\r\n')
 })

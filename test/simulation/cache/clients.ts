@@ -27,6 +27,7 @@ const KEY_COUNT = 4
 const PAGE_COUNT = 40
 const PAUSE_MS = 80
 const FLUSH_PAUSE_MS = 3_000
+const REREAD_MS = 1_500
 const TIMEOUT_MS = 2_500
 /** How long a delayed copy waits for a newer value to replace. */
 const DELAY_MS_MAX = 6_000
@@ -253,6 +254,22 @@ export class CacheClients {
         this.#set([key], () => this.#read([key], newer.host.name), older.host.name)
     }
     this.#set([key], setAgain, newer.host.name)
+  }
+
+  /** Fills new keys at a leader within `spanMs`. A follower reads each at once, and again later. */
+  fillInTurn(leader: ServerProcess, spanMs: number): void {
+    const world = this.#world
+    const followers = this.#servers.filter((each) => each !== leader && each.group === leader.group)
+    if (followers.length === 0) return
+    for (const delayMs of [0, spanMs / 2]) {
+      const key = this.#newKey()
+      const read = () => this.#read([key], world.pick(followers).host.name)
+      const readTwice = () => {
+        read()
+        world.after(REREAD_MS, read)
+      }
+      world.after(delayMs, () => this.#set([key], readTwice, leader.host.name))
+    }
   }
 
   #beginSet(key: CachedKey): HistoryEntry {

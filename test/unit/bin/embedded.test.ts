@@ -1,4 +1,4 @@
-/** An embedded server that violates an invariant ends alone. Vitest fails on an uncaught error. */
+/** An embedded server leaves its host process alone. Vitest fails on an uncaught error. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -48,4 +48,46 @@ test('a violation during startup rejects `serve`, and releases the directory', a
   await expect(serve({ data })).rejects.toThrow('invariant violated')
   vi.restoreAllMocks()
   await (await serve({ data })).close()
+})
+
+test('it serves while a test has replaced the timers and the clock, and afterwards', async () => {
+  const server = await serve({ data })
+  const client = (await TextClient.connect(server.port)) as TextClient
+  vi.useFakeTimers({ now: 0 })
+  try {
+    expect(await client.request('set during 0 60 1\r\nx\r\n')).toBe('STORED')
+  } finally {
+    vi.useRealTimers()
+  }
+  expect(await client.set('after', 'x')).toBe('STORED')
+  expect((await client.get(['during', 'after'])).size).toBe(2)
+  await server.close()
+})
+
+test('close leaves no timer behind', async () => {
+  const timerCount = () =>
+    process.getActiveResourcesInfo().filter((each) => each === 'Timeout').length
+  const countBefore = timerCount()
+  const server = await serve({ data })
+  const client = (await TextClient.connect(server.port)) as TextClient
+  expect(await client.request('quit\r\n')).toBe('CLOSED')
+  await server.close()
+  expect(timerCount()).toBeLessThanOrEqual(countBefore)
+})
+
+test('cache mode persists until it is turned off', async () => {
+  const modes: string[] = []
+  for (const options of [{ cacheMode: true }, {}, { cacheMode: false }]) {
+    const server = await serve({ data, keep: ['k'], ...options })
+    const client = (await TextClient.connect(server.port)) as TextClient
+    await client.set('k', 'v')
+    await client.request('flush_all\r\n')
+    modes.push(await client.request('mg k\r\n'))
+    await server.close()
+  }
+  expect(modes).toEqual(['HD', 'HD', 'EN'])
+})
+
+test('an empty path for the data is refused', async () => {
+  await expect(serve({ data: '' })).rejects.toThrow('data must be the path of a directory')
 })

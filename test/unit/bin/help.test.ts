@@ -61,6 +61,7 @@ test('every flag names its variable, except command-line-only flags', () => {
       '--get',
       '--overwrite',
       '--live',
+      '--no-cache-mode',
       '--key',
       '--dry-run',
       '--all',

@@ -5,13 +5,15 @@ import { readStatus } from '../../../src/client/cluster/status-reply.ts'
 import { type StatusScript, statusOf } from './scripted-status.ts'
 
 const PORTS = [11, 12, 13]
+const GIVEN = { host: '127.0.0.1', port: 15002 }
+const LEARNED = { host: '127.0.0.1', port: 11 }
 
-function admit(identity: ClusterIdentity, script: StatusScript): string | null {
-  return identity.admit(readStatus(statusOf(script).split('\r\n'), 'server'))
+function admit(identity: ClusterIdentity, script: StatusScript, from = GIVEN): string | null {
+  return identity.admit(readStatus(statusOf(script).split('\r\n'), 'server'), from)
 }
 
 function identityOf(ports: readonly number[]): ClusterIdentity {
-  const identity = new ClusterIdentity()
+  const identity = new ClusterIdentity([GIVEN])
   admit(identity, { ports, leader: 11 })
   return identity
 }
@@ -39,4 +41,12 @@ test('a server that was left out of a restore does not lead a client back', () =
   const identity = identityOf(PORTS)
   expect(admit(identity, { cluster: 'b', ports: [11, 12], leader: 11 })).toBeNull()
   expect(admit(identity, { ports: PORTS, leader: null })).toBe('belongs to cluster a')
+})
+
+test('only an address that the client was given introduces a new ID', () => {
+  const identity = identityOf(PORTS)
+  const other = { cluster: 'b', ports: PORTS, leader: 11 }
+  expect(admit(identity, other, LEARNED)).toBe('belongs to cluster b')
+  expect(admit(identity, { ports: PORTS, leader: 12 }, LEARNED)).toBeNull()
+  expect(admit(identity, other)).toBeNull()
 })

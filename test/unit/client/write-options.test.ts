@@ -88,6 +88,16 @@ test.each<[string, ...unknown[]]>([
   ['flushAll', new Date(2e12)],
   ['flushAll', { prefix: 'cache:' }],
   ['flushAll', { delay: 60 }],
+  ['flushAll', { prefix: undefined }],
+  ['delete', 'k', { version: 5n }],
+  ['delete', 'k', { version: undefined }],
+  ['set', 'k', 'v', { expectedValue: 'old' }],
+  ['set', 'k', 'v', { overwrite: false }],
+  ['set', 'k', 'v', { createOnly: true }],
+  ['lock', 'k', { wait: 0 }],
+  ['lock', 'k', { blocking: false }],
+  ['lock', 'k', { timeout: 500 }],
+  ['lock', 'k', { noWait: true }],
 ])('the ambiguous call %#, of %s, is rejected, and nothing is sent', async (verb, ...args) => {
   const sent = await sentBy((client) => Reflect.apply(client[verb as 'set'], client, args))
   expect(sent).toMatch(/^invalid: [^|\n]*$/)
@@ -108,4 +118,17 @@ test('an item from gets, null and a callback are accepted as options', async () 
   expect(await sentBy((client) => client.cas('k', 'v', 5n, item))).toContain('cas k 3 0 1 5')
   expect(await sentBy((client) => client.delete('k', null as never))).toBe('delete k')
   expect(await sentBy((client) => client.delete('k', (() => {}) as never))).toBe('delete k')
+})
+
+test.each<[string, ...unknown[]]>([
+  ['set', 'k', 'v', { overwrite: true, version: undefined, retries: 3 }],
+  ['add', 'k', 'v', { overwrite: false, version: 2 }],
+  ['delete', 'k', { casUnique: 5n, version: 5n }],
+  ['delete', 'k', { casUnique: undefined, overwrite: false }],
+  ['flushAll', { logger: undefined }],
+  ['lock', 'k', { wait: true, noWait: false, retries: -1 }],
+  ['lock', 'k', { wait: 0, timeoutMs: 0 }],
+])('the harmless options of call %#, of %s, are ignored', async (verb, ...args) => {
+  const sent = await sentBy((client) => Reflect.apply(client[verb as 'set'], client, args))
+  expect(sent).not.toMatch(/^invalid/)
 })

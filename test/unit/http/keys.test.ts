@@ -1,9 +1,13 @@
 /** Operations on a key over HTTP. */
+
 import fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { encodePath } from '../../../src/http/routes.ts'
 import { ITEM_SIZE_MAX } from '../../../src/protocol/bounds.ts'
+import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
+import { StateMachine } from '../../../src/server/keystore/state-machine.ts'
 import { expectSoon, Served } from '../../support/http/served.ts'
+import { appliedEntry } from '../../support/server/keystore/applied-entry.ts'
 import { START_MS } from '../../support/server/memcached/client.ts'
 
 let served: Served
@@ -408,4 +412,36 @@ test('a write whose parameter has two values is rejected', async () => {
   expect((await ask('PUT', `${path}?ttl=1&ttl=600`, { body: 'v' })).status).toBe(400)
   expect((await ask('GET', path)).status).toBe(404)
   expect((await ask('PUT', `${path}?ttl=60&ttl=60`, { body: 'v' })).status).toBe(204)
+})
+
+describe('with every server upgraded, and eviction on', () => {
+  beforeAll(() => {
+    const { machine } = served.store
+    const eviction = { version: 1, evict: ['k'], keep: [] }
+    const config = { ...machine.config, protocol: PROTOCOL, eviction }
+    machine.apply(
+      appliedEntry(machine.appliedIndex + 1, served.store.timeMs, 'config {}\r\n', config),
+    )
+  })
+
+  test('the reason for a failed append is that of its result, not of the local items', async () => {
+    await ask('PUT', path, { body: 'x'.repeat(ITEM_SIZE_MAX) })
+    expect((await ask('POST', `${path}?append`, { body: 'y' })).status).toBe(413)
+    const outdated = new StateMachine()
+    outdated.restoreItem(key, served.store.machine.get(key) as never)
+    await ask('DELETE', path)
+    const spy = vi.spyOn(served.store.localView, 'itemsFor').mockReturnValue(outdated)
+    const { status } = await ask('POST', `${path}?append`, { body: 'y' })
+    spy.mockRestore()
+    expect(status).toBe(404)
+  })
+
+  test('a PUT that is too large removes the old value, unless it is conditional', async () => {
+    const body = 'x'.repeat(ITEM_SIZE_MAX + 1)
+    await ask('PUT', path, { body: 'old' })
+    expect((await ask('PUT', path, { body, headers: { 'If-None-Match': '*' } })).status).toBe(413)
+    expect((await ask('GET', path)).status).toBe(200)
+    expect((await ask('PUT', path, { body })).status).toBe(413)
+    expect((await ask('GET', path)).status).toBe(404)
+  })
 })

@@ -1,10 +1,13 @@
 /** What an import stores, where it stops, and where it resumes. */
+
 import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { regularFilesOnly } from '../../../bin/lib/destination.ts'
 import { StoreError } from '../../../src/client/errors.ts'
+import { keyBytes } from '../../../src/client/key-strings.ts'
 import type { DiskFile, Io } from '../../../src/io/io.ts'
 import { FileError } from '../../../src/transfer/errors.ts'
 import { type Imported, importFile } from '../../../src/transfer/import.ts'
@@ -38,6 +41,7 @@ async function importIt(setting: Setting = {}): Promise<Imported> {
   const imported = await importFile({
     client,
     io,
+    checkpointDisk: regularFilesOnly(io.disk),
     path,
     cluster: 'c1',
     signal: new AbortController().signal,
@@ -80,7 +84,7 @@ describe('a line', () => {
           const line = exportLine({ key: bytes, value, flags, expiresAtMs })
           expect(line).not.toContain('\n')
           const text = Buffer.from(key).toString()
-          expect(parseItemLine(line)).toEqual({ key: text, value, flags, expiresAtMs })
+          expect(parseItemLine(line)).toMatchObject({ key: text, value, flags, expiresAtMs })
         },
       ),
     )
@@ -93,11 +97,14 @@ describe('a line', () => {
   ])('marks a key that is not text: %j', (key, keyBase64) => {
     const line = exportLine({ key, value: Buffer.from('v'), flags: 0, expiresAtMs: 0 })
     expect(line).toBe(JSON.stringify({ keyBase64, value: 'v' }))
-    expect(() => parseItemLine(line)).toThrow('its key is not text')
+    expect(keyBytes(parseItemLine(line).key)).toBe(key)
   })
 
   test.each([
     ['{', 'it is not JSON'],
+    ['{"keyBase64":"?","value":""}', 'its keyBase64 is not base64'],
+    ['{"keyBase64":"","value":""}', 'its keyBase64 must have 1 to 250 bytes'],
+    ['{"key":"a","keyBase64":"Yg==","value":""}', 'its key and keyBase64 differ'],
     ['{"flags":NaN}', 'it is not JSON: Unexpected token'],
     ['{\0}\0', 'it looks like UTF-16'],
     ['{"key":"k","value":"v","flags":"7"}', 'not "7"'],

@@ -101,8 +101,8 @@ test('nothing is stored from a corrupt file, or if a key is not in it', async ()
 
 test('keys that the library cannot send are reported, and the rest is restored', async () => {
   const { restore, told } = await play(backupFile(['a b', '\xff', 'c'].map((key) => [key, 'v'])))
-  expect(await restore()).toMatchObject({ restored: 1, unsupported: 2 })
-  expect(told).toEqual(['unsupported a b', 'unsupported \\xff'])
+  expect(await restore()).toMatchObject({ restored: 2, unsupported: 1 })
+  expect(told).toEqual(['unsupported a b'])
 })
 
 test('locks, invalidated items and placeholders do not become values', async () => {

@@ -2,6 +2,7 @@
  * The server side of one client connection, stepped by the test: a stream that records output, a
  * manual clock, and a single-replica store whose reads and writes wait until they are completed.
  */
+
 import type { Users } from '../../../../src/auth/users.ts'
 import type { Stream, StreamHandler, Timers } from '../../../../src/io/io.ts'
 import { createNodeIo } from '../../../../src/io/node-js.ts'
@@ -14,6 +15,7 @@ import type { SocketHost } from '../../../../src/server/memcached/client-socket.
 import { Connection } from '../../../../src/server/memcached/connection.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
+import { configProtocol } from '../../../../src/server/raft/config.ts'
 import type { OverlapView, ReadView } from '../../../../src/server/requests/read-view.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
@@ -86,6 +88,10 @@ export class ReplicaStore implements ClientStore {
       beforeApply: () => waiter.beforeApply?.(),
       done: (outcome) => waiter.done(outcome),
     })
+  }
+
+  speaks(protocol: number): boolean {
+    return configProtocol(this.machine.config) >= protocol
   }
 
   flush(command: Buffer, waiter: Waiter): void {

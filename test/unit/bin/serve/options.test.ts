@@ -92,6 +92,18 @@ logfile /var/log/memcached.log
   const read = (text: string | Buffer) => parseConfigFile(Buffer.from(text), 'm.conf')
 
   test.each([
+    ['--keep app#sess:', { keep: ['app#sess:'] }],
+    ['--keep app#', { keep: ['app#'] }],
+    ['--keep app#sess: # the sessions', { keep: ['app#sess:'] }],
+    ['--keep app:# the sessions', { keep: ['app:'] }],
+    ['--keep app: #sess:', { keep: ['app:'] }],
+    ['-c 64#connections', { connLimit: 64 }],
+    ['-b 3000 --no-cache-mode', { listenBacklog: 3_000, cacheMode: false }],
+  ])('reads %j', (line, options) => {
+    expect(read(line)).toEqual(options)
+  })
+
+  test.each([
     ['as installed', DEBIAN],
     ['with CRLF and a byte order mark', `\ufeff${DEBIAN.replaceAll('\n', '\r\n')}`],
     ['in UTF-16', Buffer.from(`\ufeff${DEBIAN}`, 'utf16le')],

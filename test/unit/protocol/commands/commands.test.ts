@@ -13,7 +13,11 @@ import {
   parseCommand,
   protocolFor,
 } from '../../../../src/protocol/commands/commands.ts'
-import type { OptionName, StoreVerb } from '../../../../src/protocol/commands/table.ts'
+import {
+  OPTIONS as OPTION_TYPES,
+  type OptionName,
+  type StoreVerb,
+} from '../../../../src/protocol/commands/table.ts'
 
 const UINT64 = fc.oneof(fc.maxSafeNat(), fc.bigInt({ min: 2n ** 53n, max: 2n ** 64n - 1n }))
 const EXPTIME = fc.oneof(fc.constant(-1), fc.integer({ min: 0, max: 99_999_999_999 }))
@@ -33,6 +37,8 @@ const VALUES: Readonly<Record<OptionName, fc.Arbitrary<number | bigint>>> = {
   keep: fc.constant(0),
   replaced: fc.constant(0),
   pin: fc.constant(0),
+  too_large: fc.constant(0),
+  no_memory: fc.constant(0),
   base64: fc.constant(0),
 }
 
@@ -44,7 +50,7 @@ const OPTIONS: Readonly<Record<string, readonly OptionName[]>> = {
   append: ['compare', 'unique', 'vivify'],
   prepend: ['compare', 'unique', 'vivify'],
   cas: ['unique', 'stale', 'keep'],
-  delete: ['compare', 'unique', 'stale', 'clear', 'flags', 'exptime'],
+  delete: ['compare', 'unique', 'stale', 'clear', 'flags', 'exptime', 'too_large', 'no_memory'],
   incr: ['compare', 'unique', 'exptime', 'vivify', 'initial'],
   decr: ['compare', 'unique', 'exptime', 'vivify', 'initial'],
   get: ['win', 'unique', 'exptime', 'vivify', 'recache'],
@@ -111,9 +117,7 @@ function spell(made: Made): { bytes: Buffer; command: Partial<Command> } {
   const [word, ...mark] = keyWord(key)
   const options = [...made.options, ...mark.map((name): [OptionName, number] => [name, 0])]
   const words = options.map(([name, value]) => {
-    return ['win', 'stale', 'clear', 'keep', 'replaced', 'base64'].includes(name)
-      ? name
-      : `${name}=${value}`
+    return OPTION_TYPES[name] === null ? name : `${name}=${value}`
   })
   const map = new Map(options)
   switch (verb) {
@@ -291,7 +295,9 @@ describe('the protocol version that a command requires', () => {
         const isPlain = made.options.length === 0 && !needsBase64(made.key)
         const isOld = ['set', 'add', 'cas', 'delete'].includes(made.verb)
         const has = (option: OptionName) => made.options.some(([name]) => name === option)
-        const since = has('replaced') || has('keep') ? 10 : null
+        const isRefusal = has('too_large') || has('no_memory')
+        const sinceKeep = has('replaced') || has('keep') ? 10 : null
+        const since = isRefusal ? 13 : sinceKeep
         const protocol = since ?? (isPlain && isOld ? 2 : 3)
         expect(protocolFor(spell(made).bytes)).toBe(protocol)
       }),

@@ -33,7 +33,7 @@ const UNKNOWN = '81 Unknown command'
 const INVALID = '4 Invalid arguments'
 const TOO_LONG = '4 Key too long: at most 186 bytes if it has a space or line feed'
 const STRANGER = '20 Auth failure.'
-const NO_ROOM = '82 out of memory storing object'
+const refusedSet = (reason: string) => escaped(`delete a compare=0 ${reason}\r\n`)
 
 interface Case {
   readonly title: string
@@ -429,7 +429,10 @@ describe('memory', () => {
     expect(taken(decoder, long.slice(0, 50_000))).toEqual([])
     expect(decoder.heldBytes).toBe(0)
     expect(decoder.awaitedBytes).toBe(0)
-    expect(taken(decoder, long.slice(50_000) + NOOP).flatMap(show)).toEqual(['3 Too large.', '0'])
+    expect(taken(decoder, long.slice(50_000) + NOOP).flatMap(show)).toEqual([
+      refusedSet('too_large'),
+      '0',
+    ])
   })
 
   test('a quiet request with too long a value is answered too', () => {
@@ -462,9 +465,12 @@ describe('memory', () => {
     const decoder = new BinaryDecoder(OPEN)
     taken(decoder, long.slice(0, bytes))
     decoder.refuse()
-    expect(decoder.heldBytes).toBe(0)
+    expect(decoder.heldBytes).toBe(bytes < 33 ? bytes : 0) // until the key has arrived
     expect(decoder.awaitedBytes).toBe(0)
-    expect(taken(decoder, long.slice(bytes) + NOOP).flatMap(show)).toEqual([NO_ROOM, '0'])
+    expect(taken(decoder, long.slice(bytes) + NOOP).flatMap(show)).toEqual([
+      refusedSet('no_memory'),
+      '0',
+    ])
   })
 
   test('allocates nothing for data that will be discarded', () => {

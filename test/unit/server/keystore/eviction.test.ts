@@ -127,14 +127,18 @@ test('prefix lists are escaped, and invalid ones are explained', () => {
 
 /** A read-through cache of 1 MB on `machine`, which evicts as a leader would. */
 function use(key: string, valueBytes: number): boolean {
-  const { items } = machine
   if (machine.look(key, 0)) return true
+  store(key, valueBytes)
+  return false
+}
+
+function store(key: string, valueBytes: number): void {
+  const { items } = machine
   set(key, Buffer.alloc(valueBytes))
   while (items.bytes > 1_000_000) {
     const hash = items.evictable?.policy.chooseVictim(new Set()) ?? 0
     apply(evictLine([victimOf(items.findEvictable(hash)?.key ?? '')]))
   }
-  return false
 }
 
 function names(prefix: string, count: number): string[] {
@@ -182,3 +186,18 @@ test('a large item among small ones stays long enough to be read', () => {
   for (const key of names('more', 400)) use(key, 10)
   expect(use('large', 20_000)).toBe(true)
 })
+
+test.each([1, 2])(
+  'a large item in use outlasts small ones that are only written, %d times',
+  (times) => {
+    let missCount = 0
+    for (let round = 0; round < 24; round++) {
+      for (const key of names(`visit${round}:`, 1_500)) {
+        for (let count = 1; count < times; count++) set(key, Buffer.alloc(100))
+        store(key, 100)
+      }
+      if (!use('menu', 100_000) && round >= 8) missCount++
+    }
+    expect(missCount).toBe(0)
+  },
+)

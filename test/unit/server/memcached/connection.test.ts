@@ -690,7 +690,7 @@ describe('server commands', () => {
     ).toBe(
       'SERVER_ERROR object too large for cache\r\nSERVER_ERROR object too large for cache\r\nMN\r\n',
     )
-    expect(client.store.log).toEqual([])
+    expect(client.store.log).toEqual(Array(3).fill('delete k compare=0 too_large\r\n'))
     client.store.itemSizeMax = 3
     expect(client.say('set k 0 0 3\r\nxxx\r\n')).toBe('STORED\r\n')
   })

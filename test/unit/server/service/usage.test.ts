@@ -83,3 +83,24 @@ test('a keep prefix is unmatched until a key has had it', () => {
   items.delete('session:admin:1')
   expect(items.evictable?.unmatchedKeep).toEqual(['typo:'])
 })
+
+test.each([
+  { bytes: 1_000_000, count: 16 },
+  { bytes: 20_000, count: 200 },
+  { bytes: 2_000, count: 8_000 },
+])(
+  '$count items of $bytes bytes per prefix are found among many short ones',
+  ({ bytes, count }) => {
+    const items = new ItemStore()
+    const prefixes = ['report:', 'feed:', 'image:']
+    add(items, 300_000, (at) => `session:${at}`, 50)
+    add(items, 2 * count, (at) => `gone:${at}`, bytes)
+    for (let at = 0; at < 2 * count; at++) items.delete(`gone:${at}`)
+    for (const prefix of prefixes) add(items, count, (at) => `${prefix}${at}`, bytes)
+    const rows = new Map(usageOf(items).prefixes.map((row) => [row.prefix, row]))
+    expect(rows.get('session:')?.items).toBe(300_000)
+    for (const prefix of prefixes) {
+      expect(Math.abs((rows.get(prefix)?.bytes ?? 0) / (count * bytes) - 1)).toBeLessThan(0.1)
+    }
+  },
+)

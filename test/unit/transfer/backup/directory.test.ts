@@ -25,8 +25,10 @@ async function play(files: Readonly<Record<string, Buffer>>, sent = FILE) {
   const disk = new MemoryDisk()
   await disk.makeDirectory('to')
   for (const [name, bytes] of Object.entries(files)) disk.put(`to/${name}`, bytes)
-  fake.node(5002, () => `${JSON.stringify(status({ members: [member(1)] }))}\r\nend\r\n`)
+  const statusReply = `${JSON.stringify(status({ members: [member(1)] }))}\r\nend\r\n`
+  fake.node(5002, () => statusReply)
   const server = fake.node(7001, (request) => {
+    if (request === 'status') return statusReply
     if (request === 'get-servers') return '10.0.0.1:7001\r\nend\r\n'
     if (request !== 'backup') return 'ERROR\r\n'
     return `BACKUP ${source.sent.length}\r\n${source.sent.toString('latin1')}\r\nEND\r\n`
@@ -158,7 +160,7 @@ test('a second backup leaves the files of a running one alone', async () => {
 test('a server that is too old to record a backup is asked once, and is no failure', async () => {
   const { fake, cluster, server } = await play({})
   await fake.run(recordBackup(cluster, fake.nowMs, { everyMs: 0, failure: '' }))
-  expect(server.requests).toEqual(['record-backup', 'get-servers'])
+  expect(server.calls).toEqual(['record-backup', 'get-servers'])
 })
 
 test('a schedule resumes after a restart, and retries with a growing delay', async () => {

@@ -1,0 +1,29 @@
+/**
+ * The command that takes the place of a refused `set`. As in memcached, the key's old value must
+ * not be served afterwards: an application that could not replace a cached page does not delete it.
+ *
+ *     delete <key> compare=0 <reason>
+ *
+ * It removes the item only if that is evictable, and its reply is the error of the `set`. Versions
+ * before protocol 13 ignore the reason, and no CAS unique is 0, so for them it changes nothing.
+ */
+import { NO_MEMORY, type ReplyError, TOO_LARGE } from '../memcached/replies.ts'
+import { keyCommand, type Options } from './commands.ts'
+
+/** By option, the error that it stands for. */
+export const REFUSALS = { too_large: TOO_LARGE, no_memory: NO_MEMORY } as const
+export type RefusalName = keyof typeof REFUSALS
+
+/** With this flag and `C0`, an `md` stands for a refused `set`. A proxy sends it. */
+export const REFUSED_FLAG = 'Prefused'
+
+export function refusedSet(key: string, reason: RefusalName): Buffer {
+  return keyCommand('delete', key, ['compare=0', reason])
+}
+
+/** The error of the `set` that a `delete` stands for; null for an ordinary `delete`. */
+export function refusalIn(options: Options): ReplyError | null {
+  if (options.size < 2) return null
+  const name = (Object.keys(REFUSALS) as RefusalName[]).find((each) => options.has(each))
+  return name ? REFUSALS[name] : null
+}
