@@ -1,7 +1,6 @@
 /** Reads standard input: a script, or a value given as `-`. */
 import { fstatSync } from 'node:fs'
 import type { Readable } from 'node:stream'
-import { StoreError } from '../../src/client/errors.ts'
 import { ITEM_SIZE_BOUNDS } from '../../src/protocol/bounds.ts'
 import { FileError } from '../../src/transfer/errors.ts'
 
@@ -15,17 +14,14 @@ export function assertNoDirectory(fd: number): void {
   if (fstatSync(fd).isDirectory()) throw new FileError("standard input can't be read (EISDIR)")
 }
 
-/** Reads all of standard input. @throws StoreError `tooLarge` beyond the maximum item size. */
+/** Reads standard input, but stops beyond the maximum item size: the library refuses such a value. */
 export async function readValue(input: Readable): Promise<Buffer> {
   const chunks: Buffer[] = []
   let bytes = 0
   for await (const chunk of input) {
     bytes += chunk.length
-    if (bytes > ITEM_SIZE_BOUNDS.max) {
-      const most = `no cluster accepts more than ${ITEM_SIZE_BOUNDS.max} bytes`
-      throw new StoreError('tooLarge', `the value from standard input is too long: ${most}`)
-    }
     chunks.push(chunk)
+    if (bytes > ITEM_SIZE_BOUNDS.max) break
   }
   return Buffer.concat(chunks)
 }

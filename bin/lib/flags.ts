@@ -182,3 +182,9 @@ export function parseVoters(text: string): number {
     throw new InvalidArgumentError('expected an odd number of at least 3.')
   return count
 }
+
+/** An empty path, as from an unset variable, would mean the working directory. */
+export function parseDirectory(text: string): string {
+  if (text === '') throw new InvalidArgumentError('it must not be empty.')
+  return text
+}

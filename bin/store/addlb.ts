@@ -4,7 +4,14 @@ import { addressText } from '../../src/io/io.ts'
 import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../src/lb/coordinator.ts'
 import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
 import { addSecurityFlags } from '../lib/credentials/security.ts'
-import { parseCount, parseHost, parseHttpPort, parsePort, parseShards } from '../lib/flags.ts'
+import {
+  parseCount,
+  parseDirectory,
+  parseHost,
+  parseHttpPort,
+  parsePort,
+  parseShards,
+} from '../lib/flags.ts'
 import { withProxy } from '../lib/proxy-process.ts'
 import { prepareService, runService, runUntilStopped, type ServiceFlags } from '../lib/service.ts'
 import { addHttpFlags } from '../lib/service-flags.ts'
@@ -26,7 +33,7 @@ export function register(program: Command): void {
     .option('--cport <port>', 'port for clients (TCP)', parsePort, 5002)
     .option('--sip <host>', 'address for servers (UDP)', parseHost, '127.0.0.1')
     .option('--sport <port>', 'port for servers (UDP)', parsePort, 5001)
-    .option('--data <dir>', 'data directory (default: ./data/lb-<cport>)')
+    .option('--data <dir>', 'data directory (default: ./data/lb-<cport>)', parseDirectory)
     .option('--shards <count>', 'number of shards in a new cluster (default: 1)', parseShards)
     .option(
       '--proxy <port>',

@@ -14,6 +14,7 @@ import {
   balancersOf,
   parseCapacity,
   parseCount,
+  parseDirectory,
   parseEvictAfter,
   parseSegmentBytes,
   parseVoters,
@@ -52,7 +53,7 @@ export function register(program: Command): void {
   addClientsFlags(command, 'also accept clients on this Unix socket')
   addAddressFlags(addHttpFlags(command, '--cport plus 1000'))
     .description('run a server in the foreground')
-    .option('--data <dir>', 'data directory (default: ./data/srv-<cport>)')
+    .option('--data <dir>', 'data directory (default: ./data/srv-<cport>)', parseDirectory)
     .option(
       '--zone <name>',
       "failure domain, such as a rack; each shard's servers are spread across zones (default: the host)",

@@ -9,7 +9,7 @@ import { CONNECTIONS_MAX } from '../../src/server/server.ts'
 import { moveCommandFor } from '../lib/command-line.ts'
 import { addKeyFlags, type KeyFlags, watchKeys } from '../lib/credentials/security.ts'
 import { VERSION } from '../lib/environment.ts'
-import { parseAddress, parseShards, parseView } from '../lib/flags.ts'
+import { parseAddress, parseDirectory, parseShards, parseView } from '../lib/flags.ts'
 import { io, limitHeap } from '../lib/io.ts'
 import { defaultMemoryLimit } from '../lib/memory-limit.ts'
 import { readPageFiles } from '../lib/page-files.ts'
@@ -51,7 +51,7 @@ export function register(program: Command): void {
         .env('SHARD_COUNT')
         .argParser(parseShards),
     )
-    .option('--data <dir>', 'data directory (default: ./data/node-<host>-<port>)')
+    .option('--data <dir>', 'data directory (default: ./data/node-<host>-<port>)', parseDirectory)
     .addHelpText(
       'after',
       `

@@ -1,4 +1,5 @@
 /** `store recover`: explains the effects of recovering from quorum loss; `--force` performs it. */
+
 import type { Command } from 'commander'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
@@ -7,13 +8,18 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 import { recover } from '../../src/server/offline/recover.ts'
 import { recoverLost } from '../../src/server/offline/recover-lost.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
+import { parseDirectory } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { loadLogger, throwOf } from '../lib/service.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('recover'))
     .description('recover from the permanent loss of a quorum, using one surviving server')
-    .requiredOption('--data <dir>', "the survivor's data directory; stop the server first")
+    .requiredOption(
+      '--data <dir>',
+      "the survivor's data directory; stop the server first",
+      parseDirectory,
+    )
     .option(
       '--lost <shard>',
       'recreate this shard without its items in an empty --data, if all of its servers are lost',

@@ -4,25 +4,28 @@
  *
  * Other unknown options are accepted, because programs share one object between calls.
  */
+import type { CallOptions } from './api.ts'
 import { StoreError } from './errors.ts'
 
 /** Names that this and other libraries use for options that make a write conditional. */
 const CONDITION_NAME =
   /^(cas(_?(unique|token|id|value))?$|unique$|etag$|if|only_?if|unless|[nx]x$|condition$|dry_?run$)/i
+/** Those among them that other libraries give to a field of an item. */
+const ITEM_FIELD_NAME = /^(cas(_?(token|id|value))?|unique|etag|if_?match)$/i
 /** Names for the version or value that a write expects to find. */
 const COMPARISON_NAME =
-  /^(version|rev(ision)?|generation|token|match|where|when|compare.*|expect.*|prev(ious)?(_?(value|index|version))?|old_?value)$/i
+  /^(version|rev(ision)?|generation|token|match|where|when|compare.*|expect(ed)?(_?(value|version|rev.*|cas.*|etag|token))?|prev(ious)?(_?(value|index|version))?|old_?value)$/i
 /** Names of options that forbid overwriting if they are false, or if they are true. */
 const OVERWRITE_NAME = /^((allow_?)?(overwrite|override|replace)|clobber|(prev_?)?exists?)$/i
 const NO_OVERWRITE_NAME =
-  /^(no_?(overwrite|clobber)|exclusive|(create|add)_?only|must_?not_?exist)$/i
+  /^(no_?(overwrite|clobber)|exclusive|(create|add)_?only|(must_?)?not_?exists?)$/i
 /** Names of options that select keys. */
 const SELECTION_NAME = /prefix|pattern|match|namespace|^(keys?|tags?|filter|scope|only|where)$/i
 /** Names of options that limit a wait. */
 const WAIT_NAME =
-  /wait|time_?out|deadline|block|^(max_?)?(tries|attempts|retry|retries|retry_?count)$|^(try|try_?once|if_?available)$/i
+  /^(max|no|non|lock|acquire)?_?(wait(_?(for|time|timeout))?|time_?out|deadline|block(ing)?(_?timeout)?)_?(ms|millis|s|secs?|seconds)?$|^(max_?)?(tries|attempts|retry|retries|retry_?count)$|^(try(_?(once|lock))?|if_?available|fail_?fast)$/i
 /** Those among them that forbid waiting if they are true. */
-const NO_WAIT_NAME = /^(no|try|if)/i
+const NO_WAIT_NAME = /^(no|try|if|fail)/i
 const CALL_OPTIONS = ['timeoutMs', 'signal', 'read']
 
 /**
@@ -55,10 +58,10 @@ function isLikelyCondition(verb: string, name: string, value: unknown): boolean 
   // An item has no `version`, so `delete(key, { version: item.version })` passes undefined.
   if (COMPARISON_NAME.test(name))
     return value !== false && (verb === 'delete' || value !== undefined)
-  if (verb === 'delete') return false
-  return value === false
-    ? OVERWRITE_NAME.test(name)
-    : value === true && NO_OVERWRITE_NAME.test(name)
+  if (verb === 'delete') return value === undefined && ITEM_FIELD_NAME.test(name)
+  if (name === 'mode') return verb === 'set' && /^(add|replace|[nx]x)$/i.test(String(value))
+  if (value === false || value === 0) return OVERWRITE_NAME.test(name)
+  return (value === true || value === 1) && NO_OVERWRITE_NAME.test(name)
 }
 
 function noSuchCondition(verb: string, name: string): StoreError {
@@ -67,11 +70,11 @@ function noSuchCondition(verb: string, name: string): StoreError {
 }
 
 /** @throws StoreError `invalid` if `lock` would wait without limit, although an option sets one. */
-export function checkLock(options: { readonly timeoutMs?: number } | undefined): void {
-  if (options?.timeoutMs !== undefined) return
+export function checkLock(options: CallOptions | undefined): void {
+  if (options?.timeoutMs !== undefined || options?.signal) return
   for (const [name, value] of givenIn(options)) {
     const isUnlimited = value === null || value === Infinity || value === !NO_WAIT_NAME.test(name)
-    const isLimit = typeof value === 'boolean' || Number(value) >= 0
+    const isLimit = typeof value === 'boolean' || Number.parseFloat(String(value?.valueOf())) >= 0
     if (!WAIT_NAME.test(name) || isUnlimited || !isLimit) continue
     throw invalid('lock', `there is no option ${name}: use timeoutMs, which is 0 to try once`)
   }

@@ -4,6 +4,7 @@
  */
 
 import type { Io } from '../io/io.ts'
+import { codeOf } from '../io/io.ts'
 import { createNodeIo } from '../io/node-js.ts'
 import { contextFor } from '../io/tls.ts'
 import { checkAllKeys, checkLock, checkWrite } from './ambiguous-calls.ts'
@@ -193,15 +194,7 @@ class ShardsClient implements Client, Inspector {
     options?: WriteOptions | number,
     ...surplus: unknown[]
   ): Promise<void> {
-    const stored = this.#store<void>('set', key, value, options, surplus)
-    if (!isAboveAnyLimit(value)) return stored
-    // No server sees such a value, so none would remove the old one.
-    return stored.catch(async (error: StoreError) => {
-      const limits = typeof options === 'number' ? undefined : options
-      const remove = () => this.#call('set', limits, () => removeOldValueRequest(key))
-      if (error.code === 'tooLarge') await remove().catch(() => {})
-      throw error
-    })
+    return this.#store('set', key, value, options, surplus)
   }
 
   add(
@@ -258,14 +251,35 @@ class ShardsClient implements Client, Inspector {
     surplus: readonly unknown[],
     casUnique?: bigint,
   ): Promise<T> {
-    return this.#call(verb, typeof given === 'number' ? undefined : given, () => {
+    const limits = typeof given === 'number' ? undefined : given
+    const createRequest = (): LibraryRequest => {
       const options = writeOptionsOf(verb, given)
       checkWrite(verb, options, surplus, casUnique)
       if (verb === 'set' && options && Object.hasOwn(options, IS_LISTED)) {
         return setListedRequest(key, value, options, this.#wallMs)
       }
       return storeRequest(verb, key, value, options, this.#wallMs, casUnique)
-    })
+    }
+    if (verb === 'set' && isAboveAnyLimit(value)) return this.#refuseSet(key, limits, createRequest)
+    return this.#call(verb, limits, createRequest)
+  }
+
+  /** No server sees such a value, so this client removes the old one, before its later calls. */
+  async #refuseSet(
+    key: string,
+    limits: CallOptions | undefined,
+    createRequest: () => LibraryRequest,
+  ): Promise<never> {
+    let refusal: unknown
+    try {
+      createRequest()
+    } catch (error) {
+      refusal = error
+    }
+    if (codeOf(refusal) === 'tooLarge') {
+      await this.#call('set', limits, () => removeOldValueRequest(key)).catch(() => {})
+    }
+    throw refusal
   }
 
   delete(key: string, options?: DeleteOptions, ...surplus: unknown[]): Promise<boolean> {

@@ -422,7 +422,7 @@ function byteLength(verb: string, key: string, value: Value): number {
   }
   const bytes = isText ? Buffer.byteLength(value) : value.length
   if (bytes > ITEM_SIZE_BOUNDS.max) {
-    const message = `a value of ${bytes} bytes is too long: no cluster accepts more than ${ITEM_SIZE_BOUNDS.max}`
+    const message = `the value is too long: no cluster accepts more than ${ITEM_SIZE_BOUNDS.max} bytes`
     throw new StoreError('tooLarge', `${verb} ${shownKey(key)}: ${message}`)
   }
   return bytes

@@ -679,7 +679,10 @@ export class Member {
     this.#joining = this.#open(clusterId, null).finally(() => {
       this.#joining = null
     })
-    await this.#joining
+    await this.#joining.catch((error) => {
+      this.#isStopped = true // or a load balancer's next message would open the data again
+      throw error
+    })
     if (standalone && this.#replica) await lead(io, this.#replica, this.#self, standalone)
     // A growing server is the only voter, so its clients need not wait for an election timeout.
     else if (this.#replica?.raft.config.growth && this.#replica.raft.isVoter)

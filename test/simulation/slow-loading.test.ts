@@ -23,3 +23,21 @@ test.each([
   await cluster.settle()
   expect(await cluster.ask('get k\r\n')).toBe('VALUE k 0 1\r\nx\r\nEND\r\n')
 })
+
+test('a server whose start has failed does not open its data again while it stops', async () => {
+  const cluster = new SmallCluster()
+  await cluster.settle()
+  const server = cluster.servers.find((each) => each !== cluster.leader) as ServerProcess
+  const lines: string[] = []
+  server.onFailure = ({ message }) => void lines.push(`failed: ${message}`)
+  cluster.world.onTrace = (line) => line.includes(`${server.host.name} `) && lines.push(line)
+  const loadsAtMs = cluster.world.nowMs + 900
+  server.host.isLoadDelayed = () => cluster.world.nowMs < loadsAtMs
+  server.kill(0)
+  await cluster.pass(800)
+  server.host.disk.fail('write', 1, 'EIO')
+  cluster.connect(server).send('get k j\r\ndelete k\r\n') // the stop waits for these
+  await cluster.world.runFor(8_000, () => lines.some((line) => line.startsWith('failed')))
+  expect(lines.at(-1)).toMatch(/^failed: EIO/)
+  expect(lines.filter((line) => line.includes('follows'))).toEqual([])
+})

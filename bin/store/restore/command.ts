@@ -1,7 +1,7 @@
 /** `store restore`: creates data directories from a backup, or copies it into a running cluster. */
 
 import { resolve } from 'node:path'
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { type Command, Option } from 'commander'
 import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../../../src/protocol/cluster/status.ts'
 import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
@@ -9,6 +9,7 @@ import { withBackupFile } from '../../lib/backup-pipe.ts'
 import { addClusterFlags } from '../../lib/cluster-flags.ts'
 import { commandLineOf, shellWord } from '../../lib/command-line.ts'
 import { explainData } from '../../lib/data-errors.ts'
+import { parseDirectory } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { advertised } from '../../lib/service.ts'
 import { type AddressFlags, addAddressFlags } from '../../lib/service-flags.ts'
@@ -73,8 +74,7 @@ Examples:
 
 /** An empty prefix, as from an unset shell variable, would select every key. */
 function collect(text: string, before: readonly string[] = []): string[] {
-  if (text === '') throw new InvalidArgumentError('it must not be empty.')
-  return [...before, text]
+  return [...before, parseDirectory(text)]
 }
 
 /** Rejects typed flags of the other mode. Variables may be meant for another command. */

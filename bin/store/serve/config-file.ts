@@ -14,12 +14,14 @@ import { addServeOptions } from './options.ts'
 /** Quoted text, an escaped character, or any other character. */
 const TOKEN = /"([^"]*)"|'([^']*)'|\\(.)|(.)/gsu
 
+const HASHES_MAX = 100
+
 /** @returns the options that the file sets. @throws Error that names the first invalid line. */
 export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
   const command = createParser()
   for (const [at, line] of linesOf(withoutInvalidUtf8(bytes), path).entries()) {
     try {
-      parseLine(command, wordsOf(line, isValidWithHashes(line)))
+      parseLine(command, wordsOf(line, hashesToKeep(line)))
     } catch (error) {
       const why = (error as Error).message.replace(/^error: /, '')
       throw new Error(`${path}: line ${at + 1}: ${why}`)
@@ -34,14 +36,17 @@ function createParser(): Command {
   return command.exitOverride().configureOutput({ outputError: () => {} })
 }
 
-function isValidWithHashes(line: string): boolean {
-  if (!/\S#/.test(line)) return false
-  try {
-    parseLine(createParser(), wordsOf(line, true))
-    return true
-  } catch {
-    return false
+/** The greatest number of `#` within words with which the line is valid. */
+function hashesToKeep(line: string): number {
+  for (let count = Math.min(line.match(/(?<=\S)#/g)?.length ?? 0, HASHES_MAX); count > 0; count--) {
+    try {
+      parseLine(createParser(), wordsOf(line, count))
+      return count
+    } catch {
+      // the last of them may begin a comment
+    }
   }
+  return 0
 }
 
 /** Old files have comments in Latin-1. Invalid bytes become U+FFFD, which no value may contain. */
@@ -64,14 +69,15 @@ function parseLine(command: Command, [first, ...rest]: readonly string[]): void 
   if (unknown.length > 0) throw new Error(`unknown option '${unknown[0]}': see store serve --help`)
 }
 
-/** @param keepsHashes Whether a `#` within a word is part of it. */
-function wordsOf(line: string, keepsHashes: boolean): string[] {
+/** @param hashCount How many `#` within words are part of them. */
+function wordsOf(line: string, hashCount: number): string[] {
+  let hashesLeft = hashCount
   const words: string[] = []
   let word: string | null = null
   for (const token of line.matchAll(TOKEN)) {
     const [, double, single, escaped, plain] = token
-    const isInWord = keepsHashes && word !== null && !/^#+\s+\S/.test(line.slice(token.index))
-    if (plain === '#' && !isInWord) break
+    const isInWord = word !== null && !/^#+\s+\S/.test(line.slice(token.index))
+    if (plain === '#' && (!isInWord || hashesLeft-- === 0)) break
     if (plain !== undefined && /["'“”‘’]/.test(plain)) {
       throw new Error(`the quotation mark ${plain} is unmatched or typographic: use "..."`)
     }

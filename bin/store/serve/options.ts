@@ -11,6 +11,7 @@ import {
   parseAddresses,
   parseCapacity,
   parseCount,
+  parseDirectory,
   parseHost,
   parseHttpPort,
   parseItemSize,
@@ -169,6 +170,7 @@ export function addServeOptions(command: Command): Command {
     .option(
       '--data <dir>',
       'data directory (default: raftcached/serve-<port> in /var/lib for root, else in ~/.local/state)',
+      parseDirectory,
     )
     .option(
       '--disk-reserve <size>',
@@ -250,7 +252,7 @@ function parseInterface(word: string): Interface {
   const named = address?.host ?? parseHost(word)
   const host = named === '*' ? '0.0.0.0' : named
   // One colon cannot be an IPv6 address.
-  if (!address && /^[^:]*:[^:]*$|\]/.test(host)) {
+  if (host.includes('#') || (!address && /^[^:]*:[^:]*$|\]/.test(host))) {
     throw new InvalidArgumentError('an address is like 10.0.0.8, 10.0.0.8:11211 or [::1]:11211.')
   }
   return address ? { host, port: parsePort(address.port) } : { host }

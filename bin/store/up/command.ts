@@ -5,6 +5,7 @@ import { addSecurityFlags } from '../../lib/credentials/security.ts'
 import {
   parseCapacity,
   parseCount,
+  parseDirectory,
   parseHost,
   parseHttpPort,
   parsePort,
@@ -36,7 +37,12 @@ export function register(program: Command): void {
       const { replicas, copies } = command.opts()
       command.setOptionValue('copies', replicas ?? copies)
     })
-    .option('--data <dir>', "parent directory of the members' data and logs", './data')
+    .option(
+      '--data <dir>',
+      "parent directory of the members' data and logs",
+      parseDirectory,
+      './data',
+    )
     .option(
       '--cip <host>',
       'address for clients; 0.0.0.0 accepts connections from other machines',

@@ -18,6 +18,8 @@ export const CLIENT_MEMORY_BYTES_MIN = MIB
 export const LITTLE_BYTES = 16 * 1024
 /** The fraction of the remainder that a connection may hold once a pool is half full. */
 const REMAINDER_RATIO = 1 / 16
+/** The fraction that a connection may take if it holds nothing, and no connection is waiting. */
+const UNCONTESTED_RATIO = 1 / 4
 /** After waiting this long, a connection may use any free memory, regardless of its share. */
 const STARVATION_MS = 5_000
 /** A connection that holds memory without progress for this long, while others wait, is closed. */
@@ -55,6 +57,8 @@ export class MemoryPool {
   /** Whether usage is so low that no connection is throttled. */
   isAmple = true
   #isWakeDue = false
+  /** The waiter that is being woken. */
+  #woken: Holding | null = null
   /** How many waiters have not been woken since memory was last released. */
   #unwokenCount = 0
 
@@ -90,6 +94,11 @@ export class MemoryPool {
     return Math.max(LITTLE_BYTES, (this.#limitBytes - this.#bytes) * REMAINDER_RATIO)
   }
 
+  /** How much a connection that holds nothing may take without waiting for its share. */
+  get uncontestedBytes(): number {
+    return this.isAnyoneWaiting ? 0 : (this.#limitBytes - this.#bytes) * UNCONTESTED_RATIO
+  }
+
   /** Whether no connection would be throttled after this much more is used. */
   staysAmple(bytes: number): boolean {
     return 2 * (this.#bytes + bytes) < this.#limitBytes
@@ -97,6 +106,11 @@ export class MemoryPool {
 
   get isAnyoneWaiting(): boolean {
     return this.#waiting.size > 0
+  }
+
+  /** Whether a connection would pass no other that waits. */
+  isTurnOf(holding: Holding): boolean {
+    return holding === this.#woken || !this.isAnyoneWaiting
   }
 
   add(bytes: number): void {
@@ -129,7 +143,9 @@ export class MemoryPool {
       let hasAnyResumed = false
       for (const holding of woken) {
         this.#waiting.delete(holding)
+        this.#woken = holding
         holding.onRoom()
+        this.#woken = null
         if (!this.#waiting.has(holding)) hasAnyResumed = true
       }
       if (hasAnyResumed || this.#unwokenCount > 0) this.#wakeSoon()
@@ -168,9 +184,10 @@ export class Holding {
   mayHold(bytes: number): boolean {
     const { pool } = this
     // Memory that has just become free belongs to those that have waited for it.
-    const isInTurn = this.#waitsSinceMs !== null || !pool.isAnyoneWaiting
+    const isInTurn = this.#waitsSinceMs !== null || pool.isTurnOf(this)
     if (
       bytes <= (isInTurn ? pool.partBytes : pool.shareBytes) ||
+      (this.#bytes === 0 && this.#waitsSinceMs === null && bytes <= pool.uncontestedBytes) ||
       (this.#isStarved && !pool.isFull)
     ) {
       this.#waitsSinceMs = null

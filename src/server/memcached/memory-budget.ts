@@ -28,6 +28,7 @@ export class MemoryBudget {
   readonly #requests: Holding
   readonly #replies: Holding
   readonly #received: Holding
+  readonly #promptReplyBytes: number
   /** The size of the last value that did not fit, and the size admitted for its retry. */
   #refusedBytes = 0
   #promisedBytes = 0
@@ -46,6 +47,7 @@ export class MemoryBudget {
     this.#requests = new Holding(shared.requests, onRequestRoom)
     this.#replies = new Holding(shared.replies, onReplyRoom)
     this.#received = new Holding(shared.received, onRequestRoom)
+    this.#promptReplyBytes = shared.promptReplyBytes
     this.#sentAtMs = nowMs
   }
 
@@ -76,8 +78,11 @@ export class MemoryBudget {
   /** Reserves memory for the incoming request, or rejects it. @returns false if it must wait. */
   reserve(decoder: { readonly awaitedBytes: number; refuse(): void }): boolean {
     if (this.#isRejecting) decoder.refuse()
-    else if (!this.#requests.mayHold(this.#queue.requestBytes() + decoder.awaitedBytes))
+    else if (!this.#requests.mayHold(this.#queue.requestBytes() + decoder.awaitedBytes)) {
+      // Connections that kept a smaller reservation while they wait would block each other.
+      this.awaitedBytes = 0
       return false
+    }
     this.awaitedBytes = decoder.awaitedBytes
     return true
   }
@@ -88,7 +93,11 @@ export class MemoryBudget {
   }
 
   hasRoomForReply(bytes: number): boolean {
-    return this.#replies.mayHold(this.#queue.unsentBytes() + bytes)
+    const unsentBytes = this.#queue.unsentBytes()
+    const isPrompt = unsentBytes <= LITTLE_BYTES && !this.#replies.isAny
+    // Clients that have stopped reading can hold all of a small budget.
+    if (isPrompt && this.#replies.pool.bytes + bytes < this.#promptReplyBytes) return true
+    return this.#replies.mayHold(unsentBytes + bytes)
   }
 
   /** Reserves memory for a pinned read, unless memory is scarce. */

@@ -15,6 +15,8 @@ export class Shared {
    * requests, where enough of it causes rejections.
    */
   readonly received: MemoryPool
+  /** Up to this size of `replies`, a client that has read all its replies gets another one. */
+  readonly promptReplyBytes: number
   readonly #timers: Timers
   readonly #parts: (() => void)[] = []
 
@@ -28,6 +30,7 @@ export class Shared {
     this.requests = new MemoryPool(memoryBytes / 2, io)
     this.received = new MemoryPool(receivedBytes, io)
     this.replies = new MemoryPool(memoryBytes / 2, io)
+    this.promptReplyBytes = receivedBytes
   }
 
   /** Schedules building one part of a long reply, so that other work runs in between. */

@@ -16,7 +16,7 @@ import type { BootstrapParams } from '../peers/balancer-link.ts'
 import type { ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
 import { firstRequestId } from '../peers/pending-requests.ts'
 import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
-import { voterCount } from '../raft/config.ts'
+import { configProtocol, voterCount } from '../raft/config.ts'
 import type { Message } from '../raft/messages.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, LogRead, ServerId, Snapshot } from '../raft/types.ts'
@@ -164,6 +164,7 @@ export class Replica {
       metrics: this.metrics,
       requestTimeoutMs: options.requestTimeoutMs,
       epoch: () => this.machine.config.shard?.moves?.epoch ?? 0,
+      groupProtocol: () => configProtocol(raft.config),
       onMoved: (command, waiter, number) => {
         if (this.router) this.router.moved(command, waiter, number)
         else waiter.done(MOVED_OUTCOME) // this server is stopping

@@ -8,6 +8,7 @@ import type { Clock } from '../../io/io.ts'
 import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { routeOfCommand } from '../../protocol/commands/command-shard.ts'
+import { protocolFor } from '../../protocol/commands/commands.ts'
 import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { concatBuffers } from '../../protocol/mapped-memory.ts'
@@ -17,7 +18,13 @@ import { makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Forward, ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
-import { asRefusal, MOVED_OUTCOME, refusalText, whyUnconfirmed } from '../peers/refusals.ts'
+import {
+  asRefusal,
+  MOVED_OUTCOME,
+  refusalText,
+  WHY_OLDER,
+  whyUnconfirmed,
+} from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import { IndexRing } from '../raft/index-ring.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
@@ -62,6 +69,8 @@ export interface ForwarderOptions {
   readonly firstId: number
   /** Returns the latest known version of the group's hash ranges. */
   readonly epoch: () => number
+  /** Returns the protocol version that the group's configuration records, as far as it is known. */
+  readonly groupProtocol: () => number
   /** Receives a write whose key has migrated, with its position in the order of arrival. */
   readonly onMoved: (command: Buffer, waiter: Waiter, number: number) => void
   /** Returns the number of the stream used, or null if the message certainly was not sent. */
@@ -175,6 +184,8 @@ export class Forwarder {
       else this.#wait(write, why)
     } else if (leaderId === null) {
       this.#wait(write, 'no leader is known')
+    } else if (this.#isTooNew(command)) {
+      this.#finish(write, { kind: 'notStored', why: WHY_OLDER })
     } else if (this.#diskLack && !makesRoom(withoutNumber(command)) && this.#isDiskLacking) {
       this.#finish(write, this.#diskLack.outcome)
     } else if (this.#hasSessions() && this.#outbox.isFull) {
@@ -184,6 +195,13 @@ export class Forwarder {
       write.isNumbered = true
       this.#outbox.add(write)
     } else this.#legacy?.add(write, leaderId)
+  }
+
+  /** An older leader would log a refused `set` unchecked, and its `store verify` would reject it. */
+  #isTooNew(command: Buffer): boolean {
+    if (this.#options.groupProtocol() >= SINCE.refusedSets) return false
+    const plain = withoutNumber(command)
+    return hasVerb(plain, 'delete') && protocolFor(plain) >= SINCE.refusedSets
   }
 
   /** Even a refused write uses some bytes of the leader's log. */

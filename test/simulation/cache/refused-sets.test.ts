@@ -1,9 +1,11 @@
 /** A refused `set` removes the old value of an evictable key, and nothing else. */
+
 import { expect, test } from 'vitest'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
 import { replyPackets, requestPacket } from '../../support/protocol/packets.ts'
 import { clientOf, within } from '../calls/in-sim.ts'
+import { CLIENT_PORT } from '../cluster.ts'
 import { Scenario, set } from '../proxy/scenario.ts'
 import { SmallCluster } from '../small-cluster.ts'
 import { configure, followerOf, hits, leaderOf, started, store } from './scenario.ts'
@@ -62,6 +64,14 @@ test('a value that the proxy or the library refuses itself', async () => {
   }
 })
 
+test("the library's removal does not overtake its later calls", async () => {
+  const scenario = await started()
+  const library = await clientOf(scenario.cluster, 'program')
+  const calls = [library.set('page', ABOVE_ANY_LIMIT), library.set('page', 'new')]
+  await within(scenario.cluster, 5_000, Promise.allSettled(calls))
+  expect(await hits(scenario, ['page'])).toBe(1)
+})
+
 test('other commands, kept keys and locks keep their values', async () => {
   const scenario = await withSmallItems()
   const library = await clientOf(scenario.cluster, 'program')
@@ -99,8 +109,13 @@ test('while a member is older, the value is refused as before', async () => {
   await configure(cluster, 'eviction evict all')
   await configure(cluster, 'item-size-max 1024')
   await store(scenario, ['page'])
+  let forwarded = ''
+  cluster.network.onSent = (bytes, { port }) => {
+    if (port !== CLIENT_PORT) forwarded += Buffer.from(bytes).toString('latin1')
+  }
   for (const to of [...cluster.servers, undefined]) {
     expect(await scenario.connect(to).ask(set('page', LONG))).toBe(TOO_LARGE)
   }
+  expect(forwarded).not.toContain('too_large')
   expect(await hits(scenario, ['page'])).toBe(1)
 })

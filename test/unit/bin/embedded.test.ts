@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import timers from 'node:timers'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { serve } from '../../../bin/embedded.ts'
 import { violated } from '../../../src/protocol/invariant.ts'
@@ -62,6 +63,13 @@ test('it serves while a test has replaced the timers and the clock, and afterwar
   expect(await client.set('after', 'x')).toBe('STORED')
   expect((await client.get(['during', 'after'])).size).toBe(2)
   await server.close()
+})
+
+test('timers that were replaced when the package was loaded work once they are restored', async () => {
+  const replaced = vi.spyOn(timers, 'setTimeout').mockReturnValue({} as NodeJS.Timeout)
+  const url = new URL('../../../src/io/real-time.ts?again', import.meta.url)
+  const realTime = await import(url.href).finally(() => replaced.mockRestore())
+  await expect(new Promise((resolve) => realTime.setTimeout(resolve, 1))).resolves.toBeUndefined()
 })
 
 test('close leaves no timer behind', async () => {

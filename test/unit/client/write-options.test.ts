@@ -94,6 +94,12 @@ test.each<[string, ...unknown[]]>([
   ['set', 'k', 'v', { expectedValue: 'old' }],
   ['set', 'k', 'v', { overwrite: false }],
   ['set', 'k', 'v', { createOnly: true }],
+  ['delete', 'k', { cas: undefined }],
+  ['set', 'k', 'v', { overwrite: 0 }],
+  ['set', 'k', 'v', { mode: 'NX' }],
+  ['lock', 'k', { failFast: true }],
+  ['lock', 'k', { wait: '5s' }],
+  ['lock', 'k', { maxWaitMs: 5 }],
   ['lock', 'k', { wait: 0 }],
   ['lock', 'k', { blocking: false }],
   ['lock', 'k', { timeout: 500 }],
@@ -121,13 +127,15 @@ test('an item from gets, null and a callback are accepted as options', async () 
 })
 
 test.each<[string, ...unknown[]]>([
-  ['set', 'k', 'v', { overwrite: true, version: undefined, retries: 3 }],
+  ['set', 'k', 'v', { overwrite: true, version: undefined, retries: 3, expectedSize: 3 }],
   ['add', 'k', 'v', { overwrite: false, version: 2 }],
   ['delete', 'k', { casUnique: 5n, version: 5n }],
   ['delete', 'k', { casUnique: undefined, overwrite: false }],
   ['flushAll', { logger: undefined }],
   ['lock', 'k', { wait: true, noWait: false, retries: -1 }],
   ['lock', 'k', { wait: 0, timeoutMs: 0 }],
+  ['lock', 'k', { blockId: 7, leaseTimeout: 30, waitIntervalMs: 50 }],
+  ['lock', 'k', { timeout: 5, signal: new AbortController().signal }],
 ])('the harmless options of call %#, of %s, are ignored', async (verb, ...args) => {
   const sent = await sentBy((client) => Reflect.apply(client[verb as 'set'], client, args))
   expect(sent).not.toMatch(/^invalid/)

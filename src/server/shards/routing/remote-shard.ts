@@ -49,7 +49,14 @@ export class RemoteShard {
     const leadership = { id: self, term: 0, leaderId: null }
     const firstId = firstRequestId(io.random)
     this.#leadership = leadership
-    this.#writes = new Forwarder({ ...options, leadership, firstId, clock: io.clock })
+    const groupProtocol = () => options.view()?.protocol ?? 0
+    this.#writes = new Forwarder({
+      ...options,
+      leadership,
+      groupProtocol,
+      firstId,
+      clock: io.clock,
+    })
     this.#reads = new RemoteReads({
       firstId,
       send: (to, id, keys) => send({ type: 'reads', from: self, to, id, keys }) !== null,

@@ -1,6 +1,7 @@
 /** Many clients of one server with a low client memory limit. */
 
 import { describe, expect, test } from 'vitest'
+import { clientBudgetOf } from '../../../../src/server/limits/client-memory.ts'
 import { usersOf } from '../../../support/auth/users.ts'
 import type { ConnectionHarness } from '../../../support/server/memcached/client.ts'
 import { Crowd, HALF, KIB, MIB, setOf } from '../../../support/server/memcached/crowd.ts'
@@ -174,11 +175,11 @@ describe('unread replies', () => {
   )
 
   test('clients that do not read are disconnected after a while if others wait', () => {
-    const crowd = stalled(requests.get, 20)
+    const crowd = stalled(requests.get, 24)
     const other = crowd.add()
     other.receive('get long\r\n')
     crowd.settle()
-    expect(other.replies()).toBe('')
+    expect(other.replies().length).toBe(0)
     crowd.pass(35)
     expect(other.replies().length).toBeGreaterThan(500 * KIB)
   })
@@ -232,7 +233,7 @@ describe('while other clients hold much memory', () => {
   test('a long request that has waited for 5 s gets the remaining memory', () => {
     const crowd = new Crowd()
     const whole = setOf('k', 900 * KIB)
-    const slow = Array.from({ length: 5 }, () => crowd.add())
+    const slow = Array.from({ length: 6 }, () => crowd.add())
     for (const client of slow) client.receive(whole.slice(0, 20_000))
     const other = crowd.add()
     other.receive(whole.slice(0, 20_000))
@@ -333,5 +334,52 @@ describe('unread output is bounded', () => {
       }
     }
     expect(unsentBytes(crowd)).toBeLessThan(HALF + MIB)
+  })
+})
+
+describe('with the default budget of a small server', () => {
+  function smallest(): Crowd {
+    const { memoryBytes, receivedBytes } = clientBudgetOf(undefined, 64 * MIB)
+    return new Crowd(memoryBytes, undefined, receivedBytes)
+  }
+
+  test("forty clients that do not read do not delay another client's long value", () => {
+    const crowd = smallest()
+    const other = crowd.add()
+    other.receive(setOf('k', 1_000_000))
+    crowd.settle()
+    expect(other.replies()).toBe('STORED\r\n')
+    for (let at = 0; at < 40; at++) {
+      crowd.add(false).receive('get k\r\n'.repeat(20))
+      crowd.settle()
+    }
+    expect(crowd.shared.replies.bytes).toBeLessThan(50 * MIB)
+    other.receive('get k\r\n')
+    crowd.settle()
+    expect(other.replies().length).toBeGreaterThan(1_000_000)
+  })
+
+  test('nine slow uploads do not delay a long set', () => {
+    const crowd = smallest()
+    for (let at = 0; at < 9; at++) crowd.add().receive(setOf('k', 1_000_000).slice(0, 64 * KIB))
+    const other = crowd.add()
+    other.receive(setOf('long', 600 * KIB).slice(0, 64 * KIB))
+    expect(other.isPaused).toBe(false)
+  })
+
+  test('a long get line that waits for more memory is not taken for a stalled client', () => {
+    const crowd = smallest()
+    const line = `get ${'k'.repeat(200).concat(' ').repeat(7_000)}k\r\n`
+    const clients = Array.from({ length: 30 }, () => ({ client: crowd.add(), sent: 0 }))
+    for (let turn = 0; turn < 2_000 && clients.some(({ sent }) => sent < line.length); turn++) {
+      const ready = clients.filter(({ client, sent }) => !client.isPaused && sent < line.length)
+      for (const each of ready) {
+        each.client.receive(line.slice(each.sent, each.sent + 64 * KIB))
+        each.sent += 64 * KIB
+      }
+      crowd.settle()
+      if (ready.length === 0) crowd.pass(1)
+    }
+    expect(clients.map(({ client }) => client.replies())).toEqual(Array(30).fill('END\r\n'))
   })
 })

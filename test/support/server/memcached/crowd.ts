@@ -18,12 +18,12 @@ export class Crowd<Store extends ReplicaStore = ReplicaStore> {
   readonly shared: Shared
   readonly clients: ConnectionHarness[] = []
 
-  constructor(limitBytes = LIMIT, store = new ReplicaStore() as Store) {
+  constructor(limitBytes = LIMIT, store = new ReplicaStore() as Store, receivedBytes = 0) {
     this.store = store
     const soon = (fn: () => void) => void this.#soon.push(fn)
     const timers = { soon, after: () => ({ cancel: () => {} }) }
     const clock = { monotonicMs: () => this.nowMs, passedMs: () => this.nowMs, wallMs: () => 0 }
-    this.shared = new Shared({ timers, clock }, limitBytes)
+    this.shared = new Shared({ timers, clock }, limitBytes, receivedBytes)
   }
 
   add(isReading = true): ConnectionHarness {

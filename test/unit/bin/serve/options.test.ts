@@ -98,9 +98,15 @@ logfile /var/log/memcached.log
     ['--keep app:# the sessions', { keep: ['app:'] }],
     ['--keep app: #sess:', { keep: ['app:'] }],
     ['-c 64#connections', { connLimit: 64 }],
+    ['-l 127.0.0.1#local', { listen: [{ host: '127.0.0.1' }] }],
+    ['--keep app#sess: -c 64#connections', { keep: ['app#sess:'], connLimit: 64 }],
     ['-b 3000 --no-cache-mode', { listenBacklog: 3_000, cacheMode: false }],
   ])('reads %j', (line, options) => {
     expect(read(line)).toEqual(options)
+  })
+
+  test('refuses an empty data directory', () => {
+    expect(() => read('--data ""')).toThrow('it must not be empty')
   })
 
   test.each([
