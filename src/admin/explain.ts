@@ -18,8 +18,10 @@ function describe(error: unknown): string {
     case 'EADDRNOTAVAIL':
       return `${address} is not an address of this machine: choose one that is, and advertise the other`
     case 'ENOTFOUND':
+      return `no such host in DNS: ${error.message}`
     case 'EAI_AGAIN':
-      return `no such host: ${error.message}`
+    case 'EAI_FAIL':
+      return `DNS does not answer: ${error.message}`
     case 'EMFILE':
     case 'ENFILE':
       return `too many files are open (${code}): raise the limit (ulimit -n, LimitNOFILE=), or stop the processes that hold them`

@@ -130,6 +130,11 @@ const DEFINITIONS = {
     summary: '{server} is cut off from its leader',
     advice: 'Check the network between the servers.',
   },
+  linkFailed: {
+    ...DEGRADED,
+    summary: '{server} reaches another server only by TCP or only by UDP',
+    advice: 'Allow both TCP and UDP to every --sport, and check that large packets pass (MTU).',
+  },
   diskFull: {
     ...DEGRADED,
     summary: '{server} is out of disk space',

@@ -1,5 +1,5 @@
 /** Logs datagrams that could not be sent: at most one line a minute for each error code. */
-import { type Address, addressText, type Clock, type OnSendError } from '../io/io.ts'
+import { type Address, addressText, type Clock, isDnsFailure, type OnSendError } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 
 const PAUSE_MS = 60_000
@@ -7,14 +7,14 @@ const PAUSE_MS = 60_000
 /** @param local The address that the socket is bound to. */
 export function logSendErrors(clock: Clock, logger: Logger, local: Address): OnSendError {
   const loggedMs = new Map<string | undefined, number>()
-  return ({ code, message }, to) => {
+  return (error, to) => {
+    const { code, message } = error
     const nowMs = clock.monotonicMs()
     if (nowMs - (loggedMs.get(code) ?? Number.NEGATIVE_INFINITY) < PAUSE_MS) return
     loggedMs.set(code, nowMs)
-    const advice =
-      code === 'ENOTFOUND' || code === 'EAI_AGAIN'
-        ? 'check the host name and the name servers'
-        : `check the route and the firewall, and that --sip ${local.host} can reach that address`
+    const advice = isDnsFailure(error)
+      ? 'check the host name and the DNS servers'
+      : `check the route and the firewall, and that --sip ${local.host} can reach that address`
     logger.warn({}, `cannot send UDP to ${addressText(to)} (${message}): ${advice}`)
   }
 }

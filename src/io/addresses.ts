@@ -25,6 +25,10 @@ export function findAddresses(host: string, onFound: OnFound): void {
   else onFound(null, [{ address: family === 4 ? host : canonical(host), family }])
 }
 
+export function resolveAhead(host: string): void {
+  if (net.isIP(host) === 0 && !host.startsWith('unix:')) hostAddresses.resolveAhead(host)
+}
+
 /** The canonical form of an IPv6 address, comparable with a sender's address. */
 function canonical(address: string): string {
   if (address.includes('%')) return address // `SocketAddress` would drop the zone

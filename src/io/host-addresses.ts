@@ -11,6 +11,8 @@ import type { Timer } from './io.ts'
 
 /** How long a result is fresh. Short, so that a changed address is noticed quickly. */
 const FRESH_MS = 5_000
+/** How often the address of a host that is not in use is refreshed. */
+const UNUSED_FRESH_MS = 60_000
 const CONCURRENT_MAX = 2
 /** Timeout of a first lookup: enough for the system to skip several name servers that are down. */
 const TIMEOUT_MS = 30_000
@@ -69,6 +71,14 @@ export class HostAddresses {
     else this.#wait(host, name, onFound)
   }
 
+  /** Looks a host up before it is needed. Cheap enough to repeat whenever the host is named. */
+  resolveAhead(host: string): void {
+    const name = this.#use(host)
+    if (!name || name.isPending) return
+    const isFresh = this.#options.monotonicMs() < name.dueMs + UNUSED_FRESH_MS
+    if (name.found.length === 0 || !isFresh) this.#enqueue(host, name)
+  }
+
   /**
    * Returns a name's entry and marks it as most recently used.
    * @returns null if the cache is full and every entry has a lookup pending.
@@ -114,7 +124,9 @@ export class HostAddresses {
 
   #lookUpNext(): void {
     if (this.#inFlightCount >= CONCURRENT_MAX) return
-    const host = this.#queue.shift()
+    // Names that callers wait for go first.
+    const awaited = this.#queue.findIndex((host) => this.#names.get(host)?.timeout)
+    const [host] = this.#queue.splice(Math.max(0, awaited), 1)
     const name = host === undefined ? undefined : this.#names.get(host)
     if (host === undefined || !name) return
     this.#inFlightCount++
@@ -132,5 +144,7 @@ export class HostAddresses {
 }
 
 function failure(host: string, why: string): Error {
-  return Object.assign(new Error(`${host} can't be looked up: ${why}`), { code: 'EAI_AGAIN' })
+  return Object.assign(new Error(`${host} can't be looked up in DNS: ${why}`), {
+    code: 'EAI_AGAIN',
+  })
 }

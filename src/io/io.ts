@@ -78,6 +78,11 @@ export function codeOf(error: unknown): string | undefined {
   return error instanceof Error && 'code' in error ? String(error.code) : undefined
 }
 
+/** Whether a host name could not be resolved. */
+export function isDnsFailure(error: unknown): boolean {
+  return ['ENOTFOUND', 'EAI_AGAIN', 'EAI_FAIL'].includes(codeOf(error) ?? '')
+}
+
 export function sleep(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((resolve) => timers.after(delayMs, resolve))
 }
@@ -253,6 +258,8 @@ export interface Network {
     host: string,
     onFound: (error: Error | null, found: readonly { readonly address: string }[]) => void,
   ) => void
+  /** Looks a host up in the background, so that its address is known if DNS fails later. */
+  resolveAhead?(host: string): void
   /** @throws Error with `code` `EADDRINUSE`, `EADDRNOTAVAIL`, `ENOTFOUND`, ... */
   bindDatagrams(
     local: Address,

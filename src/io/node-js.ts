@@ -23,7 +23,7 @@ import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
 import { promisify } from 'node:util'
-import { findAddresses, listenOnEachFamily, lookUpAll } from './addresses.ts'
+import { findAddresses, listenOnEachFamily, lookUpAll, resolveAhead } from './addresses.ts'
 import { cgroupMemoryBytes } from './cgroup-memory.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
 import { collectGarbage } from './heap.ts'
@@ -40,8 +40,8 @@ import { TlsStream } from './tls-stream.ts'
 
 /** The longest delay that Node's timers support; with a larger one they fire immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1
-/** Idle time before TCP keepalive probes, unless the system has its own setting. */
-const KEEPALIVE_S = 7_200
+/** Idle time before TCP keepalive probes: twice within the minute after which firewalls may forget. */
+const KEEPALIVE_S = 25
 
 export function createNodeIo(): Io {
   const clocks = { monotonicMs, wallMs, uptimeMs: () => os.uptime() * 1000 }
@@ -256,6 +256,7 @@ function dropBytes(chunks: readonly Uint8Array[], count: number): Uint8Array[] {
 
 const nodeNetwork: Network = {
   findAddresses,
+  resolveAhead,
   bindDatagrams: NodeDatagramSocket.bind,
 
   async listen(
@@ -292,6 +293,7 @@ const nodeNetwork: Network = {
       ...(port === 0 && host.startsWith('unix:') ? { path: host.slice(5) } : { host, port }),
       allowHalfOpen: true,
       noDelay: true,
+      ...keepAlive(),
       autoSelectFamily: true,
       lookup: lookUpAll,
     })
@@ -313,21 +315,25 @@ const nodeNetwork: Network = {
   },
 }
 
+let keepAliveS: number | undefined
+
+/** Probes keep a firewall's state alive, and reveal that the other machine has vanished. */
+function keepAlive(): { readonly keepAlive: true; readonly keepAliveInitialDelay: number } {
+  keepAliveS ??= Number(systemFile('/proc/sys/net/ipv4/tcp_keepalive_time')) || KEEPALIVE_S
+  return { keepAlive: true, keepAliveInitialDelay: 1_000 * Math.min(keepAliveS, KEEPALIVE_S) }
+}
+
 function createListener(
   onStream: (stream: Stream) => void,
   hasSharedReads: boolean,
   tls: ListenTls | undefined,
   remoteOf: (socket: net.Socket) => Address,
 ): net.Server {
-  // A client whose machine has vanished sends nothing, so use TCP keepalive with the system's idle
-  // time, as memcached does.
-  const keepAliveS = Number(systemFile('/proc/sys/net/ipv4/tcp_keepalive_time')) || KEEPALIVE_S
   const options = {
     allowHalfOpen: true,
     noDelay: true,
     pauseOnConnect: hasSharedReads && !tls,
-    keepAlive: true,
-    keepAliveInitialDelay: 1_000 * keepAliveS,
+    ...keepAlive(),
   }
   const acceptor = tls && new TlsAcceptor(tls, `${TLS_WANTED}\r\n`)
   return net.createServer(options, (socket) => {

@@ -7,6 +7,7 @@ import type { PeerTransport } from '../auth/peer-transport.ts'
 import { asError, type Timer } from '../io/io.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
+import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { describeList, NO_EVICTION } from '../protocol/cluster/eviction-settings.ts'
 import { clusterOfGroup, shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
@@ -157,6 +158,8 @@ export class Member {
       onIncomingClosed: (id) => {
         if (!this.#shards?.incomingClosed(id)) this.#replica?.incomingClosed(id)
       },
+      config: () => this.#replica?.raft.config ?? null,
+      onLinkFailure: (reports) => this.#replica?.linksFailed(reports),
     })
     this.#presence = new Presence({
       io: options.io,
@@ -234,6 +237,10 @@ export class Member {
 
   get balancers(): readonly HeardBalancer[] {
     return this.#link.balancers
+  }
+
+  get linkConditions(): readonly HealthCondition[] {
+    return this.#peers.conditions
   }
 
   get balancersNow(): BalancersNow {

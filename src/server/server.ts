@@ -98,6 +98,7 @@ export class Server {
       clusterId: () => this.group,
       serverId: () => this.id,
       heardBalancers: () => this.balancers,
+      linkConditions: () => this.#member.linkConditions,
       connectionCount: () => this.#clients.count,
       clientBytes: () => this.#clients.heldBytes,
       connections: (nowMs) => this.#clients.facts(nowMs),

@@ -15,7 +15,7 @@ import type { SimNetwork } from './network.ts'
 import type { World } from './world.ts'
 
 export const CLIENT_PORT = 7001
-const PEER_PORT = 6001
+export const PEER_PORT = 6001
 export const BALANCER_CLIENT_PORT = 5002
 const BALANCER_PORT = 5001
 export const DATA = 'data'

@@ -1,8 +1,10 @@
 /** Injects faults drawn from the seed. Lasting faults end after a while, or on `stop`. */
+
 import { EMPTY_CONFIG, voterIds } from '../../src/server/raft/config.ts'
 import { CRASH_POLICIES } from '../support/io/memory-disk.ts'
 import { type BalancerProcess, DATA, type Process, type ServerProcess } from './cluster.ts'
 import { copyDisk } from './faults/copied-disk.ts'
+import { blockPeerPort, forgetStreams } from './faults/half-open-network.ts'
 import { lapseLease } from './faults/lapsed-lease.ts'
 import { moveKeys } from './faults/move-keys.ts'
 import { returnUnderLoad } from './faults/return-under-load.ts'
@@ -52,6 +54,8 @@ type DrawnKind =
   | 'doubling'
   | 'stream break'
   | 'stream stall'
+  | 'forgotten streams'
+  | 'blocked port'
   | 'sync failure'
   | 'write failure'
   | 'disk full'
@@ -178,6 +182,8 @@ export class Faults {
             stream.isStalled = false
           })
         }),
+      'forgotten streams': () => forgetStreams(this.#setting),
+      'blocked port': () => blockPeerPort(this.#setting),
       'sync failure': () => this.#onRunning(({ host }) => host.disk.fail('datasync')),
       'write failure': () => this.#onRunning(({ host }) => host.disk.fail('write', 1, 'EIO')),
       'disk full': () =>
@@ -262,6 +268,7 @@ export class Faults {
     this.#isStopped = true
     this.#network.cuts.clear()
     this.#network.datagramsLostTo.clear()
+    this.#network.portFaults.clear()
     this.#network.slowTo.clear()
     this.#network.slowLinks.clear()
     Object.assign(this.#network.weather, {

@@ -34,6 +34,13 @@ const CHUNK_MS = 10
 const LOOK_UP_MS_MAX = 10_000
 const ASK_AGAIN_MS = 500
 
+/** Where large packets are dropped, a stream delivers no more than this at once. */
+const SMALL_PACKET_BYTES = 1_000
+
+/** How streams to a port can fail. */
+export const PORT_FAULTS = ['refused', 'dropped', 'large packets dropped'] as const
+export type PortFault = (typeof PORT_FAULTS)[number]
+
 /** Current network conditions. */
 export interface Weather {
   lossRatio: number
@@ -78,6 +85,8 @@ export class SimNetwork {
   readonly cuts = new Set<string>()
   /** Hosts that receive no datagrams, while their streams are unaffected. */
   readonly datagramsLostTo = new Set<string>()
+  /** Faults that affect only streams, by `from>to:port`. */
+  readonly portFaults = new Map<string, PortFault>()
   /** Extra delay of datagrams to these hosts. */
   readonly slowTo = new Map<string, number>()
   /** Extra delay of streams, by `from>to`. */
@@ -126,6 +135,10 @@ export class SimNetwork {
     return this.cuts.has(`${from}>${to}`)
   }
 
+  portFault(from: Host, to: Address): PortFault | undefined {
+    return this.portFaults.size === 0 ? undefined : this.portFaults.get(`${from.name}>${keyOf(to)}`)
+  }
+
   /** Gives the host a new address. */
   move(name: string): void {
     this.#moves.set(name, (this.#moves.get(name) ?? 0) + 1)
@@ -166,7 +179,9 @@ export class SimNetwork {
       if (!this.areNamesSilent()) {
         host.run(epoch, () => onFound(null, [this.#addressOf(name)]))
       } else if (world.nowMs >= untilMs) {
-        host.run(epoch, () => onFound(new Error('getaddrinfo EAI_AGAIN'), []))
+        host.run(epoch, () =>
+          onFound(Object.assign(new Error('getaddrinfo EAI_AGAIN'), { code: 'EAI_AGAIN' }), []),
+        )
       } else if (host.epoch === epoch) world.after(ASK_AGAIN_MS, ask)
     }
     world.after(this.weather.delayMsMin, ask)
@@ -177,6 +192,7 @@ export class SimNetwork {
     const { epoch } = host
     const names = this.#namesFor(host)
     return {
+      resolveAhead: (name) => names.resolveAhead(name),
       bindDatagrams: async (local, onDatagram) => {
         const key = keyOf(local)
         const binding = { host, epoch, onDatagram }
@@ -255,13 +271,17 @@ export class SimNetwork {
     const tryToOpen = () => {
       if (near.isClosed) return
       const there = this.#hosts.get(remote.host)
-      const isCut = this.isCut(host.name, remote.host) || this.isCut(remote.host, host.name)
+      const fault = this.portFault(host, remote)
+      const isCut =
+        fault === 'dropped' ||
+        this.isCut(host.name, remote.host) ||
+        this.isCut(remote.host, host.name)
       if (isCut || (there && !there.isUp && there.isSilent) || !this.#isAt(remote.host, address)) {
         this.world.after(RETRY_MS, tryToOpen)
         return
       }
       const binding = this.#listeners.get(keyOf(remote))
-      if (!binding || binding.host.epoch !== binding.epoch) {
+      if (!binding || binding.host.epoch !== binding.epoch || fault === 'refused') {
         near.closeWith(new Error('connect ECONNREFUSED'))
         return
       }
@@ -315,6 +335,7 @@ export class SimStream implements Stream {
   readonly #network: SimNetwork
   #handler: StreamHandler | null = null
   #isOpen = false
+  #isForgotten = false
   #hasSharedReads = false
   #isPaused = false
   #isSending = false
@@ -413,6 +434,13 @@ export class SimStream implements Stream {
     this.tellPeer()
   }
 
+  /** From now on nothing reaches the other end, in either direction; not even a reset. */
+  forget(): void {
+    if (!this.peer) return
+    this.#isForgotten = true
+    this.peer.#isForgotten = true
+  }
+
   /** Closes this end and notifies its handler. */
   closeWith(error: Error | null): void {
     if (this.isClosed) return
@@ -432,11 +460,13 @@ export class SimStream implements Stream {
   /** Resets the other end as soon as the link allows. */
   tellPeer(): void {
     const { peer } = this
-    if (!peer || peer.isClosed) return
+    if (!peer || peer.isClosed || this.#isForgotten) return
     const { world } = this.#network
     const arrive = () => {
       if (peer.isClosed) return
-      if (this.#network.isCut(this.host.name, peer.host.name)) world.after(RETRY_MS, arrive)
+      const isDropped = this.#network.portFault(this.host, this.remote) !== undefined
+      if (isDropped || this.#network.isCut(this.host.name, peer.host.name))
+        world.after(RETRY_MS, arrive)
       else peer.closeWith(new Error('read ECONNRESET'))
     }
     world.after(this.#network.delayMs(), arrive)
@@ -475,14 +505,17 @@ export class SimStream implements Stream {
     this.#isSending = false
     const { peer } = this
     const { world } = this.#network
-    if (this.isClosed || !peer) return
+    if (this.isClosed || !peer || this.#isForgotten) return
+    const fault = this.#network.portFault(this.host, this.remote)
+    const isDropped = fault === 'dropped' || (fault && this.#queuedBytes > SMALL_PACKET_BYTES)
     const isDead = peer.host.epoch !== peer.epoch || peer.isClosed
-    if (isDead && peer.host.isUp) {
+    if (fault === 'refused' || (isDead && peer.host.isUp && !isDropped)) {
       this.closeWith(new Error('write EPIPE'))
       return
     }
     if (
       isDead ||
+      isDropped ||
       !peer.#isOpen ||
       this.isStalled ||
       this.#network.isCut(this.host.name, peer.host.name)

@@ -7,7 +7,14 @@
  * withdrawn. When the connection is lost, the owner gets back the unsent requests, which certainly
  * had no effect, separately from the sent ones.
  */
-import { type Address, addressText, type Io, type Stream, TlsError } from '../../io/io.ts'
+import {
+  type Address,
+  addressText,
+  type Io,
+  isDnsFailure,
+  type Stream,
+  TlsError,
+} from '../../io/io.ts'
 import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
 import { WRONG_PROTOCOL } from '../../protocol/words.ts'
 import { LoginError } from '../login.ts'
@@ -374,5 +381,6 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
 export function whyClosed(error: Error | null, wasOpen: boolean): string {
   if (error instanceof LoginError || error instanceof TlsError) return error.message
   const code = error && 'code' in error ? ` (${error.code})` : ''
+  if (isDnsFailure(error)) return `can't be reached: DNS does not resolve its name${code}`
   return wasOpen ? `was lost${code}` : `can't be reached${code}`
 }

@@ -174,6 +174,7 @@ export class Directory {
       if (routing !== this.#routing) this.version++
       this.#routing = routing
       this.#newest = status
+      this.#resolveAhead(status)
       const hasLeader = serversIn(status, shard, []).leader !== null
       const balancer = this.#balancers.indexOf(address)
       if (hasLeader && balancer !== -1) this.#firstBalancer = balancer
@@ -181,6 +182,13 @@ export class Directory {
     }
     await queryInTurn({ timers: this.#io.timers, candidates, askedCountMin, accept, signal })
     return this.newest(shard) as ShardServers
+  }
+
+  /** Any of these hosts may be needed after a failover, when DNS may be down too. */
+  #resolveAhead({ members }: ClusterStatus): void {
+    const { network } = this.#io
+    for (const { host } of [...this.#balancers, ...this.#seeds]) network.resolveAhead?.(host)
+    for (const { cip } of members) network.resolveAhead?.(cip)
   }
 
   get #balancerCandidates(): Candidate[] {

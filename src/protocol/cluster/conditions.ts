@@ -35,6 +35,7 @@ type ProcessCode =
   | 'diskRefusals'
   | 'requestsFailed'
   | 'balancerUnreachable'
+  | 'linkFailed'
   | 'serverNotJoined'
   | 'notReplicated'
   | 'shardRecovering'

@@ -68,4 +68,6 @@ export const SINCE = {
   refusedSets: 13,
   /** The reply to an `append` or `prepend` that would be too long describes the item. */
   joinReasons: 13,
+  /** `linkCheck`, `linkCheckResp` and `probe` (link-checks.ts). */
+  linkChecks: 13,
 } as const

@@ -174,7 +174,7 @@ export class DiskConditions {
     const { stableIndex } = raft.log
     const isEligible = (id: ServerId) => {
       const isAhead = (raft.progressOf(id)?.matchIndex ?? 0) > stableIndex
-      if (this.#isHealthy(id)) return isFull || isAhead
+      if (this.isHealthy(id)) return isFull || isAhead
       // After a long hang, even a voter with a slow, full or repaired disk is the better leader.
       return isAhead && isHung && stalledForMs >= graceMs
     }
@@ -199,7 +199,7 @@ export class DiskConditions {
   }
 
   /** Whether a server has recently reported a healthy disk. */
-  #isHealthy(id: ServerId): boolean {
+  isHealthy(id: ServerId): boolean {
     const condition = this.of(id)
     return condition !== null && isHealthy(condition)
   }
@@ -228,7 +228,7 @@ export class DiskConditions {
    */
   transferLeadership(): boolean {
     return (
-      this.#raft.transferLeadership((id) => this.#isHealthy(id)) || this.#raft.transferLeadership()
+      this.#raft.transferLeadership((id) => this.isHealthy(id)) || this.#raft.transferLeadership()
     )
   }
 }

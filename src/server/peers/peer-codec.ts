@@ -36,6 +36,9 @@ const OF_ANY_SHARD = new Set([
   'listResp',
   'pull',
   'pullResp',
+  'linkCheck',
+  'linkCheckResp',
+  'probe',
 ])
 
 export function isNotice(message: PeerMessage | Notice): message is Notice {
@@ -186,6 +189,8 @@ function payloadOf(message: PeerMessage): Buffer[] {
     }
     case 'snap':
       return [message.piece]
+    case 'probe':
+      return [Buffer.alloc(message.paddingBytes)]
     case 'reads':
       return [Buffer.from(message.keys.join(''), 'latin1')]
     case 'readsResp':

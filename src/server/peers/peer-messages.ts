@@ -56,6 +56,7 @@ const BETWEEN_SHARDS = new Set([
   'pull',
   'pullResp',
   'views',
+  'probe',
 ])
 
 export function isBetweenShards({ type }: PeerMessage): boolean {
@@ -403,6 +404,29 @@ const CONDITION_REPORT = {
 /** A follower's disk health, sent every second. The leader also sends it to distribute the time. */
 export type ConditionReport = MessageOf<PeerShapes, 'condition'>
 
+const CHECKED_STREAM = {
+  ...ENVELOPE,
+  /** The incarnation that has opened the stream, and the stream's number. */
+  life: isName,
+  stream: isCount,
+}
+
+const LINK_CHECK = {
+  ...CHECKED_STREAM,
+  /** The members to which the sender's link is reliable, and those to which it has failed. */
+  reached: listOf(isName, LISTED_MEMBERS_MAX),
+  unreached: listOf(isName, LISTED_MEMBERS_MAX),
+}
+/** Asks how much of the sender's stream has arrived (link-checks.ts). */
+export type LinkCheck = MessageOf<PeerShapes, 'linkCheck'>
+
+const LINK_CHECK_RESP = { ...CHECKED_STREAM, bytes: isCount }
+export type LinkCheckResp = MessageOf<PeerShapes, 'linkCheckResp'>
+
+const PROBE = { ...ENVELOPE, paddingBytes: isCount }
+/** Gives a stream bytes to carry, and is ignored. The payload is the padding. */
+export type Probe = MessageOf<PeerShapes, 'probe'>
+
 const INTRODUCTION = {
   ...ENVELOPE,
   /** The sender's incarnation ID. */
@@ -475,6 +499,8 @@ export const DATAGRAMS = {
   condition: CONDITION_REPORT,
   shards: GOSSIP,
   beacon: BEACON,
+  linkCheck: LINK_CHECK,
+  linkCheckResp: LINK_CHECK_RESP,
 }
 
 /** The JSON headers of frames. `reads` and `readsResp` exist only as lines (peer-lines.ts). */
@@ -492,6 +518,7 @@ export const FRAMES = {
   listResp: LIST_RESP,
   pull: PULL,
   pullResp: PULL_RESP,
+  probe: PROBE,
 }
 
 type PeerShapes = typeof DATAGRAMS & typeof FRAMES
@@ -517,3 +544,6 @@ export type PeerMessage =
   | Snap
   | SnapResp
   | ConditionReport
+  | LinkCheck
+  | LinkCheckResp
+  | Probe

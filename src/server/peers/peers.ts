@@ -10,7 +10,7 @@
  * backoff can stall a stream for seconds after the network recovers. The peer closes the old stream
  * on the new hello, and closes any stream whose hello arrives after a newer stream's. Thus no
  * message from an old stream is delivered after a message from its replacement. A stream is also
- * replaced when the sending cluster key changes.
+ * replaced when it has stalled (link-checks.ts), and when the sending cluster key changes.
  */
 
 import type { PeerTransport } from '../../auth/peer-transport.ts'
@@ -24,6 +24,7 @@ import {
   type Timer,
   TlsError,
 } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
 import { BRACE, MIB } from '../../protocol/bytes.ts'
 import {
   type Ack,
@@ -33,6 +34,7 @@ import {
   type ToBalancer,
   type ToServer,
 } from '../../protocol/cluster/balancer.ts'
+import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import {
   HEADER_BYTES_MAX as FRAME_HEADER_BYTES_MAX,
   PAYLOAD_BYTES_MAX as FRAME_PAYLOAD_BYTES_MAX,
@@ -42,14 +44,17 @@ import { parseObject } from '../../protocol/cluster/shape.ts'
 import type { DropReason } from '../../protocol/cluster/status.ts'
 import { isSupportedPeer, OLDEST_PEER_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { RecordReader } from '../log/record.ts'
-import type { ServerId } from '../raft/types.ts'
+import { configProtocol, memberOf } from '../raft/config.ts'
+import type { Config, ServerId } from '../raft/types.ts'
 import type { Duplicates } from './duplicates.ts'
+import { LinkChecks, type Reach } from './link-checks.ts'
 import { isDatagram, isNotice, PeerCodec, settledMsOf } from './peer-codec.ts'
 import type { StreamEnds } from './peer-lines.ts'
 import {
   type Admits,
   type Hello,
   isBetweenShards,
+  type LinkCheck,
   type Notice,
   needsShards,
   type PeerMessage,
@@ -93,6 +98,10 @@ export interface PeersHandler {
   onOutgoingNeverOpened(id: ServerId, stream: number): void
   /** The peer's own stream to this server closed: it may be dead. */
   onIncomingClosed(id: ServerId): void
+  /** The configuration of this server's group; null until its log is open. */
+  config(): Config | null
+  /** See `LinkChecksOptions.onFailure`. */
+  onLinkFailure(reports: ReadonlyMap<ServerId, Reach>): void
 }
 
 /** The identity that a server announces in its hello. */
@@ -110,9 +119,22 @@ interface Outgoing {
   readonly stream: Stream
   isOpen: boolean
   writtenMs: number
+  writtenBytes: number
   /** Messages batched for the next `flush`. */
   pending: Uint8Array[]
   pendingBytes: number
+}
+
+interface Incoming {
+  readonly stream: Stream
+  readonly hello: Hello
+  readonly receivedBytes: () => number
+}
+
+interface PeersContext {
+  readonly io: Io
+  readonly logger: Logger
+  readonly transport: PeerTransport
 }
 
 export class Peers {
@@ -135,7 +157,8 @@ export class Peers {
   readonly #retryAtMs = new Map<ServerId, number>()
   /** When each peer was last in contact. */
   readonly #heardMs = new Map<ServerId, number>()
-  readonly #incoming = new Map<ServerId, Stream>()
+  readonly #incoming = new Map<ServerId, Incoming>()
+  readonly #links: LinkChecks
   readonly #duplicates: Duplicates
   /** Whether this server sends and accepts only notices. */
   #isQuarantined = true
@@ -147,7 +170,7 @@ export class Peers {
   #isStopped = false
 
   constructor(
-    { io, transport }: { readonly io: Io; readonly transport: PeerTransport },
+    { io, logger, transport }: PeersContext,
     bind: Address,
     advertised: PeerIdentity,
     duplicates: Duplicates,
@@ -160,6 +183,21 @@ export class Peers {
     this.#advertised = advertised
     this.#duplicates = duplicates
     this.#handler = handler
+    this.#links = new LinkChecks({
+      self: advertised.id,
+      life: this.#life,
+      timers: io.timers,
+      logger,
+      members: () => handler.config()?.members.map(({ id }) => id) ?? [],
+      streams: this.#outgoing,
+      addressToCheck: (id) => (this.#answersChecks(id) ? this.#addresses.get(id) : undefined),
+      send: (message) => {
+        this.send(message)
+        this.flush()
+      },
+      replaceStream: (id) => this.#outgoing.get(id)?.stream.destroy(),
+      onFailure: (reports) => handler.onLinkFailure(reports),
+    })
   }
 
   async start(): Promise<void> {
@@ -167,6 +205,12 @@ export class Peers {
       this.#onDatagram(bytes, from),
     )
     this.#listener = await this.#transport.listen(this.#bind, (stream) => this.#accept(stream))
+    if (this.#advertised.protocol >= SINCE.linkChecks && !this.#isStopped) this.#links.start()
+  }
+
+  /** The links on which only one transport works. */
+  get conditions(): readonly HealthCondition[] {
+    return this.#links.conditions
   }
 
   /** This process's incarnation ID. */
@@ -187,7 +231,7 @@ export class Peers {
   join(clusterId: string, group: number, settledMs = 0): void {
     // An empty server may follow its shard into a recovery: existing streams are for the old group.
     for (const { stream } of this.#outgoing.values()) stream.destroy()
-    for (const stream of this.#incoming.values()) stream.destroy()
+    for (const { stream } of this.#incoming.values()) stream.destroy()
     this.quarantine(clusterId, group)
     if (this.#codec) this.#codec.settledMs = settledMs
     this.#isQuarantined = false
@@ -206,6 +250,7 @@ export class Peers {
       if (now && (now.host !== known?.host || now.port !== known.port)) stream.destroy()
     }
     this.#addresses = addresses
+    for (const { host } of addresses.values()) this.#io.network.resolveAhead?.(host)
   }
 
   /** The peer's protocol version; null until its hello has arrived. */
@@ -243,6 +288,14 @@ export class Peers {
     return Math.min(this.#advertised.protocol, this.#protocols.get(id) ?? assumed) >= SINCE.shards
   }
 
+  /** A peer whose stream has closed may have been restarted with an earlier version. */
+  #answersChecks(id: ServerId): boolean {
+    const config = this.#handler.config()
+    if (!config || this.#isQuarantined) return false
+    const assumed = memberOf(config, id) ? configProtocol(config) : OLDEST_PEER_PROTOCOL
+    return (this.#incoming.get(id)?.hello.protocol ?? assumed) >= SINCE.linkChecks
+  }
+
   /** Opens a stream to a peer unless there is one. The peer answers with a hello of its own. */
   greet(id: ServerId): void {
     const address = this.#addresses.get(id)
@@ -259,6 +312,7 @@ export class Peers {
       if (outgoing.pending.length === 0) continue
       outgoing.stream.writeAll(outgoing.pending)
       outgoing.writtenMs = this.#io.clock.monotonicMs()
+      outgoing.writtenBytes += outgoing.pendingBytes
       outgoing.pending = []
       outgoing.pendingBytes = 0
     }
@@ -283,7 +337,7 @@ export class Peers {
   /** A new process at `address` now owns this server ID: closes the previous process's streams. */
   replaced(id: ServerId, address: Address): void {
     this.#introduce(id, address)
-    this.#incoming.get(id)?.destroy()
+    this.#incoming.get(id)?.stream.destroy()
     this.#outgoing.get(id)?.stream.destroy()
   }
 
@@ -307,8 +361,9 @@ export class Peers {
 
   async stop(): Promise<void> {
     this.#isStopped = true
+    this.#links.stop()
     for (const { stream } of this.#outgoing.values()) stream.destroy()
-    for (const stream of this.#incoming.values()) stream.destroy()
+    for (const { stream } of this.#incoming.values()) stream.destroy()
     for (const stream of this.#unidentified) stream.destroy()
     await this.#listener?.close()
     await this.#socket?.close()
@@ -365,6 +420,7 @@ export class Peers {
       stream,
       isOpen: false,
       writtenMs: nowMs,
+      writtenBytes: 0,
       pending: [],
       pendingBytes: 0,
     }
@@ -381,7 +437,9 @@ export class Peers {
       stream: number,
       admits: this.#advertised.admits?.(),
     }
-    stream.writeAll(this.#codec?.encodeFrame(hello) ?? [])
+    const buffers = this.#codec?.encodeFrame(hello) ?? []
+    stream.writeAll(buffers)
+    for (const { length } of buffers) outgoing.writtenBytes += length
     return outgoing
   }
 
@@ -400,11 +458,19 @@ export class Peers {
       // A server that lost its data knows no addresses. The source address lets it respond.
       if (!this.#introduced.has(message.from)) this.#introduce(message.from, from)
       this.#heard(message.from)
+      if (message.type === 'linkCheck') return this.#answerCheck(message)
+      if (message.type === 'linkCheckResp') return this.#links.answered(message)
       return this.#handler.onMessage(message)
     }
     const fromBalancer = message ? null : decodeToServer(parseObject(text))
     if (fromBalancer) this.#handler.onBalancer(fromBalancer, from)
     else if (this.#codec) this.#transport.dropped.add('foreign', from) // not counted during startup
+  }
+
+  #answerCheck(check: LinkCheck): void {
+    const incoming = this.#incoming.get(check.from)
+    const isMeant = incoming?.hello.life === check.life && incoming.hello.stream === check.stream
+    this.#links.answer(check, isMeant ? incoming.receivedBytes() : 0)
   }
 
   /** Validates a message, and counts it as dropped if it is refused. */
@@ -423,7 +489,7 @@ export class Peers {
     this.#introduced.set(id, address)
     if (this.#introduced.size <= IDS_MAX) return
     const oldest = [...this.#introduced.keys()].find((each) => !this.#addresses.has(each)) ?? id
-    this.#incoming.get(oldest)?.destroy()
+    this.#incoming.get(oldest)?.stream.destroy()
     this.#outgoing.get(oldest)?.stream.destroy()
     for (const known of [this.#introduced, this.#protocols, this.#retryAtMs, this.#heardMs]) {
       known.delete(oldest)
@@ -473,6 +539,7 @@ export class Peers {
     let isNeighbour = false
     /** Whether it supports migration. If not, it would flush each shard itself, and thus twice. */
     let knowsShards = false
+    let receivedBytes = 0
     const [oldest] = this.#unidentified
     if (oldest && this.#unidentified.size >= UNIDENTIFIED_MAX) oldest.destroy()
     this.#unidentified.add(stream)
@@ -518,19 +585,22 @@ export class Peers {
       onData: (chunk) => {
         if (!this.#transport.accepts(stream)) return void drop('unknownKey', stream.keyId)
         decoder.push(chunk)
+        receivedBytes += chunk.length
+        if (route) this.#links.received(route.from)
         if (route && this.#duplicates.isAsked) {
           this.#duplicates.heard(route.from, this.#io.clock.monotonicMs())
         }
         for (let message = take(); message; message = take()) {
           if (message.type === 'hello') {
             helloTimer.cancel()
-            if (!this.#acceptHello(message, stream)) return
+            if (!this.#acceptHello({ stream, hello: message, receivedBytes: () => receivedBytes }))
+              return
             route = { from: message.from, to: message.to }
             isNeighbour = this.#codec?.isNeighbour(message.cluster) ?? false
             knowsShards = message.protocol >= SINCE.shards
             decoder.headerBytesMax = FRAME_HEADER_BYTES_MAX
             decoder.payloadBytesMax = FRAME_PAYLOAD_BYTES_MAX
-          } else {
+          } else if (message.type !== 'probe') {
             const refusal = this.#refusalOf(message, stream.remote)
             if (refusal?.reason === 'senseless') return stream.destroy()
             if (!refusal) this.#handler.onMessage(message)
@@ -545,7 +615,7 @@ export class Peers {
         helloTimer.cancel()
         if (error instanceof TlsError) drop(error.isPlain ? 'plain' : 'unknownKey')
         this.#unidentified.delete(stream)
-        if (route === null || this.#incoming.get(route.from) !== stream) return
+        if (route === null || this.#incoming.get(route.from)?.stream !== stream) return
         this.#incoming.delete(route.from)
         if (!this.#isStopped) this.#handler.onIncomingClosed(route.from)
       },
@@ -557,7 +627,8 @@ export class Peers {
    * @returns false if the stream was closed, because the peer has opened a newer one, has been
    * superseded, or speaks an unsupported version.
    */
-  #acceptHello(hello: Hello, stream: Stream): boolean {
+  #acceptHello(incoming: Incoming): boolean {
+    const { hello, stream } = incoming
     const { from, sip, sport, life, stream: number, protocol } = hello
     this.#unidentified.delete(stream)
     const greeting = { life, stream: number, settledMs: settledMsOf(hello) }
@@ -575,8 +646,8 @@ export class Peers {
       return false
     }
     const before = this.#incoming.get(from)
-    this.#incoming.set(from, stream)
-    before?.destroy()
+    this.#incoming.set(from, incoming)
+    before?.stream.destroy()
     if (!this.#outgoing.has(from)) {
       this.#retryAtMs.delete(from) // the peer is listening now, and may be awaiting a response
       this.#connect(from, this.#addresses.get(from) ?? { host: sip, port: sport })

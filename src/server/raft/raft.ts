@@ -188,6 +188,8 @@ export class Raft<E extends Entry> {
   /** The last leader whose connection closed, and when. */
   #closedLeader: { readonly id: ServerId; readonly atMs: number } | null = null
   #electionDeadlineMs: number
+  /** This server starts no election of its own accord before this time. */
+  #deferredUntilMs = Number.NEGATIVE_INFINITY
   /** When the driver started persisting term and vote; null if it is not doing so. */
   #savingSinceMs: number | null = null
   /** Multiplier for the next campaign's timeout. */
@@ -426,6 +428,12 @@ export class Raft<E extends Entry> {
       this.#electionDeadlineMs = this.#withheldUntilMs
       return
     }
+    if (this.#nowMs < this.#deferredUntilMs) {
+      // A request to campaign must not make a follower forget a leader that it still hears.
+      if (this.#nowMs < this.#electionDeadlineMs) return
+      this.#becomeFollower(this.#term, null)
+      return
+    }
     this.#role = 'preCandidate'
     this.#leaderId = null
     this.#startPoll(this.#term + 1)
@@ -489,6 +497,16 @@ export class Raft<E extends Entry> {
     const untilMs = this.#nowMs + electionTimeoutMs
     this.#transfer = { to: best[0], untilMs, isAsked: false }
     return true
+  }
+
+  /** Gives up leadership without a successor. The heartbeats stop, so the others elect one. */
+  stepDown(): void {
+    if (this.#role === 'leader') this.#becomeFollower(this.#term, null)
+  }
+
+  /** Leaves elections to the other voters until this time. This server still votes. */
+  deferCampaigns(untilMs: number): void {
+    this.#deferredUntilMs = untilMs
   }
 
   /**

@@ -11,6 +11,7 @@ import type { VoteFile } from '../log/vote-file.ts'
 import { CatchingUp } from '../members/catching-up.ts'
 import { DiskConditions } from '../members/disk-conditions.ts'
 import { GroupClocks } from '../members/group-clocks.ts'
+import { LeaderReach } from '../members/leader-reach.ts'
 import { LogDistance } from '../members/log-distance.ts'
 import { LossTracker } from '../members/loss-tracker.ts'
 import { Members } from '../members/members.ts'
@@ -19,6 +20,7 @@ import { VoteTransfer } from '../members/vote-transfer.ts'
 import type { PeerMessage } from '../peers/peer-messages.ts'
 import { mayGroup } from '../raft/config.ts'
 import { DEFAULT_TIMING, Raft } from '../raft/raft.ts'
+import type { ServerId } from '../raft/types.ts'
 import { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { SCRUB_INTERVAL_MS, Scrubber } from '../snapshots/scrub.ts'
 import { SNAPSHOT_CHUNK_BYTES } from '../snapshots/snapshot-chunks.ts'
@@ -49,6 +51,7 @@ export class Parts {
   readonly catchingUp: CatchingUp
   readonly conditions: DiskConditions
   readonly members: Members
+  readonly leaderReach: LeaderReach
   readonly voteTransfer: VoteTransfer
   readonly keystore: KeystoreFiles
   readonly snapshots: SnapshotExchange
@@ -116,6 +119,9 @@ export class Parts {
       protocolOf,
       electionTimeoutMs,
     })
+    const isFit = (id: ServerId): boolean =>
+      this.conditions.isHealthy(id) && !this.members.stoppingIds.includes(id)
+    this.leaderReach = new LeaderReach({ raft, logger, isFit })
     this.voteTransfer = new VoteTransfer({
       io,
       logger,

@@ -13,6 +13,7 @@ import { LogCorruptError } from '../log/stored-entries.ts'
 import type { GroupClocks } from '../members/group-clocks.ts'
 import type { Members } from '../members/members.ts'
 import type { BootstrapParams } from '../peers/balancer-link.ts'
+import type { Reach } from '../peers/link-checks.ts'
 import type { ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
 import { firstRequestId } from '../peers/pending-requests.ts'
 import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
@@ -411,6 +412,9 @@ export class Replica {
       case 'shards':
       case 'views':
       case 'beacon':
+      case 'linkCheck':
+      case 'linkCheckResp':
+      case 'probe':
         break
       case 'accessed':
         return this.#accessHints.receive(message.hashes)
@@ -501,6 +505,12 @@ export class Replica {
     this.raft.incomingClosed(id)
     this.batching.followerLeft(id)
     this.#forwarder.leaderLost(id)
+    this.#wake()
+  }
+
+  linksFailed(reports: ReadonlyMap<ServerId, Reach>): void {
+    this.#parts.tick()
+    this.#parts.leaderReach.judge(reports, this.#nowMs)
     this.#wake()
   }
 

@@ -10,6 +10,7 @@ import {
   type ServerTls,
   type SocketFile,
 } from '../../io/io.ts'
+import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { isEvicting } from '../../protocol/cluster/eviction-settings.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import { settingsOf } from '../../protocol/cluster/settings.ts'
@@ -52,6 +53,7 @@ export interface ReportsOptions {
   readonly clusterId: () => string | null
   readonly serverId: () => string
   readonly heardBalancers: () => readonly HeardBalancer[]
+  readonly linkConditions: () => readonly HealthCondition[]
   readonly connectionCount: () => number
   /** The memory that the clients' connections hold. */
   readonly clientBytes: () => number
@@ -188,7 +190,7 @@ export class Reports {
     const refusals = this.#gateway.metrics.recentRefusals(io.clock.monotonicMs())
     const evicts = isEvicting(this.replica?.machine.config.eviction)
     const own = ownConditions(refusals, heardBalancers(), evicts)
-    const conditions = [...(status.conditions ?? []), ...own]
+    const conditions = [...(status.conditions ?? []), ...own, ...this.#options.linkConditions()]
     if (this.replica?.raft.config.growth) conditions.push(NOT_REPLICATED)
     return {
       ...status,

@@ -1,9 +1,9 @@
-/** TCP keepalive detects clients that vanish, as it does in memcached. */
+/** TCP keepalive detects machines that vanish, and keeps firewalls from forgetting a connection. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import net from 'node:net'
-import { afterEach, expect, test } from 'vitest'
-import type { Listener } from '../../../src/io/io.ts'
+import { afterEach, expect, test, vi } from 'vitest'
+import type { Stream } from '../../../src/io/io.ts'
 import { createNodeIo } from '../../../src/io/node-js.ts'
 
 /** In the system's table of sockets: the timer that runs is the one that asks for a silent peer. */
@@ -27,31 +27,31 @@ function timerOf(port: number, remotePort: number): { kind: string; seconds: num
   return { kind, seconds: Number.parseInt(when, 16) / CLOCK_HZ }
 }
 
-test.runIf(process.platform === 'linux')(
-  'the system probes an idle client after its default interval, in any read mode',
-  async () => {
-    const afterS = Number(readFileSync('/proc/sys/net/ipv4/tcp_keepalive_time', 'latin1'))
-    for (const hasSharedReads of [false, true]) {
-      const { port } = await freePort()
-      let isHandled = false
-      const listener: Listener = await createNodeIo().network.listen(
-        { host: '127.0.0.1', port },
-        (stream) => {
-          closing.push(() => stream.destroy())
-          stream.handle({ onData: () => {}, onEnd: () => {}, onClose: () => {} })
-          isHandled = true
-        },
-        hasSharedReads,
-      )
-      closing.push(() => void listener.close())
-      const socket = net.connect({ port, host: '127.0.0.1' })
-      closing.push(() => socket.destroy())
-      await once(socket, 'connect')
-      while (!isHandled) await new Promise((resolve) => setTimeout(resolve, 2))
-      const { kind, seconds } = timerOf(port, (socket.address() as net.AddressInfo).port)
+test.runIf(process.platform === 'linux').for([false, true])(
+  'both ends probe an idle connection within 25 s (shared reads: %s)',
+  async (hasSharedReads) => {
+    const { network } = createNodeIo()
+    const address = { host: '127.0.0.1', port: (await freePort()).port }
+    const ignoring = { onData: () => {}, onEnd: () => {}, onClose: () => {} }
+    const accepted: Stream[] = []
+    const onStream = (stream: Stream) => {
+      stream.handle(ignoring)
+      accepted.push(stream)
+    }
+    const listener = await network.listen(address, onStream, hasSharedReads)
+    closing.push(() => void listener.close())
+    const onOpen = vi.fn()
+    const near = network.connect(address, { ...ignoring, onOpen })
+    await vi.waitUntil(() => accepted.length > 0 && onOpen.mock.calls.length > 0)
+    const far = accepted[0] as Stream
+    closing.push(
+      () => near.destroy(),
+      () => far.destroy(),
+    )
+    const ports = [address.port, far.remote.port] as const
+    for (const { kind, seconds } of [timerOf(...ports), timerOf(ports[1], ports[0])]) {
       expect(kind).toBe(KEEPALIVE_TIMER)
-      expect(seconds).toBeGreaterThan(afterS - 10)
-      expect(seconds).toBeLessThanOrEqual(afterS)
+      expect(seconds).toBeLessThanOrEqual(25)
     }
   },
 )

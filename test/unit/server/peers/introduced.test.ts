@@ -19,10 +19,10 @@ async function start() {
   const nothing = () => {}
   const [a, b] = ['a', 'b'].map((id) => {
     const io = new Host(world, network, id).boot()
-    const gate = new PeerTransport(io, { info: nothing, warn: nothing, error: nothing })
+    const logger = { info: nothing, warn: nothing, error: nothing }
     const speaker = { id, sip: id, sport: PORT, protocol: PROTOCOL }
     return new Peers(
-      { io, transport: gate },
+      { io, logger, transport: new PeerTransport(io, logger) },
       { host: id, port: PORT },
       speaker,
       new Duplicates(600),
@@ -35,6 +35,8 @@ async function start() {
         onOutgoingNeverOpened: nothing,
         onReceiving: nothing,
         onIncomingClosed: nothing,
+        config: () => null,
+        onLinkFailure: nothing,
       },
     )
   }) as [Peers, Peers]

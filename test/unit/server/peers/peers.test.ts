@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest'
 import { PeerTransport } from '../../../../src/auth/peer-transport.ts'
 import type { Stream } from '../../../../src/io/io.ts'
+import type { Logger } from '../../../../src/io/logger.ts'
 import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { RecordReader } from '../../../../src/server/log/record.ts'
 import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
@@ -27,13 +28,13 @@ async function start(...protocols: number[]) {
     const host = new Host(world, network, id)
     const bind = { host: id, port: PORT }
     const io = host.boot()
-    const gate = new PeerTransport(io, {
+    const logger: Logger = {
       info: () => {},
       warn: (_, text) => void warnings.push(text),
       error: () => {},
-    })
+    }
     const one = new Peers(
-      { io, transport: gate },
+      { io, logger, transport: new PeerTransport(io, logger) },
       bind,
       { id, sip: id, sport: PORT, protocol: protocols[at] ?? PROTOCOL },
       new Duplicates(600),
@@ -46,6 +47,8 @@ async function start(...protocols: number[]) {
         onReceiving: (peer) => void receiving.push(`${id} ${peer}`),
         onOutgoingNeverOpened: () => {},
         onIncomingClosed: (peer) => void closed.push(`${id} ${peer}`),
+        config: () => null,
+        onLinkFailure: () => {},
       },
     )
     one.join('c', 0)
