@@ -67,6 +67,13 @@ const DEFINITIONS = {
     impact: 'reads continue, writes{keys} are refused',
     advice: ADD_DISK,
   },
+  filesLost: {
+    ...OUTAGE,
+    summary: 'The data directory is gone, and the only copy of the data is in memory',
+    impact: 'reads and backups continue, writes are refused',
+    advice:
+      'Do not stop the server yet. Run store backup, then store restore into a new directory.',
+  },
   singleVoter: {
     ...OUTAGE,
     summary: 'There is only one voter{shard}',

@@ -105,6 +105,7 @@ export class ContainedIo {
       remove: (path) => this.#run(() => disk.remove(path)),
       syncDirectory: (path) => this.#run(() => disk.syncDirectory(path)),
       freeBytes: (path) => this.#run(() => disk.freeBytes(path)),
+      isOutOfInodes: (path) => this.#run(() => disk.isOutOfInodes(path)),
       sizeBytes: (path) => this.#run(() => disk.sizeBytes(path)),
       fileId: (path) => this.#run(() => disk.fileId(path)),
       open: (path, options) => this.#run(async () => this.#file(await disk.open(path, options))),

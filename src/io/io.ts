@@ -107,8 +107,10 @@ export interface Disk {
   remove(path: string): Promise<void>
   /** Makes creations, renames and removals in this directory durable. */
   syncDirectory(path: string): Promise<void>
-  /** How many bytes this process may still write to the disk that holds `path`. */
+  /** How many bytes this process may still write to the disk that holds `path`; 0 without inodes. */
   freeBytes(path: string): Promise<number>
+  /** Whether that disk has no inode left for a new file. */
+  isOutOfInodes(path: string): Promise<boolean>
   /** The size of that disk. */
   sizeBytes(path: string): Promise<number>
   /** Identifies a file, as distinct from its copies; null if it does not exist. */

@@ -130,9 +130,11 @@ const nodeDisk: Disk = {
   },
 
   async freeBytes(path) {
-    const { bavail, bsize } = await statfs(path)
-    return Math.min(bavail * bsize, Number.MAX_SAFE_INTEGER)
+    const facts = await statfs(path)
+    return hasNoInodes(facts) ? 0 : Math.min(facts.bavail * facts.bsize, Number.MAX_SAFE_INTEGER)
   },
+
+  isOutOfInodes: async (path) => hasNoInodes(await statfs(path)),
 
   async sizeBytes(path) {
     const { blocks, bsize } = await statfs(path)
@@ -150,6 +152,11 @@ const nodeDisk: Disk = {
   },
 
   lock: lockFile,
+}
+
+/** A file system without a fixed number of inodes reports a total of 0. */
+function hasNoInodes({ files, ffree }: fs.StatsFs): boolean {
+  return files > 0 && ffree === 0
 }
 
 /** Gives a file the mode of the one that it is about to replace, if there is one. */

@@ -39,6 +39,7 @@ export function readOnlyDisk(
       return reading
     },
     freeBytes: (path) => disk.freeBytes(path),
+    isOutOfInodes: (path) => disk.isOutOfInodes(path),
     sizeBytes: (path) => disk.sizeBytes(path),
     fileId: (path) => disk.fileId(path),
     makeDirectory: refuse,

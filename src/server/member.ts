@@ -364,6 +364,7 @@ export class Member {
         ...(limits ? { limits } : {}),
         ...(slowness ? { slowness } : {}),
         ...(protocol ? { protocol } : {}),
+        otherFiles: [`${directory}/identity`],
         isStandalone: standalone !== undefined,
         shedding: standalone && limits && sheddingOf(standalone, limits.memoryBytes),
         isUnconfirmed: this.#arrival.isUnconfirmed === true,

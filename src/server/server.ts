@@ -104,11 +104,10 @@ export class Server {
       connections: (nowMs) => this.#clients.facts(nowMs),
     })
     const backups = new Backups({
-      disk: io.disk,
       barrier: (done) => gateway.barrier(readerOf(done)),
-      writeKeystore: async () => {
+      openSnapshot: async () => {
         if (!gateway.replica) throw new Error('this server is stopping')
-        return gateway.replica.keystore.writeNow()
+        return gateway.replica.keystore.openBackup()
       },
     })
     const { admin, reports, users, audit } = this

@@ -155,7 +155,7 @@ export async function lead(
   }
   // Under the previous settings, a lower limit would evict items that the new ones protect.
   const { memoryLimitBytes } = proposer
-  proposer.memoryLimitBytes = Number.POSITIVE_INFINITY
+  proposer.isTrimmingPaused = true
   admin.campaign()
   await complete(() => ({ isDone: raft.role === 'leader', why: 'the election has not ended' }))
   await complete(() => {
@@ -195,5 +195,5 @@ export async function lead(
       )
     })
   }
-  proposer.memoryLimitBytes = memoryLimitBytes
+  proposer.isTrimmingPaused = false
 }

@@ -22,6 +22,14 @@ function raftScript(name: string): Scenario {
   return ['unit/server/raft/raft.test.ts', `raft/${name}.txt`]
 }
 
+function halfOpen(title: string): Scenario {
+  return ['simulation/half-open-network.test.ts', title]
+}
+
+function halfWorking(title: string): Scenario {
+  return ['simulation/half-working-disks.test.ts', title]
+}
+
 export const CANARIES: readonly Canary[] = [
   {
     name: 'watch-lost-delete',
@@ -52,6 +60,77 @@ export const CANARIES: readonly Canary[] = [
     name: 'proxy-unfair',
     what: "the proxy keeps the charge of a client's large request, which in the end blocks others",
     edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
+  },
+  {
+    name: 'link-never-replaced',
+    what: 'a stream that makes no progress is kept while datagrams arrive',
+    scenario: halfOpen('forgotten streams are replaced within 5 s, with 1 shards'),
+    edits: [['server/peers/link-checks.js', 'replaceStream(from);', '']],
+  },
+  {
+    name: 'link-proven-by-hello',
+    what: 'a new stream counts as working once its hello has arrived',
+    scenario: halfOpen('a leader without clients gives way if its port is: large packets dropped'),
+    edits: [['server/peers/link.js', 'PROOF_BYTES = 10 * 1024', 'PROOF_BYTES = 1']],
+  },
+  {
+    name: 'link-leader-stays',
+    what: 'a leader whose links have failed keeps its role',
+    scenario: halfOpen('a leader without clients gives way if its port is: dropped'),
+    edits: [['server/members/leader-reach.js', 'if (rivals.length === 0)', 'if (true)']],
+  },
+  {
+    name: 'link-leader-returns',
+    what: 'a server whose links have failed campaigns like any other',
+    scenario: halfOpen('a server whose port is blocked leaves elections to the others'),
+    edits: [['server/members/leader-reach.js', 'nowMs + DEFER_MS', '0']],
+  },
+  {
+    name: 'names-resolved-late',
+    what: 'a name is first looked up when it is needed',
+    scenario: halfOpen('servers and the library fail over while DNS is down, at protocol 12'),
+    edits: [['io/host-addresses.js', 'if (!name || name.isPending)', 'if (true)']],
+  },
+  {
+    name: 'files-unwatched',
+    what: 'a server goes on writing to files that were deleted',
+    edits: [['server/replica/replica.js', 'this.#parts.files.start();', '']],
+  },
+  {
+    name: 'files-only-exist',
+    what: 'a copy of the data directory passes for the original',
+    scenario: halfWorking('a member stops when its directory is gone (a copy: true)'),
+    edits: [['server/log/file-watch.js', 'const isSame = !id ||', 'const isSame = true ||']],
+  },
+  {
+    name: 'disk-stale-cache',
+    what: 'a write that is refused on a full disk leaves the old value of an evictable key',
+    scenario: halfWorking('no invalidation leaves the old value on full disks (3)'),
+    edits: [['server/replica/disk-admission.js', 'if (!this.#hasCache)', 'if (true)']],
+  },
+  {
+    name: 'disk-unmarked',
+    what: 'invalidations that wait for disk space are forgotten in a crash',
+    scenario: halfWorking('a page whose new value cannot be logged is not served, after: crash'),
+    edits: [['server/replica/stale-cache.js', 'if (isWanted === this.#isMarked ||', 'if (true ||']],
+  },
+  {
+    name: 'disk-cache-unlimited',
+    what: 'eviction ignores the size of the disk',
+    scenario: halfWorking('a cache stays within a small disk, and sessions are stored (1)'),
+    edits: [['server/members/disk-conditions.js', '(bytes) => bytes > 0', '() => false']],
+  },
+  {
+    name: 'disk-needs-new-segment',
+    what: 'a start fails without space for a new segment',
+    scenario: halfWorking('servers restart on full disks, and resume writes (1)'),
+    edits: [
+      [
+        'server/log/log-store.js',
+        'const mayReuse = endOffset',
+        'const mayReuse = false && endOffset',
+      ],
+    ],
   },
   {
     name: 'fill-confirmed-in-order',

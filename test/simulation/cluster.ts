@@ -162,6 +162,8 @@ export class ServerProcess extends Process {
   wasMember = false
   /** Its data is corrupt and not yet repaired. */
   isCorrupt = false
+  /** Its data directory has disappeared while it runs. */
+  hasLostFiles = false
   /** Server IDs that this process had earlier. */
   readonly lostIds = new Set<string>()
   /** A duplicate process that was started from a copy of its disk. */

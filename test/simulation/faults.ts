@@ -6,6 +6,7 @@ import { type BalancerProcess, DATA, type Process, type ServerProcess } from './
 import { copyDisk } from './faults/copied-disk.ts'
 import { blockPeerPort, forgetStreams } from './faults/half-open-network.ts'
 import { lapseLease } from './faults/lapsed-lease.ts'
+import { loseFiles } from './faults/lost-files.ts'
 import { moveKeys } from './faults/move-keys.ts'
 import { returnUnderLoad } from './faults/return-under-load.ts'
 import { scaleDown } from './faults/scale-down.ts'
@@ -59,6 +60,8 @@ type DrawnKind =
   | 'sync failure'
   | 'write failure'
   | 'disk full'
+  | 'disk taken'
+  | 'lost files'
   | 'out of room'
   | 'slow disk'
   | 'bit flip'
@@ -196,6 +199,8 @@ export class Faults {
             host.disk.quotaBytes = Number.POSITIVE_INFINITY
           })
         }),
+      'disk taken': () => this.#takeDisks(),
+      'lost files': () => this.#loseFiles(),
       'out of room': () => this.#exhaustDiskSpace(),
       'slow disk': () => this.#onAny((server) => this.#slowDisk(server)),
       'bit flip': () => this.#flipBit(),
@@ -283,6 +288,8 @@ export class Faults {
       host.syncDelayMs = host.usualSyncDelayMs
       host.disk.forgetFailures()
       host.disk.isFull = false
+      host.disk.isTakenByOthers = false
+      host.disk.hasNoInodes = false
       host.disk.quotaBytes = Number.POSITIVE_INFINITY
       host.disk.roomBytes = Number.MAX_SAFE_INTEGER
       if (host.isPaused) host.resume()
@@ -552,6 +559,26 @@ export class Faults {
         host.disk.roomBytes = Number.MAX_SAFE_INTEGER
       })
     }
+    return true
+  }
+
+  /** Another program takes all free space, or all inodes, of one disk or of all. */
+  #takeDisks(): boolean {
+    const world = this.#world
+    const what = world.chance(0.8) ? 'isTakenByOthers' : 'hasNoInodes'
+    for (const { host } of world.chance(0.4) ? this.#servers : [world.pick(this.#servers)]) {
+      host.disk[what] = true
+      this.#later(() => {
+        host.disk[what] = false
+      })
+    }
+    return true
+  }
+
+  #loseFiles(): boolean {
+    const server = this.#losable()
+    if (!server?.replica || !this.#world.chance(0.6)) return false
+    loseFiles(this.#world, server)
     return true
   }
 

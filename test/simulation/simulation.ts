@@ -445,7 +445,7 @@ class Simulation {
       return
     }
     const isDiskFault = (process.wasMember ? /EIO/ : /EIO|ENOSPC|EDQUOT/).test(error.message)
-    if (isDiskFault) return
+    if (isDiskFault || process.hasLostFiles) return
     this.#driver.failLater('no process ends by itself', `${process.host.name}: ${error.stack}`)
   }
 

@@ -36,6 +36,7 @@ type ProcessCode =
   | 'requestsFailed'
   | 'balancerUnreachable'
   | 'linkFailed'
+  | 'filesLost'
   | 'serverNotJoined'
   | 'notReplicated'
   | 'shardRecovering'

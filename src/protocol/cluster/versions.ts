@@ -70,4 +70,6 @@ export const SINCE = {
   joinReasons: 13,
   /** `linkCheck`, `linkCheckResp` and `probe` (link-checks.ts). */
   linkChecks: 13,
+  /** The options `no_disk` and `evict_all` (refused-sets.ts). */
+  fullDisks: 13,
 } as const

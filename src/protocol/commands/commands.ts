@@ -23,7 +23,8 @@
  *     keep                    an existing item keeps its expiry, regardless of <exptime>
  *     replaced                reply REPLACED instead of STORED if the item existed
  *     pin                     the item is never evicted
- *     too_large, no_memory    the `delete` stands for a refused `set`; see refused-sets.ts
+ *     too_large, no_memory, no_disk, evict_all    the `delete` stands for a refused write; see
+ *                                                 refused-sets.ts
  *     base64                  the key is base64-encoded because it has a space or a line feed
  *
  * The options of a get or an incr apply in the order written. An exptime is stored as the client
@@ -164,6 +165,7 @@ export function protocolFor(command: Buffer): number {
   if (!spec) return isFlushRange(command) ? SINCE.cacheMode : SINCE.commands
   const { options, number, isOfAll } = parseCommand(command)
   if (options.has('too_large') || options.has('no_memory')) return SINCE.refusedSets
+  if (options.has('no_disk') || options.has('evict_all')) return SINCE.fullDisks
   if (isOfAll) return SINCE.cacheMode
   if (options.has('pin')) return SINCE.eviction
   if (options.has('replaced')) return Math.max(spec.since, SINCE.replaced)

@@ -6,12 +6,16 @@
  *
  * It removes the item only if that is evictable, and its reply is the error of the `set`. Versions
  * before protocol 13 ignore the reason, and no CAS unique is 0, so for them it changes nothing.
+ *
+ * For lack of disk space it takes the place of any write that would have outdated a value. With the
+ * option `evict_all`, it removes all evictable items.
  */
-import { NO_MEMORY, type ReplyError, TOO_LARGE } from '../memcached/replies.ts'
-import { keyCommand, type Options } from './commands.ts'
+import { NO_DISK, NO_MEMORY, type ReplyError, TOO_LARGE } from '../memcached/replies.ts'
+import { keyCommand, type Options, parseCommand } from './commands.ts'
+import { specAt, verbAt } from './table.ts'
 
 /** By option, the error that it stands for. */
-export const REFUSALS = { too_large: TOO_LARGE, no_memory: NO_MEMORY } as const
+export const REFUSALS = { too_large: TOO_LARGE, no_memory: NO_MEMORY, no_disk: NO_DISK } as const
 export type RefusalName = keyof typeof REFUSALS
 
 /** With this flag and `C0`, an `md` stands for a refused `set`. A proxy sends it. */
@@ -19,6 +23,19 @@ export const REFUSED_FLAG = 'Prefused'
 
 export function refusedSet(key: string, reason: RefusalName): Buffer {
   return keyCommand('delete', key, ['compare=0', reason])
+}
+
+/** Its key has no meaning. */
+export const EVICT_ALL = keyCommand('delete', '-', ['compare=0', 'no_disk', 'evict_all'])
+
+/** Whether a value may be outdated because this command was refused. */
+export function mayInvalidate(command: Buffer): boolean {
+  const verb = verbAt(command)
+  if (verb === 'flush_range') return true
+  const spec = specAt(command)
+  if (spec?.effect !== 'keeps') return spec !== undefined && verb !== 'add'
+  const { exptime, options } = parseCommand(command)
+  return Number(options.get('exptime') ?? exptime) < 0
 }
 
 /** The error of the `set` that a `delete` stands for; null for an ordinary `delete`. */

@@ -24,6 +24,8 @@ export const OPTIONS = {
   pin: null,
   too_large: null,
   no_memory: null,
+  no_disk: null,
+  evict_all: null,
   base64: null,
 } as const
 export type OptionName = keyof typeof OPTIONS
@@ -80,6 +82,8 @@ const TABLE = {
       'exptime',
       'too_large',
       'no_memory',
+      'no_disk',
+      'evict_all',
       'base64',
     ],
     effect: 'removes',

@@ -52,6 +52,7 @@ export interface ReplyError {
 
 export const TOO_LARGE: ReplyError = { code: 'tooLarge', message: 'object too large for cache' }
 export const NO_MEMORY: ReplyError = { code: 'noRoom', message: 'out of memory storing object' }
+export const NO_DISK: ReplyError = { code: 'noRoom', message: 'out of disk space' }
 
 /** The unterminated error reply of the text and meta protocols. */
 export function errorLine({ code, message }: ReplyError): string {

@@ -292,6 +292,15 @@ export class ItemStore {
     return next
   }
 
+  /** Removes all evictable items in one step. */
+  evictAll(): void {
+    const evictable = this.#evictable
+    if (!evictable || (evictable.bytes === 0 && !evictable.isCounting)) return
+    const countBefore = this.#count
+    this.#removeIn(ALL_HASHES, (location) => this.#evictableBytesAt(location) > 0)
+    this.removals.evicted += countBefore - this.#count
+  }
+
   /** Removes the items in one slice of the hash space that have expired by `timeMs`. */
   sweep(slice: number, timeMs: number): void {
     this.sweepBuckets(slice * SLICE_BUCKETS, SLICE_BUCKETS, timeMs)

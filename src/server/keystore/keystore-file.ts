@@ -122,8 +122,18 @@ export async function writeKeystore(
   sessions: Iterable<readonly [id: string, text: string]> = [],
   signal?: AbortSignal,
 ): Promise<number> {
+  const chunks = encodeKeystore(header, items, sessions)
+  return replaceFile(disk, directory, NAME, unlessAborted(chunks, signal))
+}
+
+/** The contents of the file. Each chunk is valid until the next is requested. */
+export function encodeKeystore(
+  header: KeystoreHeader,
+  items: ItemsToWrite,
+  sessions: Iterable<readonly [id: string, text: string]>,
+): Generator<Buffer> {
   const kept = header.format < 3 ? [] : [...sessions] // they may change while the file is written
-  return replaceFile(disk, directory, NAME, unlessAborted(encode(header, items, kept), signal))
+  return encode(header, items, kept)
 }
 
 function* unlessAborted<T>(chunks: Iterable<T>, signal?: AbortSignal): Generator<T> {

@@ -610,7 +610,8 @@ export class StateMachine {
     const refusal = refusalIn(options)
     if (refusal && configProtocol(this.#config) >= SINCE.refusedSets) {
       const isLock = ((current?.marks ?? 0) & PINNED) !== 0
-      if (!isLock && this.#items.isEvictableKey(key)) this.#items.delete(key)
+      if (options.has('evict_all')) this.#items.evictAll()
+      else if (!isLock && this.#items.isEvictableKey(key)) this.#items.delete(key)
       return { line: errorLine(refusal) }
     }
     if (!current) {

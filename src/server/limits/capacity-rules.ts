@@ -9,8 +9,9 @@
 
 import { MIB } from '../../protocol/bytes.ts'
 import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
-import { isCount, oneOf, type Shaped } from '../../protocol/cluster/shape.ts'
+import { isBoolean, isCount, oneOf, optional, type Shaped } from '../../protocol/cluster/shape.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
+import { EVICT_ALL } from '../../protocol/commands/refused-sets.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { specAt, verbAt } from '../../protocol/commands/table.ts'
 import { sizeText } from '../../protocol/words.ts'
@@ -67,6 +68,8 @@ export interface Space {
   /** Whether that snapshot is being written, and its size so far. */
   readonly isFileUnderWay: boolean
   readonly fileBytes: number
+  /** The free space that this server's own files hold, so that no other program can take it. */
+  readonly certainBytes?: number
 }
 
 export function keptBytes({
@@ -106,8 +109,39 @@ export function roomOf(space: Space, before: Room): Room {
   if (freeBytes < reserveBytes / 16) return 'none'
   if (freeBytes < reserveBytes / 2) return 'scarce'
   const margin = before === 'enough' ? 0 : reserveBytes / 4
-  const lentBytes = space.isFileUnderWay ? reserveBytes / 2 : 0
-  return spareBytes(space) < margin - lentBytes ? 'low' : 'enough'
+  return spareBytes(space) + lentBytes(space) < margin ? 'low' : 'enough'
+}
+
+function lentBytes({ isFileUnderWay, reserveBytes }: Space): number {
+  return isFileUnderWay ? reserveBytes / 2 : 0
+}
+
+/** Whether stores of evictable items are refused, so that the rest of the space is for kept ones. */
+export function isTight(space: Space): boolean {
+  return spareBytes(space) + lentBytes(space) < space.reserveBytes / 4
+}
+
+/** The disk space that items of this size need: for two snapshots, a log, and the reserve. */
+export function diskBytesFor(itemBytes: number, reserveBytes: number): number {
+  return 3 * itemBytes + (3 / 2) * reserveBytes
+}
+
+/**
+ * The size to which eviction has to limit the items, for the sake of the disk.
+ * @param filesBytes The size of the log and the snapshot.
+ * @returns 0 if writes would be refused even after all evictable items were gone.
+ */
+export function itemLimitOf(space: Space, filesBytes: number, keptItemBytes: number): number {
+  const { reserveBytes } = space
+  if (reserveBytes === 0) return Number.POSITIVE_INFINITY
+  const freeBytes = space.freeBytes + space.fileBytes
+  const usableBytes = freeBytes + filesBytes
+  if (usableBytes < 2 * keptItemBytes + (5 / 4) * reserveBytes) return 0
+  if (freeBytes < keptItemBytes + reserveBytes / 16) return 0
+  const lastingBytes = (usableBytes - diskBytesFor(0, reserveBytes)) / 3
+  // Only the next snapshot frees the space of evicted items, so it has to fit.
+  const nextBytes = freeBytes - reserveBytes / 2
+  return Math.floor(Math.max(1, keptItemBytes, Math.min(lastingBytes, nextBytes)))
 }
 
 interface EntryLike {
@@ -123,7 +157,8 @@ const REMOVALS = ['wipe', 'evict', 'sweep', 'flush_range', 'flushed']
 /**
  * Whether a follower accepts these entries; if not, it treats them as lost in transit. Entries
  * without commands are accepted while any space remains: they are small, and leaders need them. If
- * only the next snapshot would lack space, deletes and flushes are accepted too.
+ * only the next snapshot would lack space, deletes and flushes are accepted too. `EVICT_ALL` counts
+ * as no command.
  * @param takenBytes Bytes accepted since space became scarce. An eighth of the reserve is allowed
  * for entries already in flight; without them this server could not serve reads once writes stop.
  */
@@ -133,13 +168,18 @@ export function acceptsEntries(
   takenBytes: number,
   entries: readonly EntryLike[],
 ): boolean {
-  if (room === 'none') return entries.length === 0
-  const isScarce = room === 'scarce'
-  if ((!isScarce && leavesFileRoom(space)) || takenBytes < space.reserveBytes / 8) return true
+  if (room === 'none' && !space.certainBytes) return entries.length === 0
+  const isScarce = room === 'scarce' || room === 'none'
+  if (!isScarce && leavesFileRoom(space)) return true
+  if (room !== 'none' && takenBytes < space.reserveBytes / 8) return true
   return entries.every(({ config, body }) => {
-    const command = !config && commandsIn(body).find((part) => !BOOKKEEPING.includes(verbAt(part)))
+    const command = !config && commandsIn(body).find((part) => !isEssential(part))
     return !command || (!isScarce && makesRoom(withoutNumber(command)))
   })
+}
+
+function isEssential(command: Buffer): boolean {
+  return BOOKKEEPING.includes(verbAt(command)) || withoutNumber(command).equals(EVICT_ALL)
 }
 
 export interface VoterRoom {
@@ -258,6 +298,9 @@ export const DISK_HEALTH = {
   owedIndex: isCount,
   /** The number of corrupt regions repaired since startup. */
   mendedCount: isCount,
+  /** Since version 13: see `itemLimitOf`. Absent if the disk sets no limit. */
+  itemLimitBytes: optional(isCount),
+  isOutOfInodes: optional(isBoolean),
 }
 /** The health of a server's disk. The field names are part of the wire format. */
 export type DiskHealth = Shaped<typeof DISK_HEALTH>
@@ -276,7 +319,11 @@ export function diskFaults(condition: DiskHealth): HealthCondition[] {
     add('diskCorrupt', `disk rots: ${mendedCount} corrupt regions repaired since startup`)
   }
   if (room !== 'enough') {
-    add('diskFull', `out of disk space: ${sizeText(freeBytes)} free, ${sizeText(keptBytes)} kept`)
+    const inodes = condition.isOutOfInodes ? ', no inodes left' : ''
+    add(
+      'diskFull',
+      `out of disk space: ${sizeText(freeBytes)} free, ${sizeText(keptBytes)} kept${inodes}`,
+    )
   }
   if (slowForMs > 0)
     add('diskSlow', `slow disk: writes late for ${(slowForMs / 1_000).toFixed(1)} s`)

@@ -2,20 +2,24 @@
  * Tracks free disk space. It polls the file system and subtracts the bytes appended since, so it
  * never lags behind this server's own writes. The thresholds are in `capacity-rules.ts`.
  *
- * A write can fail despite reported free space, because of quotas or allocation units. Such a write
- * is retried until it succeeds (`withRoom`), as if the disk had stalled. The reserve file is
- * deleted for it, and also when the disk reports no free space. Until that file can be written
- * again, the space it occupied counts as the only free space.
+ * A write can fail despite reported free space, because of quotas or allocation units. The log then
+ * continues in the reserve file if it can. Otherwise the write is retried until it succeeds
+ * (`withRoom`), as if the disk had stalled. From then on, and also when the disk reports no free
+ * space, the space of the reserve file counts as the only free space, until there is more.
  */
-import { type Disk, type Io, isOutOfSpace, type Timer } from '../../io/io.ts'
+
+import { codeOf, type Disk, type Io, isOutOfSpace, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
+import type { LogReserve } from '../log/log-store.ts'
 import type { LogEntry } from '../log/record.ts'
 import {
   acceptsEntries,
   defaultReserveBytes,
   FILE_SHARES,
   growthUntilFile,
+  isTight,
+  itemLimitOf,
   keptBytes,
   leavesFileRoom,
   type Room,
@@ -53,11 +57,15 @@ export interface DiskWatchOptions {
   readonly dataBytes: () => number
 }
 
-export class DiskWatch {
+export class DiskWatch implements LogReserve {
   /** Called when `room` has changed. */
   onChange: () => void = () => {}
   /** The log was compacted ahead of its snapshot: `room` is at most `low` until that is written. */
   isSnapshotPending = false
+  /** Returns the preallocated space in the log. */
+  logRoomBytes: () => number = () => 0
+  /** Whether the disk has space for no file, because it has no inode left. */
+  isOutOfInodes = false
   #room: Room = 'enough'
   readonly #options: DiskWatchOptions
   readonly #reserveBytes: number
@@ -72,8 +80,10 @@ export class DiskWatch {
   #polledFileBytes = 0
   /** Bytes appended since `takesWrites` became false. */
   #scarceBytes = 0
-  /** What remains of the space freed by deleting the reserve file; null in normal operation. */
+  /** What remains of the space that the reserve file has released; null in normal operation. */
   #leftBytes: number | null = null
+  /** Whether a write has failed, so that only a new reserve file shows that there is space. */
+  #hasWriteFailed = false
   /** How many writes are waiting for space, and the functions that wake them. */
   #blockedCount = 0
   readonly #waits = new Set<() => void>()
@@ -97,12 +107,40 @@ export class DiskWatch {
     const { io, directory, reserveBytes } = options
     const reserve = reserveBytes ?? defaultReserveBytes(await io.disk.sizeBytes(directory))
     const watch = new DiskWatch(options, reserve)
+    await watch.#file.adopt()
     await watch.poll()
     return watch
   }
 
   get room(): Room {
     return this.#room
+  }
+
+  get reserveBytes(): number {
+    return this.#reserveBytes
+  }
+
+  /** Whether a write is waiting for space. */
+  get isBlocked(): boolean {
+    return this.#blockedCount > 0
+  }
+
+  get isDiskFull(): boolean {
+    return this.#leftBytes !== null
+  }
+
+  get fileBytes(): number {
+    return this.#file.isAllocated ? this.#file.bytes : 0
+  }
+
+  /** See `isTight`. */
+  get isTight(): boolean {
+    return this.#reserveBytes > 0 && isTight(this.#space)
+  }
+
+  /** See `itemLimitOf`. */
+  itemLimitBytes(filesBytes: number, keptItemBytes: number): number {
+    return this.isDiskFull ? 0 : itemLimitOf(this.#space, filesBytes, keptItemBytes)
   }
 
   get freeBytes(): number {
@@ -212,9 +250,10 @@ export class DiskWatch {
   /**
    * Runs the write `work`, restarting it until there is space. To the caller the disk seems
    * stalled.
+   * @param mayUseReserve Whether to delete the reserve file for it.
    * @throws any other error, and the out-of-space error once this server stops.
    */
-  async withRoom<T>(work: () => Promise<T>): Promise<T> {
+  async withRoom<T>(work: () => Promise<T>, mayUseReserve = true): Promise<T> {
     for (let failureCount = 0; ; failureCount++) {
       try {
         const done = await work()
@@ -223,10 +262,20 @@ export class DiskWatch {
       } catch (error) {
         if (failureCount === 0 && isOutOfSpace(error)) this.#blockedCount++
         if (!isOutOfSpace(error) || this.#isStopped) throw error
-        await this.#makeRoom(error, failureCount > 0)
+        await this.#makeRoom(error, failureCount > 0, mayUseReserve)
         if (this.#isStopped) throw error
       }
     }
+  }
+
+  async moveFileTo(path: string): Promise<boolean> {
+    if (this.fileBytes === 0) return false
+    this.#noteFailure('the disk is full or its quota is exceeded')
+    this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
+    this.#leftBytes = this.#file.bytes
+    const isMoved = this.#file.moveTo(path)
+    this.#updateRoom()
+    return isMoved
   }
 
   /** Call when a snapshot of this size ran out of space: compacting the log needs that much. */
@@ -241,21 +290,23 @@ export class DiskWatch {
 
   #onUnblocked(): void {
     this.#blockedCount--
-    if (this.#file.bytes > 0) return
-    this.#leftBytes = null
+    if (this.#file.bytes === 0) this.#leftBytes = null
     this.#updateRoom()
   }
 
-  async #makeRoom(error: unknown, isAgain: boolean): Promise<void> {
-    if (this.#leftBytes === null) {
-      const isFull = error instanceof Error && 'code' in error && error.code === 'ENOSPC'
-      const what = isFull ? 'the disk is full' : 'the disk quota is exceeded'
-      this.#options.logger.warn(
-        { directory: this.#options.directory, saidBytes: this.#polledBytes },
-        `${what}, regardless of reported free space: writes wait or are refused until space is freed`,
-      )
-    }
-    if (await this.#releaseFile()) return
+  #noteFailure(what: string): void {
+    this.#hasWriteFailed = true
+    if (this.#leftBytes !== null) return
+    this.#options.logger.warn(
+      { directory: this.#options.directory, saidBytes: this.#polledBytes },
+      `${what}, regardless of reported free space: writes wait or are refused until space is freed`,
+    )
+  }
+
+  async #makeRoom(error: unknown, isAgain: boolean, mayUseReserve: boolean): Promise<void> {
+    const isFull = codeOf(error) === 'ENOSPC'
+    this.#noteFailure(isFull ? 'the disk is full' : 'the disk quota is exceeded')
+    if (mayUseReserve && (await this.#releaseFile())) return
     if (isAgain) this.#leftBytes = 0
     else this.#leftBytes ??= 0
     this.#updateRoom()
@@ -292,8 +343,9 @@ export class DiskWatch {
     this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
     void this.#file.allocate().then((foundBytes) => {
       if (this.#isStopped) return
-      if (this.#file.isAllocated) this.#leftBytes = null
-      else if (foundBytes !== null) this.#leftBytes ??= foundBytes
+      if (foundBytes === null) return
+      this.#hasWriteFailed = !this.#file.isAllocated
+      this.#leftBytes = this.#hasWriteFailed ? (this.#leftBytes ?? foundBytes) : null
       this.#updateRoom()
     })
   }
@@ -310,9 +362,17 @@ export class DiskWatch {
     return this.#nowMs < this.#lacksUntilMs
   }
 
+  get #certainBytes(): number {
+    if (this.#leftBytes === null || this.isBlocked) return 0
+    return Math.min(this.#file.bytes, this.fileBytes + this.logRoomBytes())
+  }
+
   get #space(): Space {
+    const certainBytes = this.#certainBytes
+    const leftBytes = this.#leftBytes ?? Number.POSITIVE_INFINITY
     return {
-      freeBytes: Math.min(this.#reportedBytes, this.#leftBytes ?? Number.POSITIVE_INFINITY),
+      freeBytes: Math.max(certainBytes, Math.min(this.#reportedBytes, leftBytes)),
+      certainBytes,
       reserveBytes: this.#leftBytes === null ? this.#reserveBytes : FILE_SHARES * this.#file.bytes,
       dataBytes: this.#options.dataBytes(),
       fileBytes: this.#polledFileBytes,
@@ -327,13 +387,19 @@ export class DiskWatch {
     const { io, directory } = this.#options
     // On error, keep the previous value. The log detects a failed disk.
     const freeBytes = await io.disk.freeBytes(directory).catch(() => null)
+    const isOutOfInodes =
+      freeBytes === 0 && (await io.disk.isOutOfInodes(directory).catch(() => false))
     if (freeBytes === null || this.#isStopped) return
+    this.isOutOfInodes = isOutOfInodes
     this.#polledBytes = freeBytes
     this.#polledFileBytes = fileBytes
     this.#recentBytes = appended
     this.#newBytes -= appended
+    const isFull = this.#file.bytes > 0 && this.#reportedBytes < this.#reserveBytes / 16
+    if (isFull) this.#leftBytes ??= 0
+    else if ((this.#file.isAllocated || !this.#hasWriteFailed) && !this.isBlocked)
+      this.#leftBytes = null
     this.#updateRoom()
-    if (this.#room === 'none' && this.#file.isAllocated) await this.#releaseFile()
   }
 
   #updateRoom(): void {
@@ -345,7 +411,7 @@ export class DiskWatch {
   }
 
   get #roomNow(): Room {
-    if (this.#leftBytes === 0) return 'none'
+    if (this.#leftBytes === 0 && this.#certainBytes === 0) return 'none'
     const room = roomOf(this.#space, this.#room)
     const isShort = this.#isLacking || this.isSnapshotPending
     return room === 'enough' && isShort && this.#reserveBytes > 0 ? 'low' : room

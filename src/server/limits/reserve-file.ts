@@ -1,8 +1,10 @@
 /**
- * The reserve file only occupies disk space, and is deleted when a write runs out of space.
+ * The reserve file only occupies disk space. When the log runs out of space, the file becomes its
+ * next segment, so no other program can take the space. For any other write, the file is deleted.
  *
  * Reported free space ignores quotas and allocation units, but the space of this file is certain.
- * It suffices to finish writes in flight, to vote, and to elect a leader that can serve reads.
+ * It suffices to finish writes in flight, to vote, to empty the cache, and to elect a leader that
+ * can serve reads. A copy-on-write file system may refuse even that.
  */
 import { type Disk, isOutOfSpace } from '../../io/io.ts'
 
@@ -14,6 +16,7 @@ const NOISE = createNoise(CHUNK_BYTES)
 export class ReserveFile {
   readonly bytes: number
   readonly #disk: Disk
+  readonly #directory: string
   readonly #path: string
   #isWanted = false
   #writing: Promise<void> | null = null
@@ -22,8 +25,19 @@ export class ReserveFile {
 
   constructor(disk: Disk, directory: string, bytes: number) {
     this.#disk = disk
+    this.#directory = directory
     this.#path = `${directory}/${NAME}`
     this.bytes = bytes
+  }
+
+  /** Keeps the complete file of an earlier process. Any other is deleted. */
+  async adopt(): Promise<void> {
+    const file = await this.#disk.open(this.#path, { create: false }).catch(() => null)
+    const size = await file?.size().finally(() => file.close())
+    if (size === undefined) return
+    this.#isWanted = true
+    this.#writtenBytes = size
+    if (size !== this.bytes) await this.release()
   }
 
   /** Whether the file exists or is being written. */
@@ -61,6 +75,17 @@ export class ReserveFile {
     return bytes
   }
 
+  /** Durably renames the complete file. @returns whether there was one. */
+  async moveTo(path: string): Promise<boolean> {
+    if (!this.isAllocated || this.bytes === 0) return false
+    this.#isWanted = false
+    this.#writtenBytes = 0
+    await this.#disk.rename(this.#path, path)
+    // If the old name returned after a crash, rewriting the reserve would destroy the segment.
+    await this.#disk.syncDirectory(this.#directory)
+    return true
+  }
+
   /** Stops writing; the file stays. */
   stop(): void {
     this.#isWanted = false
@@ -78,6 +103,7 @@ export class ReserveFile {
     } finally {
       await file.close()
     }
+    await this.#disk.syncDirectory(this.#directory)
   }
 }
 

@@ -13,11 +13,11 @@
  *   until the log reaches it again. Corruption after the last seal is a torn write and is
  *   discarded.
  * - On open, everything after the last seal is rewritten to a new segment and synced, because after
- *   a failed sync the page cache may hold data that never reached the disk. Only the process that
- *   created a segment appends to it.
+ *   a failed sync the page cache may hold data that never reached the disk. If there is no space
+ *   for a new segment, the whole last one is rewritten in place instead.
  * - A failed write or sync poisons the log: `onFailure` is called and nothing more is written. Only
- *   an out-of-space write is retried (`withRoom`): first, and with the same bytes at the same
- *   offset, so that nothing of the failed attempt remains.
+ *   an out-of-space write is retried: in a new segment made of the reserve file, or else
+ *   (`withRoom`) with the same bytes at the same offset, so that nothing of the attempt remains.
  */
 
 import { Durations } from '../../io/durations.ts'
@@ -26,6 +26,7 @@ import {
   type Clock,
   type Disk,
   type DiskFile,
+  type FileId,
   isOutOfSpace,
   isUnreadable,
   type Timers,
@@ -35,7 +36,7 @@ import { MIB } from '../../protocol/bytes.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { isUpToDate, NO_ENTRY, TermRuns } from '../raft/term-runs.ts'
 import type { Config, EntryId } from '../raft/types.ts'
-import { Preallocation } from './preallocation.ts'
+import { blankFrom, Preallocation, rewriteUpTo } from './preallocation.ts'
 import { coalesce, type LogEntry, RecordReader, RecordWriter } from './record.ts'
 import { type LogCorruption, type ScannedLog, type Segment, scanLog } from './scan.ts'
 import {
@@ -76,7 +77,18 @@ export interface LogSummary {
   readonly corruption: LogCorruption | null
 }
 
+/** What the log may use when its disk is full. */
+export interface LogReserve {
+  /** The size of the reserve file; 0 if there is none. */
+  readonly fileBytes: number
+  /** Whether a new segment might not be able to grow. */
+  readonly isDiskFull: boolean
+  /** Renames the reserve file. @returns whether there was one. */
+  moveFileTo(path: string): Promise<boolean>
+}
+
 export interface LogStoreOptions {
+  readonly reserve?: LogReserve | undefined
   readonly disk: Disk
   readonly timers: Timers
   /** Used to time syncs. */
@@ -133,6 +145,9 @@ export class LogStore {
   #queue: LogEntry[] = []
   #isWriting = false
   #isPaused = false
+  /** Whether the newest segment could not grow, so that the next batch needs a new one. */
+  #isSegmentFull = false
+  #newestId: FileId | null = null
   /** The last durable entry, and whether a seal covers it. Invariant: no write leaves a gap. */
   #last: EntryId = NO_ENTRY
   #isSealed = true
@@ -181,6 +196,21 @@ export class LogStore {
   /** Number of syncs, including those made while opening. */
   get syncCount(): number {
     return this.#syncCount
+  }
+
+  /** The preallocated space that is left in the newest segment. */
+  get roomBytes(): number {
+    return this.#preallocation?.bytesAfter(this.#size) ?? 0
+  }
+
+  /** The paths of the segments, and the identity of the last, which is open. */
+  get files(): { readonly paths: readonly string[]; readonly lastId: FileId | null } {
+    return { paths: this.#segments.map(({ path }) => path), lastId: this.#newestId }
+  }
+
+  /** Writes nothing more, and reports nothing more as stable. */
+  abandon(why: Error): void {
+    this.#failure ??= why
   }
 
   /** Queues entries to be made durable. */
@@ -289,11 +319,12 @@ export class LogStore {
     if (this.#failure) throw this.#failure
   }
 
-  /** Starts a new segment, unless the newest one is empty. */
+  /** Starts a new segment, unless the newest one is empty or the disk is full. */
   async endSegment(): Promise<void> {
     await this.#beginWriting()
     const isEmpty = this.#last.index < this.#firstIndex
-    if (!this.#failure && !this.#isClosed && !isEmpty) await this.#beginSegment()
+    const isFull = this.#options.reserve?.isDiskFull
+    if (!this.#failure && !this.#isClosed && !isEmpty && !isFull) await this.#beginSegment()
     this.#becomeIdle()
   }
 
@@ -310,12 +341,7 @@ export class LogStore {
     this.#isClosed = true
     await this.#beginWriting()
     if (!this.#failure) await this.#writeBatches(() => true)
-    if (!this.#failure && !this.#options.readOnly) {
-      await this.#sealLast().catch((error) => {
-        // Without the seal, the next start recovers as after a crash.
-        if (!isOutOfSpace(error)) throw error
-      })
-    }
+    if (!this.#failure && !this.#options.readOnly) await this.#sealLast()
     await this.#removal
     await this.#closeFiles()
   }
@@ -324,7 +350,20 @@ export class LogStore {
     // A seal asserts that all bytes before it are durable, and an idle seal is not yet.
     if (this.#looseSeal) await this.#sync(this.#newest)
     this.#looseSeal = null
-    await this.#writeAll([this.#takeSeal([])])
+    await this.#writeSeal((seal) => this.#writeAll([seal], (write) => write()))
+  }
+
+  /** A seal is not worth the reserve: without it, the next start recovers as after a crash. */
+  async #writeSeal(write: (seal: Buffer) => Promise<void>): Promise<void> {
+    const offset = this.#size
+    try {
+      await write(this.#takeSeal([]))
+    } catch (error) {
+      if (!isOutOfSpace(error)) throw error
+      this.#size = offset
+      this.#looseSeal = null
+      this.#isSealed = false
+    }
   }
 
   async #closeFiles(): Promise<void> {
@@ -366,8 +405,7 @@ export class LogStore {
         const isNew = this.#mustRotate
         const batch = this.#takeBatch(isNew ? (this.#queue[0]?.index ?? 0) : this.#firstIndex)
         if (isNew) await this.#startSegment(batch)
-        else await this.#writeBatch(batch)
-        this.#reportStable(batch)
+        if (isNew || (await this.#writeBatch(batch))) this.#reportStable(batch)
       }
     } catch (error) {
       this.#poison(error)
@@ -390,23 +428,57 @@ export class LogStore {
   /** Rotate if the segment is full, or if the next entry precedes the segment's first index. */
   get #mustRotate(): boolean {
     const { segmentBytes = SEGMENT_BYTES } = this.#options
-    return (this.#queue[0]?.index ?? 0) < this.#firstIndex || this.#size >= segmentBytes
+    if (this.#isSegmentFull || (this.#queue[0]?.index ?? 0) < this.#firstIndex) return true
+    return this.#size >= segmentBytes && !(this.roomBytes > 0 && this.#options.reserve?.isDiskFull)
   }
 
-  async #writeBatch(batch: readonly LogEntry[]): Promise<void> {
+  /** @returns false if the batch has been queued again, for a segment made of the reserve file. */
+  async #writeBatch(batch: readonly LogEntry[]): Promise<boolean> {
     const seals = this.#isSealed ? [] : [this.#takeSeal(batch)]
     this.#mark(batch, this.#size + byteCount(seals))
     const sizeBefore = this.#size
-    await this.#writeAll([...seals, ...coalesce(batch)])
+    let needsReserve = false
+    await this.#writeAll([...seals, ...coalesce(batch)], (write) =>
+      this.withRoom(() =>
+        write().catch((error) => {
+          needsReserve = isOutOfSpace(error) && this.#fitsReserve(batch)
+          if (!needsReserve) throw error
+        }),
+      ),
+    )
+    if (needsReserve) {
+      this.#requeue(batch)
+      return false
+    }
     if (this.mayPreallocate()) this.#preallocation?.keep(this.#size, this.#size - sizeBefore)
     this.#isSealed = false
+    return true
+  }
+
+  /** Whether these entries and the queued ones leave a quarter of the reserve file for later. */
+  #fitsReserve(entries: readonly LogEntry[]): boolean {
+    const fileBytes = this.#options.reserve?.fileBytes ?? 0
+    const bytes = [...entries, ...this.#queue].reduce((sum, entry) => sum + entry.bytes, 0)
+    return fileBytes > 0 && bytes <= (3 / 4) * fileBytes
+  }
+
+  /** The next segment supersedes whatever part of the batch has reached this one. */
+  #requeue(batch: readonly LogEntry[]): void {
+    const current: LogEntry[] = []
+    for (const entry of batch) {
+      while ((current.at(-1)?.index ?? 0) >= entry.index) current.pop()
+      current.push(entry)
+    }
+    this.#truncateFrom(lowestIndex(batch))
+    this.#queue = [...current, ...this.#queue]
+    this.#isSegmentFull = true
   }
 
   /** Entries superseded by a queued entry are not reported, even if they are queued again later. */
   #reportStable(batch: readonly LogEntry[]): void {
     const queuedFrom = lowestIndex(this.#queue)
     const last = batch.findLast(({ index }) => index < queuedFrom)
-    if (last) this.onStable({ term: last.term, index: last.index })
+    if (last && !this.#failure) this.onStable({ term: last.term, index: last.index })
   }
 
   /** Dequeues a batch, stopping at the first entry below `firstIndex`. */
@@ -441,13 +513,14 @@ export class LogStore {
     if (this.#isWriting || this.#isSealed || this.#failure || this.#isClosed) return
     this.#isWriting = true
     try {
-      const seal = this.#takeSeal([])
-      const offset = this.#size
-      this.#size += seal.length
-      this.#looseSeal = seal
-      if (this.#preallocation?.isExtendingBefore(this.#size))
-        await this.#awaitPreallocation(this.#preallocation)
-      await this.withRoom(() => this.#newest.write([seal], offset))
+      await this.#writeSeal(async (seal) => {
+        const offset = this.#size
+        this.#size += seal.length
+        this.#looseSeal = seal
+        if (this.#preallocation?.isExtendingBefore(this.#size))
+          await this.#awaitPreallocation(this.#preallocation)
+        await this.#newest.write([seal], offset)
+      })
     } catch (error) {
       this.#poison(error)
     }
@@ -460,7 +533,10 @@ export class LogStore {
     this.onFailure(this.#failure)
   }
 
-  async #writeAll(chunks: readonly Buffer[]): Promise<void> {
+  async #writeAll(
+    chunks: readonly Buffer[],
+    run: (write: () => Promise<void>) => Promise<void>,
+  ): Promise<void> {
     const loose = this.#looseSeal
     const offset = this.#size - (loose?.length ?? 0)
     this.#size += byteCount(chunks)
@@ -470,17 +546,17 @@ export class LogStore {
       await this.#awaitPreallocation(this.#preallocation)
     const all = loose ? [loose, ...chunks] : chunks
     let beganMs = 0
-    await this.withRoom(() => {
+    await run(() => {
       beganMs = this.#nowMs
       return this.#durable.write(all, offset)
     })
     this.#synced(beganMs)
   }
 
-  #preallocationFor(file: DiskFile): Preallocation {
+  #preallocationFor(file: DiskFile, end: number): Preallocation {
     const { segmentBytes = SEGMENT_BYTES } = this.#options
     const sync = () => this.#sync(file)
-    return new Preallocation(file, segmentBytes, sync, (error) => this.#poison(error))
+    return new Preallocation(file, segmentBytes, sync, (error) => this.#poison(error), end)
   }
 
   /** @throws if preallocation has poisoned the log. */
@@ -599,7 +675,7 @@ export class LogStore {
         onCommitted: (commitIndex) => onCommitted?.(commitIndex),
       },
     )
-    const { configs, lastTimeMs, lastIndex, unsealedFirst, corruption, terms } = scanned
+    const { configs, lastTimeMs, lastIndex, corruption, terms } = scanned
     const isHeld = this.#holds(covered, scanned)
     if (isHeld) {
       this.#terms = terms
@@ -608,26 +684,51 @@ export class LogStore {
     } else this.#restartAfter(covered)
     this.#repairTarget = scanned.repairTarget
     if (!this.#needsRepair) this.#repairTarget = NO_ENTRY
-    if (!readOnly) await (isHeld ? this.#resume(unsealedFirst) : this.#startSegment([]))
+    if (!readOnly) await (isHeld ? this.#resume(scanned) : this.#startSegment([]))
     return isHeld
       ? this.#summary(corruption, configs, lastTimeMs, scanned.commitIndex)
       : this.#summary(corruption, [], 0, covered.index)
   }
 
   /**
-   * Always continues in a new segment: after a failed sync even the last seal may be readable but
-   * not durable, and a seal appended after it would assert that it is.
+   * Never just appends to the last segment: after a failed sync even its last seal may be readable
+   * but not durable, and a seal appended after it would assert that it is.
    */
-  async #resume(unsealedFirst: number | null): Promise<void> {
+  async #resume({ unsealedFirst, endOffset }: ScannedLog): Promise<void> {
+    const { reserve, covered } = this.#options
     const tail =
       unsealedFirst === null ? [] : await this.read(unsealedFirst, this.#last.index, Infinity)
-    await this.#startSegment(tail)
-    await this.#writeAll([this.#takeSeal([])])
-    if (!this.#needsRepair) {
+    const mayReuse = endOffset !== null && !this.#needsRepair
+    const startSegment = () =>
+      this.#startSegment(tail).then(
+        () => true,
+        (error) => (mayReuse && isOutOfSpace(error) ? false : Promise.reject(error)),
+      )
+    // The last segment may be made of the reserve file, and have all the space that is left.
+    const isLastBest = mayReuse && reserve?.isDiskFull === true && reserve.fileBytes === 0
+    const isNew = !isLastBest && (await startSegment())
+    if (!isNew) await this.#reuseLast(endOffset as number)
+    await this.#writeSeal((seal) => this.#writeAll([seal], this.withRoom))
+    if (isNew && !this.#needsRepair) {
       await this.#removeSuperseded()
-      await this.#mergeShort()
+      if (!reserve?.isDiskFull) await this.#mergeShort()
     }
-    await this.#remove(this.#compact(this.#options.covered?.index ?? 0))
+    await this.#remove(this.#compact(covered?.index ?? 0))
+  }
+
+  /** Continues in the last segment, whose records end at `end`. */
+  async #reuseLast(end: number): Promise<void> {
+    const { path, header } = this.#segment
+    const file = await this.#options.disk.open(path, { create: false })
+    this.#newestFile = file
+    await rewriteUpTo(file, end)
+    const fileBytes = await blankFrom(file, end)
+    await this.#sync(file)
+    this.#durableFile = await this.#options.disk.open(path, { create: false, isDurable: true })
+    this.#newestId = await this.#options.disk.fileId(path)
+    this.#preallocation = this.#preallocationFor(file, fileBytes)
+    this.#firstIndex = header?.firstIndex ?? 1
+    this.#size = end
   }
 
   async #findSegments(): Promise<void> {
@@ -783,17 +884,22 @@ export class LogStore {
     const header: SegmentHeader = { clusterId, group, firstIndex, termBefore, repairTarget }
     const firstLine = encodeSegmentHeader(header)
     const chunks = [firstLine, ...coalesce(entries)]
-    const file = await this.withRoom(() => this.#createSegment(path, chunks))
+    const { file, fileBytes } = await this.withRoom(() =>
+      this.#allocateSegment(path, chunks, entries),
+    )
     // Only now, so that a rotation does not wait for two syncs in sequence.
     if (this.#preallocation) await this.#awaitPreallocation(this.#preallocation)
     await this.withRoom(() => disk.rename(`${path}.tmp`, path))
     await disk.syncDirectory(directory)
     const durableFile = await disk.open(path, { create: false, isDurable: true })
+    const id = await disk.fileId(path)
     const before = [this.#newestFile, this.#durableFile]
     this.#newestFile = file
     this.#durableFile = durableFile
     for (const each of before) await each?.close()
-    this.#preallocation = this.#preallocationFor(file)
+    this.#preallocation = this.#preallocationFor(file, fileBytes)
+    this.#newestId = id
+    this.#isSegmentFull = false
     this.#segments.push({
       sequence,
       path,
@@ -806,6 +912,39 @@ export class LogStore {
     this.#looseSeal = null
     this.#mark(entries, firstLine.length)
     this.#isSealed = entries.length === 0
+  }
+
+  /** Like `createSegment`, but uses the reserve file if the disk is full. */
+  async #allocateSegment(
+    path: string,
+    chunks: readonly Buffer[],
+    entries: readonly LogEntry[],
+  ): Promise<{ file: DiskFile; fileBytes: number }> {
+    const { disk, reserve } = this.#options
+    const removeTemporary = () => disk.remove(`${path}.tmp`).catch(() => {}) // there may be none
+    // A new file could take the last free block, and leave the next batch without space.
+    if (!this.#isSegmentFull || !this.#fitsReserve(entries)) {
+      try {
+        return { file: await this.#createSegment(path, chunks), fileBytes: 0 }
+      } catch (error) {
+        if (!isOutOfSpace(error) || !this.#fitsReserve(entries)) throw error
+        await removeTemporary()
+      }
+    }
+    if (!(await reserve?.moveFileTo(`${path}.tmp`))) {
+      return { file: await this.#createSegment(path, chunks), fileBytes: 0 }
+    }
+    const file = await disk.open(`${path}.tmp`, { create: false })
+    try {
+      await file.write(chunks, 0)
+      const fileBytes = await blankFrom(file, byteCount(chunks))
+      await this.#sync(file)
+      return { file, fileBytes }
+    } catch (error) {
+      await file.close()
+      await removeTemporary() // on a copy-on-write file system, that frees the space
+      throw error
+    }
   }
 
   /** Writes the segment durably under a temporary name. */

@@ -24,22 +24,32 @@ export class Preallocation {
   readonly #sync: () => Promise<void>
   readonly #onFailure: (error: unknown) => void
   /** End offset of the preallocated space. */
-  #end = 0
+  #end: number
   #making: Promise<void> | null = null
   /** Set after a failure, usually a full disk; disables further preallocation. */
   #isDisabled = false
 
-  /** @param sync Makes the whole file durable. */
+  /**
+   * @param sync Makes the whole file durable.
+   * @param end The file's size, if it has preallocated space already.
+   */
   constructor(
     file: DiskFile,
     segmentBytes: number,
     sync: () => Promise<void>,
     onFailure: (error: unknown) => void,
+    end = 0,
   ) {
+    this.#end = end
     this.#file = file
     this.#segmentBytes = segmentBytes
     this.#sync = sync
     this.#onFailure = onFailure
+  }
+
+  /** The preallocated space after this offset. */
+  bytesAfter(offset: number): number {
+    return Math.max(0, this.#end - offset)
   }
 
   /** Whether a write up to `end` would overlap a preallocation and must wait for `settled`. */
@@ -79,6 +89,25 @@ export class Preallocation {
     await this.#file.write([EMPTY_LINES.subarray(0, length)], from)
     await this.#sync()
     this.#end = from + length
+  }
+}
+
+/** Turns the rest of a file into preallocated space, without syncing it. @returns its size. */
+export async function blankFrom(file: DiskFile, offset: number): Promise<number> {
+  const size = await file.size()
+  for (let position = offset; position < size; position += EMPTY_LINES.length) {
+    await file.write([EMPTY_LINES.subarray(0, size - position)], position)
+  }
+  return size
+}
+
+/** Writes the start of a file again, so that a sync covers bytes whose earlier sync has failed. */
+export async function rewriteUpTo(file: DiskFile, end: number): Promise<void> {
+  for (let position = 0; position < end; position += STEP_BYTES_MAX) {
+    await file.write(
+      [await file.read(position, Math.min(STEP_BYTES_MAX, end - position))],
+      position,
+    )
   }
 }
 

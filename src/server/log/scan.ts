@@ -55,6 +55,8 @@ export interface ScannedLog {
   /** The last formerly durable entry that was lost to corruption; 0/0 if none. */
   readonly repairTarget: EntryId
   readonly corruption: LogCorruption | null
+  /** Where the valid records of the last segment end; null if the log is corrupt. */
+  readonly endOffset: number | null
 }
 
 export interface ScanVisitor {
@@ -80,6 +82,7 @@ export async function scanLog(
   )
   const walk = new Walk(segments[from]?.header ?? null)
   let corruption: LogCorruption | null = null
+  let endOffset: number | null = null
   const isTorn = async ({ file }: Segment, end: number) =>
     walk.lastIndex >= hadIndex && !(await findLastSeal(file, end, reader))
   if (from === -1) {
@@ -109,7 +112,10 @@ export async function scanLog(
     if (next !== -1) continue
     const isIntact = await isPreallocatedFrom(segment.file, end)
     const isLast = at + 1 === segments.length
-    if (isLast && (isIntact || (await isTorn(segment, end)))) break
+    if (isLast && (isIntact || (await isTorn(segment, end)))) {
+      endOffset = end
+      break
+    }
     const [bad, offset] = isIntact ? [segments[at + 1] ?? segment, 0] : [segment, end]
     corruption = { path: bad.path, offset, index: walk.lastIndex + 1 }
     repairTarget = furthest(
@@ -131,6 +137,7 @@ export async function scanLog(
     unsealedFirst,
     repairTarget,
     corruption,
+    endOffset,
   }
 }
 

@@ -7,7 +7,14 @@
  *
  *     vote <term> <server id voted for, or -> <crc32>\n
  */
-import { codeOf, type Disk, type DiskFile, isUnreadable, type WithRoom } from '../../io/io.ts'
+import {
+  codeOf,
+  type Disk,
+  type DiskFile,
+  type FileId,
+  isUnreadable,
+  type WithRoom,
+} from '../../io/io.ts'
 import { checkedLine, readCheckedLine, seedOf } from '../../protocol/checked-line.ts'
 import type { HardState } from '../raft/types.ts'
 import { adviceOnStartingOver } from './start-over.ts'
@@ -29,6 +36,8 @@ export class VoteMissingError extends Error {
 export class VoteFile {
   /** Runs a write, and may retry it after an out-of-space error. */
   withRoom: WithRoom = (write) => write()
+  /** The identity of the open file. */
+  id: FileId | null = null
   readonly #file: DiskFile
   readonly #seed: number
 
@@ -74,6 +83,7 @@ export class VoteFile {
       throw new VoteCorruptError(`${path}: both copies are damaged`)
     }
     const voteFile = new VoteFile(file, seedOf(owner))
+    voteFile.id = await disk.fileId(path)
     await voteFile.#writeCopy(newest, 1 - newestAt)
     await voteFile.#writeCopy(newest, newestAt)
     return { file: voteFile, hardState: newest }

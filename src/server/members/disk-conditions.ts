@@ -38,6 +38,8 @@ export interface DiskConditionsOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly slowness: SlownessRules
+  /** See `itemLimitOf`. */
+  readonly itemLimitBytes: () => number
   readonly send: (message: PeerMessage) => void
   /** Called when this server starts a leadership transfer. */
   readonly onLeadershipTransfer: () => void
@@ -59,6 +61,8 @@ export class DiskConditions {
   isQuorumScarce = false
   /** No entry at all can be committed. */
   isQuorumFull = false
+  /** Leader: the size of the items that this disk and those of a quorum can hold; see `itemLimitOf`. */
+  itemLimitBytes = Number.POSITIVE_INFINITY
   #reportAtMs = 0
   #checkAtMs = 0
   /** The earliest time of the next leadership transfer for a slow disk, and for a full disk. */
@@ -80,7 +84,8 @@ export class DiskConditions {
   }
 
   get own(): DiskHealth {
-    const { room, freeBytes, keptBytes } = this.#options.disk
+    const { room, freeBytes, keptBytes, isOutOfInodes } = this.#options.disk
+    const itemLimitBytes = this.#options.itemLimitBytes()
     const slowForMs = Math.round(this.#ownLag.slowForMs(this.#nowMs))
     const { repairIndex } = this.#raft.log
     return {
@@ -90,6 +95,8 @@ export class DiskConditions {
       slowForMs,
       owedIndex: repairIndex,
       mendedCount: this.repairedCount,
+      ...(Number.isSafeInteger(itemLimitBytes) && { itemLimitBytes }),
+      ...(isOutOfInodes && { isOutOfInodes }),
     }
   }
 
@@ -156,6 +163,10 @@ export class DiskConditions {
     this.isQuorumShort = lacksQuorum(voters, ['low', 'scarce', 'none'])
     this.isQuorumScarce = lacksQuorum(voters, ['scarce', 'none'])
     this.isQuorumFull = lacksQuorum(voters, ['none'])
+    const limitOf = (id: ServerId) => this.of(id)?.itemLimitBytes ?? Number.POSITIVE_INFINITY
+    // Where eviction would not help, it has no limit to keep.
+    const limits = [limitOf(this.#raft.id), quorumValue(this.#raft.config, limitOf)]
+    this.itemLimitBytes = Math.min(...limits.filter((bytes) => bytes > 0))
   }
 
   #maybeTransferLeadership(nowMs: number): void {

@@ -41,7 +41,13 @@ const APPLIED = {
 }
 
 /** The write will never be applied. If `lacks` is set, `why` is memcached's own error text. */
-const NOT_STORED = { kind: oneOf('notStored'), why: isText, lacks: optional(oneOf(...LACKS)) }
+const NOT_STORED = {
+  kind: oneOf('notStored'),
+  why: isText,
+  lacks: optional(oneOf(...LACKS)),
+  /** Evictable items remain, so the leader still has to see the writes that may outdate them. */
+  hasCache: optional(isBoolean),
+}
 /** It may have been applied, or may still be. */
 const UNKNOWN = { kind: oneOf('unknown'), why: isText }
 /** The write was not proposed, because the receiver is not the leader of that term. */

@@ -1,7 +1,7 @@
 /** Refusal messages for clients and operators. Pure. */
 
 import { OPEN, shardToOpenIn } from '../../protocol/commands/session-lines.ts'
-import { errorLine, NO_MEMORY, OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
+import { errorLine, NO_DISK, NO_MEMORY, OLDER_SERVERS } from '../../protocol/memcached/replies.ts'
 import type { Refusal } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Lack, WriteOutcome } from './peer-outcomes.ts'
@@ -35,8 +35,8 @@ export const MOVED_OUTCOME: WriteOutcome = {
 }
 
 /** The outcome of a write that lacks memory or disk space, with memcached's error text. */
-export function lackOutcome(lacks: Lack): WriteOutcome {
-  const why = lacks === 'disk' ? 'out of disk space' : NO_MEMORY.message
+export function lackOutcome(lacks: Lack): WriteOutcome & { kind: 'notStored' } {
+  const why = (lacks === 'disk' ? NO_DISK : NO_MEMORY).message
   return { kind: 'notStored', why, lacks }
 }
 
@@ -48,10 +48,13 @@ export const NOTHING_TO_EVICT: WriteOutcome = {
 }
 
 const NO_MEMORY_LINE = errorLine(NO_MEMORY)
+const NO_DISK_LINE = errorLine(NO_DISK)
 
-/** A `set` that was replaced in the log for lack of space has the outcome of any such write. */
+/** A write that was replaced in the log for lack of space has the outcome of any such write. */
 export function asRefusal(outcome: WriteOutcome): WriteOutcome {
-  return outcome.kind === 'applied' && outcome.reply === NO_MEMORY_LINE ? NOTHING_TO_EVICT : outcome
+  if (outcome.kind !== 'applied') return outcome
+  if (outcome.reply === NO_DISK_LINE) return lackOutcome('disk')
+  return outcome.reply === NO_MEMORY_LINE ? NOTHING_TO_EVICT : outcome
 }
 
 export function refusalText(refusal: Refusal['refused']): string {

@@ -29,6 +29,7 @@ export class ExpiryBarrier {
     raft.accountForPause(options.io.clock.passedMs())
     const { logTimeMs } = raft
     if (logTimeMs - machine.timeMs <= AGE_MAX_MS || conditions.isLogFull) return false
+    if (this.#parts.files.loss !== null) return false
     const isFlushDue = machine.flushAtMs !== 0 && machine.flushAtMs <= logTimeMs
     return isFlushDue || machine.items.expiryBounds.nextDue(0, logTimeMs, NO_BUCKETS) !== null
   }

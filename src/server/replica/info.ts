@@ -1,13 +1,15 @@
 /** A read-only view of a replica, for status reports and metrics. */
+
 import type { Durations } from '../../io/durations.ts'
 import { pooledBytes } from '../../protocol/buffer-pool.ts'
 import { type BackupStatus, backupStatusOf } from '../../protocol/cluster/backup-record.ts'
 import type { Report, ReshardingPlan } from '../../protocol/cluster/balancer.ts'
-import { noted } from '../../protocol/cluster/conditions.ts'
+import { type HealthCondition, noted } from '../../protocol/cluster/conditions.ts'
 import type { Plan } from '../../protocol/cluster/shard-state.ts'
 import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/cluster/status.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
+import { filesLost } from '../log/file-watch.ts'
 import { LeaderHistory } from '../members/leader-history.ts'
 import { lostServerStatuses } from '../members/losses.ts'
 import { SILENT_MS } from '../members/membership.ts'
@@ -36,6 +38,12 @@ export class ReplicaInfo {
     this.leaderHistory.see(raft.term, raft.leaderId, raft.ledAtMs)
     if (raft.term !== this.#countedTerm) this.leaderCount++
     this.#countedTerm = raft.term
+  }
+
+  /** The conditions of this process, as opposed to those of its member. */
+  get conditions(): HealthCondition[] {
+    const { loss } = this.#parts.files
+    return loss === null ? [] : [filesLost(loss)]
   }
 
   get readMode(): ReadMode {

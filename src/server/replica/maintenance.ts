@@ -1,3 +1,5 @@
+import { sizeText } from '../../protocol/words.ts'
+import { diskBytesFor } from '../limits/capacity-rules.ts'
 import { MemoryReturn } from './memory-return.ts'
 import type { Parts } from './parts.ts'
 
@@ -26,6 +28,7 @@ export class Maintenance {
   /** @param writtenIndex The last entry that was passed to the log. */
   runDue(nowMs: number, writtenIndex: number): void {
     const { raft, machine, conditions, catchingUp, logDistance, members } = this.#parts
+    if (this.#parts.files.loss !== null) return
     conditions.watch(nowMs, writtenIndex)
     this.#memoryReturn.runDue(nowMs)
     if (nowMs >= this.#clocksAtMs) {
@@ -93,14 +96,32 @@ export class Maintenance {
     const { bytes, grownBytes } = keystore
     if (disk.room !== 'enough') keystore.compactLog()
     const isLess = machine.items.bytes < bytes / 2
-    if (disk.room !== 'enough' && isLess && grownBytes > 0) keystore.begin()
+    const isWorthwhile = (disk.room !== 'enough' && isLess) || keystore.isFreeingCacheSpace
+    if (isWorthwhile && grownBytes > 0) keystore.begin()
     else keystore.beginIfDue() // applying an entry does this too, but a full disk may prevent that
+  }
+
+  /** Call it once, at startup. */
+  warnOfSmallDisk(memoryLimitBytes: number): void {
+    const { disk, keystore, options } = this.#parts
+    const usableBytes = disk.freeBytes + keystore.bytes + keystore.logBytes
+    const neededBytes = diskBytesFor(memoryLimitBytes, disk.reserveBytes)
+    if (disk.reserveBytes === 0 || !Number.isFinite(neededBytes) || usableBytes >= neededBytes)
+      return
+    const [limit, needed, usable] = [memoryLimitBytes, neededBytes, usableBytes].map(sizeText)
+    options.logger.warn(
+      {},
+      `the disk of ${options.directory} is too small for the memory limit of ${limit}, which needs ${needed} where ${usable} are available: items will be evicted, or writes refused, before the limit is reached`,
+    )
   }
 
   diskSpaceChanged(): void {
     const { disk, keystore, conditions, options, wake } = this.#parts
     const { room, freeBytes, keptBytes } = disk
-    const what = room === 'enough' ? 'disk space is available again' : 'running out of disk space'
+    const lack = disk.isOutOfInodes
+      ? 'the disk has no inodes left: delete files'
+      : 'running out of disk space'
+    const what = room === 'enough' ? 'disk space is available again' : lack
     options.logger.warn({ room, freeBytes, keptBytes }, what)
     conditions.refresh()
     // A new snapshot lets the log be compacted, which frees space.

@@ -5,7 +5,6 @@ import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { DEFAULT_LIMITS, type Limits, type SlownessRules } from '../limits/capacity-rules.ts'
 import { DiskWatch } from '../limits/disk-watch.ts'
-import { ReserveFile } from '../limits/reserve-file.ts'
 import { type ClockReading, readClock } from '../log/clock-file.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore } from '../log/log-store.ts'
@@ -23,12 +22,15 @@ import type { Config, HardState, ServerId } from '../raft/types.ts'
 import type { RequestMetrics } from '../requests/metrics.ts'
 import { type Restored, restore } from '../snapshots/restore.ts'
 import type { SheddingRules } from '../snapshots/shedding.ts'
+import { isMarkedStale } from './stale-cache.ts'
 
 export interface ReplicaOptions {
   readonly io: Io
   readonly logger: Logger
   /** The server's data directory; the group's files are in `groups/<group>`. */
   readonly directory: string
+  /** The files outside the replica that a restart needs. */
+  readonly otherFiles?: readonly string[]
   readonly group: number
   readonly clusterId: string
   readonly self: ServerAddress
@@ -94,6 +96,8 @@ export interface Recovered extends Restored {
   readonly hardState: HardState
   readonly clock: ClockReading | null
   readonly disk: DiskWatch
+  /** See stale-cache.ts. */
+  readonly isMarkedStale: boolean
 }
 
 /** Durably creates an empty log, deleting files left by an interrupted join or a former shard. */
@@ -125,15 +129,21 @@ export async function recoverReplica(
   dataBytes: () => number | null,
 ): Promise<Recovered> {
   const { io, logger, directory, self } = options
-  // Recovery may need the space that this file reserves.
-  await new ReserveFile(io.disk, directory, 0).release()
   if (!(await LogStore.exists(io.disk, `${directoryOf(options)}/log`))) {
     throw new Error(
       `${directoryOf(options)}/log is missing, although ${directory} belongs to a cluster member: restore it, or ${adviceOnStartingOver(directory)}`,
     )
   }
   const { file: voteFile, hardState } = await VoteFile.open(io.disk, directory, self.id)
-  const open = () => restore(options)
+  let loadedBytes = 0
+  const disk = await DiskWatch.open({
+    io,
+    logger,
+    directory,
+    reserveBytes: (options.limits ?? DEFAULT_LIMITS).diskReserveBytes,
+    dataBytes: () => dataBytes() ?? loadedBytes,
+  })
+  const open = () => restore({ ...options, reserve: disk })
   let restored = await open()
   if (bootstrap && restored.summary.lastIndex === 0 && !restored.summary.corruption) {
     await writeFirstEntry(options, bootstrap, restored.store)
@@ -150,16 +160,12 @@ export async function recoverReplica(
   const found = { hardState, raftLog: restored.raftLog }
   const begun = (await options.onRecovered?.(found)) ?? found
   if (begun.hardState !== hardState) await voteFile.write(begun.hardState)
-  const reserveBytes = (options.limits ?? DEFAULT_LIMITS).diskReserveBytes
-  const disk = await DiskWatch.open({
-    io,
-    logger,
-    directory,
-    reserveBytes,
-    dataBytes: () => dataBytes() ?? restored.machine.items.bytes,
-  })
+  loadedBytes = restored.machine.items.bytes
+  disk.logRoomBytes = () => restored.store.roomBytes
+  await disk.poll()
   const clock = await readClock(io.disk, directory)
-  return { ...restored, raftLog: begun.raftLog, hardState: begun.hardState, voteFile, clock, disk }
+  const files = { voteFile, clock, disk, isMarkedStale: await isMarkedStale(io.disk, directory) }
+  return { ...restored, raftLog: begun.raftLog, hardState: begun.hardState, ...files }
 }
 
 export function directoryOf({ directory, group, clusterId }: ReplicaOptions): string {

@@ -4,6 +4,7 @@ import type { StateMachine } from '../keystore/state-machine.ts'
 import { DEFAULT_SLOWNESS } from '../limits/capacity-rules.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import { logTimeAt, readingOf } from '../log/clock-file.ts'
+import { FileWatch, filesLost, type NeededFile, whyMemberStops } from '../log/file-watch.ts'
 import { BUFFER_BYTES, LogMemory } from '../log/log-memory.ts'
 import { type LogStore, SEGMENT_BYTES } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
@@ -26,6 +27,7 @@ import { SCRUB_INTERVAL_MS, Scrubber } from '../snapshots/scrub.ts'
 import { SNAPSHOT_CHUNK_BYTES } from '../snapshots/snapshot-chunks.ts'
 import { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
 import { directoryOf, type Recovered, type ReplicaOptions } from './open.ts'
+import { StaleCache } from './stale-cache.ts'
 
 /** What the components need from the replica's loop. */
 export interface Loop {
@@ -56,12 +58,18 @@ export class Parts {
   readonly keystore: KeystoreFiles
   readonly snapshots: SnapshotExchange
   readonly scrubber: Scrubber
+  readonly staleCache: StaleCache
+  readonly files: FileWatch
 
   constructor(options: ReplicaOptions, recovered: Recovered, loop: Loop) {
     const { io, logger, clusterId, self, timing, send } = options
     const { machine, store, raftLog, hardState, voteFile, clock, disk } = recovered
     const { wake } = loop
-    const onFailure = (error: unknown): void => loop.fail(asError(error))
+    const onFailure = (error: unknown): void => {
+      if (!options.isStandalone) return loop.fail(asError(error))
+      // If the directory is gone, this process has the only copy of the data.
+      void this.files.check().then(() => this.files.loss === null && loop.fail(asError(error)))
+    }
     const directory = directoryOf(options)
     this.options = options
     this.wake = wake
@@ -99,6 +107,7 @@ export class Parts {
       logger,
       clock: io.clock,
       slowness: options.slowness ?? DEFAULT_SLOWNESS,
+      itemLimitBytes: () => this.keystore.itemLimitBytes,
       send,
       onLeadershipTransfer: wake,
     })
@@ -149,6 +158,7 @@ export class Parts {
         keptFromIndex: () => this.catchingUp.keptFromIndex,
         whyNot: () => {
           if (this.isStopped) return 'this server is stopping'
+          if (this.files.loss !== null) return 'the data directory is gone'
           return this.snapshots.received && 'a snapshot is being installed here: ask again'
         },
         isStopped: () => this.isStopped,
@@ -161,9 +171,9 @@ export class Parts {
       wake()
     }
     store.onFailure = onFailure
-    store.withRoom = (write) => disk.withRoom(write)
+    store.withRoom = (write) => disk.withRoom(write, false)
     store.mayPreallocate = () => disk.room === 'enough'
-    voteFile.withRoom = store.withRoom
+    voteFile.withRoom = (write) => disk.withRoom(write)
     this.snapshots = new SnapshotExchange({
       io,
       logger,
@@ -190,6 +200,35 @@ export class Parts {
       onCorruption: (what) => void this.repair(what),
       onFailure,
     })
+    this.staleCache = new StaleCache(this, recovered.isMarkedStale)
+    this.files = new FileWatch({
+      io,
+      files: () => this.#neededFiles,
+      onLost: (what) => {
+        if (options.isStandalone) this.#keepServing(what)
+        else loop.fail(new Error(whyMemberStops(what)))
+      },
+    })
+  }
+
+  get #neededFiles(): NeededFile[] {
+    const { directory, otherFiles = [] } = this.options
+    const { paths, lastId } = this.store.files
+    return [
+      { path: `${directory}/vote`, id: this.voteFile.id },
+      ...otherFiles.map((path) => ({ path })),
+      ...(this.keystore.bytes > 0 ? [{ path: this.keystore.path }] : []),
+      ...paths.map((path) => (path === paths.at(-1) ? { path, id: lastId } : { path })),
+    ]
+  }
+
+  /** Stops all writing to the data directory, which may be another's by now. */
+  #keepServing(what: string): void {
+    this.store.abandon(new Error(what))
+    this.keystore.abandon()
+    this.disk.stop()
+    void this.scrubber.stop()
+    this.options.logger.error({}, filesLost(what).text)
   }
 
   /** Advances the Raft clock. A leader that was paused steps down here, before any decision. */

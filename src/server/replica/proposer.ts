@@ -5,7 +5,7 @@ import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { isCanonical, parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
 import { MOVED } from '../../protocol/commands/migration-lines.ts'
-import { type RefusalName, refusedSet } from '../../protocol/commands/refused-sets.ts'
+import { EVICT_ALL, type RefusalName, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import {
   isOnceAt,
   isOpen,
@@ -18,6 +18,7 @@ import {
 import { hasVerb, specAt, verbAt } from '../../protocol/commands/table.ts'
 import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
 import { costBound, DEFAULT_LIMITS, definitelyFit, makesRoom } from '../limits/capacity-rules.ts'
+import { WHY_NO_FILES } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import {
@@ -34,6 +35,7 @@ import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId } from '../raft/types.ts'
 import type { ProposedRun } from '../requests/forward-server.ts'
 import type { Proposals } from '../requests/proposals.ts'
+import { DiskAdmission } from './disk-admission.ts'
 import type { Parts } from './parts.ts'
 import { PendingWrites } from './pending-writes.ts'
 import { evictableItem, type Fit, Reclaimer } from './reclaimer.ts'
@@ -44,10 +46,13 @@ const BUSY: Refusal = { refused: 'busy' }
 export class Proposer {
   /** The memory limit for items. */
   memoryLimitBytes: number
+  /** While it is set, no item is evicted merely because the items exceed a limit. */
+  isTrimmingPaused = false
   readonly #parts: Parts
   readonly #proposals: () => Proposals
   readonly #raft: Raft<LogEntry>
   readonly #reclaimer: Reclaimer
+  readonly #disk: DiskAdmission
   readonly #pendingWrites: PendingWrites
   /** The commands accepted so far by `proposeRun`, and the most memory that they can take. */
   #runCommands: Buffer[] = []
@@ -59,21 +64,31 @@ export class Proposer {
     this.#parts = parts
     this.#raft = parts.raft
     this.#pendingWrites = new PendingWrites(parts)
-    this.#reclaimer = new Reclaimer(parts, (command) => {
-      const id = parts.raft.propose({ kind: 'command', command })
-      if ('refused' in id) return null
-      proposals().track(id, { count: 1 })
-      parts.wake()
-      return id
-    })
+    this.#reclaimer = new Reclaimer(parts, (command) => this.#proposeOwn(command))
+    this.#disk = new DiskAdmission(parts)
+  }
+
+  #proposeOwn(command: Buffer): EntryId | null {
+    const id = this.#raft.propose({ kind: 'command', command })
+    if ('refused' in id) return null
+    this.#proposals().track(id, { count: 1 })
+    this.#parts.wake()
+    return id
+  }
+
+  /** Removes all evictable items. @returns whether that was proposed. */
+  readonly evictAll = (): boolean => {
+    this.#parts.staleCache.emptying()
+    return this.#proposeOwn(EVICT_ALL) !== null
   }
 
   /** The fast path for plain sets. Returns null if they need the checks of `propose`. */
   proposeSets(commands: Buffer, count: number): EntryId | null {
-    const { raft, clocks } = this.#parts
+    const { raft, clocks, files } = this.#parts
     if (count > 1 && !mayGroup(raft.config)) return null
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
-    if (this.#isThrottled() || this.#fitOf(commands, count) !== 'now') return null
+    if (this.#isThrottled() || this.#disk.isRestricted || files.loss !== null) return null
+    if (this.#fitOf(commands, count, this.#cacheLimitBytes) !== 'now') return null
     const id = raft.propose({ kind: 'command', command: commands, count })
     return 'refused' in id ? null : id
   }
@@ -84,7 +99,7 @@ export class Proposer {
     epoch?: number,
     onReady?: (ready: Buffer) => void,
   ): EntryId | Refusal | WriteOutcome {
-    const ready = this.#prepare(command, epoch)
+    const ready = this.#prepare(command, false, epoch)
     if (!Buffer.isBuffer(ready)) return ready
     if (ready === MOVED) return MOVED_OUTCOME
     if (this.#isThrottled()) return BUSY
@@ -98,7 +113,7 @@ export class Proposer {
     const parts: Buffer[] = [Buffer.from(runLine(run))]
     const refusals: (WriteOutcome | null)[] = []
     for (const command of commands) {
-      const ready = this.#prepare(command, epoch)
+      const ready = this.#prepare(command, true, epoch)
       if ('refused' in ready) break
       const isRefused = 'kind' in ready
       parts.push(isRefused ? VOID : ready)
@@ -128,7 +143,12 @@ export class Proposer {
    * @param epoch The version of the shard's hash ranges that the sender knew.
    * @returns the command to log, or the reason to refuse it.
    */
-  #prepare(command: Buffer, epoch = Number.POSITIVE_INFINITY): Buffer | WriteOutcome | Refusal {
+  #prepare(
+    command: Buffer,
+    isForwarded: boolean,
+    epoch = Number.POSITIVE_INFINITY,
+  ): Buffer | WriteOutcome | Refusal {
+    if (this.#parts.files.loss !== null) return { kind: 'notStored', why: WHY_NO_FILES }
     const spoken = configProtocol(this.#raft.config)
     if (spoken < PROTOCOL && spoken < protocolFor(command)) {
       return { kind: 'notStored', why: WHY_OLDER }
@@ -139,7 +159,7 @@ export class Proposer {
       const why = whyNotOpen(command, this.#raft.config.shard?.count ?? 1)
       return why === null ? command : { kind: 'notStored', why }
     }
-    if (isOnceAt(command, 0)) return this.#prepareOnce(command, epoch)
+    if (isOnceAt(command, 0)) return this.#prepareOnce(command, isForwarded, epoch)
     const { shard } = this.#raft.config
     if (shard) {
       const hash = hashOfCommand(command)
@@ -158,16 +178,22 @@ export class Proposer {
     }
     const timed = this.#parts.clocks.byLogTime(command)
     // During a leadership transfer, do not refuse for lack of space: the next leader may have some.
-    return this.#raft.isTransferringLeadership ? timed : (this.#lackFor(timed) ?? timed)
+    return this.#raft.isTransferringLeadership
+      ? timed
+      : (this.#lackFor(timed, isForwarded) ?? timed)
   }
 
   /** Prepares an idempotent write. A duplicate of an applied write needs no space. */
-  #prepareOnce(bytes: Buffer, epoch: number): Buffer | WriteOutcome | Refusal {
+  #prepareOnce(
+    bytes: Buffer,
+    isForwarded: boolean,
+    epoch: number,
+  ): Buffer | WriteOutcome | Refusal {
     if (!isCanonical(bytes)) return { kind: 'notStored', why: 'not a command' }
     const once = readOnce(bytes, 0)
     if (this.#parts.machine.sessions.isApplied(once)) return bytes
     const command = bytes.subarray(once.end)
-    const ready = this.#prepare(command, epoch)
+    const ready = this.#prepare(command, isForwarded, epoch)
     if (ready === command) return bytes
     return Buffer.isBuffer(ready) ? Buffer.concat([bytes.subarray(0, once.end), ready]) : ready
   }
@@ -176,10 +202,15 @@ export class Proposer {
    * Frees memory for this command if necessary.
    * @returns null if it may be proposed; otherwise its refusal, or the command to log in its place.
    */
-  #lackFor(command: Buffer): Buffer | WriteOutcome | Refusal | null {
-    if (this.#lacksDisk && !(makesRoom(command) && this.#mayMakeRoom)) return lackOutcome('disk')
-    if (definitelyFit(command, 1, this.#freeBytes) || makesRoom(command)) return null
-    const fit = this.#fitOfGrowth(command)
+  #lackFor(command: Buffer, isForwarded: boolean): Buffer | WriteOutcome | Refusal | null {
+    const lack = this.#disk.isRestricted ? this.#disk.check(command, isForwarded) : null
+    if (lack !== null) return lack === 'wait' ? BUSY : lack
+    const limitBytes = this.#cacheLimitBytes
+    if (definitelyFit(command, 1, this.#freeBytes(limitBytes)) || makesRoom(command)) return null
+    let fit = this.#fitOfGrowth(command, limitBytes)
+    // The disk's limit only causes evictions.
+    if (fit === 'never' && limitBytes < this.#limitBytes)
+      fit = this.#fitOfGrowth(command, this.#limitBytes)
     if (fit !== 'never') return fit === 'now' ? null : BUSY
     if (!this.#parts.machine.items.evictable) return lackOutcome('memory')
     return this.#inPlaceOf(command, 'no_memory') ?? NOTHING_TO_EVICT
@@ -197,25 +228,25 @@ export class Proposer {
    * Whether what the command adds to its item fits, after the writes before it. A command that adds
    * nothing always fits, so that clients can shrink existing items.
    */
-  #fitOfGrowth(command: Buffer): Fit {
+  #fitOfGrowth(command: Buffer, limitBytes: number): Fit {
     const { machine } = this.#parts
     const { items } = machine
     const { key } = parseCommand(command)
     const fitOf = (growthBytes: number, freeBytes: number, runBytes: number): Fit => {
       if (growthBytes <= Math.max(0, freeBytes)) return 'now'
-      return this.#reclaimer.makeRoom(growthBytes, freeBytes, this.#limitBytes - runBytes, key)
+      return this.#reclaimer.makeRoom(growthBytes, freeBytes, limitBytes - runBytes, key)
     }
     // A cache is always full, so its sets first try to do without parsing the writes in flight.
     // That can underestimate the growth of an existing item, which must therefore be evictable.
     const isCacheSet = items.evictable !== null && specAt(command)?.effect === 'creates'
     if (isCacheSet && (!machine.look(key) || evictableItem(items, key))) {
       const growthBytes = this.#pendingWrites.withoutLog().growthOf(command)
-      const fit = fitOf(growthBytes, this.#freeBytes, this.#runBytes)
+      const fit = fitOf(growthBytes, this.#freeBytes(limitBytes), this.#runBytes)
       if (fit !== 'never') return fit
     }
     const { projection, batchBytes } = this.#pendingWrites.after(this.#runCommands)
     const usedBytes = items.bytes + projection.growthBytes - this.#reclaimer.pendingBytes
-    const freeBytes = this.#limitBytes - usedBytes
+    const freeBytes = limitBytes - usedBytes
     return fitOf(projection.growthOf(command), freeBytes, Math.max(0, batchBytes))
   }
 
@@ -224,7 +255,8 @@ export class Proposer {
    * cannot wait for the entries in flight, so it may exceed the limit by their size.
    */
   hasRoomFor(loads: Buffer, count: number): boolean {
-    const fit = this.#fitOf(loads, count)
+    if (this.#disk.isShort) return false
+    const fit = this.#fitOf(loads, count, this.#limitBytes)
     if (fit !== 'soon') return fit === 'now'
     // The search for expired items may be unfinished, and may find none.
     return this.#parts.machine.items.keptBytes + costBound(loads, count) <= this.#limitBytes
@@ -232,34 +264,35 @@ export class Proposer {
 
   /** Evicts while the items exceed the limit. The leader calls it in each turn. */
   trim(): void {
-    const excessBytes = this.#parts.machine.items.bytes - this.#limitBytes
-    if (excessBytes > 0 && this.#mayMakeRoom) this.#reclaimer.trim(excessBytes)
+    const { raft, machine, conditions, staleCache, files } = this.#parts
+    const { bytes, evictable } = machine.items
+    const excessBytes = bytes - this.#cacheLimitBytes
+    if (excessBytes <= 0 || this.isTrimmingPaused || files.loss !== null) return
+    if (this.#disk.mayMakeRoom) return this.#reclaimer.trim(excessBytes)
+    const isKnown = configProtocol(raft.config) >= SINCE.fullDisks
+    const wouldHelp = bytes > conditions.itemLimitBytes && (evictable?.bytes ?? 0) > 0
+    if (isKnown && wouldHelp && !staleCache.isSuspected) this.evictAll()
   }
 
   /** Whether these commands fit, whatever they replace. Frees memory for them if necessary. */
-  #fitOf(commands: Buffer, count: number): Fit {
-    if (this.#lacksDisk) return 'never'
+  #fitOf(commands: Buffer, count: number, limitBytes: number): Fit {
     const costBytes = costBound(commands, count)
-    const freeBytes = this.#freeBytes
+    const freeBytes = this.#freeBytes(limitBytes)
     if (costBytes <= freeBytes) return 'now'
-    return this.#reclaimer.makeRoom(costBytes, freeBytes, this.#limitBytes - this.#runBytes)
-  }
-
-  get #lacksDisk(): boolean {
-    const { disk, conditions } = this.#parts
-    return disk.room !== 'enough' || conditions.isQuorumShort
-  }
-
-  /** Whether commands that free space, such as deletes, may use the reserve. */
-  get #mayMakeRoom(): boolean {
-    const { disk, conditions } = this.#parts
-    return (disk.room === 'enough' || disk.room === 'low') && !conditions.isQuorumScarce
+    return this.#reclaimer.makeRoom(costBytes, freeBytes, limitBytes - this.#runBytes)
   }
 
   /** The memory left after stored items and in-flight proposals. */
-  get #freeBytes(): number {
-    const freeBytes = this.#limitBytes - this.#parts.machine.items.bytes
+  #freeBytes(limitBytes: number): number {
+    const freeBytes = limitBytes - this.#parts.machine.items.bytes
     return freeBytes - this.#inFlightBytes + this.#reclaimer.pendingBytes
+  }
+
+  /** Like `limitBytes`, or less if eviction has to keep the items within the disk. */
+  get #cacheLimitBytes(): number {
+    const { machine, conditions } = this.#parts
+    const limitBytes = this.#limitBytes
+    return machine.items.evictable ? Math.min(limitBytes, conditions.itemLimitBytes) : limitBytes
   }
 
   /** The memory limit, or less if the small items would reach their own limit first. */

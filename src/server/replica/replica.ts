@@ -43,6 +43,7 @@ import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recoverReplica } from './open.ts'
 import { Parts } from './parts.ts'
 import { Proposer } from './proposer.ts'
+import { WHY_STALE } from './stale-cache.ts'
 
 /** Holds the requests of this server's clients for other shards. */
 export interface CrossShardRouter {
@@ -237,6 +238,8 @@ export class Replica {
 
   start(): void {
     this.#parts.disk.start()
+    this.#parts.files.start()
+    this.#maintenance.warnOfSmallDisk(this.proposer.memoryLimitBytes)
     if (this.#parts.disk.room !== 'enough') this.#maintenance.diskSpaceChanged()
     this.#wake()
   }
@@ -305,6 +308,10 @@ export class Replica {
     // V8 stores whole numbers in place, and allocates an object for each fraction.
     reader.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
     reader.arrivedUs = this.metrics.at(nowMs)
+    if (this.#parts.staleCache.refuses(reader)) {
+      this.metrics.refuse('disk', 1)
+      return this.#io.timers.soon(() => reader.done(WHY_STALE))
+    }
     const fillIndex = this.fills.indexFor(reader)
     if (fillIndex > 0) this.#reads.delay(fillIndex, reader)
     else this.#confirm(reader)
@@ -349,7 +356,7 @@ export class Replica {
    */
   canReadNow(client?: ClientPace): boolean {
     const { raft } = this
-    if (!client && this.fills.isAnyPending) return false
+    if ((!client && this.fills.isAnyPending) || this.#parts.staleCache.isSuspected) return false
     if (!raft.knowsCommitIndex || this.machine.appliedIndex < raft.log.commitIndex) return false
     const isDelegated = client !== undefined && this.#isDelegatedTo(client)
     if (!(isDelegated || this.#isOnlyLeader) || this.#expiryBarrier.isClosed) return false
@@ -358,6 +365,11 @@ export class Replica {
     this.metrics.readTimes.add(0)
     if (client) this.batching.readAnswered(client)
     return true
+  }
+
+  /** Whether the applied state must not be used to read this key. */
+  withholds(key: string): boolean {
+    return this.fills.isPending(key) || this.#parts.staleCache.withholds(key)
   }
 
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
@@ -520,6 +532,7 @@ export class Replica {
     this.#parts.isStopped = true
     this.#timer?.cancel()
     this.#parts.disk.stop()
+    this.#parts.files.stop()
     await this.#pumping
     const why = 'this server is stopping'
     this.#forwarder.finishAll(why)
@@ -530,6 +543,7 @@ export class Replica {
     await this.#parts.scrubber.stop()
     await this.keystore.settled()
     await this.clocks.settled()
+    await this.#parts.staleCache.settled()
     await this.#parts.store.close()
     if (!received) await this.keystore.writeLast()
     await this.#parts.voteFile.close()
@@ -567,6 +581,7 @@ export class Replica {
       const tickMs = this.#nowMs
       this.#expireRequests(tickMs)
       this.#maintenance.runDue(tickMs, this.#writtenIndex)
+      this.#parts.staleCache.update(this.proposer.evictAll)
       const nowMs = this.#nowMs
       this.#forwarder.dispatchWaiting(nowMs)
       const wait = this.batching.turn(nowMs, this.#isAnyWaiting)
@@ -760,6 +775,7 @@ export class Replica {
     this.#parts.isStopped = true
     this.#timer?.cancel()
     this.#parts.disk.stop()
+    this.#parts.files.stop()
     this.admin.deposed()
     this.#options.onFailure(error)
   }

@@ -1,7 +1,9 @@
 /** What the leader's log holds beyond the applied entries. */
+
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { makesRoom } from '../limits/capacity-rules.ts'
 import type { Parts } from './parts.ts'
 
 /** Values that each belong to the last of some log entries. They may be added in any order. */
@@ -51,6 +53,8 @@ export class UnappliedKeys {
   /** The last entry that was read, and how much of its body; commands may still be added to it. */
   #index = 0
   #offset = 0
+  /** The last entry with a command that may store an item. */
+  #storeIndex = 0
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -62,6 +66,12 @@ export class UnappliedKeys {
     return hashes.some((hash) => this.#hashes.indexOf(hash) > 0)
   }
 
+  /** Whether any unapplied entry may store an item. Valid only on the leader. */
+  get hasAnyStore(): boolean {
+    this.#update()
+    return this.#storeIndex > this.#parts.machine.appliedIndex
+  }
+
   #update(): void {
     const { raft, machine } = this.#parts
     if (this.#term !== raft.term || this.#index <= machine.appliedIndex) {
@@ -69,14 +79,18 @@ export class UnappliedKeys {
       this.#term = raft.term
       this.#index = machine.appliedIndex + 1
       this.#offset = 0
+      this.#storeIndex = 0
     }
     this.#hashes.dropThrough(machine.appliedIndex)
     const entries = raft.log.slice(this.#index, raft.log.lastIndex, Number.POSITIVE_INFINITY)
     for (const { index, body, config } of entries) {
       const unread = index === this.#index ? body.subarray(this.#offset) : body
       for (const line of config ? [] : commandsIn(unread)) {
-        const hash = hashOfCommand(withoutNumber(line))
-        if (hash !== null) this.#hashes.add(hash, index)
+        const command = withoutNumber(line)
+        const hash = hashOfCommand(command)
+        if (hash === null) continue
+        this.#hashes.add(hash, index)
+        if (!makesRoom(command)) this.#storeIndex = index
       }
       this.#index = index
       this.#offset = body.length

@@ -186,7 +186,7 @@ export class Forwarder {
       this.#wait(write, 'no leader is known')
     } else if (this.#isTooNew(command)) {
       this.#finish(write, { kind: 'notStored', why: WHY_OLDER })
-    } else if (this.#diskLack && !makesRoom(withoutNumber(command)) && this.#isDiskLacking) {
+    } else if (this.#diskLack && this.#lacksDiskFor(withoutNumber(command))) {
       this.#finish(write, this.#diskLack.outcome)
     } else if (this.#hasSessions() && this.#outbox.isFull) {
       this.#wait(write, 'the leader does not answer')
@@ -205,10 +205,9 @@ export class Forwarder {
   }
 
   /** Even a refused write uses some bytes of the leader's log. */
-  get #isDiskLacking(): boolean {
-    const isStillSo = this.#options.clock.monotonicMs() < (this.#diskLack?.untilMs ?? 0)
-    if (!isStillSo) this.#diskLack = null
-    return isStillSo
+  #lacksDiskFor(command: Buffer): boolean {
+    if (this.#options.clock.monotonicMs() >= (this.#diskLack?.untilMs ?? 0)) this.#diskLack = null
+    return this.#diskLack !== null && !makesRoom(command)
   }
 
   /** Returns why the write cannot be proposed now; null if it was proposed or has its outcome. */
@@ -221,7 +220,12 @@ export class Forwarder {
 
   #finish(write: Write, outcome: WriteOutcome): void {
     if (write.isDone) return
-    if (outcome.kind === 'notStored' && outcome.lacks === 'disk' && write.isNumbered) {
+    if (
+      outcome.kind === 'notStored' &&
+      outcome.lacks === 'disk' &&
+      !outcome.hasCache &&
+      write.isNumbered
+    ) {
       this.#diskLack = { outcome, untilMs: this.#options.clock.monotonicMs() + DISK_LACK_MS }
     }
     const { command, waiter, number } = write

@@ -11,7 +11,7 @@
  * A backup holds one chunk in memory and reads the next only after sending it, so a slow client
  * delays no other client. A backup that does not end with `END` is incomplete.
  */
-import { asError, type Disk, type DiskFile, type Stream, type Timers } from '../../io/io.ts'
+import { asError, type DiskFile, type Stream, type Timers } from '../../io/io.ts'
 
 /** The maximum number of concurrent backups per server. */
 const BACKUPS_MAX = 2
@@ -26,17 +26,17 @@ const BYTES_PER_MS_MIN = 64
 
 /** A complete snapshot, open for reading. The caller must `close` it. */
 export interface Backup {
-  readonly file: DiskFile
+  /** Has to be read in order. A read may return more or fewer bytes than it asks for. */
+  readonly file: Pick<DiskFile, 'read'>
   readonly bytes: number
   close(): Promise<void>
 }
 
 export interface BackupSource {
-  readonly disk: Disk
   /** Calls back once local reads are linearizable, or with the reason for the failure. */
   barrier(done: (failure: string | null) => void): void
-  /** @returns the path of a snapshot that contains everything applied so far. */
-  writeKeystore(): Promise<string>
+  /** Opens a snapshot that contains everything applied so far. */
+  openSnapshot(): Promise<Backup>
 }
 
 /** Opens backups and limits their concurrency. */
@@ -64,18 +64,12 @@ export class Backups {
     await new Promise<void>((resolve, reject) => {
       this.#source.barrier((failure) => (failure === null ? resolve() : reject(new Error(failure))))
     })
-    const path = await this.#source.writeKeystore()
-    const file = await this.#source.disk.open(path, { create: false, readOnly: true })
+    const snapshot = await this.#source.openSnapshot()
     const close = () => {
       this.#count--
-      return file.close()
+      return snapshot.close()
     }
-    try {
-      return { file, bytes: await file.size(), close }
-    } catch (error) {
-      await file.close()
-      throw error
-    }
+    return { ...snapshot, close }
   }
 }
 

@@ -221,7 +221,7 @@ export class ClientGateway implements ClientStore {
   readonly localView: ReadView = {
     itemsFor: (key) => {
       const { replica, shards } = this
-      if (!replica || replica.isLoadingSnapshot || replica.fills.isPending(key)) return null
+      if (!replica || replica.isLoadingSnapshot || replica.withholds(key)) return null
       return (shards ? shards.reads.isLocal(key) : !this.#isChangingShard) ? replica.machine : null
     },
     failureOf: () => null,

@@ -191,6 +191,7 @@ export class Reports {
     const evicts = isEvicting(this.replica?.machine.config.eviction)
     const own = ownConditions(refusals, heardBalancers(), evicts)
     const conditions = [...(status.conditions ?? []), ...own, ...this.#options.linkConditions()]
+    conditions.push(...(this.replica?.info.conditions ?? []))
     if (this.replica?.raft.config.growth) conditions.push(NOT_REPLICATED)
     return {
       ...status,

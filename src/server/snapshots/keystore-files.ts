@@ -8,6 +8,7 @@
  * Items that are replaced before the file has them stay in memory. If writes outrun the file, the log
  * pauses until the file has caught up, which slows the writes down as a slow disk would.
  */
+
 import { type Io, isOutOfSpace } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
@@ -15,12 +16,19 @@ import { MIB } from '../../protocol/bytes.ts'
 import { APART_MS } from '../../protocol/commands/absolute-times.ts'
 import { NO_CACHE_STATE } from '../keystore/cache-state.ts'
 import type { ItemsView } from '../keystore/items-view.ts'
-import { formatFor, type KeystoreHeader, writeKeystore } from '../keystore/keystore-file.ts'
+import {
+  encodeKeystore,
+  formatFor,
+  type KeystoreHeader,
+  writeKeystore,
+} from '../keystore/keystore-file.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
+import type { Backup } from '../service/backup.ts'
+import { memoryBackup } from './memory-backup.ts'
 import { KEYSTORE, type Restored } from './restore.ts'
 
 const LOW_DISK_SPACE = 'this server is running out of disk space'
@@ -79,6 +87,7 @@ export class KeystoreFiles {
   #open: { readonly view: ItemsView; readonly itemBytes: number } | null = null
   /** Whether the log retains entries only for other servers. */
   #isLogRetained = false
+  #isBackingUp = false
 
   constructor(
     options: KeystoreFilesOptions,
@@ -102,6 +111,22 @@ export class KeystoreFiles {
   /** The size of the log since the newest complete file. */
   get logBytes(): number {
     return this.#coveredBytes + this.grownBytes
+  }
+
+  /** See `itemLimitOf`. */
+  get itemLimitBytes(): number {
+    const { disk, machine } = this.#options
+    return disk.itemLimitBytes(this.bytes + this.logBytes, machine().items.keptBytes)
+  }
+
+  /** Whether a cache is short of disk space that eviction and the next file will free. */
+  get isFreeingCacheSpace(): boolean {
+    const { disk, machine } = this.#options
+    const { evictable, bytes } = machine().items
+    if (!evictable || !(disk.isTight || disk.room !== 'enough')) return false
+    const { itemLimitBytes } = this
+    const deadBytes = this.logBytes + Math.max(0, this.bytes - (5 / 4) * bytes)
+    return itemLimitBytes > 0 && (bytes > itemLimitBytes || deadBytes > disk.reserveBytes / 8)
   }
 
   /** Whether a file is being written from memory. */
@@ -132,7 +157,7 @@ export class KeystoreFiles {
    */
   compactLog(): void {
     const { raft, store, keptFromIndex, isStopped } = this.#options
-    if (isStopped()) return
+    if (isStopped() || this.#abandoned.signal.aborted) return
     const index = Math.min(this.#index, keptFromIndex())
     this.#isLogRetained = index < this.#index
     raft.compact(store.cutTo(index))
@@ -223,6 +248,43 @@ export class KeystoreFiles {
     return this.path
   }
 
+  /** Opens a snapshot that contains every entry applied so far. */
+  async openBackup(): Promise<Backup> {
+    const { io } = this.#options
+    if (this.#abandoned.signal.aborted) return this.#backupFromMemory()
+    const file = await io.disk.open(await this.writeNow(), { create: false, readOnly: true })
+    try {
+      return { file, bytes: await file.size(), close: () => file.close() }
+    } catch (error) {
+      await file.close()
+      throw error
+    }
+  }
+
+  /** No entry is applied any more once the files are abandoned. */
+  async #backupFromMemory(): Promise<Backup> {
+    await this.#inFlight
+    if (this.#isBackingUp) throw new Error('busy: another backup is in progress')
+    this.#isBackingUp = true
+    const machine = this.#options.machine()
+    const header = this.#headerOf(machine)
+    const backup = await memoryBackup(this.#options.io.timers, () => {
+      const view = machine.items.view()
+      return {
+        chunks: encodeKeystore(header, view, machine.sessions.encoded()),
+        close: () => view.close(),
+      }
+    }).catch((error) => {
+      this.#isBackingUp = false
+      throw error
+    })
+    const close = async (): Promise<void> => {
+      await backup.close()
+      this.#isBackingUp = false
+    }
+    return { ...backup, close }
+  }
+
   /**
    * Repairs on-disk corruption by writing a new keystore file from memory, which makes the corrupt
    * data obsolete.
@@ -273,15 +335,10 @@ export class KeystoreFiles {
     }
   }
 
-  async #writeTo(to: ReplacingDisk): Promise<void> {
-    const { clusterId, group, io, directory, raft, disk, store } = this.#options
-    const { segmentBytes, isStopped } = this.#options
-    // Compaction deletes whole segments, so when space is low, rotate the newest one too.
-    const isTight = disk.room !== 'enough' || disk.growthUntilFile(segmentBytes) < segmentBytes
-    if (isTight && !isStopped()) await store.endSegment()
-    const machine = this.#options.machine()
+  #headerOf(machine: StateMachine): KeystoreHeader {
+    const { clusterId, group, raft } = this.#options
     const { appliedIndex: index, config } = machine
-    const header: KeystoreHeader = {
+    return {
       format: formatFor(config),
       clusterId,
       group,
@@ -294,6 +351,16 @@ export class KeystoreFiles {
       cache: machine.cache === NO_CACHE_STATE ? undefined : machine.cache,
       config,
     }
+  }
+
+  async #writeTo(to: ReplacingDisk): Promise<void> {
+    const { io, directory, disk, store } = this.#options
+    const { segmentBytes, isStopped } = this.#options
+    // Compaction deletes whole segments, so when space is low, rotate the newest one too.
+    const isTight = disk.room !== 'enough' || disk.growthUntilFile(segmentBytes) < segmentBytes
+    if (isTight && !isStopped()) await store.endSegment()
+    const machine = this.#options.machine()
+    const header = this.#headerOf(machine)
     const sessions = machine.sessions.encoded()
     const view = machine.items.view()
     view.onProgress = () => this.paceLog()
@@ -306,7 +373,7 @@ export class KeystoreFiles {
       this.#open = null
       view.close()
     })
-    this.#index = index
+    this.#index = header.index
     this.#count++
     disk.isSnapshotPending = false
     this.compactLog()

@@ -23,7 +23,12 @@ import {
 } from '../keystore/keystore-file.ts'
 import { StateMachine } from '../keystore/state-machine.ts'
 import { groupDirectory } from '../log/group-directory.ts'
-import { LogStore, type LogStoreOptions, type LogSummary } from '../log/log-store.ts'
+import {
+  type LogReserve,
+  LogStore,
+  type LogStoreOptions,
+  type LogSummary,
+} from '../log/log-store.ts'
 import type { LogEntry } from '../log/record.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
 import type { RaftLogState } from '../raft/raft-log.ts'
@@ -48,6 +53,7 @@ export interface RestoreOptions {
   readonly group: number
   readonly clusterId: string
   readonly segmentBytes?: number
+  readonly reserve?: LogReserve
   /** Modifies no file; appending to the log is not allowed. */
   readonly readOnly?: boolean
   /** Only for a server that no other server has to agree with. */
@@ -138,6 +144,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
     covered: header ? { term: header.term, index: header.index } : NO_ENTRY,
     isCoveredBySnapshot: isSnapshot,
     readOnly,
+    reserve: options.reserve,
     onScanned: (entry) => {
       replay.add(entry)
       scannedBytes += entry.bytes

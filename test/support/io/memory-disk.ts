@@ -75,6 +75,10 @@ export class MemoryDisk implements Disk {
   quotaBytes = Number.POSITIVE_INFINITY
   /** The capacity, both enforced and reported. */
   diskBytes = Number.POSITIVE_INFINITY
+  /** Another program takes all free space, at once. Files can be created and overwritten. */
+  isTakenByOthers = false
+  /** No file can be created. */
+  hasNoInodes = false
   readonly halted: Promise<void>
   /** Called as each change begins. */
   onMutation: (mutation: Mutation) => void = () => {}
@@ -184,6 +188,11 @@ export class MemoryDisk implements Disk {
     return disk
   }
 
+  /** Deletes everything, or replaces each file with a copy. Open files remain usable. */
+  detachFiles(isCopied: boolean): void {
+    this.#directories = isCopied ? this.copied({}, false).#directories : new Map()
+  }
+
   /** Blocks changes of this kind until the returned function is called. */
   hold(kind: MutationKind): () => void {
     let release = (): void => {}
@@ -277,10 +286,13 @@ export class MemoryDisk implements Disk {
   rename(from: string, to: string): Promise<void> {
     return this.#mutate({ kind: 'rename', path: to }, () => {
       const inode = this.#inode(from)
-      this.#rename(to, [
+      const changes: NameChange[] = [
         [basename(from), null],
         [basename(to), inode],
-      ])
+      ]
+      if (dirname(from) === dirname(to)) return this.#rename(to, changes)
+      this.#rename(from, changes.slice(0, 1))
+      this.#rename(to, changes.slice(1))
     })
   }
 
@@ -301,8 +313,13 @@ export class MemoryDisk implements Disk {
 
   async freeBytes(): Promise<number> {
     await this.#yieldUnlessHalted()
+    if (this.isTakenByOthers || this.hasNoInodes) return 0
     if (this.diskBytes === Number.POSITIVE_INFINITY) return this.roomBytes
     return Math.max(0, Math.min(this.roomBytes, this.diskBytes - this.usedBytes))
+  }
+
+  async isOutOfInodes(): Promise<boolean> {
+    return this.hasNoInodes
   }
 
   /** Small, so that the disk reserve is small. It is independent of `roomBytes`. */
@@ -421,7 +438,8 @@ export class MemoryDisk implements Disk {
     await this.#options.latency?.(mutation)
     await this.#holds.get(kind)
     await this.#yieldUnlessHalted()
-    const isRefused = this.isFull && (kind === 'write' || kind === 'create')
+    const isRefused =
+      kind === 'create' ? this.isFull || this.hasNoInodes : kind === 'write' && this.isFull
     const code = isRefused ? 'ENOSPC' : this.#takeFailure(kind)
     if (code !== null) {
       onFailure()
@@ -442,6 +460,7 @@ export class MemoryDisk implements Disk {
 
   /** The number of bytes by which this growth would exceed the quota. */
   #overQuota(bytes: number): number {
+    if (this.isTakenByOthers) return Math.max(0, bytes)
     const limitBytes = Math.min(this.quotaBytes, this.diskBytes)
     if (bytes <= 0 || limitBytes === Number.POSITIVE_INFINITY) return 0
     return Math.max(0, this.usedBytes + bytes - limitBytes)
@@ -513,6 +532,8 @@ export class MemoryDisk implements Disk {
   #successor(inherit: (directory: Directory) => Directory): MemoryDisk {
     const disk = new MemoryDisk({ ...this.#options, random: this.#random })
     disk.isFull = this.isFull
+    disk.isTakenByOthers = this.isTakenByOthers
+    disk.hasNoInodes = this.hasNoInodes
     disk.roomBytes = this.roomBytes
     disk.isOverrun = this.isOverrun
     disk.quotaBytes = this.quotaBytes

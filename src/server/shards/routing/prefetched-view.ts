@@ -63,7 +63,7 @@ export class PrefetchedView extends FetchedItems implements ReadView, Prefetch {
     const hash = hashOf(key)
     // A key that has arrived since the barrier may have writes that are not applied here yet.
     if (destinations.routes.hasChanged(hash, version)) return null
-    return replica.hasHash(hash) && !replica.fills.isPending(key) ? replica.machine : null
+    return replica.hasHash(hash) && !replica.withholds(key) ? replica.machine : null
   }
 
   failureOf(key: string): string | null {

@@ -39,6 +39,8 @@ const VALUES: Readonly<Record<OptionName, fc.Arbitrary<number | bigint>>> = {
   pin: fc.constant(0),
   too_large: fc.constant(0),
   no_memory: fc.constant(0),
+  no_disk: fc.constant(0),
+  evict_all: fc.constant(0),
   base64: fc.constant(0),
 }
 

@@ -134,14 +134,14 @@ test('the remaining released space is counted down', async () => {
   expect(rooms).toEqual(['scarce', 'none'])
 })
 
-test('the reserve file is also released if the disk reports no free space', async () => {
+test('the reserve file is kept for the log if the disk reports no free space', async () => {
   const { machine, disk, watch: watched } = await watchWithFile()
   disk.roomBytes = 10
   await machine.advance(LOOK_MS)
-  expect(disk.files()).toEqual([])
-  disk.roomBytes = 1_010 // with what that took
-  await machine.advance(LOOK_MS)
-  expect(watched.room).toBe('scarce')
+  expect([watched.room, disk.files()]).toEqual(['scarce', [FILE]])
+  expect(await watched.moveFileTo('data/segment')).toBe(true)
+  expect([watched.room, disk.files()]).toEqual(['none', ['data/segment']])
+  await disk.remove('data/segment')
   disk.roomBytes = 1e9
   await machine.advance(5_500)
   expect([watched.room, disk.files()]).toEqual(['enough', [FILE]])

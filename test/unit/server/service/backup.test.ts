@@ -107,9 +107,11 @@ async function server(failure: string | null = null) {
     }
   }
   const backups = new Backups({
-    disk,
     barrier: (done) => done(failure),
-    writeKeystore: async () => PATH,
+    openSnapshot: async () => {
+      const file = await disk.open(PATH, { create: false })
+      return { file, bytes: await file.size(), close: () => file.close() }
+    },
   })
   return { disk, seen, backups, open: () => backups.open() }
 }

@@ -1,0 +1,92 @@
+/**
+ * Notices when the files that a server has open are no longer those in its data directory, because
+ * that was deleted, replaced by a copy, or unmounted. Writes to such files succeed, and are lost.
+ */
+
+import { codeOf, type FileId, type Io, type Timer } from '../../io/io.ts'
+import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
+
+const INTERVAL_MS = 500
+
+/** A file that a restart needs. */
+export interface NeededFile {
+  readonly path: string
+  /** Given if the file is open. Any other file may be replaced, and only has to exist. */
+  readonly id?: FileId | null
+}
+
+export interface FileWatchOptions {
+  readonly io: Io
+  readonly files: () => readonly NeededFile[]
+  /** Called once. @param what Names a file, and says what has happened to it. */
+  readonly onLost: (what: string) => void
+}
+
+export class FileWatch {
+  readonly #options: FileWatchOptions
+  #timer: Timer | null = null
+  #isStopped = false
+  #what: string | null = null
+
+  constructor(options: FileWatchOptions) {
+    this.#options = options
+  }
+
+  /** What has happened to a file; null while all are in place. */
+  get loss(): string | null {
+    return this.#what
+  }
+
+  start(): void {
+    if (this.#isStopped) return
+    this.#timer = this.#options.io.timers.after(INTERVAL_MS, () => {
+      void this.check().then(() => this.start())
+    })
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+  }
+
+  async check(): Promise<void> {
+    const { files, onLost } = this.#options
+    for (const file of files()) {
+      const what = await this.#changeOf(file)
+      if (this.#isStopped) return
+      // The server itself may have deleted the file meanwhile.
+      if (what === null || !files().some(({ path }) => path === file.path)) continue
+      this.#what = `${file.path} ${what}`
+      this.stop()
+      return onLost(this.#what)
+    }
+  }
+
+  async #changeOf({ path, id }: NeededFile): Promise<string | null> {
+    try {
+      const found = await this.#options.io.disk.fileId(path)
+      if (found === null) return 'no longer exists'
+      const isSame = !id || (found.file === id.file && found.device === id.device)
+      return isSame ? null : 'has been replaced by another file'
+    } catch (error) {
+      // The log finds out about a failing disk.
+      return codeOf(error) === 'ENOTDIR' ? 'no longer exists' : null
+    }
+  }
+}
+
+const CAUSE = 'the data directory was deleted, replaced or unmounted'
+
+export const WHY_NO_FILES = `${CAUSE}, so this server accepts no writes: store status says what to do`
+
+/** The condition of a standalone server. */
+export function filesLost(what: string): HealthCondition {
+  const advice = 'do not stop it before store backup has saved the data, then use store restore'
+  return { code: 'filesLost', text: `${what}: ${CAUSE}; the server refuses writes: ${advice}` }
+}
+
+export function whyMemberStops(what: string): string {
+  const advice =
+    'mount the directory again, or start with an empty one to get the data from the other servers'
+  return `${what}: ${CAUSE} while the server was running: ${advice}`
+}

@@ -1,0 +1,94 @@
+/**
+ * Decides what the leader logs while disk space is short, so that a cache neither goes stale nor
+ * takes the space of kept items.
+ *
+ * The cache is limited to what the disks can hold, and its stores are refused before any others. A
+ * refused write of an evictable key removes the old value instead. Once even removals are refused,
+ * it removes all evictable items with one entry, for which the reserve file has room.
+ */
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { parseCommand } from '../../protocol/commands/commands.ts'
+import { EVICT_ALL, mayInvalidate, refusedSet } from '../../protocol/commands/refused-sets.ts'
+import { specAt } from '../../protocol/commands/table.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
+import { makesRoom } from '../limits/capacity-rules.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
+import { lackOutcome } from '../peers/refusals.ts'
+import { configProtocol } from '../raft/config.ts'
+import type { Parts } from './parts.ts'
+import { evictableItem } from './reclaimer.ts'
+import { UnappliedKeys } from './unapplied.ts'
+
+const REFUSED = lackOutcome('disk')
+const REFUSED_WITH_CACHE: WriteOutcome = { ...REFUSED, hasCache: true }
+
+export class DiskAdmission {
+  readonly #parts: Parts
+  readonly #unappliedKeys: UnappliedKeys
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#unappliedKeys = new UnappliedKeys(parts)
+  }
+
+  /** Whether writes are refused, unless they free space. */
+  get isShort(): boolean {
+    const { disk, conditions } = this.#parts
+    return disk.room !== 'enough' || conditions.isQuorumShort
+  }
+
+  /** Whether any write may be refused. */
+  get isRestricted(): boolean {
+    return (
+      this.isShort || (this.#parts.machine.items.evictable !== null && this.#parts.disk.isTight)
+    )
+  }
+
+  /** Whether commands that free space, such as deletes, may use the reserve. */
+  get mayMakeRoom(): boolean {
+    const { disk, conditions } = this.#parts
+    return (disk.room === 'enough' || disk.room === 'low') && !conditions.isQuorumScarce
+  }
+
+  /**
+   * Call it only while `isRestricted`.
+   * @param isForwarded Whether a refusal takes space in the log too.
+   * @returns null to admit the command; otherwise its refusal, or the command to log in its place.
+   */
+  check(command: Buffer, isForwarded: boolean): Buffer | WriteOutcome | 'wait' | null {
+    const { machine, disk, conditions, keystore } = this.#parts
+    if (makesRoom(command) && this.mayMakeRoom) return null
+    const spec = specAt(command)
+    const key = spec?.operands[0] === 'key' ? parseCommand(command).key : null
+    const isEvictable = key !== null && machine.items.isEvictableKey(key)
+    const isCacheStore = isEvictable && spec?.effect !== 'keeps'
+    if (!this.isShort && (!isCacheStore || isPinning(command))) return null
+    if (!isEvictable && this.mayMakeRoom && keystore.isFreeingCacheSpace) return 'wait'
+    if (!this.#hasCache) return REFUSED
+    const mayBeStale =
+      mayInvalidate(command) && (key === null || (isEvictable && this.#mayHave(key)))
+    if (mayBeStale && key !== null && this.mayMakeRoom) return refusedSet(key, 'no_disk')
+    const isRunningOut = isForwarded && (disk.room === 'none' || conditions.isQuorumFull)
+    if (!mayBeStale && !isRunningOut) return REFUSED_WITH_CACHE
+    this.#parts.staleCache.emptying()
+    return EVICT_ALL
+  }
+
+  /** Whether there may be evictable items, and every member can remove them for lack of space. */
+  get #hasCache(): boolean {
+    const { raft, machine } = this.#parts
+    const { evictable } = machine.items
+    if (!evictable || configProtocol(raft.config) < SINCE.fullDisks) return false
+    return evictable.bytes > 0 || evictable.isCounting || this.#unappliedKeys.hasAnyStore
+  }
+
+  #mayHave(key: string): boolean {
+    const { items } = this.#parts.machine
+    return evictableItem(items, key) !== null || this.#unappliedKeys.hasAny([hashOf(key)])
+  }
+}
+
+/** A lock is a kept item under any key. */
+function isPinning(command: Buffer): boolean {
+  return parseCommand(command).options.has('pin')
+}

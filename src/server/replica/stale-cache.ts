@@ -1,0 +1,102 @@
+/**
+ * Keeps old values of evictable keys from being served while their invalidations wait for disk space.
+ *
+ * A log that is out of space, even with its reserve, holds entries that may replace any evictable
+ * item. Until they are applied, the leader refuses reads of such keys. A crash would lose the
+ * entries, so an empty file, which needs no space, marks the directory meanwhile. A server that
+ * finds the mark at startup evicts all items if it is elected before it has caught up.
+ */
+import type { Disk } from '../../io/io.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { configProtocol } from '../raft/config.ts'
+import type { Reader } from '../requests/reads.ts'
+import type { Parts } from './parts.ts'
+
+const MARK = 'stale-cache'
+
+export const WHY_STALE = 'out of disk space: the cached value may be outdated'
+
+export async function isMarkedStale(disk: Disk, directory: string): Promise<boolean> {
+  return (await disk.fileId(`${directory}/${MARK}`)) !== null
+}
+
+export class StaleCache {
+  readonly #parts: Parts
+  /** The entries up to this index may invalidate any evictable item. */
+  #untilIndex = 0
+  /** Whether the entry that is being proposed evicts all items. */
+  #isEmptying = false
+  /** While the mark of an earlier process applies: the last index of that process's log. */
+  #lostAfterIndex: number | null
+  #isMarked: boolean
+  #marking: Promise<void> | null = null
+
+  constructor(parts: Parts, isMarked: boolean) {
+    this.#parts = parts
+    this.#isMarked = isMarked
+    this.#lostAfterIndex = isMarked ? parts.raft.log.lastIndex : null
+  }
+
+  /** Whether this server leads, and must not serve evictable items. */
+  get isSuspected(): boolean {
+    return this.#isAnyPending && this.#parts.raft.role === 'leader'
+  }
+
+  get #isAnyPending(): boolean {
+    const { disk, raft, machine } = this.#parts
+    if (disk.isBlocked || this.#isEmptying) this.#untilIndex = raft.log.lastIndex
+    this.#isEmptying = false
+    if (this.#untilIndex === 0) return this.#lostAfterIndex !== null
+    if (machine.appliedIndex >= Math.min(this.#untilIndex, raft.log.lastIndex)) this.#untilIndex = 0
+    return (
+      machine.items.evictable !== null && (this.#untilIndex > 0 || this.#lostAfterIndex !== null)
+    )
+  }
+
+  withholds(key: string): boolean {
+    return this.isSuspected && this.#parts.machine.items.isEvictableKey(key)
+  }
+
+  refuses({ key, keys }: Reader): boolean {
+    if (!this.isSuspected) return false
+    return (keys?.() ?? (key === undefined ? [] : [key])).some((name) => this.withholds(name))
+  }
+
+  /** Call it just before proposing `EVICT_ALL`. */
+  emptying(): void {
+    this.#isEmptying = true
+  }
+
+  /** Call it in each turn. @param evictAll Returns whether the entry was proposed. */
+  update(evictAll: () => boolean): void {
+    const { raft, machine, disk } = this.#parts
+    if (this.#lostAfterIndex !== null) {
+      const mayEvict = machine.items.evictable && configProtocol(raft.config) >= SINCE.fullDisks
+      const isLeader = raft.role === 'leader'
+      const isSettled = isLeader
+        ? !mayEvict || evictAll()
+        : machine.appliedIndex > this.#lostAfterIndex
+      if (isSettled) this.#lostAfterIndex = null
+    }
+    const isWanted = this.#isAnyPending && (disk.isBlocked || this.#isMarked)
+    if (isWanted === this.#isMarked || this.#marking) return
+    this.#marking = this.#mark(isWanted)
+      .catch(() => {}) // the next turn tries again
+      .finally(() => {
+        this.#marking = null
+      })
+  }
+
+  async settled(): Promise<void> {
+    await this.#marking
+  }
+
+  async #mark(isWanted: boolean): Promise<void> {
+    const { io, directory } = this.#parts.options
+    const path = `${directory}/${MARK}`
+    if (isWanted) await (await io.disk.open(path, { create: true })).close()
+    else if (await isMarkedStale(io.disk, directory)) await io.disk.remove(path)
+    await io.disk.syncDirectory(directory)
+    this.#isMarked = isWanted
+  }
+}

@@ -1,0 +1,30 @@
+/** A backup that is encoded while it is sent, for a server that has no data directory any more. */
+import type { Timers } from '../../io/io.ts'
+import type { Backup } from '../service/backup.ts'
+
+/** The chunks of a keystore file. Each is valid until the next is requested. */
+export interface Encoding {
+  readonly chunks: Iterator<Buffer>
+  close(): void
+}
+
+/** @param encode Is called twice, first to find the size, so the items must not change. */
+export async function memoryBackup(timers: Timers, encode: () => Encoding): Promise<Backup> {
+  const measured = encode()
+  let bytes = 0
+  try {
+    for (let next = measured.chunks.next(); !next.done; next = measured.chunks.next()) {
+      bytes += next.value.length
+      await new Promise<void>((resolve) => timers.soon(resolve))
+    }
+  } finally {
+    measured.close()
+  }
+  const { chunks, close } = encode()
+  const read = async (): Promise<Buffer> => {
+    let next = chunks.next()
+    while (!next.done && next.value.length === 0) next = chunks.next()
+    return Buffer.from(next.done ? [] : next.value)
+  }
+  return { bytes, file: { read }, close: async () => close() }
+}

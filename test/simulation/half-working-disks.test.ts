@@ -1,0 +1,236 @@
+/** Disks that are full or too small for the cache, and data directories that disappear. */
+import { expect, test } from 'vitest'
+import { MIB } from '../../src/protocol/bytes.ts'
+import { ItemStore } from '../../src/server/keystore/item-store.ts'
+import { loadKeystore } from '../../src/server/snapshots/restore.ts'
+import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
+import { CRASH_POLICIES, MemoryDisk } from '../support/io/memory-disk.ts'
+import { configure, keys } from './cache/scenario.ts'
+import type { ServerProcess } from './cluster.ts'
+import { Operator } from './diagnosis.ts'
+import { set } from './proxy/scenario.ts'
+import { SmallCluster } from './small-cluster.ts'
+
+const NO_DISK = 'SERVER_ERROR out of disk space\r\n'
+const MISS = 'END\r\n'
+const SESSION = 'VALUE session:1 0 5\r\nalice\r\nEND\r\n'
+/** The reserve is 2 MiB, and its file 64 KiB. */
+const LIMITS = { memoryBytes: 64 * MIB, diskReserveBytes: null }
+
+/** A server or a cluster with a page and a session, whose reserve files have been written. */
+async function started(serverCount: 1 | 3, diskBytes = Number.POSITIVE_INFINITY) {
+  const logs: string[] = []
+  const prepare = ({ servers, world }: SmallCluster) => {
+    world.onTrace = (line) => /^\S+ s\d +(write|datasync) /.test(line.trim()) || logs.push(line)
+    for (const server of servers) {
+      server.host.disk.diskBytes = diskBytes
+      const standalone = { evicts: true, keep: ['session:'] }
+      if (serverCount === 1)
+        server.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
+    }
+  }
+  const cluster = new SmallCluster(prepare, { limits: LIMITS }, 1, 1, serverCount)
+  if (serverCount === 3) {
+    await cluster.settle()
+    await configure(cluster, 'eviction keep session:')
+    await configure(cluster, 'eviction evict all')
+  }
+  await cluster.pass(6_000)
+  /** Asks a follower, if there is one. */
+  const ask = async (request: string, end = '\r\n', to?: ServerProcess) => {
+    const { servers, leader } = cluster
+    const talk = cluster.connect(
+      to ?? servers.find((each) => each !== leader) ?? (servers[0] as ServerProcess),
+    )
+    talk.send(request)
+    const isDone = () => talk.replies.endsWith(end) || /^SERVER_ERROR [^\n]*\n$/.test(talk.replies)
+    await cluster.world.runFor(10_000, () =>
+      end === 'MN\r\n' ? talk.replies.endsWith(end) : isDone(),
+    )
+    return talk.replies
+  }
+  const get = (key: string) => ask(`get ${key}\r\n`, MISS)
+  const fill = async (isFull = true) => {
+    for (const { disk } of cluster.hosts) disk.isTakenByOthers = isFull
+    await cluster.pass(isFull ? 1_500 : 7_000)
+  }
+  const crash = async (turn = 0) => {
+    const policy = CRASH_POLICIES[turn % CRASH_POLICIES.length] ?? expect.unreachable()
+    for (const server of cluster.servers) server.losePower(policy, 10)
+    await cluster.pass(3_000)
+  }
+  await ask(`${set('page', '1')}${set('other', '1')}${set('session:1', 'alice')}mn\r\n`, 'MN\r\n')
+  return { cluster, logs, ask, get, fill, crash }
+}
+
+const INVALIDATIONS = [
+  'delete page\r\n',
+  set('page', '2'),
+  'incr page 1\r\n',
+  'touch page -1\r\n',
+  'md page I\r\n',
+  'flush_all\r\n',
+]
+
+test.each([1, 3] as const)(
+  'no invalidation leaves the old value on full disks (%d)',
+  async (count) => {
+    for (const [turn, request] of INVALIDATIONS.entries()) {
+      const { ask, get, fill, crash } = await started(count)
+      await fill()
+      expect(await ask(set('absent', '1'))).toBe(NO_DISK)
+      expect(await ask(set('session:1', 'bob'))).toBe(NO_DISK)
+      expect(await get('page')).toContain('VALUE')
+      expect(await ask(request)).toBe(NO_DISK)
+      expect(await get('page')).toBe(MISS)
+      await crash(turn)
+      expect([await get('page'), await get('session:1')]).toEqual([MISS, SESSION])
+    }
+  },
+)
+
+test.each([1, 3] as const)(
+  'while deletes are accepted, only the outdated page goes (%d)',
+  async (count) => {
+    const { cluster, ask, get } = await started(count)
+    for (const { disk } of cluster.hosts) disk.roomBytes = 1.5 * MIB
+    await cluster.pass(1_500)
+    expect(await ask(set('page', '2'))).toBe(NO_DISK)
+    expect([await get('page'), await get('other')]).toEqual([
+      MISS,
+      'VALUE other 0 1\r\n1\r\nEND\r\n',
+    ])
+  },
+)
+
+test.each([1, 3] as const)(
+  'servers restart on full disks, and resume writes (%d)',
+  async (count) => {
+    const { cluster, ask, get, fill, crash } = await started(count)
+    await fill()
+    for (let turn = 0; turn < CRASH_POLICIES.length; turn++) {
+      await crash(turn)
+      expect(await get('session:1')).toBe(SESSION)
+      for (const server of cluster.servers) server.stopCleanly(10)
+      await cluster.pass(5_000)
+      expect(await get('session:1')).toBe(SESSION)
+    }
+    expect(await ask('delete page\r\n')).toBe(NO_DISK)
+    await fill(false)
+    expect(await ask(set('session:2', 'bob'))).toBe('STORED\r\n')
+    await crash()
+    expect(await get('session:2')).toContain('bob')
+    expect(await get('page')).toBe(MISS)
+  },
+)
+
+test('writes in flight complete in the reserve file, which no other program can take', async () => {
+  const { cluster, ask, get, crash } = await started(1)
+  for (const { disk } of cluster.hosts) disk.isTakenByOthers = true
+  const value = 'x'.repeat(30_000)
+  expect(await ask(set('session:2', value))).toBe('STORED\r\n')
+  await crash()
+  expect(await get('session:2')).toContain(value)
+})
+
+test.each(['crash', 'space'])(
+  'a page whose new value cannot be logged is not served, after: %s',
+  async (how) => {
+    const { cluster, ask, get, fill, crash } = await started(1)
+    for (const { disk } of cluster.hosts) disk.isTakenByOthers = true
+    const value = 'x'.repeat(200_000)
+    expect(await ask(set('page', value))).toMatch(/^SERVER_ERROR outcome unknown/)
+    expect(await get('page')).toMatch(/^SERVER_ERROR out of disk space/)
+    expect(await get('session:1')).toBe(SESSION)
+    if (how === 'crash') await crash()
+    await fill(false)
+    expect(await get('page')).toEqual(how === 'crash' ? MISS : expect.stringContaining(value))
+    expect(await ask(set('other', '2'))).toBe('STORED\r\n')
+    await crash()
+    expect(await get('other')).toContain('\r\n2\r\n')
+  },
+)
+
+test.each([1, 3] as const)(
+  'a cache stays within a small disk, and sessions are stored (%d)',
+  async (count) => {
+    const { cluster, logs, ask, get } = await started(count, 12 * MIB)
+    expect(logs.join()).toContain('is too small for the memory limit of 64 MiB')
+    const value = 'x'.repeat(20_000)
+    let storedCount = 0
+    for (let batch = 0; batch < 100; batch++) {
+      const pages = keys(`page:${batch}:`, 10).map((key) => set(key, value))
+      const replies = await ask(`${pages.join('')}${set('session:1', 'alice')}mn\r\n`, 'MN\r\n')
+      expect(replies).toMatch(/STORED\r\nMN\r\n$/)
+      storedCount += replies.split('STORED').length - 2
+    }
+    expect(storedCount).toBeGreaterThan(900)
+    const items = () => cluster.leader?.replica?.machine.items.bytes
+    expect(items()).toBeGreaterThan(2 * MIB)
+    // Another program leaves less space than the reserve.
+    for (const { disk } of cluster.hosts) disk.diskBytes = disk.usedBytes + 400_000
+    await cluster.pass(3_000)
+    expect(await ask(set('session:2', 'bob'))).toBe('STORED\r\n')
+    expect(await get('session:1')).toBe(SESSION)
+  },
+)
+
+test('missing inodes are named, and do not prevent a start', async () => {
+  const { cluster, logs, get, crash } = await started(3)
+  for (const { disk } of cluster.hosts) disk.hasNoInodes = true
+  await crash()
+  expect(await get('session:1')).toBe(SESSION)
+  expect(logs.join()).toContain('the disk has no inodes left')
+  const problems = await new Operator(cluster.world, cluster.network, cluster.balancers).problems()
+  expect(problems.map(({ text }) => text).join()).toContain('no inodes left')
+})
+
+test.each([false, true])(
+  'a member stops when its directory is gone (a copy: %s)',
+  async (isCopied) => {
+    const { cluster, ask } = await started(3)
+    const leader = cluster.leader as ServerProcess
+    const failures: string[] = []
+    leader.onFailure = ({ message }) => {
+      failures.push(message)
+      leader.retire()
+    }
+    leader.host.disk.detachFiles(isCopied)
+    await cluster.pass(600)
+    expect(failures).toEqual([expect.stringContaining('deleted, replaced or unmounted')])
+    await cluster.pass(1_000)
+    expect(await ask(set('session:2', 'bob'), '\r\n', cluster.leader ?? undefined)).toBe(
+      'STORED\r\n',
+    )
+  },
+)
+
+test.each(['idle', 'rotating its log', 'replaced', 'without its identity'])(
+  'a standalone server whose files are gone serves reads and backups: %s',
+  async (how) => {
+    const { cluster, ask, get } = await started(1)
+    const [server] = cluster.servers as [ServerProcess]
+    await ask('set soon 0 1 1\r\nx\r\n')
+    if (how === 'rotating its log') await ask(set('long', 'x'.repeat(1_000_000)))
+    if (how === 'without its identity') void server.host.disk.remove('data/identity')
+    else server.host.disk.detachFiles(how === 'replaced')
+    if (how === 'rotating its log') await ask(set('next', 'x'))
+    await cluster.pass(600)
+    expect(await ask(set('session:2', 'bob'))).toMatch(
+      /^SERVER_ERROR not stored: the data directory/,
+    )
+    await cluster.pass(5_000)
+    expect(await get('session:1')).toBe(SESSION)
+    expect(server.server?.reports.status().conditions).toContainEqual(
+      expect.objectContaining({ code: 'filesLost' }),
+    )
+    const [, bytes, file = ''] =
+      /^BACKUP (\d+)\r\n(.*)\r\nEND\r\n$/s.exec(await ask('backup\r\n', '\r\nEND\r\n')) ?? []
+    expect(file.length).toBe(Number(bytes))
+    const disk = new MemoryDisk()
+    await disk.makeDirectory('saved')
+    disk.put('saved/keystore', Buffer.from(file, 'latin1'))
+    const { machine } = await loadKeystore(disk, 'saved/keystore', null, new ItemStore())
+    expect(machine.get('session:1')?.value.toString()).toBe('alice')
+  },
+)
