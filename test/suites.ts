@@ -23,6 +23,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   replication: [
     'simulation/deposed',
     'simulation/forming',
+    'simulation/half-open-network',
     'simulation/missing-servers',
     'simulation/slow',
     'integration/server/replica/commands',
@@ -32,6 +33,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   limits: [
     'simulation/memory-limit',
     'simulation/lower-limit',
+    'simulation/half-working-disks',
     'integration/server/limits/no-space',
     'integration/server/memcached/client-memory',
   ],

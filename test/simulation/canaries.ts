@@ -94,6 +94,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'files-unwatched',
     what: 'a server goes on writing to files that were deleted',
+    scenario: halfWorking('a member stops when its directory is gone (a copy: false)'),
     edits: [['server/replica/replica.js', 'this.#parts.files.start();', '']],
   },
   {

@@ -32,9 +32,9 @@ export class ReserveFile {
 
   /** Keeps the complete file of an earlier process. Any other is deleted. */
   async adopt(): Promise<void> {
-    const file = await this.#disk.open(this.#path, { create: false }).catch(() => null)
-    const size = await file?.size().finally(() => file.close())
-    if (size === undefined) return
+    if ((await this.#disk.fileId(this.#path)) === null) return
+    const file = await this.#disk.open(this.#path, { create: false })
+    const size = await file.size().finally(() => file.close())
     this.#isWanted = true
     this.#writtenBytes = size
     if (size !== this.bytes) await this.release()

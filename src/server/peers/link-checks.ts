@@ -10,7 +10,7 @@ import { type Address, addressText, type Timer, type Timers } from '../../io/io.
 import type { Logger } from '../../io/logger.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import type { ServerId } from '../raft/types.ts'
-import { type CheckedStream, Link, PROOF_BYTES, type Transport } from './link.ts'
+import { type CheckedStream, PeerLink, PROOF_BYTES, type Transport } from './link.ts'
 import type { LinkCheck, LinkCheckResp, PeerMessage } from './peer-messages.ts'
 
 export const LINK_CHECK_MS = 500
@@ -40,7 +40,7 @@ export interface LinkChecksOptions {
 
 export class LinkChecks {
   readonly #options: LinkChecksOptions
-  readonly #links = new Map<ServerId, Link>()
+  readonly #links = new Map<ServerId, PeerLink>()
   readonly #reports = new Map<ServerId, Reach & { checksLeft: number }>()
   #conditions: readonly HealthCondition[] = []
   #timer: Timer | null = null
@@ -95,7 +95,7 @@ export class LinkChecks {
     const members = this.#options.members()
     for (const id of new Set([...members, ...streams.keys(), ...this.#links.keys()])) {
       if (id === self || !addressToCheck(id)) this.#links.delete(id)
-      else if (!this.#links.has(id)) this.#links.set(id, new Link())
+      else if (!this.#links.has(id)) this.#links.set(id, new PeerLink())
     }
     const isAnyStalling = [...this.#links.values()].some((link) => link.isBeginningToStall)
     const checked = [...this.#links].flatMap(([id, link]) => {
@@ -118,7 +118,7 @@ export class LinkChecks {
   }
 
   /** Opens a stream if there is none, and gives it something to prove its progress with. */
-  #probe(to: ServerId, link: Link, evenIfIdle: boolean): void {
+  #probe(to: ServerId, link: PeerLink, evenIfIdle: boolean): void {
     const { self: from, streams, send } = this.#options
     const stream = streams.get(to)
     const paddingBytes = Math.max(0, PROOF_BYTES - (stream?.writtenBytes ?? 0))

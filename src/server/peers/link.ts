@@ -29,7 +29,7 @@ export interface CheckedStream {
   readonly writtenBytes: number
 }
 
-export class Link {
+export class PeerLink {
   /** The number of the stream that the byte counts refer to. */
   #stream = 0
   #confirmedBytes = 0

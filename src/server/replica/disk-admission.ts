@@ -6,6 +6,7 @@
  * refused write of an evictable key removes the old value instead. Once even removals are refused,
  * it removes all evictable items with one entry, for which the reserve file has room.
  */
+
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { parseCommand } from '../../protocol/commands/commands.ts'
 import { EVICT_ALL, mayInvalidate, refusedSet } from '../../protocol/commands/refused-sets.ts'
@@ -17,6 +18,7 @@ import { lackOutcome } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Parts } from './parts.ts'
 import { evictableItem } from './reclaimer.ts'
+import type { StaleCache } from './stale-cache.ts'
 import { UnappliedKeys } from './unapplied.ts'
 
 const REFUSED = lackOutcome('disk')
@@ -24,9 +26,11 @@ const REFUSED_WITH_CACHE: WriteOutcome = { ...REFUSED, hasCache: true }
 
 export class DiskAdmission {
   readonly #parts: Parts
+  readonly #staleCache: StaleCache
   readonly #unappliedKeys: UnappliedKeys
 
-  constructor(parts: Parts) {
+  constructor(parts: Parts, staleCache: StaleCache) {
+    this.#staleCache = staleCache
     this.#parts = parts
     this.#unappliedKeys = new UnappliedKeys(parts)
   }
@@ -70,7 +74,7 @@ export class DiskAdmission {
     if (mayBeStale && key !== null && this.mayMakeRoom) return refusedSet(key, 'no_disk')
     const isRunningOut = isForwarded && (disk.room === 'none' || conditions.isQuorumFull)
     if (!mayBeStale && !isRunningOut) return REFUSED_WITH_CACHE
-    this.#parts.staleCache.emptying()
+    this.#staleCache.emptying()
     return EVICT_ALL
   }
 

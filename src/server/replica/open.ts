@@ -9,6 +9,7 @@ import { type ClockReading, readClock } from '../log/clock-file.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
+import { isMarkedStale } from '../log/stale-mark.ts'
 import { adviceOnStartingOver } from '../log/start-over.ts'
 import { VoteFile } from '../log/vote-file.ts'
 import type { CatchUpRules } from '../members/catching-up.ts'
@@ -22,7 +23,6 @@ import type { Config, HardState, ServerId } from '../raft/types.ts'
 import type { RequestMetrics } from '../requests/metrics.ts'
 import { type Restored, restore } from '../snapshots/restore.ts'
 import type { SheddingRules } from '../snapshots/shedding.ts'
-import { isMarkedStale } from './stale-cache.ts'
 
 export interface ReplicaOptions {
   readonly io: Io
@@ -96,7 +96,7 @@ export interface Recovered extends Restored {
   readonly hardState: HardState
   readonly clock: ClockReading | null
   readonly disk: DiskWatch
-  /** See stale-cache.ts. */
+  /** See stale-mark.ts. */
   readonly isMarkedStale: boolean
 }
 

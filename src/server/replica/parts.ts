@@ -27,7 +27,6 @@ import { SCRUB_INTERVAL_MS, Scrubber } from '../snapshots/scrub.ts'
 import { SNAPSHOT_CHUNK_BYTES } from '../snapshots/snapshot-chunks.ts'
 import { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
 import { directoryOf, type Recovered, type ReplicaOptions } from './open.ts'
-import { StaleCache } from './stale-cache.ts'
 
 /** What the components need from the replica's loop. */
 export interface Loop {
@@ -58,7 +57,6 @@ export class Parts {
   readonly keystore: KeystoreFiles
   readonly snapshots: SnapshotExchange
   readonly scrubber: Scrubber
-  readonly staleCache: StaleCache
   readonly files: FileWatch
 
   constructor(options: ReplicaOptions, recovered: Recovered, loop: Loop) {
@@ -200,7 +198,6 @@ export class Parts {
       onCorruption: (what) => void this.repair(what),
       onFailure,
     })
-    this.staleCache = new StaleCache(this, recovered.isMarkedStale)
     this.files = new FileWatch({
       io,
       files: () => this.#neededFiles,

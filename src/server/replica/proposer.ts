@@ -39,6 +39,7 @@ import { DiskAdmission } from './disk-admission.ts'
 import type { Parts } from './parts.ts'
 import { PendingWrites } from './pending-writes.ts'
 import { evictableItem, type Fit, Reclaimer } from './reclaimer.ts'
+import type { StaleCache } from './stale-cache.ts'
 
 /** The write has to wait, and is sent again. */
 const BUSY: Refusal = { refused: 'busy' }
@@ -53,19 +54,21 @@ export class Proposer {
   readonly #raft: Raft<LogEntry>
   readonly #reclaimer: Reclaimer
   readonly #disk: DiskAdmission
+  readonly #staleCache: StaleCache
   readonly #pendingWrites: PendingWrites
   /** The commands accepted so far by `proposeRun`, and the most memory that they can take. */
   #runCommands: Buffer[] = []
   #runBytes = 0
 
-  constructor(parts: Parts, proposals: () => Proposals) {
+  constructor(parts: Parts, staleCache: StaleCache, proposals: () => Proposals) {
     this.memoryLimitBytes = (parts.options.limits ?? DEFAULT_LIMITS).memoryBytes
     this.#proposals = proposals
     this.#parts = parts
     this.#raft = parts.raft
     this.#pendingWrites = new PendingWrites(parts)
     this.#reclaimer = new Reclaimer(parts, (command) => this.#proposeOwn(command))
-    this.#disk = new DiskAdmission(parts)
+    this.#disk = new DiskAdmission(parts, staleCache)
+    this.#staleCache = staleCache
   }
 
   #proposeOwn(command: Buffer): EntryId | null {
@@ -78,7 +81,7 @@ export class Proposer {
 
   /** Removes all evictable items. @returns whether that was proposed. */
   readonly evictAll = (): boolean => {
-    this.#parts.staleCache.emptying()
+    this.#staleCache.emptying()
     return this.#proposeOwn(EVICT_ALL) !== null
   }
 
@@ -264,14 +267,14 @@ export class Proposer {
 
   /** Evicts while the items exceed the limit. The leader calls it in each turn. */
   trim(): void {
-    const { raft, machine, conditions, staleCache, files } = this.#parts
+    const { raft, machine, conditions, files } = this.#parts
     const { bytes, evictable } = machine.items
     const excessBytes = bytes - this.#cacheLimitBytes
     if (excessBytes <= 0 || this.isTrimmingPaused || files.loss !== null) return
     if (this.#disk.mayMakeRoom) return this.#reclaimer.trim(excessBytes)
     const isKnown = configProtocol(raft.config) >= SINCE.fullDisks
     const wouldHelp = bytes > conditions.itemLimitBytes && (evictable?.bytes ?? 0) > 0
-    if (isKnown && wouldHelp && !staleCache.isSuspected) this.evictAll()
+    if (isKnown && wouldHelp && !this.#staleCache.isSuspected) this.evictAll()
   }
 
   /** Whether these commands fit, whatever they replace. Frees memory for them if necessary. */

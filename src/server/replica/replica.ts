@@ -43,7 +43,7 @@ import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recoverReplica } from './open.ts'
 import { Parts } from './parts.ts'
 import { Proposer } from './proposer.ts'
-import { WHY_STALE } from './stale-cache.ts'
+import { StaleCache, WHY_STALE } from './stale-cache.ts'
 
 /** Holds the requests of this server's clients for other shards. */
 export interface CrossShardRouter {
@@ -89,6 +89,7 @@ export class Replica {
   readonly #maintenance: Maintenance
   readonly #accessHints: AccessHints
   readonly #expiryBarrier: ExpiryBarrier
+  readonly #staleCache: StaleCache
   readonly #forwarder: Forwarder
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
@@ -129,7 +130,8 @@ export class Replica {
     this.clocks = parts.clocks
     this.admin = new Admin(parts)
     this.info = new ReplicaInfo(parts)
-    const proposer = new Proposer(parts, () => this.#proposals)
+    this.#staleCache = new StaleCache(parts, recovered.isMarkedStale)
+    const proposer = new Proposer(parts, this.#staleCache, () => this.#proposals)
     this.#maintenance = new Maintenance(parts)
     this.#accessHints = new AccessHints(parts)
     this.#expiryBarrier = new ExpiryBarrier(parts)
@@ -308,7 +310,7 @@ export class Replica {
     // V8 stores whole numbers in place, and allocates an object for each fraction.
     reader.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
     reader.arrivedUs = this.metrics.at(nowMs)
-    if (this.#parts.staleCache.refuses(reader)) {
+    if (this.#staleCache.refuses(reader)) {
       this.metrics.refuse('disk', 1)
       return this.#io.timers.soon(() => reader.done(WHY_STALE))
     }
@@ -356,7 +358,7 @@ export class Replica {
    */
   canReadNow(client?: ClientPace): boolean {
     const { raft } = this
-    if ((!client && this.fills.isAnyPending) || this.#parts.staleCache.isSuspected) return false
+    if ((!client && this.fills.isAnyPending) || this.#staleCache.isSuspected) return false
     if (!raft.knowsCommitIndex || this.machine.appliedIndex < raft.log.commitIndex) return false
     const isDelegated = client !== undefined && this.#isDelegatedTo(client)
     if (!(isDelegated || this.#isOnlyLeader) || this.#expiryBarrier.isClosed) return false
@@ -369,7 +371,7 @@ export class Replica {
 
   /** Whether the applied state must not be used to read this key. */
   withholds(key: string): boolean {
-    return this.fills.isPending(key) || this.#parts.staleCache.withholds(key)
+    return this.fills.isPending(key) || this.#staleCache.withholds(key)
   }
 
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
@@ -543,7 +545,7 @@ export class Replica {
     await this.#parts.scrubber.stop()
     await this.keystore.settled()
     await this.clocks.settled()
-    await this.#parts.staleCache.settled()
+    await this.#staleCache.settled()
     await this.#parts.store.close()
     if (!received) await this.keystore.writeLast()
     await this.#parts.voteFile.close()
@@ -581,7 +583,7 @@ export class Replica {
       const tickMs = this.#nowMs
       this.#expireRequests(tickMs)
       this.#maintenance.runDue(tickMs, this.#writtenIndex)
-      this.#parts.staleCache.update(this.proposer.evictAll)
+      this.#staleCache.update(this.proposer.evictAll)
       const nowMs = this.#nowMs
       this.#forwarder.dispatchWaiting(nowMs)
       const wait = this.batching.turn(nowMs, this.#isAnyWaiting)

@@ -3,22 +3,17 @@
  *
  * A log that is out of space, even with its reserve, holds entries that may replace any evictable
  * item. Until they are applied, the leader refuses reads of such keys. A crash would lose the
- * entries, so an empty file, which needs no space, marks the directory meanwhile. A server that
+ * entries, so the directory is marked meanwhile (stale-mark.ts). A server that
  * finds the mark at startup evicts all items if it is elected before it has caught up.
  */
-import type { Disk } from '../../io/io.ts'
+
 import { SINCE } from '../../protocol/cluster/versions.ts'
+import { markStale } from '../log/stale-mark.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Reader } from '../requests/reads.ts'
 import type { Parts } from './parts.ts'
 
-const MARK = 'stale-cache'
-
 export const WHY_STALE = 'out of disk space: the cached value may be outdated'
-
-export async function isMarkedStale(disk: Disk, directory: string): Promise<boolean> {
-  return (await disk.fileId(`${directory}/${MARK}`)) !== null
-}
 
 export class StaleCache {
   readonly #parts: Parts
@@ -93,10 +88,7 @@ export class StaleCache {
 
   async #mark(isWanted: boolean): Promise<void> {
     const { io, directory } = this.#parts.options
-    const path = `${directory}/${MARK}`
-    if (isWanted) await (await io.disk.open(path, { create: true })).close()
-    else if (await isMarkedStale(io.disk, directory)) await io.disk.remove(path)
-    await io.disk.syncDirectory(directory)
+    await markStale(io.disk, directory, isWanted)
     this.#isMarked = isWanted
   }
 }

@@ -11,7 +11,9 @@
  * A backup holds one chunk in memory and reads the next only after sending it, so a slow client
  * delays no other client. A backup that does not end with `END` is incomplete.
  */
-import { asError, type DiskFile, type Stream, type Timers } from '../../io/io.ts'
+
+import { asError, type Stream, type Timers } from '../../io/io.ts'
+import type { Backup } from '../snapshots/memory-backup.ts'
 
 /** The maximum number of concurrent backups per server. */
 const BACKUPS_MAX = 2
@@ -23,14 +25,6 @@ const STALL_MS = 30_000
  * slots, and pin the disk space of a snapshot that was replaced long ago.
  */
 const BYTES_PER_MS_MIN = 64
-
-/** A complete snapshot, open for reading. The caller must `close` it. */
-export interface Backup {
-  /** Has to be read in order. A read may return more or fewer bytes than it asks for. */
-  readonly file: Pick<DiskFile, 'read'>
-  readonly bytes: number
-  close(): Promise<void>
-}
 
 export interface BackupSource {
   /** Calls back once local reads are linearizable, or with the reason for the failure. */

@@ -1,6 +1,13 @@
 /** A backup that is encoded while it is sent, for a server that has no data directory any more. */
-import type { Timers } from '../../io/io.ts'
-import type { Backup } from '../service/backup.ts'
+import type { DiskFile, Timers } from '../../io/io.ts'
+
+/** A complete snapshot, open for reading. The caller must `close` it. */
+export interface Backup {
+  /** Has to be read in order. A read may return more or fewer bytes than it asks for. */
+  readonly file: Pick<DiskFile, 'read'>
+  readonly bytes: number
+  close(): Promise<void>
+}
 
 /** The chunks of a keystore file. Each is valid until the next is requested. */
 export interface Encoding {

@@ -113,12 +113,12 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
 }
 
 /** Does for dropped items what `MemoryReturn` does in a running server. */
-function returnMemory(items: ItemStore, { clock, process }: Io): void {
+function returnMemory(items: ItemStore, io: Io): void {
   if (items.garbageBytes > GARBAGE_BYTES_MAX) {
-    process.freeMemory?.()
+    io.process.freeMemory?.()
     items.garbageCollected()
   }
-  if (items.hasNewLarge) while (items.shrink(clock.monotonicMs()));
+  if (items.hasNewLarge) while (items.shrink(io.clock.monotonicMs()));
 }
 
 async function restoreInto(target: Target, options: RestoreOptions): Promise<Restored> {

@@ -83,7 +83,9 @@ test('a lookup of an unresolved name waits for at most half a minute', () => {
   const late = find('a')
   expect([found, late]).toEqual([[], []])
   advance(1)
-  expect([found, late].flat()).toEqual(Array(2).fill("a can't be looked up: no answer within 30 s"))
+  expect([found, late].flat()).toEqual(
+    Array(2).fill("a can't be looked up in DNS: no answer within 30 s"),
+  )
   expect(asked()).toEqual(['a']) // it has not ended
   answer('a', '10.0.0.1')
   expect(find('a')).toEqual(['10.0.0.1'])
@@ -100,5 +102,5 @@ test('the cache holds a thousand names, and a thousand callers may wait', () => 
   expect(find('h0')).toEqual(['10.0.0.1'])
   expect([find('h1'), asked()]).toEqual([[], ['h1']])
   for (let count = 1; count < 1_000; count++) expect(find('h1')).toEqual([])
-  expect(find('h1')).toEqual(["h1 can't be looked up: too many names are being looked up"])
+  expect(find('h1')).toEqual(["h1 can't be looked up in DNS: too many names are being looked up"])
 })

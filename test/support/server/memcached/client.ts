@@ -21,7 +21,6 @@ import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
 import type { AdminRequest } from '../../../../src/server/service/admin-commands.ts'
 import { Audit } from '../../../../src/server/service/audit.ts'
-import type { Backup } from '../../../../src/server/service/backup.ts'
 import type { ClientServices } from '../../../../src/server/service/client-services.ts'
 import type { ClientStore } from '../../../../src/server/service/client-store.ts'
 import {
@@ -30,6 +29,7 @@ import {
   type PartsOfReply,
 } from '../../../../src/server/service/dump-reply.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
+import type { Backup } from '../../../../src/server/snapshots/memory-backup.ts'
 import { Watches } from '../../../../src/server/watch/watches.ts'
 import { ManualTimers } from '../../io/manual-timers.ts'
 import { appliedEntry } from '../keystore/applied-entry.ts'

@@ -36,6 +36,7 @@ function handOversIn(ms: number): number[] {
   const options = {
     raft,
     disk: FULL,
+    itemLimitBytes: () => Number.POSITIVE_INFINITY,
     slowness: DEFAULT_SLOWNESS,
     send: () => {},
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },

@@ -1,9 +1,11 @@
 /** Streaming a backup to clients that are slow, disconnect, or are too many. */
+
 import { expect, test } from 'vitest'
 import type { Stream, StreamHandler } from '../../../../src/io/io.ts'
 import type { Reader } from '../../../../src/server/requests/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
-import { type Backup, Backups } from '../../../../src/server/service/backup.ts'
+import { Backups } from '../../../../src/server/service/backup.ts'
+import type { Backup } from '../../../../src/server/snapshots/memory-backup.ts'
 import { ManualTimers, settle } from '../../../support/io/manual-timers.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { ReplicaStore } from '../../../support/server/memcached/client.ts'

@@ -17,7 +17,7 @@ function finishedRead(isOvertaken = false) {
     machine: { timeMs: 1_000 },
     isLoadingSnapshot: false,
     hasHash: () => true,
-    fills: { isPending: () => false },
+    withholds: () => false,
   }
   const options = { replica, destinations: { routes: new Routes() }, isStopped: false }
   const typed = options as unknown as AnyReadsOptions
