@@ -1,7 +1,7 @@
 /** One API call until it settles, and its attempts. A call may be sent several times. */
 import type { Exchange, RequestOutput, ServerConnection } from './cluster/connection.ts'
 import { ProtocolError } from './cluster/reply-parser.ts'
-import { acceptedReply, noteSent, type Retryable } from './cluster/retry.ts'
+import { acceptedReply, isInDoubt, noteSent, type Retryable } from './cluster/retry.ts'
 import { onceLineOf, type WriteNumber, type WriteSequencer } from './cluster/sequencer.ts'
 import type { StoreError } from './errors.ts'
 import type { Failure } from './failures.ts'
@@ -110,6 +110,10 @@ export class Attempt extends ItemCollector implements Exchange {
   get needsConfirmation(): boolean {
     const { isRead, isLocal, verb } = this.call.request
     return isRead && !isLocal && verb !== 'stats'
+  }
+
+  get needsRecord(): boolean {
+    return isInDoubt(this.call)
   }
 
   onDiscarded(): void {

@@ -20,7 +20,7 @@ import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protoc
 import type { WriteOutcome } from '../server/peers/peer-outcomes.ts'
 import type { Items } from '../server/requests/read-view.ts'
 import { waiterOf } from '../server/requests/writes.ts'
-import { type ClientStore, whenReadable } from '../server/service/client-store.ts'
+import { type ClientStore, itemsNow, whenReadable } from '../server/service/client-store.ts'
 import { errorOf } from '../server/service/outcome-lines.ts'
 import type { Headers, HttpCall } from './call.ts'
 import {
@@ -134,9 +134,10 @@ class Keys {
     if (call.query.has('wait')) return this.#poll(call)
     const why = isLocal ? store.whyNoLocalReads : null
     if (why !== null) return call.fail('notRead', why)
-    const items = store.localView.itemsFor(call.parameter)
-    const needsNoBarrier = isLocal && !store.isExpiryOverdue
-    if (items && (needsNoBarrier || store.canReadNow(call.client))) return this.#answer(call, items)
+    const key = call.parameter
+    const needsNoBarrier = isLocal && !store.delaysLocalRead([key])
+    const items = needsNoBarrier ? store.staleView.itemsFor(key) : itemsNow(store, key, call.client)
+    if (items) return this.#answer(call, items)
     whenReadable(store, call.parameter, call.client, (result) => this.#answer(call, result))
   }
 
@@ -374,7 +375,11 @@ export function writeKey(
     if (error) onError(error)
     else if (outcome.kind === 'applied') onReply(outcome)
   }
-  store.write(command, { ...waiterOf(call.client, done), mayBeProvisional: true })
+  store.write(command, {
+    ...waiterOf(call.client, done),
+    mayBeProvisional: true,
+    mayBeUnlogged: true,
+  })
 }
 
 function verbFor(condition: Precondition): StoreVerb {

@@ -1,7 +1,13 @@
 /** One request to a server, with the state of its attempts. Subclasses build the client's reply. */
 import type { Exchange, RequestOutput, ServerConnection } from '../client/cluster/connection.ts'
 import type { ValueHeader } from '../client/cluster/reply-parser.ts'
-import { acceptedReply, mayRepeat, noteSent, type Retryable } from '../client/cluster/retry.ts'
+import {
+  acceptedReply,
+  isInDoubt,
+  mayRepeat,
+  noteSent,
+  type Retryable,
+} from '../client/cluster/retry.ts'
 import type { WriteNumber } from '../client/cluster/sequencer.ts'
 import { type Reply, Slot } from '../server/memcached/slots.ts'
 import type { SharedRoute } from './shared-route.ts'
@@ -74,6 +80,8 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
   /** The attempt's `once` line, and whether that names a predecessor. */
   onceLine = ''
   isChained = false
+  /** Whether the next write is likely to name it, and to need its record for that. */
+  isRecordNamed = false
   chargedBytes = 0
   blindKeyCount = 0
   largeBytes = 0
@@ -121,6 +129,10 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
 
   get needsConfirmation(): boolean {
     return this.kind === 'read' && this.hash !== null && !this.text.startsWith('get-local ')
+  }
+
+  get needsRecord(): boolean {
+    return this.isRecordNamed || isInDoubt(this)
   }
 
   isAwaited(link: ServerConnection): boolean {

@@ -87,6 +87,8 @@ export class Pipeline implements OperationOwner {
   #mapVersion = 0
   /** Whether an attempt has failed, so that the operations must be sent again. */
   #isBroken = false
+  /** Whether a write has named a predecessor without a record. Until idle, all writes are logged. */
+  #needsRecords = false
   /** When an operation last timed out, and when one last waited for the client to read. */
   #failedMs = Number.NEGATIVE_INFINITY
   #blockedMs = Number.NEGATIVE_INFINITY
@@ -105,6 +107,7 @@ export class Pipeline implements OperationOwner {
   add(operation: Operation, arrivedMs: number, nowMs: number): void {
     operation.owner = this
     operation.arrivedMs = arrivedMs
+    if (!this.#first) this.#needsRecords = false
     if (!this.#next) this.#beforeNext = this.#last
     if (this.#last) this.#last.later = operation
     else this.#first = operation
@@ -222,7 +225,7 @@ export class Pipeline implements OperationOwner {
     if (isBusy && isExclusive) return false
     const link = shared.linkFor(isWrite, nowMs, this.advance)
     const before = lane.last?.state === 'attempting' ? lane.last : null
-    if (!link || (before && before.link !== link)) return false
+    if (!link || (before && !shared.spares.mayContinue(before.link, link))) return false
     if (!isWrite && operation.mayChange && !link.isCurrent) {
       operation.becomeWrite()
       return this.#start(operation, nowMs)
@@ -235,11 +238,12 @@ export class Pipeline implements OperationOwner {
     const { number } = operation
     operation.onceLine = number ? onceLineOf(number, before?.number?.number) : ''
     operation.state = 'attempting'
-    operation.link = link
+    operation.link = before?.link ?? (isWrite ? shared.spares.choose(link, nowMs) : link)
+    operation.isRecordNamed = this.#needsRecords
     operation.isChained = before !== null
     operation.isDropped = false
     operation.dataBytes = 0
-    link.send(operation)
+    operation.link.send(operation)
     operation.blindKeyCount = this.#data.isBlind(operation) ? operation.keyCount : 0
     window.take(lane.share, cost, operation)
     if (neededBytes > 0) this.#data.hold(operation, neededBytes)
@@ -372,7 +376,8 @@ export class Pipeline implements OperationOwner {
     if (kind !== 'outOfOrder' && !isTooOld(reply)) return this.#backOff(operation, line, nowMs)
     // The server refused only what the proxy had added to the request.
     operation.refusalMs = refusalMs
-    if (kind === 'outOfOrder' || operation.isChained) return this.#retry(operation, line, 0)
+    if (kind === 'outOfOrder') return this.#repeatLogged(operation, line)
+    if (operation.isChained) return this.#retry(operation, line, 0)
     if (operation.kind !== 'loggedRead' || !number || isInDoubt(operation)) {
       return this.#fail(operation, reply, nowMs)
     }
@@ -451,6 +456,14 @@ export class Pipeline implements OperationOwner {
     if (!isInDoubt(operation)) releaseNumber(operation)
     this.#isBroken = true
     this.#keyCountMax = 1
+  }
+
+  /** Unless an earlier attempt has failed, the predecessor only changed nothing, and was not logged. */
+  #repeatLogged(operation: Operation, line: string): void {
+    const keyCountMax = this.#keyCountMax
+    this.#needsRecords = true
+    this.#retry(operation, line, 0)
+    this.#keyCountMax = keyCountMax
   }
 
   #backOff(operation: Operation, failure: string, nowMs: number): void {

@@ -1,11 +1,13 @@
 /** A route that many clients share: those that wait for it, and the windows of its links. */
+
 import type { ConnectionLoss, ServerConnection } from '../client/cluster/connection.ts'
 import type { Directory } from '../client/cluster/directory.ts'
 import type { ReadCounts } from '../client/cluster/read-gate.ts'
 import { type RouteOwner, ShardRoute, STALL_MS } from '../client/cluster/route.ts'
-import { LANES, type LaneName } from '../client/cluster/servers.ts'
+import { LANES, type Lane, type LaneName } from '../client/cluster/servers.ts'
 import type { Io } from '../io/io.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
+import { SpareLinks } from './spare-links.ts'
 import type { Standby } from './standby.ts'
 import { Window } from './window.ts'
 
@@ -31,6 +33,7 @@ export class SharedRoute implements RouteOwner {
   readonly readCounts: ReadCounts
   readonly route: ShardRoute
   readonly windows: Readonly<Record<LaneName, Window>>
+  readonly spares: SpareLinks
   usedMs: number
   readonly #io: Io
   readonly #owner: SharedRouteOwner
@@ -46,6 +49,10 @@ export class SharedRoute implements RouteOwner {
     this.readCounts = owner.readCounts
     this.usedMs = io.clock.monotonicMs()
     this.route = new ShardRoute(io, owner.directory, position, this)
+    this.spares = new SpareLinks(this.route.servers, (lane) => {
+      this.#want(lane)
+      owner.standby.run()
+    })
     this.windows = { reads: new Window(io), writes: new Window(io) }
   }
 
@@ -87,12 +94,13 @@ export class SharedRoute implements RouteOwner {
   }
 
   #wantVoters(name: LaneName): void {
-    const { servers } = this.route
-    for (const lane of servers.unconnectedVoters(name)) {
-      this.#owner.standby.want(lane, (nowMs) => {
-        return this.#isClosed || lane.connection ? null : servers.connect(lane, nowMs)
-      })
-    }
+    for (const lane of this.route.servers.unconnectedVoters(name)) this.#want(lane)
+  }
+
+  #want(lane: Lane): void {
+    this.#owner.standby.want(lane, (nowMs) => {
+      return this.#isClosed || lane.connection ? null : this.route.servers.connect(lane, nowMs)
+    })
   }
 
   onOpen(link: ServerConnection): void {

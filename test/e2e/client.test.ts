@@ -378,7 +378,7 @@ async function silentServer(): Promise<{ member: number; server: net.Server }> {
     const answers: Record<string, string> = {
       version: 'VERSION 1.6.45\r\n',
       session: 'ERROR\r\n',
-      'accept-provisional': 'ERROR\r\n',
+      'accept-provisional all': 'ERROR\r\n',
       status: statusReply({ leader: 'one', members }),
     }
     createInterface({ input: socket }).on('line', (line) => {

@@ -167,7 +167,7 @@ export class Checkers {
       const leaders = `${host.name} in term ${raft.term}, ${other.raft.id} in ${other.raft.term}`
       fail('nobody leads beside a lease', leaders)
     }
-    if (replica.canReadNow() && machine.appliedIndex < this.#appliedIndex) {
+    if (replica.canReadNow('keys') && machine.appliedIndex < this.#appliedIndex) {
       const indexes = `${host.name} would read at ${machine.appliedIndex} of ${this.#appliedIndex}`
       fail('a lease serves what is newest', indexes)
     }

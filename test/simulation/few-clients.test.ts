@@ -88,6 +88,6 @@ test('a write does not wait for a client that has gone on to read', async () => 
   const [cluster, replica] = await leaseHolder()
   const [writer, reader] = [new ClientState(), new ClientState()]
   await writeTogether(cluster, replica, [writer, reader])
-  cluster.world.after(0.1, () => expect(replica.canReadNow(reader)).toBe(true))
+  cluster.world.after(0.1, () => expect(replica.canReadNow('keys', reader)).toBe(true))
   expect(await writeTogether(cluster, replica, [writer], 1)).toBeLessThan(1)
 })

@@ -7,6 +7,7 @@
  * withdrawn. When the connection is lost, the owner gets back the unsent requests, which certainly
  * had no effect, separately from the sent ones.
  */
+
 import {
   type Address,
   addressText,
@@ -16,6 +17,10 @@ import {
   TlsError,
 } from '../../io/io.ts'
 import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
+import {
+  acceptProvisionalLine,
+  type ProvisionalScope,
+} from '../../protocol/memcached/provisional.ts'
 import { WRONG_PROTOCOL } from '../../protocol/words.ts'
 import { LoginError } from '../login.ts'
 import { ProtocolError, type ReplyHandler, ReplyParser, type ValueHeader } from './reply-parser.ts'
@@ -33,6 +38,8 @@ export interface Exchange extends ReplyHandler {
   writeTo(output: RequestOutput, nowMs: number): void
   /** Whether it would fail with its connection, because it cannot be sent again. */
   readonly needsConnection?: boolean
+  /** For a write: whether it needs a recorded result, so that it must be logged. */
+  readonly needsRecord?: boolean
   /** For an owner that handles the requests of a lost connection one by one. */
   onLost?(why: string, isSent: boolean): void
   /** Whether it is a linearizable read. Its values must not be used before `onReply`. */
@@ -146,6 +153,8 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
   #isWritable = true
   #isFlushDue = false
   #wasFull = false
+  /** What was last requested by `acceptProvisional`; null if nothing was. */
+  #provisional: ProvisionalScope | null = null
   #progressMs: number
 
   /** @param io Its streams log in. */
@@ -192,6 +201,11 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
     return !isAnyHeld && !this.#sent.some(isAwaited) && !this.#unsent.some(isAwaited)
   }
 
+  /** How many requests are queued or wait for their replies. */
+  get pendingCount(): number {
+    return this.#sent.length - this.#head + this.#unsent.length
+  }
+
   /** The written requests whose replies have not been delivered. */
   get sent(): Exchange[] {
     return (this.gate?.held ?? []).concat(this.#sent.slice(this.#head) as Exchange[])
@@ -199,7 +213,7 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
 
   /** If not, `onReplies` tells when it may. */
   acceptsRequests(): boolean {
-    this.#wasFull = this.#sent.length - this.#head + this.#unsent.length >= OUTSTANDING_MAX
+    this.#wasFull = this.pendingCount >= OUTSTANDING_MAX
     return !this.isLost && !this.isStalled && !this.#wasFull
   }
 
@@ -212,6 +226,19 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
   sendFirst(exchange: Exchange, nowMs: number): void {
     this.#begin(exchange, nowMs)
     this.#write()
+  }
+
+  /** Asks for provisional replies to all later writes, except for those that need a record. */
+  acceptProvisional(nowMs: number): void {
+    this.#setProvisional('all', nowMs)
+    this.#write()
+  }
+
+  /** The reply does not matter: a server that refuses sends no provisional replies. */
+  #setProvisional(scope: ProvisionalScope, nowMs: number): void {
+    if (scope === this.#provisional) return
+    this.#provisional = scope
+    this.#begin(new LineExchange(acceptProvisionalLine(scope), () => {}), nowMs)
   }
 
   /** Removes and returns the requests that were not written. */
@@ -280,6 +307,8 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
   }
 
   #begin(exchange: Exchange, nowMs: number): void {
+    const needsRecord = this.#provisional === null ? undefined : exchange.needsRecord
+    if (needsRecord !== undefined) this.#setProvisional(needsRecord ? 'fills' : 'all', nowMs)
     if (this.#sent.length === this.#head) this.#progressMs = nowMs
     this.#sent.push(exchange)
     this.requestCount++

@@ -55,7 +55,7 @@ export function noteSent(request: Retryable, nowMs: number): void {
 
 /**
  * The reply without the mark of a provisional one. Such a reply counts only if no other attempt may
- * be applied: the fill could be lost, and that attempt could then replace a newer value.
+ * be applied: its number is not recorded, so that attempt could replace a newer value.
  */
 export function acceptedReply(request: Retryable, line: string): string {
   if (!line.startsWith(PROVISIONAL)) return line

@@ -6,13 +6,7 @@
  */
 import type { Io } from '../../io/io.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
-import { ACCEPT_PROVISIONAL } from '../../protocol/memcached/provisional.ts'
-import {
-  type ConnectionLoss,
-  type ConnectionOwner,
-  LineExchange,
-  type ServerConnection,
-} from './connection.ts'
+import type { ConnectionLoss, ConnectionOwner, ServerConnection } from './connection.ts'
 import type { Directory } from './directory.ts'
 import { type ReadCounts, ReadGate, type ReadGateOwner } from './read-gate.ts'
 import type { Refresher } from './refresher.ts'
@@ -95,7 +89,7 @@ export class ShardRoute implements ReadGateOwner {
       mayWrite: (connection, nowMs) => !needsSession || this.numbers.prepare(connection, nowMs),
       onOpen: (connection) => {
         if (lane === 'reads') connection.gate = new ReadGate(this.#io, connection, this)
-        else this.#acceptProvisional(connection)
+        else connection.acceptProvisional(this.#io.clock.monotonicMs())
         this.servers.onOpen(connection)
         owner.onOpen(connection)
       },
@@ -113,12 +107,6 @@ export class ShardRoute implements ReadGateOwner {
         owner.onClosed()
       },
     }
-  }
-
-  /** The reply does not matter: a server that refuses sends no provisional replies. */
-  #acceptProvisional(connection: ServerConnection): void {
-    const exchange = new LineExchange(`${ACCEPT_PROVISIONAL}\r\n`, () => {})
-    connection.sendFirst(exchange, this.#io.clock.monotonicMs())
   }
 
   /** Applies the directory's latest reply. @returns whether it was new. */

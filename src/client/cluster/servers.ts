@@ -16,7 +16,7 @@ import type { ShardServers } from './status-reply.ts'
 export const LANES = ['reads', 'writes'] as const
 export type LaneName = (typeof LANES)[number]
 
-/** One of a server's two connections, or the time at which it may be reopened. */
+/** One of a server's connections, or the time at which it may be reopened. */
 export interface Lane {
   readonly address: Address
   readonly name: LaneName
@@ -33,6 +33,8 @@ interface Server {
   isOther: boolean
   readonly reads: Lane
   readonly writes: Lane
+  /** Further lanes for writes, which only a proxy adds. */
+  readonly spares: Lane[]
 }
 
 /** What decides where a request is sent. */
@@ -182,6 +184,19 @@ export class Servers {
     return lane.connection
   }
 
+  /** The leader's spare lanes; null unless this is its main connection for writes. */
+  sparesBeside(connection: ServerConnection): readonly Lane[] | null {
+    return this.#leader?.writes.connection === connection ? this.#leader.spares : null
+  }
+
+  /** Adds a spare lane to the leader, if there is one. */
+  addSpare(): Lane | null {
+    if (!this.#leader) return null
+    const lane = createLane(this.#leader.address, 'writes')
+    this.#leader.spares.push(lane)
+    return lane
+  }
+
   /** The voters' lanes of this name that have no connection. */
   unconnectedVoters(name: LaneName): Lane[] {
     return this.#voters.map((server) => server[name]).filter(({ connection }) => !connection)
@@ -243,7 +258,9 @@ export class Servers {
   whyUnneeded(connection: ServerConnection): string | null {
     const server = this.#servers.get(connection.server)
     if (!server) return 'left the cluster'
-    return server.isOther && this.#isOwnOpen ? 'is not needed any more' : null
+    const isSpare = server.spares.some((lane) => lane.connection === connection)
+    const isUnneeded = isSpare ? server !== this.#lastLeader : server.isOther && this.#isOwnOpen
+    return isUnneeded ? 'is not needed any more' : null
   }
 
   get #isOwnOpen(): boolean {
@@ -269,22 +286,26 @@ function isTrusted(lane: Lane | null): boolean {
 
 function leadsTo(connection: ServerConnection | null, server: Server | null): boolean {
   if (connection === null || server === null) return false
-  return server.reads.connection === connection || server.writes.connection === connection
+  if (server.reads.connection === connection || server.writes.connection === connection) return true
+  return server.spares.some((lane) => lane.connection === connection)
 }
 
 function markDeposed(server: Server | null, isDeposed: boolean): void {
-  for (const name of LANES) {
-    const connection = server?.[name].connection
+  for (const { connection } of server ? [server.reads, server.writes, ...server.spares] : []) {
     if (connection) connection.isDeposed = isDeposed
   }
 }
 
+function createLane(address: Address, name: LaneName): Lane {
+  return { address, name, connection: null, failureCount: 0, isUnreachable: false, retryAtMs: 0 }
+}
+
 function createServer(address: Address): Server {
-  const lane = { address, connection: null, failureCount: 0, isUnreachable: false, retryAtMs: 0 }
   return {
     address,
     isOther: false,
-    reads: { ...lane, name: 'reads' },
-    writes: { ...lane, name: 'writes' },
+    reads: createLane(address, 'reads'),
+    writes: createLane(address, 'writes'),
+    spares: [],
   }
 }

@@ -72,4 +72,6 @@ export const SINCE = {
   linkChecks: 13,
   /** The options `no_disk` and `evict_all` (refused-sets.ts). */
   fullDisks: 13,
+  /** The leader reports log time in `condition`, and followers check expiry for their own reads. */
+  timeReports: 13,
 } as const

@@ -59,6 +59,6 @@ function endsWithBase64(command: Buffer, lineEnd: number): boolean {
   return true
 }
 
-function hasKey(bytes: Buffer, start: number): boolean {
+export function hasKey(bytes: Buffer, start: number): boolean {
   return specAt(bytes, start)?.operands[0] === 'key'
 }

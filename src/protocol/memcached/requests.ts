@@ -31,7 +31,7 @@ import {
   parseMetaDelete,
   parseMetaGet,
 } from './meta.ts'
-import { ACCEPT_PROVISIONAL } from './provisional.ts'
+import { ACCEPT_PROVISIONAL, type ProvisionalScope } from './provisional.ts'
 import { FORMAT_ERROR, type ReplyError } from './replies.ts'
 
 /** The emulated memcached version. Client libraries expect three numbers, the first at least 1. */
@@ -105,8 +105,8 @@ export type Request =
       readonly packet?: Packet
     }
   | FollowRequest
+  | { readonly kind: 'acceptProvisional'; readonly scope: ProvisionalScope }
   /** See client-confirmation.ts. */
-  | { readonly kind: 'acceptProvisional' }
   | { readonly kind: 'confirmReads'; readonly confirmer: Confirmer }
   | { readonly kind: 'term' }
   /** From here to `backup`: cluster commands, which extend memcached's protocol. */
@@ -198,7 +198,7 @@ export function parseLine(words: readonly string[]): Request | null {
     case 'term':
       return { kind: 'term' }
     case ACCEPT_PROVISIONAL:
-      return { kind: 'acceptProvisional' }
+      return { kind: 'acceptProvisional', scope: words[1] === 'all' ? 'all' : 'fills' }
     case 'confirm-reads': {
       const confirmer = CONFIRMERS.find((each) => each === words[1])
       return confirmer ? { kind: 'confirmReads', confirmer } : answer(FORMAT_ERROR)

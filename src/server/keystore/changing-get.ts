@@ -60,3 +60,16 @@ export function getItem(
     after: isChanged ? after : undefined,
   }
 }
+
+/**
+ * Dry run of a `get` with these options.
+ * @param timeMs The estimate of log time. An item that is served has not expired yet.
+ */
+export function previewGet(
+  item: KeystoreItem | undefined,
+  options: Options,
+  timeMs: number,
+): GetResult {
+  const hasExpired = item !== undefined && isExpired(item.expiresAtMs, timeMs)
+  return getItem(item, options, 0, hasExpired ? item.expiresAtMs - 1 : timeMs)
+}

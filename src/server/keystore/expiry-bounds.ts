@@ -37,6 +37,11 @@ export class ExpiryBounds {
     return (this.#earliestMs[bucket] as number) <= timeMs
   }
 
+  /** Whether any bucket may be due. */
+  mayBeDue(timeMs: number): boolean {
+    return this.#overallMs <= timeMs
+  }
+
   /** The first bucket from `start` on, in a circle, that is due and not in `skipped`; or null. */
   nextDue(start: number, timeMs: number, skipped: ReadonlySet<number>): number | null {
     if (timeMs < this.#overallMs) return null

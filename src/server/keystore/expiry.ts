@@ -19,3 +19,8 @@ export function secondsLeft(expiresAtMs: number, timeMs: number): number {
   if (expiresAtMs === 0) return -1
   return Math.max(0, Math.ceil((expiresAtMs - timeMs) / 1000))
 }
+
+/** The remaining lifetime of an item that is served, and so has not expired yet; 0 for never. */
+export function millisecondsLeft(expiresAtMs: number, timeMs: number): number {
+  return expiresAtMs === 0 ? 0 : Math.max(1, expiresAtMs - timeMs)
+}

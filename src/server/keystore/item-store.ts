@@ -90,6 +90,9 @@ const COUNTED_AT_ONCE = 8_192
 const FLUSHED_AT_ONCE = 1_000
 /** A sweep is already costly, so it compacts no more than a write of this size would. */
 const SWEEP_CLEAN_BYTES = 64 * 1024
+/** The most items that one search for an expired item examines. */
+const SEARCHED_MAX = 32_768
+const NO_BUCKETS: ReadonlySet<number> = new Set()
 /** About how many items a sample may look at, for its short and again for its long items. */
 const SAMPLE_LOOKS_MAX = 200_000
 /** Average index memory per item; the actual amount depends on how full the pages are. */
@@ -337,6 +340,18 @@ export class ItemStore {
     })
     this.expiryBounds.set(bucket, earliestMs)
     return count
+  }
+
+  /** Whether a sweep at this time would remove any item. Also true if the search is unfinished. */
+  hasExpired(timeMs: number): boolean {
+    const bounds = this.expiryBounds
+    let bucket = bounds.nextDue(0, timeMs, NO_BUCKETS)
+    for (let examinedCount = 0; bucket !== null && examinedCount < SEARCHED_MAX; ) {
+      examinedCount += this.findExpired(bucket, timeMs, () => {})
+      if (bounds.isDue(bucket, timeMs)) return true
+      bucket = bounds.nextDue(bucket, timeMs, NO_BUCKETS)
+    }
+    return bucket !== null
   }
 
   /** Applies the eviction settings. If they have changed, all items have to be counted again. */

@@ -238,6 +238,12 @@ export class Sessions {
     return isNew && (!after || after > heard) && isInOrder(session, after)
   }
 
+  /** Like `isNext`, for a write that would not be logged, and so would not keep its session alive. */
+  mayGoUnrecorded(once: Once): boolean {
+    const usedMs = this.#sessions.get(once.session)?.usedMs ?? 0
+    return this.isNext(once) && this.#clockMs - usedMs < SESSION_MS / 2
+  }
+
   noteOnce({ session: id, number }: Once, outcome: Outcome): void {
     const outcomes: Outcome[] = outcome.reply.item?.value ? [] : [outcome]
     if (outcomes.length === 0) this.note(id, outcomes, outcome.reply, outcome.sequence)

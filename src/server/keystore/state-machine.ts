@@ -58,7 +58,7 @@ import { hashOfBytes } from '../../protocol/key-hash.ts'
 import { type CommandReply, errorLine, type ItemReply } from '../../protocol/memcached/replies.ts'
 import { configProtocol, EMPTY_CONFIG, mayGroup } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
-import { addDelta, mayBeNumber, parseNumber } from './arithmetic.ts'
+import { addDelta, parseNumber } from './arithmetic.ts'
 import {
   atTime,
   type CacheState,
@@ -67,11 +67,12 @@ import {
   withFlushComplete,
   withPendingFlush,
 } from './cache-state.ts'
-import { type GetResult, getItem } from './changing-get.ts'
+import { getItem } from './changing-get.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 import { BUCKETS } from './expiry-bounds.ts'
 import { type FoundItem, type KeystoreItem, PINNED, STALE, type StoredItem } from './item.ts'
 import { ItemStore, PREFETCH_MAX, SLICES } from './item-store.ts'
+import { END, NOT_FOUND, NOT_STORED_REPLY, rejectionOf } from './rejections.ts'
 import { type Outcome, Sessions } from './sessions.ts'
 
 export interface AppliedEntry {
@@ -127,13 +128,9 @@ const RAFT_VERBS = ['noop', 'time', 'config']
 
 const NO_FLUSHES: Flushes = { done: 0, next: 0 }
 const NOTHING: CommandReply = { line: '' }
-const END: CommandReply = { line: 'END' }
 const OK: CommandReply = { line: 'OK' }
 const STORED: CommandReply = { line: 'STORED' }
 const REPLACED: CommandReply = { line: 'REPLACED' }
-const NOT_STORED: CommandReply = { line: 'NOT_STORED' }
-const EXISTS: CommandReply = { line: 'EXISTS' }
-const NOT_FOUND: CommandReply = { line: 'NOT_FOUND' }
 const DELETED: CommandReply = { line: 'DELETED' }
 const TOUCHED: CommandReply = { line: 'TOUCHED' }
 const MOVED_AWAY: CommandReply = { line: MOVED_REPLY }
@@ -143,9 +140,6 @@ const OPENED: CommandReply = { line: 'OPEN' }
 const TOO_MANY_SESSIONS: CommandReply = { line: 'SERVER_ERROR too many sessions' }
 const VOID_REPLY: CommandReply = { line: VOIDED }
 const NOT_A_COMMAND: CommandReply = { line: 'SERVER_ERROR not stored: not a command' }
-const NOT_A_NUMBER: CommandReply = {
-  line: 'CLIENT_ERROR cannot increment or decrement non-numeric value',
-}
 
 /** The forwarded batch (run) whose commands are being applied. */
 interface CurrentRun extends Run {
@@ -238,6 +232,20 @@ export class StateMachine {
     return this.#items.hasExpiring || this.#flushAtMs !== 0 || this.#cache.flushAtMs !== 0
   }
 
+  /** Whether an entry with this time could change the state. Cheap, and never wrongly false. */
+  mayBeDue(timeMs: number): boolean {
+    return this.#isFlushDue(timeMs) || this.#items.expiryBounds.mayBeDue(timeMs)
+  }
+
+  /** Like `mayBeDue`, after a search that corrects outdated bounds. */
+  isAnyDue(timeMs: number): boolean {
+    return this.#isFlushDue(timeMs) || this.#items.hasExpired(timeMs)
+  }
+
+  #isFlushDue(timeMs: number): boolean {
+    return isExpired(this.#flushAtMs, timeMs) || isExpired(this.#cache.flushAtMs, timeMs)
+  }
+
   /**
    * Returns the live item under `key`, as of the last applied entry.
    * @param nowS If given, records a client read at this time; see `ItemStore.get`.
@@ -268,11 +276,6 @@ export class StateMachine {
       items: looked.filter(([, { expiresAtMs }]) => !isExpired(expiresAtMs, this.#timeMs)),
       last: looked.length < looksMax ? null : (looked.at(-1)?.[0] ?? null),
     }
-  }
-
-  /** Dry run of a `get` with these options. */
-  preview(item: KeystoreItem | undefined, options: Options): GetResult {
-    return getItem(item, options, 0, this.#timeMs)
   }
 
   /** Restores the state from a keystore file, except for the items: see `restoreItem`. */
@@ -512,91 +515,61 @@ export class StateMachine {
   /** Stores an item that is migrating from another shard. */
   #applyLoad(command: Buffer): CommandReply {
     const { key, flush, leftMs, flags, casUnique, marks, value } = itemToLoad(command)
-    if (flush < this.#flushes.done) return NOT_STORED // this shard has since applied a flush
+    if (flush < this.#flushes.done) return NOT_STORED_REPLY // this shard has since applied a flush
     const expiresAtMs = leftMs === 0 ? 0 : this.#timeMs + leftMs
     this.#put(key, { flags, expiresAtMs, casUnique, marks, value })
     return STORED
   }
 
   #applyCommand(command: Command, sequence: number): CommandReply {
-    if (command.verb !== 'set') this.#items.noteUse(command.key)
-    switch (command.verb) {
-      case 'delete':
-        return this.#applyDelete(command, sequence)
+    const { verb, key, options } = command
+    if (verb !== 'set') this.#items.noteUse(key)
+    if (verb === 'flush_all') return this.#applyFlush(command, sequence)
+    const current = this.look(key)
+    if (verb === 'delete') return this.#applyDelete(command, current, sequence)
+    const rejection = rejectionOf(command, current)
+    if (rejection) return rejection
+    switch (verb) {
       case 'incr':
       case 'decr':
-        return this.#applyArithmetic(command, sequence)
+        return this.#applyArithmetic(command, current, sequence)
       case 'get':
-        return this.#applyGet(command.key, command.options, sequence)
-      case 'touch': {
-        const options: Options = new Map([['exptime', command.exptime]])
-        return this.#applyGet(command.key, options, sequence) === END ? NOT_FOUND : TOUCHED
-      }
-      case 'flush_all':
-        return this.#applyFlush(command, sequence)
+        return this.#applyGet(key, options, sequence)
+      case 'touch':
+        this.#applyGet(key, new Map([['exptime', command.exptime]]), sequence)
+        return TOUCHED
       default:
-        command.verb satisfies StoreVerb // any other verb of the table needs a case
-        return this.#applyStore(command, sequence)
+        verb satisfies StoreVerb // any other verb of the table needs a case
+        return this.#applyStore(command, current, sequence)
     }
   }
 
-  #applyStore(command: Command, sequence: number): CommandReply {
-    const { verb, key, flags, exptime, options, value } = command
-    const casUnique = options.get('unique') ?? sequence
-    const kept = options.has('keep') ? this.look(key) : undefined
-    const expiresAtMs = kept ? kept.expiresAtMs : expiryOf(exptime, this.#timeMs)
-    const marks = options.has('pin') ? PINNED : 0
-    const item: KeystoreItem = { flags, expiresAtMs, casUnique, marks, value }
-    switch (verb) {
-      case 'add':
-        if (this.look(key)) return NOT_STORED
-        break
-      case 'replace':
-        if (!this.look(key)) return NOT_STORED
-        break
-      case 'cas':
-        return this.#applyCas(command, item)
-      case 'append':
-      case 'prepend':
-        return this.#applyJoin(command, item)
-    }
-    const reply = options.has('replaced') && this.look(key) ? REPLACED : STORED
-    this.#put(key, item)
-    return reply
-  }
-
-  #applyCas({ key, casUnique: expected, options }: Command, item: KeystoreItem): CommandReply {
-    const current = this.look(key)
-    if (!current) return NOT_FOUND
-    if (current.casUnique === expected) {
-      this.#put(key, item)
-      return STORED
-    }
-    // With `stale`, a late value is still stored but marked stale. The `WON` bit is preserved.
-    const isLate = options.has('stale') && expected !== 0 && expected < current.casUnique
-    if (!isLate) return EXISTS
-    const { expiresAtMs, marks } = current
-    this.#put(key, { ...item, expiresAtMs, marks: marks | STALE })
-    return STORED
+  #applyStore(command: Command, current: StoredItem | undefined, sequence: number): CommandReply {
+    const { verb, key, options } = command
+    const kept = options.has('keep') ? current : undefined
+    const item = itemStoredBy(command, sequence, this.#timeMs, kept)
+    if (verb === 'append' || verb === 'prepend') return this.#applyJoin(command, current, item)
+    if (verb === 'cas' && current && current.casUnique !== command.casUnique) {
+      // A late value is stored as stale. The `WON` bit is preserved.
+      this.#put(key, { ...item, expiresAtMs: current.expiresAtMs, marks: current.marks | STALE })
+    } else this.#put(key, item)
+    return verb !== 'cas' && options.has('replaced') && current ? REPLACED : STORED
   }
 
   /** Applies append and prepend. The given flags and exptime are used only for a new item. */
-  #applyJoin({ verb, key, options, value }: Command, item: KeystoreItem): CommandReply {
-    const current = this.look(key)
+  #applyJoin(command: Command, current: StoredItem | undefined, item: KeystoreItem): CommandReply {
+    const { verb, key, options, value } = command
     if (!current) {
-      if (!options.has('vivify')) return NOT_STORED
       const made = { ...item, expiresAtMs: this.#expiryIn(options, 'vivify', 0) }
       this.#put(key, made)
       return { line: 'STORED', item: this.#replyOf(made, made.expiresAtMs) }
     }
-    const expected = options.get('compare')
-    if (expected !== undefined && expected !== current.casUnique) return EXISTS
     if (current.value.length + value.length > this.#itemSizeMax) {
       // The item distinguishes this reply from that for a missing key.
       const saysWhy = configProtocol(this.#config) >= SINCE.joinReasons
       return saysWhy
-        ? { ...NOT_STORED, item: this.#replyOf(current, current.expiresAtMs) }
-        : NOT_STORED
+        ? { ...NOT_STORED_REPLY, item: this.#replyOf(current, current.expiresAtMs) }
+        : NOT_STORED_REPLY
     }
     const parts = verb === 'append' ? [current.value, value] : [value, current.value]
     const { flags, expiresAtMs } = current
@@ -605,8 +578,8 @@ export class StateMachine {
     return { line: 'STORED', item: this.#replyOf(joined, expiresAtMs) }
   }
 
-  #applyDelete({ key, options }: Command, sequence: number): CommandReply {
-    const current = this.look(key)
+  #applyDelete(command: Command, current: StoredItem | undefined, sequence: number): CommandReply {
+    const { key, options } = command
     const refusal = refusalIn(options)
     if (refusal && configProtocol(this.#config) >= SINCE.refusedSets) {
       const isLock = ((current?.marks ?? 0) & PINNED) !== 0
@@ -618,8 +591,8 @@ export class StateMachine {
       this.#items.delete(key)
       return NOT_FOUND
     }
-    const expected = options.get('compare')
-    if (expected !== undefined && expected !== current.casUnique) return EXISTS
+    const rejection = rejectionOf(command, current)
+    if (rejection) return rejection
     const isCleared = options.has('clear')
     if (!isCleared && !options.has('stale')) {
       this.#items.delete(key)
@@ -637,12 +610,14 @@ export class StateMachine {
     return DELETED
   }
 
-  #applyArithmetic(command: Command, sequence: number): CommandReply {
+  #applyArithmetic(
+    command: Command,
+    current: StoredItem | undefined,
+    sequence: number,
+  ): CommandReply {
     const { verb, key, delta, options } = command
-    const current = this.look(key)
     const casUnique = options.get('unique') ?? sequence
     if (!current) {
-      if (!options.has('vivify')) return NOT_FOUND
       const line = String(options.get('initial') ?? 0)
       const expiresAtMs = this.#lastExpiryIn(options)
       const value = Buffer.from(line)
@@ -651,12 +626,7 @@ export class StateMachine {
       return { line, item: this.#replyOf(made, 0) }
     }
     const { value } = current
-    if (!mayBeNumber(value)) return NOT_A_NUMBER
-    const expected = options.get('compare')
-    if (expected !== undefined && expected !== current.casUnique) return EXISTS
-    const number = parseNumber(value)
-    if (number === null) return NOT_A_NUMBER
-    const line = String(addDelta(verb, number, delta))
+    const line = String(addDelta(verb, parseNumber(value) as bigint, delta))
     const isLonger = line.length > value.length
     const after: KeystoreItem = {
       ...current,
@@ -831,6 +801,18 @@ export class StateMachine {
     const count = Math.floor(toMs / bucketMs) - first
     if (count > 0) items.sweepBuckets(first % BUCKETS, count, toMs)
   }
+}
+
+/** @param kept The item whose expiry time is kept. */
+export function itemStoredBy(
+  { flags, exptime, options, value }: Command,
+  sequence: number,
+  timeMs: number,
+  kept?: KeystoreItem,
+): KeystoreItem {
+  const casUnique = options.get('unique') ?? sequence
+  const expiresAtMs = kept ? kept.expiresAtMs : expiryOf(exptime, timeMs)
+  return { flags, expiresAtMs, casUnique, marks: options.has('pin') ? PINNED : 0, value }
 }
 
 /** @throws Error if the command is incomplete. Like an unknown command, it must not be skipped. */

@@ -34,6 +34,7 @@ import type { Actor } from '../service/audit.ts'
 import { BackupReply } from '../service/backup.ts'
 import type { ClientServices } from '../service/client-services.ts'
 import type { ClientStore } from '../service/client-store.ts'
+import { itemsNow } from '../service/client-store.ts'
 import { outcomeOfRefused, replyLine } from '../service/outcome-lines.ts'
 import { Access } from './access.ts'
 import { actionOf, auditedAction, flushAction } from './actions.ts'
@@ -365,17 +366,17 @@ export class Connection extends ClientSocket implements Context {
    * Whether a local read must wait until overdue items have expired, or a listing until the pending
    * fills are applied. It runs even if that fails.
    */
-  #awaitsLocalBarrier({ kind }: Request): boolean {
-    const { store } = this
-    const isOutdated = store.isExpiryOverdue || (kind === 'stats' && store.hasPendingFills)
-    if (this.#localBarrier === null && isOutdated) {
+  #awaitsLocalBarrier(request: Request): boolean {
+    // The keys of a very long line are not all decoded yet.
+    const keys = request.kind === 'getLocal' && !request.more ? request.keys : null
+    if (this.#localBarrier === null && this.store.delaysLocalRead(keys)) {
       this.#localBarrier = 'pending'
       const done = () => {
         if (this.#localBarrier !== 'pending') return
         this.#localBarrier = 'passed'
         this.timers.soon(() => this.takeRequests())
       }
-      this.store.barrier(readerOf(done))
+      this.store.barrier(readerOf(done, undefined, keys ? () => keys : undefined))
     }
     return this.#localBarrier === 'pending'
   }
@@ -405,7 +406,7 @@ export class Connection extends ClientSocket implements Context {
         )
       }
       case 'acceptProvisional':
-        this.writes.acceptsProvisional = true
+        this.writes.provisional = request.scope
         return replies.add('OK\r\n')
       case 'term':
         return replies.add(`${this.store.termReply}\r\n`)
@@ -528,8 +529,8 @@ export class Connection extends ClientSocket implements Context {
     if (key === null) return false
     const { store } = this
     store.stats.requestCount++
-    const items = this.shared.replies.isAmple ? store.localView.itemsFor(key) : null
-    if (items && store.canReadNow(this.client)) this.#answerAlone(key, items)
+    const items = this.shared.replies.isAmple ? itemsNow(store, key, this.client) : null
+    if (items) this.#answerAlone(key, items)
     else {
       this.replies.push(this.#fastGet.begin(key, chunk.length))
       store.barrier(this.#fastGet)
@@ -595,10 +596,11 @@ export class Connection extends ClientSocket implements Context {
     if (isFlush) this.writes.isFlushing = true
     if (request.once) {
       slot.isNumbered = true
-      slot.mayBeProvisional = this.writes.acceptsProvisional && !noreply && !meta?.isQuiet
+      slot.mayBeProvisional = this.writes.provisional !== null && !noreply && !meta?.isQuiet
     }
     slot.refusal = request.refusal ?? null
     slot.hasPinnedReads = this.#isAnyReadWaiting()
+    slot.mayBeUnlogged = this.#mayBeUnlogged(slot)
     slot.number = this.writes.begin(asked.length, kind.verb === 'append' || kind.verb === 'prepend')
     if (meta?.flags.includes('I')) this.writes.hasInvalidated = true
     stats.requestCount++
@@ -612,6 +614,12 @@ export class Connection extends ClientSocket implements Context {
     }
     if (isFlush) this.store.flush(command, slot)
     else this.store.write(command, slot)
+  }
+
+  #mayBeUnlogged({ hasPinnedReads, isNumbered, mayBeProvisional }: WriteSlot): boolean {
+    const { writes, client } = this
+    if (hasPinnedReads || writes.inFlightCount > (client.unchanged?.length ?? 0)) return false
+    return !isNumbered || (mayBeProvisional && writes.provisional === 'all')
   }
 
   /** The size of the value that a numbered read will return, which limits how many are in flight. */
@@ -649,9 +657,9 @@ export class Connection extends ClientSocket implements Context {
       localView.itemsFor(kind.key)?.get(kind.key, this.nowS())
     if (outcome.kind === 'notStored' && outcome.lacks) stats.add('store_no_memory')
     if (line === TOO_LARGE_LINE) stats.add('store_too_large')
-    if (slot.meta?.readReply) this.#fillNumberedRead(slot, outcome, line)
+    const isMarked = slot.isNumbered && outcome.kind === 'applied' && outcome.isProvisional
+    if (slot.meta?.readReply && !isMarked) this.#fillNumberedRead(slot, outcome, line)
     else {
-      const isMarked = slot.isNumbered && outcome.kind === 'applied' && outcome.isProvisional
       slot.reply = (isMarked ? PROVISIONAL : '') + encoderOf(slot).written(slot, outcome, line)
     }
     if (kind.verb === 'flush_all') this.writes.isFlushing = false

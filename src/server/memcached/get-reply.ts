@@ -27,6 +27,8 @@ export function stableValue(bytes: Buffer, start = 0, end = bytes.length): Fragm
 }
 
 export class Values {
+  /** What ends the reply. */
+  lastLine = END_REPLY
   readonly #buffer: ReplyBuffer
   readonly #withCas: boolean
   readonly #fragments: Fragment[] = []
@@ -81,7 +83,7 @@ export class Values {
   }
 
   /** Completes the reply. Nothing may be added afterwards. */
-  take(lastLine = END_REPLY): string | readonly Fragment[] {
+  take(lastLine = this.lastLine): string | readonly Fragment[] {
     const end = this.#buffer.takeText() + lastLine
     if (this.#fragments.length === 0) return end
     this.#fragments.push(end)

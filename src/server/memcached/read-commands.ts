@@ -58,7 +58,7 @@ export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number)
   // This server has no items of other shards, so a local read of one is executed as a `gets`.
   const isLocal =
     request.kind === 'getLocal' &&
-    (store.whyNoLocalReads !== null || keys.every((key) => store.localView.itemsFor(key)))
+    (store.whyNoLocalReads !== null || keys.every((key) => store.staleView.itemsFor(key)))
   const read = readOf(queue, request, slot, keys, isLocal)
   if (isLocal) queue.addLocal(read)
   else queue.add(read, keys)
@@ -179,6 +179,14 @@ function nextValues(
   for (let count = 0; count < PART_KEYS && keys.next !== undefined; count++) {
     const key = keys.next
     const items = view.itemsFor(key)
+    const why = !items && keys.isBatch ? view.failureOf(key) : null
+    if (why !== null) {
+      context.deadlines.noteFailure()
+      values.addLine(`SERVER_ERROR ${why}\r\n`)
+      keys.advance()
+      if (keys.next === undefined) values.lastLine = ''
+      continue
+    }
     if (!items) break
     const found = items.find(key, nowS)
     if (found && values.bytes > 0 && values.bytes + found.valueBytes > bytesMax) break

@@ -3,10 +3,12 @@
  * than the one before it. A read also waits for the connection's earlier writes, and is executed
  * before its later ones: see pinned-reads.ts.
  */
+
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
+import { FetchedItems } from '../requests/fetched-items.ts'
 import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
 import { waiterOf } from '../requests/writes.ts'
@@ -18,6 +20,8 @@ import { PrefetchedItems } from './prefetched-items.ts'
 import { encoderOf, type Framing } from './reply-encoders.ts'
 import type { Reply, Slot } from './slots.ts'
 import { StreamedReply, type StreamOptions } from './streamed-reply.ts'
+
+const NO_ITEMS = new FetchedItems()
 
 export interface Read {
   readonly slot: Slot
@@ -141,9 +145,9 @@ export class ReadQueue {
 
   /** Adds a local read, which needs no barrier and waits only for earlier reads. */
   addLocal(read: Read): void {
-    const { whyNoLocalReads, localView } = this.context.store
+    const { whyNoLocalReads, staleView } = this.context.store
     this.#confirmNew() // a later read that joined the earlier batch would overtake this one
-    this.#push(this.#batchOf([read], ++this.#lastTurn, localView)).failure = whyNoLocalReads
+    this.#push(this.#batchOf([read], ++this.#lastTurn, staleView)).failure = whyNoLocalReads
     this.resume()
   }
 
@@ -365,7 +369,7 @@ export class ReadQueue {
           continue
         }
         if (!budget.hasRoomForValue(view, read.key, context)) return
-        const items = batch.failure ?? this.#failureOf(view, read) ?? view.itemsFor(read.key)
+        const items = batch.failure ?? itemsOrFailure(view, read)
         if (items === null) return this.#confirmRest(batch)
         this.#takeNext(batch)
         if (typeof items === 'string') this.#fail(read, items)
@@ -431,15 +435,6 @@ export class ReadQueue {
     else this.context.replies.fill(read.slot, reply)
   }
 
-  #failureOf(view: ReadView, read: Read): string | null {
-    if (view === this.context.store.localView) return null // saves listing the keys
-    for (const each of keysOf(read)) {
-      const why = view.failureOf(each)
-      if (why !== null) return why
-    }
-    return null
-  }
-
   stream(options: StreamOptions): void {
     const { slot } = options
     const view = this.#executing?.prefetch?.isKept ? this.#executing : null
@@ -486,6 +481,19 @@ export class ReadQueue {
       store.write(part.change as Buffer, waiterOf(client, settle))
     }
   }
+}
+
+/** Where to look up the read's first key, or why the read fails; null if it needs a barrier. */
+function itemsOrFailure(view: ReadView, read: Read): Items | string | null {
+  const { key, keys } = read
+  if (!keys) return view.itemsFor(key) ?? view.failureOf(key)
+  // Each get of a batch fails by itself, and looks up its key in the view.
+  if (keys.isBatch) return view.itemsFor(key) ?? (view.failureOf(key) === null ? null : NO_ITEMS)
+  for (const each of keys.upcoming) {
+    const why = view.failureOf(each)
+    if (why !== null) return why
+  }
+  return view.itemsFor(key)
 }
 
 /** Whether a barrier's view has confirmed the very items that the later writes will change. */

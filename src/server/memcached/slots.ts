@@ -44,6 +44,7 @@ export class WriteSlot extends Slot implements Waiter {
   number = 0
   hasPinnedReads = false
   mayBeProvisional = true
+  mayBeUnlogged = false
   /** Whether it has a `once` line. Its reply then says whether it is provisional. */
   isNumbered = false
   /** The error of the refused `set` that it stands for; null for any other write. */

@@ -3,7 +3,7 @@
 import type { ReadView } from '../requests/read-view.ts'
 import { readerOf } from '../requests/reads.ts'
 import type { Context } from './context.ts'
-import { END_REPLY, type Values } from './get-reply.ts'
+import type { Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'
 import type { PrefetchedItems } from './prefetched-items.ts'
 import type { Fragment } from './reply-buffer.ts'
@@ -53,7 +53,7 @@ export class StreamedReply {
   }
 
   sendValues(values: Values): void {
-    this.send(values.takePart(), this.#options.keys?.next === undefined ? END_REPLY : null)
+    this.send(values.takePart(), this.#options.keys?.next === undefined ? values.lastLine : null)
   }
 
   /** Writes the next part, if all earlier replies are written and there is buffer space. */
@@ -65,7 +65,7 @@ export class StreamedReply {
     this.#part = null
     if (part) replies.writePart(part)
     if (this.#end !== null) return this.#onEnd(this.#end)
-    const view = this.view ?? store.localView
+    const view = this.view ?? this.#ownView
     if (!replies.hasRoom() || !budget.hasRoomForValue(view, keys?.next, this.#context)) return
     this.#isBuilding = true
     if (this.#prefetched.has(view)) return this.#context.shared.makeSoon(() => this.#build(view))
@@ -74,7 +74,12 @@ export class StreamedReply {
     // If the leader has served that part, this server's items may be older.
     const needsBarrier = store.isSharded || this.#context.client.fetchCount > 0
     if (keys && !keys.isLocal && needsBarrier) this.#confirm(keys)
-    else this.#context.shared.makeSoon(() => this.#build(store.localView))
+    else this.#context.shared.makeSoon(() => this.#build(this.#ownView))
+  }
+
+  get #ownView(): ReadView {
+    const { store } = this.#context
+    return this.#options.keys?.isLocal ? store.staleView : store.localView
   }
 
   #confirm(keys: Keys): void {
@@ -83,7 +88,8 @@ export class StreamedReply {
       if (replies.isClosed) return
       this.view = view
       this.#prefetched.keep(view)
-      const failure = why ?? keys.upcoming.map((key) => view.failureOf(key)).find(Boolean)
+      const failures = keys.isBatch ? [] : keys.upcoming.map((key) => view.failureOf(key))
+      const failure = why ?? failures.find(Boolean)
       if (!failure) return this.#build(view)
       this.#context.deadlines.noteFailure()
       this.send([], `SERVER_ERROR ${failure}\r\n`.repeat(keys.isBatch ? keys.upcoming.length : 1))
@@ -97,7 +103,8 @@ export class StreamedReply {
   #build(view: ReadView): void {
     if (this.#context.replies.isClosed) return
     const { keys, buildPart } = this.#options
-    if (keys?.next !== undefined && !view.itemsFor(keys.next)) this.#confirm(keys)
-    else buildPart(this, view)
+    if (keys?.next === undefined || view.itemsFor(keys.next)) buildPart(this, view)
+    else if (keys.isBatch && view.failureOf(keys.next) !== null) buildPart(this, view)
+    else this.#confirm(keys)
   }
 }

@@ -1,3 +1,5 @@
+import type { ProvisionalScope } from '../../protocol/memcached/provisional.ts'
+
 /** Numbers a connection's writes from 1, and tracks how far they have progressed. */
 export class WriteOrder {
   /** The number of the last write. */
@@ -13,8 +15,8 @@ export class WriteOrder {
   hasInvalidated = false
   /** Whether a `flush_all` is in flight. In cache mode it takes many entries, so nothing overlaps. */
   isFlushing = false
-  /** Whether numbered fills may be acknowledged before they are durable. */
-  acceptsProvisional = false
+  /** Which numbered writes may get provisional replies. */
+  provisional: ProvisionalScope | null = null
   /** Writes that ended before an earlier one. */
   #doneEarly: Set<number> | null = null
   /** Of the writes since the connection last had none in flight. */

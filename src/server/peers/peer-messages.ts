@@ -400,6 +400,8 @@ const CONDITION_REPORT = {
    * index without that follower. The term is the leader's current term.
    */
   held: optional(shaped(ENTRY_ID)),
+  /** From the leader, since protocol 13: its log time, and whether it is unable to log any entry. */
+  time: optional(shaped({ term: isCount, logTimeMs: isCount, isStopped: isBoolean })),
 }
 /** A follower's disk health, sent every second. The leader also sends it to distribute the time. */
 export type ConditionReport = MessageOf<PeerShapes, 'condition'>

@@ -63,7 +63,7 @@ type EncodedOutcome = Checked<typeof isEncodedOutcome>
 export type WriteOutcome =
   | (Shaped<typeof APPLIED> & {
       readonly item?: ItemReply | undefined
-      /** A fill that is not durable yet; see replica/fills.ts. Never sent between servers. */
+      /** A fill that is not durable yet, or a write that was not logged. Not sent to servers. */
       readonly isProvisional?: true
     })
   | (Shaped<typeof NOT_STORED> & {

@@ -4,7 +4,7 @@ const PAUSE_MS = 2_000
 const BACKLOG_MS = 1_000
 
 /**
- * A server's estimate of log time: the timestamp of the newest entry plus the time elapsed since.
+ * A server's estimate of log time: the leader's latest time plus the time elapsed since.
  * It uses `Clock.passedMs`, which continues during suspend and ignores changes to the wall clock.
  */
 export class LogTime {
@@ -30,11 +30,16 @@ export class LogTime {
   }
 
   /**
-   * Adopts the timestamp of an entry from the leader. An entry that waited during a pause must not
+   * Adopts a time from the leader. A message that waited during a pause must not
    * set the estimate back: the next leader would continue from it, and items would expire late.
    */
   received(timeMs: number, passedMs: number): void {
-    if (passedMs >= this.#backlogUntilMs || timeMs > this.at(passedMs)) this.set(timeMs, passedMs)
+    if (passedMs >= this.#backlogUntilMs) this.set(timeMs, passedMs)
+    else this.advanceTo(timeMs, passedMs)
+  }
+
+  advanceTo(timeMs: number, passedMs: number): void {
+    if (timeMs > this.at(passedMs)) this.set(timeMs, passedMs)
   }
 
   at(passedMs: number): number {

@@ -22,6 +22,8 @@ const TAIL_ENTRIES_MAX = 4_096
 const TAIL_LARGE_BYTES_MAX = 2 * MIB
 /** Up to this many entries may exceed 2 MiB, subject to the limit passed to `trim`. */
 const TAIL_ENTRIES_MIN = 64
+/** No entry is applied before it is durable while more than this already is. */
+const AHEAD_BYTES_MAX = 2 * MIB
 
 export interface RaftLogState<E extends Entry> {
   /** The last compacted entry; absent if the log was never compacted. */
@@ -45,17 +47,19 @@ export class RaftLog<E extends Entry> {
   stableIndex: number
   /** Invariant: commitIndex <= lastIndex. It never decreases, and no entry up to it changes. */
   commitIndex: number
-  /** Invariant: base.index <= appliedIndex <= min(commitIndex, stableIndex). */
+  /** Invariant: base.index <= appliedIndex <= commitIndex. */
   appliedIndex: number
   /** The last entry that was once durable; it may have been restored since. */
   readonly repairTarget: EntryId
   #terms: TermRuns
-  /** Invariant: it holds every entry after `appliedIndex`. */
+  /** Invariant: it holds every entry after `appliedIndex` or after `stableIndex`. */
   readonly #tail = new IndexRing<E>()
   #lastIndex: number
   #tailBytes: number
   #configs: { readonly index: number; readonly config: Config }[]
   #lastTimeMs: number
+  /** The size of the entries that are applied and not durable yet. */
+  #aheadBytes = 0
 
   constructor(state: RaftLogState<E>) {
     this.repairTarget = state.repairTarget ?? NO_ENTRY
@@ -150,9 +154,9 @@ export class RaftLog<E extends Entry> {
     const baseIndex = this.base.index
     const isOrdered =
       baseIndex <= appliedIndex &&
-      appliedIndex <= Math.min(commitIndex, stableIndex) &&
+      appliedIndex <= commitIndex &&
       Math.max(commitIndex, stableIndex) <= lastIndex &&
-      tailFirst <= appliedIndex + 1
+      tailFirst <= Math.min(appliedIndex, stableIndex) + 1
     if (isOrdered) return
     const facts = { baseIndex, appliedIndex, commitIndex, stableIndex, lastIndex, tailFirst }
     violated('the log indexes are out of order', facts)
@@ -202,6 +206,33 @@ export class RaftLog<E extends Entry> {
     return entries
   }
 
+  markStable(index: number): void {
+    const aheadIndex = Math.min(index, this.appliedIndex)
+    for (let each = this.stableIndex + 1; each <= aheadIndex; each++) {
+      this.#aheadBytes -= this.#tail.get(each)?.bytes ?? 0
+    }
+    this.stableIndex = index
+  }
+
+  /**
+   * Returns the next committed entries, and counts them as applied.
+   * @param mayBeAhead Whether that includes entries that only other servers have made durable. It
+   *   never includes such a configuration, whose effects on this server's files rely on its log.
+   */
+  takeCommitted(bytesMax: number, mayBeAhead: boolean): E[] {
+    const { commitIndex, stableIndex } = this
+    const lastIndex = mayBeAhead ? commitIndex : Math.min(commitIndex, stableIndex)
+    const entries = this.slice(this.appliedIndex + 1, lastIndex, bytesMax)
+    for (const [at, entry] of entries.entries()) {
+      if (entry.index > stableIndex) {
+        if (entry.config || this.#aheadBytes > AHEAD_BYTES_MAX) return entries.slice(0, at)
+        this.#aheadBytes += entry.bytes
+      }
+      this.appliedIndex = entry.index
+    }
+    return entries
+  }
+
   /** Discards entries up to `index`, which must be applied and covered by a snapshot. */
   compactTo(index: number): void {
     if (index <= this.base.index) return
@@ -223,6 +254,7 @@ export class RaftLog<E extends Entry> {
     this.stableIndex = base.index
     this.commitIndex = base.index
     this.appliedIndex = base.index
+    this.#aheadBytes = 0
   }
 
   /**

@@ -19,8 +19,10 @@
 
 import { MIB } from '../../protocol/bytes.ts'
 import type { Role } from '../../protocol/cluster/status.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { violated } from '../../protocol/invariant.ts'
 import {
+  configProtocol,
   EMPTY_CONFIG,
   isQuorum,
   isSingleChange,
@@ -30,6 +32,7 @@ import {
   voterCount,
   voterIds,
 } from './config.ts'
+import { Hold } from './hold.ts'
 import { Lease } from './lease.ts'
 import { LogTime } from './log-time.ts'
 import type {
@@ -53,6 +56,7 @@ import type {
   EntryId,
   HardState,
   LogRead,
+  Pace,
   Payload,
   ReadState,
   ServerId,
@@ -133,6 +137,8 @@ export interface RaftOptions<E extends Entry> {
   readonly logTimeMs: number
   /** Returns random numbers, uniform in [0, 1). */
   readonly random: () => number
+  /** Whether a leader may apply committed entries before they are durable on its own disk. */
+  readonly mayApplyAhead?: () => boolean
   /** Creates the driver's entry for a payload. */
   readonly createEntry: (id: EntryId, timeMs: number, payload: Payload) => E
   /**
@@ -168,6 +174,7 @@ export class Raft<E extends Entry> {
   readonly #extendEntry: RaftOptions<E>['extendEntry']
   readonly #closeEntry: RaftOptions<E>['closeEntry']
   readonly #explain: RaftOptions<E>['explain']
+  readonly #mayApplyAhead: RaftOptions<E>['mayApplyAhead']
   readonly #isStandalone: boolean
 
   #role: Role = 'follower'
@@ -230,6 +237,7 @@ export class Raft<E extends Entry> {
   /** Leader: the transfer's target, its deadline, and whether `timeoutNow` was sent. */
   #transfer: { readonly to: ServerId; readonly untilMs: number; isAsked: boolean } | null = null
   readonly #logTime: LogTime
+  readonly #hold = new Hold()
 
   #hardStateDirty = false
   #newEntries: E[] = []
@@ -250,6 +258,7 @@ export class Raft<E extends Entry> {
     this.#extendEntry = options.extendEntry
     this.#closeEntry = options.closeEntry
     this.#explain = options.explain
+    this.#mayApplyAhead = options.mayApplyAhead
     this.#isStandalone = options.isStandalone ?? false
     // This server may have voted in the term of its last entry. If the saved term is older, that
     // vote is unknown, so assume a vote for itself to prevent a second vote in that term.
@@ -354,7 +363,7 @@ export class Raft<E extends Entry> {
       if (this.#savingSinceMs !== null) return Number.POSITIVE_INFINITY
       return Math.min(this.#electionDeadlineMs, this.#askAgainMs)
     }
-    let deadlineMs = this.#heartbeatDueMs
+    let deadlineMs = Math.min(this.#heartbeatDueMs, this.#hold.untilMs)
     if (this.#transfer) deadlineMs = Math.min(deadlineMs, this.#transfer.untilMs)
     for (const { commitDueMs } of this.#progress.values()) {
       if (commitDueMs !== null) deadlineMs = Math.min(deadlineMs, commitDueMs)
@@ -396,6 +405,16 @@ export class Raft<E extends Entry> {
     if (passedMs - this.#passedMs <= TICK_OVERDUE_MS) return
     this.#logTime.ticked(this.#passedMs, passedMs)
     this.#passedMs = passedMs
+  }
+
+  /** The leader has reported its log time. */
+  timeReported(timeMs: number): void {
+    if (this.#role === 'follower') this.#logTime.received(timeMs, this.#passedMs)
+  }
+
+  /** If so, the newest entry may be minutes old, and only reports set the estimate back. */
+  get #hasTimeReports(): boolean {
+    return configProtocol(this.config) >= SINCE.timeReports
   }
 
   /**
@@ -449,7 +468,7 @@ export class Raft<E extends Entry> {
     if (this.#transfer) return { refused: 'handingOver' }
     if (this.#unappliedBytes > UNAPPLIED_BYTES_MAX) return { refused: 'busy' }
     if (payload.kind === 'command') {
-      const joined = this.#join(payload.command, payload.count ?? 1)
+      const joined = this.#join(payload.command, payload.count ?? 1, payload.pace)
       if (joined) return joined
       // One check for each entry is enough, because a new configuration is an entry of its own.
       if (voterCount(this.config) < 2 && !this.isSingleCopy) return { refused: 'tooFewVoters' }
@@ -496,7 +515,13 @@ export class Raft<E extends Entry> {
     if (!best) return false
     const untilMs = this.#nowMs + electionTimeoutMs
     this.#transfer = { to: best[0], untilMs, isAsked: false }
+    this.#hold.end()
     return true
+  }
+
+  /** Releases the entries that are held back; see hold.ts. @returns whether there were any. */
+  endHold(): boolean {
+    return this.#hold.end()
   }
 
   /** Gives up leadership without a successor. The heartbeats stop, so the others elect one. */
@@ -533,7 +558,7 @@ export class Raft<E extends Entry> {
     // one. Only that second write counts.
     const [unwritten] = this.#newEntries
     if (unwritten && id.index >= unwritten.index) return
-    this.log.stableIndex = id.index
+    this.log.markStable(id.index)
     if (this.#role === 'leader') this.#maybeCommit()
     else if (this.#ackIndex > this.#ackedIndex) this.#isAckDue = true
   }
@@ -623,7 +648,8 @@ export class Raft<E extends Entry> {
     // Votes requested with the old log are invalid.
     if (this.#role !== 'follower') this.#becomeFollower(this.#term, null)
     this.log.reset(last, config, timeMs)
-    this.#logTime.set(timeMs, this.#passedMs)
+    if (this.#hasTimeReports) this.#logTime.advanceTo(timeMs, this.#passedMs)
+    else this.#logTime.set(timeMs, this.#passedMs)
     this.#newEntries = []
     this.#isAckDue = true
     this.#matchedIndex = last.index
@@ -711,6 +737,7 @@ export class Raft<E extends Entry> {
     this.#mayWait = mayWait
     this.#isWaiting = false
     if (this.#role === 'leader') {
+      this.#hold.advance(this.#nowMs)
       if (this.#hasCommittedOwn) {
         if (this.holdsLease(this.#nowMs, this.#wallMs)) {
           this.#answerReads(this.#reads.takeWaiting(), this.log.commitIndex)
@@ -733,7 +760,7 @@ export class Raft<E extends Entry> {
     }
 
     const committed = this.#takeCommitted()
-    const entries = this.#isBatching ? [] : this.#newEntries
+    const entries = this.#hold.isActive || this.#isBatching ? [] : this.#newEntries
     const isEmpty =
       !this.#hardStateDirty &&
       entries.length === 0 &&
@@ -763,6 +790,7 @@ export class Raft<E extends Entry> {
     this.#hardStateDirty = false
     if (entries.length > 0) {
       this.#newEntries = []
+      this.#hold.reset()
       this.#close()
     }
     this.#messages = []
@@ -821,12 +849,11 @@ export class Raft<E extends Entry> {
     return true
   }
 
-  /** Takes the entries that are committed, durable here, and not yet handed out to be applied. */
+  /** Takes the committed entries that were not yet handed out to be applied. */
   #takeCommitted(): E[] {
-    const to = Math.min(this.log.commitIndex, this.log.stableIndex)
-    if (to <= this.log.appliedIndex) return []
-    const entries = this.log.slice(this.log.appliedIndex + 1, to, APPLY_BYTES_MAX)
-    this.log.appliedIndex = entries.at(-1)?.index ?? this.log.appliedIndex
+    if (this.log.commitIndex <= this.log.appliedIndex) return []
+    const mayBeAhead = this.#role === 'leader' && this.#mayApplyAhead?.() === true
+    const entries = this.log.takeCommitted(APPLY_BYTES_MAX, mayBeAhead)
     if (this.#role === 'leader') for (const entry of entries) this.#unappliedBytes -= entry.bytes
     this.log.trim(TAIL_BYTES_MAX)
     return entries
@@ -845,6 +872,7 @@ export class Raft<E extends Entry> {
       this.#transfer = null
       this.#reads.clear()
       this.#lease.end()
+      this.#hold.end()
       this.#leaderContactMs = Number.NEGATIVE_INFINITY
     }
     this.#role = 'follower'
@@ -1115,7 +1143,8 @@ export class Raft<E extends Entry> {
       this.#newEntries.push(entry)
     }
     const newest = entries.at(-1)
-    if (newest) this.#logTime.received(newest.timeMs, this.#passedMs)
+    if (newest && this.#hasTimeReports) this.#logTime.advanceTo(newest.timeMs, this.#passedMs)
+    else if (newest) this.#logTime.received(newest.timeMs, this.#passedMs)
     const lastNew = newest?.index ?? prev.index
     this.#matchedIndex = Math.max(this.#matchedIndex, lastNew)
     this.#commitTo(Math.min(message.commitIndex, this.#matchedIndex))
@@ -1141,6 +1170,7 @@ export class Raft<E extends Entry> {
     this.log.append(entry)
     this.#newEntries.push(entry)
     this.#openEntry = payload.kind === 'command' ? entry : null
+    this.#hold.add(entry.bytes, payload.kind === 'command' ? payload.pace : undefined)
     this.#unappliedBytes += entry.bytes
     this.#appendedBytes += entry.bytes
     if (entry.config) {
@@ -1154,7 +1184,7 @@ export class Raft<E extends Entry> {
    * Adds commands to the newest entry, if that was not handed out yet.
    * @returns the entry's id; null if the commands need a new entry.
    */
-  #join(command: Uint8Array, count: number): EntryId | null {
+  #join(command: Uint8Array, count: number, pace: Pace | undefined): EntryId | null {
     const entry = this.#openEntry
     if (!entry || entry.term !== this.#term || entry.index !== this.log.lastIndex) return null
     if (this.logTimeMs - entry.timeMs > JOIN_MS) return null
@@ -1162,6 +1192,7 @@ export class Raft<E extends Entry> {
     if (!this.#extendEntry?.(entry, command, count)) return null
     const addedBytes = entry.bytes - bytes
     this.log.lastGrew(addedBytes)
+    this.#hold.add(addedBytes, pace)
     this.#unappliedBytes += addedBytes
     this.#appendedBytes += addedBytes
     return { term: entry.term, index: entry.index }
@@ -1177,7 +1208,8 @@ export class Raft<E extends Entry> {
   #replicate(id: ServerId, progress: Progress): void {
     // A newer commit index is piggybacked on entries. It needs its own message and deadline only
     // if there are no entries to send.
-    const isOwn = !progress.isPaused && progress.nextIndex > this.log.lastIndex
+    const lastIndex = this.#lastSendable
+    const isOwn = !progress.isPaused && progress.nextIndex > lastIndex
     if (!isOwn) progress.commitDueMs = null
     while (!progress.isPaused) {
       const first = progress.nextIndex
@@ -1186,7 +1218,7 @@ export class Raft<E extends Entry> {
         this.#snapshots.push(id)
         return
       }
-      const hasEntries = first <= this.log.lastIndex
+      const hasEntries = first <= lastIndex
       if (progress.state === 'replicate') {
         if (hasEntries ? this.#mustBatch(progress) : !this.#isCommitUpdateDue(progress)) return
       }
@@ -1197,8 +1229,13 @@ export class Raft<E extends Entry> {
         this.#logReads.push(progress.logRead)
         return
       }
-      this.#sendAppend(id, progress, this.log.slice(first, this.log.lastIndex, bytesMax))
+      this.#sendAppend(id, progress, this.log.slice(first, lastIndex, bytesMax))
     }
+  }
+
+  get #lastSendable(): number {
+    const firstHeld = this.#hold.isActive ? this.#newEntries[0] : undefined
+    return firstHeld ? firstHeld.index - 1 : this.log.lastIndex
   }
 
   /** Whether a newer commit index has waited long enough for entries, and must be sent alone. */

@@ -25,10 +25,21 @@ export interface Entry extends EntryId {
   readonly config?: Config | undefined
 }
 
+/**
+ * For commands that no client waits for: `hold` lets the leader hold their entry back, and `any`
+ * neither begins nor ends a hold. See hold.ts.
+ */
+export type Pace = 'hold' | 'any'
+
 /** The content of an entry. `command` is for the state machine; the other kinds are internal. */
 export type Payload =
   /** One command, or `count` concatenated commands. */
-  | { readonly kind: 'command'; readonly command: Uint8Array; readonly count?: number }
+  | {
+      readonly kind: 'command'
+      readonly command: Uint8Array
+      readonly count?: number
+      readonly pace?: Pace | undefined
+    }
   | { readonly kind: 'config'; readonly config: Config }
   | { readonly kind: 'noop' }
   | { readonly kind: 'time' }

@@ -19,7 +19,6 @@ import { configProtocol } from '../raft/config.ts'
 import type { Parts } from './parts.ts'
 import { evictableItem } from './reclaimer.ts'
 import type { StaleCache } from './stale-cache.ts'
-import { UnappliedKeys } from './unapplied.ts'
 
 const REFUSED = lackOutcome('disk')
 const REFUSED_WITH_CACHE: WriteOutcome = { ...REFUSED, hasCache: true }
@@ -27,12 +26,10 @@ const REFUSED_WITH_CACHE: WriteOutcome = { ...REFUSED, hasCache: true }
 export class DiskAdmission {
   readonly #parts: Parts
   readonly #staleCache: StaleCache
-  readonly #unappliedKeys: UnappliedKeys
 
   constructor(parts: Parts, staleCache: StaleCache) {
     this.#staleCache = staleCache
     this.#parts = parts
-    this.#unappliedKeys = new UnappliedKeys(parts)
   }
 
   /** Whether writes are refused, unless they free space. */
@@ -83,12 +80,12 @@ export class DiskAdmission {
     const { raft, machine } = this.#parts
     const { evictable } = machine.items
     if (!evictable || configProtocol(raft.config) < SINCE.fullDisks) return false
-    return evictable.bytes > 0 || evictable.isCounting || this.#unappliedKeys.hasAnyStore
+    return evictable.bytes > 0 || evictable.isCounting || this.#parts.unapplied.hasAnyStore
   }
 
   #mayHave(key: string): boolean {
     const { items } = this.#parts.machine
-    return evictableItem(items, key) !== null || this.#unappliedKeys.hasAny([hashOf(key)])
+    return evictableItem(items, key) !== null || this.#parts.unapplied.hasAny([hashOf(key)])
   }
 }
 

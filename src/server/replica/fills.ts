@@ -3,23 +3,33 @@
  * an evictable key that is absent, so losing it is the same as evicting it.
  *
  * The reply waits only for a confirmation of this leader's term. From then on the fill is pending:
- * no read of its key may be served until it is applied, or until it is certain to be lost.
+ * until it is applied or certain to be lost, its key is read from its log entry (read-policy.ts).
+ * No client waits for that entry, so it may be held back to share its sync with the next fills.
  */
 
 import { MIB } from '../../protocol/bytes.ts'
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
+import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { type Command, commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
-import { isOnceAt, type Once, readOnce } from '../../protocol/commands/session-lines.ts'
-import { specAt } from '../../protocol/commands/table.ts'
+import {
+  isOnceAt,
+  type Once,
+  readOnce,
+  withoutNumber,
+} from '../../protocol/commands/session-lines.ts'
+import { hasVerb, specAt } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { FILL_ENTRIES_MAX } from '../keystore/cache-state.ts'
+import { itemStoredBy } from '../keystore/state-machine.ts'
+import type { LogEntry } from '../log/record.ts'
 import type { EntryId } from '../raft/types.ts'
+import { FetchedItems } from '../requests/fetched-items.ts'
 import type { Proposals } from '../requests/proposals.ts'
-import type { Reader } from '../requests/reads.ts'
+import type { PendingFills } from '../requests/read-policy.ts'
+import type { Items } from '../requests/read-view.ts'
 import type { Waiter } from '../requests/writes.ts'
-import { DelayedRequests } from './delayed-requests.ts'
 import type { Parts } from './parts.ts'
-import { ByEntry, UnappliedKeys } from './unapplied.ts'
+import { ByEntry } from './unapplied.ts'
 
 /** While the unapplied entries are larger or older than this, fills wait like other writes. */
 const UNAPPLIED_BYTES_MAX = 4 * MIB
@@ -38,10 +48,9 @@ interface ProposedFill extends Fill {
   readonly sequence: number
 }
 
-export class Fills {
+export class Fills implements PendingFills {
   readonly #parts: Parts
   readonly #proposals: Proposals
-  readonly #unappliedKeys: UnappliedKeys
   /** The term to which the fields below belong. */
   #term = 0
   /** By the ID of a request for a read index. The IDs are negative, unlike those of reads. */
@@ -52,12 +61,12 @@ export class Fills {
   /** The key hashes of the pending fills, and the last entry with any of them. */
   readonly #pending = new ByEntry<number>()
   #lastIndex = 0
-  readonly #followerReads = new DelayedRequests()
+  /** The pending fill that was read last, because a read looks up its key several times. */
+  #lastRead: FetchedItems | null = null
 
   constructor(parts: Parts, proposals: Proposals) {
     this.#parts = parts
     this.#proposals = proposals
-    this.#unappliedKeys = new UnappliedKeys(parts)
   }
 
   // ---------------------------------------------------------------- writes
@@ -80,16 +89,15 @@ export class Fills {
       if (!this.#isFill(command, hash, epoch)) return null
       hashes.push(hash)
     }
-    return this.#unappliedKeys.hasAny(hashes) ? null : { waiter, hashes, once }
+    return this.#parts.unapplied.hasAny(hashes) ? null : { waiter, hashes, once }
   }
 
   /** Whether the applied state has this term and the latest configuration, and is not far behind. */
   get #isLogSettled(): boolean {
-    const { raft, machine } = this.#parts
+    const { raft, machine, unapplied } = this.#parts
     const { log } = raft
     const { appliedIndex } = machine
-    if (raft.role !== 'leader' || log.termAt(appliedIndex) !== raft.term) return false
-    if ((log.config?.index ?? 0) > appliedIndex) return false
+    if (!unapplied.isSettled) return false
     if (log.lastIndex === appliedIndex) return true
     const [oldest] = log.slice(appliedIndex + 1, appliedIndex + 1, Number.POSITIVE_INFINITY)
     const isRecent = oldest !== undefined && raft.logTimeMs - oldest.timeMs <= UNAPPLIED_MS_MAX
@@ -129,8 +137,9 @@ export class Fills {
     if (!fill) return
     this.#unconfirmed.delete(readId)
     const { id, waiter, hashes, sequence: index } = fill
-    if (!this.#isLeading || !this.#proposals.isAwaiting(id, waiter)) return
+    if (!this.isLeading || !this.#proposals.isAwaiting(id, waiter)) return
     for (const hash of hashes) this.#pending.add(hash, id.index)
+    this.#lastRead = null
     this.#lastIndex = Math.max(this.#lastIndex, id.index)
     this.#proposals.answerEarly(id, waiter, {
       kind: 'applied',
@@ -142,44 +151,40 @@ export class Fills {
 
   // ---------------------------------------------------------------- reads
 
-  get isAnyPending(): boolean {
+  get lastIndex(): number {
     if (!this.#pending.isEmpty) this.#forgetSettled()
-    return !this.#pending.isEmpty
+    return this.#pending.isEmpty ? 0 : this.#lastIndex
   }
 
-  /** Whether the applied state must not be used to read this key. */
-  isPending(key: string): boolean {
-    return this.isAnyPending && this.#pending.indexOf(hashOf(key)) > 0
-  }
-
-  /**
-   * The entry that a reader has to wait for; 0 if there is none. A reader that names no keys waits
-   * for all pending fills. A former leader need not wait: it gets its read index from a later one.
-   */
-  indexFor({ key, keys }: Reader): number {
-    if (!this.isAnyPending || !this.#isLeading) return 0
-    const names = keys?.() ?? (key === undefined ? null : [key])
-    if (names === null) return this.#lastIndex
-    return names.reduce((index, name) => Math.max(index, this.#pending.indexOf(hashOf(name))), 0)
-  }
-
-  /** A follower treats its read index as committed, so it gets none before the pending fills are. */
-  afterCommit(proceed: () => void): void {
-    const mustWait = this.#isLeading && this.#lastIndex > this.#parts.raft.log.commitIndex
-    if (mustWait) this.#followerReads.add(this.#lastIndex, proceed)
-    else proceed()
-  }
-
-  /** Call it in each turn. @returns whether any follower's request has continued. */
-  release(): boolean {
-    if (this.#followerReads.isEmpty) return false
-    const { commitIndex } = this.#parts.raft.log
-    return this.#followerReads.release(this.#isLeading ? commitIndex : Number.POSITIVE_INFINITY)
-  }
-
-  get #isLeading(): boolean {
+  get isLeading(): boolean {
     const { role, term } = this.#parts.raft
     return role === 'leader' && term === this.#term
+  }
+
+  indexOf(key: string): number {
+    return this.lastIndex === 0 ? 0 : this.#pending.indexOf(hashOf(key))
+  }
+
+  itemsFor(key: string): Items | null {
+    if (!this.#lastRead?.has(key)) this.#lastRead = this.#readFromLog(key)
+    return this.#lastRead
+  }
+
+  /** A fill is the first command with its hash in its entry. */
+  #readFromLog(key: string): FetchedItems | null {
+    const { raft, machine } = this.#parts
+    const hash = hashOf(key)
+    const index = this.#pending.indexOf(hash)
+    const [{ body, timeMs }] = raft.log.slice(index, index, 0) as [LogEntry]
+    const commands = commandsIn(body).filter((line) => !hasVerb(line, 'by'))
+    const position = commands.findIndex((line) => hashOfCommand(withoutNumber(line)) === hash)
+    const command = parseCommand(withoutNumber(commands[position] as Buffer))
+    if (command.key !== key) return null
+    const item = itemStoredBy(command, machine.sequenceOf(index, position), timeMs)
+    const access = { isFetched: false, accessedS: Math.floor(timeMs / 1000) }
+    const items = new FetchedItems()
+    items.set(key, { ...item, ...access, value: Buffer.from(item.value) })
+    return items
   }
 
   /** Once an entry of a later term is applied, every fill is either applied or lost for good. */

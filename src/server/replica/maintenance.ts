@@ -2,11 +2,10 @@ import { sizeText } from '../../protocol/words.ts'
 import { diskBytesFor } from '../limits/capacity-rules.ts'
 import { MemoryReturn } from './memory-return.ts'
 import type { Parts } from './parts.ts'
+import type { Timekeeper } from './timekeeper.ts'
 
 /** How often a leader checks whether the members should change. */
 const MEMBERSHIP_MS = 100
-/** How often the leader appends the time while items can expire. */
-const TIME_ENTRY_MS = 1_000
 /** How often log time is compared with the wall clocks. */
 const CLOCKS_MS = 250
 /** How often a leader sends its followers a `condition` message. */
@@ -15,19 +14,20 @@ const CONDITION_MS = 1_000
 export class Maintenance {
   readonly #parts: Parts
   readonly #memoryReturn: MemoryReturn
+  readonly #timekeeper: Timekeeper
   #membershipAtMs = 0
-  #timeEntryAtMs = 0
   #clocksAtMs = 0
   #conditionAtMs = 0
 
-  constructor(parts: Parts) {
+  constructor(parts: Parts, timekeeper: Timekeeper) {
     this.#parts = parts
+    this.#timekeeper = timekeeper
     this.#memoryReturn = new MemoryReturn(parts)
   }
 
   /** @param writtenIndex The last entry that was passed to the log. */
   runDue(nowMs: number, writtenIndex: number): void {
-    const { raft, machine, conditions, catchingUp, logDistance, members } = this.#parts
+    const { raft, conditions, catchingUp, logDistance, members } = this.#parts
     if (this.#parts.files.loss !== null) return
     conditions.watch(nowMs, writtenIndex)
     this.#memoryReturn.runDue(nowMs)
@@ -36,6 +36,7 @@ export class Maintenance {
       this.#reclaimSpace()
     }
     if (catchingUp.isDue(nowMs)) this.#helpReturning(nowMs, writtenIndex)
+    this.#timekeeper.runDue()
     if (raft.role !== 'leader') return
     if (nowMs >= this.#membershipAtMs) {
       this.#membershipAtMs = nowMs + MEMBERSHIP_MS
@@ -43,10 +44,6 @@ export class Maintenance {
       members.change()
     }
     if (nowMs >= this.#conditionAtMs) this.#sendConditions(nowMs)
-    if (machine.hasExpiring && nowMs >= this.#timeEntryAtMs && !conditions.isLogFull) {
-      this.#timeEntryAtMs = nowMs + TIME_ENTRY_MS
-      raft.propose({ kind: 'time' })
-    }
   }
 
   #helpReturning(nowMs: number, writtenIndex: number): void {
@@ -82,11 +79,11 @@ export class Maintenance {
     this.#conditionAtMs = nowMs + CONDITION_MS
     const { raft, clocks, conditions, options } = this.#parts
     const { config, id: from } = raft
-    const { wallMs } = clocks
+    const report = { ...conditions.own, ...this.#timekeeper.report, wallMs: clocks.wallMs }
     for (const { id: to } of config.members) {
       const route = { type: 'condition', from, to } as const
       const held = conditions.heldWithout(to)
-      if (to !== from) options.send({ ...route, ...conditions.own, wallMs, held })
+      if (to !== from) options.send({ ...route, ...report, held })
     }
   }
 

@@ -27,6 +27,7 @@ import { SCRUB_INTERVAL_MS, Scrubber } from '../snapshots/scrub.ts'
 import { SNAPSHOT_CHUNK_BYTES } from '../snapshots/snapshot-chunks.ts'
 import { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
 import { directoryOf, type Recovered, type ReplicaOptions } from './open.ts'
+import { UnappliedKeys } from './unapplied.ts'
 
 /** What the components need from the replica's loop. */
 export interface Loop {
@@ -47,6 +48,7 @@ export class Parts {
   readonly disk: DiskWatch
   readonly voteFile: VoteFile
   readonly logMemory: LogMemory
+  readonly unapplied: UnappliedKeys = new UnappliedKeys(this)
   readonly logDistance = new LogDistance()
   readonly clocks: GroupClocks
   readonly catchingUp: CatchingUp
@@ -93,6 +95,8 @@ export class Parts {
         mayGroup(this.raft.config) && writer.extendEntry(entry, command, count),
       closeEntry: writer.closeEntry,
       explain: (what) => logger.debug?.({}, what),
+      // A keystore file waits for the log, so the log must not have to wait for the file's space.
+      mayApplyAhead: () => disk.room === 'enough',
       isStandalone: options.isStandalone ?? false,
       ...(timing ? { timing } : {}),
     })
@@ -166,6 +170,7 @@ export class Parts {
     )
     store.onStable = (id) => {
       this.raft.stable(id)
+      this.markCommitted()
       wake()
     }
     store.onFailure = onFailure
@@ -226,6 +231,12 @@ export class Parts {
     this.disk.stop()
     void this.scrubber.stop()
     this.options.logger.error({}, filesLost(what).text)
+  }
+
+  /** Sets the index that durability markers record. It covers only entries that are durable here. */
+  markCommitted(): void {
+    const index = Math.min(this.machine.appliedIndex, this.raft.log.stableIndex)
+    if (index > this.store.commitIndex) this.store.commitIndex = index
   }
 
   /** Advances the Raft clock. A leader that was paused steps down here, before any decision. */

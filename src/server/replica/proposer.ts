@@ -32,7 +32,7 @@ import {
 } from '../peers/refusals.ts'
 import { configProtocol, mayGroup } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
-import type { EntryId } from '../raft/types.ts'
+import type { EntryId, Pace } from '../raft/types.ts'
 import type { ProposedRun } from '../requests/forward-server.ts'
 import type { Proposals } from '../requests/proposals.ts'
 import { DiskAdmission } from './disk-admission.ts'
@@ -66,13 +66,13 @@ export class Proposer {
     this.#parts = parts
     this.#raft = parts.raft
     this.#pendingWrites = new PendingWrites(parts)
-    this.#reclaimer = new Reclaimer(parts, (command) => this.#proposeOwn(command))
+    this.#reclaimer = new Reclaimer(parts, (command) => this.#proposeOwn(command, 'any'))
     this.#disk = new DiskAdmission(parts, staleCache)
     this.#staleCache = staleCache
   }
 
-  #proposeOwn(command: Buffer): EntryId | null {
-    const id = this.#raft.propose({ kind: 'command', command })
+  #proposeOwn(command: Buffer, pace?: Pace): EntryId | null {
+    const id = this.#raft.propose({ kind: 'command', command, pace })
     if ('refused' in id) return null
     this.#proposals().track(id, { count: 1 })
     this.#parts.wake()
@@ -86,28 +86,32 @@ export class Proposer {
   }
 
   /** The fast path for plain sets. Returns null if they need the checks of `propose`. */
-  proposeSets(commands: Buffer, count: number): EntryId | null {
+  proposeSets(commands: Buffer, count: number, areFills: boolean): EntryId | null {
     const { raft, clocks, files } = this.#parts
     if (count > 1 && !mayGroup(raft.config)) return null
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
     if (this.#isThrottled() || this.#disk.isRestricted || files.loss !== null) return null
     if (this.#fitOf(commands, count, this.#cacheLimitBytes) !== 'now') return null
-    const id = raft.propose({ kind: 'command', command: commands, count })
+    const pace = areFills ? 'hold' : undefined
+    const id = raft.propose({ kind: 'command', command: commands, count, pace })
     return 'refused' in id ? null : id
   }
 
-  /** @param onReady Receives the command that is about to be logged, which may be another. */
+  /**
+   * @param onReady Receives the command that is about to be logged, which may be another, and
+   *   returns whether it is a fill.
+   */
   propose(
     command: Buffer,
     epoch?: number,
-    onReady?: (ready: Buffer) => void,
+    onReady?: (ready: Buffer) => boolean,
   ): EntryId | Refusal | WriteOutcome {
     const ready = this.#prepare(command, false, epoch)
     if (!Buffer.isBuffer(ready)) return ready
     if (ready === MOVED) return MOVED_OUTCOME
     if (this.#isThrottled()) return BUSY
-    onReady?.(ready)
-    return this.#raft.propose({ kind: 'command', command: ready })
+    const pace = onReady?.(ready) ? 'hold' : undefined
+    return this.#raft.propose({ kind: 'command', command: ready, pace })
   }
 
   /** Proposes a forwarded batch as one entry. A refused command is replaced by `void`. */

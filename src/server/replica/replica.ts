@@ -24,26 +24,29 @@ import type { Config, LogRead, ServerId, Snapshot } from '../raft/types.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import { Batching } from '../requests/batching.ts'
 import { Delegation } from '../requests/delegation.ts'
+import { FollowerReads } from '../requests/follower-reads.ts'
 import { ForwardServer } from '../requests/forward-server.ts'
 import { Forwarder } from '../requests/forwarder.ts'
 import { Lag } from '../requests/lag.ts'
 import { LeaderReads } from '../requests/leader-reads.ts'
 import { RequestMetrics } from '../requests/metrics.ts'
 import { Proposals } from '../requests/proposals.ts'
+import { ReadPolicy } from '../requests/read-policy.ts'
 import { type Reader, Reads } from '../requests/reads.ts'
 import type { Waiter } from '../requests/writes.ts'
 import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { adoptSnapshot } from '../snapshots/restore.ts'
 import { AccessHints } from './access-hints.ts'
 import { Admin } from './admin.ts'
-import { ExpiryBarrier } from './expiry-barrier.ts'
 import { type Fill, Fills } from './fills.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recoverReplica } from './open.ts'
 import { Parts } from './parts.ts'
 import { Proposer } from './proposer.ts'
-import { StaleCache, WHY_STALE } from './stale-cache.ts'
+import { StaleCache } from './stale-cache.ts'
+import { Timekeeper } from './timekeeper.ts'
+import { UnchangedWrites } from './unchanged-writes.ts'
 
 /** Holds the requests of this server's clients for other shards. */
 export interface CrossShardRouter {
@@ -75,6 +78,7 @@ export class Replica {
   readonly keystore: KeystoreFiles
   readonly proposer: Proposer
   readonly fills: Fills
+  readonly policy: ReadPolicy
   /** See `Restored`. */
   readonly hasShed: boolean
   readonly clocks: GroupClocks
@@ -88,12 +92,14 @@ export class Replica {
   readonly #parts: Parts
   readonly #maintenance: Maintenance
   readonly #accessHints: AccessHints
-  readonly #expiryBarrier: ExpiryBarrier
+  readonly #timekeeper: Timekeeper
+  readonly #followerReads: FollowerReads
   readonly #staleCache: StaleCache
   readonly #forwarder: Forwarder
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
   readonly #reads: Reads
+  readonly #unchangedWrites: UnchangedWrites
   readonly #lag = new Lag()
   readonly #leaderReads: LeaderReads
   #isPumping = false
@@ -132,15 +138,15 @@ export class Replica {
     this.info = new ReplicaInfo(parts)
     this.#staleCache = new StaleCache(parts, recovered.isMarkedStale)
     const proposer = new Proposer(parts, this.#staleCache, () => this.#proposals)
-    this.#maintenance = new Maintenance(parts)
+    this.#timekeeper = new Timekeeper(parts)
+    this.#maintenance = new Maintenance(parts, this.#timekeeper)
     this.#accessHints = new AccessHints(parts)
-    this.#expiryBarrier = new ExpiryBarrier(parts)
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
     this.batching = new Batching({
       timers: io.timers,
       nowMs: () => this.#nowMs,
       wake,
-      isIdle: () => this.isIdle && (this.router?.isIdle ?? true),
+      isIdle: () => this.#isAllAnswered && (this.router?.isIdle ?? true),
     })
     const forwarder = new Forwarder({
       leadership: raft,
@@ -153,6 +159,7 @@ export class Replica {
           const id = proposer.propose(command, epoch, (ready) => {
             fill = this.fills.recognize(ready, waiter, epoch)
             isMoved = ready !== command && withoutNumber(ready).equals(MOVED)
+            return fill !== null
           })
           if ('refused' in id || 'kind' in id) return id
           proposals.trackOwn(id, waiter)
@@ -196,19 +203,32 @@ export class Replica {
       send,
       wake,
     })
+    this.policy = new ReadPolicy({
+      raft,
+      fills: this.fills,
+      machine,
+      isOnlyLeader: () => this.#isOnlyLeader,
+      isDelegatedTo: ({ delegation }) => delegation?.holdsFor(raft, options) === true,
+      keepsUp: () =>
+        raft.leaderId !== null && !this.isLoadingSnapshot && this.#lag.isCurrent(this.#nowMs),
+      isTimeStopped: () => this.#timekeeper.isStopped,
+      isCacheSuspected: () => this.#staleCache.isSuspected,
+    })
+    this.#followerReads = new FollowerReads(this.policy)
     this.#reads = new Reads({
       firstId,
-      ask: (id) => this.#requestReadIndex(id),
-      confirm: (reader) => {
-        this.#confirm(reader)
-        wake()
-      },
+      policy: this.policy,
+      ask: (id) => raft.readIndex(id),
+      onDelayed: () => this.#endHold(),
+      onRefused: () => this.metrics.refuse('disk', 1),
       onServed: ({ pace, arrivedUs = 0 }) => {
         this.metrics.read(arrivedUs)
         this.batching.clientAnswered(pace)
         options.onAnswered?.()
       },
     })
+    const { policy } = this
+    this.#unchangedWrites = new UnchangedWrites({ parts, policy, reads: this.#reads, forwarder })
     this.#leaderReads = new LeaderReads({
       self: raft.id,
       firstId,
@@ -219,7 +239,7 @@ export class Replica {
         const protocol = id === null ? 0 : (options.protocolOf?.(id) ?? 0)
         return Math.min(protocol, options.protocol ?? PROTOCOL) >= SINCE.leaderReads ? id : null
       },
-      logTimeMs: () => this.machine.timeMs,
+      logTimeMs: () => raft.logTimeMs,
       send,
     })
     this.#writtenIndex = this.raft.log.lastIndex
@@ -266,7 +286,9 @@ export class Replica {
   /** @param command A canonical command. Its bytes are valid only during the call. */
   write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
     this.#accountForPause()
-    this.#forwarder.write(command, waiter, this.batching.requestArrived(waiter.client), deadlineMs)
+    const nowMs = this.batching.requestArrived(waiter.client)
+    if (this.#unchangedWrites.take(command, waiter, nowMs, deadlineMs)) return
+    this.#forwarder.write(command, waiter, nowMs, deadlineMs)
   }
 
   /**
@@ -276,10 +298,11 @@ export class Replica {
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     const { client, count } = waiter
+    if (client.unchanged !== null) return false
     if (this.raft.role !== 'leader' || this.#forwarder.mustFollow(client)) return false
     this.#accountForPause()
     const fill = this.fills.recognize(commands, waiter)
-    const id = this.proposer.proposeSets(commands, count)
+    const id = this.proposer.proposeSets(commands, count, fill !== null)
     if (id === null) return false
     this.#forwarder.accept(waiter, this.batching.requestArrived(client))
     this.#proposals.trackOwn(id, waiter)
@@ -291,6 +314,15 @@ export class Replica {
     if (this.raft.role === 'leader') this.raft.accountForPause(this.#io.clock.passedMs())
   }
 
+  /** Call it before asking the read policy about new requests, which may arrive after a pause. */
+  refreshTime(): void {
+    if (this.machine.hasExpiring) this.raft.accountForPause(this.#io.clock.passedMs())
+  }
+
+  #endHold(): void {
+    if (this.raft.endHold()) this.#wake()
+  }
+
   /** As the leader: proposes lines that no client waits for. Returns false, with no effect, if refused. */
   proposeInternal(lines: Buffer, count: number): boolean {
     const id = this.raft.propose({ kind: 'command', command: lines, count })
@@ -300,9 +332,13 @@ export class Replica {
     return true
   }
 
-  /** Whether all local requests for this group have been answered. */
+  /** Whether all local requests for this group have been answered, and all proposals applied. */
   get isIdle(): boolean {
-    return this.#forwarder.isIdle && this.#proposals.isIdle && this.#reads.isIdle
+    return this.#isAllAnswered && this.#proposals.isIdle
+  }
+
+  get #isAllAnswered(): boolean {
+    return this.#forwarder.isIdle && !this.#proposals.isAnyAwaited && this.#reads.isIdle
   }
 
   barrier(reader: Reader): void {
@@ -310,17 +346,7 @@ export class Replica {
     // V8 stores whole numbers in place, and allocates an object for each fraction.
     reader.deadlineMs = Math.ceil(nowMs) + this.#options.requestTimeoutMs
     reader.arrivedUs = this.metrics.at(nowMs)
-    if (this.#staleCache.refuses(reader)) {
-      this.metrics.refuse('disk', 1)
-      return this.#io.timers.soon(() => reader.done(WHY_STALE))
-    }
-    const fillIndex = this.fills.indexFor(reader)
-    if (fillIndex > 0) this.#reads.delay(fillIndex, reader)
-    else this.#confirm(reader)
-  }
-
-  #confirm(reader: Reader): void {
-    if (!this.#isDelegatedTo(reader.pace) || this.#expiryBarrier.isClosed) {
+    if (this.policy.confirmerFor(reader.pace) !== 'client') {
       this.metrics.readsConfirmedBy.server++
       return this.#reads.add(reader)
     }
@@ -334,10 +360,6 @@ export class Replica {
     return Delegation.offer(this.raft, this.#options)
   }
 
-  #isDelegatedTo({ delegation }: ClientPace): boolean {
-    return delegation?.holdsFor(this.raft, this.#options) === true
-  }
-
   /** The reply to `term`. Only a server that is sure of its vote and its log may confirm a leader. */
   get termReply(): string {
     const { id, term, isVoter, log } = this.raft
@@ -346,32 +368,20 @@ export class Replica {
     return termLine(clusterId, term, voterName(id, life))
   }
 
-  #requestReadIndex(id: number): boolean {
-    if (!this.#expiryBarrier.isClosed) return this.raft.readIndex(id)
-    this.#expiryBarrier.delay(() => this.raft.readIndex(id))
-    return true
-  }
-
   /**
-   * Whether reads need no barrier: they need no round, and all committed entries are applied.
-   * @param client Given if the reads use a `ReadView`, which leaves out the keys of pending fills.
+   * Whether reads need no barrier. The result holds until more input is accepted.
+   * @param scope With `keys`, the caller looks up each key by `policy.itemsFor`.
    */
-  canReadNow(client?: ClientPace): boolean {
-    const { raft } = this
-    if ((!client && this.fills.isAnyPending) || this.#staleCache.isSuspected) return false
-    if (!raft.knowsCommitIndex || this.machine.appliedIndex < raft.log.commitIndex) return false
-    const isDelegated = client !== undefined && this.#isDelegatedTo(client)
-    if (!(isDelegated || this.#isOnlyLeader) || this.#expiryBarrier.isClosed) return false
-    if (isDelegated) this.metrics.readsConfirmedBy.client++
-    else this.metrics.readsConfirmedBy.server++
+  canReadNow(scope: 'keys' | 'shard', client?: ClientPace): boolean {
+    const { policy } = this
+    const confirmer = policy.confirmerNow(client)
+    if (confirmer === null) return false
+    this.refreshTime()
+    if (scope === 'shard' && policy.forShard(policy.horizon) !== 'now') return false
+    this.metrics.readsConfirmedBy[confirmer]++
     this.metrics.readTimes.add(0)
     if (client) this.batching.readAnswered(client)
     return true
-  }
-
-  /** Whether the applied state must not be used to read this key. */
-  withholds(key: string): boolean {
-    return this.fills.isPending(key) || this.#staleCache.withholds(key)
   }
 
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
@@ -380,18 +390,6 @@ export class Replica {
     if (isVoter && voterCount(config) === 1) return true
     const { clock } = this.#io
     return config.reads === 'lease' && this.raft.holdsLease(clock.monotonicMs(), clock.wallMs())
-  }
-
-  /** Whether this server leads, and must apply a later time before even its local reads. */
-  get isExpiryOverdue(): boolean {
-    return this.#expiryBarrier.isClosed
-  }
-
-  /** Whether a write can confirm reads: it will be applied here soon, and log time is recent. */
-  get isCurrent(): boolean {
-    const { role, leaderId } = this.raft
-    if (role === 'leader') return !this.#expiryBarrier.isClosed
-    return leaderId !== null && !this.isLoadingSnapshot && this.#lag.isCurrent(this.#nowMs)
   }
 
   // ---------------------------------------------------------------- peers, load balancer
@@ -415,6 +413,8 @@ export class Replica {
       case 'condition':
         this.#parts.conditions.receive(message.from, message)
         if (message.wallMs !== undefined) this.clocks.heard(message.from, message.wallMs)
+        this.#timekeeper.receive(message)
+        if (message.time) this.#reads.reconsider()
         if (message.held?.term === this.raft.term) this.keystore.compactEarly(message.held.index)
         break
       case 'hello':
@@ -457,10 +457,7 @@ export class Replica {
       case 'readIndex':
         this.batching.followerRequestArrived(message.from, true)
         this.#parts.tick()
-        this.fills.afterCommit(() => {
-          if (this.#expiryBarrier.isClosed) this.#expiryBarrier.delay(() => this.raft.step(message))
-          else this.raft.step(message)
-        })
+        if (this.#followerReads.add(() => this.raft.step(message))) this.#endHold()
         break
       case 'forwardResp':
         this.#forwarder.receiveOutcomes(message)
@@ -536,6 +533,7 @@ export class Replica {
     this.#parts.disk.stop()
     this.#parts.files.stop()
     await this.#pumping
+    if (this.raft.endHold()) this.#append(this.raft.takeReady()?.entries ?? [])
     const why = 'this server is stopping'
     this.#forwarder.finishAll(why)
     this.#proposals.expire(Number.POSITIVE_INFINITY, why)
@@ -624,8 +622,7 @@ export class Replica {
       }
       // Reads that their clients confirm may have arrived without causing any other work.
       if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
-      if (this.#expiryBarrier.release()) this.#wake()
-      if (this.fills.release()) this.#wake()
+      if (this.#followerReads.release()) this.#wake()
       // After applying, so that one step of evictions leads to the next on an idle server.
       if (this.machine.items.evictable) this.#maintainEviction(nowMs)
       if (!mayWait) this.#forwarder.sendForwards()
@@ -688,8 +685,7 @@ export class Replica {
       this.#proposals.apply(this.machine, entry)
     }
     if (entries.length === 0) return
-    // Durability markers record this index. Unlike the core's, it covers only entries durable here.
-    this.#parts.store.commitIndex = this.machine.appliedIndex
+    this.#parts.markCommitted()
     this.#lag.applied(this.machine.appliedIndex, this.#nowMs)
     this.#forwarder.addValues()
     this.keystore.paceLog()
@@ -759,7 +755,7 @@ export class Replica {
     }
     this.#announced = { appliedConfig, role, term, leaderId, configIndex }
     this.#maintenance.checkClocks(this.#nowMs)
-    if (role !== 'leader' || term !== before?.term) this.#reads.endDelays()
+    this.#reads.reconsider()
     this.#reads.forgetAsked()
     this.#forwarder.retrySoon()
     this.#parts.conditions.refresh()

@@ -10,10 +10,7 @@
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { markStale } from '../log/stale-mark.ts'
 import { configProtocol } from '../raft/config.ts'
-import type { Reader } from '../requests/reads.ts'
 import type { Parts } from './parts.ts'
-
-export const WHY_STALE = 'out of disk space: the cached value may be outdated'
 
 export class StaleCache {
   readonly #parts: Parts
@@ -46,15 +43,6 @@ export class StaleCache {
     return (
       machine.items.evictable !== null && (this.#untilIndex > 0 || this.#lostAfterIndex !== null)
     )
-  }
-
-  withholds(key: string): boolean {
-    return this.isSuspected && this.#parts.machine.items.isEvictableKey(key)
-  }
-
-  refuses({ key, keys }: Reader): boolean {
-    if (!this.isSuspected) return false
-    return (keys?.() ?? (key === undefined ? [] : [key])).some((name) => this.withholds(name))
   }
 
   /** Call it just before proposing `EVICT_ALL`. */

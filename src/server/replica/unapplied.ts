@@ -3,8 +3,10 @@
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
-import type { Parts } from './parts.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { Raft } from '../raft/raft.ts'
 
 /** Values that each belong to the last of some log entries. They may be added in any order. */
 export class ByEntry<T> {
@@ -45,9 +47,14 @@ export class ByEntry<T> {
   }
 }
 
+interface LogAndMachine {
+  readonly raft: Raft<LogEntry>
+  readonly machine: StateMachine
+}
+
 /** The hashes of the keys that unapplied entries write. Each command is parsed once, on demand. */
 export class UnappliedKeys {
-  readonly #parts: Parts
+  readonly #parts: LogAndMachine
   #hashes = new ByEntry<number>()
   #term = 0
   /** The last entry that was read, and how much of its body; commands may still be added to it. */
@@ -55,9 +62,19 @@ export class UnappliedKeys {
   #offset = 0
   /** The last entry with a command that may store an item. */
   #storeIndex = 0
+  /** The last entry with a command that removes items. */
+  #removalIndex = 0
 
-  constructor(parts: Parts) {
+  constructor(parts: LogAndMachine) {
     this.#parts = parts
+  }
+
+  /** Whether this server leads, and has applied an entry of its term and the latest configuration. */
+  get isSettled(): boolean {
+    const { raft, machine } = this.#parts
+    const { appliedIndex } = machine
+    if (raft.role !== 'leader' || raft.log.termAt(appliedIndex) !== raft.term) return false
+    return (raft.log.config?.index ?? 0) <= appliedIndex
   }
 
   /** Valid only on the leader. */
@@ -72,6 +89,12 @@ export class UnappliedKeys {
     return this.#storeIndex > this.#parts.machine.appliedIndex
   }
 
+  /** Whether any unapplied entry removes items. Valid only on the leader. */
+  get hasAnyRemoval(): boolean {
+    this.#update()
+    return this.#removalIndex > this.#parts.machine.appliedIndex
+  }
+
   #update(): void {
     const { raft, machine } = this.#parts
     if (this.#term !== raft.term || this.#index <= machine.appliedIndex) {
@@ -79,7 +102,7 @@ export class UnappliedKeys {
       this.#term = raft.term
       this.#index = machine.appliedIndex + 1
       this.#offset = 0
-      this.#storeIndex = 0
+      this.#storeIndex = this.#removalIndex = 0
     }
     this.#hashes.dropThrough(machine.appliedIndex)
     const entries = raft.log.slice(this.#index, raft.log.lastIndex, Number.POSITIVE_INFINITY)
@@ -88,9 +111,11 @@ export class UnappliedKeys {
       for (const line of config ? [] : commandsIn(unread)) {
         const command = withoutNumber(line)
         const hash = hashOfCommand(command)
+        const removes = makesRoom(command)
+        if (removes) this.#removalIndex = index
         if (hash === null) continue
         this.#hashes.add(hash, index)
-        if (!makesRoom(command)) this.#storeIndex = index
+        if (!removes) this.#storeIndex = index
       }
       this.#index = index
       this.#offset = body.length

@@ -1,4 +1,4 @@
-/** Items that another server has sent for one read. */
+/** Items from outside the state machine, such as those that another server has sent for one read. */
 import { FoundItem, type StoredItem } from '../keystore/item.ts'
 import type { SentItem } from '../peers/peer-messages.ts'
 import type { Items } from './read-view.ts'
@@ -15,6 +15,10 @@ export class FetchedItems implements Items {
       const { leftMs, ...item } = sent
       this.#items.set(key, { ...item, expiresAtMs: leftMs === 0 ? 0 : timeMs + leftMs })
     }
+  }
+
+  set(key: string, item: StoredItem): void {
+    this.#items.set(key, item)
   }
 
   has(key: string): boolean {

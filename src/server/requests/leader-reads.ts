@@ -12,7 +12,7 @@ import type { ServerId } from '../raft/types.ts'
 import { FetchedItems } from './fetched-items.ts'
 import type { Lag } from './lag.ts'
 import type { Items, ReadView } from './read-view.ts'
-import type { Reader, Reads, UnappliedReads } from './reads.ts'
+import { keysOfReader, type Reader, type Reads, type UnappliedReads } from './reads.ts'
 
 /** Maximum number of keys in one request. */
 const KEYS_MAX = 1_000
@@ -99,7 +99,7 @@ export class LeaderReads {
         // In a sharded cluster it would hold up the reader that has replaced it.
         if (position === 'obsolete') reads.serveOne(group, reader, 'the read is obsolete')
         if (position !== 'first' || keyCount === KEYS_MAX) continue
-        const all = reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])
+        const all = keysOfReader(reader) ?? []
         const keys = all.slice(0, KEYS_MAX - keyCount)
         keyCount += keys.length
         if (keys.length > 0) fetches.push({ group, reader, keys })

@@ -36,7 +36,7 @@ export class RequestMetrics {
   wrote(arrivedUs: number, count: number, outcome: WriteOutcome, knowsLeader: boolean): void {
     this.writeTimes.add((this.#nowUs - arrivedUs) >>> 0, count)
     if (outcome.kind === 'applied') {
-      if (outcome.isProvisional) this.earlyFillCount += count
+      if (outcome.isProvisional && outcome.reply === 'STORED') this.earlyFillCount += count
       return
     }
     const code = retryCode(outcome)

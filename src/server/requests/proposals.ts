@@ -48,6 +48,7 @@ export class Proposals {
   /** By the index of the entry. */
   readonly #proposals = new IndexRing<Proposed>()
   readonly #moved = new WeakSet<object>()
+  #awaitedCount = 0
 
   constructor(options: ProposalsOptions) {
     this.#options = options
@@ -55,6 +56,11 @@ export class Proposals {
 
   get isIdle(): boolean {
     return this.#proposals.count === 0
+  }
+
+  /** Whether any proposed write has no outcome yet. */
+  get isAnyAwaited(): boolean {
+    return this.#awaitedCount > 0
   }
 
   trackOwn(id: EntryId, waiter: Waiter): void {
@@ -75,6 +81,7 @@ export class Proposals {
   }
 
   track({ index, term }: EntryId, write: Proposed['writes'][number]): void {
+    if ('done' in write || 'from' in write) this.#awaitedCount++
     this.count += write.count
     const before = this.#proposals.get(index)
     if (before?.term === term) {
@@ -103,7 +110,7 @@ export class Proposals {
   answerEarly({ index }: EntryId, waiter: Waiter, outcome: WriteOutcome): void {
     const { writes } = this.#proposals.get(index) as Proposed
     writes[writes.indexOf(waiter)] = { count: waiter.count }
-    this.#options.forwarder.tell(waiter, outcome)
+    this.#settle(waiter, outcome)
     this.#options.onAnswered?.()
   }
 
@@ -118,7 +125,7 @@ export class Proposals {
           continue
         }
         writes[at] = { count: write.count }
-        this.#options.forwarder.tell(write, this.#uncertainOutcome(write, why))
+        this.#settle(write, this.#uncertainOutcome(write, why))
       }
     }
   }
@@ -171,8 +178,10 @@ export class Proposals {
   }
 
   #settle(write: Waiter | RemoteWrite | Unawaited, outcome: WriteOutcome): void {
+    if (!('done' in write || 'from' in write)) return
+    this.#awaitedCount--
     if ('done' in write) this.#options.forwarder.tell(write, outcome)
-    else if ('from' in write) this.#options.onRemoteOutcome(write, outcome)
+    else this.#options.onRemoteOutcome(write, outcome)
   }
 }
 

@@ -25,7 +25,8 @@ export interface Prefetch {
 export interface ReadView {
   /**
    * Where to look up this key now. null if the read needs a new barrier: the key is in another
-   * shard and not prefetched, it is migrating, or this server is loading a snapshot.
+   * shard and not prefetched, it is migrating, it has an obstacle (read-policy.ts), or this server is
+   * loading a snapshot.
    */
   itemsFor(key: string): Items | null
   /** Why the barrier failed for this key although it succeeded for others; null if it did not. */
@@ -41,9 +42,9 @@ export interface ReadView {
  * writes. It has none after a snapshot was loaded, and none for a key that has migrated since.
  */
 export interface OverlapView extends ReadView {
-  /** Whether the key belongs to this shard, and no resharding plan moves it. */
+  /** Whether the read policy agrees, the key belongs to this shard, and no plan moves it. */
   admits(key: string): boolean
-  /** The same for the keys of one canonical command, or of several plain sets. */
+  /** The last two conditions for the keys of one canonical command, or of several plain sets. */
   admitsWrite(commands: Buffer, count: number): boolean
   /** Whether any client is known to mark items as stale. */
   readonly hasInvalidated: boolean

@@ -1,11 +1,13 @@
 /**
  * The read barrier: delays reads until everything committed before them is applied here (ReadIndex,
  * section 6.4 of the Raft dissertation). One read index request serves all reads that arrived since
- * the previous one. While it is in flight, new reads queue for the next.
+ * the previous one. While it is in flight, new reads queue for the next. A confirmed read then waits
+ * for the obstacles that the read policy finds.
  */
 
 import { PendingRequests } from '../peers/pending-requests.ts'
 import { ClientPace } from './batch-delay.ts'
+import { type Horizon, type ReadPolicy, type Verdict, WHY_STALLED } from './read-policy.ts'
 import type { ReadView } from './read-view.ts'
 
 /** An unanswered read index request is repeated after this time. */
@@ -34,6 +36,10 @@ export interface Reader {
    * again. Read only during the call of `barrier`.
    */
   readonly previous?: ReadView | undefined
+  /** Whether it confirms a write that changes nothing. It then counts as that write. */
+  readonly isWrite?: true
+  /** Set once a reader without keys has met an obstacle. */
+  horizon?: Horizon
   /**
    * @param failure Why the reads cannot be executed; null if they can.
    * @param view Absent if the local replica alone confirmed the reads, and has their items.
@@ -52,20 +58,27 @@ export function readerOf(
   return { pace, deadlineMs: 0, arrivedUs: 0, done, keys, turn, position, previous }
 }
 
+/** The keys that a reader needs next; null if it reads the whole shard. */
+export function keysOfReader({ key, keys }: Reader): readonly string[] | null {
+  return keys?.() ?? (key === undefined ? null : [key])
+}
+
 /** Reads whose index is known but not applied here yet. */
 export interface UnappliedReads {
-  readonly index: number
+  index: number
   reads: Reader[]
-  /** Set if the index is that of a fill: once it is applied, the reads still need confirmation. */
-  readonly isDelayed?: true
+  /** Set if the reads are confirmed, and the read policy makes them wait for an obstacle. */
+  readonly isDelayed: boolean
 }
 
 export interface ReadsOptions {
   readonly firstId: number
   /** Requests a read index. Returns false if that is not possible now. */
   readonly ask: (id: number) => boolean
-  /** Receives a read of `delay` once its wait is over. */
-  readonly confirm: (read: Reader) => void
+  readonly policy: ReadPolicy
+  /** Called when a read begins to wait for an entry that may be held back or not proposed yet. */
+  readonly onDelayed: () => void
+  readonly onRefused: () => void
   readonly onServed: (read: Reader) => void
 }
 
@@ -87,22 +100,15 @@ export class Reads {
   }
 
   /** Adds a read whose index is known without a request. */
-  addAt(index: number, read: Reader): void {
+  addAt(index: number, read: Reader, isDelayed = false): void {
     const last = this.#unapplied.at(-1)
-    if (last?.index === index && !last.isDelayed) last.reads.push(read)
-    else this.#unapplied.push({ index, reads: [read] })
+    if (last?.index === index && last.isDelayed === isDelayed) last.reads.push(read)
+    else this.#unapplied.push({ index, reads: [read], isDelayed })
   }
 
-  /** Holds a read until an entry of this leader is applied, or `endDelays` is called. */
-  delay(index: number, read: Reader): void {
-    this.#unapplied.push({ index, reads: [read], isDelayed: true })
-  }
-
-  /** Call when this server's leadership has ended: its entries may never be applied. */
-  endDelays(): void {
-    const delayed = this.#unapplied.filter(({ isDelayed }) => isDelayed)
-    this.#unapplied = this.#unapplied.filter(({ isDelayed }) => !isDelayed)
-    for (const read of delayed.flatMap(({ reads }) => reads)) this.#options.confirm(read)
+  /** Call when an obstacle may have gone without an entry: the next `serve` asks again. */
+  reconsider(): void {
+    for (const group of this.#unapplied) if (group.isDelayed) group.index = 0
   }
 
   get isIdle(): boolean {
@@ -138,7 +144,7 @@ export class Reads {
 
   indexKnown(id: number, index: number): void {
     const asked = this.#asked.take(id)
-    if (asked) this.#unapplied.push({ index, reads: asked.reads })
+    if (asked) this.#unapplied.push({ index, reads: asked.reads, isDelayed: false })
   }
 
   serve(appliedIndex: number): void {
@@ -146,17 +152,31 @@ export class Reads {
     const served = this.#unapplied.filter(({ index }) => index <= appliedIndex)
     if (served.length === 0) return
     this.#unapplied = this.#unapplied.filter(({ index }) => index > appliedIndex)
-    for (const { reads, isDelayed } of served) {
-      for (const read of reads) {
-        if (isDelayed) this.#options.confirm(read)
-        else this.#serve(read)
-      }
-    }
+    for (const { reads } of served) for (const read of reads) this.#serve(read)
   }
 
   #serve(read: Reader): void {
-    read.done(null)
-    this.#options.onServed(read)
+    const { onDelayed, onRefused, onServed } = this.#options
+    const verdict = this.#verdictFor(read)
+    if (verdict === 'now') {
+      read.done(null)
+      if (!read.isWrite) onServed(read)
+    } else if ('afterIndex' in verdict) {
+      this.addAt(verdict.afterIndex, read, true)
+      onDelayed()
+    } else {
+      onRefused()
+      read.done(verdict.refusal)
+    }
+  }
+
+  #verdictFor(read: Reader): Verdict {
+    const { policy } = this.#options
+    if (policy.isClear) return 'now'
+    const keys = keysOfReader(read)
+    if (keys) return policy.forKeys(keys)
+    read.horizon ??= policy.horizon
+    return policy.forShard(read.horizon)
   }
 
   get unapplied(): readonly UnappliedReads[] {
@@ -177,9 +197,10 @@ export class Reads {
   /** Repeats requests that seem lost. Fails timed-out reads with `why`; returns their number. */
   expire(nowMs: number, why: string): number {
     const late: Reader[] = []
-    const keep = (reads: Reader[]): Reader[] => {
+    const stalled: Reader[] = []
+    const keep = (reads: Reader[], others = late): Reader[] => {
       if (reads.every((read) => read.deadlineMs > nowMs)) return reads
-      for (const read of reads) if (read.deadlineMs <= nowMs) late.push(read)
+      for (const read of reads) if (read.deadlineMs <= nowMs) others.push(read)
       return reads.filter((read) => read.deadlineMs > nowMs)
     }
     for (const asked of this.#asked) {
@@ -193,23 +214,43 @@ export class Reads {
     }
     this.#new = keep(this.#new)
     if (this.#unapplied.length > 0) {
-      for (const group of this.#unapplied) group.reads = keep(group.reads)
+      for (const group of this.#unapplied) {
+        group.reads = keep(group.reads, group.isDelayed ? stalled : late)
+      }
       this.#unapplied = this.#unapplied.filter(({ reads }) => reads.length > 0)
     }
     // This comes last because `done` may add the next read at once.
     for (const read of late) read.done(why)
-    return late.length
+    if (stalled.length > 0) this.#giveUpOn(stalled)
+    return late.filter(({ isWrite }) => !isWrite).length
+  }
+
+  /** These reads are confirmed, so their keys without an obstacle can still be served. */
+  #giveUpOn(stalled: readonly Reader[]): void {
+    const { policy, onRefused } = this.#options
+    policy.noteStall()
+    this.reconsider()
+    for (const read of stalled) {
+      if (keysOfReader(read)) this.#serve(read)
+      else {
+        onRefused()
+        read.done(WHY_STALLED)
+      }
+    }
   }
 
   /** When the oldest read times out, or its index must be requested again. */
   get dueMs(): number {
     const asked = this.#asked.oldest
-    const [unapplied] = this.#unapplied
+    let unappliedMs = Number.POSITIVE_INFINITY
+    for (const { reads } of this.#unapplied) {
+      unappliedMs = Math.min(unappliedMs, reads[0]?.deadlineMs ?? unappliedMs)
+    }
     return Math.min(
       asked?.dueMs ?? Number.POSITIVE_INFINITY,
       asked?.request.reads[0]?.deadlineMs ?? Number.POSITIVE_INFINITY,
       this.#new[0]?.deadlineMs ?? Number.POSITIVE_INFINITY,
-      unapplied?.reads[0]?.deadlineMs ?? Number.POSITIVE_INFINITY,
+      unappliedMs,
     )
   }
 

@@ -1,3 +1,4 @@
+import type { Once } from '../../protocol/commands/session-lines.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ServerId } from '../raft/types.ts'
 import { ClientPace } from './batch-delay.ts'
@@ -18,6 +19,11 @@ export class ClientState extends ClientPace {
   /** The version of the routing table with which the in-flight writes were sent. */
   routes = 0
 
+  /** The writes that change nothing, and wait for a confirmation; see unchanged-writes.ts. */
+  unchanged: UnchangedWrite[] | null = null
+  /** The last numbered write that was not logged. The next write may name it in `after`. */
+  lastUnlogged: { readonly once: Once; readonly fate: 'unchanged' | 'refused' } | null = null
+
   /** Whether a cross-shard `flush_all` is in flight. */
   isFlushing = false
 
@@ -25,6 +31,7 @@ export class ClientState extends ClientPace {
   get openCount(): number {
     let count = this.waitingCount + this.numberedCount + this.forwardedCount
     if (this.isFlushing) count++
+    if (this.unchanged) count += this.unchanged.length
     if (this.#elsewhere) for (const other of this.#elsewhere) count += other?.openCount ?? 0
     return count
   }
@@ -51,6 +58,8 @@ export interface Waiter {
   readonly hasPinnedReads?: boolean
   /** Whether it may be acknowledged before it is durable, if it is a fill. */
   readonly mayBeProvisional?: boolean
+  /** Whether it may be answered like a read if it changes nothing. It follows no logged write. */
+  readonly mayBeUnlogged?: boolean
   /**
    * Called when this server has applied everything before the write's position in the log. Not
    * called if the outcome arrives first, or if a snapshot covers that position.
@@ -61,6 +70,15 @@ export interface Waiter {
 
 export function waiterOf(client: ClientState, done: Waiter['done'], count = 1): Waiter {
   return { client, count, deadlineMs: 0, arrivedUs: 0, done }
+}
+
+export interface UnchangedWrite {
+  readonly command: Buffer
+  readonly waiter: Waiter
+  readonly reply: string
+  /** When it was evaluated. */
+  readonly term: number
+  readonly nowMs: number
 }
 
 /** A write that has not been proposed here: it waits for a leader, or has been forwarded to one. */

@@ -8,12 +8,14 @@ import type { Io } from '../../io/io.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
+import { previewGet } from '../keystore/changing-get.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
 import { RequestMetrics } from '../requests/metrics.ts'
+import type { ReadPolicy } from '../requests/read-policy.ts'
 import type { OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
@@ -160,7 +162,7 @@ export class ClientGateway implements ClientStore {
   }
 
   canReadNow(client?: ClientPace): boolean {
-    return !this.#mustWait && (this.replica?.canReadNow(client) ?? false)
+    return !this.#mustWait && (this.replica?.canReadNow('keys', client) ?? false)
   }
 
   delegate(): Delegation | null {
@@ -173,7 +175,8 @@ export class ClientGateway implements ClientStore {
 
   overlapView(client: ClientState): OverlapView | null {
     const { replica, shards } = this
-    if (!replica?.isCurrent || this.#mustWait) return null
+    if (!replica?.policy.mayPin || this.#mustWait) return null
+    replica.refreshTime()
     if (shards && !shards.writes.areAllHere(client)) return null
     if (!this.#overlapView?.isUpToDate) this.#overlapView = new ReplicaView(this, replica)
     return this.#overlapView.isUsable ? this.#overlapView : null
@@ -206,12 +209,9 @@ export class ClientGateway implements ClientStore {
     return this.replica || this.#isChangingShard ? null : this.#options.whyNoReplica()
   }
 
-  get isExpiryOverdue(): boolean {
-    return this.replica?.isExpiryOverdue ?? false
-  }
-
-  get hasPendingFills(): boolean {
-    return this.replica?.fills.isAnyPending ?? false
+  delaysLocalRead(keys: readonly string[] | null): boolean {
+    this.replica?.refreshTime()
+    return this.replica?.policy.delaysLocal(keys) ?? false
   }
 
   get isSharded(): boolean {
@@ -219,12 +219,20 @@ export class ClientGateway implements ClientStore {
   }
 
   readonly localView: ReadView = {
-    itemsFor: (key) => {
-      const { replica, shards } = this
-      if (!replica || replica.isLoadingSnapshot || replica.withholds(key)) return null
-      return (shards ? shards.reads.isLocal(key) : !this.#isChangingShard) ? replica.machine : null
-    },
+    itemsFor: (key) => this.#policyFor(key)?.itemsFor(key) ?? null,
+    failureOf: (key) => this.#policyFor(key)?.refusalOf(key) ?? null,
+  }
+
+  readonly staleView: ReadView = {
+    itemsFor: (key) => this.#policyFor(key)?.itemsFor(key, true) ?? null,
     failureOf: () => null,
+  }
+
+  /** null unless this server has the key's data. */
+  #policyFor(key: string): ReadPolicy | null {
+    const { replica, shards } = this
+    if (!replica || replica.isLoadingSnapshot) return null
+    return (shards ? shards.reads.isLocal(key) : !this.#isChangingShard) ? replica.policy : null
   }
 
   /** The shard that owns a key, as far as this server knows. */
@@ -237,7 +245,8 @@ export class ClientGateway implements ClientStore {
   }
 
   preview(item: KeystoreItem | undefined, options: Options) {
-    return this.replica?.machine.preview(item, options) ?? { reply: null, after: undefined }
+    if (!this.replica) return { reply: null, after: undefined }
+    return previewGet(item, options, this.replica.raft.logTimeMs)
   }
 
   /** Unix time according to the voters' median clock, because the local clock may be wrong. */

@@ -28,16 +28,16 @@ export interface ClientStore {
   writeSets(commands: Buffer, waiter: Waiter): boolean
   /** Like `write`, for a `flush_all`. Later requests of its connection must wait for the outcome. */
   flush(command: Buffer, waiter: Waiter): void
-  /** Whether any fill is acknowledged and not applied yet. */
-  readonly hasPendingFills?: boolean
   /** This server's own items. May be stale unless confirmed by `canReadNow` or a barrier. */
   readonly localView: ReadView
+  /** The same for local reads, which are not confirmed and accept items that have expired. */
+  readonly staleView: ReadView
   /**
    * Calls the reader once its reads are linearizable in the given view (default: `localView`). The
    * reader may keep the view, but items from other shards are available only during the call.
    */
   barrier(reader: Reader): void
-  /** Whether reads are linearizable now. The result holds until more input is accepted. */
+  /** Whether `localView` is confirmed now. Call it before the lookups; it holds until more input. */
   canReadNow(client: ClientPace): boolean
   /** Lets a client confirm the leader's term itself; null if this server confirms its reads. */
   delegate(): Delegation | null
@@ -56,8 +56,8 @@ export interface ClientStore {
   isUnavailable(key: string): boolean
   /** Why this server cannot serve even stale local reads; null if it can. */
   readonly whyNoLocalReads: string | null
-  /** Whether even a local read needs a barrier first, or it could return items that have expired. */
-  readonly isExpiryOverdue?: boolean
+  /** Whether even a local read needs a barrier first. @param keys null for a listing. */
+  delaysLocalRead(keys: readonly string[] | null): boolean
   /** The reply and the change that a get with these options would produce for `item`. */
   preview(item: KeystoreItem | undefined, options: Options): GetResult
 }
@@ -75,4 +75,10 @@ export function whenReadable(
     else done(result)
   }
   store.barrier(readerOf(confirmed, pace, () => [key]))
+}
+
+/** The items in which to look up the key at once; null if the read needs a barrier. */
+export function itemsNow(store: ClientStore, key: string, pace: ClientPace): Items | null {
+  if (store.isSharded && !store.localView.itemsFor(key)) return null // not counted as a read here
+  return store.canReadNow(pace) ? store.localView.itemsFor(key) : null
 }

@@ -72,6 +72,7 @@ export class ReplicaView implements OverlapView {
   }
 
   admits(key: string): boolean {
+    if (!this.#replica.policy.mayPinKey(key)) return false
     return this.#shards === null || this.#stays(hashOf(key))
   }
 

@@ -203,7 +203,7 @@ export class KeystoreFiles {
   compactEarly(heldIndex: number): void {
     const { logger, raft, store, disk, whyNot } = this.#options
     const machine = this.#options.machine()
-    const index = Math.min(heldIndex, machine.appliedIndex)
+    const index = Math.min(heldIndex, machine.appliedIndex, raft.log.stableIndex)
     if (this.#inFlight || whyNot() !== null || index <= this.#index) return
     if (!disk.lacksOnly(machine.items.bytes, this.grownBytes)) return
     logger.warn(
@@ -226,7 +226,9 @@ export class KeystoreFiles {
 
   /** Writes a final file at shutdown if that shortens the log replay at the next start. */
   async writeLast(): Promise<void> {
-    if (this.grownBytes > 0 && !this.#abandoned.signal.aborted) await this.#write()
+    const { machine, raft } = this.#options
+    const isLogged = machine().appliedIndex <= raft.log.stableIndex
+    if (this.grownBytes > 0 && isLogged && !this.#abandoned.signal.aborted) await this.#write()
   }
 
   /**
@@ -352,6 +354,13 @@ export class KeystoreFiles {
     }
   }
 
+  /** A leader may have applied entries before storing them. Its file must not be ahead of its log. */
+  async #awaitLog(index: number): Promise<void> {
+    const { raft, store } = this.#options
+    if (raft.log.stableIndex < index) await store.flush()
+    if (raft.log.stableIndex < index) throw new Error(`the log has not stored entry ${index}`)
+  }
+
   async #writeTo(to: ReplacingDisk): Promise<void> {
     const { io, directory, disk, store } = this.#options
     const { segmentBytes, isStopped } = this.#options
@@ -368,10 +377,20 @@ export class KeystoreFiles {
     this.grownBytes = 0
     this.#share = drawShare(io)
     const { signal } = this.#abandoned
-    this.bytes = await writeKeystore(to, directory, header, view, sessions, signal).finally(() => {
+    const closeView = (): void => {
+      if (!this.#open) return
       this.#open = null
       view.close()
-    })
+    }
+    const rename: ReplacingDisk['rename'] = async (...paths) => {
+      closeView()
+      await this.#awaitLog(header.index)
+      await to.rename(...paths)
+    }
+    const files = { ...to, rename }
+    this.bytes = await writeKeystore(files, directory, header, view, sessions, signal).finally(
+      closeView,
+    )
     this.#index = header.index
     this.#count++
     disk.isSnapshotPending = false

@@ -893,7 +893,7 @@ describe('a login', () => {
     await cluster.run(client.set('k', 'v'))
     expect(leader.connection.writes).toEqual([
       'set auth - - 11\r\nanna secret\r\n',
-      'accept-provisional\r\n',
+      'accept-provisional all\r\n',
       'session\r\n',
       'set k 0 0 1\r\nv\r\n',
     ])

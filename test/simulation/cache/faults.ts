@@ -46,7 +46,7 @@ export class FillFaults {
     const world = this.#world
     const ratio = this.delayed ? POWER_LOSS_RATIO_WITH_COPY : POWER_LOSS_RATIO
     if (this.isStopped || this.powerLossCount === POWER_LOSSES_MAX) return
-    const leader = this.#servers.find(({ replica }) => replica?.fills.isAnyPending)
+    const leader = this.#servers.find(({ replica }) => replica?.fills.lastIndex)
     if (!leader || !world.chance(ratio)) return
     this.powerLossCount++
     world.trace('!', () => 'power loss after a fill')

@@ -284,7 +284,7 @@ export class FakeConnection {
         this.send(node.session)
         continue
       }
-      if (request === 'accept-provisional') {
+      if (request.startsWith('accept-provisional')) {
         this.send('OK\r\n')
         continue
       }

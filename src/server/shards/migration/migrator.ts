@@ -18,6 +18,7 @@ import {
   wipeLine,
 } from '../../../protocol/commands/migration-lines.ts'
 import { RELATIVE_EXPTIME_MAX } from '../../../protocol/numbers.ts'
+import { millisecondsLeft } from '../../keystore/expiry.ts'
 import type { PeerMessage, Pull, PullResp } from '../../peers/peer-messages.ts'
 import { type PendingRequest, PendingRequests } from '../../peers/pending-requests.ts'
 import type { ServerId } from '../../raft/types.ts'
@@ -383,17 +384,17 @@ export class Migrator {
       })
       flush()
     }
-    if (replica.canReadNow()) respond(null)
+    if (replica.canReadNow('shard')) respond(null)
     else replica.barrier(readerOf(respond))
   }
 
   #partOf({ range }: OutgoingMigration, after: string | null): Pick<PullResp, 'last' | 'lines'> {
-    const { machine } = this.#options.replica
+    const { machine, raft } = this.#options.replica
     const { items, last } = machine.itemsAfter(after, PART_LOOKS, range)
     const lines: Buffer[] = []
     let bytes = 0
     for (const [key, { flags, expiresAtMs, casUnique, marks, value }] of items) {
-      const leftMs = expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs
+      const leftMs = millisecondsLeft(expiresAtMs, raft.logTimeMs)
       const flush = machine.flushes.done
       const line = loadLine({ key, flags, leftMs, casUnique, marks, flush, value })
       bytes += line.length

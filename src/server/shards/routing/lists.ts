@@ -122,7 +122,7 @@ export class Lists {
     const { shard, last } = rangeFrom(first)
     const range: HashRange = [first, last]
     if (isHere(shard) && this.#has(range)) {
-      if (isConfirmed || what.isLocal || replica.canReadNow()) {
+      if (isConfirmed || what.isLocal || replica.canReadNow('shard')) {
         return this.#end(id, this.#own(what, range), last)
       }
       return replica.barrier(
@@ -207,7 +207,7 @@ export class Lists {
       else send({ ...head, failure, ...this.#ownForOthers(what, range) })
       flush()
     }
-    if (isLocal || replica.canReadNow()) list(null)
+    if (isLocal || replica.canReadNow('shard')) list(null)
     else replica.barrier(readerOf(list))
   }
 

@@ -55,7 +55,7 @@ export class PrefetchedView extends FetchedItems implements ReadView, Prefetch {
     const sent = this.sentItem(key)
     if (sent !== undefined) {
       // Converted only now, so that the remaining lifetime is the one that the other shard reported.
-      this.add(key, sent, replica.machine.timeMs)
+      this.add(key, sent, replica.raft.logTimeMs)
       return this
     }
     const { isOwnRead, version } = this.#read
@@ -63,10 +63,13 @@ export class PrefetchedView extends FetchedItems implements ReadView, Prefetch {
     const hash = hashOf(key)
     // A key that has arrived since the barrier may have writes that are not applied here yet.
     if (destinations.routes.hasChanged(hash, version)) return null
-    return replica.hasHash(hash) && !replica.withholds(key) ? replica.machine : null
+    return replica.hasHash(hash) ? replica.policy.itemsFor(key) : null
   }
 
   failureOf(key: string): string | null {
-    return this.#read.failures.get(key) ?? null
+    const { failures, isOwnRead } = this.#read
+    const { policy } = this.#options.replica
+    const mayBeRefused = isOwnRead && !policy.isClear && this.#options.replica.hasHash(hashOf(key))
+    return failures.get(key) ?? (mayBeRefused ? policy.refusalOf(key) : null)
   }
 }

@@ -1,7 +1,7 @@
 /** Confirms reads in the shards that own their keys, and serves each client's reads in order. */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { ClientPace } from '../../requests/batch-delay.ts'
-import type { Reader } from '../../requests/reads.ts'
+import { keysOfReader, type Reader } from '../../requests/reads.ts'
 import { AnyRead, type AnyReadsOptions } from './any-reads.ts'
 import type { RouterOptions } from './destinations.ts'
 import { InOrder } from './in-order.ts'
@@ -40,7 +40,7 @@ export class ReadRouter {
     const { replica, throttle, onAnswered } = this.#options
     const { pace } = reader
     throttle.requestArrived()
-    const keys = reader.keys?.() ?? (reader.key === undefined ? [] : [reader.key])
+    const keys = keysOfReader(reader) ?? []
     let failure: string | null = null
     const read = new AnyRead(
       this.#options,

@@ -2,6 +2,7 @@
 
 import { MIB } from '../../../protocol/bytes.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
+import { millisecondsLeft } from '../../keystore/expiry.ts'
 import type { ReadsRequest, ReadsResp } from '../../peers/peer-messages.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { readerOf } from '../../requests/reads.ts'
@@ -13,8 +14,8 @@ export type ReadsAnswer = Pick<ReadsResp, 'failure' | 'items'>
 
 export class ReadsForOthers {
   readonly #replica: Replica
-  /** How many requests are waiting for a read barrier. */
-  #waitingCount = 0
+  /** The requests that have not been answered, and how each is once its barrier has ended. */
+  readonly #waiting: { respond: (() => void) | null }[] = []
 
   constructor(replica: Replica) {
     this.#replica = replica
@@ -22,38 +23,44 @@ export class ReadsForOthers {
 
   answer({ keys }: ReadsRequest, answer: (of: ReadsAnswer) => void): void {
     const replica = this.#replica
-    const read = (failure: string | null) => {
-      if (failure === null) answer({ failure, items: itemsOf(replica, keys) })
-      else answer({ failure, items: [] })
-    }
+    const waiting = this.#waiting
+    const isReady = () => replica.policy.isClear || replica.policy.forKeys(keys) === 'now'
     // Do not overtake a waiting request: its client could see the older state last.
-    if (this.#waitingCount === 0 && replica.canReadNow()) return read(null)
-    this.#waitingCount++
-    const done = (failure: string | null) => {
-      this.#waitingCount--
-      read(failure)
+    if (waiting.length === 0 && replica.canReadNow('keys') && isReady()) {
+      return answer({ failure: null, items: itemsOf(replica, keys) })
     }
-    replica.barrier(readerOf(done))
+    const request: (typeof waiting)[number] = { respond: null }
+    waiting.push(request)
+    const done = (failure: string | null) => {
+      request.respond = () => answer({ failure, items: failure ? [] : itemsOf(replica, keys) })
+      while (waiting[0]?.respond) waiting.shift()?.respond?.()
+    }
+    replica.barrier(readerOf(done, undefined, () => keys, 0, isLater))
   }
 }
 
+/** Keeps a follower from fetching the items from its leader: the sender can ask the leader itself. */
+const isLater = () => 'later' as const
+
 function itemsOf(replica: Replica, keys: readonly string[]): ReadsResp['items'] {
-  const { machine } = replica
+  const { policy, raft } = replica
   const { wallS } = replica.clocks
   const items: ReadsResp['items'][number][] = []
   let bytes = 0
   for (const key of keys) {
-    if (!replica.hasHash(hashOf(key))) {
+    const source = replica.isLoadingSnapshot ? null : policy.itemsFor(key)
+    // The sender asks again for a key with an obstacle, too.
+    if (!replica.hasHash(hashOf(key)) || !source) {
       items.push('moved')
       continue
     }
-    const item = machine.get(key, wallS)
+    const item = source.get(key, wallS)
     bytes += item?.value.length ?? 0
     if (bytes > ANSWER_BYTES && items.length > 0) break
     if (!item) items.push(null)
     else {
       const { expiresAtMs, ...rest } = item
-      items.push({ ...rest, leftMs: expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs })
+      items.push({ ...rest, leftMs: millisecondsLeft(expiresAtMs, raft.logTimeMs) })
     }
   }
   return items

@@ -147,9 +147,10 @@ export class WriteRouter {
       if (shard === null) waiter.done(outcome)
       else waiter.done({ ...outcome, reply: `${KEY_MOVED_ERROR} ${shard}` } as WriteOutcome)
     }
-    const { client, count, hasPinnedReads = false, mayBeProvisional = false } = waiter
+    const { hasPinnedReads = false, mayBeProvisional = false, mayBeUnlogged = false } = waiter
     const beforeApply = () => waiter.beforeApply?.()
-    return { ...waiterOf(client, done, count), hasPinnedReads, mayBeProvisional, beforeApply }
+    const options = { hasPinnedReads, mayBeProvisional, mayBeUnlogged, beforeApply }
+    return { ...waiterOf(waiter.client, done, waiter.count), ...options }
   }
 
   /**

@@ -9,6 +9,7 @@ import { createNodeIo } from '../../../../src/io/node-js.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../../../src/protocol/commands/commands.ts'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import { DUMPS } from '../../../../src/protocol/memcached/requests.ts'
+import { previewGet } from '../../../../src/server/keystore/changing-get.ts'
 import type { KeystoreItem } from '../../../../src/server/keystore/item-store.ts'
 import { type ItemsPart, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import type { SocketHost } from '../../../../src/server/memcached/client-socket.ts'
@@ -141,6 +142,14 @@ export class ReplicaStore implements ClientStore {
     failureOf: () => null,
   }
 
+  get staleView(): ReadView {
+    return this.localView
+  }
+
+  delaysLocalRead(): boolean {
+    return false
+  }
+
   overlapView(): OverlapView | null {
     if (!this.mayOverlap) return null
     return {
@@ -169,7 +178,7 @@ export class ReplicaStore implements ClientStore {
   }
 
   preview(item: KeystoreItem | undefined, options: Options) {
-    return this.machine.preview(item, options)
+    return previewGet(item, options, this.machine.timeMs)
   }
 
   /** Applies a command: another client's write, or a pending one. */

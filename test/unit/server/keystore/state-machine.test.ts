@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { parseOptions } from '../../../../src/protocol/commands/commands.ts'
 import type { CommandReply } from '../../../../src/protocol/memcached/replies.ts'
+import { previewGet } from '../../../../src/server/keystore/changing-get.ts'
 import {
   type ItemsView,
   type KeystoreItem,
@@ -440,7 +441,7 @@ describe('mutating gets', () => {
     const commands = ['exptime=90', 'exptime=60', 'recache=90', 'win', 'exptime=-1']
     for (const text of commands) {
       const found = machine.get('k')
-      const { reply, after } = machine.preview(found, parseOptions(text.split(' '), 0))
+      const { reply, after } = previewGet(found, parseOptions(text.split(' '), 0), machine.timeMs)
       const before = show('k')
       expect(applyWhole(`get k ${text}\r\n`).item).toEqual(reply)
       const isChanged = show('k') !== before

@@ -10,7 +10,7 @@ async function start(): Promise<ThreeNodes> {
   const world = new ThreeNodes(await createDisks())
   for (const id of IDS) await world.start(id)
   await world.until(() => world.leader?.admin.changeSetting('reads', 'lease').isDone === true)
-  await world.until(() => world.leader?.canReadNow() === true)
+  await world.until(() => world.leader?.canReadNow('keys') === true)
   return world
 }
 
@@ -33,11 +33,11 @@ test('a leader serves reads without a quorum round while its lease holds', async
   leader.barrier(readerOf((failure) => served.push(failure)))
   await world.advance(0)
   expect(served).toEqual([null])
-  expect(leader.canReadNow()).toBe(true)
+  expect(leader.canReadNow('keys')).toBe(true)
 
   await world.advance(LEASE_OVER_MS)
   expect(leader.raft.role).toBe('leader')
-  expect(leader.canReadNow()).toBe(false)
+  expect(leader.canReadNow('keys')).toBe(false)
   leader.barrier(readerOf((failure) => served.push(failure)))
   await world.advance(0)
   expect(served).toEqual([null])
@@ -46,7 +46,7 @@ test('a leader serves reads without a quorum round while its lease holds', async
 test('followers that wait for a read index get it at once', async () => {
   const world = await start()
   const follower = world.node(IDS.find((id) => id !== leaderOf(world).raft.id) as string)
-  expect(follower.canReadNow()).toBe(false)
+  expect(follower.canReadNow('keys')).toBe(false)
   const served: (string | null)[] = []
   follower.barrier(readerOf((failure) => served.push(failure)))
   await world.until(() => served.length > 0)
@@ -60,9 +60,9 @@ test('the read mode is the same on all servers, and survives a restart', async (
   for (const id of IDS) await world.stop(id) // each leaves a keystore file
   for (const id of IDS) await world.start(id)
   expect(IDS.map((id) => world.node(id).info.status().reads)).toEqual(['lease', 'lease', 'lease'])
-  await world.until(() => world.leader?.canReadNow() === true)
+  await world.until(() => world.leader?.canReadNow('keys') === true)
   await world.until(() => leaderOf(world).admin.changeSetting('reads', 'quorum').isDone)
-  expect(leaderOf(world).canReadNow()).toBe(false)
+  expect(leaderOf(world).canReadNow('keys')).toBe(false)
   expect(leaderOf(world).raft.config).not.toHaveProperty('reads')
 })
 

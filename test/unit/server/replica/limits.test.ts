@@ -236,7 +236,7 @@ test('with no space left, not even time entries are written', async () => {
   for (const isFull of [false, true]) {
     const leading = await Leading.start()
     for (const id of PEERS) leading.peers.set(id, LOW)
-    await leading.outcomeOf('set k 0 1000 1\r\nx\r\n')
+    await leading.outcomeOf('set k 0 3 1\r\nx\r\n')
     if (isFull) leading.machine.disk.roomBytes = RESERVE / 16 - 1
     await leading.pass(2_000)
     const { lastIndex } = leading.member.replica.raft.log
@@ -277,7 +277,7 @@ test('a leader whose disk hangs transfers leadership to a follower', async () =>
   const leading = await Leading.start()
   await leading.pass(DEFAULT_SLOWNESS.graceMs)
   const release = leading.machine.hold('datasync', LOG)
-  expect(await leading.set('k', 'x')).toBeNull()
+  expect(await leading.set('k', 'x')).toMatchObject({ reply: 'STORED' }) // by the followers
   await leading.pass(DEFAULT_SLOWNESS.slowMs - 100)
   expect(leading.timeoutNow).toEqual([])
   expect(leading.member.replica.raft.role).toBe('leader')
@@ -291,7 +291,7 @@ test('a leader whose disk hangs transfers leadership to a follower', async () =>
 test('a new leader whose disk hangs does not wait for its grace period to end', async () => {
   const leading = await Leading.start()
   const release = leading.machine.hold('datasync', LOG)
-  expect(await leading.set('k', 'x')).toBeNull()
+  expect(await leading.set('k', 'x')).toMatchObject({ reply: 'STORED' })
   await leading.pass(hungMs(DEFAULT_SLOWNESS) - 200)
   expect(leading.timeoutNow).toEqual([])
   await leading.pass(400)

@@ -1,5 +1,7 @@
 /** Reads that wait for a read index, without a replica. */
+
 import { expect, test } from 'vitest'
+import type { ReadPolicy } from '../../../../src/server/requests/read-policy.ts'
 import { Reads, readerOf } from '../../../../src/server/requests/reads.ts'
 
 const TIMEOUT_MS = 1_000
@@ -16,7 +18,9 @@ function setUp() {
       if (hasLeader) asked.push(id)
       return hasLeader
     },
-    confirm: () => {},
+    policy: { isClear: true } as ReadPolicy,
+    onDelayed: () => {},
+    onRefused: () => {},
     onServed: () => {},
   })
   const add = (name: string, nowMs: number) => {

@@ -13,11 +13,13 @@ const SENT = { value: Buffer.from('x'), leftMs: 50 } as SentItem
 
 /** A finished read that found `remote` and missed `missing`; the local shard owns every other key. */
 function finishedRead(isOvertaken = false) {
+  const machine = {}
   const replica = {
-    machine: { timeMs: 1_000 },
+    machine,
+    raft: { logTimeMs: 1_000 },
     isLoadingSnapshot: false,
     hasHash: () => true,
-    withholds: () => false,
+    policy: { isClear: true, itemsFor: () => machine },
   }
   const options = { replica, destinations: { routes: new Routes() }, isStopped: false }
   const typed = options as unknown as AnyReadsOptions
@@ -70,7 +72,8 @@ test.each<[string, (finished: ReturnType<typeof finishedRead>) => unknown]>([
 
 test('a read that began behind a write is served by the leader once its keys are known', () => {
   const waiting: Reader[] = []
-  const replica = { machine: { timeMs: 1_000 }, barrier: (reader: Reader) => waiting.push(reader) }
+  const barrier = (reader: Reader) => waiting.push(reader)
+  const replica = { machine: { timeMs: 1_000 }, raft: { logTimeMs: 1_000 }, barrier }
   const options = { replica, destinations: { routes: new Routes() } } as unknown as AnyReadsOptions
   const reader = readerOf(
     () => {},

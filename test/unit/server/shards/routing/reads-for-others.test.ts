@@ -13,9 +13,10 @@ test('a later request is not answered from an older state', () => {
     barrier: (reader: Reader) => void waiting.push(reader),
     clocks: { wallS: 0 },
     hasHash: () => true,
-    machine: {
-      timeMs: 0,
-      get: () => ({ value: Buffer.alloc(0), expiresAtMs: 0, casUnique }),
+    raft: { logTimeMs: 0 },
+    policy: {
+      isClear: true,
+      itemsFor: () => ({ get: () => ({ value: Buffer.alloc(0), expiresAtMs: 0, casUnique }) }),
     },
   }
   const reads = new ReadsForOthers(node as unknown as Replica)

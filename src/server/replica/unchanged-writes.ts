@@ -1,0 +1,172 @@
+/**
+ * The leader answers a write that would change nothing like a read, and logs nothing.
+ *
+ * The write is evaluated on arrival, while the log holds nothing that could alter its reply. The
+ * reply then waits for a confirmation of the same term. Until then the write can still be logged
+ * instead, which keeps it ahead of its connection's next logged write.
+ */
+
+import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
+import { hasKey } from '../../protocol/commands/command-shard.ts'
+import { type Command, parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
+import { refusalIn } from '../../protocol/commands/refused-sets.ts'
+import {
+  isOnceAt,
+  type Once,
+  OUT_OF_ORDER,
+  readOnce,
+} from '../../protocol/commands/session-lines.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
+import { errorLine } from '../../protocol/memcached/replies.ts'
+import { isExpired } from '../keystore/expiry.ts'
+import type { KeystoreItem } from '../keystore/item.ts'
+import { rejectionOf } from '../keystore/rejections.ts'
+import { configProtocol } from '../raft/config.ts'
+import type { Forwarder } from '../requests/forwarder.ts'
+import type { ReadPolicy } from '../requests/read-policy.ts'
+import { type Reads, readerOf } from '../requests/reads.ts'
+import type { ClientState, UnchangedWrite, Waiter } from '../requests/writes.ts'
+import type { Parts } from './parts.ts'
+
+const NO_KEYS = () => []
+
+export interface UnchangedWritesOptions {
+  readonly parts: Parts
+  readonly policy: ReadPolicy
+  readonly reads: Reads
+  readonly forwarder: Forwarder
+}
+
+export class UnchangedWrites {
+  readonly #options: UnchangedWritesOptions
+
+  constructor(options: UnchangedWritesOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Call it for each write, in order.
+   * @param bytes A canonical command, which may be numbered. Valid only during the call.
+   * @returns false if the caller has to log the write.
+   */
+  take(bytes: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): boolean {
+    const { client } = waiter
+    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
+    const command = once ? bytes.subarray(once.end) : bytes
+    const predecessor = once && predecessorOf(once, client)
+    const mayTry = waiter.mayBeUnlogged && predecessor !== 'refused' && !hasVerb(command, 'set')
+    const reply = mayTry ? this.#replyTo(command, once, predecessor !== null, client) : null
+    // The log would refuse it too, but only after a sync: its predecessor has left no record.
+    const isOrphan = reply === null && predecessor !== null && client.unchanged === null
+    if (reply === null && !isOrphan) {
+      this.#logAll(client)
+      return false
+    }
+    const { forwarder, parts, reads } = this.#options
+    forwarder.accept(waiter, nowMs, deadlineMs)
+    if (once) client.lastUnlogged = { once, fate: reply === null ? 'refused' : 'unchanged' }
+    if (reply === null) {
+      forwarder.tell(waiter, { kind: 'applied', reply: OUT_OF_ORDER, index: 0 })
+      return true
+    }
+    const write = { command: Buffer.from(bytes), waiter, reply, term: parts.raft.term, nowMs }
+    client.unchanged ??= []
+    client.unchanged.push(write)
+    const reader = readerOf((failure) => this.#settle(write, failure), client, NO_KEYS)
+    reads.add({ ...reader, deadlineMs: waiter.deadlineMs, isWrite: true })
+    return true
+  }
+
+  /** Logs the connection's writes that still wait for their confirmation. */
+  #logAll(client: ClientState): void {
+    if (client.unchanged === null) return
+    for (const { command, waiter, nowMs } of takeAll(client)) {
+      this.#options.forwarder.write(command, waiter, nowMs, waiter.deadlineMs)
+    }
+  }
+
+  /** @returns null unless the write certainly changes nothing. */
+  #replyTo(
+    bytes: Buffer,
+    once: Once | null,
+    isChained: boolean,
+    client: ClientState,
+  ): string | null {
+    const { parts, policy, forwarder } = this.#options
+    const { raft, machine } = parts
+    if (!parts.unapplied.isSettled || raft.isTransferringLeadership) return null
+    if (!hasKey(bytes, 0) || forwarder.mustFollow(client)) return null
+    const command = parseCommand(bytes)
+    if (policy.itemsFor(command.key) !== machine) return null
+    const item = machine.look(command.key)
+    const reply = replyOf(command, item)
+    if (reply === null || protocolFor(bytes) > configProtocol(machine.config)) return null
+    if (once && !machine.sessions.mayGoUnrecorded(isChained ? { ...once, after: 0 } : once)) {
+      return null
+    }
+    if (!this.#isFinal(command.key, item)) return null
+    if (item) machine.items.noteUse(command.key)
+    return reply
+  }
+
+  /** Whether the command would find the same item, or none, if it were appended to the log now. */
+  #isFinal(key: string, item: KeystoreItem | undefined): boolean {
+    const { raft, machine, unapplied } = this.#options.parts
+    const { shard } = machine.config
+    const hash = hashOf(key)
+    if (shard && !acceptsHash(shard, hash, Number.POSITIVE_INFINITY)) return false
+    if (unapplied.hasAny([hash])) return false
+    if (!item) return true
+    const { logTimeMs, log } = raft
+    if (isExpired(item.expiresAtMs, logTimeMs) || isExpired(machine.flushAtMs, logTimeMs)) {
+      return false
+    }
+    // A follower may have applied a flush or an eviction that is committed.
+    return machine.appliedIndex >= log.commitIndex || !unapplied.hasAnyRemoval
+  }
+
+  #settle(write: UnchangedWrite, failure: string | null): void {
+    const { parts, forwarder } = this.#options
+    const { client } = write.waiter
+    const { unchanged } = client
+    if (!unchanged?.includes(write)) return
+    if (failure !== null) {
+      for (const { waiter } of takeAll(client)) {
+        forwarder.tell(waiter, { kind: 'notStored', why: failure })
+      }
+      return
+    }
+    // A later leader's confirmation says nothing about what this server's log lacked.
+    const isLeading = parts.raft.role === 'leader' && parts.raft.term === unchanged[0]?.term
+    if (!isLeading) {
+      this.#logAll(client)
+      return parts.wake()
+    }
+    const confirmed = unchanged.splice(0, unchanged.indexOf(write) + 1)
+    if (unchanged.length === 0) client.unchanged = null
+    for (const { waiter, reply } of confirmed) {
+      forwarder.tell(waiter, { kind: 'applied', reply, index: 0, isProvisional: true })
+    }
+  }
+}
+
+function takeAll(client: ClientState): readonly UnchangedWrite[] {
+  const { unchanged } = client
+  client.unchanged = null
+  client.lastUnlogged = null
+  return unchanged ?? []
+}
+
+/** What became of the write that this one must follow; null unless that is known to be unlogged. */
+function predecessorOf({ session, after }: Once, { lastUnlogged }: ClientState) {
+  const isSame = lastUnlogged?.once.session === session && lastUnlogged.once.number === after
+  return isSame ? lastUnlogged.fate : null
+}
+
+function replyOf(command: Command, item: KeystoreItem | undefined): string | null {
+  const { verb, options } = command
+  const refusal = verb === 'delete' ? refusalIn(options) : null
+  if (refusal) return item || options.has('evict_all') ? null : errorLine(refusal)
+  return rejectionOf(command, item)?.line ?? null
+}
