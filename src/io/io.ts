@@ -123,7 +123,10 @@ export interface Disk {
 }
 
 export interface FileId {
-  /** Stable across renames; a copy of the file has a different ID. */
+  /**
+   * The inode number, and after a dot the creation time, if any. Stable across renames; a copy of
+   * the file has a different ID.
+   */
   readonly file: string
   /** The file's device number, which may change at boot; empty if it has no stable device. */
   readonly device: string

@@ -95,7 +95,7 @@ export class Checkers {
       this.#watch(host, replica)
       this.#lastReplicas.set(server, replica)
     }
-    if (server.isCorrupt && !replica.raft.log.needsRepair) server.isCorrupt = false
+    if (!server.hasLostFiles && !replica.raft.log.needsRepair) server.isCorrupt = false
     if (replica.raft.role === 'leader') {
       this.#checkLeader(host, replica)
       this.#checkProgress(host, replica)

@@ -68,6 +68,8 @@ const INVALIDATIONS = [
   set('page', '2'),
   'incr page 1\r\n',
   'touch page -1\r\n',
+  'touch page 1000000000\r\n',
+  'touch page 5\r\n',
   'md page I\r\n',
   'flush_all\r\n',
 ]
@@ -133,18 +135,20 @@ test('writes in flight complete in the reserve file, which no other program can 
   expect(await get('session:2')).toContain(value)
 })
 
-test.each(['crash', 'space'])(
+test.each(['crash', 'crash without inodes', 'space'])(
   'a page whose new value cannot be logged is not served, after: %s',
   async (how) => {
     const { cluster, ask, get, fill, crash } = await started(1)
     for (const { disk } of cluster.hosts) disk.isTakenByOthers = true
+    for (const { disk } of cluster.hosts) disk.hasNoInodes = how.endsWith('inodes')
     const value = 'x'.repeat(200_000)
     expect(await ask(set('page', value))).toMatch(/^SERVER_ERROR outcome unknown/)
     expect(await get('page')).toMatch(/^SERVER_ERROR out of disk space/)
     expect(await get('session:1')).toBe(SESSION)
-    if (how === 'crash') await crash()
+    if (how !== 'space') await crash()
+    for (const { disk } of cluster.hosts) disk.hasNoInodes = false
     await fill(false)
-    expect(await get('page')).toEqual(how === 'crash' ? MISS : expect.stringContaining(value))
+    expect(await get('page')).toEqual(how !== 'space' ? MISS : expect.stringContaining(value))
     expect(await ask(set('other', '2'))).toBe('STORED\r\n')
     await crash()
     expect(await get('other')).toContain('\r\n2\r\n')
@@ -174,6 +178,82 @@ test.each([1, 3] as const)(
     expect(await get('session:1')).toBe(SESSION)
   },
 )
+
+test('a leader whose disk alone is too small gives way, and the cache stays', async () => {
+  const { cluster, ask, get } = await started(3)
+  const pages = keys('page:', 50).map((key) => set(key, 'x'.repeat(4_000)))
+  await ask(`${pages.join('')}mn\r\n`, 'MN\r\n')
+  const leader = cluster.leader as ServerProcess
+  leader.host.disk.roomBytes = 2.6 * MIB
+  await cluster.pass(4_000)
+  expect(cluster.leader).not.toBe(leader)
+  expect(cluster.leader?.replica?.machine.items.count).toBe(53)
+  expect(await get('page')).toContain('VALUE')
+})
+
+test('a disk with little more than its reserve holds a small cache', async () => {
+  const { cluster, logs, ask, get } = await started(1)
+  for (const { disk } of cluster.hosts) disk.roomBytes = 2.9 * MIB
+  await cluster.pass(1_500)
+  expect(await get('page')).toContain('VALUE')
+  for (const key of keys('page:', 20)) await ask(set(key, 'x'.repeat(10_000)))
+  expect(logs.join()).toContain('free disk space limits the items to')
+})
+
+test('a follower forwards sessions after a page was refused', async () => {
+  const { cluster, ask } = await started(3)
+  await ask('delete page\r\ndelete other\r\nmn\r\n', 'MN\r\n')
+  for (const { disk } of cluster.hosts) disk.roomBytes = 2.3 * MIB
+  await cluster.pass(2_000)
+  expect(await ask(set('page', '2'))).toBe(NO_DISK)
+  expect(await ask(set('session:2', 'bob'))).toBe('STORED\r\n')
+})
+
+test('a burst of invalidations on a full disk logs one of them', async () => {
+  const { cluster, ask, fill } = await started(1)
+  const pages = keys('page:', 2_000)
+  await ask(`${pages.map((key) => set(key, 'x')).join('')}mn\r\n`, 'MN\r\n')
+  await fill()
+  const keystore = cluster.leader?.replica?.keystore ?? expect.unreachable()
+  const { logBytes } = keystore
+  await ask(`${pages.map((key) => `delete ${key}\r\n`).join('')}mn\r\n`, 'MN\r\n')
+  expect(cluster.leader?.replica?.machine.items.count).toBe(1)
+  expect(keystore.logBytes - logBytes).toBeLessThan(500)
+})
+
+test('a page is not served after its expiry while the log cannot record the time', async () => {
+  const { cluster, ask, get } = await started(1)
+  const expiring = keys('session:short:', 20).map((key, at) => `set ${key} 0 ${at + 1} 1\r\nx\r\n`)
+  await ask(`${expiring.join('')}set page 0 25 1\r\nx\r\nmn\r\n`, 'MN\r\n')
+  for (const { disk } of cluster.hosts) disk.isTakenByOthers = true
+  expect(await ask(set('session:2', 'x'.repeat(48_500)))).toBe('STORED\r\n') // uses the reserve
+  await cluster.pass(28_000)
+  expect(await get('other')).toBe(MISS)
+  expect([await get('page'), await get('session:1')]).toEqual([MISS, SESSION])
+})
+
+test('the servers of another shard do not serve a page whose new value cannot be logged', async () => {
+  const cluster = new SmallCluster(() => {}, { limits: LIMITS }, 1, 2, 6)
+  await cluster.settle()
+  await configure(cluster, 'eviction evict all')
+  await cluster.pass(6_000)
+  const leader = cluster.leaderOf(0) as ServerProcess
+  const writer = cluster.connect(leader)
+  writer.send(
+    keys('page:', 8)
+      .map((key) => set(key, 'old'))
+      .join(''),
+  )
+  await cluster.pass(500)
+  const key = keys('page:', 8).find((each) => leader.replica?.machine.get(each)) as string
+  for (const { host } of cluster.shards[0] ?? []) host.disk.isTakenByOthers = true
+  writer.send(set(key, 'x'.repeat(200_000)))
+  await cluster.pass(3_000)
+  const reader = cluster.connect(cluster.shards[1]?.[0] as ServerProcess)
+  reader.send(`get ${key}\r\n`)
+  await cluster.pass(3_000)
+  expect(reader.replies).toMatch(/^SERVER_ERROR /)
+})
 
 test('missing inodes are named, and do not prevent a start', async () => {
   const { cluster, logs, get, crash } = await started(3)

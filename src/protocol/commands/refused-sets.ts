@@ -11,7 +11,7 @@
  * option `evict_all`, it removes all evictable items.
  */
 import { NO_DISK, NO_MEMORY, type ReplyError, TOO_LARGE } from '../memcached/replies.ts'
-import { keyCommand, type Options, parseCommand } from './commands.ts'
+import { keyCommand, type Options } from './commands.ts'
 import { specAt, verbAt } from './table.ts'
 
 /** By option, the error that it stands for. */
@@ -28,14 +28,12 @@ export function refusedSet(key: string, reason: RefusalName): Buffer {
 /** Its key has no meaning. */
 export const EVICT_ALL = keyCommand('delete', '-', ['compare=0', 'no_disk', 'evict_all'])
 
-/** Whether a value may be outdated because this command was refused. */
+/** Whether a value may be outdated because this command was refused. New expiry times do not count. */
 export function mayInvalidate(command: Buffer): boolean {
   const verb = verbAt(command)
   if (verb === 'flush_range') return true
   const spec = specAt(command)
-  if (spec?.effect !== 'keeps') return spec !== undefined && verb !== 'add'
-  const { exptime, options } = parseCommand(command)
-  return Number(options.get('exptime') ?? exptime) < 0
+  return spec !== undefined && spec.effect !== 'keeps' && verb !== 'add'
 }
 
 /** The error of the `set` that a `delete` stands for; null for an ordinary `delete`. */

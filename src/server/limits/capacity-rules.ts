@@ -138,7 +138,9 @@ export function itemLimitOf(space: Space, filesBytes: number, keptItemBytes: num
   const usableBytes = freeBytes + filesBytes
   if (usableBytes < 2 * keptItemBytes + (5 / 4) * reserveBytes) return 0
   if (freeBytes < keptItemBytes + reserveBytes / 16) return 0
-  const lastingBytes = (usableBytes - diskBytesFor(0, reserveBytes)) / 3
+  // On a very small disk, a share of whatever stores may use; see `isTight`.
+  const leastBytes = (usableBytes - (5 / 4) * reserveBytes) / 4
+  const lastingBytes = Math.max(leastBytes, (usableBytes - diskBytesFor(0, reserveBytes)) / 3)
   // Only the next snapshot frees the space of evicted items, so it has to fit.
   const nextBytes = freeBytes - reserveBytes / 2
   return Math.floor(Math.max(1, keptItemBytes, Math.min(lastingBytes, nextBytes)))

@@ -135,7 +135,14 @@ export class DiskWatch implements LogReserve {
 
   /** See `isTight`. */
   get isTight(): boolean {
-    return this.#reserveBytes > 0 && isTight(this.#space)
+    return this.isTightAfter(0)
+  }
+
+  /** @param bytes What the log is about to write. */
+  isTightAfter(bytes: number): boolean {
+    if (this.#reserveBytes === 0) return false
+    const space = this.#space
+    return isTight(bytes === 0 ? space : { ...space, freeBytes: space.freeBytes - bytes })
   }
 
   /** See `itemLimitOf`. */

@@ -66,13 +66,18 @@ export class FileWatch {
     try {
       const found = await this.#options.io.disk.fileId(path)
       if (found === null) return 'no longer exists'
-      const isSame = !id || (found.file === id.file && found.device === id.device)
+      const isSame = !id || (inodeOf(found) === inodeOf(id) && found.device === id.device)
       return isSame ? null : 'has been replaced by another file'
     } catch (error) {
       // The log finds out about a failing disk.
       return codeOf(error) === 'ENOTDIR' ? 'no longer exists' : null
     }
   }
+}
+
+/** Without `statx`, the creation time changes with each write. No open file's inode is reused. */
+function inodeOf({ file }: FileId): string | undefined {
+  return file.split('.')[0]
 }
 
 const CAUSE = 'the data directory was deleted, replaced or unmounted'

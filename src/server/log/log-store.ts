@@ -311,6 +311,7 @@ export class LogStore {
   async reset(base: EntryId): Promise<void> {
     this.#queue = []
     await this.#beginWriting()
+    this.#queue = [] // a batch that was in flight may have been queued again
     if (!this.#failure) {
       this.#restartAfter(base)
       await this.#beginSegment()
@@ -357,9 +358,11 @@ export class LogStore {
 
   async #sealLast(): Promise<void> {
     // A seal asserts that all bytes before it are durable, and an idle seal is not yet.
-    if (this.#looseSeal) await this.#sync(this.#newest)
-    this.#looseSeal = null
-    await this.#writeSeal((seal) => this.#writeAll([seal], (write) => write()))
+    await this.#writeSeal(async (seal) => {
+      if (this.#looseSeal) await this.#sync(this.#newest)
+      this.#looseSeal = null
+      await this.#writeAll([seal], (write) => write())
+    })
   }
 
   /** A seal is not worth the reserve: without it, the next start recovers as after a crash. */
@@ -708,14 +711,9 @@ export class LogStore {
     const tail =
       unsealedFirst === null ? [] : await this.read(unsealedFirst, this.#last.index, Infinity)
     const mayReuse = endOffset !== null && !this.#needsRepair
-    const startSegment = () =>
-      this.#startSegment(tail).then(
-        () => true,
-        (error) => (mayReuse && isOutOfSpace(error) ? false : Promise.reject(error)),
-      )
     // The last segment may be made of the reserve file, and have all the space that is left.
     const isLastBest = mayReuse && reserve?.isDiskFull === true && reserve.fileBytes === 0
-    const isNew = !isLastBest && (await startSegment())
+    const isNew = !isLastBest && (await this.#tryToStartSegment(tail, mayReuse))
     if (!isNew) await this.#reuseLast(endOffset as number)
     await this.#writeSeal((seal) => this.#writeAll([seal], this.withRoom))
     if (isNew && !this.#needsRepair) {
@@ -723,6 +721,26 @@ export class LogStore {
       if (!reserve?.isDiskFull) await this.#mergeShort()
     }
     await this.#remove(this.#compact(covered?.index ?? 0))
+  }
+
+  /** @returns false if the segment may be skipped, found no space, and has left no file. */
+  async #tryToStartSegment(entries: readonly LogEntry[], maySkip: boolean): Promise<boolean> {
+    const { disk } = this.#options
+    const { path } = this.#nextSegment
+    try {
+      await this.#startSegment(entries)
+      return true
+    } catch (error) {
+      // Once the segment has its name, it would supersede whatever is added to the previous one.
+      if (!maySkip || !isOutOfSpace(error) || (await disk.fileId(path))) throw error
+      if (await disk.fileId(`${path}.tmp`)) await disk.remove(`${path}.tmp`)
+      return false
+    }
+  }
+
+  get #nextSegment(): Pick<Segment, 'sequence' | 'path'> {
+    const sequence = (this.#segments.at(-1)?.sequence ?? 0) + 1
+    return { sequence, path: `${this.#options.directory}/${segmentName(sequence)}` }
   }
 
   /** Continues in the last segment, whose records end at `end`. */
@@ -885,8 +903,7 @@ export class LogStore {
   /** Starts a segment with `entries`, which are either new or a rewrite of the log's tail. */
   async #startSegment(entries: readonly LogEntry[]): Promise<void> {
     const { disk, directory, clusterId, group } = this.#options
-    const sequence = (this.#segments.at(-1)?.sequence ?? 0) + 1
-    const path = `${directory}/${segmentName(sequence)}`
+    const { sequence, path } = this.#nextSegment
     const firstIndex = entries[0]?.index ?? this.#last.index + 1
     const termBefore = this.#terms.termAt(firstIndex - 1)
     const repairTarget = this.#needsRepair ? this.#repairTarget : NO_ENTRY

@@ -1,16 +1,21 @@
-/** An empty file, which needs no space: invalidations of evictable items may be missing from the log. */
+/**
+ * An empty file whose name says whether invalidations of evictable items may be missing from the log.
+ * It is created in advance, because a rename needs neither space nor an inode.
+ */
 import type { Disk } from '../../io/io.ts'
 
-const NAME = 'stale-cache'
+const STALE = 'stale-cache'
+const CURRENT = 'current-cache'
 
 export async function isMarkedStale(disk: Disk, directory: string): Promise<boolean> {
-  return (await disk.fileId(`${directory}/${NAME}`)) !== null
+  return (await disk.fileId(`${directory}/${STALE}`)) !== null
 }
 
-/** Durably creates or removes the mark. */
+/** Durably sets or clears the mark. */
 export async function markStale(disk: Disk, directory: string, isStale: boolean): Promise<void> {
-  const path = `${directory}/${NAME}`
-  if (isStale) await (await disk.open(path, { create: true })).close()
-  else if (await isMarkedStale(disk, directory)) await disk.remove(path)
+  const from = `${directory}/${isStale ? CURRENT : STALE}`
+  const to = `${directory}/${isStale ? STALE : CURRENT}`
+  if (await disk.fileId(from)) await disk.rename(from, to)
+  else await (await disk.open(to, { create: true })).close()
   await disk.syncDirectory(directory)
 }

@@ -40,6 +40,8 @@ export interface DiskConditionsOptions {
   readonly slowness: SlownessRules
   /** See `itemLimitOf`. */
   readonly itemLimitBytes: () => number
+  /** The size of the items if any may be evicted; otherwise 0. */
+  readonly cacheBytes: () => number
   readonly send: (message: PeerMessage) => void
   /** Called when this server starts a leadership transfer. */
   readonly onLeadershipTransfer: () => void
@@ -61,7 +63,7 @@ export class DiskConditions {
   isQuorumScarce = false
   /** No entry at all can be committed. */
   isQuorumFull = false
-  /** Leader: the size of the items that this disk and those of a quorum can hold; see `itemLimitOf`. */
+  /** Leader: the size of the items that the disks of a quorum can hold; see `itemLimitOf`. */
   itemLimitBytes = Number.POSITIVE_INFINITY
   #reportAtMs = 0
   #checkAtMs = 0
@@ -155,25 +157,40 @@ export class DiskConditions {
   }
 
   #checkQuorumRoom(nowMs: number): void {
-    const voters = voterIds(this.#raft.config).map((id) => {
+    const isLive = (id: ServerId) => {
       const progress = this.#raft.progressOf(id)
-      const isLive = !progress || nowMs - progress.contactMs < SILENT_MS
-      return { room: this.of(id)?.room ?? null, isLive }
-    })
+      return !progress || nowMs - progress.contactMs < SILENT_MS
+    }
+    const voters = voterIds(this.#raft.config).map((id) => ({
+      room: this.of(id)?.room ?? null,
+      isLive: isLive(id),
+    }))
     this.isQuorumShort = lacksQuorum(voters, ['low', 'scarce', 'none'])
     this.isQuorumScarce = lacksQuorum(voters, ['scarce', 'none'])
     this.isQuorumFull = lacksQuorum(voters, ['none'])
-    const limitOf = (id: ServerId) => this.of(id)?.itemLimitBytes ?? Number.POSITIVE_INFINITY
+    const limitBytes = quorumValue(this.#raft.config, (id) => (isLive(id) ? this.#limitOf(id) : 0))
     // Where eviction would not help, it has no limit to keep.
-    const limits = [limitOf(this.#raft.id), quorumValue(this.#raft.config, limitOf)]
-    this.itemLimitBytes = Math.min(...limits.filter((bytes) => bytes > 0))
+    this.itemLimitBytes = limitBytes > 0 ? limitBytes : Number.POSITIVE_INFINITY
+  }
+
+  #limitOf(id: ServerId): number {
+    return this.of(id)?.itemLimitBytes ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Whether the cache has outgrown this server's disk, and not those of a quorum. */
+  #isTooSmall(id: ServerId): boolean {
+    const limitBytes = this.#limitOf(id)
+    const { disk, cacheBytes } = this.#options
+    if (id === this.#raft.id && !disk.isTight) return false
+    return limitBytes < cacheBytes() && limitBytes < this.itemLimitBytes
   }
 
   #maybeTransferLeadership(nowMs: number): void {
     const raft = this.#raft
     if (raft.isTransferringLeadership) return
     const { room } = this.#options.disk
-    const isFull = room !== 'enough' && !this.isQuorumShort && nowMs >= this.#fullAgainAtMs
+    const isShort = room !== 'enough' || this.#isTooSmall(raft.id)
+    const isFull = isShort && !this.isQuorumShort && nowMs >= this.#fullAgainAtMs
     const slowForMs = this.#leaderLag.slowForMs(nowMs)
     const stalledForMs = this.#leaderLag.stalledForMs(nowMs)
     const { slowness } = this.#options
@@ -185,6 +202,7 @@ export class DiskConditions {
     const { stableIndex } = raft.log
     const isEligible = (id: ServerId) => {
       const isAhead = (raft.progressOf(id)?.matchIndex ?? 0) > stableIndex
+      if (room === 'enough' && !isSlow && this.#isTooSmall(id)) return false
       if (this.isHealthy(id)) return isFull || isAhead
       // After a long hang, even a voter with a slow, full or repaired disk is the better leader.
       return isAhead && isHung && stalledForMs >= graceMs
@@ -192,8 +210,10 @@ export class DiskConditions {
     if (!raft.transferLeadership(isEligible)) return
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
     else this.#slowAgainAtMs = nowMs + againMs
-    const why =
-      describeConditions(diskFaults(this.own)) ?? `the log is ${Math.round(slowForMs)} ms behind`
+    const otherwise = isFull
+      ? 'the disk is too small for the cache'
+      : `the log is ${Math.round(slowForMs)} ms behind`
+    const why = describeConditions(diskFaults(this.own)) ?? otherwise
     this.#options.logger.warn({ term: raft.term }, `transferring leadership: ${why}`)
     this.#options.onLeadershipTransfer()
   }

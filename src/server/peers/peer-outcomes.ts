@@ -45,7 +45,7 @@ const NOT_STORED = {
   kind: oneOf('notStored'),
   why: isText,
   lacks: optional(oneOf(...LACKS)),
-  /** Evictable items remain, so the leader still has to see the writes that may outdate them. */
+  /** The leader still has to see each write: it accepts some, or they may outdate evictable items. */
   hasCache: optional(isBoolean),
 }
 /** It may have been applied, or may still be. */

@@ -12,6 +12,7 @@ import { parseCommand } from '../../protocol/commands/commands.ts'
 import { EVICT_ALL, mayInvalidate, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import { specAt } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
+import { expiryOf } from '../keystore/expiry.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { lackOutcome } from '../peers/refusals.ts'
@@ -40,9 +41,10 @@ export class DiskAdmission {
 
   /** Whether any write may be refused. */
   get isRestricted(): boolean {
-    return (
-      this.isShort || (this.#parts.machine.items.evictable !== null && this.#parts.disk.isTight)
-    )
+    const { raft, machine, disk } = this.#parts
+    if (this.isShort) return true
+    // Until the next poll, a write may be counted twice.
+    return machine.items.evictable !== null && disk.isTightAfter(2 * raft.unappliedBytes)
   }
 
   /** Whether commands that free space, such as deletes, may use the reserve. */
@@ -63,29 +65,42 @@ export class DiskAdmission {
     const key = spec?.operands[0] === 'key' ? parseCommand(command).key : null
     const isEvictable = key !== null && machine.items.isEvictableKey(key)
     const isCacheStore = isEvictable && spec?.effect !== 'keeps'
-    if (!this.isShort && (!isCacheStore || isPinning(command))) return null
-    if (!isEvictable && this.mayMakeRoom && keystore.isFreeingCacheSpace) return 'wait'
-    if (!this.#hasCache) return REFUSED
+    if (!this.isShort && (!isCacheStore || isPinning(command) || !this.#isSupported)) return null
+    if (!isEvictable && !conditions.isLogFull && keystore.isFreeingCacheSpace) return 'wait'
+    if (this.isShort && !this.#hasCache) return REFUSED
     const mayBeStale =
-      mayInvalidate(command) && (key === null || (isEvictable && this.#mayHave(key)))
+      key === null ? mayInvalidate(command) : isEvictable && this.#mayOutdate(command, key)
     if (mayBeStale && key !== null && this.mayMakeRoom) return refusedSet(key, 'no_disk')
     const isRunningOut = isForwarded && (disk.room === 'none' || conditions.isQuorumFull)
     if (!mayBeStale && !isRunningOut) return REFUSED_WITH_CACHE
+    // A forwarded write takes its place in the log anyway.
+    if (!isForwarded && this.#staleCache.isEmptying) return 'wait'
     this.#staleCache.emptying()
     return EVICT_ALL
   }
 
   /** Whether there may be evictable items, and every member can remove them for lack of space. */
   get #hasCache(): boolean {
-    const { raft, machine } = this.#parts
-    const { evictable } = machine.items
-    if (!evictable || configProtocol(raft.config) < SINCE.fullDisks) return false
+    const { evictable } = this.#parts.machine.items
+    if (!evictable || !this.#isSupported) return false
     return evictable.bytes > 0 || evictable.isCounting || this.#parts.unapplied.hasAnyStore
   }
 
-  #mayHave(key: string): boolean {
-    const { items } = this.#parts.machine
-    return evictableItem(items, key) !== null || this.#parts.unapplied.hasAny([hashOf(key)])
+  get #isSupported(): boolean {
+    return configProtocol(this.#parts.raft.config) >= SINCE.fullDisks
+  }
+
+  /** Whether the key may have a value that must not be served if the command is refused. */
+  #mayOutdate(command: Buffer, key: string): boolean {
+    const { raft, machine, unapplied } = this.#parts
+    const isChanging = unapplied.hasAny([hashOf(key)])
+    if (!isChanging && evictableItem(machine.items, key) === null) return false
+    if (mayInvalidate(command)) return true
+    if (specAt(command)?.effect !== 'keeps') return false
+    const { exptime, options } = parseCommand(command)
+    const expiresAtMs = expiryOf(Number(options.get('exptime') ?? exptime), raft.logTimeMs)
+    const currentMs = isChanging ? 0 : (machine.look(key)?.expiresAtMs ?? 0)
+    return expiresAtMs !== 0 && (currentMs === 0 || expiresAtMs < currentMs)
   }
 }
 

@@ -10,6 +10,8 @@ const MEMBERSHIP_MS = 100
 const CLOCKS_MS = 250
 /** How often a leader sends its followers a `condition` message. */
 const CONDITION_MS = 1_000
+/** How often a leader warns that it evicts for lack of disk space. */
+const WARNING_MS = 600_000
 
 export class Maintenance {
   readonly #parts: Parts
@@ -18,6 +20,7 @@ export class Maintenance {
   #membershipAtMs = 0
   #clocksAtMs = 0
   #conditionAtMs = 0
+  #warningAtMs = 0
 
   constructor(parts: Parts, timekeeper: Timekeeper) {
     this.#parts = parts
@@ -44,6 +47,7 @@ export class Maintenance {
       members.change()
     }
     if (nowMs >= this.#conditionAtMs) this.#sendConditions(nowMs)
+    if (nowMs >= this.#warningAtMs) this.#warnOfEvictions(nowMs)
   }
 
   #helpReturning(nowMs: number, writtenIndex: number): void {
@@ -109,6 +113,17 @@ export class Maintenance {
     options.logger.warn(
       {},
       `the disk of ${options.directory} is too small for the memory limit of ${limit}, which needs ${needed} where ${usable} are available: items will be evicted, or writes refused, before the limit is reached`,
+    )
+  }
+
+  #warnOfEvictions(nowMs: number): void {
+    const { machine, conditions, options } = this.#parts
+    const { itemLimitBytes } = conditions
+    if (!machine.items.evictable || machine.items.bytes < 0.9 * itemLimitBytes) return
+    this.#warningAtMs = nowMs + WARNING_MS
+    options.logger.warn(
+      {},
+      `free disk space limits the items to ${sizeText(itemLimitBytes)}, so items are evicted: add disk space, or lower the memory limit`,
     )
   }
 

@@ -110,6 +110,7 @@ export class Parts {
       clock: io.clock,
       slowness: options.slowness ?? DEFAULT_SLOWNESS,
       itemLimitBytes: () => this.keystore.itemLimitBytes,
+      cacheBytes: () => (this.machine.items.evictable ? this.machine.items.bytes : 0),
       send,
       onLeadershipTransfer: wake,
     })

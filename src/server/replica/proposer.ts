@@ -271,14 +271,20 @@ export class Proposer {
 
   /** Evicts while the items exceed the limit. The leader calls it in each turn. */
   trim(): void {
-    const { raft, machine, conditions, files } = this.#parts
-    const { bytes, evictable } = machine.items
+    const { machine, conditions, files } = this.#parts
+    const { bytes } = machine.items
     const excessBytes = bytes - this.#cacheLimitBytes
     if (excessBytes <= 0 || this.isTrimmingPaused || files.loss !== null) return
     if (this.#disk.mayMakeRoom) return this.#reclaimer.trim(excessBytes)
+    if (bytes > conditions.itemLimitBytes) this.emptyCache()
+  }
+
+  /** Like `evictAll`, unless that is unnecessary, has been proposed, or is not supported. */
+  readonly emptyCache = (): void => {
+    const { raft, machine } = this.#parts
     const isKnown = configProtocol(raft.config) >= SINCE.fullDisks
-    const wouldHelp = bytes > conditions.itemLimitBytes && (evictable?.bytes ?? 0) > 0
-    if (isKnown && wouldHelp && !this.#staleCache.isSuspected) this.evictAll()
+    const hasAny = (machine.items.evictable?.bytes ?? 0) > 0
+    if (isKnown && hasAny && !this.#staleCache.isSuspected) this.evictAll()
   }
 
   /** Whether these commands fit, whatever they replace. Frees memory for them if necessary. */

@@ -138,7 +138,7 @@ export class Replica {
     this.info = new ReplicaInfo(parts)
     this.#staleCache = new StaleCache(parts, recovered.isMarkedStale)
     const proposer = new Proposer(parts, this.#staleCache, () => this.#proposals)
-    this.#timekeeper = new Timekeeper(parts)
+    this.#timekeeper = new Timekeeper(parts, proposer.emptyCache)
     this.#maintenance = new Maintenance(parts, this.#timekeeper)
     this.#accessHints = new AccessHints(parts)
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()

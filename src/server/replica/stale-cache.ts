@@ -18,6 +18,10 @@ export class StaleCache {
   #untilIndex = 0
   /** Whether the entry that is being proposed evicts all items. */
   #isEmptying = false
+  /** The last entry that does so, until it is applied. */
+  #emptiedIndex = 0
+  /** Whether the file exists that a rename turns into the mark, or creating it has failed. */
+  #isPrepared = false
   /** While the mark of an earlier process applies: the last index of that process's log. */
   #lostAfterIndex: number | null
   #isMarked: boolean
@@ -37,12 +41,20 @@ export class StaleCache {
   get #isAnyPending(): boolean {
     const { disk, raft, machine } = this.#parts
     if (disk.isBlocked || this.#isEmptying) this.#untilIndex = raft.log.lastIndex
+    if (this.#isEmptying) this.#emptiedIndex = raft.log.lastIndex
     this.#isEmptying = false
     if (this.#untilIndex === 0) return this.#lostAfterIndex !== null
     if (machine.appliedIndex >= Math.min(this.#untilIndex, raft.log.lastIndex)) this.#untilIndex = 0
     return (
       machine.items.evictable !== null && (this.#untilIndex > 0 || this.#lostAfterIndex !== null)
     )
+  }
+
+  /** Whether the last entry, which is not applied yet, evicts all items. */
+  get isEmptying(): boolean {
+    const { raft, machine } = this.#parts
+    const { lastIndex } = raft.log
+    return this.isSuspected && this.#emptiedIndex === lastIndex && lastIndex > machine.appliedIndex
   }
 
   /** Call it just before proposing `EVICT_ALL`. */
@@ -62,7 +74,9 @@ export class StaleCache {
       if (isSettled) this.#lostAfterIndex = null
     }
     const isWanted = this.#isAnyPending && (disk.isBlocked || this.#isMarked)
-    if (isWanted === this.#isMarked || this.#marking) return
+    const needsFile = !this.#isPrepared && machine.items.evictable !== null
+    if ((isWanted === this.#isMarked && !needsFile) || this.#marking) return
+    this.#isPrepared = true
     this.#marking = this.#mark(isWanted)
       .catch(() => {}) // the next turn tries again
       .finally(() => {

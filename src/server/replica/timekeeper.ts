@@ -13,10 +13,12 @@ const IDLE_MS = 600_000
 
 export class Timekeeper {
   readonly #parts: Parts
+  readonly #emptyCache: () => void
   /** What a leader has reported last. */
   #isLeaderStopped = false
 
-  constructor(parts: Parts) {
+  constructor(parts: Parts, emptyCache: () => void) {
+    this.#emptyCache = emptyCache
     this.#parts = parts
   }
 
@@ -36,7 +38,11 @@ export class Timekeeper {
     if (ageMs < DUE_MS || !machine.hasExpiring || snapshots.isLoading) return
     // Followers ask too, because the search corrects the bounds that their reads consult.
     const isDue = machine.isAnyDue(logTimeMs)
-    if (raft.role !== 'leader' || this.isStopped) return
+    if (raft.role !== 'leader' || this.#parts.files.loss !== null) return
+    if (this.isStopped) {
+      if (isDue) this.#emptyCache() // its items would be served after their expiry
+      return
+    }
     const needsEntries = configProtocol(raft.config) < SINCE.timeReports
     if (isDue || needsEntries || ageMs >= IDLE_MS) raft.propose({ kind: 'time' })
   }

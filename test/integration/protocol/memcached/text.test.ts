@@ -884,19 +884,15 @@ describe('before authentication', () => {
 })
 
 describe('memory', () => {
-  test('a get line has a bound too', () => {
+  test('a get line of any length takes bounded memory', () => {
     const decoder = new RequestDecoder()
-    const chunk = Buffer.from(`get ${'k '.repeat(512 * 1024)}`)
-    const seen: string[] = []
-    for (let bytes = 0; bytes < 64 * 1024 * 1024 && seen.length === 0; bytes += chunk.length) {
-      decoder.push(chunk)
-      seen.push(...take(decoder).map(show))
+    const keys = Buffer.from(`${'k'.repeat(63)} `.repeat(1_024))
+    decoder.push(Buffer.from('get '))
+    for (let bytes = 0; bytes < 16 * 1024 * 1024; bytes += keys.length) {
+      decoder.push(keys)
+      for (const { kind } of take(decoder)) expect(kind).toBe('get')
+      expect(decoder.heldBytes).toBeLessThan(4 * 1024 * 1024)
     }
-    expect(seen).toEqual([
-      expect.stringMatching(/^error CLIENT_ERROR line too long: a get /),
-      'quit',
-    ])
-    expect(decoder.heldBytes).toBe(0)
   })
 
   test('a canonical command that arrives whole is a view of its chunk', () => {
