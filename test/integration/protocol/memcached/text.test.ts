@@ -23,6 +23,7 @@ const LINE_MAX = 2_048
 const FORMAT = 'error CLIENT_ERROR bad command line format'
 const CHUNK = 'error CLIENT_ERROR bad data chunk'
 const LARGE = 'error SERVER_ERROR object too large for cache'
+const refusedSet = (key: string) => `write delete ${key} compare=0 too_large\\r\\n`
 const LONG = 'error CLIENT_ERROR line too long: a request line may have 2048 bytes'
 const ERROR = 'error ERROR'
 const SILENCE = 'silence'
@@ -470,7 +471,7 @@ const GROUPS: readonly [string, readonly Case[]][] = [
     [
       'too large, quiet',
       `ms a ${MIB + 1} q\r\n${'x'.repeat(MIB + 1)}\r\nversion\r\n`,
-      LARGE,
+      expect.stringMatching(/^write .*delete a compare=0 too_large/),
       'version',
     ],
     ['without its block', 'ms a 1\r\nx\r'],
@@ -553,7 +554,7 @@ const GROUPS: readonly [string, readonly Case[]][] = [
     [
       '1 MiB + 1',
       `set a 0 0 ${MIB + 1}\r\n${'x'.repeat(MIB + 1)}\r\nversion\r\n`,
-      LARGE,
+      refusedSet('a'),
       'version',
     ],
     [
@@ -571,7 +572,7 @@ const GROUPS: readonly [string, readonly Case[]][] = [
     [
       '1 MiB + 1, noreply',
       `set a 0 0 ${MIB + 1} noreply\r\n${'x'.repeat(MIB + 1)}\r\nversion\r\n`,
-      SILENCE,
+      refusedSet('a').replace('write', 'write noreply'),
       'version',
     ],
     [
@@ -693,7 +694,7 @@ describe('the value size limit', () => {
     const limits = { itemSizeMax: 2 }
     const decoder = new RequestDecoder(limits)
     decoder.push(Buffer.from('set a 0 0 3\r\nxxx\r\nset a 0 0 2\r\nxx\r\n'))
-    expect(take(decoder).map(show)).toEqual([LARGE, 'write set a 0 0 2\\r\\nxx\\r\\n'])
+    expect(take(decoder).map(show)).toEqual([refusedSet('a'), 'write set a 0 0 2\\r\\nxx\\r\\n'])
     limits.itemSizeMax = 3
     decoder.push(Buffer.from('set a 0 0 3\r\nxxx\r\n'))
     expect(take(decoder).map(show)).toEqual(['write set a 0 0 3\\r\\nxxx\\r\\n'])
@@ -742,7 +743,7 @@ describe('batches of plain sets', () => {
   })
 
   test('contain no value above the size limit', () => {
-    expect(together(`${a}${a}${b}${a}`, 9, 1)).toEqual([`2: ${escaped(a + a)}`, LARGE, one(a)])
+    expect(together(`${a}${a}${b}${a}`, 9, 1)).toEqual([`2: ${escaped(a + a)}`, refusedSet('b'), one(a)])
   })
 
   test('hold at most 16 KiB, except for a single set', () => {
