@@ -26,6 +26,10 @@ function halfOpen(title: string): Scenario {
   return ['simulation/half-open-network.test.ts', title]
 }
 
+function waiting(title: string): Scenario {
+  return ['simulation/waiting.test.ts', title]
+}
+
 function halfWorking(title: string): Scenario {
   return ['simulation/half-working-disks.test.ts', title]
 }
@@ -107,19 +111,23 @@ export const CANARIES: readonly Canary[] = [
     name: 'disk-stale-cache',
     what: 'a write that is refused on a full disk leaves the old value of an evictable key',
     scenario: halfWorking('no invalidation leaves the old value on full disks (3)'),
-    edits: [['server/replica/disk-admission.js', 'if (!this.#hasCache)', 'if (true)']],
+    edits: [
+      ['server/replica/disk-admission.js', 'if (this.isShort && !this.#hasCache)', 'if (true)'],
+    ],
   },
   {
     name: 'disk-unmarked',
     what: 'invalidations that wait for disk space are forgotten in a crash',
     scenario: halfWorking('a page whose new value cannot be logged is not served, after: crash'),
-    edits: [['server/replica/stale-cache.js', 'if (isWanted === this.#isMarked ||', 'if (true ||']],
+    edits: [
+      ['server/replica/stale-cache.js', '!needsFile) || this.#marking', '!needsFile) || true'],
+    ],
   },
   {
     name: 'disk-cache-unlimited',
     what: 'eviction ignores the size of the disk',
     scenario: halfWorking('a cache stays within a small disk, and sessions are stored (1)'),
-    edits: [['server/members/disk-conditions.js', '(bytes) => bytes > 0', '() => false']],
+    edits: [['server/members/disk-conditions.js', 'limitBytes > 0 ?', 'false ?']],
   },
   {
     name: 'disk-needs-new-segment',
@@ -171,7 +179,55 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'fill-passed-by-follower',
     what: 'a follower gets a read index before the pending fills are committed',
-    edits: [['server/replica/fills.js', 'if (mustWait)', 'if (false)']],
+    edits: [['server/requests/read-policy.js', 'fillIndex > raft.log.commitIndex', 'false']],
+  },
+  {
+    name: 'unchanged-unconfirmed',
+    what: 'a deposed leader answers a write that changes nothing',
+    edits: [
+      [
+        'server/replica/unchanged-writes.js',
+        'reads.add({ ...reader,',
+        'reader.done(null); void ({',
+      ],
+    ],
+    scenario: waiting('is not answered by a deposed leader'),
+  },
+  {
+    name: 'unchanged-overtakes',
+    what: 'a write is answered as unchanged although an unapplied entry writes its key',
+    edits: [['server/replica/unchanged-writes.js', 'if (unapplied.hasAny([hash]))', 'if (false)']],
+    scenario: waiting('does not pass an unapplied write of its key'),
+  },
+  {
+    name: 'unchanged-resent',
+    what: 'a numbered delete is answered without a record, and a copy is applied later',
+    edits: [['server/memcached/connection.js', 'return !isNumbered ||', 'return true ||']],
+    scenario: waiting('is recorded if it is numbered, so that a copy removes no newer value'),
+  },
+  {
+    name: 'read-passes-removal',
+    what: 'a read at the leader passes a flush or an eviction that a follower has applied',
+    edits: [
+      [
+        'server/replica/replica.js',
+        'this.#reads.indexKnown(id, index);',
+        "this.#reads.indexKnown(id, this.raft.role === 'leader' ? this.machine.appliedIndex : index);",
+      ],
+    ],
+    scenario: waiting(
+      "does not pass a flush that a follower has applied and the leader's disk lacks",
+    ),
+  },
+  {
+    name: 'expired-served',
+    what: 'an expired item is served while the log stalls',
+    edits: [
+      ['server/requests/read-policy.js', 'this.#isOverdueIn(items, key) ? null : items', 'items'],
+    ],
+    scenario: waiting(
+      'of an expired item waits for stalled disks, and other reads do not: at the leader',
+    ),
   },
   {
     name: 'cache-flush-migrating',
@@ -227,7 +283,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/routing/reads-for-others.js',
-        'if (this.#waitingCount === 0 && replica.canReadNow())',
+        "if (waiting.length === 0 && replica.canReadNow('keys') && isReady())",
         'if (true)',
       ],
     ],
@@ -243,10 +299,8 @@ export const CANARIES: readonly Canary[] = [
       ['server/shards/routing/read-router.js', 'view.release();', 'this.kept = view;'],
       [
         'server/service/client-gateway.js',
-        'if (!replica || replica.isLoadingSnapshot ||',
-        `const kept = shards?.reads.kept;
-        if (kept && kept.itemsFor(key) === kept) return kept;
-        if (!replica || replica.isLoadingSnapshot ||`,
+        'this.#policyFor(key)?.itemsFor(key) ?? null',
+        'this.#policyFor(key)?.itemsFor(key) ?? this.shards?.reads.kept?.itemsFor(key) ?? null',
       ],
     ],
   },
@@ -312,7 +366,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/routing/reads-for-others.js',
-        'expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs',
+        'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
         'expiresAtMs',
       ],
       ['server/requests/fetched-items.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
@@ -495,7 +549,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/shards/migration/migrator.js',
-        'expiresAtMs === 0 ? 0 : expiresAtMs - machine.timeMs',
+        'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
         'expiresAtMs',
       ],
       ['server/keystore/state-machine.js', 'leftMs === 0 ? 0 : this.#timeMs + leftMs', 'leftMs'],
@@ -738,8 +792,8 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/raft/raft.js',
-        'this.#newEntries = [];\n            this.#close();',
-        'this.#newEntries = [];',
+        'this.#hold.reset();\n            this.#close();',
+        'this.#hold.reset();',
       ],
       ['server/raft/raft.js', 'if (entries.at(-1) === this.#openEntry)', 'if (false)'],
     ],
@@ -839,7 +893,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'page-cache-trusted',
     what: 'data that is readable at startup is assumed to be durable',
-    edits: [['server/log/log-store.js', 'this.#resume(unsealedFirst)', 'this.#resume(null)']],
+    edits: [['server/log/log-store.js', 'unsealedFirst === null ? []', 'true ? []']],
   },
   {
     name: 'time-goes-back',

@@ -1,0 +1,271 @@
+/** A request waits only for what it depends on: reads, writes that change nothing, fills, idle disks. */
+
+import { describe, expect, test } from 'vitest'
+import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
+import { followerOf, keys, leaderOf, started } from './cache/scenario.ts'
+import { clientOf, within } from './calls/in-sim.ts'
+import type { ServerProcess } from './cluster.ts'
+import { Scenario, set, type TimedClient } from './proxy/scenario.ts'
+import { SmallCluster } from './small-cluster.ts'
+
+const SYNC_MS = 100
+const FAST_MS = SYNC_MS / 4
+const MISS = 'END\r\n'
+
+function slowDown({ cluster }: Scenario): void {
+  for (const host of cluster.hosts) host.syncDelayMs = [SYNC_MS, SYNC_MS]
+}
+
+/** @returns the function that ends the stall. */
+function stall(servers: readonly ServerProcess[]): () => void {
+  const releases = servers.map(({ host }) => host.disk.hold('datasync'))
+  return () => {
+    for (const release of releases) release()
+  }
+}
+
+async function standalone(): Promise<Scenario> {
+  const prepare = ({ servers }: SmallCluster) => {
+    for (const server of servers)
+      server.overrides = {
+        standalone: { evicts: false, keep: [] },
+        balancers: [],
+        timing: STANDALONE_TIMING,
+      }
+  }
+  const scenario = new Scenario(new SmallCluster(prepare, {}, 1, 1, 1))
+  await scenario.cluster.pass(2_000)
+  return scenario
+}
+
+const onlyServer = ({ cluster }: Scenario) => cluster.servers[0] as ServerProcess
+const lastIndexOf = (server: ServerProcess) => server.replica?.raft.log.lastIndex
+const hit = (key: string, value: string) => `VALUE ${key} 0 ${value.length}\r\n${value}\r\nEND\r\n`
+
+async function openSession(client: TimedClient): Promise<string | undefined> {
+  return (await client.ask('session\r\n')).trimEnd().split(' ')[1]
+}
+
+describe('a read', () => {
+  test.each(['leader', 'follower', 'proxy'])(
+    'of an expired item waits for stalled disks, and other reads do not: at the %s',
+    async (where) => {
+      const scenario = await new Scenario().ready()
+      const to = { leader: leaderOf(scenario), follower: followerOf(scenario) }[where]
+      const client = scenario.connect(to)
+      await client.ask(set('lasting', 'v'))
+      await client.ask('set brief 0 1 1\r\nv\r\n')
+      await scenario.cluster.pass(300)
+      const resume = stall(scenario.cluster.servers)
+      await scenario.cluster.pass(3_500)
+      expect(await client.ask('get lasting\r\n', MISS)).toBe(hit('lasting', 'v'))
+      expect(await client.ask('get absent\r\n')).toBe(MISS)
+      expect(client.tookMs).toBeLessThan(FAST_MS)
+      expect(await client.ask('get brief\r\n')).toMatch(/^SERVER_ERROR /)
+      resume()
+      await scenario.cluster.pass(2_000)
+      expect(await client.ask('get brief\r\n')).toBe(MISS)
+    },
+  )
+
+  test("does not wait for the leader's own sync", async () => {
+    const scenario = await new Scenario().ready()
+    const leader = leaderOf(scenario)
+    const client = scenario.connect(leader)
+    leader.host.syncDelayMs = [SYNC_MS, SYNC_MS]
+    expect(await client.ask(set('k', 'v'))).toBe('STORED\r\n')
+    expect(client.tookMs).toBeLessThan(SYNC_MS)
+    expect(await client.ask('get k\r\n', MISS)).toBe(hit('k', 'v'))
+    expect(client.tookMs).toBeLessThan(FAST_MS)
+  })
+
+  test("does not pass a flush that a follower has applied and the leader's disk lacks", async () => {
+    const scenario = await new Scenario().ready()
+    const leader = leaderOf(scenario)
+    const client = scenario.connect(leader)
+    await client.ask(set('k', 'v'))
+    const resume = stall([leader])
+    // Beyond 2 MiB, the leader applies no more entries before they are durable on its disk.
+    for (const key of keys('large', 3)) await client.ask(set(key, 'x'.repeat(750_000)))
+    scenario.connect(leader).send('flush_all\r\n')
+    await scenario.cluster.pass(60)
+    expect(await scenario.connect(followerOf(scenario)).ask('get-local k\r\n')).toBe(MISS)
+    const writer = scenario.connect(leader)
+    client.send('get k\r\n')
+    writer.send('add k 0 0 1\r\nw\r\n')
+    await scenario.cluster.pass(60)
+    resume()
+    expect(await client.reply(MISS)).toMatch(/^(END|VALUE k 0 1\r\nw)/)
+    expect(await writer.reply()).toBe('STORED\r\n')
+  })
+})
+
+describe('a write that changes nothing', () => {
+  const UNCHANGED = [
+    ['delete absent\r\n', 'NOT_FOUND'],
+    ['touch absent 10\r\n', 'NOT_FOUND'],
+    ['incr absent 1\r\n', 'NOT_FOUND'],
+    ['replace absent 0 0 1\r\nx\r\n', 'NOT_STORED'],
+    ['append absent 0 0 1\r\nx\r\n', 'NOT_STORED'],
+    ['cas absent 0 0 1 1\r\nx\r\n', 'NOT_FOUND'],
+    ['gat 10 absent\r\n', 'END'],
+    ['md absent\r\n', 'NF'],
+    ['ma absent\r\n', 'NF'],
+    ['add k 0 0 1\r\nx\r\n', 'NOT_STORED'],
+    ['cas k 0 0 1 1\r\nx\r\n', 'EXISTS'],
+    ['incr k 1\r\n', 'CLIENT_ERROR cannot increment or decrement non-numeric value'],
+  ] as const
+
+  test.each(['standalone server', 'leader', 'proxy'])('logs nothing at a %s', async (where) => {
+    const isAlone = where === 'standalone server'
+    const scenario = isAlone ? await standalone() : await new Scenario().ready()
+    const leader = isAlone ? onlyServer(scenario) : leaderOf(scenario)
+    const client = scenario.connect(where === 'proxy' ? undefined : leader)
+    await client.ask(set('k', 'v'))
+    slowDown(scenario)
+    const lastIndex = lastIndexOf(leader)
+    for (const [request, reply] of UNCHANGED) {
+      expect([request, await client.ask(request)]).toEqual([request, `${reply}\r\n`])
+      expect(client.tookMs).toBeLessThan(FAST_MS)
+    }
+    expect(lastIndexOf(leader)).toBe(lastIndex)
+  })
+
+  test('logs nothing for the library', async () => {
+    const scenario = await new Scenario().ready()
+    const { cluster } = scenario
+    const client = await clientOf(cluster, 'program')
+    await within(cluster, 5_000, client.set('k', 'v'))
+    const lastIndex = lastIndexOf(leaderOf(scenario))
+    expect(await within(cluster, 5_000, client.delete('absent'))).toBe(false)
+    expect(await within(cluster, 5_000, client.add('k', 'w'))).toBe(false)
+    expect(lastIndexOf(leaderOf(scenario))).toBe(lastIndex)
+  })
+
+  test('is not answered by a deposed leader', async () => {
+    const scenario = await new Scenario().ready()
+    const { cluster } = scenario
+    const old = leaderOf(scenario)
+    const client = scenario.connect(old)
+    await client.ask('delete k\r\n')
+    for (const { name } of cluster.hosts) cluster.network.cuts.add(`${name}>${old.host.name}`)
+    old.host.suspend() // its clock stops too, so that it does not notice the election
+    await cluster.pass(2_500)
+    expect(await scenario.connect(otherThan(scenario, old)).ask(set('k', 'v'))).toBe('STORED\r\n')
+    old.host.resume()
+    expect(await client.ask('delete k\r\n')).toMatch(/^SERVER_ERROR /)
+  })
+
+  test('does not pass an unapplied write of its key', async () => {
+    const scenario = await new Scenario().ready()
+    slowDown(scenario)
+    const client = scenario.connect(leaderOf(scenario))
+    const replies = await client.ask(`${set('k', 'v')}delete k\r\nget k\r\n`, MISS)
+    expect(replies).toBe(`STORED\r\nDELETED\r\n${MISS}`)
+  })
+
+  test.each(['leader', 'proxy'])('keeps its place in a pipeline at the %s', async (where) => {
+    const scenario = await new Scenario().ready()
+    const client = scenario.connect(where === 'proxy' ? undefined : leaderOf(scenario))
+    const requests = `delete k\r\nincr n 1\r\n${set('k', 'v')}delete other\r\n${set('n', '1')}get k\r\n`
+    expect(await client.ask(requests, MISS)).toBe(
+      `NOT_FOUND\r\nNOT_FOUND\r\nSTORED\r\nNOT_FOUND\r\nSTORED\r\n${hit('k', 'v')}`,
+    )
+  })
+
+  test.each(['', 'accept-provisional\r\n'])(
+    'is recorded if it is numbered, so that a copy removes no newer value (after %j)',
+    async (request) => {
+      const scenario = await new Scenario().ready()
+      const client = scenario.connect(leaderOf(scenario))
+      const numbered = `once ${await openSession(client)} 1 0\r\ndelete k\r\n`
+      if (request) await client.ask(request)
+      expect(await client.ask(numbered)).toBe('NOT_FOUND\r\n')
+      await client.ask(set('k', 'v'))
+      expect(await client.ask(numbered)).toBe('NOT_FOUND\r\n')
+      expect(await client.ask('get k\r\n', MISS)).toBe(hit('k', 'v'))
+    },
+  )
+
+  test('gets the recorded result if it is a copy of an applied write', async () => {
+    const scenario = await new Scenario().ready()
+    const client = scenario.connect(leaderOf(scenario))
+    const session = await openSession(client)
+    await client.ask(`${set('k', 'v')}accept-provisional all\r\n`, 'OK\r\n')
+    const numbered = (number: number) => client.ask(`once ${session} ${number} 0\r\ndelete k\r\n`)
+    expect([await numbered(1), await numbered(1)]).toEqual(['DELETED\r\n', 'DELETED\r\n'])
+    expect(await numbered(2)).toBe('PROVISIONAL NOT_FOUND\r\n')
+  })
+})
+
+function otherThan({ cluster }: Scenario, server: ServerProcess): ServerProcess {
+  return cluster.servers.find((each) => each !== server) as ServerProcess
+}
+
+describe('fills', () => {
+  test('share their entries, and are read meanwhile', async () => {
+    const scenario = await started()
+    const leader = leaderOf(scenario)
+    const client = scenario.connect(leader)
+    const lastIndex = lastIndexOf(leader) ?? 0
+    const startMs = scenario.cluster.world.nowMs
+    for (const key of keys('page', 100)) {
+      expect(await client.ask(set(key, 'v'))).toBe('STORED\r\n')
+      expect(await client.ask(`get ${key}\r\n`, MISS)).toBe(hit(key, 'v'))
+    }
+    const holdCount = (scenario.cluster.world.nowMs - startMs) / 10
+    expect((lastIndexOf(leader) ?? 0) - lastIndex).toBeLessThan(Math.min(50, 3 * holdCount))
+  })
+
+  test("through the proxy do not wait for other clients' syncs", async () => {
+    const scenario = await started()
+    slowDown(scenario)
+    const writers = keys('session:', 4).map((key) => ({ key, client: scenario.connect() }))
+    const filler = scenario.connect()
+    for (let round = 0; round < 10; round++) {
+      for (const { key, client } of writers) client.send(set(key, 'v'))
+      await scenario.cluster.pass(5)
+      expect(await filler.ask(set(`page${round}`, 'v'))).toBe('STORED\r\n')
+      // Each of the first rounds opens one more link.
+      if (round >= 5) expect(filler.tookMs).toBeLessThan(FAST_MS)
+      for (const { client } of writers) expect(await client.reply()).toBe('STORED\r\n')
+    }
+  })
+})
+
+test('the pipelined writes of a client of the proxy share their syncs', async () => {
+  const scenario = await new Scenario().ready()
+  const client = scenario.connect()
+  await client.ask(set('k', 'v'))
+  slowDown(scenario)
+  const sets = keys('k', 20).map((key) => set(key, 'v'))
+  await client.ask(sets.join(''), 'STORED\r\n'.repeat(sets.length))
+  expect(client.tookMs).toBeLessThan(2.5 * SYNC_MS)
+})
+
+describe('while nothing is due', () => {
+  test('nothing is logged, and lifetimes count down at every server', async () => {
+    const scenario = await new Scenario().ready()
+    const { cluster } = scenario
+    await cluster.ask('set k 0 60 1\r\nv\r\n', leaderOf(scenario))
+    const lastIndex = lastIndexOf(leaderOf(scenario))
+    await cluster.pass(30_200)
+    for (const server of cluster.servers) {
+      expect(await scenario.connect(server).ask('mg k t\r\n')).toBe('HD t30\r\n')
+    }
+    expect(lastIndexOf(leaderOf(scenario))).toBe(lastIndex)
+  })
+
+  test.each(['the leader', 'all servers'])('a crash of %s changes no lifetime', async (which) => {
+    const scenario = await new Scenario().ready()
+    const { cluster } = scenario
+    await cluster.ask('set k 0 60 1\r\nv\r\n')
+    await cluster.pass(30_000)
+    const crashed = which === 'the leader' ? [leaderOf(scenario)] : cluster.servers
+    for (const server of crashed) server.losePower({ contents: 'lose', names: 'lose' }, 2_000)
+    await cluster.pass(27_000)
+    expect(await cluster.ask('mg k t\r\n')).toMatch(/^HD t[234]\r\n/)
+    await cluster.pass(5_000)
+    expect(await cluster.ask('get k\r\n')).toBe(MISS)
+  })
+})
