@@ -88,6 +88,7 @@ export function query(
     }
     const options = {
       request: `${command}\r\n`,
+      waitsForOpen: true,
       terminator: TERMINATOR,
       replyBytesMax: MIB,
       onReply: (text: string | null) => void settle(text),

@@ -9,6 +9,8 @@ export interface ExchangeOptions {
   /** Matches what ends the reply. */
   readonly terminator: RegExp
   readonly replyBytesMax: number
+  /** Set if `network` may first check the peer, which must not get the request unless it passes. */
+  readonly waitsForOpen?: boolean
   /** The connection is open, and the reply is awaited. */
   onConnected?(): void
   /**
@@ -39,7 +41,10 @@ export function exchange(
     if (rest !== '') handler.onData(Buffer.from(rest, 'latin1'))
   }
   const stream = network.connect(address, {
-    onOpen: () => options.onConnected?.(),
+    onOpen() {
+      if (options.waitsForOpen) stream.write(options.request)
+      options.onConnected?.()
+    },
     onData(chunk) {
       if (state === 'open') handler.onData(chunk)
       else if (state === 'awaitingReply') collect(chunk)
@@ -48,6 +53,6 @@ export function exchange(
     onDrain: () => handler.onDrain?.(),
     onClose: (error) => handler.onClose(state instanceof Error ? state : error),
   })
-  stream.write(options.request)
+  if (!options.waitsForOpen) stream.write(options.request)
   return stream
 }

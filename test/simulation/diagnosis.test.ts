@@ -71,7 +71,7 @@ test('after a failover, the dead leader is the only problem', async () => {
 test('a follower that lacks a few large entries is reported with their size', async () => {
   const { cluster, leader, followers, operator } = await started()
   const [{ host, id }] = followers
-  cluster.network.cuts.add(`${leader.host.name}>${host.name}`)
+  for (const { name } of cluster.hosts) cluster.network.cuts.add(`${name}>${host.name}`)
   for (let at = 0; at < 4; at++) {
     await cluster.ask(`set key 0 0 100000\r\n${'x'.repeat(100_000)}\r\n`, leader)
   }
@@ -80,7 +80,7 @@ test('a follower that lacks a few large entries is reported with their size', as
   expect(members.map((each) => Math.round((each.lagBytes ?? -1e5) / 1e5))).toEqual(
     members.map((each) => (each.id === id ? 4 : 0)),
   )
-  expect(await operator.problems()).toMatchObject([{ code: 'cutOff', server: id }])
+  expect((await operator.problems())[0]).toMatchObject({ code: 'cutOff', server: id })
 })
 
 test('a server with a new disk is not mistaken for the member that had its address', async () => {

@@ -26,8 +26,10 @@ async function filled(segmentBytes: number) {
   const valueAt = (key: string) => server.replica?.machine.look(key)?.value.toString()
   await restart(64)
   await ask([...SESSIONS, ...PAGES].map((key) => set(key, VALUE)))
-  await ask(PAGES.map((key) => `add ${key} 0 0 5\r\nnever\r\n`))
-  await ask(PAGES.map((key) => `ms ${key} 5 ME H T600\r\nghost\r\n`).slice(0, 20))
+  // A failing add is logged only behind another write.
+  const askLogged = (requests: string[]) => ask(requests.map((each) => set('other', '') + each))
+  await askLogged(PAGES.map((key) => `add ${key} 0 0 5\r\nnever\r\n`))
+  await askLogged(PAGES.map((key) => `ms ${key} 5 ME H T600\r\nghost\r\n`).slice(0, 20))
   await ask(['ms lock 4 ME H T600\r\nheld\r\n'])
   return { restart, ask, valueAt }
 }

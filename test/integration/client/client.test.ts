@@ -795,7 +795,9 @@ describe('the list of servers', () => {
     const third = cluster.node(THIRD, answerOf)
     const know = statusAnswer([FOLLOWER, THIRD], THIRD)
     follower.answer = (request, connection) =>
-      request === 'status' ? know(request, connection) : NO_LEADER
+      request === 'status'
+        ? String(know(request, connection)).replace('{', `{"server":"s${FOLLOWER}",`)
+        : NO_LEADER
     balancer.onConnect = 'refuses'
     leader.onConnect = 'refuses'
     const call = watch(client.set('k', 'v'))

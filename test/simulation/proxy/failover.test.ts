@@ -70,6 +70,7 @@ test.each(Object.entries(FAILURES))(
     }
     const scenario = await new Scenario(new SmallCluster(withUsers)).ready()
     const { cluster, connect } = scenario
+    await cluster.pass(5_000) // until the proxy has learned of all voters
     const clients = names.map((name) => ({ name, client: connect() }))
     for (const { name, client } of clients) {
       expect(await client.ask(set('auth', `${name} secret`))).toBe('STORED\r\n')
