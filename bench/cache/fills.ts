@@ -17,9 +17,10 @@ export const SYNC_MS = 5
 const VALUE = 'v'.repeat(1_000)
 /** The full cache, and a cache that stays nearly empty. */
 const LIMITS_MIB = { full: 4, 'not full': 1_024 } as const
-const WARM_UP_MS = 4_000
+const WARM_UP_MS = 12_000
 const MEASURE_MS = 700
 const ROUNDS = 5
+const SESSION_WRITERS = 4
 
 export interface FillRates {
   readonly name: string
@@ -42,6 +43,8 @@ export async function measureFills(): Promise<FillRates[]> {
       rates.push(await ofServe(`store serve, ${state}`, flag, '-m', `${mib}`, '--cache-mode'))
       rates.push(await ofProxy(`proxy, ${state}`, flag, mib))
     }
+    const name = `proxy, beside ${SESSION_WRITERS} session writers`
+    rates.push(await ofProxy(name, flag, LIMITS_MIB['not full'], SESSION_WRITERS))
     rates.push(await ofServe('store serve without cache mode', flag, '-m', '1024'))
     return rates
   } finally {
@@ -66,16 +69,35 @@ async function ofServe(name: string, flag: string, ...flags: string[]): Promise<
   }
 }
 
-async function ofProxy(name: string, flag: string, mib: number): Promise<FillRates> {
+async function ofProxy(
+  name: string,
+  flag: string,
+  mib: number,
+  writerCount = 0,
+): Promise<FillRates> {
   const cluster = await TestCluster.start(3, '--memory-limit', `${mib}m`)
   try {
+    await runCli('store', ['config', 'keep', 'session:', '--lbport', cluster.lbcport])
     await runCli('store', ['config', 'evict', 'all', '--lbport', cluster.lbcport])
     await runCli('store', ['config', 'cache-mode', 'on', '--lbport', cluster.lbcport])
     const proxy = await startProxy(cluster)
-    return await compare(name, proxy.port, flag).finally(() => kill(proxy.process))
+    const done = new AbortController()
+    const writers = Array.from({ length: writerCount }, (_, at) =>
+      writeSessions(proxy.port, `session:${at}`, done.signal),
+    )
+    return await compare(name, proxy.port, flag).finally(async () => {
+      done.abort()
+      await Promise.all(writers).finally(() => kill(proxy.process))
+    })
   } finally {
     await cluster.stop()
   }
+}
+
+async function writeSessions(port: number, key: string, done: AbortSignal): Promise<void> {
+  const connection = new Connection({ host: '127.0.0.1', port })
+  while (!done.aborted) await connection.ask([setRequest(key, VALUE)])
+  connection.close()
 }
 
 async function compare(name: string, port: number, flag: string): Promise<FillRates> {
