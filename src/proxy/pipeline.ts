@@ -462,7 +462,8 @@ export class Pipeline implements OperationOwner {
   #repeatLogged(operation: Operation, line: string): void {
     const keyCountMax = this.#keyCountMax
     this.#needsRecords = true
-    this.#retry(operation, line, 0)
+    this.#retry(operation, null, 0)
+    operation.failure = line
     this.#keyCountMax = keyCountMax
   }
 

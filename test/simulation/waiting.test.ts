@@ -217,6 +217,54 @@ describe('fills', () => {
     expect((lastIndexOf(leader) ?? 0) - lastIndex).toBeLessThan(Math.min(50, 3 * holdCount))
   })
 
+  test('are read as they will be applied', async () => {
+    const scenario = await started()
+    const client = scenario.connect(leaderOf(scenario))
+    await client.ask(set('k', 'old') + set('k', 'new'), 'STORED\r\nSTORED\r\n')
+    expect(await client.ask('get k\r\n', MISS)).toBe(hit('k', 'new'))
+    await client.ask('set expired 0 -1 1\r\nx\r\n')
+    expect(await client.ask('get-local expired\r\n', MISS)).toBe(MISS)
+    await client.ask(set('read', 'v'))
+    await client.ask('get read\r\n', MISS)
+    await scenario.cluster.pass(100)
+    expect(await client.ask('mg read h\r\n')).toBe('HD h1\r\n')
+  })
+
+  test('do not overtake an earlier write of their connection', async () => {
+    const scenario = await started()
+    const [writer, reader] = [1, 2].map(() => scenario.connect(leaderOf(scenario))) as [
+      TimedClient,
+      TimedClient,
+    ]
+    await writer.ask(set('session:1', 'old'))
+    slowDown(scenario)
+    writer.send(`delete session:1\r\n${set('done', '1')}`)
+    await scenario.cluster.pass(20)
+    expect(await reader.ask('get done session:1\r\n', MISS)).toBe(hit('session:1', 'old'))
+  })
+
+  test('can be read while a long batch of entries is applied', async () => {
+    const scenario = await started(1, 3, { segmentBytes: 64_000_000 })
+    const connect = () => scenario.connect(leaderOf(scenario))
+    const pass = (ms: number) => scenario.cluster.pass(ms)
+    const [reader, filler, writers] = [connect(), connect(), keys('session:w', 80).map(connect)]
+    await reader.ask(set('session:0', 'v'))
+    await pass(50)
+    slowDown(scenario)
+    connect().send(set('session:1', 'v'))
+    await pass(3)
+    reader.send(set('session:2', 'v'))
+    await pass(15)
+    await filler.ask(set('k', 'v'))
+    reader.send('get k\r\n')
+    await pass(12)
+    for (const [at, writer] of writers.entries()) {
+      writer.send(set(`session:w${at}`, 'x'.repeat(35_000)))
+      await pass(0.7)
+    }
+    expect(await reader.reply(MISS)).toBe(`STORED\r\n${hit('k', 'v')}`)
+  })
+
   test("through the proxy do not wait for other clients' syncs", async () => {
     const scenario = await started()
     slowDown(scenario)
@@ -242,6 +290,31 @@ test('the pipelined writes of a client of the proxy share their syncs', async ()
   await client.ask(sets.join(''), 'STORED\r\n'.repeat(sets.length))
   expect(client.tookMs).toBeLessThan(2.5 * SYNC_MS)
 })
+
+test.each([1_300, 1_500])(
+  'a snapshot waits for the log of a leader that is deposed after %d ms',
+  async (cutMs) => {
+    const scenario = await new Scenario().ready()
+    const { cluster } = scenario
+    const leader = leaderOf(scenario)
+    const [client, backup] = [scenario.connect(leader), scenario.connect(leader)]
+    await client.ask(set('k', 'v'))
+    await cluster.pass(500)
+    leader.host.syncDelayMs = [1_500, 1_500]
+    await client.ask(set('a', 'v'))
+    await cluster.pass(20)
+    await client.ask(set('b', 'v'))
+    backup.send('backup\r\n')
+    await cluster.pass(20)
+    for (const { name } of cluster.hosts) {
+      cluster.network.cuts.add(`${name}>${leader.host.name}`).add(`${leader.host.name}>${name}`)
+    }
+    client.send(set('c', 'v'))
+    await cluster.pass(cutMs)
+    cluster.network.cuts.clear()
+    expect(await backup.reply('END\r\n')).toMatch(/^BACKUP /)
+  },
+)
 
 describe('while nothing is due', () => {
   test('nothing is logged, and lifetimes count down at every server', async () => {

@@ -320,13 +320,14 @@ export class LogStore {
     if (this.#failure) throw this.#failure
   }
 
-  /** Resolves once the entries that are queued now are durable, or the log has failed. */
+  /** Resolves once the entries that are queued now are durable. @throws if the log has failed. */
   async flush(): Promise<void> {
     await this.#beginWriting()
     const last = this.#queue.at(-1)
     await this.#writeBatches(() => last !== undefined && this.#queue.includes(last))
     this.#becomeIdle()
     this.#sealSoon()
+    if (this.#failure) throw this.#failure
   }
 
   /** Starts a new segment, unless the newest one is empty or the disk is full. */

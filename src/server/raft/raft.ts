@@ -851,11 +851,11 @@ export class Raft<E extends Entry> {
 
   /** Takes the committed entries that were not yet handed out to be applied. */
   #takeCommitted(): E[] {
+    this.log.trim(TAIL_BYTES_MAX) // first, because entries are read until they are applied
     if (this.log.commitIndex <= this.log.appliedIndex) return []
     const mayBeAhead = this.#role === 'leader' && this.#mayApplyAhead?.() === true
     const entries = this.log.takeCommitted(APPLY_BYTES_MAX, mayBeAhead)
     if (this.#role === 'leader') for (const entry of entries) this.#unappliedBytes -= entry.bytes
-    this.log.trim(TAIL_BYTES_MAX)
     return entries
   }
 

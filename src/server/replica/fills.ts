@@ -20,6 +20,7 @@ import {
 import { hasVerb, specAt } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { FILL_ENTRIES_MAX } from '../keystore/cache-state.ts'
+import { expiryOf, isExpired } from '../keystore/expiry.ts'
 import { itemStoredBy } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { EntryId } from '../raft/types.ts'
@@ -63,6 +64,8 @@ export class Fills implements PendingFills {
   #lastIndex = 0
   /** The pending fill that was read last, because a read looks up its key several times. */
   #lastRead: FetchedItems | null = null
+  /** The pending fills that were read, and their entries. Their items count as read once applied. */
+  readonly #read = new Map<string, number>()
 
   constructor(parts: Parts, proposals: Proposals) {
     this.#parts = parts
@@ -81,12 +84,14 @@ export class Fills implements PendingFills {
     if (waiter.hasPinnedReads || !this.#isLogSettled) return null
     this.#forgetSettled()
     const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
+    // Other clients must not see it before the earlier writes of its connection.
+    if (!once && waiter.client.loggedIndex > this.#parts.machine.appliedIndex) return null
     const commands = bytes.subarray(once?.end ?? 0)
     if (specAt(commands)?.effect !== 'creates' || (once && !this.#willBeApplied(once))) return null
     const hashes: number[] = []
     for (const command of commandsIn(commands).map(parseCommand)) {
       const hash = hashOf(command.key)
-      if (!this.#isFill(command, hash, epoch)) return null
+      if (hashes.includes(hash) || !this.#isFill(command, hash, epoch)) return null
       hashes.push(hash)
     }
     return this.#parts.unapplied.hasAny(hashes) ? null : { waiter, hashes, once }
@@ -104,8 +109,9 @@ export class Fills implements PendingFills {
     return isRecent && raft.unappliedBytes <= UNAPPLIED_BYTES_MAX
   }
 
-  #isFill({ key, options }: Command, hash: number, epoch: number): boolean {
-    const { machine } = this.#parts
+  #isFill({ key, options, exptime }: Command, hash: number, epoch: number): boolean {
+    const { machine, raft } = this.#parts
+    if (isExpired(expiryOf(exptime, raft.logTimeMs), raft.logTimeMs)) return false
     const { shard } = machine.config
     if (options.has('pin') || (shard && !acceptsHash(shard, hash, epoch))) return false
     return machine.items.isEvictableKey(key) && machine.look(key) === undefined
@@ -120,7 +126,10 @@ export class Fills implements PendingFills {
   /** Call it once the write is proposed and tracked. Asks for the confirmation of the term. */
   proposed(fill: Fill, id: EntryId): void {
     const { raft, machine } = this.#parts
-    if (id.index > machine.appliedIndex + FILL_ENTRIES_MAX) return
+    if (id.index > machine.appliedIndex + FILL_ENTRIES_MAX) {
+      fill.waiter.client.loggedIndex = id.index
+      return
+    }
     this.#term = id.term
     const sequence = machine.sequenceOf(id.index, this.#proposals.commandCountOf(id) - 1)
     if (fill.once) this.#numbers.add(`${fill.once.session} ${fill.once.number}`, id.index)
@@ -135,6 +144,11 @@ export class Fills implements PendingFills {
   confirmed(readId: number): void {
     const fill = this.#unconfirmed.get(readId)
     if (!fill) return
+    // This confirmation also holds for the earlier fills of the connection, which must appear first.
+    for (const [earlierId, { waiter }] of this.#unconfirmed) {
+      if (earlierId === readId) break
+      if (waiter.client === fill.waiter.client) this.confirmed(earlierId)
+    }
     this.#unconfirmed.delete(readId)
     const { id, waiter, hashes, sequence: index } = fill
     if (!this.isLeading || !this.#proposals.isAwaiting(id, waiter)) return
@@ -180,6 +194,7 @@ export class Fills implements PendingFills {
     const position = commands.findIndex((line) => hashOfCommand(withoutNumber(line)) === hash)
     const command = parseCommand(withoutNumber(commands[position] as Buffer))
     if (command.key !== key) return null
+    this.#read.set(key, index)
     const item = itemStoredBy(command, machine.sequenceOf(index, position), timeMs)
     const access = { isFetched: false, accessedS: Math.floor(timeMs / 1000) }
     const items = new FetchedItems()
@@ -189,9 +204,14 @@ export class Fills implements PendingFills {
 
   /** Once an entry of a later term is applied, every fill is either applied or lost for good. */
   #forgetSettled(): void {
-    const { raft, machine } = this.#parts
+    const { raft, machine, clocks } = this.#parts
     const isOver = raft.log.termAt(machine.appliedIndex) > this.#term
     const lastIndex = isOver ? Number.POSITIVE_INFINITY : machine.appliedIndex
+    for (const [key, index] of this.#read) {
+      if (index > lastIndex) break
+      this.#read.delete(key)
+      machine.find(key, clocks.wallS)
+    }
     this.#pending.dropThrough(lastIndex)
     this.#numbers.dropThrough(lastIndex)
     if (!isOver) return

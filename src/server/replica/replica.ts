@@ -165,6 +165,7 @@ export class Replica {
           proposals.trackOwn(id, waiter)
           if (isMoved) proposals.noteMoved(waiter)
           if (fill) this.fills.proposed(fill, id)
+          else waiter.client.loggedIndex = id.index
           return null
         },
         receive: (message) => this.#forwardServer.receive(message),
@@ -307,6 +308,7 @@ export class Replica {
     this.#forwarder.accept(waiter, this.batching.requestArrived(client))
     this.#proposals.trackOwn(id, waiter)
     if (fill) this.fills.proposed(fill, id)
+    else client.loggedIndex = id.index
     return true
   }
 

@@ -19,6 +19,8 @@ export class ClientState extends ClientPace {
   /** The version of the routing table with which the in-flight writes were sent. */
   routes = 0
 
+  /** The last entry that this server has proposed for a write of the connection, fills excepted. */
+  loggedIndex = 0
   /** The writes that change nothing, and wait for a confirmation; see unchanged-writes.ts. */
   unchanged: UnchangedWrite[] | null = null
   /** The last numbered write that was not logged. The next write may name it in `after`. */

@@ -9,7 +9,7 @@
  * pauses until the file has caught up, which slows the writes down as a slow disk would.
  */
 
-import { type Io, isOutOfSpace } from '../../io/io.ts'
+import { type Io, isOutOfSpace, sleep } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
 import { MIB } from '../../protocol/bytes.ts'
@@ -42,6 +42,8 @@ const GROWTH_SEGMENTS = { min: 1, max: 8 } as const
 /** The memory that a file may retain: a share of the items, plus a constant. */
 const RETAINED_SHARE = 1 / 8
 const RETAINED_BYTES = 4 * MIB
+
+const LOG_POLL_MS = 10
 
 export interface KeystoreFilesOptions {
   readonly io: Io
@@ -356,9 +358,15 @@ export class KeystoreFiles {
 
   /** A leader may have applied entries before storing them. Its file must not be ahead of its log. */
   async #awaitLog(index: number): Promise<void> {
-    const { raft, store } = this.#options
-    if (raft.log.stableIndex < index) await store.flush()
-    if (raft.log.stableIndex < index) throw new Error(`the log has not stored entry ${index}`)
+    const { io, raft, store, isStopped } = this.#options
+    while (raft.log.stableIndex < index) {
+      await store.flush()
+      if (raft.log.stableIndex >= index) return
+      // The entry is not queued yet, or its batch ends with an entry that has been replaced.
+      if (isStopped()) this.abandon()
+      this.#abandoned.signal.throwIfAborted()
+      await sleep(io.timers, LOG_POLL_MS)
+    }
   }
 
   async #writeTo(to: ReplacingDisk): Promise<void> {
