@@ -1,13 +1,14 @@
 /**
  * Measures eviction on three servers: the misses of a read-through cache beside memcached with the
  * same memory, the write rate with and without eviction, and resident memory. `--only fills` measures
- * cache mode with slow syncs instead, and needs a C compiler.
+ * cache mode with slow syncs instead, and `--only volatile` a volatile cache. Both need a C compiler.
  *
  *     npm run bench -- cache --kill-leader web07.trace.xz orm-busy.trace.xz
  *     npm run bench -- cache --only memory --write-limit 1g
  *
  * A trace is a file of keys as big-endian 32-bit integers, like those of cache2k's benchmark.
  */
+
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { parseCapacity, parseCount } from '../bin/lib/flags.ts'
 import { withCluster } from './cache/cluster.ts'
@@ -15,6 +16,7 @@ import { measureFills, SYNC_MS } from './cache/fills.ts'
 import { OVERFLOW, overflow, type Sizes } from './cache/overflow.ts'
 import { type Misses, readThrough } from './cache/read-through.ts'
 import { measureResident, type Resident } from './cache/resident.ts'
+import { measureVolatile } from './cache/volatile.ts'
 import {
   mixedSizes,
   pagesAmongUnread,
@@ -40,7 +42,7 @@ const MIB = 2 ** 20
 const MIXED_LIMIT_MIB_MIN = 64
 
 interface Flags {
-  readonly only?: 'misses' | 'writes' | 'memory' | 'fills'
+  readonly only?: 'misses' | 'writes' | 'memory' | 'fills' | 'volatile'
   readonly limitMib: number
   readonly valueBytes: number
   readonly requests: number
@@ -54,7 +56,13 @@ const command = new Command('bench cache')
   .description('Measures eviction on three servers, beside memcached.')
   .argument('[trace...]', 'trace files to replay after the built-in workloads')
   .addOption(
-    new Option('--only <part>', 'one part').choices(['misses', 'writes', 'memory', 'fills']),
+    new Option('--only <part>', 'one part').choices([
+      'misses',
+      'writes',
+      'memory',
+      'fills',
+      'volatile',
+    ]),
   )
   .option('--limit-mib <count>', 'misses: memory for items', parseCount, 8)
   .option('--value-bytes <count>', 'misses: size of each value', parseCount, 2_000)
@@ -74,6 +82,7 @@ endOnSignals()
 await runCommand('bench cache', async () => {
   const { only, requests } = flags
   if (only === 'fills') return compareFills()
+  if (only === 'volatile') return compareVolatile()
   if (!only || only === 'misses') {
     const builtIn = [zipf, mixedSizes, shifting, pagesAmongUnread].map((each) => each(requests))
     const traces = command.args.map((path) => readTrace(path, requests))
@@ -118,6 +127,14 @@ async function compareFills(): Promise<void> {
   })
   say('Misses and fills of new keys per second, by one client\n')
   say(alignRight([['', '', 'this disk', `syncs of ${SYNC_MS} ms`, 'ratio'], ...rows]))
+}
+
+async function compareVolatile(): Promise<void> {
+  const rows = (await measureVolatile()).map(([what, ours, theirs]) => {
+    const peer = theirs === undefined ? ['', ''] : [countText(theirs), (ours / theirs).toFixed(2)]
+    return [what, '', countText(ours), ...peer]
+  })
+  say(alignRight([['', '', 'store serve', 'peer', 'ratio'], ...rows]))
 }
 
 async function compareWrites(): Promise<void> {

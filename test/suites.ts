@@ -26,6 +26,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/half-open-network',
     'simulation/missing-servers',
     'simulation/slow',
+    'simulation/waiting',
     'integration/server/replica/commands',
     'e2e/client-failover',
   ],
@@ -37,7 +38,12 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'integration/server/limits/no-space',
     'integration/server/memcached/client-memory',
   ],
-  cache: ['simulation/eviction', 'simulation/cache/cache-mode', 'simulation/cache/refused-sets'],
+  cache: [
+    'simulation/eviction',
+    'simulation/cache/cache-mode',
+    'simulation/cache/refused-sets',
+    'simulation/volatile/volatile-cache',
+  ],
   shards: [
     'simulation/shards/stories',
     'simulation/shards/flushes',

@@ -24,7 +24,7 @@ const NAME_COLUMNS = 11
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
     .addArgument(new Argument('[setting]', 'the setting to print or change').choices(SETTING_NAMES))
-    .argument('[value...]', 'the new value; for evict and keep, a list')
+    .argument('[value...]', 'the new value; for evict, keep and except, a list')
     .description('print the cluster-wide settings, or change one')
     .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
     .addHelpText(
@@ -36,7 +36,9 @@ ${SETTINGS.flatMap(helpOf).join('\n')}
   evict      The keys that may be evicted when memory is full: none (default), all, or a
              list of key prefixes.
   keep       Prefixes of keys that are never evicted, whatever evict says; or none (default).
-             Set it before evict. Each of the two replaces its whole list.
+             Set it before evict.
+  except     Prefixes of keys to which keep does not apply; or none (default).
+             Each of these three replaces its whole list.
 
 Examples:
   store config item-size 4m
@@ -104,6 +106,7 @@ const ENTRIES = new Map<string, Entry>([
   ...SETTINGS.map((setting) => [setting.name, entryOf(setting)] as const),
   ['evict', prefixSetting('evict')],
   ['keep', prefixSetting('keep')],
+  ['except', prefixSetting('except')],
 ])
 
 const SETTING_NAMES = [...ENTRIES.keys()]

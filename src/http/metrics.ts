@@ -1,4 +1,5 @@
 /** `GET /metrics`: this process's Prometheus metrics. */
+
 import { isUnjoined } from '../admin/missing-servers.ts'
 import { PROBLEMS, type Problem } from '../admin/problems.ts'
 import type { PeerTransport } from '../auth/peer-transport.ts'
@@ -8,6 +9,7 @@ import {
   type DropReason,
   type ShardStatus,
 } from '../protocol/cluster/status.ts'
+import { totalOf } from '../server/keystore/merged-items.ts'
 import type { MemoryUse } from '../server/replica/info.ts'
 import type { Replica } from '../server/replica/replica.ts'
 import type { RefusalReason } from '../server/requests/metrics.ts'
@@ -187,9 +189,9 @@ function writeMemory(out: Exposition, memoryUse: MemoryUse): void {
   out.add('gauge', 'raftcached_resident_memory_bytes', 'Resident memory, by use.', parts)
 }
 
-function writeSpace(out: Exposition, { machine, proposer, info }: Replica): void {
+function writeSpace(out: Exposition, { machine, allItems, proposer, info }: Replica): void {
   const { freeBytes, keptBytes, logBytes, keystoreBytes } = info.diskFacts
-  out.gauge('raftcached_memory_bytes', 'Memory used by items.', machine.items.bytes)
+  out.gauge('raftcached_memory_bytes', 'Memory used by items.', totalOf(allItems, 'bytes'))
   out.gauge(
     'raftcached_memory_unevictable_bytes',
     'Memory used by items that cannot be evicted.',

@@ -159,8 +159,11 @@ export interface OpenOptions {
 }
 
 export interface DiskFile {
-  /** Reads `length` bytes from `offset` on; fewer only at the end of the file. */
-  read(offset: number, length: number): Promise<Buffer>
+  /**
+   * Reads `length` bytes from `offset` on; fewer only at the end of the file.
+   * @param into Memory of that length, which may be used for the result.
+   */
+  read(offset: number, length: number, into?: Buffer): Promise<Buffer>
   /** Writes all chunks one after the other from `offset` on. */
   write(chunks: readonly Uint8Array[], offset: number): Promise<void>
   /** Resolves when everything written before is durable. */

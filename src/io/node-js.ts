@@ -196,8 +196,8 @@ class NodeFile implements DiskFile {
     this.#mustSync = mustSync
   }
 
-  async read(offset: number, length: number): Promise<Buffer> {
-    const buffer = Buffer.allocUnsafe(length)
+  async read(offset: number, length: number, into?: Buffer): Promise<Buffer> {
+    const buffer = into ?? Buffer.allocUnsafe(length)
     let filled = 0
     while (filled < length) {
       const count = await new Promise<number>((resolve, reject) => {

@@ -23,8 +23,8 @@ export function readOnlyDisk(
       const options = { create: false, readOnly: true }
       const file = await disk.open(path, options).catch(nameIfForbidden(path))
       const reading: DiskFile = {
-        async read(offset, length) {
-          const bytes = await file.read(offset, length).catch((error: Error) => {
+        async read(offset, length, into) {
+          const bytes = await file.read(offset, length, into).catch((error: Error) => {
             const message = `${path}: can't be read at byte ${offset}: ${error.message}`
             throw Object.assign(new Error(message), { code: codeOf(error) })
           })

@@ -8,7 +8,7 @@ import { asError, type Timer } from '../io/io.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
-import { describeList, NO_EVICTION } from '../protocol/cluster/eviction-settings.ts'
+import { describeLists, NO_EVICTION } from '../protocol/cluster/eviction-settings.ts'
 import { clusterOfGroup, shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
@@ -366,6 +366,7 @@ export class Member {
         ...(protocol ? { protocol } : {}),
         otherFiles: [`${directory}/identity`],
         isStandalone: standalone !== undefined,
+        isVolatile: standalone?.isVolatile === true,
         shedding: standalone && limits && sheddingOf(standalone, limits.memoryBytes),
         isUnconfirmed: this.#arrival.isUnconfirmed === true,
         protocolOf: (id) => this.#peers.protocolOf(id),
@@ -700,8 +701,8 @@ export class Member {
 
   /** These settings persist, so the flags of a start do not show them. */
   #logSettings({ eviction = NO_EVICTION, cacheMode }: Config): void {
-    const [evict, keep] = [eviction.evict, eviction.keep].map(describeList)
-    const settings = `evict ${evict}, keep ${keep}, cache mode ${cacheMode ?? 'off'}`
+    const volatile = this.#replica?.volatileCache ? ', volatile cache on' : ''
+    const settings = `${describeLists(eviction)}, cache mode ${cacheMode ?? 'off'}${volatile}`
     this.#options.logger.info({}, `eviction settings in force: ${settings}`)
   }
 

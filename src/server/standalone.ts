@@ -48,7 +48,11 @@ export interface StandaloneSettings {
   readonly evicts: boolean
   /** Whether the operator chose the memory limit. */
   readonly hasOwnLimit?: boolean
+  readonly evict?: PrefixList | undefined
   readonly keep?: PrefixList | undefined
+  readonly except?: PrefixList | undefined
+  /** Whether evictable items live in memory only. It holds for this process alone. */
+  readonly isVolatile?: boolean | undefined
   /** Cache mode is also turned off together with eviction. */
   readonly isCacheMode?: boolean | undefined
 }
@@ -126,14 +130,18 @@ function corruptionError(directory: string, what: string): Error {
 }
 
 /** A start drops only items that are evictable once these settings are in force. */
-export function sheddingOf(
-  { evicts, keep }: StandaloneSettings,
-  limitBytes: number,
-): SheddingRules {
-  const listsAfter = (logged: EvictionLists = NO_EVICTION): EvictionLists => {
-    return { evict: evicts ? logged.evict : [], keep: keep ?? logged.keep }
-  }
-  return { limitBytes, listsAfter }
+export function sheddingOf(settings: StandaloneSettings, limitBytes: number): SheddingRules {
+  return { limitBytes, listsAfter: (logged = NO_EVICTION) => listsWith(settings, logged) }
+}
+
+function listsWith(settings: StandaloneSettings, before: EvictionLists): EvictionLists {
+  const {
+    evicts,
+    evict = before.evict,
+    keep = before.keep,
+    except = before.except ?? [],
+  } = settings
+  return { evict: evicts ? evict : [], keep, except }
 }
 
 /** Elects this server, and commits its current address, protocol version and settings. */
@@ -141,8 +149,9 @@ export async function lead(
   { clock, timers }: Io,
   replica: Replica,
   self: ServerAddress,
-  { itemSizeMax, evicts, hasOwnLimit, keep, isCacheMode }: StandaloneSettings,
+  settings: StandaloneSettings,
 ): Promise<void> {
+  const { itemSizeMax, hasOwnLimit, isCacheMode, isVolatile } = settings
   const { raft, admin, proposer } = replica
   const complete = async (step: () => Changed): Promise<void> => {
     const endMs = clock.monotonicMs() + STEP_MS
@@ -178,16 +187,18 @@ export async function lead(
   const { count, bytes } = replica.machine.items
   const mayTurnOn = count === 0 || (hasOwnLimit && bytes <= memoryLimitBytes)
   const evictable = !isEvicting(before) && mayTurnOn ? parsePrefixList(['all']) : before.evict
-  const lists = { evict: evicts ? evictable : [], keep: keep ?? before.keep }
-  if (isCacheMode && lists.evict.length === 0) {
+  const lists = listsWith(settings, { ...before, evict: evictable })
+  if ((isCacheMode || isVolatile) && lists.evict.length === 0) {
+    const flag = isVolatile ? '--volatile-cache' : '--cache-mode'
     throw new Error(
-      'cache mode needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit --cache-mode',
+      `${isVolatile ? 'a volatile cache' : 'cache mode'} needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit ${flag}`,
     )
   }
-  if (!evicts || isCacheMode === false)
+  if (lists.evict.length === 0 || isCacheMode === false)
     await complete(() => admin.changeSetting('cache-mode', 'off'))
   await complete(() => admin.changeEviction(lists))
   if (isCacheMode) await complete(() => admin.changeSetting('cache-mode', 'on'))
+  if (isVolatile) await complete(() => removeEvictable(replica))
   if (replica.hasShed) {
     await replica.keystore.writeNow().catch((error: Error) => {
       throw new Error(
@@ -196,4 +207,14 @@ export async function lead(
     })
   }
   proposer.isTrimmingPaused = false
+  if (isVolatile) replica.startVolatileCache()
+}
+
+/** Takes one step in removing the evictable items from the disk. */
+function removeEvictable({ machine, raft, proposer }: Replica): Changed {
+  const { evictable } = machine.items
+  const isApplied = machine.appliedIndex >= raft.log.lastIndex && !evictable?.isCounting
+  const isDone = isApplied && !evictable?.bytes
+  if (isApplied && !isDone) proposer.evictAll()
+  return { isDone, why: 'the evictable items are not removed yet' }
 }

@@ -30,6 +30,10 @@ function waiting(title: string): Scenario {
   return ['simulation/waiting.test.ts', title]
 }
 
+function volatile(title: string): Scenario {
+  return ['simulation/volatile/volatile-cache.test.ts', title]
+}
+
 function halfWorking(title: string): Scenario {
   return ['simulation/half-working-disks.test.ts', title]
 }
@@ -228,6 +232,104 @@ export const CANARIES: readonly Canary[] = [
     scenario: waiting(
       'of an expired item waits for stalled disks, and other reads do not: at the leader',
     ),
+  },
+  {
+    name: 'volatile-entered-late',
+    what: 'the evictable items on disk stay when a volatile cache starts',
+    edits: [['server/standalone.js', 'isApplied && !evictable?.bytes', 'isApplied']],
+    scenario: volatile('finds no value from before the volatile cache'),
+  },
+  {
+    name: 'volatile-outlives-keep',
+    what: 'a volatile item stays while its key is kept',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        'config.eviction?.version !== this.#config?.eviction?.version',
+        'false',
+      ],
+    ],
+    scenario: volatile('leaves no kept item that is not durable'),
+  },
+  {
+    name: 'volatile-lock',
+    what: 'a lock under an evictable key is not logged',
+    edits: [['server/replica/volatile-cache.js', "if (!command.options.has('pin'))", 'if (true)']],
+    scenario: volatile('under an evictable key is durable, unless an item has refused it'),
+  },
+  {
+    name: 'volatile-uncovered',
+    what: 'a volatile item returns when the lock that replaced it is deleted',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        'this.machine.items.delete(parseCommand(line).key);',
+        ';',
+      ],
+    ],
+    scenario: volatile('does not uncover the item that it has replaced'),
+  },
+  {
+    name: 'volatile-unique',
+    what: 'the CAS uniques of volatile items repeat after a restart',
+    edits: [['server/replica/volatile-cache.js', '(term % TERMS) * UNIQUES_PER_TERM', '0']],
+    scenario: volatile('repeats no CAS unique'),
+  },
+  {
+    name: 'volatile-overtakes',
+    what: 'a volatile write overtakes a durable write of its connection',
+    edits: [['server/memcached/connection.js', '!volatileCache || !this.#isAnyInFlight()', 'true']],
+    scenario: volatile('follow the earlier writes of their connection'),
+  },
+  {
+    name: 'volatile-resent',
+    what: 'a copy of a volatile write is applied after a restart',
+    edits: [['server/keystore/sessions.js', 'volatile?.isLost === true &&', 'false &&']],
+    scenario: volatile('brings back no replaced value after a start with'),
+  },
+  {
+    name: 'volatile-after',
+    what: 'a kept write that names a volatile write in `after` is rejected',
+    edits: [
+      ['server/replica/volatile-cache.js', 'isApplied ? withoutAfter(bytes) : bytes', 'bytes'],
+    ],
+    scenario: volatile('may follow one of the other kind'),
+  },
+  {
+    name: 'volatile-session',
+    what: 'volatile writes wait until their session is logged',
+    edits: [['server/replica/volatile-cache.js', 'shardToOpenIn(bytes) === null', 'false']],
+    scenario: volatile('need no disk, also while it is stalled'),
+  },
+  {
+    name: 'volatile-log-time',
+    what: 'volatile items expire only by the time of applied entries',
+    edits: [['server/replica/volatile-cache.js', 'Math.floor(raft.logTimeMs)', 'logged.timeMs']],
+    scenario: volatile('expire while the disk is stalled'),
+  },
+  {
+    name: 'volatile-unwatched',
+    what: 'a watch misses the changes of volatile items',
+    edits: [
+      [
+        'server/keystore/merged-items.js',
+        'for (const store of stores)',
+        'for (const store of stores.slice(0, 1))',
+      ],
+    ],
+    scenario: volatile('is seen by a watch'),
+  },
+  {
+    name: 'volatile-in-snapshot',
+    what: 'a volatile item reaches a snapshot, and other members after growth',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        'const command = ready === line ?',
+        'this.#parts.machine.applyAlone(ready, 1); const command = ready === line ?',
+      ],
+    ],
+    scenario: volatile('for growth leaves the members with the same items'),
   },
   {
     name: 'cache-flush-migrating',

@@ -44,6 +44,8 @@ import { serveModeOf, settingsFlags } from './role.ts'
 
 const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
+const VOLATILE_CACHE_ENDED =
+  'a member of a cluster has no volatile cache, so evictable items are stored on disk: remove --volatile-cache, and consider store config cache-mode on'
 const EVICTION_STAYS_OFF =
   'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run store config evict all'
 
@@ -57,10 +59,10 @@ export function register(program: Command): void {
 memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
 override the options in --config. A -d in that file is ignored, as in Debian's scripts.
 
--I, --keep and --cache-mode change the settings of store config, which persist. --no-cache-mode
-turns cache mode off, and -M turns eviction off too. Without -M, a list from store config evict
-stays in force. If eviction was off, it is turned on only if the store is empty, or if -m is given
-and the items fit.
+-I, --keep, --except, --evict and --cache-mode change the settings of store config, which persist.
+--no-cache-mode turns cache mode off, and -M turns eviction off too. If eviction was off, it is
+turned on only by --evict, if the store is empty, or if -m is given and the items fit.
+--volatile-cache holds only for this start, and removes the evictable items that are on disk.
 
 It also accepts clients on the sockets that systemd passes to it. To grow into a cluster, run
 store config growth on, and restart it with --join.
@@ -97,9 +99,7 @@ async function withConfigFile(command: Command): Promise<ServeFlags> {
 /** Starts the server. @returns the message that it logged. */
 async function serve(flags: ServeFlags): Promise<string> {
   const { unixSocket, authFile, user } = flags
-  if (flags.cacheMode && flags.disableEvictions) {
-    throw new Error('cache mode needs eviction: remove either -M or --cache-mode')
-  }
+  assertCompatible(flags)
   const configured = { addresses: tcpAddresses(flags), path: unixSocket && resolve(unixSocket) }
   const endpoints = await withInherited(configured, flags.hasOwnAddress === true)
   const { addresses: listen, path: socketPath, areSocketsKept } = endpoints
@@ -120,6 +120,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   if (flags.join) ignored.push(...settingsFlags(flags).map((flag) => `${flag} (use store config)`))
   else if (flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
+  if (flags.join && flags.volatileCache) logger.warn({}, VOLATILE_CACHE_ENDED)
   const warning = cgroupWarning('-m', flags)
   if (warning) logger.warn({}, warning)
   const { hport = path === null ? undefined : 0, httpHost = [] } = flags
@@ -185,7 +186,7 @@ async function serve(flags: ServeFlags): Promise<string> {
     })
   })
   server.admin.verbosity = flags.verbose ?? 0
-  const shouldEvict = role.standalone?.evicts === true
+  const shouldEvict = role.standalone?.evicts === true && !flags.evict
   const isProtected = shouldEvict && !isEvicting(server.replica?.raft.config.eviction)
   if (isProtected) logger.warn({ directory }, EVICTION_STAYS_OFF)
   if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
@@ -195,6 +196,18 @@ async function serve(flags: ServeFlags): Promise<string> {
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
   return [message, isProtected && EVICTION_STAYS_OFF, warning].filter(Boolean).join('\n')
+}
+
+function assertCompatible({ disableEvictions, evict, cacheMode, volatileCache }: ServeFlags): void {
+  const isNone = evict?.[0] === 'none'
+  if (disableEvictions && evict && !isNone)
+    throw new Error('-M turns eviction off: remove either -M or --evict')
+  if (!disableEvictions && !isNone) return
+  const off = disableEvictions ? '-M' : '--evict none'
+  if (cacheMode) throw new Error(`cache mode needs eviction: remove either ${off} or --cache-mode`)
+  if (volatileCache) {
+    throw new Error(`a volatile cache needs eviction: remove either ${off} or --volatile-cache`)
+  }
 }
 
 /** Does not depend on the working directory, so that a restart from elsewhere finds the data. */

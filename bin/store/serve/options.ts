@@ -34,7 +34,10 @@ export interface ServeFlags extends TlsFlags, KeyFlags {
   /** Likewise for `-l` or `-p`. */
   readonly hasOwnAddress?: boolean
   readonly disableEvictions?: boolean
+  readonly evict?: readonly string[]
   readonly keep?: readonly string[]
+  readonly except?: readonly string[]
+  readonly volatileCache?: boolean
   readonly cacheMode?: boolean
   readonly connLimit: number
   readonly listenBacklog?: number
@@ -133,8 +136,19 @@ export function addServeOptions(command: Command): Command {
     .option(
       '--keep <prefix...>',
       'never evict keys with these prefixes; none clears the list (default: unchanged)',
-      parseKeep,
+      parsePrefixes,
     )
+    .option(
+      '--except <prefix...>',
+      'do not apply --keep to keys with these prefixes; none clears the list (default: unchanged)',
+      parsePrefixes,
+    )
+    .option(
+      '--evict <prefix...>',
+      'evict only keys with these prefixes, or all (default: unchanged, initially all)',
+      parsePrefixes,
+    )
+    .option('--volatile-cache', 'keep evictable items in memory only; a restart empties them')
     .option(
       '--cache-mode',
       'do not wait for the disk to store absent evictable keys; flush_all spares kept keys',
@@ -259,7 +273,7 @@ function parseInterface(word: string): Interface {
 }
 
 /** Splits lists, so that one value, such as a variable's, can name several prefixes. */
-function parseKeep(text: string, before: readonly string[] = []): string[] {
+function parsePrefixes(text: string, before: readonly string[] = []): string[] {
   const words = text.split(/[,\s]+/).filter(Boolean)
   if (words.length === 0) throw new InvalidArgumentError('a prefix is like session:.')
   const texts = [...before, ...words]

@@ -50,7 +50,10 @@ export async function serveModeOf(
       itemSizeMax: flags.maxItemSize,
       evicts: !flags.disableEvictions,
       hasOwnLimit: flags.hasOwnLimit === true,
+      evict: flags.evict && parsePrefixList(flags.evict),
       keep: flags.keep && parsePrefixList(flags.keep),
+      except: flags.except && parsePrefixList(flags.except),
+      isVolatile: flags.volatileCache,
       isCacheMode: flags.cacheMode,
     })
   }
@@ -81,7 +84,9 @@ export function settingsFlags(flags: ServeFlags): string[] {
   const given = {
     '-I': flags.maxItemSize,
     '-M': flags.disableEvictions,
+    '--evict': flags.evict,
     '--keep': flags.keep,
+    '--except': flags.except,
     '--cache-mode': flags.cacheMode,
     '--no-cache-mode': flags.cacheMode === false,
   }

@@ -4,7 +4,7 @@
  */
 import { escapeKey, unescapeKey } from '../escaped-key.ts'
 import { bytesOf, textOf } from '../latin1.ts'
-import { isCount, isText, type Shaped } from './shape.ts'
+import { isCount, isText, optional, type Shaped } from './shape.ts'
 
 /** Key prefixes, escaped as in escaped-key.ts. The single word `all` matches every key. */
 export type PrefixList = readonly string[]
@@ -19,9 +19,14 @@ export const EVICTION_SETTINGS = {
   evict: isPrefixList,
   /** Items with these prefixes are never evicted, even if they match `evict`. */
   keep: isPrefixList,
+  /** Since version 13: `keep` does not apply to keys with these prefixes. Absent if there are none. */
+  except: optional(isPrefixList),
 }
 export type EvictionSettings = Shaped<typeof EVICTION_SETTINGS>
 export type EvictionLists = Omit<EvictionSettings, 'version'>
+
+export const LIST_NAMES = ['evict', 'keep', 'except'] as const
+export type ListName = (typeof LIST_NAMES)[number]
 
 export const NO_EVICTION: EvictionSettings = { version: 0, evict: [], keep: [] }
 
@@ -75,6 +80,15 @@ export function statOfList(list: PrefixList): string {
 /** The list as an operator would type it. */
 export function describeList(list: PrefixList): string {
   return textOf(unescapeKey(wordsOfList(list)))
+}
+
+export function describeLists({ evict, keep, except = [] }: EvictionLists): string {
+  const exceptions = except.length === 0 ? '' : `, except ${describeList(except)}`
+  return `evict ${describeList(evict)}, keep ${describeList(keep)}${exceptions}`
+}
+
+export function areSameLists(a: EvictionLists, b: EvictionLists): boolean {
+  return LIST_NAMES.every((name) => wordsOfList(a[name] ?? []) === wordsOfList(b[name] ?? []))
 }
 
 /** The prefixes as latin1 strings. */

@@ -74,4 +74,6 @@ export const SINCE = {
   fullDisks: 13,
   /** The leader reports log time in `condition`, and followers check expiry for their own reads. */
   timeReports: 13,
+  /** The eviction list `except`. */
+  keepExceptions: 13,
 } as const

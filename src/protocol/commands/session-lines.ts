@@ -12,6 +12,7 @@
  *
  *     open client\r\n                           opens a client session
  *     open client <shard> <shards>\r\n          the same in a sharded cluster
+ *     open client as <session>\r\n              logs a session of a volatile cache (protocol 13)
  *     once <session> <number> <heard>\r\n       the sequence number of the next command
  *
  * With ` after <number>`, a `once` is applied only if the write with that number was. This keeps
@@ -69,7 +70,8 @@ export function shardOfSession(id: number): number {
   return id % IDS_PER_SHARD
 }
 
-const OPEN_CLIENT_LINE = /^open client(?: (0|[1-9]\d?) ([2-9]|[1-9]\d))?(?: of [1-9]\d{0,14})?\r\n$/
+const OPEN_CLIENT_LINE =
+  /^open client(?: (0|[1-9]\d?) ([2-9]|[1-9]\d)| as ([1-9]\d{0,15}))?(?: of [1-9]\d{0,14})?\r\n$/
 
 /**
  * Parses the shard of an `open client` line.
@@ -82,6 +84,17 @@ export function shardToOpenIn(command: Buffer): ShardPosition | null | undefined
   if (match[1] === undefined) return null
   const position = { index: Number(match[1]), count: Number(match[2]) }
   return position.index < position.count ? position : undefined
+}
+
+export function openAsLine(session: number, owner: number | undefined): Buffer {
+  const line = Buffer.from(`open client as ${session}\r\n`)
+  return owner === undefined ? line : withOwner(line, owner)
+}
+
+/** The session that an `open client as` line names; null for any other line. */
+export function sessionToOpenIn(command: Buffer): number | null {
+  const id = OPEN_CLIENT_LINE.exec(command.toString('latin1'))?.[3]
+  return id === undefined ? null : Number(id)
 }
 
 /** Identifies a client's idempotent write. */
@@ -106,6 +119,13 @@ export function withOwner(line: Buffer, owner: number): Buffer {
 export function ownerIn(bytes: Buffer): number | undefined {
   const [, owner] = OWNER.exec(bytes.toString('latin1', 0, bytes.indexOf(CR))) ?? []
   return owner === undefined ? undefined : Number(owner)
+}
+
+/** @param bytes A numbered command. */
+export function withoutAfter(bytes: Buffer): Buffer {
+  const end = bytes.indexOf(CR)
+  const line = bytes.toString('latin1', 0, end).replace(/ after \d+/, '')
+  return Buffer.concat([Buffer.from(line), bytes.subarray(end)])
 }
 
 /** Whether this is a valid `once` line for the log. @param line Without its line ending. */

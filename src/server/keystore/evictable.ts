@@ -21,6 +21,7 @@ export class Evictable {
   countedHashes = 0
   readonly #evict: readonly string[]
   readonly #keep: readonly string[]
+  readonly #except: readonly string[]
   /** The prefixes of `keep` that no key has had since the items were first counted. */
   #unmatched: readonly string[]
 
@@ -28,6 +29,7 @@ export class Evictable {
     this.lists = lists
     this.#evict = prefixesOf(lists.evict)
     this.#keep = prefixesOf(lists.keep)
+    this.#except = prefixesOf(lists.except ?? [])
     this.#unmatched = this.#keep
   }
 
@@ -47,14 +49,10 @@ export class Evictable {
     return this.countedHashes < HASHES
   }
 
-  hasLists({ evict, keep }: EvictionLists): boolean {
-    const { lists } = this
-    return evict.join(' ') === lists.evict.join(' ') && keep.join(' ') === lists.keep.join(' ')
-  }
-
   /** Whether an item with this key and these state bits may be evicted. */
   allows(key: ItemKey, marks: number): boolean {
-    return (marks & PINNED) === 0 && hasPrefix(key, this.#evict) && !hasPrefix(key, this.#keep)
+    if ((marks & PINNED) !== 0 || !hasPrefix(key, this.#evict)) return false
+    return !hasPrefix(key, this.#keep) || hasPrefix(key, this.#except)
   }
 
   /**

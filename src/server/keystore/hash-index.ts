@@ -142,6 +142,18 @@ export class HashIndex {
     }
   }
 
+  /** Replaces the pages of an empty index by those that this many keys would end up in. */
+  reserve(count: number): void {
+    const pageCount = count / ((3 / 4) * PAGE_SLOTS_MAX)
+    const depth = Math.min(DEPTH_MAX, Math.ceil(Math.log2(pageCount)))
+    if (depth < 1) return
+    for (const page of this.#pages()) this.#release(page)
+    this.#directory = Array.from({ length: 2 ** depth }, () =>
+      this.#createPage(PAGE_SLOTS_MAX, depth),
+    )
+    this.#depth = depth
+  }
+
   clear(): void {
     for (const page of this.#pages()) this.#release(page)
     this.#directory = [this.#createPage(PAGE_SLOTS_MIN, 0)]

@@ -6,7 +6,11 @@
  * segment. The contents depend only on the calls made; the memory layout may vary by server.
  */
 
-import { type EvictionLists, isEvicting } from '../../protocol/cluster/eviction-settings.ts'
+import {
+  areSameLists,
+  type EvictionLists,
+  isEvicting,
+} from '../../protocol/cluster/eviction-settings.ts'
 import { ALL_HASHES, HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { Victim } from '../../protocol/commands/removal-lines.ts'
 import { Arena } from './arena.ts'
@@ -116,7 +120,10 @@ export class Removals {
 }
 
 export class ItemStore {
-  readonly removals = new Removals()
+  /** Stores may share one. */
+  removals = new Removals()
+  /** How often all items were removed. */
+  clearCount = 0
   readonly expiryBounds = new ExpiryBounds()
   #evictable: Evictable | null = null
   readonly #arena = new Arena()
@@ -245,6 +252,11 @@ export class ItemStore {
     this.#locations[0] = this.#arena.prefetch(location) // stored, or V8 would drop the read
   }
 
+  /** Sizes the index of an empty store for this many items, whose hashes cover all ranges. */
+  expect(count: number): void {
+    if (this.#count === 0) this.#index.reserve(count)
+  }
+
   /** Like `set`, for a key and a value that are in a buffer. */
   setAt(position: ItemPosition, fields: StoredFields): void {
     const { bytes, keyStart, keyEnd, valueStart, valueEnd, hash } = position
@@ -266,6 +278,7 @@ export class ItemStore {
   /** Removes all items. Their memory is reused, or freed by `shrink`. */
   clear(): void {
     this.observer?.cleared()
+    this.clearCount++
     this.#index.clear()
     this.#arena.releaseAll()
     this.#count = 0
@@ -357,7 +370,8 @@ export class ItemStore {
   /** Applies the eviction settings. If they have changed, all items have to be counted again. */
   setEviction(lists: EvictionLists | undefined): void {
     if (!isEvicting(lists)) this.#evictable = null
-    else if (!this.#evictable?.hasLists(lists)) this.#startCounting(lists)
+    else if (!this.#evictable || !areSameLists(this.#evictable.lists, lists))
+      this.#startCounting(lists)
   }
 
   /** Takes one step in counting the evictable items, if `evictable.isCounting`. */

@@ -31,11 +31,13 @@ import {
   needsBase64,
 } from '../../protocol/commands/commands.ts'
 import { writeNumber } from '../../protocol/digits.ts'
+import { hashOfBytes } from '../../protocol/key-hash.ts'
 import { anyBuffer } from '../../protocol/mapped-memory.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { copyBytes, viewOf } from './copier.ts'
 import { type FoundItem, type KeystoreItem, MARKS_MAX } from './item.ts'
+import { ReadAhead } from './read-ahead.ts'
 import type { Flushes } from './state-machine.ts'
 
 const NAME = 'keystore'
@@ -58,7 +60,7 @@ const SESSION_BYTES_MAX = 2 ** 29
 const WRAPPERS = { gzip: '\x1f\x8b\x08', zstd: '(\xb5/\xfd', xz: '\xfd7zXZ', age: 'age-encryption' }
 const BLANK = 32
 
-import { CR, LF, MIB, ZERO } from '../../protocol/bytes.ts'
+import { CR, LF, MIB, NO_BYTES, ZERO } from '../../protocol/bytes.ts'
 import { counted } from '../../protocol/words.ts'
 import type { CacheState } from './cache-state.ts'
 
@@ -277,8 +279,60 @@ export async function readKeystore(
 ): Promise<KeystoreHeader | null> {
   return withReader(disk, path, async (reader) => {
     const { header, count } = await reader.readHeader()
-    await reader.readItems(header, count, onItem, onSession)
+    const onRecord = (record: ItemRecord): void => {
+      const { bytes, flags, expiresAtMs, casUnique, marks, valueStart, valueEnd } = record
+      const value = bytes.subarray(valueStart, valueEnd)
+      onItem(keyOfRecord(record), { flags, expiresAtMs, casUnique, marks, value }, header)
+    }
+    await reader.readItems(header, count, onRecord, onSession)
     return header
+  })
+}
+
+/** An item of the file, with the positions of its key and its value. */
+export interface ItemRecord {
+  bytes: Buffer
+  keyStart: number
+  keyEnd: number
+  valueStart: number
+  valueEnd: number
+  /** The key, if the file has it in base64; otherwise null. */
+  decodedKey: string | null
+  hash: number
+  flags: number
+  expiresAtMs: number
+  casUnique: CasUnique
+  marks: number
+  readonly isFetched: false
+  /** The file's time. */
+  accessedS: number
+}
+
+export function keyOfRecord({ decodedKey, bytes, keyStart, keyEnd }: ItemRecord): string {
+  return decodedKey ?? bytes.toString('latin1', keyStart, keyEnd)
+}
+
+/**
+ * Like `readKeystore`, but allocates nothing for an item: the record and its bytes are reused.
+ * @param onHeader Receives the number of items and sessions, and the file's size.
+ */
+export async function scanKeystore(
+  disk: Pick<Disk, 'list' | 'open'>,
+  path: string,
+  onHeader: (header: KeystoreHeader, count: number, fileBytes: number) => void,
+  onRecord: (record: ItemRecord) => void,
+  onSession: OnSession,
+): Promise<KeystoreHeader | null> {
+  return withReader(disk, path, async (reader) => {
+    const ahead = reader.readAhead()
+    try {
+      const { header, count } = await reader.readHeader()
+      onHeader(header, count, reader.size)
+      await reader.readItems(header, count, onRecord, onSession)
+      return header
+    } finally {
+      await ahead.settled()
+    }
   })
 }
 
@@ -315,11 +369,37 @@ class Reader {
   #cursor = 0
   /** Checksum of the parsed bytes that are no longer in `#chunk`. */
   #crc = 0
+  #ahead: ReadAhead | null = null
+  readonly #record: ItemRecord = {
+    bytes: NO_BYTES,
+    keyStart: 0,
+    keyEnd: 0,
+    valueStart: 0,
+    valueEnd: 0,
+    decodedKey: null,
+    hash: 0,
+    flags: 0,
+    expiresAtMs: 0,
+    casUnique: 0,
+    marks: 0,
+    isFetched: false,
+    accessedS: 0,
+  }
 
   constructor(file: DiskFile, path: string, size: number) {
     this.#file = file
     this.#path = path
     this.#size = size
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  /** Call it first. Chunks are then reused. */
+  readAhead(): ReadAhead {
+    this.#ahead = new ReadAhead(this.#file, this.#size)
+    return this.#ahead
   }
 
   async readHeader(): Promise<{ header: KeystoreHeader; count: number }> {
@@ -343,11 +423,12 @@ class Reader {
   async readItems(
     header: KeystoreHeader,
     count: number,
-    onItem: OnItem,
+    onRecord: (record: ItemRecord) => void,
     onSession: OnSession,
   ): Promise<void> {
+    this.#record.accessedS = Math.floor(header.timeMs / 1000)
     for (let left = count; left > 0; ) {
-      if (this.#takeItem(header, onItem, onSession)) left--
+      if (this.#takeItem(header, onRecord, onSession)) left--
       else await this.#readMore()
     }
     this.#crc = updateCrc(this.#chunk.subarray(0, this.#at), this.#crc)
@@ -377,7 +458,11 @@ class Reader {
   }
 
   /** Parses the next item. @returns false if `#chunk` ends before the item does. */
-  #takeItem(header: KeystoreHeader, onItem: OnItem, onSession: OnSession): boolean {
+  #takeItem(
+    header: KeystoreHeader,
+    onRecord: (record: ItemRecord) => void,
+    onSession: OnSession,
+  ): boolean {
     const chunk = this.#chunk
     const start = this.#at
     let keyEnd = start
@@ -411,20 +496,35 @@ class Reader {
       this.#wanted = end - start
       return false
     }
-    const value = chunk.subarray(valueStart, valueStart + valueBytes)
-    const word = chunk.toString('latin1', start, keyEnd)
+    const valueEnd = valueStart + valueBytes
+    this.#at = end
     if (header.format === 3 && marks === SESSION) {
-      onSession(word, value.toString('latin1'))
-      this.#at = end
+      onSession(
+        chunk.toString('latin1', start, keyEnd),
+        chunk.toString('latin1', valueStart, valueEnd),
+      )
       return true
     }
-    const key = isCoded ? Buffer.from(word, 'base64').toString('latin1') : word
-    if (isCoded && (!needsBase64(key) || keyWord(key)[0] !== word)) {
-      throw this.#corrupt('damaged item')
-    }
-    onItem(key, { flags, expiresAtMs, casUnique, marks, value }, header)
-    this.#at = end
+    const record = this.#record
+    record.bytes = chunk
+    record.keyStart = start
+    record.keyEnd = keyEnd
+    record.valueStart = valueStart
+    record.valueEnd = valueEnd
+    record.decodedKey = isCoded ? this.#decode(chunk.toString('latin1', start, keyEnd)) : null
+    record.hash = hashOfBytes(chunk, start, keyEnd)
+    record.flags = flags
+    record.expiresAtMs = expiresAtMs
+    record.casUnique = casUnique
+    record.marks = marks
+    onRecord(record)
     return true
+  }
+
+  #decode(word: string): string {
+    const key = Buffer.from(word, 'base64').toString('latin1')
+    if (!needsBase64(key) || keyWord(key)[0] !== word) throw this.#corrupt('damaged item')
+    return key
   }
 
   /** Reads a space-terminated number, without losing precision above 2^53. */
@@ -475,12 +575,17 @@ class Reader {
   async #readMore(): Promise<void> {
     this.#crc = updateCrc(this.#chunk.subarray(0, this.#at), this.#crc)
     const rest = this.#chunk.subarray(this.#at)
+    const chunk = await (this.#ahead?.after(rest) ?? this.#readAfter(rest))
+    if (chunk.length === rest.length) throw this.#corrupt('cut short')
+    this.#offset += chunk.length - rest.length
+    this.#chunk = chunk
+    this.#at = 0
+  }
+
+  async #readAfter(rest: Buffer): Promise<Buffer> {
     const length = Math.max(CHUNK_BYTES, this.#wanted - rest.length)
     const read = await this.#file.read(this.#offset, length)
-    if (read.length === 0) throw this.#corrupt('cut short')
-    this.#offset += read.length
-    this.#chunk = rest.length === 0 ? read : Buffer.concat([rest, read])
-    this.#at = 0
+    return rest.length === 0 ? read : Buffer.concat([rest, read])
   }
 
   #corrupt(what: string): KeystoreCorruptError {

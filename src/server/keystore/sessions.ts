@@ -65,6 +65,15 @@ interface Session {
   valueBytes: number
   /** Time of the session's last entry, on `#clockMs`. */
   usedMs: number
+  /** Set if a volatile cache may have applied writes of the session, whose records a restart loses. */
+  volatile?: VolatileUse | undefined
+}
+
+interface VolatileUse {
+  /** Whether a later term has begun. */
+  isLost: boolean
+  /** Whether the eviction settings have changed, so that any key may have been evictable. */
+  isOfAnyKey: boolean
 }
 
 export class Sessions {
@@ -105,9 +114,27 @@ export class Sessions {
     return id
   }
 
-  #addNew(id: number, isClient: boolean, owner?: number): void {
+  /** Records a session that a volatile cache has opened. @returns false if it cannot. */
+  openAs(id: number, owner?: number): boolean {
+    if (this.#clientCount >= SESSIONS_MAX.clients || this.#sessions.has(id)) return false
+    this.#addNew(id, true, owner, { isLost: false, isOfAnyKey: false })
+    return true
+  }
+
+  /** Sets this field for all sessions of a volatile cache. */
+  markVolatile(field: keyof VolatileUse): void {
+    for (const { volatile } of this.#sessions.values()) if (volatile) volatile[field] = true
+  }
+
+  /** Whether this write may be a copy of one that a volatile cache applied before a restart. */
+  mayBeLost({ session }: Once, isEvictable: () => boolean): boolean {
+    const volatile = this.#sessions.get(session)?.volatile
+    return volatile?.isLost === true && (volatile.isOfAnyKey || isEvictable())
+  }
+
+  #addNew(id: number, isClient: boolean, owner?: number, volatile?: VolatileUse): void {
     const fresh = { id, isClient, owner, run: 0, heard: 0, valueBytes: 0, usedMs: this.#clockMs }
-    this.#add({ ...fresh, outcomes: new Map() })
+    this.#add({ ...fresh, outcomes: new Map(), volatile })
   }
 
   #add(session: Session): void {
@@ -232,6 +259,7 @@ export class Sessions {
   isNext({ session: id, number, heard, after, owner }: Once): boolean {
     const session = this.#sessions.get(id)
     if (!session?.isClient || (owner !== undefined && owner !== session.owner)) return false
+    if (session.volatile?.isLost) return false
     const ahead = number - Math.max(heard, session.heard)
     const isNew = ahead > 0 && ahead <= NUMBERS_AHEAD_MAX && !session.outcomes.has(number)
     // An acknowledged predecessor is forgotten before the order is checked.
@@ -256,6 +284,12 @@ export class Sessions {
     return this.outcomesOf(session, number) !== undefined
   }
 
+  /** Whether a client's write is applied or acknowledged. */
+  hasSeen({ session: id, number }: Once): boolean {
+    const session = this.#sessions.get(id)
+    return session !== undefined && (number <= session.heard || session.outcomes.has(number))
+  }
+
   /** The last applied run; 0 if there is none. */
   runOf(id: number): number {
     return this.#sessions.get(id)?.run ?? 0
@@ -277,19 +311,20 @@ export class Sessions {
 
   /** Yields each session's ID and its JSON encoding. */
   *encoded(): Generator<readonly [id: string, text: string]> {
-    for (const { id, isClient, owner, run, heard, usedMs, outcomes } of this.#sessions.values()) {
+    for (const session of this.#sessions.values()) {
+      const { id, isClient, owner, run, heard, usedMs, outcomes, volatile } = session
       const kept = [...outcomes].map(([number, of]) => {
         return [number, of.map(({ reply, sequence }) => [sequence, encodeReply(reply)])]
       })
       const idleMs = this.#clockMs - usedMs
       const fields = { ...(isClient && { isClient }), owner, run, heard, idleMs, outcomes: kept }
-      yield [String(id), JSON.stringify(fields)]
+      yield [String(id), JSON.stringify({ ...fields, volatile })]
     }
   }
 
   restore(id: string, text: string): void {
     const { isClient = false, ...fields } = JSON.parse(text) as EncodedSession
-    const { owner, run, heard, idleMs } = fields
+    const { owner, run, heard, idleMs, volatile } = fields
     const usedMs = this.#clockMs - idleMs
     const outcomes = new Map<number, Outcome[]>()
     let valueBytes = 0
@@ -298,7 +333,17 @@ export class Sessions {
       for (const { reply } of list) valueBytes += reply.item?.value?.length ?? 0
       outcomes.set(number, list)
     }
-    this.#add({ id: Number(id), isClient, owner, run, heard, usedMs, valueBytes, outcomes })
+    this.#add({
+      id: Number(id),
+      isClient,
+      owner,
+      run,
+      heard,
+      usedMs,
+      valueBytes,
+      outcomes,
+      volatile,
+    })
   }
 }
 
@@ -316,6 +361,7 @@ interface EncodedSession {
   readonly run: number
   readonly heard: number
   readonly idleMs: number
+  readonly volatile?: VolatileUse
   readonly outcomes: readonly (readonly [
     number: number,
     of: readonly (readonly [sequence: number, reply: EncodedReply])[],

@@ -13,6 +13,7 @@ import { NO_BYTES } from '../../protocol/bytes.ts'
 import { ALL_HASHES, type HashRange, isIn } from '../../protocol/cluster/hash-ranges.ts'
 import { rangesOf } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
+import { hasKey } from '../../protocol/commands/command-shard.ts'
 import {
   type Command,
   commandEnd,
@@ -48,7 +49,9 @@ import {
   type Run,
   readOnce,
   readRun,
+  SESSION_OVER,
   SESSION_REPLY,
+  sessionToOpenIn,
   shardToOpenIn,
   VOIDED,
 } from '../../protocol/commands/session-lines.ts'
@@ -227,6 +230,11 @@ export class StateMachine {
     return this.#items
   }
 
+  /** See `AllItems`. */
+  get stores(): readonly ItemStore[] {
+    return [this.#items]
+  }
+
   /** Whether the passage of time alone can change the state. */
   get hasExpiring(): boolean {
     return this.#items.hasExpiring || this.#flushAtMs !== 0 || this.#cache.flushAtMs !== 0
@@ -286,7 +294,7 @@ export class StateMachine {
     this.#flushAtMs = flushAtMs
     this.#flushes = flushes ?? NO_FLUSHES
     this.#cache = cache ?? NO_CACHE_STATE
-    this.#configure(config, index)
+    this.configure(config, index)
   }
 
   /** @param accessedS The item's last access time, in Unix seconds. */
@@ -312,11 +320,12 @@ export class StateMachine {
       const facts = { index: entry.index, appliedIndex: this.#appliedIndex }
       violated('an entry is applied out of order', facts)
     }
-    if (entry.timeMs !== this.#timeMs) this.#advanceTime(entry.timeMs)
-    if (entry.config) this.#configure(entry.config, entry.index)
+    if (entry.timeMs !== this.#timeMs) this.advanceTime(entry.timeMs)
+    if (entry.config) this.configure(entry.config, entry.index)
     const { memory, bodyStart, end } = entry
-    if (this.isCacheMode && hasVerb(memory, 'noop', bodyStart)) {
-      this.#cache = inNewTerm(this.#cache)
+    if (hasVerb(memory, 'noop', bodyStart)) {
+      if (this.isCacheMode) this.#cache = inNewTerm(this.#cache)
+      this.sessions.markVolatile('isLost')
     }
     let reply = NOTHING
     let replySequence = 0
@@ -374,6 +383,21 @@ export class StateMachine {
     this.#assertTotals(entry.index)
     this.#appliedIndex = entry.index // set last, so that no read sees a partially applied entry
     return reply
+  }
+
+  /**
+   * Applies a command that is in no log, for a volatile cache.
+   * @param bytes One command, which may be numbered.
+   */
+  applyAlone(bytes: Buffer, sequence: number): Outcome {
+    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
+    const start = once?.end ?? 0
+    const plain = this.#plains[0] as PlainCommand
+    const isPlain = plain.readFirst(bytes, start, bytes.length)
+    if (isPlain) plain.hash = hashOfBytes(bytes, plain.keyStart, plain.keyEnd)
+    if (once) return this.#applyOnce(once, isPlain ? plain : bytes.subarray(start), sequence)
+    const reply = isPlain ? this.#applyPlain(plain, sequence) : this.#applyOther(bytes, sequence)
+    return { reply, sequence }
   }
 
   #assertTotals(index: number): void {
@@ -489,6 +513,9 @@ export class StateMachine {
     if (command.length === OPEN.length) {
       return this.sessions.open(sequence) ? OPENED : TOO_MANY_SESSIONS
     }
+    const given = sessionToOpenIn(command)
+    if (given !== null)
+      return this.sessions.openAs(given, ownerIn(command)) ? OK : TOO_MANY_SESSIONS
     // If the cluster is sharded later, its existing sessions belong to shard 0.
     const shard = shardToOpenIn(command) ?? (this.#knowsShards ? { index: 0, count: 1 } : null)
     const id = this.sessions.openForClient(this.#timeMs, shard, ownerIn(command))
@@ -500,9 +527,21 @@ export class StateMachine {
     const before = this.sessions.beginOnce(once)
     if (typeof before === 'string') return { reply: { line: before }, sequence }
     if (before) return before
+    if (this.sessions.mayBeLost(once, () => this.#isOfEvictableKey(command))) {
+      return { reply: { line: SESSION_OVER }, sequence }
+    }
     const outcome = { reply: this.#applyNumbered(command, sequence), sequence }
     if (outcome.reply !== NOT_A_COMMAND) this.sessions.noteOnce(once, outcome)
     return outcome
+  }
+
+  /** A command without a key counts too. */
+  #isOfEvictableKey(command: PlainCommand | Buffer): boolean {
+    if (command instanceof PlainCommand) {
+      const { bytes, keyStart, keyEnd } = command
+      return this.#items.isEvictableKey(bytes.toString('latin1', keyStart, keyEnd))
+    }
+    return !hasKey(command, 0) || this.#items.isEvictableKey(parseCommand(command).key)
   }
 
   #applyNumbered(command: PlainCommand | Buffer, sequence: number): CommandReply {
@@ -752,7 +791,10 @@ export class StateMachine {
     }
   }
 
-  #configure(config: Config, index: number): void {
+  configure(config: Config, index: number): void {
+    if (config.eviction?.version !== this.#config.eviction?.version) {
+      this.sessions.markVolatile('isOfAnyKey')
+    }
     this.#config = config
     this.#configIndex = index
     this.#itemSizeMax = config.itemSizeMax ?? ITEM_SIZE_MAX
@@ -773,7 +815,7 @@ export class StateMachine {
    * through the hash space. What is swept depends only on replicated state, so a replica
    * restored from a keystore file behaves exactly like the one that wrote it.
    */
-  #advanceTime(timeMs: number): void {
+  advanceTime(timeMs: number): void {
     const fromMs = this.#timeMs
     const fromSecond = this.#timeS
     this.sessions.pass(timeMs - this.#timeMs)

@@ -294,8 +294,9 @@ export class Connection extends ClientSocket implements Context {
   /** Permissions are checked now, even if the request has to wait for earlier ones. */
   #nextRequest(): Request | null {
     const max = this.#hasAllKeys() ? BATCH_MAX : 1
+    const { isSharded, volatileCache } = this.store
     // A batch of gets has one barrier, which an unavailable shard would fail for all of them.
-    const request = this.decoder.next(max, this.store.isSharded ? 1 : max)
+    const request = this.decoder.next(volatileCache ? 1 : max, isSharded ? 1 : max)
     return request && this.#access ? this.#access.permit(request, this) : request
   }
 
@@ -346,9 +347,11 @@ export class Connection extends ClientSocket implements Context {
         if (this.writes.inFlightCount === 0) return this.#reads?.isChanging === true
         return pinningOf(request) === null || !this.#readQueue().admits(keysToRead(request))
       case 'write':
+        if (this.#awaitsTurnAtCache(request)) return true
         if (!this.#isAnyReadWaiting()) return false
         return hasVerb(request.command, 'flush_all') || !this.#pinReads(commandOf(request), 1)
       case 'sets':
+        if (this.#awaitsTurnAtCache(request)) return true
         return this.#isAnyReadWaiting() && !this.#pinReads(request.commands, request.count)
       case 'stats':
         return this.replies.first !== null || !this.budget.hasRoomForReply(STATS_BYTES)
@@ -360,6 +363,12 @@ export class Connection extends ClientSocket implements Context {
       default:
         return false
     }
+  }
+
+  #awaitsTurnAtCache(request: Extract<Request, { kind: 'write' | 'sets' }>): boolean {
+    const { volatileCache } = this.store
+    if (!volatileCache || !this.#isAnyInFlight()) return false
+    return volatileCache.accepts(request.kind === 'sets' ? request.commands : commandOf(request))
   }
 
   /**
@@ -684,7 +693,9 @@ export class Connection extends ClientSocket implements Context {
   #takeSets(chunk: Buffer): boolean {
     if (chunk[0] !== LOWER_S || this.#held || this.writes.isFlushing) return false
     if (this.#isAnyReadWaiting() || !this.#hasRoom()) return false
-    const count = this.#text?.countSets(chunk, BATCH_MAX) ?? 0
+    const { volatileCache } = this.store
+    if (volatileCache && this.writes.inFlightCount > 0) return false
+    const count = this.#text?.countSets(chunk, volatileCache ? 1 : BATCH_MAX) ?? 0
     if (count > 0) this.#writeSets(chunk, count)
     return count > 0
   }

@@ -108,13 +108,9 @@ async function prepareServer(
 ): Promise<PreparedServer> {
   const { disk } = io
   const isOwn = (key: string) => !position || shardOfKey(key, position.count) === position.index
-  const { machine, header } = await loadKeystore(
-    readOnlyDisk(disk),
-    path,
-    null,
-    new ItemStore(),
-    isOwn,
-  )
+  const { machine, header } = await loadKeystore(readOnlyDisk(disk), path, null, new ItemStore(), {
+    isWanted: isOwn,
+  })
   if (!header) throw new Error(`${path}: there is no such file`)
   await disk.makeDirectory(directory)
   const lock = await disk.lock(`${directory}/lock`)

@@ -1,10 +1,11 @@
 import { type BackupResult, withResult } from '../../protocol/cluster/backup-record.ts'
 import {
+  areSameLists,
+  describeLists,
   type EvictionLists,
   type EvictionSettings,
   isNewer,
   NO_EVICTION,
-  wordsOfList,
 } from '../../protocol/cluster/eviction-settings.ts'
 import {
   type SettingName,
@@ -118,9 +119,11 @@ export class Admin {
     const current = config.eviction ?? NO_EVICTION
     // With the time in it, a shard that was recovered from old data does not reuse a version.
     const version = Math.max(current.version + 1, Math.floor(clocks.unixMs))
-    const eviction = { ...current, ...lists, version }
-    const isCurrent = describeEviction(eviction) === describeEviction(current)
-    const tooOld = isCurrent ? null : this.#whyUnsupported(SINCE.eviction)
+    const { except = [], ...others } = { ...current, ...lists, version }
+    const eviction = except.length > 0 ? { ...others, except } : others
+    const isCurrent = areSameLists(eviction, current)
+    const since = except.length > 0 ? SINCE.keepExceptions : SINCE.eviction
+    const tooOld = isCurrent ? null : this.#whyUnsupported(since)
     if (tooOld) return tooOld
     if (config.cacheMode && eviction.evict.length === 0) {
       const why = 'cache mode needs eviction: run store config cache-mode off first'
@@ -130,7 +133,7 @@ export class Admin {
       isCurrent,
       value: String(current.version),
       next: { ...config, eviction },
-      logMessage: `eviction set to ${describeEviction(eviction)}`,
+      logMessage: `eviction set to ${describeLists(eviction)}`,
     })
   }
 
@@ -236,8 +239,4 @@ export class Admin {
     }
     return { isDone: false, why: `server ${id} is transferring leadership` }
   }
-}
-
-function describeEviction({ evict, keep }: EvictionLists): string {
-  return `evict ${wordsOfList(evict)}, keep ${wordsOfList(keep)}`
 }

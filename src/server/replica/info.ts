@@ -7,6 +7,7 @@ import type { Report, ReshardingPlan } from '../../protocol/cluster/balancer.ts'
 import { type HealthCondition, noted } from '../../protocol/cluster/conditions.ts'
 import type { Plan } from '../../protocol/cluster/shard-state.ts'
 import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/cluster/status.ts'
+import type { ItemMemory } from '../keystore/item-store.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
 import { filesLost } from '../log/file-watch.ts'
@@ -65,8 +66,10 @@ export class ReplicaInfo {
   }
 
   memoryUse(clientBytes: number): MemoryUse {
-    const { machine, logMemory, options } = this.#parts
-    const { itemBytes: items, deadBytes: dead, retainedBytes: snapshot } = machine.items.memory
+    const { stores, logMemory, options } = this.#parts
+    const sumOf = (field: keyof ItemMemory) =>
+      stores.reduce((sum, { memory }) => sum + memory[field], 0)
+    const [items, dead, snapshot] = [sumOf('itemBytes'), sumOf('deadBytes'), sumOf('retainedBytes')]
     const buffers = clientBytes + logMemory.heldBytes + pooledBytes()
     const residentBytes = options.io.process.residentBytes?.() ?? 0
     const other = Math.max(0, residentBytes - items - dead - snapshot - buffers)

@@ -21,17 +21,20 @@ export class MemoryReturn {
   }
 
   runDue(nowMs: number): void {
-    const { machine, options, wake } = this.#parts
-    const { items } = machine
+    const { stores, options, wake } = this.#parts
     const isRecent = nowMs - this.#collectedAtMs < GARBAGE_MS
-    const bytesMax = isRecent ? GARBAGE_SHARE * items.bytes + GARBAGE_BYTES : GARBAGE_BYTES_MIN
-    if (items.garbageBytes > bytesMax) {
+    let [bytes, garbageBytes] = [0, 0]
+    for (const items of stores) {
+      bytes += items.bytes
+      garbageBytes += items.garbageBytes
+    }
+    if (garbageBytes > (isRecent ? GARBAGE_SHARE * bytes + GARBAGE_BYTES : GARBAGE_BYTES_MIN)) {
       options.io.process.freeMemory?.()
-      items.garbageCollected()
+      for (const items of stores) items.garbageCollected()
       this.#collectedAtMs = nowMs
     }
     if (nowMs < this.#checkAtMs) return
-    if (items.shrink(nowMs)) wake()
+    if (stores.some((items) => items.shrink(nowMs))) wake()
     else this.#checkAtMs = nowMs + CHECK_MS
   }
 }

@@ -49,6 +49,8 @@ export interface ReplicaOptions {
   readonly protocol?: number
   /** Whether writes are accepted with this server as the only voter. */
   readonly isStandalone?: boolean
+  /** Whether it will have a volatile cache. */
+  readonly isVolatile?: boolean
   readonly shedding?: SheddingRules | undefined
   /** See `Arrival`. */
   readonly isUnconfirmed?: boolean

@@ -1,5 +1,6 @@
 import { asError } from '../../io/io.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
+import type { ItemStore } from '../keystore/item-store.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { DEFAULT_SLOWNESS } from '../limits/capacity-rules.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
@@ -49,6 +50,8 @@ export class Parts {
   readonly voteFile: VoteFile
   readonly logMemory: LogMemory
   readonly unapplied: UnappliedKeys = new UnappliedKeys(this)
+  /** The items of a volatile cache, if there is one. */
+  volatileItems: ItemStore | null = null
   readonly logDistance = new LogDistance()
   readonly clocks: GroupClocks
   readonly catchingUp: CatchingUp
@@ -232,6 +235,11 @@ export class Parts {
     this.disk.stop()
     void this.scrubber.stop()
     this.options.logger.error({}, filesLost(what).text)
+  }
+
+  get stores(): readonly ItemStore[] {
+    const { items } = this.machine
+    return this.volatileItems ? [items, this.volatileItems] : [items]
   }
 
   /** Sets the index that durability markers record. It covers only entries that are durable here. */

@@ -7,6 +7,7 @@ import { MOVED } from '../../protocol/commands/migration-lines.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { NOT_A_VOTER, termLine, voterName } from '../../protocol/memcached/client-confirmation.ts'
+import type { AllItems } from '../keystore/merged-items.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { keepEntry, type LogEntry } from '../log/record.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
@@ -47,6 +48,7 @@ import { Proposer } from './proposer.ts'
 import { StaleCache } from './stale-cache.ts'
 import { Timekeeper } from './timekeeper.ts'
 import { UnchangedWrites } from './unchanged-writes.ts'
+import { VolatileCache } from './volatile-cache.ts'
 
 /** Holds the requests of this server's clients for other shards. */
 export interface CrossShardRouter {
@@ -79,6 +81,8 @@ export class Replica {
   readonly proposer: Proposer
   readonly fills: Fills
   readonly policy: ReadPolicy
+  /** null unless `startVolatileCache` was called. */
+  volatileCache: VolatileCache | null = null
   /** See `Restored`. */
   readonly hasShed: boolean
   readonly clocks: GroupClocks
@@ -157,7 +161,8 @@ export class Replica {
           let fill = null as Fill | null
           let isMoved = false
           const id = proposer.propose(command, epoch, (ready) => {
-            fill = this.fills.recognize(ready, waiter, epoch)
+            if (this.volatileCache) this.volatileCache.logging(ready)
+            else fill = this.fills.recognize(ready, waiter, epoch)
             isMoved = ready !== command && withoutNumber(ready).equals(MOVED)
             return fill !== null
           })
@@ -208,6 +213,7 @@ export class Replica {
       raft,
       fills: this.fills,
       machine,
+      volatileItemsFor: (key) => this.volatileCache?.machineFor(key) ?? null,
       isOnlyLeader: () => this.#isOnlyLeader,
       isDelegatedTo: ({ delegation }) => delegation?.holdsFor(raft, options) === true,
       keepsUp: () =>
@@ -262,13 +268,31 @@ export class Replica {
   start(): void {
     this.#parts.disk.start()
     this.#parts.files.start()
-    this.#maintenance.warnOfSmallDisk(this.proposer.memoryLimitBytes)
+    if (!this.#options.isVolatile) this.#maintenance.warnOfSmallDisk(this.proposer.memoryLimitBytes)
     if (this.#parts.disk.room !== 'enough') this.#maintenance.diskSpaceChanged()
     this.#wake()
   }
 
   get machine(): StateMachine {
     return this.#parts.machine
+  }
+
+  /** Unlike `machine`, they include the items of a volatile cache. */
+  get allItems(): AllItems {
+    return this.volatileCache?.merged ?? this.machine
+  }
+
+  /** From now on, evictable items are not logged. Only for a standalone server that leads. */
+  startVolatileCache(): void {
+    const cache = new VolatileCache({
+      parts: this.#parts,
+      metrics: this.metrics,
+      limitBytes: () => this.proposer.memoryLimitBytes,
+      write: (command, waiter) => this.#log(command, waiter),
+      propose: (line) => this.proposeInternal(line, 1),
+    })
+    this.volatileCache = cache
+    this.#parts.volatileItems = cache.machine.items
   }
 
   /** Whether the items of `machine` are being replaced, and must not be read. */
@@ -286,6 +310,11 @@ export class Replica {
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
   write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
+    const logged = this.volatileCache ? this.volatileCache.take(command, waiter) : command
+    if (logged) this.#log(logged, waiter, deadlineMs)
+  }
+
+  #log(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
     this.#accountForPause()
     const nowMs = this.batching.requestArrived(waiter.client)
     if (this.#unchangedWrites.take(command, waiter, nowMs, deadlineMs)) return
@@ -299,7 +328,7 @@ export class Replica {
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     const { client, count } = waiter
-    if (client.unchanged !== null) return false
+    if (client.unchanged !== null || this.volatileCache) return false
     if (this.raft.role !== 'leader' || this.#forwarder.mustFollow(client)) return false
     this.#accountForPause()
     const fill = this.fills.recognize(commands, waiter)
@@ -318,6 +347,7 @@ export class Replica {
 
   /** Call it before asking the read policy about new requests, which may arrive after a pause. */
   refreshTime(): void {
+    this.volatileCache?.refreshTime()
     if (this.machine.hasExpiring) this.raft.accountForPause(this.#io.clock.passedMs())
   }
 
@@ -584,6 +614,7 @@ export class Replica {
       this.#expireRequests(tickMs)
       this.#maintenance.runDue(tickMs, this.#writtenIndex)
       this.#staleCache.update(this.proposer.evictAll)
+      this.volatileCache?.refreshTime()
       const nowMs = this.#nowMs
       this.#forwarder.dispatchWaiting(nowMs)
       const wait = this.batching.turn(nowMs, this.#isAnyWaiting)
@@ -627,6 +658,7 @@ export class Replica {
       if (this.#followerReads.release()) this.#wake()
       // After applying, so that one step of evictions leads to the next on an idle server.
       if (this.machine.items.evictable) this.#maintainEviction(nowMs)
+      this.volatileCache?.runDue()
       if (!mayWait) this.#forwarder.sendForwards()
       this.#forwardServer.sendResults()
       this.#leaderReads.send(nowMs)

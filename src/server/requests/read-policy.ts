@@ -58,6 +58,8 @@ export interface ReadFacts {
   }
   readonly fills: PendingFills
   machine(): StateMachine
+  /** null unless the key belongs to a volatile cache, whose items have no obstacles. */
+  volatileItemsFor(key: string): Items | null
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
   isOnlyLeader(): boolean
   /** Whether this client confirms the leader's term itself. */
@@ -115,8 +117,9 @@ export class ReadPolicy {
    * @param isLocal Whether the read is unconfirmed, and accepts an item that has expired.
    */
   itemsFor(key: string, isLocal = false): Items | null {
-    const machine = this.#facts.machine()
-    if (this.isClear) return machine
+    const volatile = this.#facts.volatileItemsFor(key)
+    if (volatile) return volatile
+    if (this.isClear) return this.#facts.machine()
     if (this.#isSuspected(key)) return null
     const items = this.#withFill(key)
     if (isLocal || !items) return items

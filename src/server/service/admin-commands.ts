@@ -5,12 +5,17 @@
  * The reply to a change of the cluster begins with `done` or `removed`, with `refused`, or with
  * `waiting` if the client should ask again. Its last line is `end`.
  */
+
 import { resultOfWords } from '../../protocol/cluster/backup-record.ts'
-import { listOfWords, whyNoPrefixList } from '../../protocol/cluster/eviction-settings.ts'
+import {
+  LIST_NAMES,
+  listOfWords,
+  whyNoPrefixList,
+} from '../../protocol/cluster/eviction-settings.ts'
 import { settingNamed } from '../../protocol/cluster/settings.ts'
 import { isUnused } from '../../protocol/cluster/shard-map.ts'
 import type { Layout } from '../../protocol/cluster/shard-state.ts'
-import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { WHY_OLDER } from '../peers/refusals.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -112,14 +117,24 @@ function changeSetting(request: RequestOf<'setting'>, { gateway }: AdminTarget):
   return progress(gateway.replica.admin.changeSetting(request.name, word))
 }
 
-function changeEviction(request: RequestOf<'eviction'>, { admin }: Replica): string {
-  const [name, ...words] = request.words
+function changeEviction(
+  request: RequestOf<'eviction'>,
+  { admin }: Replica,
+  { gateway }: AdminTarget,
+): string {
+  const [name = '', ...words] = request.words
   const list = listOfWords(words)
-  const isList = (name === 'evict' || name === 'keep') && words.length > 0
+  const isList = LIST_NAMES.some((each) => each === name) && words.length > 0
   const isVersion = name === 'version' && /^\d{1,15}$/.test(words.join(' '))
   const invalid =
-    isList || isVersion ? whyNoPrefixList(list) : 'expected evict LIST, keep LIST or version N'
+    isList || isVersion
+      ? whyNoPrefixList(list)
+      : 'expected evict LIST, keep LIST, except LIST or version N'
   if (invalid !== null) return failure(invalid)
+  // An older shard would adopt the new version without the exceptions.
+  if (name === 'except' && list.length > 0 && !gateway.speaks(SINCE.keepExceptions)) {
+    return progress({ isDone: false, isRefused: true, why: WHY_OLDER })
+  }
   return progress(
     isList ? admin.changeEviction({ [name]: list }) : admin.awaitEviction(Number(words[0])),
   )

@@ -117,6 +117,10 @@ export class ClientGateway implements ClientStore {
     )
   }
 
+  get volatileCache(): Replica['volatileCache'] {
+    return this.replica?.volatileCache ?? null
+  }
+
   writeSets(commands: Buffer, waiter: Waiter): boolean {
     if (this.#mustWait) return false
     if (this.shards && !this.shards.writes.areOwn(commands, waiter.client)) return false
@@ -258,7 +262,7 @@ export class ClientGateway implements ClientStore {
   get lists(): ItemLists {
     const itemsAfter: ItemLists['itemsAfter'] = (key, looksMax) =>
       this.replica && !this.replica.isLoadingSnapshot
-        ? this.replica.machine.itemsAfter(key, looksMax)
+        ? this.replica.allItems.itemsAfter(key, looksMax)
         : null
     const after: NonNullable<ItemLists['ofAllShards']> = (what, done) => {
       if (!this.isSharded) {

@@ -26,6 +26,8 @@ export interface ClientStore {
    * @returns false, with no effect, if they cannot be written as one batch.
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean
+  /** A write that it accepts takes effect at once, so it must follow its connection's requests. */
+  readonly volatileCache?: { accepts(command: Buffer): boolean } | null
   /** Like `write`, for a `flush_all`. Later requests of its connection must wait for the outcome. */
   flush(command: Buffer, waiter: Waiter): void
   /** This server's own items. May be stale unless confirmed by `canReadNow` or a barrier. */

@@ -68,7 +68,8 @@ export class ReplicaView implements OverlapView {
   }
 
   get hasInvalidated(): boolean {
-    return this.#machine.hasInvalidated
+    const volatile = this.#replica.volatileCache?.machine
+    return this.#machine.hasInvalidated || volatile?.hasInvalidated === true
   }
 
   admits(key: string): boolean {
@@ -99,6 +100,8 @@ export class ReplicaView implements OverlapView {
 
   itemsFor(key: string): Items | null {
     if (!this.#hasItems) return null
+    const volatile = this.#replica.volatileCache?.machineFor(key)
+    if (volatile) return volatile
     const isSharded = this.#machine.config.shard !== undefined
     return !isSharded || this.#owns(hashOf(key)) ? this.#machine : null
   }

@@ -17,6 +17,7 @@ import { settingsOf } from '../../protocol/cluster/settings.ts'
 import type { ClientAccess, ClusterStatus } from '../../protocol/cluster/status.ts'
 import { usageReply } from '../../protocol/cluster/usage.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
+import { totalOf } from '../keystore/merged-items.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { memberOf } from '../raft/config.ts'
 import type { MemoryUse } from '../replica/info.ts'
@@ -108,7 +109,8 @@ export class Reports {
 
   #usageReply(): string {
     const { replica } = this
-    if (replica && !replica.isLoadingSnapshot) return usageReply(usageOf(replica.machine.items))
+    if (replica && !replica.isLoadingSnapshot)
+      return usageReply(usageOf(...replica.allItems.stores))
     return `SERVER_ERROR ${replica ? LOADING : this.#gateway.whyNoReplica}\r\n`
   }
 
@@ -125,8 +127,9 @@ export class Reports {
       systemCpuMs: system,
       uptimeS: Math.floor((nowMs - this.#startedMs) / 1000),
       wallMs: io.clock.wallMs(),
-      itemCount: items?.count ?? 0,
-      itemBytes: items?.bytes ?? 0,
+      itemCount: replica ? totalOf(replica.allItems, 'count') : 0,
+      itemBytes: replica ? totalOf(replica.allItems, 'bytes') : 0,
+      hasVolatileCache: Boolean(replica?.volatileCache),
       unevictableBytes: items?.evictable ? items.keptBytes : undefined,
       unmatchedKeep: items?.evictable?.unmatchedKeep,
       removals: items?.removals,

@@ -13,6 +13,7 @@ import { MIB } from '../../protocol/bytes.ts'
 import {
   type EvictionLists,
   isEvicting,
+  LIST_NAMES,
   type PrefixList,
   statOfList,
 } from '../../protocol/cluster/eviction-settings.ts'
@@ -43,6 +44,7 @@ export interface ServerFacts extends ItemLists {
   /** The part of `itemBytes` that cannot be evicted; absent while eviction is off. */
   readonly unevictableBytes?: number | undefined
   /** The prefixes of `keep` that have matched no key here. */
+  readonly hasVolatileCache?: boolean
   readonly unmatchedKeep?: PrefixList | undefined
   /** Absent before the server belongs to a cluster. */
   readonly removals?: Removals | undefined
@@ -269,6 +271,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ['auth_enabled_ascii', yesNo(facts.isAuthNeeded)],
     ...SETTINGS.map((setting): Line => [setting.stat, wordOf(setting, facts.settings)]),
     ...evictionLists(facts),
+    ...(facts.hasVolatileCache ? ([['volatile_cache', 'on']] as const) : []),
     ['maxconns_fast', 'yes'],
     ['flush_enabled', 'yes'],
     ['dump_enabled', 'yes'],
@@ -281,7 +284,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
 
 /** The lists that are not empty. */
 function evictionLists({ eviction }: ServerFacts): Line[] {
-  return (['evict', 'keep'] as const).flatMap((name): Line[] => {
+  return LIST_NAMES.flatMap((name): Line[] => {
     const list = eviction?.[name] ?? []
     return list.length === 0 ? [] : [[`${name}_prefixes`, statOfList(list)]]
   })

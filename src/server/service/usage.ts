@@ -4,10 +4,12 @@
  * Applications build keys from names and IDs, as in `wiki:pcache:1842`. A key's prefix is the part
  * before its first ID, or a longer prefix from the eviction settings.
  */
+
 import { prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
 import { largestOf, mergedPrefixes, type Usage } from '../../protocol/cluster/usage.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
 import { type ItemStore, itemBytes, type SampledItem } from '../keystore/item-store.ts'
+import { totalOf } from '../keystore/merged-items.ts'
 
 /** Examining this many items blocks a server for some tens of milliseconds. */
 const SAMPLE_ITEMS = 10_000
@@ -19,10 +21,10 @@ const NAMES_MAX = 32
 /** A segment with digits is a name, such as a version, if this share of the keys has it. */
 const COMMON_SHARE = 1 / 5
 
-export function usageOf(items: ItemStore): Usage {
-  const sample = items.sample(SAMPLE_ITEMS)
-  const { evict = [], keep = [] } = items.evictable?.lists ?? {}
-  const configured = prefixesOf([...evict, ...keep]).sort((a, b) => b.length - a.length)
+export function usageOf(...stores: readonly ItemStore[]): Usage {
+  const sample = stores.flatMap((items) => items.sample(SAMPLE_ITEMS / stores.length))
+  const { evict = [], keep = [], except = [] } = stores[0]?.evictable?.lists ?? {}
+  const configured = prefixesOf([...evict, ...keep, ...except]).sort((a, b) => b.length - a.length)
   const rows = groupsOf(sample, '', 0).flatMap(([shared, members]) => {
     return members.map(({ key, valueBytes, isKept, weight }) => {
       const longer = configured.find((each) => each.length > shared.length && key.startsWith(each))
@@ -35,8 +37,8 @@ export function usageOf(items: ItemStore): Usage {
     })
   })
   return {
-    items: items.count,
-    bytes: items.bytes,
+    items: totalOf({ stores }, 'count'),
+    bytes: totalOf({ stores }, 'bytes'),
     examinedItems: sample.length,
     prefixes: mergedPrefixes(rows).map((row) => ({
       prefix: escapeKey(row.prefix),

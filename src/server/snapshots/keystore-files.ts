@@ -44,6 +44,10 @@ const RETAINED_SHARE = 1 / 8
 const RETAINED_BYTES = 4 * MIB
 
 const LOG_POLL_MS = 10
+/** Writing and loading a file takes as long as loading this many times its size. */
+const REWRITE_COST = 2.5
+/** A file of up to this size takes no noticeable time. */
+const INSTANT_BYTES = 4 * MIB
 
 export interface KeystoreFilesOptions {
   readonly io: Io
@@ -226,11 +230,14 @@ export class KeystoreFiles {
     await this.#inFlight
   }
 
-  /** Writes a final file at shutdown if that shortens the log replay at the next start. */
+  /** Writes a final file at shutdown if the next start saves more time than that takes. */
   async writeLast(): Promise<void> {
     const { machine, raft } = this.#options
     const isLogged = machine().appliedIndex <= raft.log.stableIndex
-    if (this.grownBytes > 0 && isLogged && !this.#abandoned.signal.aborted) await this.#write()
+    const { bytes } = machine().items
+    const isWorthIt = bytes <= INSTANT_BYTES || this.bytes + this.grownBytes > REWRITE_COST * bytes
+    const isWanted = this.#options.disk.isSnapshotPending || (this.grownBytes > 0 && isWorthIt)
+    if (isWanted && isLogged && !this.#abandoned.signal.aborted) await this.#write()
   }
 
   /**

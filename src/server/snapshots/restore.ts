@@ -16,10 +16,12 @@ import { MIB } from '../../protocol/bytes.ts'
 import { isEvicting } from '../../protocol/cluster/eviction-settings.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import {
+  type ItemRecord,
   KeystoreCorruptError,
   type KeystoreHeader,
-  readKeystore,
+  keyOfRecord,
   readKeystoreHeader,
+  scanKeystore,
 } from '../keystore/keystore-file.ts'
 import { StateMachine } from '../keystore/state-machine.ts'
 import { groupDirectory } from '../log/group-directory.ts'
@@ -241,7 +243,7 @@ interface Loaded {
 }
 
 async function loadFile(
-  { io, logger, clusterId }: RestoreOptions,
+  { io, logger, clusterId, shedding }: RestoreOptions,
   path: string,
   { items, onLoaded }: Target,
   progress: Progress,
@@ -252,11 +254,8 @@ async function loadFile(
     progress.log(() => `read ${mib(readBytes)} of ${path}`)
   })
   try {
-    const isWanted = (): boolean => {
-      onLoaded?.()
-      return true
-    }
-    return await loadKeystore(disk, path, clusterId, items, isWanted)
+    const limitBytes = shedding?.limitBytes
+    return await loadKeystore(disk, path, clusterId, items, { onLoaded, limitBytes })
   } catch (error) {
     if (!(error instanceof KeystoreCorruptError)) throw error
     logger.warn(
@@ -266,6 +265,14 @@ async function loadFile(
     items.clear()
     return { machine: new StateMachine(items), header: null, bytes: 0 }
   }
+}
+
+export interface LoadOptions {
+  readonly isWanted?: ((key: string) => boolean) | undefined
+  /** Called for each item. */
+  readonly onLoaded?: (() => void) | undefined
+  /** Items may be dropped to stay within this size. */
+  readonly limitBytes?: number | undefined
 }
 
 /**
@@ -279,18 +286,24 @@ export async function loadKeystore(
   path: string,
   clusterId: string | null,
   items: ItemStore,
-  isWanted: (key: string) => boolean = () => true,
+  { isWanted, onLoaded, limitBytes = Number.POSITIVE_INFINITY }: LoadOptions = {},
 ): Promise<Loaded> {
   const machine = new StateMachine(items)
   const sessions: [id: string, text: string][] = []
-  const header = await readKeystore(
-    disk,
-    path,
-    (key, item, { timeMs }) => {
-      if (isWanted(key)) machine.restoreItem(key, item, Math.floor(timeMs / 1000))
-    },
-    (id, text) => void sessions.push([id, text]),
-  )
+  let bytes = 0
+  const onHeader = ({ config }: KeystoreHeader, count: number, fileBytes: number): void => {
+    bytes = fileBytes
+    if (!config.shard && !isWanted && fileBytes <= limitBytes) items.expect(count)
+  }
+  const onRecord = (record: ItemRecord): void => {
+    onLoaded?.()
+    if (isWanted && !isWanted(keyOfRecord(record))) return
+    if (record.decodedKey === null) return items.setAt(record, record)
+    const value = record.bytes.subarray(record.valueStart, record.valueEnd)
+    items.set(record.decodedKey, { ...record, value })
+  }
+  const onSession = (id: string, text: string): void => void sessions.push([id, text])
+  const header = await scanKeystore(disk, path, onHeader, onRecord, onSession)
   if (!header) return { machine, header, bytes: 0 }
   if (clusterId !== null && header.clusterId !== clusterId) {
     throw new Error(`${path} belongs to cluster ${header.clusterId}`)
@@ -298,9 +311,6 @@ export async function loadKeystore(
   machine.restore(header)
   // Sessions are parsed only after the checksum has been verified.
   for (const [id, text] of sessions) machine.sessions.restore(id, text)
-  const file = await disk.open(path, { create: false })
-  const bytes = await file.size()
-  await file.close()
   return { machine, header, bytes }
 }
 

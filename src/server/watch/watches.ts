@@ -24,7 +24,7 @@ import {
 } from '../../protocol/memcached/follow.ts'
 import type { ItemKey } from '../keystore/item-key.ts'
 import type { ItemObserver } from '../keystore/item-store.ts'
-import type { StateMachine } from '../keystore/state-machine.ts'
+import { type AllItems, setObserver } from '../keystore/merged-items.ts'
 import type { Config } from '../raft/types.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import { type Subscriber, Subscription, type WatchedItems } from './subscription.ts'
@@ -47,7 +47,7 @@ const SUBSCRIPTION_RANGES_MAX = 1_024
 
 /** The parts of a `Replica` that watches use. */
 export interface WatchedReplica {
-  readonly machine: StateMachine
+  readonly allItems: AllItems
   readonly isLoadingSnapshot: boolean
   readonly clocks: { readonly logTimeAheadMs: number }
   barrier(reader: Reader): void
@@ -151,13 +151,13 @@ export class Watches {
     const { io, replica } = this.#options
     const current = replica()
     this.#replica = typeof current === 'string' ? null : current
-    if (this.#replica) this.#replica.machine.items.observer = this.#observer
+    if (this.#replica) setObserver(this.#replica.allItems, this.#observer)
     this.#confirmedMs = io.clock.monotonicMs()
     this.#timer = io.timers.after(TICK_MS, this.#tick)
   }
 
   #detach(): void {
-    if (this.#replica) this.#replica.machine.items.observer = null
+    if (this.#replica) setObserver(this.#replica.allItems, null)
     this.#timer?.cancel()
     this.#replica = this.#reader = this.#config = null
   }
@@ -201,7 +201,7 @@ export class Watches {
   }
 
   #expire(): void {
-    const timeMs = this.#replica?.machine.timeMs ?? 0
+    const timeMs = this.#replica?.allItems.timeMs ?? 0
     let expiringCount = 0
     let largest: Topic<Subscription> | null = null
     for (const topic of this.#topics) {
@@ -233,10 +233,10 @@ export class Watches {
     }
     this.#confirm(replica)
     if (replica.isLoadingSnapshot) return // the next tick tries again
-    const { machine, clocks } = replica
-    this.#updateOwned(machine)
+    const { allItems, clocks } = replica
+    this.#updateOwned(allItems)
     const items: WatchedItems = {
-      look: (key) => machine.look(key),
+      look: (key) => allItems.look(key),
       logTimeAheadMs: clocks.logTimeAheadMs,
     }
     const due = [...this.#due]
@@ -246,7 +246,7 @@ export class Watches {
       if (mayScan && !subscription.isClosed) this.#scanning.add(subscription)
       else this.#scanning.delete(subscription)
     }
-    this.#scanStep(machine, items)
+    this.#scanStep(allItems, items)
   }
 
   /** Starts a read barrier if a subscription or the heartbeat needs one. */
@@ -263,7 +263,7 @@ export class Watches {
       this.#reader = null
       if (failure !== null) return this.#interruptAll(failure)
       this.#confirmedMs = startMs
-      this.#updateOwned(replica.machine)
+      this.#updateOwned(replica.allItems)
       for (const [subscription, ranges] of requests) {
         if (subscription.isClosed) continue
         subscription.activate(ranges, this.#owned)
@@ -277,7 +277,7 @@ export class Watches {
   }
 
   /** Runs before any item is read, so that the `wipe` of a migrated range is never reported. */
-  #updateOwned({ config }: StateMachine): void {
+  #updateOwned({ config }: AllItems): void {
     if (config === this.#config) return
     const owned = config.shard ? rangesOf(config.shard) : [ALL_HASHES]
     const lost = difference(this.#owned, owned)
@@ -293,11 +293,11 @@ export class Watches {
    * Reads one page for the oldest scan, and for all others that are at the same position. So any
    * number of clients that reconnect together cost about two scans.
    */
-  #scanStep(machine: StateMachine, items: WatchedItems): void {
+  #scanStep(allItems: AllItems, items: WatchedItems): void {
     const [first] = this.#scanning
     if (!first?.cursor) return
     const { after, range } = first.cursor
-    const page = machine.itemsAfter(after, SCAN_STEP_ITEMS, range)
+    const page = allItems.itemsAfter(after, SCAN_STEP_ITEMS, range)
     for (const subscription of this.#scanning) {
       const { cursor } = subscription
       const isHere = cursor?.after === after && String(cursor.range) === String(range)

@@ -14,7 +14,7 @@ function setUp(limits: Partial<typeof WATCH_LIMITS> = {}, memoryBytes?: number) 
   let nowMs = 0
   const time = () => nowMs
   const replica = {
-    machine: store.machine,
+    allItems: store.machine,
     isLoadingSnapshot: false,
     clocks: { logTimeAheadMs: 0 },
     barrier: store.barrier.bind(store),

@@ -36,10 +36,10 @@ async function withServerBehind(): Promise<ThreeNodes> {
 function watchItems(): () => number {
   const stores = new Set<ItemStore>()
   let most = 0
-  const { set } = ItemStore.prototype
-  const spy = vi.spyOn(ItemStore.prototype, 'set')
-  spy.mockImplementation(function (this: ItemStore, key, item) {
-    set.call(this, key, item)
+  const { setAt } = ItemStore.prototype
+  const spy = vi.spyOn(ItemStore.prototype, 'setAt')
+  spy.mockImplementation(function (this: ItemStore, position, fields) {
+    setAt.call(this, position, fields)
     stores.add(this)
     most = Math.max(
       most,

@@ -1,0 +1,60 @@
+/** The items of the logged state machine and of a volatile cache, for listings, watches and statistics. */
+import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
+import type { Config } from '../raft/types.ts'
+import type { StoredItem } from './item.ts'
+import type { ItemObserver, ItemStore } from './item-store.ts'
+import type { ItemsPart, StateMachine } from './state-machine.ts'
+
+/** All items that clients see. A state machine is one too. */
+export interface AllItems extends Pick<StateMachine, 'config' | 'timeMs' | 'look' | 'itemsAfter'> {
+  readonly stores: readonly ItemStore[]
+}
+
+export class MergedItems implements AllItems {
+  readonly stores: readonly ItemStore[]
+  readonly #logged: StateMachine
+  readonly #volatile: StateMachine
+
+  constructor(logged: StateMachine, volatile: StateMachine) {
+    this.stores = [logged.items, volatile.items]
+    this.#logged = logged
+    this.#volatile = volatile
+  }
+
+  get config(): Config {
+    return this.#logged.config
+  }
+
+  get timeMs(): number {
+    return this.#volatile.timeMs
+  }
+
+  look(key: string): StoredItem | undefined {
+    return this.#logged.look(key) ?? this.#volatile.look(key)
+  }
+
+  /** The page ends where the first of the two pages does. */
+  itemsAfter(after: string | null, looksMax: number, range = ALL_HASHES): ItemsPart {
+    const pages = [this.#logged, this.#volatile].map((machine) =>
+      machine.itemsAfter(after, Math.ceil(looksMax / 2), range),
+    )
+    const [last = null] = pages.flatMap((page) => page.last ?? []).sort(inScanOrder)
+    const items = pages
+      .flatMap((page) => page.items)
+      .filter(([key]) => last === null || inScanOrder(key, last) <= 0)
+    return { items: items.sort(([a], [b]) => inScanOrder(a, b)), last }
+  }
+}
+
+export function totalOf({ stores }: Pick<AllItems, 'stores'>, field: 'count' | 'bytes'): number {
+  return stores.reduce((sum, store) => sum + store[field], 0)
+}
+
+export function setObserver({ stores }: AllItems, observer: ItemObserver | null): void {
+  for (const store of stores) store.observer = observer
+}
+
+function inScanOrder(a: string, b: string): number {
+  return hashOf(a) - hashOf(b) || Number(a > b) - Number(a < b)
+}

@@ -1,0 +1,291 @@
+/**
+ * Keeps the evictable items of a standalone server in memory only (docs/internals/volatile-cache.md).
+ *
+ * They live in a second state machine, which applies each write at once. The logged state machine
+ * never sees them, so neither its replay nor its snapshots depend on them. A key is in at most one of
+ * the two: a write is logged if its key is kept, if it takes a lock, or if the log has the key.
+ */
+import { hasKey } from '../../protocol/commands/command-shard.ts'
+import { type Command, parseCommand } from '../../protocol/commands/commands.ts'
+import { EVICT_ALL, refusedSet } from '../../protocol/commands/refused-sets.ts'
+import {
+  isOnceAt,
+  type Once,
+  openAsLine,
+  ownerIn,
+  readOnce,
+  SESSION_REPLY,
+  shardToOpenIn,
+  withoutAfter,
+  withoutNumber,
+} from '../../protocol/commands/session-lines.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
+import { isExpired } from '../keystore/expiry.ts'
+import { SMALL_BYTES_MAX } from '../keystore/item-store.ts'
+import { MergedItems } from '../keystore/merged-items.ts'
+import { rejectionOf } from '../keystore/rejections.ts'
+import type { Outcome } from '../keystore/sessions.ts'
+import { StateMachine } from '../keystore/state-machine.ts'
+import { costBound, makesRoom } from '../limits/capacity-rules.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
+import { asRefusal, NOTHING_TO_EVICT } from '../peers/refusals.ts'
+import type { Config } from '../raft/types.ts'
+import type { RequestMetrics } from '../requests/metrics.ts'
+import { type Waiter, waiterOf } from '../requests/writes.ts'
+import type { Parts } from './parts.ts'
+
+/** CAS uniques lie above those of the log, in a range for each term. */
+const FIRST_UNIQUE = 2 ** 52
+const UNIQUES_PER_TERM = 2 ** 36
+const TERMS = 2 ** 16
+/** How much is evicted at once, beyond what a write has added. */
+const STEP_BYTES = 256 * 1024
+const FLUSH = Buffer.from('flush_all\r\n')
+
+export interface VolatileCacheOptions {
+  readonly parts: Parts
+  readonly metrics: RequestMetrics
+  /** The memory limit for the items of both state machines. */
+  readonly limitBytes: () => number
+  /** Logs a client's write. */
+  readonly write: (command: Buffer, waiter: Waiter) => void
+  /** Logs a line that no client waits for. @returns false if that is refused. */
+  readonly propose: (line: Buffer) => boolean
+}
+
+export class VolatileCache {
+  readonly machine = new StateMachine()
+  /** The items of both state machines. */
+  readonly merged: MergedItems
+  readonly #options: VolatileCacheOptions
+  readonly #parts: Parts
+  /** What this cache has last seen of the logged state machine. */
+  #config: Config | null = null
+  #loggedClearCount: number
+  #clearCount = 0
+  /** Whether the evictable items of the logged state machine have to be removed. */
+  #mustEmptyLog = false
+  #tickedMs = Number.NEGATIVE_INFINITY
+  /** The term whose CAS uniques are being issued, and how many have been. */
+  #term = 0
+  #uniqueCount = 0
+  #nextBucket = 0
+  readonly #spared = new Set<number>()
+
+  constructor(options: VolatileCacheOptions) {
+    const { parts } = options
+    this.#options = options
+    this.#parts = parts
+    this.merged = new MergedItems(parts.machine, this.machine)
+    this.machine.items.removals = parts.machine.items.removals
+    this.#loggedClearCount = parts.machine.items.clearCount
+    this.#follow()
+  }
+
+  // ---------------------------------------------------------------- reads
+
+  /** The state machine, if the key belongs to this cache; otherwise null. */
+  machineFor(key: string): StateMachine | null {
+    this.#follow()
+    const { machine: logged } = this.#parts
+    return logged.items.isEvictableKey(key) && !logged.find(key) ? this.machine : null
+  }
+
+  /** Advances the time, which may remove items. No entry is needed, since they cannot reappear. */
+  refreshTime(): void {
+    const { raft, options, machine: logged } = this.#parts
+    const nowMs = options.io.clock.monotonicMs()
+    if (nowMs < this.#tickedMs + 1) return
+    this.#tickedMs = nowMs
+    this.#parts.tick()
+    const timeMs = Math.floor(raft.logTimeMs)
+    if (timeMs > this.machine.timeMs) this.machine.advanceTime(timeMs)
+    if (isExpired(logged.flushAtMs, timeMs)) this.machine.items.clear()
+  }
+
+  /** Follows the settings and the flushes of the logged state machine. */
+  #follow(): void {
+    const { config, items } = this.#parts.machine
+    if (items.clearCount !== this.#loggedClearCount) {
+      this.#loggedClearCount = items.clearCount
+      this.machine.applyAlone(FLUSH, 0)
+    }
+    if (config === this.#config) return
+    // A key that becomes kept must not have an item that is not durable.
+    if (config.eviction?.version !== this.#config?.eviction?.version) this.machine.items.clear()
+    this.#config = config
+    const { cacheMode: _, ...settings } = config
+    this.machine.configure(settings, 0)
+  }
+
+  // ---------------------------------------------------------------- writes
+
+  /** Whether `take` would answer this write at once. @param bytes A command, which may be numbered. */
+  accepts(bytes: Buffer): boolean {
+    this.#follow()
+    const { machine: logged, unapplied } = this.#parts
+    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
+    // A copy follows its original, wherever the key belongs now.
+    if (once && this.machine.sessions.hasSeen(once)) return true
+    if (once && logged.sessions.hasSeen(once)) return false
+    const line = once ? bytes.subarray(once.end) : bytes
+    if (hasVerb(line, 'flush_all')) return !parseCommand(line).isOfAll
+    if (!hasKey(line, 0)) return shardToOpenIn(bytes) === null
+    const command = parseCommand(line)
+    if (!this.machineFor(command.key) || this.#takesLock(command)) return false
+    const isAllApplied = logged.appliedIndex === this.#parts.raft.log.lastIndex
+    return isAllApplied || !unapplied.hasAny([hashOf(command.key)])
+  }
+
+  #takesLock(command: Command): boolean {
+    if (!command.options.has('pin')) return false
+    return rejectionOf(command, this.machine.look(command.key)) === null
+  }
+
+  /**
+   * Call it for each write. If it `accepts` the write, the connection must have none in flight.
+   * @param bytes Valid only during the call.
+   * @returns what the caller has to log; null if nothing.
+   */
+  take(bytes: Buffer, waiter: Waiter): Buffer | null {
+    this.refreshTime()
+    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
+    if (!this.accepts(bytes)) return afterChecked(bytes, once, this.machine)
+    const { metrics } = this.#options
+    waiter.arrivedUs = metrics.at(this.#tickedMs)
+    const line = once ? bytes.subarray(once.end) : bytes
+    if (hasVerb(line, 'open')) this.#answer(waiter, this.#openSession(line))
+    else this.#write(afterChecked(bytes, once, this.#parts.machine), line, waiter)
+    return null
+  }
+
+  /** Call it just before a client's write is proposed. Its key leaves this cache. */
+  logging(bytes: Buffer): void {
+    const line = withoutNumber(bytes)
+    if (hasKey(line, 0)) this.machine.items.delete(parseCommand(line).key)
+  }
+
+  /** The session is logged too, for its kept writes, but its client need not wait for that. */
+  #openSession(line: Buffer): WriteOutcome {
+    const outcome = outcomeOf(this.machine.applyAlone(line, 0))
+    const [word, id] = outcome.reply.split(' ')
+    const mayLog = word === SESSION_REPLY && !this.#parts.conditions.isLogFull
+    if (mayLog) this.#options.propose(openAsLine(Number(id), ownerIn(line)))
+    return outcome
+  }
+
+  /** @param line `bytes` without its number. */
+  #write(bytes: Buffer, line: Buffer, waiter: Waiter): void {
+    const costBytes = costBound(line, 1)
+    const number = bytes.subarray(0, bytes.length - line.length)
+    const fits = costBytes <= this.#limitBytes || makesRoom(line) || this.#addsNothing(line)
+    if (!fits && !hasVerb(line, 'set')) return this.#answer(waiter, NOTHING_TO_EVICT)
+    const ready = fits
+      ? this.#parts.clocks.byLogTime(line)
+      : refusedSet(parseCommand(line).key, 'no_memory')
+    const command = ready === line ? bytes : Buffer.concat([number, ready])
+    const outcome = outcomeOf(this.machine.applyAlone(command, this.#nextUnique()))
+    if (this.machine.items.bytes > this.#limitBytes) this.#evict(costBytes + STEP_BYTES, line)
+    if (hasVerb(line, 'flush_all') && this.#hasLoggedItems) this.#flushLogged(waiter, outcome)
+    else this.#answer(waiter, outcome)
+  }
+
+  #addsNothing(line: Buffer): boolean {
+    const command = parseCommand(line)
+    const item = this.machine.look(command.key)
+    return rejectionOf(command, item) !== null || (item !== undefined && command.value.length === 0)
+  }
+
+  /** An item that has replaced a lock is evictable, but logged. */
+  get #hasLoggedItems(): boolean {
+    const { evictable } = this.#parts.machine.items
+    return evictable !== null && (evictable.bytes > 0 || evictable.isCounting)
+  }
+
+  #flushLogged(waiter: Waiter, outcome: WriteOutcome): void {
+    if (this.machine.flushAtMs !== 0) return this.#answer(waiter, outcome)
+    const done = (logged: WriteOutcome): void => {
+      const hasAny = (this.#parts.machine.items.evictable?.bytes ?? 0) > 0
+      waiter.done(hasAny ? logged : outcome)
+    }
+    this.#options.write(EVICT_ALL, waiterOf(waiter.client, done))
+  }
+
+  #answer(waiter: Waiter, given: WriteOutcome): void {
+    const outcome = asRefusal(given)
+    this.#options.metrics.wrote(waiter.arrivedUs, waiter.count, outcome, true)
+    waiter.done(outcome)
+  }
+
+  /** A term counts once one of its entries is applied, because no restart can then repeat it. */
+  #nextUnique(): number {
+    const { raft, machine } = this.#parts
+    const term = raft.log.termAt(machine.appliedIndex)
+    if (term !== this.#term) {
+      this.#term = term
+      this.#uniqueCount = 0
+    }
+    if (++this.#uniqueCount === UNIQUES_PER_TERM / 2) {
+      raft.stepDown()
+      raft.campaign()
+    }
+    return FIRST_UNIQUE + (term % TERMS) * UNIQUES_PER_TERM + this.#uniqueCount
+  }
+
+  // ---------------------------------------------------------------- maintenance
+
+  /** Call it in each turn, after applying entries. */
+  runDue(): void {
+    this.#follow()
+    this.refreshTime()
+    const { items } = this.machine
+    if (items.bytes > this.#limitBytes && this.#evict(STEP_BYTES, null)) this.#parts.wake()
+    if (items.clearCount !== this.#clearCount) this.#mustEmptyLog = true
+    this.#clearCount = items.clearCount
+    const { evictable } = this.#parts.machine.items
+    if (!this.#mustEmptyLog || evictable?.isCounting) return
+    this.#mustEmptyLog = this.#hasLoggedItems && !this.#options.propose(EVICT_ALL)
+  }
+
+  /** What the logged items leave of the memory limit. */
+  get #limitBytes(): number {
+    const { bytes, smallBytes } = this.machine.items
+    const leftBytes = this.#options.limitBytes() - this.#parts.machine.items.bytes
+    return Math.max(0, Math.min(leftBytes, SMALL_BYTES_MAX + bytes - smallBytes))
+  }
+
+  /**
+   * Frees memory until the items are within the limit, expired items first.
+   * @param line The write whose item goes last.
+   * @returns whether it has stopped at `bytesMax`.
+   */
+  #evict(bytesMax: number, line: Buffer | null): boolean {
+    const { items, timeMs } = this.machine
+    const goalBytes = Math.max(this.#limitBytes, items.bytes - bytesMax)
+    const spared = this.#spared
+    spared.clear()
+    const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, spared)
+    if (bucket !== null) items.sweepBuckets(bucket, 1, timeMs)
+    this.#nextBucket = bucket ?? 0
+    if (line && hasKey(line, 0)) spared.add(hashOf(parseCommand(line).key) | 0)
+    while (items.bytes > goalBytes) {
+      const hash = items.evictable?.policy.chooseVictim(spared) ?? null
+      const found = hash === null ? null : items.findEvictable(hash)
+      if (!found) return false
+      const { key, casUnique, expiresAtMs } = found
+      items.evict({ key, casUnique, expiresAtMs }, timeMs)
+    }
+    return items.bytes > this.#limitBytes
+  }
+}
+
+/** Removes `after` if it names a write that the other state machine has applied. */
+function afterChecked(bytes: Buffer, once: Once | null, other: StateMachine): Buffer {
+  const isApplied = once?.after && other.sessions.isApplied({ ...once, number: once.after })
+  return isApplied ? withoutAfter(bytes) : bytes
+}
+
+function outcomeOf({ reply, sequence }: Outcome): WriteOutcome & { kind: 'applied' } {
+  return { kind: 'applied', reply: reply.line, item: reply.item, index: sequence }
+}

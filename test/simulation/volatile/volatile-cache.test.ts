@@ -1,0 +1,268 @@
+/** A standalone server whose evictable items live in memory only. */
+import { describe, expect, test } from 'vitest'
+import { MIB } from '../../../src/protocol/bytes.ts'
+import { configure, keys } from '../cache/scenario.ts'
+import { within } from '../calls/in-sim.ts'
+import { set } from '../proxy/scenario.ts'
+import { startVolatile } from './server.ts'
+
+const get = (key: string) => `mg ${key} v\r\n`
+const lock = (key: string) => `ms ${key} 4 ME H T600\r\nheld\r\n`
+const OVER = 'SERVER_ERROR session over'
+
+async function withSession() {
+  const run = await startVolatile()
+  const session = (await run.ask('session\r\n')).split(' ')[1]
+  await run.cluster.pass(50)
+  const once = (number: number, command: string, after = 0) =>
+    `once ${session} ${number} 0${after ? ` after ${after}` : ''}\r\n${command}`
+  return { ...run, once }
+}
+
+describe('evictable items', () => {
+  test.each(['stalled', 'full'])('need no disk, also while it is %s', async (how) => {
+    const { cluster, server, scenario, library, ask, stall } = await startVolatile()
+    await ask(set('session:1', 'alice'))
+    await cluster.pass(6_000)
+    if (how === 'stalled') stall()
+    else server.host.disk.isTakenByOthers = true
+    scenario.connect(server).send(set('session:2', 'x'.repeat(200_000)))
+    await cluster.pass(3_000)
+    const startMs = cluster.world.nowMs
+    const changes = [
+      set('k', '1'),
+      set('k', '2'),
+      'incr k 5\r\n',
+      'append k 0 0 1\r\n0\r\n',
+      'touch k 9\r\n',
+    ]
+    expect(await ask(...changes, get('k'))).toBe('STORED STORED 7 STORED TOUCHED VA 2 70')
+    expect(
+      await ask('delete k\r\n', set('k', '3'), 'flush_all\r\n', get('k'), get('session:1')),
+    ).toBe('DELETED STORED OK EN VA 5 alice')
+    expect(await scenario.connect().ask(set('proxied', 'v'))).toBe('STORED\r\n')
+    const client = await library('program')
+    await within(cluster, 100, client.set('k', 'v'))
+    expect(cluster.world.nowMs - startMs).toBeLessThan(100)
+  })
+
+  test('write nothing while they are evicted and expire', async () => {
+    const { cluster, server, ask } = await startVolatile()
+    await ask(set('session:1', 'alice'), set('hot', 'v'))
+    const { lastIndex } = server.replica?.raft.log ?? {}
+    for (const key of keys('page:', 500)) {
+      expect(await ask(`set ${key} 0 2 20000\r\n${'x'.repeat(20_000)}\r\n`, get('hot'))).toBe(
+        'STORED VA 1 v',
+      )
+    }
+    const stats = await ask('stats\r\n')
+    expect(Number(/STAT bytes (\d+)/.exec(stats)?.[1])).toBeLessThanOrEqual(MIB)
+    expect(Number(/STAT evictions (\d+)/.exec(stats)?.[1])).toBeGreaterThan(400)
+    await cluster.pass(8_000)
+    expect(await ask('stats\r\n')).toContain('STAT curr_items 2 ')
+    expect(server.replica?.raft.log.lastIndex).toBe(lastIndex)
+  })
+
+  test('expire while the disk is stalled', async () => {
+    const { cluster, ask, stall } = await startVolatile()
+    stall()
+    await cluster.pass(5_000)
+    expect(
+      await ask('set k 0 2 1\r\nv\r\n', set('later', 'v'), 'flush_all 4\r\n', 'mg k t\r\n'),
+    ).toBe('STORED STORED OK HD t2')
+    await cluster.pass(2_010)
+    expect(await ask(get('k'), get('later'))).toBe('EN VA 1 v')
+    await cluster.pass(2_000)
+    expect(await ask(get('later'))).toBe('EN')
+  })
+
+  test('give their memory to kept items, and are refused once those have all of it', async () => {
+    const { ask } = await startVolatile()
+    const value = 'x'.repeat(100_000)
+    await ask(...keys('page:', 9).map((key) => set(key, value)), set('k', 'old'))
+    expect(await ask(...keys('session:', 10).map((key) => set(key, value)))).not.toContain('ERROR')
+    expect(await ask(get('page:8'), set('k', value), get('k'))).toMatch(
+      /^EN SERVER_ERROR out of memory.* EN$/,
+    )
+  })
+
+  test('are listed, counted and watched together with the kept ones', async () => {
+    const { cluster, library, ask } = await startVolatile()
+    const all = [...keys('page:', 2_000), ...keys('session:', 1_000)]
+    await ask(...all.map((key) => set(key, 'v')))
+    const client = await library('program')
+    const list = async () => {
+      const listed: string[] = []
+      for await (const key of client.keys()) listed.push(key)
+      return listed
+    }
+    expect((await within(cluster, 5_000, list())).sort()).toEqual(all.sort())
+    expect(await ask('stats\r\n')).toContain('STAT curr_items 3000 ')
+    expect(await ask('stats usage\r\n')).toMatch(/page:.*session:/)
+  })
+
+  test('follow the earlier writes of their connection', async () => {
+    const { cluster, server, scenario, ask, stall } = await startVolatile()
+    const resume = stall()
+    scenario.connect(server).send(set('session:1', 'v') + set('done', '1'))
+    await cluster.pass(100)
+    expect(await ask(get('done'))).toBe('EN')
+    resume()
+    await cluster.pass(100)
+    expect(await ask(get('done'))).toBe('VA 1 1')
+  })
+
+  test('go with a flush of all items', async () => {
+    const { ask } = await startVolatile()
+    const requests = [set('k', 'v'), set('session:1', 'v'), 'flush_all 0 all\r\n']
+    expect(await ask(...requests, get('k'), get('session:1'))).toBe('STORED STORED OK EN EN')
+  })
+})
+
+describe('a restart', () => {
+  test('finds no value from before the volatile cache', async () => {
+    const { restart, ask, stall } = await startVolatile()
+    await restart({ isVolatile: false })
+    await ask(set('k', 'old'), set('session:1', 'alice'))
+    await restart()
+    stall()
+    expect(await ask(get('k'), set('k', 'new'))).toBe('EN STORED')
+    await restart({ isVolatile: false })
+    expect(await ask(get('k'), get('session:1'))).toBe('EN VA 5 alice')
+  })
+
+  test('repeats no CAS unique', async () => {
+    const { restart, ask } = await startVolatile()
+    const uniques = new Set<string>()
+    for (const isVolatile of [true, true, false, true]) {
+      await restart({ isVolatile })
+      uniques.add(await ask('ms k 1 c\r\nv\r\n')).add(await ask('ms session:1 1 c\r\nv\r\n'))
+    }
+    expect(uniques.size).toBe(8)
+  })
+
+  test('is seen by a watch', async () => {
+    const { cluster, restart, library, ask } = await startVolatile()
+    const client = await library('program')
+    const seen: (string | null)[] = []
+    const follow = async () => {
+      for await (const item of client.watch('k')) seen.push(item && String(item.value))
+    }
+    void follow()
+    await cluster.pass(100)
+    await ask(set('k', 'v'))
+    await cluster.pass(100)
+    await restart()
+    await cluster.pass(3_000)
+    expect(seen).toEqual([null, 'v', null])
+  })
+
+  test('for growth leaves the members with the same items', async () => {
+    const { cluster, server, ask } = await startVolatile()
+    await ask(set('k', 'v'), set('session:1', 'alice'))
+    await configure(cluster, 'growth on')
+    for (const each of cluster.servers) {
+      each.overrides = each === server ? { isOnlyAddress: true } : {}
+      each.stopCleanly(10)
+      await cluster.pass(1_500)
+    }
+    await cluster.settle()
+    expect(cluster.servers.map(({ replica }) => replica?.machine.items.count)).toEqual([1, 1, 1])
+    expect(await ask(get('k'), get('session:1'))).toBe('EN VA 5 alice')
+  })
+})
+
+describe('a change of keep', () => {
+  test('leaves no kept item that is not durable', async () => {
+    const { cluster, ask } = await startVolatile()
+    await ask(set('k', 'old'))
+    await configure(cluster, 'eviction keep k')
+    expect(await ask(get('k'), set('k', 'new'), 'delete k\r\n')).toBe('EN STORED DELETED')
+    await configure(cluster, 'eviction keep session:')
+    expect(await ask(get('k'))).toBe('EN')
+  })
+
+  test('brings back no item that has become evictable', async () => {
+    const { cluster, restart, ask } = await startVolatile()
+    await ask(set('session:1', 'old'))
+    await configure(cluster, 'eviction keep none')
+    await ask(set('session:1', 'new'))
+    await restart({ isVolatile: false })
+    expect(await ask(get('session:1'))).not.toContain('old')
+  })
+
+  test('can make exceptions', async () => {
+    const { cluster, restart, ask } = await startVolatile()
+    await configure(cluster, 'eviction except session:lock:')
+    await ask(set('session:1', 'v'), set('session:lock:1', 'v'))
+    await restart()
+    expect(await ask(get('session:1'), get('session:lock:1'))).toBe('VA 1 v EN')
+    expect(await ask('stats settings\r\n')).toContain('except_prefixes session:lock:')
+  })
+})
+
+describe('a lock', () => {
+  test('under an evictable key is durable, unless an item has refused it', async () => {
+    const { restart, ask } = await startVolatile()
+    expect(await ask(set('taken', 'v'), lock('taken'), lock('k'), 'flush_all\r\n')).toBe(
+      'STORED NS HD OK',
+    )
+    await restart()
+    expect(await ask(get('taken'), get('k'), lock('k'))).toBe('EN VA 4 held NS')
+  })
+
+  test('does not return after it was replaced', async () => {
+    const { restart, ask } = await startVolatile()
+    expect(await ask(lock('k'), set('k', 'v'), get('k'))).toBe('HD STORED VA 1 v')
+    expect(await ask(lock('j'), set('j', 'v'), 'flush_all\r\n', get('j'))).toBe('HD STORED OK EN')
+    await restart({ isVolatile: false })
+    expect(await ask(get('k'), get('j'))).toBe('EN EN')
+  })
+
+  test('does not uncover the item that it has replaced', async () => {
+    const { ask } = await startVolatile()
+    const requests = [set('k', 'old'), 'ms k 4 H T600\r\nheld\r\n', 'delete k\r\n', get('k')]
+    expect(await ask(...requests)).toBe('STORED HD DELETED EN')
+  })
+})
+
+describe('a numbered write', () => {
+  test('is applied once', async () => {
+    const { ask, once } = await withSession()
+    const incr = once(1, 'incr k 1\r\n')
+    expect(await ask(set('k', '0'), incr, incr, 'delete k\r\n', lock('k'), incr)).toBe(
+      'STORED 1 1 DELETED HD 1',
+    )
+  })
+
+  test.each([{}, { isVolatile: false }, { keep: ['k'] }])(
+    'brings back no replaced value after a start with %j',
+    async (settings) => {
+      const { restart, ask, once } = await withSession()
+      await ask(once(1, set('k', 'old')), set('k', 'new'))
+      await restart(settings)
+      expect(await ask(once(1, set('k', 'old')), get('k'))).toBe(`${OVER} EN`)
+    },
+  )
+
+  test('of a kept key is applied once across a restart', async () => {
+    const { restart, ask, once } = await withSession()
+    const incr = (number: number) => once(number, 'incr session:n 1\r\n')
+    await ask(set('session:n', '0'), incr(1))
+    await restart()
+    expect(await ask(incr(1), incr(2))).toBe('1 2')
+  })
+
+  test('may follow one of the other kind', async () => {
+    const { restart, ask, once } = await withSession()
+    const chain = [
+      once(1, set('a', 'v')),
+      once(2, set('session:1', 'v'), 1),
+      once(3, set('b', 'v'), 2),
+    ]
+    expect(await ask(...chain)).toBe('STORED STORED STORED')
+    expect(await ask(once(5, set('c', 'v'), 4))).toContain('the write before it was not applied')
+    await restart()
+    expect(await ask(get('session:1'))).toBe('VA 1 v')
+  })
+})
