@@ -30,7 +30,8 @@ async function prepare(serverCount: number): Promise<TestCluster> {
 async function exported({ directory, lbcport }: TestCluster): Promise<string[]> {
   const path = join(directory, 'items.jsonl')
   await command('client', 'export', path, '--force', '--lbport', String(lbcport))
-  return linesOf(readFileSync(path, 'utf8'))
+  const laterFields = /,"keyBase64":"[^"]*"|,"transient":true/g
+  return linesOf(readFileSync(path, 'utf8').replace(laterFields, ''))
 }
 
 test(
