@@ -60,7 +60,7 @@ function printKeystore(named: string, isFull: boolean): Promise<void> {
       (await readKeystore(disk, `${groupDirectory}/${KEYSTORE}`, onItem)) === null
     ) {
       throw new Error(
-        `${path} holds no keystore file; a server writes one periodically and on a graceful stop: use store log to see the writes`,
+        `${path} holds no keystore file; a server writes one periodically: use store log to see the writes`,
       )
     }
     if ((await disk.list(groupDirectory)).includes(SNAPSHOT)) {

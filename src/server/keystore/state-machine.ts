@@ -140,7 +140,7 @@ const MOVED_AWAY: CommandReply = { line: MOVED_REPLY }
 const SCHEDULED: CommandReply = { line: FLUSH_IS_SCHEDULED }
 const OUTDATED: CommandReply = { line: SETTINGS_ARE_OUTDATED }
 const OPENED: CommandReply = { line: 'OPEN' }
-const TOO_MANY_SESSIONS: CommandReply = { line: 'SERVER_ERROR too many sessions' }
+export const TOO_MANY_SESSIONS: CommandReply = { line: 'SERVER_ERROR too many sessions' }
 const VOID_REPLY: CommandReply = { line: VOIDED }
 const NOT_A_COMMAND: CommandReply = { line: 'SERVER_ERROR not stored: not a command' }
 
@@ -535,13 +535,15 @@ export class StateMachine {
     return outcome
   }
 
-  /** A command without a key counts too. */
+  /** A command without a key counts too. A volatile cache applies no command that takes a lock. */
   #isOfEvictableKey(command: PlainCommand | Buffer): boolean {
     if (command instanceof PlainCommand) {
       const { bytes, keyStart, keyEnd } = command
       return this.#items.isEvictableKey(bytes.toString('latin1', keyStart, keyEnd))
     }
-    return !hasKey(command, 0) || this.#items.isEvictableKey(parseCommand(command).key)
+    if (!hasKey(command, 0)) return true
+    const { key, options } = parseCommand(command)
+    return !options.has('pin') && this.#items.isEvictableKey(key)
   }
 
   #applyNumbered(command: PlainCommand | Buffer, sequence: number): CommandReply {

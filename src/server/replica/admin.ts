@@ -125,6 +125,10 @@ export class Admin {
     const since = except.length > 0 ? SINCE.keepExceptions : SINCE.eviction
     const tooOld = isCurrent ? null : this.#whyUnsupported(since)
     if (tooOld) return tooOld
+    if (this.#parts.volatileItems && eviction.evict.length === 0) {
+      const why = 'a volatile cache needs eviction: restart without --volatile-cache first'
+      return { isDone: false, isRefused: true, why }
+    }
     if (config.cacheMode && eviction.evict.length === 0) {
       const why = 'cache mode needs eviction: run store config cache-mode off first'
       return { isDone: false, isRefused: true, why }

@@ -25,8 +25,8 @@ import { isExpired } from '../keystore/expiry.ts'
 import { SMALL_BYTES_MAX } from '../keystore/item-store.ts'
 import { MergedItems } from '../keystore/merged-items.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
-import type { Outcome } from '../keystore/sessions.ts'
-import { StateMachine } from '../keystore/state-machine.ts'
+import { type Outcome, SESSIONS_MAX } from '../keystore/sessions.ts'
+import { StateMachine, TOO_MANY_SESSIONS } from '../keystore/state-machine.ts'
 import { costBound, makesRoom } from '../limits/capacity-rules.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { asRefusal, NOTHING_TO_EVICT } from '../peers/refusals.ts'
@@ -41,6 +41,8 @@ const UNIQUES_PER_TERM = 2 ** 36
 const TERMS = 2 ** 16
 /** How much is evicted at once, beyond what a write has added. */
 const STEP_BYTES = 256 * 1024
+/** How long an item that has replaced a lock stays. Meanwhile, the writes of its key are logged. */
+const LOGGED_MS = 10_000
 const FLUSH = Buffer.from('flush_all\r\n')
 
 export interface VolatileCacheOptions {
@@ -63,11 +65,12 @@ export class VolatileCache {
   /** What this cache has last seen of the logged state machine. */
   #config: Config | null = null
   #loggedClearCount: number
+  #flushedAtMs = 0
   #clearCount = 0
-  /** Whether the evictable items of the logged state machine have to be removed. */
-  #mustEmptyLog = false
+  /** When to remove the evictable items of the logged state machine, if it still has any. */
+  #emptyLogAtMs = Number.POSITIVE_INFINITY
   #tickedMs = Number.NEGATIVE_INFINITY
-  /** The term whose CAS uniques are being issued, and how many have been. */
+  /** The term whose CAS uniques are being issued, and the position in its range. */
   #term = 0
   #uniqueCount = 0
   #nextBucket = 0
@@ -101,7 +104,9 @@ export class VolatileCache {
     this.#parts.tick()
     const timeMs = Math.floor(raft.logTimeMs)
     if (timeMs > this.machine.timeMs) this.machine.advanceTime(timeMs)
-    if (isExpired(logged.flushAtMs, timeMs)) this.machine.items.clear()
+    if (logged.flushAtMs === this.#flushedAtMs || !isExpired(logged.flushAtMs, timeMs)) return
+    this.#flushedAtMs = logged.flushAtMs
+    this.machine.items.clear()
   }
 
   /** Follows the settings and the flushes of the logged state machine. */
@@ -168,11 +173,18 @@ export class VolatileCache {
 
   /** The session is logged too, for its kept writes, but its client need not wait for that. */
   #openSession(line: Buffer): WriteOutcome {
+    if (this.#parts.machine.sessions.clientCount >= SESSIONS_MAX.clients) {
+      return outcomeOf({ reply: TOO_MANY_SESSIONS, sequence: 0 })
+    }
     const outcome = outcomeOf(this.machine.applyAlone(line, 0))
     const [word, id] = outcome.reply.split(' ')
-    const mayLog = word === SESSION_REPLY && !this.#parts.conditions.isLogFull
-    if (mayLog) this.#options.propose(openAsLine(Number(id), ownerIn(line)))
+    if (word === SESSION_REPLY) this.#propose(openAsLine(Number(id), ownerIn(line)))
     return outcome
+  }
+
+  #propose(line: Buffer): boolean {
+    const { conditions, files } = this.#parts
+    return !conditions.isLogFull && files.loss === null && this.#options.propose(line)
   }
 
   /** @param line `bytes` without its number. */
@@ -220,11 +232,12 @@ export class VolatileCache {
 
   /** A term counts once one of its entries is applied, because no restart can then repeat it. */
   #nextUnique(): number {
-    const { raft, machine } = this.#parts
+    const { raft, machine, options } = this.#parts
     const term = raft.log.termAt(machine.appliedIndex)
     if (term !== this.#term) {
       this.#term = term
-      this.#uniqueCount = 0
+      // A restored backup repeats terms, so the range is entered at a random point.
+      this.#uniqueCount = Math.floor((options.io.random.float() * UNIQUES_PER_TERM) / 4)
     }
     if (++this.#uniqueCount === UNIQUES_PER_TERM / 2) {
       raft.stepDown()
@@ -241,11 +254,18 @@ export class VolatileCache {
     this.refreshTime()
     const { items } = this.machine
     if (items.bytes > this.#limitBytes && this.#evict(STEP_BYTES, null)) this.#parts.wake()
-    if (items.clearCount !== this.#clearCount) this.#mustEmptyLog = true
+    if (items.clearCount !== this.#clearCount) this.#emptyLogAtMs = 0
     this.#clearCount = items.clearCount
-    const { evictable } = this.#parts.machine.items
-    if (!this.#mustEmptyLog || evictable?.isCounting) return
-    this.#mustEmptyLog = this.#hasLoggedItems && !this.#options.propose(EVICT_ALL)
+    this.#emptyLogIfDue()
+  }
+
+  #emptyLogIfDue(): void {
+    if (this.#parts.machine.items.evictable?.isCounting) return
+    const nowMs = this.#tickedMs
+    if (!this.#hasLoggedItems) this.#emptyLogAtMs = Number.POSITIVE_INFINITY
+    else if (nowMs < this.#emptyLogAtMs) {
+      this.#emptyLogAtMs = Math.min(this.#emptyLogAtMs, nowMs + LOGGED_MS)
+    } else if (this.#propose(EVICT_ALL)) this.#emptyLogAtMs = nowMs + LOGGED_MS
   }
 
   /** What the logged items leave of the memory limit. */

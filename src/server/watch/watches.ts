@@ -272,6 +272,8 @@ export class Watches {
       if (isHeartbeat) for (const subscriber of this.#subscribers.keys()) subscriber.heartbeat()
       this.#scheduleTurn()
     })
+    // A heartbeat reads no item, so it needs only the confirmation, and that by this replica.
+    if (requests.length === 0) Object.assign(reader, { keys: () => [], position: () => 'later' })
     this.#reader = reader
     replica.barrier(reader)
   }

@@ -112,6 +112,28 @@ describe('evictable items', () => {
     expect(await ask(get('done'))).toBe('VA 1 1')
   })
 
+  test('are flushed once by a delayed flush of all items that cannot be logged', async () => {
+    const { cluster, ask, stall } = await startVolatile()
+    await ask(set('old', 'v'), 'flush_all 1 all\r\n')
+    stall()
+    await cluster.pass(1_500)
+    expect(await ask(get('old'), set('new', 'v'))).toBe('EN STORED')
+    await cluster.pass(100)
+    expect(await ask(get('new'))).toBe('VA 1 v')
+  })
+
+  test('are watched while a kept item waits for the disk to expire', async () => {
+    const { cluster, library, ask, stall } = await startVolatile()
+    await ask('set session:1 0 1 1\r\nv\r\n')
+    const watch = (await library('program')).watch('k')
+    await within(cluster, 1_000, watch.next())
+    const next = watch.next()
+    stall()
+    await cluster.pass(12_000)
+    await ask(set('k', 'v'))
+    expect(String((await within(cluster, 1_000, next)).value.value)).toBe('v')
+  })
+
   test('go with a flush of all items', async () => {
     const { ask } = await startVolatile()
     const requests = [set('k', 'v'), set('session:1', 'v'), 'flush_all 0 all\r\n']
@@ -134,11 +156,27 @@ describe('a restart', () => {
   test('repeats no CAS unique', async () => {
     const { restart, ask } = await startVolatile()
     const uniques = new Set<string>()
+    const ranges = new Set<number>()
     for (const isVolatile of [true, true, false, true]) {
       await restart({ isVolatile })
-      uniques.add(await ask('ms k 1 c\r\nv\r\n')).add(await ask('ms session:1 1 c\r\nv\r\n'))
+      const unique = await ask('ms k 1 c\r\nv\r\n')
+      uniques.add(unique).add(await ask('ms session:1 1 c\r\nv\r\n'))
+      ranges.add(Math.floor(Number(unique.slice('HD c'.length)) / 2 ** 36))
     }
+    expect(ranges.size).toBe(4)
     expect(uniques.size).toBe(8)
+  })
+
+  test('from an earlier copy of the disk repeats no CAS unique', async () => {
+    const { cluster, server, restart, ask } = await startVolatile()
+    const copy = server.host.disk.copied(server.host.diskOptions, true)
+    await restart()
+    const first = await ask('ms k 1 c\r\nv\r\n')
+    server.restoreCopy(copy, 10)
+    await cluster.pass(2_000)
+    const second = await ask('ms k 1 c\r\nv\r\n')
+    expect(second).toMatch(/^HD c/)
+    expect(second).not.toBe(first)
   })
 
   test('is seen by a watch', async () => {
@@ -191,6 +229,11 @@ describe('a change of keep', () => {
     expect(await ask(get('session:1'))).not.toContain('old')
   })
 
+  test('cannot turn eviction off', async () => {
+    const { cluster } = await startVolatile()
+    expect(await configure(cluster, 'eviction evict none')).toContain('refused a volatile cache')
+  })
+
   test('can make exceptions', async () => {
     const { cluster, restart, ask } = await startVolatile()
     await configure(cluster, 'eviction except session:lock:')
@@ -217,6 +260,14 @@ describe('a lock', () => {
     expect(await ask(lock('j'), set('j', 'v'), 'flush_all\r\n', get('j'))).toBe('HD STORED OK EN')
     await restart({ isVolatile: false })
     expect(await ask(get('k'), get('j'))).toBe('EN EN')
+  })
+
+  test('leaves its key to the cache soon after it was replaced', async () => {
+    const { cluster, ask, stall } = await startVolatile()
+    await ask(lock('k'), set('k', 'v'))
+    await cluster.pass(11_000)
+    stall()
+    expect(await ask(set('k', 'w'))).toBe('STORED')
   })
 
   test('does not uncover the item that it has replaced', async () => {
@@ -250,7 +301,7 @@ describe('a numbered write', () => {
     const incr = (number: number) => once(number, 'incr session:n 1\r\n')
     await ask(set('session:n', '0'), incr(1))
     await restart()
-    expect(await ask(incr(1), incr(2))).toBe('1 2')
+    expect(await ask(incr(1), incr(2), once(3, lock('k')))).toBe('1 2 HD')
   })
 
   test('may follow one of the other kind', async () => {
