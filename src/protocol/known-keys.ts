@@ -1,0 +1,79 @@
+/**
+ * Recognizes the keys under which well-known software stores what a cache must not lose. Pure.
+ * Keys and prefixes are latin1 strings. docs/reference/key-patterns.md gives each pattern's source.
+ */
+
+/** A `sessionLock` must stay evictable, or it could outlive its holder. The others need keeping. */
+export type KeyUse = 'session' | 'sessionLock' | 'lock' | 'rateLimit' | 'result'
+
+export interface KnownKey {
+  readonly software: string
+  readonly use: KeyUse
+  /** The key up to its ID: the argument for `--keep`, or for `--except` if it is a `sessionLock`. */
+  readonly prefix: string
+}
+
+/** A key consists of the application's namespace, the software's marker and an ID. */
+export interface KeyPattern {
+  readonly software: string
+  readonly use: KeyUse
+  /** null if the marker begins the key. */
+  readonly namespace: RegExp | null
+  readonly marker: string
+  readonly id: RegExp
+}
+
+const ANY = /^/
+const BEFORE_COLON = /^$|:$/
+/** For a marker that is a common word. Anything longer, or with digits, may be another ID. */
+const ONE_NAME = /^([A-Za-z_.-]{1,20}:)?$/
+
+const NOT_EMPTY = /./s
+/** Rack stores a session under its ID or, since 2.0.8, under a versioned digest of it. */
+const RACK_ID = /^(\d::)?[0-9a-f]{32,}$/
+const PHP_ID = /^[A-Za-z0-9,-]{22,}$/
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
+const FLASK_ID = new RegExp(`${UUID.source}|^[\\w-]{43}$`)
+const LIMITS_ID = /\/\d+\/\d+\/(second|minute|hour|day|month|year)(\/|$)/
+
+/** The first pattern that matches applies. */
+export const KEY_PATTERNS: readonly KeyPattern[] = (
+  [
+    // The ID excludes the engine `cached_db`, whose sessions are also in the database.
+    ['Django', 'session', ANY, 'django.contrib.sessions.cache', /^[a-z0-9]{32}$/],
+    ['Rails', 'session', BEFORE_COLON, '_session_id:', RACK_ID],
+    ['Rails', 'session', BEFORE_COLON, 'rack:session:', RACK_ID],
+    ['PHP', 'sessionLock', ANY, 'memc.sess.key.lock.', NOT_EMPTY],
+    ['PHP', 'session', ANY, 'memc.sess.key.', NOT_EMPTY],
+    ['Symfony', 'session', null, 'sf2s', PHP_ID],
+    ['MediaWiki', 'session', ANY, ':MWSession:', /^[\w-]{32,}$/],
+    ['Flask-Session', 'session', ONE_NAME, 'session:', FLASK_ID],
+    // These two have no marker of their own. The manual recommends this one.
+    ['express-session', 'session', ONE_NAME, 'session:', /^[\w-]{32}$/],
+    ['Laravel', 'session', null, 'session:', /^[A-Za-z0-9]{40}$/],
+    ['Laravel', 'lock', ANY, 'laravel_unique_job:', NOT_EMPTY],
+    ['Laravel', 'lock', ANY, 'laravel-queue-overlap:', NOT_EMPTY],
+    ['Laravel', 'lock', ANY, 'framework/schedule-', /^[0-9a-f]{40}/],
+    ['Flask-Limiter', 'rateLimit', null, 'LIMITER/', LIMITS_ID],
+    ['rate-limiter-flexible', 'rateLimit', null, 'rlflx:', NOT_EMPTY],
+    ['Celery', 'result', ANY, 'celery-task-meta-', NOT_EMPTY],
+    ['Celery', 'result', ANY, 'celery-taskset-meta-', NOT_EMPTY],
+    ['Celery', 'result', ANY, 'chord-unlock-', UUID],
+  ] as const
+).map(([software, use, namespace, marker, id]) => ({ software, use, namespace, marker, id }))
+
+/** Rejects an ordinary key in one pass. */
+const ANY_MARKER = new RegExp(
+  KEY_PATTERNS.map(({ marker }) => marker.replaceAll('.', '\\.')).join('|'),
+)
+
+export function recognizeKey(key: string): KnownKey | null {
+  if (!ANY_MARKER.test(key)) return null
+  for (const { software, use, namespace, marker, id } of KEY_PATTERNS) {
+    const start = key.indexOf(marker)
+    if (start < 0 || !(namespace?.test(key.slice(0, start)) ?? start === 0)) continue
+    const end = start + marker.length
+    if (id.test(key.slice(end))) return { software, use, prefix: key.slice(0, end) }
+  }
+  return null
+}
