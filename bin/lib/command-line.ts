@@ -5,6 +5,7 @@
 import { realpathSync } from 'node:fs'
 import { delimiter, dirname, extname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { shellWord } from '../../src/protocol/words.ts'
 
 /** How this process was started. */
 export interface Start {
@@ -65,11 +66,6 @@ function realPath(file: string): string | null {
   } catch {
     return null
   }
-}
-
-/** Quotes a word for a shell, if necessary. */
-export function shellWord(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
 /** The `store moved` command line for a data directory. It works from any working directory. */

@@ -26,7 +26,7 @@ import { describePeerTransports } from '../../src/admin/peer-security.ts'
 import { describeVotes, roleOf } from '../../src/admin/roles.ts'
 import { addressText } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
-import { printable } from '../../src/protocol/printable.ts'
+import { printable, printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
@@ -68,9 +68,11 @@ export function drawScreen(overview: Overview, given: ScreenOptions = PLAIN): st
       const style = severity === 'critical' || kind === 'silent' ? 'red' : 'yellow'
       return wrapped(text, look.columns, '! ').map((line) => look.paint(style, line))
     }),
-    differences.flatMap(({ text }) =>
-      wrapped(text, look.columns, '- ').map((line) => look.paint('yellow', line)),
-    ),
+    differences.flatMap(({ text, commands = [] }) => [
+      ...wrapped(text, look.columns, '- ').map((line) => look.paint('yellow', line)),
+      // Not wrapped: pasting a part of such a line would set a part of a list.
+      ...commands.map((command) => `    ${printableMessage(command)}`),
+    ]),
     members.length === 0 ? [] : membersTable(overview, look),
     hasStatistics(overview) ? statistics(overview, look) : [],
     summary(overview, look),

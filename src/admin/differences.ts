@@ -1,16 +1,20 @@
 /**
- * Finds settings in which servers differ, or that have no effect. They may be intended, so they are
- * not problems. Pure.
+ * Finds settings in which servers differ, that have no effect, or that leave sessions evictable. They
+ * may be intended, so they are not problems. Pure.
  */
 import { addressText } from '../io/io.ts'
 import { describeList } from '../protocol/cluster/eviction-settings.ts'
+import { keepAdviceFor, readUnprotected } from '../protocol/cluster/unprotected-keys.ts'
 import { describeAccessDifferences, type NamedAccess } from './access-differences.ts'
 import { limitText } from './format.ts'
 import { type Observation, ownStatusOf } from './observation.ts'
 import { isMember, type MemberOverview, nameOf, type ObservedShard } from './observed-shard.ts'
 import type { Problem } from './problems.ts'
 
-export type Difference = Pick<Problem, 'server' | 'text' | 'shard'>
+export interface Difference extends Pick<Problem, 'server' | 'text' | 'shard'> {
+  /** The command lines that `text` recommends. */
+  readonly commands?: readonly string[]
+}
 
 /** The default limit, half of the memory, differs a little even between equal machines. */
 const LOWER_LIMIT_RATIO = 0.9
@@ -31,11 +35,23 @@ export function differencesOf(
   const mixed = versions.length < 2 ? [] : [`versions differ: ${texts.join('; ')}`]
   const general = (text: string): Difference => ({ server: null, text })
   return [
+    ...unprotectedKeys(observation, shards),
     ...access.map(general),
     ...limits,
     ...mixed.map(general),
     ...unmatchedKeep(observation, shards).map(general),
   ]
+}
+
+/** Only leaders are asked, because a follower may have old lists, and the advice repeats them. */
+function unprotectedKeys({ samples }: Observation, shards: readonly ObservedShard[]): Difference[] {
+  const reports = shards
+    .flatMap(({ status }) => samples.get(status.leader ?? '') ?? [])
+    .map(({ stats }) => readUnprotected(stats))
+    .filter(({ found }) => found.length > 0)
+  const [first] = reports
+  const advice = first && keepAdviceFor({ ...first, found: reports.flatMap(({ found }) => found) })
+  return advice ? [{ server: null, ...advice }] : []
 }
 
 /** A prefix of `keep` that no shard has a key for may be mistyped, which matters once items are evicted. */

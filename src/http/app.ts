@@ -27,7 +27,7 @@ import { keyRoutes, redirects } from './keys.ts'
 import { balancerMetricsText, metricsRoute, metricsText, problemMetricsText } from './metrics.ts'
 import { OPENAPI } from './openapi.ts'
 import type { HttpRoute } from './routes.ts'
-import { shared } from './shared.ts'
+import { sharedPerPrefix } from './shared.ts'
 import { watchRoute } from './watch.ts'
 import { Watchers } from './watchers.ts'
 
@@ -225,7 +225,7 @@ export async function listen(
 
 /** Cached, so that clients cannot make a server query all its peers continuously. */
 function sharedStatus({ clock }: Io, clusterFor: (call: HttpCall) => ClusterAccess) {
-  const observed = shared<Observation, HttpCall>({
+  const observed = sharedPerPrefix<Observation, HttpCall>({
     clock,
     forMs: SHARED_MS,
     rememberedMs: SAMPLE_AGE_MS,

@@ -61,7 +61,8 @@ export class EventLog implements Logger {
   #add(level: Event['level'], fields: object, message: string): void {
     this.#count++
     const text = message.slice(0, TEXT_MAX)
-    const events = this.#events['audit' in fields ? 'audit' : 'log']
+    // Like the audit trail, a message that names keys is not for every user.
+    const events = this.#events['audit' in fields || 'namesKeys' in fields ? 'audit' : 'log']
     events.push({ number: this.#count, atMs: this.#clock.wallMs(), level, text })
     if (events.length > EVENTS_MAX) events.shift()
   }

@@ -36,3 +36,16 @@ export function shared<T, Asker = void>({
     return making
   }
 }
+
+/** Like `shared`, but not between users with different key prefixes, to whom `stats` names different keys. */
+export function sharedPerPrefix<T, Asker extends { readonly user?: { prefix: string } | null }>(
+  options: SharedOptions<T, Asker>,
+): (asker: Asker) => Promise<T> {
+  const byPrefix = new Map<string, (asker: Asker) => Promise<T>>()
+  return (asker) => {
+    const prefix = asker.user?.prefix ?? ''
+    const own = byPrefix.get(prefix) ?? shared(options)
+    byPrefix.set(prefix, own)
+    return own(asker)
+  }
+}

@@ -29,7 +29,7 @@ const BEFORE_COLON = /^$|:$/
 const ONE_NAME = /^([A-Za-z_.-]{1,20}:)?$/
 
 const NOT_EMPTY = /./s
-/** Rack stores a session under its ID or, since 2.0.8, under a versioned digest of it. */
+/** Rack stores a session under its ID, or under a versioned digest of it. */
 const RACK_ID = /^(\d::)?[0-9a-f]{32,}$/
 const PHP_ID = /^[A-Za-z0-9,-]{22,}$/
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/

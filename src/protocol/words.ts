@@ -20,3 +20,8 @@ export function sizeText(bytes: number): string {
   if (bytes >= 10 * MIB) return `${Math.floor(bytes / MIB)} MiB`
   return `${Math.floor(bytes / 2 ** 10)} KiB`
 }
+
+/** Quotes a word for a shell, if necessary. */
+export function shellWord(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+}

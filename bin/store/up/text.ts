@@ -3,7 +3,8 @@
 import { resolve } from 'node:path'
 import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
-import { commandLineOf, shellWord } from '../../lib/command-line.ts'
+import { shellWord } from '../../../src/protocol/words.ts'
+import { commandLineOf } from '../../lib/command-line.ts'
 import type { UpOptions } from './options.ts'
 import { describeSafety, shardLayoutOf } from './shard-plan.ts'
 

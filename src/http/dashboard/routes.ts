@@ -16,7 +16,7 @@ import type { Server } from '../../server/server.ts'
 import type { HttpCall } from '../call.ts'
 import type { EventLog } from '../events.ts'
 import type { HttpRoute } from '../routes.ts'
-import { shared } from '../shared.ts'
+import { sharedPerPrefix } from '../shared.ts'
 import { changeRoutes } from './changes.ts'
 import { fileRoutes, type PageFiles, replyCompressed } from './files.ts'
 import { httpOf, httpOfBalancers, Origins, seenFrom, serversReportedBy } from './origins.ts'
@@ -115,7 +115,7 @@ export function pageRoutes(
       }
       return { snapshot: snapshotOf(heard), observation }
     }
-    return shared({ clock, forMs: SHARED_MS, rememberedMs: 0, make })
+    return sharedPerPrefix({ clock, forMs: SHARED_MS, rememberedMs: 0, make })
   }
   const cachesFor = (withAudit: boolean) => ({
     all: sharing(true, withAudit),

@@ -25,7 +25,8 @@ export function verdictOf(observation: Observation): HealthSummary {
     margin: marginOf(observation),
     advice: worst?.advice ?? null,
     details: [
-      ...[...problems, ...differences].map(({ text }) => text),
+      ...problems.map(({ text }) => text),
+      ...differences.flatMap(({ text, commands = [] }) => [text, ...commands]),
       ...(backup ? [describeBackup(backup)] : []),
     ],
   }

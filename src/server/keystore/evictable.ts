@@ -8,9 +8,14 @@ import {
   prefixesOf,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import { type KnownKey, recognizeKey } from '../../protocol/known-keys.ts'
 import { EvictionPolicy } from './eviction-policy.ts'
 import { PINNED } from './item.ts'
 import type { ItemKey } from './item-key.ts'
+import { mayHaveMarker } from './marker-filter.ts'
+
+/** Limits the cost of each key and the length of the reports; `keep` could hold no more. */
+const RECOGNIZED_MAX = 32
 
 export class Evictable {
   readonly lists: EvictionLists
@@ -25,7 +30,15 @@ export class Evictable {
   /** The prefixes of `keep` that no key has had since the items were first counted. */
   #unmatched: readonly string[]
 
-  constructor(lists: EvictionLists) {
+  /** The well-known keys that were evictable although they need keeping, one for each prefix. */
+  readonly unprotected: KnownKey[]
+  /** Keys with these prefixes need not be recognized again. */
+  readonly #recognized: string[]
+
+  /** @param unprotected What was found earlier under the same lists. */
+  constructor(lists: EvictionLists, unprotected: readonly KnownKey[] = []) {
+    this.unprotected = [...unprotected]
+    this.#recognized = unprotected.map(({ prefix }) => prefix)
     this.lists = lists
     this.#evict = prefixesOf(lists.evict)
     this.#keep = prefixesOf(lists.keep)
@@ -60,13 +73,28 @@ export class Evictable {
    * @param before Its size before the change; 0 if it was absent or not evictable. Likewise `after`.
    * @returns whether it stopped being evictable without ever having been read.
    */
-  change({ hash }: ItemKey, before: number, after: number): boolean {
+  change(key: ItemKey, before: number, after: number): boolean {
+    const { hash } = key
     if (hash >= this.countedHashes || before + after === 0) return false
     this.bytes += after - before
     if (after === 0) return !this.policy.remove(hash)
-    if (before === 0) this.policy.add(hash, after, this.bytes)
-    else this.policy.written(hash, after)
+    if (before === 0) {
+      this.policy.add(hash, after, this.bytes)
+      if (mayHaveMarker(key)) this.#recognize(key)
+    } else this.policy.written(hash, after)
     return false
+  }
+
+  #recognize(key: ItemKey): void {
+    if (this.#recognized.length >= RECOGNIZED_MAX || hasPrefix(key, this.#recognized)) return
+    const known = recognizeKey(key.toString())
+    if (!known) return
+    // An exception that spells out the whole prefix is deliberate; a shorter one may be a mistake.
+    const exception = this.#except.find(
+      (prefix) => prefix.length >= known.prefix.length && hasPrefix(key, [prefix]),
+    )
+    this.#recognized.push(exception ?? known.prefix)
+    if (exception === undefined && known.use !== 'sessionLock') this.unprotected.push(known)
   }
 }
 

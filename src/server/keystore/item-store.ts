@@ -13,6 +13,7 @@ import {
 } from '../../protocol/cluster/eviction-settings.ts'
 import { ALL_HASHES, HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { Victim } from '../../protocol/commands/removal-lines.ts'
+import type { KnownKey } from '../../protocol/known-keys.ts'
 import { Arena } from './arena.ts'
 import { Evictable } from './evictable.ts'
 import { isExpired } from './expiry.ts'
@@ -286,7 +287,8 @@ export class ItemStore {
     this.#bytes = 0
     this.expiryBounds.clear()
     this.#heavy.clear()
-    if (this.#evictable) this.#startCounting(this.#evictable.lists)
+    // A flush that has removed unprotected sessions must not remove the warning too.
+    if (this.#evictable) this.#startCounting(this.#evictable.lists, this.#evictable.unprotected)
   }
 
   /** Removes the evictable items at the start of the range. @returns the first hash that is left. */
@@ -589,8 +591,8 @@ export class ItemStore {
     return this.#forget(location)
   }
 
-  #startCounting(lists: EvictionLists): void {
-    this.#evictable = new Evictable(lists)
+  #startCounting(lists: EvictionLists, unprotected?: readonly KnownKey[]): void {
+    this.#evictable = new Evictable(lists, unprotected)
     this.countEvictable()
   }
 

@@ -1,5 +1,6 @@
 /** The items of the logged state machine and of a volatile cache, for listings, watches and statistics. */
 import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import type { Unprotected } from '../../protocol/cluster/unprotected-keys.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import type { Config } from '../raft/types.ts'
 import type { StoredItem } from './item.ts'
@@ -49,6 +50,14 @@ export class MergedItems implements AllItems {
 
 export function totalOf({ stores }: Pick<AllItems, 'stores'>, field: 'count' | 'bytes'): number {
   return stores.reduce((sum, store) => sum + store[field], 0)
+}
+
+/** @param prefix Restricts the result to the keys that a user with this prefix may list. */
+export function unprotectedIn({ stores }: Pick<AllItems, 'stores'>, prefix = ''): Unprotected {
+  const { keep = [], except = [] } = stores[0]?.evictable?.lists ?? {}
+  const all = stores.flatMap(({ evictable }) => evictable?.unprotected ?? [])
+  const found = all.filter((known) => known.prefix.startsWith(prefix))
+  return { found, keep, except, isVolatile: stores.length > 1 }
 }
 
 export function setObserver({ stores }: AllItems, observer: ItemObserver | null): void {

@@ -1,4 +1,6 @@
+import { keepAdviceFor } from '../../protocol/cluster/unprotected-keys.ts'
 import { sizeText } from '../../protocol/words.ts'
+import { unprotectedIn } from '../keystore/merged-items.ts'
 import { diskBytesFor } from '../limits/capacity-rules.ts'
 import { MemoryReturn } from './memory-return.ts'
 import type { Parts } from './parts.ts'
@@ -12,6 +14,8 @@ const CLOCKS_MS = 250
 const CONDITION_MS = 1_000
 /** How often a leader warns that it evicts for lack of disk space. */
 const WARNING_MS = 600_000
+/** How often a server checks whether it has found further unprotected keys. */
+const UNPROTECTED_MS = 5_000
 
 export class Maintenance {
   readonly #parts: Parts
@@ -21,6 +25,10 @@ export class Maintenance {
   #clocksAtMs = 0
   #conditionAtMs = 0
   #warningAtMs = 0
+  #unprotectedAtMs = 0
+  #hadUnprotected = false
+  /** The warning about unprotected keys that was logged last, while it applies. */
+  #unprotectedWarning: string | null = null
 
   constructor(parts: Parts, timekeeper: Timekeeper) {
     this.#parts = parts
@@ -40,6 +48,7 @@ export class Maintenance {
     }
     if (catchingUp.isDue(nowMs)) this.#helpReturning(nowMs, writtenIndex)
     this.#timekeeper.runDue()
+    if (nowMs >= this.#unprotectedAtMs) this.#warnOfUnprotected(nowMs)
     if (raft.role !== 'leader') return
     if (nowMs >= this.#membershipAtMs) {
       this.#membershipAtMs = nowMs + MEMBERSHIP_MS
@@ -125,6 +134,21 @@ export class Maintenance {
       {},
       `free disk space limits the items to ${sizeText(itemLimitBytes)}, so items are evicted: add disk space, or lower the memory limit`,
     )
+  }
+
+  /** Logs each change once. It waits for a second check, because a start may bring new settings. */
+  #warnOfUnprotected(nowMs: number): void {
+    this.#unprotectedAtMs = nowMs + UNPROTECTED_MS
+    const { logger } = this.#parts.options
+    const advice = keepAdviceFor(unprotectedIn(this.#parts))
+    const isFirstCheck = advice !== null && !this.#hadUnprotected
+    this.#hadUnprotected = advice !== null
+    const warning =
+      advice && [advice.text, ...advice.commands.map((line) => `\`${line}\``)].join('; ')
+    if (isFirstCheck || warning === this.#unprotectedWarning) return
+    this.#unprotectedWarning = warning
+    if (warning) logger.warn({ namesKeys: true }, warning)
+    else logger.info({}, 'the warning about keys that can be evicted no longer applies')
   }
 
   diskSpaceChanged(): void {

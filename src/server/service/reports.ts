@@ -17,7 +17,7 @@ import { settingsOf } from '../../protocol/cluster/settings.ts'
 import type { ClientAccess, ClusterStatus } from '../../protocol/cluster/status.ts'
 import { usageReply } from '../../protocol/cluster/usage.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
-import { totalOf } from '../keystore/merged-items.ts'
+import { totalOf, unprotectedIn } from '../keystore/merged-items.ts'
 import type { HeardBalancer } from '../peers/balancer-link.ts'
 import { memberOf } from '../raft/config.ts'
 import type { MemoryUse } from '../replica/info.ts'
@@ -132,6 +132,7 @@ export class Reports {
       hasVolatileCache: Boolean(replica?.volatileCache),
       unevictableBytes: items?.evictable ? items.keptBytes : undefined,
       unmatchedKeep: items?.evictable?.unmatchedKeep,
+      unprotected: replica ? unprotectedIn(replica.allItems, prefix) : undefined,
       removals: items?.removals,
       ...listsWithin(prefix, lists),
       logSyncCount: replica?.info.logSyncCount ?? 0,

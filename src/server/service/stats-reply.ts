@@ -18,6 +18,7 @@ import {
   statOfList,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { SETTINGS, type SettingValues, wordOf } from '../../protocol/cluster/settings.ts'
+import { statsOfUnprotected, type Unprotected } from '../../protocol/cluster/unprotected-keys.ts'
 import { bytesOf } from '../../protocol/latin1.ts'
 import { DUMPS, PROTOCOL_VERSION } from '../../protocol/memcached/requests.ts'
 import type { Removals } from '../keystore/item-store.ts'
@@ -43,9 +44,10 @@ export interface ServerFacts extends ItemLists {
   readonly itemBytes: number
   /** The part of `itemBytes` that cannot be evicted; absent while eviction is off. */
   readonly unevictableBytes?: number | undefined
-  /** The prefixes of `keep` that have matched no key here. */
   readonly hasVolatileCache?: boolean
+  /** The prefixes of `keep` that have matched no key here. */
   readonly unmatchedKeep?: PrefixList | undefined
+  readonly unprotected?: Unprotected | undefined
   /** Absent before the server belongs to a cluster. */
   readonly removals?: Removals | undefined
   readonly logSyncCount: number
@@ -224,6 +226,7 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ...(unmatchedKeep.length === 0
       ? []
       : ([['unmatched_keep_prefixes', statOfList(unmatchedKeep)]] as const)),
+    ...(facts.unprotected ? statsOfUnprotected(facts.unprotected) : []),
     ['log_syncs', facts.logSyncCount],
     ...disk(facts.disk),
     ...memory(facts),

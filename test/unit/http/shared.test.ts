@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { shared } from '../../../src/http/shared.ts'
+import { shared, sharedPerPrefix } from '../../../src/http/shared.ts'
 
 function counted() {
   const made: {
@@ -43,4 +43,12 @@ test('a failure reaches all callers, and is not cached', async () => {
   const next = ask()
   made[1]?.resolve(1)
   expect(await next).toBe(1)
+})
+
+test('users with different key prefixes do not share a result', async () => {
+  const clock = { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => 0 }
+  let count = 0
+  const ask = sharedPerPrefix({ clock, forMs: 500, rememberedMs: 0, make: async () => ++count })
+  const users = [null, { prefix: 'shop:' }, { prefix: '' }, { prefix: 'shop:' }]
+  expect(await Promise.all(users.map((user) => ask({ user })))).toEqual([1, 2, 1, 2])
 })

@@ -185,3 +185,10 @@ test('redrawing in place never scrolls: lines that do not fit are omitted', () =
   expect(inPlace('a\n\nb\n', 4)).toBe('\x1b[Ha\x1b[K\r\n\x1b[K\r\nb\x1b[K\r\n\x1b[J')
   expect(inPlace('a\nb\nc\n', 0)).toBe('\x1b[Ha\x1b[K\r\nb\x1b[K\r\nc\x1b[K\r\n\x1b[J')
 })
+
+test('the commands that protect keys are not wrapped', () => {
+  const prefix = `${'shop'.repeat(20)}:_session_id:`
+  const told = { ...figures, unprotected_keys: `Rails/session/${prefix}`, keep_prefixes: 'a,b' }
+  const drawn = screen({ samples: new Map(ids.map((id) => [id, sample(1, told)])) })
+  expect(drawn).toContain(`\n    store config keep a b ${prefix}\n`)
+})

@@ -214,3 +214,9 @@ test('HTTP denials are among the events of administrators only', async () => {
     'other',
   ])
 })
+
+test('a message that names keys is among the events only for those who may read the audit trail', () => {
+  const { events } = start()
+  events.warn({ namesKeys: true }, 'shop:session:')
+  expect([events.after(0, 9), events.after(0, 9, ['log', 'audit'])]).toMatchObject([[], [{}]])
+})

@@ -1,0 +1,80 @@
+/** Sessions that `keep` does not cover: status, the page and the log say so until it does. */
+import { expect, test } from 'vitest'
+import { observe } from '../../src/admin/observe.ts'
+import { overviewOf } from '../../src/admin/overview.ts'
+import { verdictOf } from '../../src/http/dashboard/verdict.ts'
+import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
+import { configure, keys, started, store } from './cache/scenario.ts'
+import { within } from './calls/in-sim.ts'
+import { CLIENT_PORT } from './cluster.ts'
+import { Host } from './host.ts'
+import { set } from './proxy/scenario.ts'
+import type { SmallCluster } from './small-cluster.ts'
+import { startVolatile } from './volatile/server.ts'
+
+const ID = 'k3v9x0q2m7c1z8b4n6t5r0w2y9u1e7as'
+const DJANGO = ':1:django.contrib.sessions.cache'
+
+/** What an operator sees of the cluster. */
+function watch(cluster: SmallCluster) {
+  const log: string[] = []
+  cluster.world.onTrace = (line) => {
+    if (line.includes('can be evicted')) log.push(line)
+  }
+  const io = new Host(cluster.world, cluster.network, 'operator').boot()
+  const asked = [{ host: 's1', port: CLIENT_PORT }]
+  const look = async () => {
+    const observing = observe({ asked, whom: 'server', io, servers: io }, new Map())
+    const observation = await within(cluster, 5_000, observing)
+    return { ...overviewOf(observation), page: verdictOf(observation).details }
+  }
+  return { log, look }
+}
+
+test('reports the keys of all shards in one list, logs them once, and stops when they are kept', async () => {
+  const scenario = await started(2)
+  const { cluster } = scenario
+  const { log, look } = watch(cluster)
+  await store(scenario, keys('page:', 2_000))
+  expect((await look()).differences).toEqual([])
+
+  const inShard = (shard: number, prefix: string) =>
+    keys(prefix, 10).find((key) => shardOfKey(key, 2) === shard) as string
+  await store(scenario, [inShard(0, DJANGO + ID.slice(1)), inShard(1, 'rlflx:10.0.0.')])
+  await cluster.pass(1_000) // a fill is acknowledged before it is applied
+  const command = `store config keep session: ${DJANGO} rlflx:`
+  const { problems, differences, page } = await look()
+  expect(problems).toEqual([])
+  expect(differences.map(({ commands }) => commands?.[0])).toEqual([command])
+  expect(page).toContain(command)
+
+  await cluster.pass(11_000)
+  expect(log).toHaveLength(cluster.servers.length)
+  expect(log.join()).toContain(`\`store config keep session: ${DJANGO}\``)
+  await cluster.pass(30_000)
+  expect(log).toHaveLength(cluster.servers.length)
+  expect(JSON.stringify([log, page])).not.toContain(ID.slice(1))
+
+  await configure(cluster, `eviction keep session: ${DJANGO} rlflx:`)
+  await cluster.pass(6_000)
+  expect((await look()).differences).toEqual([])
+  expect(log.filter((line) => line.includes('no longer'))).toHaveLength(cluster.servers.length)
+})
+
+test('reports sessions in a volatile cache, also after a flush, until a restart keeps them', async () => {
+  const { cluster, ask, restart } = await startVolatile()
+  const { log, look } = watch(cluster)
+  expect(await ask(set(DJANGO + ID, 'alice'), 'flush_all\r\n')).toBe('STORED OK')
+  await cluster.pass(11_000)
+  const { problems, differences } = await look()
+  expect(problems).toEqual([])
+  expect(differences[0]?.text).toContain('empties the volatile cache')
+  expect(differences[0]?.commands).toContain(`store serve ... --keep session: ${DJANGO}`)
+  expect(log).toHaveLength(1)
+
+  await restart({ keep: ['session:', DJANGO] })
+  expect(await ask(set(DJANGO + ID, 'alice'))).toBe('STORED')
+  await cluster.pass(11_000)
+  expect((await look()).differences).toEqual([])
+  expect(log).toHaveLength(1)
+})
