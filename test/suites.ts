@@ -64,7 +64,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   security: ['e2e/auth/newcomer', 'integration/auth/tls', 'e2e/proxy-audit'],
   operation: ['e2e/serve', 'simulation/diagnosis', 'simulation/backup-and-restore'],
   deployment: ['compat/examples/deploy'],
-  applications: ['compat/clients/proxy', 'compat/page/browser'],
+  applications: ['compat/clients/proxy', 'compat/page/browser', 'compat/copy/commands'],
   releases: [
     'compat/release/data',
     'compat/release/8ffca87',

@@ -1,7 +1,9 @@
 /** Builds the `client` program: its commands, their help, and the exit status (outcome.ts). */
+
 import type { Command } from 'commander'
 import { explain } from '../../src/admin/explain.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
+import { OLDEST_MEMCACHED } from '../../src/transfer/memcached/peer.ts'
 import { addClusterFlags } from '../lib/cluster-flags.ts'
 import { createProgram, HELP_HINT } from '../lib/environment.ts'
 import { parseCount, parseSeconds } from '../lib/flags.ts'
@@ -18,6 +20,7 @@ import {
 import { History, historyPath } from './history.ts'
 import { openInput } from './input.ts'
 import { LOCK_HELP, type LockFlags, runLock } from './lock.ts'
+import { addCopyFlags, type CopyFlags, fileOf, parseMemcached, runCopy } from './memcached.ts'
 import { EXIT, EXIT_HELP, errorJson, exitStatusOf, moreSevere, UsageError } from './outcome.ts'
 import { paramsOf } from './parse.ts'
 import { runPrompt } from './prompt.ts'
@@ -141,8 +144,18 @@ Examples:
       }),
     )
 
-  addFlags(program.command('import <file>'))
-    .description('import items from a JSON Lines file, as written by client export')
+  const importing = program
+    .command('import [file]')
+    .option(
+      '--from-memcached <host:port...>',
+      'copy from running memcached servers',
+      parseMemcached,
+    )
+    .option('--dry-run', 'only report what they hold, and the store serve command that fits')
+  addFlags(addCopyFlags(importing))
+    .description(
+      'import items from a JSON Lines file, as written by client export, or from memcached',
+    )
     .addHelpText(
       'after',
       `
@@ -159,17 +172,30 @@ attempt. The import therefore stops at a later line with the same key (exit stat
 you rerun it. Such a late write can overwrite newer writes by other clients. Requests sent by
 an import that ended early can do the same, and can also overwrite later lines.
 
-Example:
-  client import ./items.jsonl`,
+With --from-memcached, which needs memcached ${OLDEST_MEMCACHED} or later, it refuses a store that already
+has such keys. It never overwrites or revives a key that the application has changed in the store.
+Run the same command in the same directory to resume.
+
+Examples:
+  client import ./items.jsonl
+  client import --from-memcached 127.0.0.1:11211 --dry-run
+  client import --from-memcached 127.0.0.1:11211 --follow --server 127.0.0.1:11311`,
     )
-    .action((path: string, flags: ClientFlags) =>
-      run(flags, () =>
-        withClient(io, flags, (context) => runImport(io, context, path, flags.json === true)),
-      ),
+    .action((given: string | undefined, flags: CopyFlags) =>
+      run(flags, () => {
+        const path = fileOf(given, flags, '--from-memcached')
+        if (path === null) return runCopy(io, flags)
+        return withClient(io, flags, (context) => runImport(io, context, path, flags.json === true))
+      }),
     )
 
-  addFlags(program.command('export <file>'))
-    .description('export a consistent snapshot to a JSON Lines file; - is standard output')
+  const exporting = program
+    .command('export [file]')
+    .option('--to-memcached <host:port>', 'copy to a running memcached server', parseMemcached)
+  addFlags(addCopyFlags(exporting))
+    .description(
+      'export a consistent snapshot to a JSON Lines file (- is standard output), or to memcached',
+    )
     .option('--force', 'overwrite an existing file')
     .addHelpText(
       'after',
@@ -183,12 +209,15 @@ and the summary is printed to standard error.
 
 Examples:
   client export ./items.jsonl
-  client export - | gzip > items.jsonl.gz`,
+  client export - | gzip > items.jsonl.gz
+  client export --to-memcached 127.0.0.1:11211 --replace --follow`,
     )
-    .action((path: string, flags: ClientFlags & { force?: boolean }) =>
-      run(flags, () =>
-        withClient(io, flags, (context, cluster) => runExport(cluster, context, path, flags)),
-      ),
+    .action((given: string | undefined, flags: CopyFlags & { force?: boolean }) =>
+      run(flags, () => {
+        const path = fileOf(given, flags, '--to-memcached')
+        if (path === null) return runCopy(io, flags)
+        return withClient(io, flags, (context, cluster) => runExport(cluster, context, path, flags))
+      }),
     )
 
   return program

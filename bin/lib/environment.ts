@@ -18,6 +18,14 @@ export const VERSION = MANIFEST.version
 
 const PREFIX = 'RAFTCACHED_'
 
+const COPY_FLAGS = ['--prefix', '--replace', '--resume', '--follow', '--state', '--dry-run']
+/** They select what is changed, so a variable that was meant for another command must not set them. */
+const TYPED_ONLY_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
+  delete: ['--prefix'],
+  import: ['--from-memcached', ...COPY_FLAGS],
+  export: ['--to-memcached', ...COPY_FLAGS],
+}
+
 /** Flags without a variable: the first three permit irreversible changes; the rest select actions. */
 const TYPED_ONLY = [
   '--force',
@@ -67,8 +75,7 @@ class EnvironmentCommand extends Command {
   }
 
   override addOption(option: Option): this {
-    // It selects what is deleted, so a variable that was meant for `watch` must not set it.
-    const isTypedOnly = this.name() === 'delete' && option.long === '--prefix'
+    const isTypedOnly = TYPED_ONLY_BY_COMMAND[this.name()]?.includes(option.long ?? '')
     // The variable of `--x` also stands for `--no-x`.
     const isTwin =
       option.negate && this.options.some((each) => each.long === `--${option.long?.slice(5)}`)

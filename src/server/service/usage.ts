@@ -25,7 +25,7 @@ export function usageOf(...stores: readonly ItemStore[]): Usage {
   const sample = stores.flatMap((items) => items.sample(SAMPLE_ITEMS / stores.length))
   const { evict = [], keep = [], except = [] } = stores[0]?.evictable?.lists ?? {}
   const configured = prefixesOf([...evict, ...keep, ...except]).sort((a, b) => b.length - a.length)
-  const rows = groupsOf(sample, '', 0).flatMap(([shared, members]) => {
+  const rows = groupByPrefix(sample).flatMap(([shared, members]) => {
     return members.map(({ key, valueBytes, isKept, weight }) => {
       const longer = configured.find((each) => each.length > shared.length && key.startsWith(each))
       return {
@@ -53,6 +53,10 @@ export function usageOf(...stores: readonly ItemStore[]): Usage {
 }
 
 type Group = readonly [prefix: string, members: readonly SampledItem[]]
+
+export function groupByPrefix(sample: readonly SampledItem[]): Group[] {
+  return groupsOf(sample, '', 0)
+}
 
 /** Divides items whose keys begin with `prefix` by the names that follow it. */
 function groupsOf(items: readonly SampledItem[], prefix: string, depth: number): Group[] {

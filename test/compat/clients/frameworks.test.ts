@@ -9,16 +9,13 @@
  *     test:    restarted             it writes as much again, and reads all its sessions
  *     program: 61 sessions, 0 lost
  */
-import { execFile, spawn } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
-import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
-import { kill } from '../../support/processes.ts'
 import { TestStandalone } from '../../support/standalone.ts'
-import { TextClient } from '../../support/text-client.ts'
-import { blocksOf, commandsOf, readPage } from '../examples/pages.ts'
+import { blocksOf, readPage } from '../examples/pages.ts'
 import { PYTHON } from './libraries.ts'
 import { Program } from './program.ts'
 
@@ -129,22 +126,4 @@ longTest.each(Object.entries(SESSIONS))('%s has the prefix in the guide', async 
   const client = await served.connect()
   expect(await client.request('stats cachedump 1 0\r\n')).toContain(`ITEM ${prefixOf(name)}`)
   expect(await client.line()).toBe('END')
-})
-
-longTest("the guide's commands copy the items of a running memcached", async () => {
-  const port = served.port + 2
-  const memcached = spawn('memcached', ['-u', 'nobody', '-l', '127.0.0.1', '-p', `${port}`])
-  onTestFinished(() => kill(memcached))
-  const old = await eventually('memcached listens', () => TextClient.connect(port))
-  await old.set('forever', 'a')
-  await old.request('set session:1 7 1000 1\r\nb\r\n')
-  await served.start()
-  const lines = commandsOf('sh manual', 'docs/guides/replace-memcached.md').map(({ line }) => line)
-  const [dump = '', load = ''] = lines.filter((line) => line.includes('items.dump'))
-  const script = `${dump.replace('11211', `${port}`)}\n${load.replace('11211', `${served.port}`)}`
-  const { stdout } = await run('sh', ['-c', script], { cwd: served.directory })
-  expect(stdout.trim()).toBe('2 STORED')
-  const client = await served.connect()
-  expect(await client.request('mg forever t\r\n')).toBe('HD t-1')
-  expect(await client.request('mg session:1 f t\r\n')).toMatch(/^HD f7 t(9\d\d|100\d)$/)
 })

@@ -1,0 +1,247 @@
+/** Runs `client import --from-memcached` and `client export --to-memcached`. */
+import { resolve } from 'node:path'
+import { type Command, InvalidArgumentError } from 'commander'
+import { StoreError } from '../../src/client/errors.ts'
+import type { Address, Io } from '../../src/io/io.ts'
+import { parsePrefixList, prefixesOf } from '../../src/protocol/cluster/eviction-settings.ts'
+import { textOf } from '../../src/protocol/latin1.ts'
+import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
+import { counted, shellWord, sizeText } from '../../src/protocol/words.ts'
+import { type Copied, Copy, retrying } from '../../src/transfer/memcached/copy.ts'
+import type { PassResult } from '../../src/transfer/memcached/pass.ts'
+import { ClusterPeer, MemcachedPeer, type Peer } from '../../src/transfer/memcached/peer.ts'
+import { selectKept, selectPrefixes } from '../../src/transfer/memcached/selection.ts'
+import { CopyState } from '../../src/transfer/memcached/state.ts'
+import { type Survey, survey } from '../../src/transfer/memcached/survey.ts'
+import { parseAddresses, parseSocketPath } from '../lib/flags.ts'
+import { socketAddress, throughSocket } from '../lib/standalone.ts'
+import { type ClientFlags, withClient } from './connection.ts'
+import { EXIT, UsageError } from './outcome.ts'
+
+export interface CopyFlags extends ClientFlags {
+  readonly fromMemcached?: readonly Address[]
+  readonly toMemcached?: readonly Address[]
+  readonly prefix?: readonly string[]
+  readonly replace?: boolean
+  readonly resume?: boolean
+  readonly follow?: boolean
+  readonly dryRun?: boolean
+  readonly state?: string
+}
+
+const COPY_FLAGS = ['prefix', 'replace', 'resume', 'follow', 'dryRun', 'state'] as const
+/** How often progress is printed. */
+const PROGRESS_MS = 2_000
+const ROWS_MAX = 30
+const USES = {
+  session: 'sessions',
+  sessionLock: 'session locks',
+  lock: 'locks',
+  rateLimit: 'rate limits',
+  result: 'task results',
+} as const
+
+const note = (text: string) => process.stderr.write(`client: ${printableMessage(text)}\n`)
+const print = (text: string) => process.stdout.write(`${printableMessage(text)}\n`)
+const printJson = (value: object) => process.stdout.write(`${printableJson(value)}\n`)
+
+export function addCopyFlags(command: Command): Command {
+  return command
+    .option('--prefix <prefix...>', 'copy these keys, or all (default: those that the store keeps)')
+    .option('--replace', 'first remove such keys from the target')
+    .option('--follow', 'keep copying changes until Ctrl-C, then make a last pass')
+    .option('--resume', 'continue a --follow that has made its last pass')
+    .option('--state <path>', 'where a copy records its progress (default: in this directory)')
+}
+
+/** An address, several with commas, or the path of a Unix socket. */
+export function parseMemcached(text: string, before: readonly Address[] = []): Address[] {
+  const added = text.startsWith('/') ? [socketAddress(parseSocketPath(text))] : parseAddresses(text)
+  const all = [...before, ...added]
+  if (new Set(all.map(({ host, port }) => `${host} ${port}`)).size === all.length) return all
+  throw new InvalidArgumentError('name each server once.')
+}
+
+/** @returns the file; null if the other side is memcached. */
+export function fileOf(path: string | undefined, flags: CopyFlags, option: string): string | null {
+  const isCopy = Boolean(flags.fromMemcached ?? flags.toMemcached)
+  if (isCopy === (path !== undefined)) throw new UsageError(`give either a file or ${option}`)
+  const flag = COPY_FLAGS.find((name) => flags[name] !== undefined)
+  if (flag && !isCopy) throw new UsageError(`--${flag.replace('R', '-r')} needs ${option}`)
+  if (flags.replace && flags.resume) throw new UsageError('give either --replace or --resume')
+  if ((flags.toMemcached?.length ?? 0) > 1) {
+    throw new UsageError(
+      "only your client knows which server has which key: export to one server, and list only that one in the client's settings",
+    )
+  }
+  return path ?? null
+}
+
+/** @returns the exit status. */
+export async function runCopy(io: Io, flags: CopyFlags): Promise<number> {
+  const addresses = flags.fromMemcached ?? flags.toMemcached ?? []
+  const servers = addresses.map((address) => new MemcachedPeer(throughSocket(io, address), address))
+  const peers: Peer[] = [...servers]
+  try {
+    for (const server of servers) await server.check()
+    if (flags.dryRun)
+      return printSurvey(await retrying(io, servers, () => survey(io, servers)), flags)
+    return await withClient(io, flags, (_, cluster) => {
+      const store = new ClusterPeer(cluster)
+      peers.push(store)
+      return copy(io, flags, store, servers)
+    })
+  } finally {
+    for (const peer of peers) peer.close()
+  }
+}
+
+async function copy(
+  io: Io,
+  flags: CopyFlags,
+  store: Peer,
+  servers: readonly Peer[],
+): Promise<number> {
+  const [sources, target] = flags.fromMemcached ? [servers, store] : [[store], servers[0] as Peer]
+  const selection = flags.prefix
+    ? selectPrefixes(chosenPrefixes(flags.prefix))
+    : selectKept(await retrying(io, [store], () => store.stats('settings')))
+  const name = `memcached-${flags.fromMemcached ? 'import' : 'export'}.state`
+  const state = await CopyState.open(io.disk, resolve(flags.state ?? name))
+  const controller = new AbortController()
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+  // A second signal kills the process.
+  const stop = (): void => {
+    for (const signal of signals) process.off(signal, stop)
+    if (flags.follow) note('making a last pass')
+    controller.abort()
+  }
+  for (const signal of signals) process.on(signal, stop)
+  let shownMs = io.clock.monotonicMs()
+  const show = (text: string, isUrgent = false): void => {
+    if (!isUrgent && io.clock.monotonicMs() < shownMs + PROGRESS_MS) return
+    shownMs = io.clock.monotonicMs()
+    note(text)
+  }
+  let passCount = 0
+  const onPass = (result: PassResult, behindMs: number): void => {
+    if (!flags.follow) return
+    const {
+      listedCount: keys,
+      storedCount: stored,
+      deletedCount: deleted,
+      refusedCount: refused,
+    } = result
+    passCount++
+    if (flags.json)
+      return void printJson({ pass: passCount, keys, stored, deleted, refused, behindMs })
+    const refusals = refused > 0 ? `, ${refused} REFUSED (${result.refusal?.why})` : ''
+    const changes = `the last pass stored ${stored}, deleted ${deleted}${refusals}`
+    show(
+      `${(behindMs / 1000).toFixed(1)} s behind: ${counted(keys, 'key')}; ${changes}`,
+      passCount <= 2,
+    )
+  }
+  try {
+    const copied = await new Copy({
+      io,
+      sources,
+      target,
+      selection,
+      state,
+      follows: flags.follow === true,
+      ifOccupied: flags.replace ? 'replace' : flags.resume ? 'resume' : 'refuse',
+      signal: controller.signal,
+      onNote: note,
+      onProgress: (doneCount, totalCount) =>
+        show(`copied ${doneCount} of ${counted(totalCount, 'key')}`),
+      onPass,
+    }).run()
+    return printCopied(copied, sources, target, flags)
+  } finally {
+    for (const signal of signals) process.off(signal, stop)
+    await state.close()
+  }
+}
+
+function chosenPrefixes(texts: readonly string[]): string[] {
+  try {
+    return prefixesOf(parsePrefixList(texts))
+  } catch (error) {
+    throw new UsageError(`--prefix: ${(error as Error).message}`)
+  }
+}
+
+function printCopied(
+  copied: Copied,
+  sources: readonly Peer[],
+  target: Peer,
+  { json }: CopyFlags,
+): number {
+  const { last, targetCount, releasedCount, evictionCount, asOfMs } = copied
+  const { listedCount, duplicateCount, refusedCount, refusal } = last
+  const from = sources.map(({ name }) => name).join(', ')
+  if (listedCount === 0)
+    note(`${from} has no such keys: compare your prefixes with client import --dry-run`)
+  if (duplicateCount > 0)
+    note(
+      `${counted(duplicateCount, 'key')} on several servers: the item that was accessed last was copied`,
+    )
+  if (releasedCount > 0)
+    note(
+      `${counted(releasedCount, 'key')} left alone, because the application has changed them in ${target.name}`,
+    )
+  if (evictionCount > 0)
+    note(
+      `${counted(evictionCount, 'item')} evicted in ${from} meanwhile: any session among them is lost`,
+    )
+  if (refusal) {
+    const what = `${target.name} refused ${counted(refusedCount, 'item')}, such as ${textOf(refusal.key)} (${refusal.why})`
+    throw new StoreError(
+      'noRoom',
+      `the copy is incomplete: ${what}; remove the cause, and run the same command to resume`,
+      false,
+    )
+  }
+  const asOf = new Date(asOfMs).toISOString()
+  if (!json)
+    print(
+      `${counted(listedCount, 'key')} in ${from}, ${targetCount} in ${target.name}, as of ${asOf}`,
+    )
+  else {
+    const counts = { duplicates: duplicateCount, released: releasedCount, evictions: evictionCount }
+    printJson({ sourceKeys: listedCount, targetKeys: targetCount, ...counts, asOf })
+  }
+  return EXIT.done
+}
+
+function printSurvey({ items, bytes, prefixes, flags }: Survey, { json }: CopyFlags): number {
+  const command = ['store', 'serve', ...flags.map((flag) => shellWord(textOf(flag)))].join(' ')
+  if (json) {
+    const rows = prefixes.map(({ known, ...row }) => {
+      return {
+        ...row,
+        prefix: textOf(row.prefix),
+        software: known?.software ?? null,
+        use: known?.use ?? null,
+      }
+    })
+    printJson({ items, bytes, prefixes: rows, command })
+    return EXIT.done
+  }
+  print(`${counted(items, 'item')}, ${sizeText(bytes)}`)
+  print(`${'items'.padStart(10)} ${'bytes'.padStart(10)}  prefix`)
+  for (const { known, ...row } of prefixes.filter((each, at) => each.known || at < ROWS_MAX)) {
+    const use = known ? `  (${USES[known.use]} of ${known.software})` : ''
+    print(
+      `${String(row.items).padStart(10)} ${sizeText(row.bytes).padStart(10)}  ${textOf(row.prefix) || '(other keys)'}${use}`,
+    )
+  }
+  print(`This command fits: ${command}`)
+  const hasSessions = prefixes.some(({ known }) => known?.use === 'session')
+  if (!hasSessions)
+    note(
+      'no key looks like a session: if you have any, add their prefix with --keep, or name the cache with --evict',
+    )
+  return EXIT.done
+}

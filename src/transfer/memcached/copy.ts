@@ -1,0 +1,217 @@
+/** Copies items between running memcached servers and this store, in passes; see docs/internals/copy.md. */
+import { StoreError } from '../../client/errors.ts'
+import { type Io, sleep } from '../../io/io.ts'
+import { counted } from '../../protocol/words.ts'
+import { InterruptedError } from '../errors.ts'
+import { PassingError } from './link.ts'
+import { COPY_UNIQUES, Pass, type PassResult } from './pass.ts'
+import type { Peer } from './peer.ts'
+import type { Selection } from './selection.ts'
+import type { CopyState, StateHeader } from './state.ts'
+
+const RETRY_MS = 30_000
+const RETRY_PAUSE_MS = 300
+/** A copy that follows rests between passes for this long, or for half as long as its last listing. */
+const PAUSE_MS = 100
+const DELETED_AT_ONCE = 1_000
+/** The CAS uniques that copies choose lie above those of a log, and below those of a volatile cache. */
+const UNIQUES = { first: 2 ** 51, copyCount: 2 ** 16 } as const
+
+export interface CopyTask {
+  readonly io: Io
+  readonly sources: readonly Peer[]
+  readonly target: Peer
+  readonly selection: Selection
+  readonly state: CopyState
+  /** Whether to go on until `signal`, and then make a last pass. */
+  readonly follows: boolean
+  /** What to do if the target has selected keys, and no interrupted copy explains them. */
+  readonly ifOccupied: 'refuse' | 'replace' | 'resume'
+  readonly signal: AbortSignal
+  readonly onNote: (text: string) => void
+  readonly onProgress: (doneCount: number, totalCount: number) => void
+  /** @param behindMs The target has every change that is older than this. */
+  readonly onPass: (result: PassResult, behindMs: number) => void
+}
+
+export interface Copied {
+  /** The result of the last pass. */
+  readonly last: PassResult
+  /** How many selected keys the target has in the end. */
+  readonly targetCount: number
+  /** The listed keys that the application has written or deleted in the target. */
+  readonly releasedCount: number
+  /** The items that the sources have evicted meanwhile. An eviction looks like a deletion. */
+  readonly evictionCount: number
+  /** When the last pass began, in Unix milliseconds. */
+  readonly asOfMs: number
+}
+
+/** Repeats `work` on new connections while it fails for a passing reason. */
+export async function retrying<T>(
+  { clock, timers }: Io,
+  peers: readonly Peer[],
+  work: () => Promise<T>,
+  onRetry: (error: Error) => void = () => {},
+): Promise<T> {
+  let untilMs: number | null = null
+  for (;;) {
+    try {
+      return await work()
+    } catch (error) {
+      for (const peer of peers) peer.close()
+      if (!(error instanceof PassingError)) throw error
+      if (untilMs === null) onRetry(error)
+      untilMs ??= clock.monotonicMs() + RETRY_MS
+      if (clock.monotonicMs() > untilMs) throw error
+      await sleep(timers, RETRY_PAUSE_MS)
+    }
+  }
+}
+
+export class Copy {
+  readonly #task: CopyTask
+  readonly #peers: readonly Peer[]
+  #passCount = 0
+  /** Each source's count of evictions when this copy first asked, and last. */
+  readonly #evictions = new Map<Peer, { readonly first: number; last: number }>()
+
+  constructor(task: CopyTask) {
+    this.#task = task
+    this.#peers = [...task.sources, task.target]
+  }
+
+  /** @throws InterruptedError if a copy that does not follow gets the signal. */
+  async run(): Promise<Copied> {
+    const { io, state, follows, signal, target } = this.#task
+    await this.#retrying(() => this.#begin())
+    let { result: last, startMs } = await this.#pass()
+    // The second pass finds the items that the first listing has missed.
+    for (let isLast = false; !isLast; ) {
+      const pauseMs = Math.max(PAUSE_MS, (io.clock.wallMs() - startMs) / 2)
+      if (follows && !signal.aborted) await sleep(io.timers, Math.min(pauseMs, 1_000))
+      isLast = !follows || signal.aborted
+      ;({ result: last, startMs } = await this.#pass())
+    }
+    if (last.refusedCount === 0) await (follows ? state.finish() : state.remove())
+    let [releasedCount, evictionCount] = [0, 0]
+    for (const { status } of state.records.values()) if (status === 'released') releasedCount++
+    for (const { first, last } of this.#evictions.values())
+      evictionCount += Math.max(0, last - first)
+    let targetCount = 0
+    await this.#retrying(() => {
+      targetCount = 0
+      return this.#listSelected(target, () => targetCount++)
+    })
+    return { last, targetCount, releasedCount, evictionCount, asOfMs: startMs }
+  }
+
+  #retrying<T>(work: () => Promise<T>): Promise<T> {
+    const { io, onNote } = this.#task
+    return retrying(io, this.#peers, work, ({ message }) => onNote(`${message}; trying again`))
+  }
+
+  async #begin(): Promise<void> {
+    const { io, state, selection, ifOccupied, onNote } = this.#task
+    const { header, path } = state
+    const peers = await this.#identities()
+    if (header && (!state.isFinished || ifOccupied === 'resume')) {
+      assertSameCopy(header, peers, path)
+      if (String(header.prefixes) !== String(selection.prefixes)) {
+        const advice = 'give the same prefixes, or remove it to start over'
+        throw new StoreError('invalid', `${path} belongs to a copy of other keys: ${advice}`)
+      }
+      onNote(`resuming the copy that is recorded in ${path}`)
+      return state.rewrite(header)
+    }
+    await this.#emptyTarget()
+    const copy = Math.floor(io.random.float() * UNIQUES.copyCount)
+    state.records.clear()
+    const firstUnique = UNIQUES.first + copy * COPY_UNIQUES
+    await state.rewrite({ peers, prefixes: selection.prefixes, firstUnique })
+  }
+
+  async #emptyTarget(): Promise<void> {
+    const { sources, target, state, ifOccupied, onNote } = this.#task
+    // Nothing is removed for a source that cannot be listed.
+    for (const source of sources) await source.list([], () => {})
+    const keys = new Set<string>()
+    await this.#listSelected(target, (key) => keys.add(key))
+    if (keys.size === 0) return
+    const what = counted(keys.size, 'key')
+    if (ifOccupied !== 'replace') {
+      const resume = state.header ? ', or --resume to continue the last copy' : ''
+      const advice = `add --replace to remove them first${resume}`
+      throw new StoreError(
+        'conflict',
+        `${target.name} already has ${what} of the copy's kind: ${advice}`,
+      )
+    }
+    onNote(`removing ${what} from ${target.name}`)
+    for (const left = [...keys]; left.length > 0; ) {
+      const requests = left
+        .splice(-DELETED_AT_ONCE)
+        .map((key) => ({ kind: 'delete', key }) as const)
+      const why = (await target.ask(requests)).find((answer) => answer.why)?.why
+      if (why) throw new StoreError('unknown', `${target.name} refuses to delete a key: ${why}`)
+    }
+  }
+
+  #listSelected(peer: Peer, onKey: (key: string) => void): Promise<void> {
+    const { selection } = this.#task
+    return peer.list(selection.prefixes, ({ key }) => selection.includes(key) && onKey(key))
+  }
+
+  async #pass(): Promise<{ result: PassResult; startMs: number }> {
+    const { io, state, follows, signal, onProgress, onPass } = this.#task
+    const assertSamePeers = async (): Promise<void> => {
+      assertSameCopy(state.header as StateHeader, await this.#identities(), state.path)
+    }
+    const progress = (doneCount: number, totalCount: number): void => {
+      if (signal.aborted && !follows) {
+        throw new InterruptedError('interrupted: run the same command to resume')
+      }
+      onProgress(doneCount, totalCount)
+    }
+    return this.#retrying(async () => {
+      const startMs = io.clock.wallMs()
+      await assertSamePeers()
+      const options = { ...this.#task, assertSamePeers, onProgress: progress }
+      const pass = new Pass(options, ++this.#passCount)
+      await pass.run()
+      await assertSamePeers()
+      onPass(pass.result, io.clock.wallMs() - startMs)
+      return { result: pass.result, startMs }
+    })
+  }
+
+  async #identities(): Promise<string[]> {
+    const identities: string[] = []
+    for (const peer of this.#peers) {
+      const { identity, evictionCount } = await peer.facts()
+      identities.push(`${peer.name}\n${identity}`)
+      if (peer === this.#task.target) continue
+      const first = this.#evictions.get(peer)?.first ?? evictionCount
+      this.#evictions.set(peer, { first, last: evictionCount })
+    }
+    return identities
+  }
+}
+
+/** After a restart or a flush of a source, every item would look deleted. */
+function assertSameCopy(
+  { peers: before }: StateHeader,
+  peers: readonly string[],
+  path: string,
+): void {
+  const nameOf = (peer: string) => peer.split('\n')[0]
+  if (String(before.map(nameOf)) !== String(peers.map(nameOf))) {
+    const advice = 'choose another --state, or remove it to start over'
+    throw new StoreError('invalid', `${path} belongs to a copy between other servers: ${advice}`)
+  }
+  const changed = peers.find((peer, at) => peer !== before[at])
+  if (changed === undefined) return
+  const what = `${nameOf(changed)} was restarted, flushed or replaced during the copy`
+  const advice = `what was copied stays, and may be incomplete; to start over, remove ${path}`
+  throw new StoreError('conflict', `${what}: ${advice}`, false)
+}

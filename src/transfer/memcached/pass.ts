@@ -1,0 +1,270 @@
+/**
+ * One pass of a copy: lists the sources, and brings the target up to date with what has changed.
+ *
+ * A copy is only ever added, or changed by CAS. A key that the target has in another version, or has
+ * lost, belongs to the application from then on. See docs/internals/copy.md.
+ */
+import type { Io } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
+import type { ListedItem } from './listing.ts'
+import type { Peer } from './peer.ts'
+import type { ItemAnswer, ItemRequest } from './requests.ts'
+import type { Selection } from './selection.ts'
+import { type CopyState, KeyRecord } from './state.ts'
+
+const BATCH_KEYS = 500
+const BATCH_BYTES = 4 * MIB
+/** Expiry times are whole seconds of different clocks. */
+const SLACK_S = 2
+/** How many CAS uniques belong to one copy. */
+export const COPY_UNIQUES = 2 ** 35
+
+export interface PassOptions {
+  readonly io: Io
+  readonly sources: readonly Peer[]
+  readonly target: Peer
+  readonly selection: Selection
+  readonly state: CopyState
+  /** Rejects if a source has lost its items, or the target its copies. */
+  readonly assertSamePeers: () => Promise<void>
+  /** Called after each batch. It may throw to end the pass. */
+  readonly onProgress: (doneCount: number, totalCount: number) => void
+}
+
+export class PassResult {
+  /** The selected keys that the sources have listed, and those on more than one source. */
+  listedCount = 0
+  duplicateCount = 0
+  storedCount = 0
+  deletedCount = 0
+  /** The items that the target has refused, and one of them. */
+  refusedCount = 0
+  refusal: { readonly key: string; readonly why: string } | null = null
+}
+
+/** A key that may need a write. */
+interface Change {
+  readonly key: string
+  readonly record: KeyRecord
+  /** The source's item; null if it has none. */
+  item: ItemAnswer | null
+  /** The target's copy; null if it has none, or was not asked. */
+  copy: ItemAnswer | null
+}
+
+export class Pass {
+  readonly result = new PassResult()
+  readonly #options: PassOptions
+  readonly #number: number
+
+  /** @param number Differs from that of every earlier pass, and from 0. */
+  constructor(options: PassOptions, number: number) {
+    this.#options = options
+    this.#number = number
+  }
+
+  async run(): Promise<void> {
+    const { sources, selection, state, onProgress } = this.#options
+    for (const [at, source] of sources.entries()) {
+      await source.list(selection.prefixes, (item) => this.#note(item, at, source.aheadS))
+    }
+    const due: string[] = []
+    for (const [key, record] of state.records) if (this.#isDue(record)) due.push(key)
+    for (let first = 0; first < due.length; ) {
+      const batch = this.#batchFrom(due, first)
+      await this.#update(batch)
+      first += batch.length
+      onProgress(first, due.length)
+    }
+  }
+
+  get #nowS(): number {
+    return Math.floor(this.#options.io.clock.wallMs() / 1000)
+  }
+
+  // ---------------------------------------------------------------- listing
+
+  /** Of a key's items on several sources, the one that was accessed last counts, even once it is gone. */
+  #note(item: ListedItem, source: number, aheadS: number): void {
+    const { records } = this.#options.state
+    const accessedS = item.accessedS - aheadS
+    let record = records.get(item.key)
+    if (!record) {
+      if (!this.#options.selection.includes(item.key)) return
+      record = new KeyRecord()
+      record.source = source
+      records.set(Buffer.from(item.key, 'latin1').toString('latin1'), record) // a flat string
+    }
+    if (record.listedPass !== this.#number) this.result.listedCount++
+    else if (record.source !== source) this.result.duplicateCount++
+    record.listedPass = this.#number
+    if (record.source !== source) {
+      if (accessedS <= record.accessedS) return
+      record.source = source
+      record.sourceUnique = '0'
+    }
+    record.accessedS = Math.max(record.accessedS, accessedS)
+    record.sourcePass = this.#number
+    record.listedExpiresS = item.expiresS
+    record.listedBytes = item.bytes
+    const isTouched = Math.abs(item.expiresS - record.sourceExpiresS) >= SLACK_S
+    record.isChanged = isTouched || item.casUnique !== record.sourceUnique
+  }
+
+  /** A listing can miss an item, so a key that is not listed is fetched too. */
+  #isDue(record: KeyRecord): boolean {
+    const { status, isChanged, listedPass, sourcePass } = record
+    if (listedPass !== this.#number) return !this.#staysReleased(record)
+    if (sourcePass !== this.#number) return status === 'copied'
+    return isChanged && status !== 'released'
+  }
+
+  /** Until its copy would have expired, a key that the application has deleted must not return. */
+  #staysReleased(record: KeyRecord): boolean {
+    return record.status === 'released' && !this.#hasExpired(record)
+  }
+
+  #batchFrom(keys: readonly string[], first: number): Change[] {
+    const batch: Change[] = []
+    let bytes = 0
+    for (const key of keys.slice(first, first + BATCH_KEYS)) {
+      const record = this.#options.state.records.get(key) as KeyRecord
+      bytes += record.listedBytes
+      if (bytes > BATCH_BYTES && batch.length > 0) break
+      batch.push({ key, record, item: null, copy: null })
+    }
+    return batch
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  async #update(batch: readonly Change[]): Promise<void> {
+    const { sources, state, assertSamePeers } = this.#options
+    for (const [at, source] of sources.entries()) {
+      const own = batch.filter(({ record }) => record.source === at)
+      for (const [change, answer] of await askFor(source, own, ({ key }) => ({
+        kind: 'fetch',
+        key,
+      }))) {
+        change.item = answer.status === 'done' ? answer : null
+      }
+    }
+    await assertSamePeers()
+    const copied = batch.filter(({ record }) => record.status === 'copied')
+    await this.#inspect(copied)
+    const taken = await this.#write(batch)
+    // An add that finds a copy repeats a write whose reply was lost.
+    await this.#inspect(taken)
+    for (const { record } of await this.#write(taken)) record.status = 'released'
+    for (const { key, record, item } of batch) {
+      const isGone = !item && record.listedPass !== this.#number && record.status !== 'copied'
+      if (isGone && !this.#staysReleased(record)) state.records.delete(key)
+    }
+    await state.save(batch.map(({ key }) => key))
+  }
+
+  /** Finds the copies in the target, and releases the keys that the application has written. */
+  async #inspect(changes: readonly Change[]): Promise<void> {
+    const answers = await askFor(this.#options.target, changes, ({ key }) => ({
+      kind: 'inspect',
+      key,
+    }))
+    for (const [change, answer] of answers) {
+      const { record } = change
+      if (answer.status === 'done' && this.#isCopy(record, answer.casUnique)) {
+        change.copy = answer
+        record.status = 'copied'
+      } else {
+        const hasExpired = answer.status === 'missing' && this.#hasExpired(record)
+        record.status = hasExpired ? 'none' : 'released'
+      }
+    }
+  }
+
+  #isCopy({ targetUnique }: KeyRecord, casUnique: string | undefined): boolean {
+    const offset = Number(casUnique) - (this.#options.state.header?.firstUnique ?? 0)
+    const isChosen = this.#options.target.acceptsUniques && offset >= 0 && offset < COPY_UNIQUES
+    return isChosen || casUnique === targetUnique
+  }
+
+  #hasExpired({ expiresS }: KeyRecord): boolean {
+    return expiresS !== -1 && this.#nowS >= expiresS - SLACK_S
+  }
+
+  /** @returns the keys that could not be added, because the target has an item. */
+  async #write(changes: readonly Change[]): Promise<Change[]> {
+    const { result } = this
+    const taken: Change[] = []
+    const open = changes.filter(({ record }) => record.status !== 'released')
+    const answers = await askFor(this.#options.target, open, (change) => this.#requestFor(change))
+    for (const [change, { status, casUnique = '0', why = '' }] of answers) {
+      const { key, record, item, copy } = change
+      if (status === 'refused') {
+        result.refusedCount++
+        result.refusal ??= { key, why }
+      } else if (status === 'conflict' && !copy) taken.push(change)
+      else if (status !== 'done') record.status = 'released'
+      else if (item) {
+        result.storedCount++
+        this.#noteStored(record, item, casUnique)
+      } else {
+        result.deletedCount++
+        record.status = 'none'
+        record.sourceUnique = '0'
+      }
+    }
+    return taken
+  }
+
+  #requestFor({ key, record, item, copy }: Change): ItemRequest | null {
+    const { io, state, target } = this.#options
+    if (!item) {
+      // The application may have touched the copy, so an expiry is not passed on.
+      const isDeleted = copy?.casUnique && !this.#hasExpired(record)
+      return isDeleted ? { kind: 'delete', key, casUnique: copy.casUnique } : null
+    }
+    const secondsLeft = longerOf(this.#secondsLeft(record, item), copy?.secondsLeft ?? 0)
+    if (secondsLeft === 0) return null
+    const offset = Math.floor(io.random.float() * COPY_UNIQUES)
+    const newUnique = target.acceptsUniques
+      ? `${(state.header?.firstUnique ?? 0) + offset}`
+      : undefined
+    const { value = Buffer.alloc(0), flags = 0 } = item
+    const exptime = target.exptimeOf(secondsLeft)
+    return { kind: 'store', key, value, flags, exptime, casUnique: copy?.casUnique, newUnique }
+  }
+
+  #secondsLeft({ listedExpiresS, source }: KeyRecord, { secondsLeft }: ItemAnswer): number {
+    if (secondsLeft !== undefined || listedExpiresS === -1) return secondsLeft ?? -1
+    const aheadS = this.#options.sources[source]?.aheadS ?? 0
+    return Math.max(0, listedExpiresS - aheadS - this.#nowS)
+  }
+
+  #noteStored(record: KeyRecord, item: ItemAnswer, targetUnique: string): void {
+    const secondsLeft = this.#secondsLeft(record, item)
+    record.status = 'copied'
+    record.sourceUnique = item.casUnique ?? '0'
+    record.sourceExpiresS = record.listedExpiresS
+    record.targetUnique = targetUnique
+    record.expiresS = secondsLeft === -1 ? -1 : this.#nowS + secondsLeft
+  }
+}
+
+/** Sends a request for each change that has one. */
+async function askFor(
+  peer: Peer,
+  changes: readonly Change[],
+  requestFor: (change: Change) => ItemRequest | null,
+): Promise<(readonly [Change, ItemAnswer])[]> {
+  const asked = changes.flatMap((change) => {
+    const request = requestFor(change)
+    return request ? [{ change, request }] : []
+  })
+  const answers = await peer.ask(asked.map(({ request }) => request))
+  return asked.map(({ change }, at) => [change, answers[at] as ItemAnswer])
+}
+
+/** -1 stands for no expiry. */
+function longerOf(a: number, b: number): number {
+  return a === -1 || b === -1 ? -1 : Math.max(a, b)
+}

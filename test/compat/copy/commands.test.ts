@@ -1,0 +1,251 @@
+/** `client import --from-memcached` and `client export --to-memcached`, against a real memcached. */
+
+import { existsSync, writeFileSync } from 'node:fs'
+import net from 'node:net'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, onTestFinished, test } from 'vitest'
+import { escapeKey } from '../../../src/protocol/escaped-key.ts'
+import { chosenSeeds } from '../../simulation/calls/in-sim.ts'
+import { freePorts } from '../../support/ports.ts'
+import { seededRandom } from '../../support/random.ts'
+import { runCli } from '../../support/run-cli.ts'
+import { binaryClient, startCopy, startRealMemcached, startStore } from './servers.ts'
+
+async function prepare(flags: string[] = []) {
+  const [memcached, store] = await Promise.all([
+    startRealMemcached(flags),
+    startStore('--keep', 's:'),
+  ])
+  const from = ['import', '--from-memcached', memcached.address]
+  const copy = (...args: string[]) => startCopy(store, ...from, ...args)
+  return {
+    memcached,
+    store,
+    copy,
+    old: binaryClient(memcached.port),
+    fresh: binaryClient(store.port),
+  }
+}
+
+test('it copies the kept keys with their flags and lifetimes, and refuses a second attempt', async () => {
+  const { store, copy, old, fresh } = await prepare()
+  const inAYear = Math.floor(Date.now() / 1000) + 31_536_000
+  await Promise.all([
+    old.set('s:a', '1', 600, 7),
+    old.set('s:b', '2', inAYear),
+    old.set('s:c\nd e', '3'),
+    old.set('page', '4'),
+  ])
+  expect(await copy().ended).toMatchObject({ code: 0, last: { sourceKeys: 3, targetKeys: 3 } })
+  const text = await store.connect()
+  expect(await text.request('mg s:a f t\r\n')).toMatch(/^HD f7 t(59\d|600)$/)
+  expect(await text.request('mg s:b t\r\n')).toMatch(/^HD t3153(599|600)\d$/)
+  text.close()
+  expect([await fresh.get('s:c\nd e'), await fresh.get('page')]).toEqual(['3', null])
+  expect(existsSync(join(store.directory, 'memcached-import.state'))).toBe(false)
+
+  await Promise.all([old.delete('s:a'), fresh.set('s:b', 'rehearsed'), fresh.set('other', 'stays')])
+  expect(await copy().ended).toMatchObject({ code: 3, last: { error: 'conflict' } })
+  expect((await copy('--replace').ended).code).toBe(0)
+  expect(await Promise.all(['s:a', 's:b', 'other'].map(fresh.get))).toEqual([null, '2', 'stays'])
+  expect((await copy('--prefix', 'page').ended).last).toMatchObject({ sourceKeys: 1 })
+})
+
+test('it extends an expiry, and passes on neither a shorter one nor the expiry itself', async () => {
+  const { store, copy, old, fresh } = await prepare()
+  await Promise.all([
+    old.set('s:longer', 'v', 100),
+    old.set('s:touched', 'v', 100),
+    old.set('s:brief', 'v', 6),
+  ])
+  const following = copy('--follow')
+  await following.caughtUp()
+  await Promise.all([fresh.touch('s:touched', 900), fresh.touch('s:brief', 900)])
+  await Promise.all([old.touch('s:longer', 900), old.set('s:touched', 'w', 100)])
+  await sleep(6_500)
+  expect((await following.stop()).code).toBe(0)
+  const text = await store.connect()
+  for (const key of ['s:longer', 's:touched', 's:brief']) {
+    expect(await text.request(`mg ${key} t\r\n`)).toMatch(/^HD t[89]\d\d$/)
+  }
+  text.close()
+  expect(await fresh.get('s:touched')).toBe('w')
+})
+
+test.each(['restart', 'flush'])(
+  'it stops after a %s of memcached, and deletes nothing',
+  async (how) => {
+    const { memcached, copy, old, fresh } = await prepare()
+    await old.set('s:a', '1')
+    const following = copy('--follow')
+    await following.caughtUp()
+    if (how === 'flush') await old.flush()
+    else await memcached.stop().then(() => startRealMemcached([], memcached.port))
+    expect((await following.ended).last?.message).toContain('was restarted, flushed or replaced')
+    expect((await copy('--follow', '--replace').ended).code).toBe(4)
+    expect(await fresh.get('s:a')).toBe('1')
+  },
+)
+
+test('it outlasts a restart of the store, and continues after its last pass only if asked', async () => {
+  const { store, copy, old } = await prepare()
+  await old.set('s:a', '1')
+  const following = copy('--follow')
+  await following.caughtUp()
+  await store.kill()
+  await old.set('s:a', '2')
+  await store.start()
+  expect((await following.stop()).code).toBe(0)
+  await old.set('s:b', '3')
+  expect((await copy('--follow').ended).last?.message).toContain('--resume')
+  expect((await copy('--resume').ended).code).toBe(0)
+  expect(await Promise.all(['s:a', 's:b'].map(binaryClient(store.port).get))).toEqual(['2', '3'])
+})
+
+test('of several servers, the item that was accessed last counts, also once it is deleted', async () => {
+  const { store, memcached, old, fresh } = await prepare()
+  const other = await startRealMemcached()
+  const current = binaryClient(other.port)
+  await old.set('s:a', 'stale')
+  await sleep(3_100)
+  await current.set('s:a', 'current')
+  const following = startCopy(
+    store,
+    'import',
+    '--follow',
+    '--from-memcached',
+    memcached.address,
+    other.address,
+  )
+  await following.caughtUp()
+  expect(await fresh.get('s:a')).toBe('current')
+  await current.delete('s:a')
+  await following.caughtUp()
+  expect((await following.stop()).code).toBe(0)
+  expect(await fresh.get('s:a')).toBeNull()
+})
+
+test('an item that the store refuses makes the copy fail', async () => {
+  const { copy, old, fresh } = await prepare(['-I', '4m'])
+  await Promise.all([old.set('s:large', 'x'.repeat(2_000_000)), old.set('s:small', 'v')])
+  const { code, last } = await copy().ended
+  expect([code, await fresh.get('s:small')]).toEqual([4, 'v'])
+  expect(last?.message).toMatch(/incomplete.*s:large.*too large/)
+})
+
+test.each([
+  [['-C'], 'no CAS uniques'],
+  [['-X'], 'does not list its keys'],
+  [['-o', 'no_lru_crawler'], 'does not list its keys'],
+  [['-Y'], 'requires a login'],
+])('a memcached with %j is refused', async (flags, message) => {
+  const store = await startStore('--keep', 's:')
+  const users = join(store.directory, 'users')
+  writeFileSync(users, 'anna:secret\n')
+  const { address } = await startRealMemcached(flags[0] === '-Y' ? ['-Y', users] : flags)
+  const { code, last } = await startCopy(store, 'import', '--from-memcached', address).ended
+  expect(code).not.toBe(0)
+  expect(last?.message).toContain(message)
+})
+
+test.each([
+  ['a busy crawler', /^key=.*END\r\n$/s, 'BUSY currently processing crawler request\r\n', 0],
+  ['a listing that is cut short', /END\r\n(?<=key=.*)/s, null, 0],
+  ['the reply to another request', / O0\b/, ' O1', 4],
+  ['an old version', /version 1\.\d+\.\d+/, 'version 1.6.9', 4],
+])('%s is retried or reported', async (_, pattern, replacement, code) => {
+  const { memcached, store, old, fresh } = await prepare()
+  await old.set('s:a', '1')
+  let isDue = true
+  const relay = net.createServer((client) => {
+    const server = net.connect(memcached.port, '127.0.0.1').on('error', () => {})
+    client.on('error', () => {}).pipe(server)
+    server.on('data', (chunk) => {
+      const text = chunk.toString('latin1')
+      if (!isDue || !pattern.test(text)) return void client.write(chunk)
+      isDue = false
+      if (replacement === null) client.destroy()
+      else client.write(text.replace(pattern, replacement), 'latin1')
+    })
+  })
+  const port = await freePorts(1)
+  relay.listen(port, '127.0.0.1')
+  onTestFinished(() => void relay.close())
+  const ended = await startCopy(store, 'import', '--from-memcached', `127.0.0.1:${port}`).ended
+  expect([isDue, ended.code, await fresh.get('s:a')]).toEqual([
+    false,
+    code,
+    code === 0 ? '1' : null,
+  ])
+})
+
+test('a dry run needs no store, and prints the command that fits', async () => {
+  const { port, address } = await startRealMemcached(['-m', '128'])
+  const old = binaryClient(port)
+  for (let at = 0; at < 20; at++) {
+    await old.set(`memc.sess.key.${'a1'.repeat(12)}${at + 10}`, 'v')
+    await old.set(`views:page:${at}`, 'v')
+  }
+  const { stdout } = await runCli('client', ['import', '--from-memcached', address, '--dry-run'])
+  expect(stdout).toMatch(/ 20 .* memc\.sess\.key\. {2}\(sessions of PHP/)
+  expect(stdout).toMatch(/ 20 .* views:page:\n/)
+  expect(stdout).toContain(
+    `store serve -p ${port} -l 127.0.0.1 -m 128 --keep memc.sess.key. --except memc.sess.key.lock. --volatile-cache`,
+  )
+})
+
+const DIRECTIONS = chosenSeeds(2).flatMap((seed) =>
+  ['import', 'export'].map((verb) => [verb, seed] as const),
+)
+
+test.each(DIRECTIONS)(
+  '%s of any keys, while both sides change and the copy is killed: seed %d',
+  async (verb, seed) => {
+    const { memcached, store, old, fresh } = await prepare()
+    const [source, target] = verb === 'import' ? [old, fresh] : [fresh, old]
+    const random = seededRandom(seed)
+    const below = (count: number) => Math.floor(random() * count)
+    const bytes = (count: number) =>
+      String.fromCharCode(...Array.from({ length: count }, () => below(256)))
+    // The store has no keys above 186 bytes with a space or a line feed.
+    const longKey = () => `s:${bytes(185 + below(64)).replace(/[ \n]/g, '\0')}`
+    const keys = [
+      ...new Set(
+        Array.from({ length: 400 }, () => (below(8) === 0 ? longKey() : `s:${bytes(below(40))}`)),
+      ),
+    ]
+    const expected = new Map<string, string | null>()
+    const moved = new Set<string>()
+    const change = async (side: typeof old, key: string) => {
+      const value = below(4) === 0 ? null : bytes(below(300))
+      await (value === null ? side.delete(key) : side.set(key, value, below(2) * 1_000))
+      if (side === target || !moved.has(key)) expected.set(key, value)
+    }
+    for (const key of keys) await change(source, key)
+    const start = () =>
+      startCopy(
+        store,
+        verb,
+        `--${verb === 'import' ? 'from' : 'to'}-memcached`,
+        memcached.address,
+        '--follow',
+      )
+    let following = start()
+    for (let round = 0; round < 6; round++) {
+      await following.caughtUp()
+      for (const key of keys.filter((each) => expected.get(each) !== null && below(10) === 0)) {
+        moved.add(key)
+        await change(target, key)
+      }
+      if (round % 3 === 1) {
+        await following.stop('SIGKILL')
+        following = start()
+      }
+      for (const key of keys) if (below(3) === 0) await change(source, key)
+    }
+    expect((await following.stop()).code).toBe(0)
+    const found = await Promise.all(keys.map(target.get))
+    expect(keys.filter((key, at) => found[at] !== expected.get(key)).map(escapeKey)).toEqual([])
+  },
+)
