@@ -109,8 +109,8 @@ async function copy(
   const name = `memcached-${flags.fromMemcached ? 'import' : 'export'}.state`
   const state = await CopyState.open(io.disk, resolve(flags.state ?? name))
   const controller = new AbortController()
-  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-  // A second signal kills the process.
+  const signals = ['SIGINT', 'SIGTERM'] as const
+  // A second signal kills the process, and so does SIGHUP: the copy can then be resumed.
   const stop = (): void => {
     for (const signal of signals) process.off(signal, stop)
     if (flags.follow) note('making a last pass')
@@ -176,13 +176,12 @@ function printCopied(
   copied: Copied,
   sources: readonly Peer[],
   target: Peer,
-  { json }: CopyFlags,
+  { json, follow }: CopyFlags,
 ): number {
+  const { missingCount, targetEvictionCount } = copied
   const { last, targetCount, releasedCount, evictionCount, asOfMs } = copied
   const { listedCount, duplicateCount, refusedCount, refusal } = last
   const from = sources.map(({ name }) => name).join(', ')
-  if (listedCount === 0)
-    note(`${from} has no such keys: compare your prefixes with client import --dry-run`)
   if (duplicateCount > 0)
     note(
       `${counted(duplicateCount, 'key')} on several servers: the item that was accessed last was copied`,
@@ -203,6 +202,19 @@ function printCopied(
       false,
     )
   }
+  const gone = `${counted(missingCount, 'copied key')} no longer in ${target.name}`
+  if (missingCount > 0 && (!follow || targetEvictionCount > 0)) {
+    const why =
+      targetEvictionCount > 0
+        ? 'it evicts items: give it more memory'
+        : 'it was flushed or is in use'
+    throw new StoreError(
+      'noRoom',
+      `the copy is incomplete: ${gone}; ${why}, and copy again with --replace`,
+      false,
+    )
+  }
+  if (missingCount > 0) note(`${gone}: the application has deleted them, or it was flushed`)
   const asOf = new Date(asOfMs).toISOString()
   if (!json)
     print(

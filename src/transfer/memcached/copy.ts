@@ -1,19 +1,23 @@
 /** Copies items between running memcached servers and this store, in passes; see docs/internals/copy.md. */
+
 import { StoreError } from '../../client/errors.ts'
 import { type Io, sleep } from '../../io/io.ts'
+import { recognizeKey } from '../../protocol/known-keys.ts'
+import { textOf } from '../../protocol/latin1.ts'
 import { counted } from '../../protocol/words.ts'
 import { InterruptedError } from '../errors.ts'
 import { PassingError } from './link.ts'
-import { COPY_UNIQUES, Pass, type PassResult } from './pass.ts'
+import { COPY_UNIQUES, Pass, type PassResult, SLACK_S } from './pass.ts'
 import type { Peer } from './peer.ts'
 import type { Selection } from './selection.ts'
-import type { CopyState, StateHeader } from './state.ts'
+import type { CopyState, KeyRecord, StateHeader } from './state.ts'
 
 const RETRY_MS = 30_000
 const RETRY_PAUSE_MS = 300
 /** A copy that follows rests between passes for this long, or for half as long as its last listing. */
 const PAUSE_MS = 100
-const DELETED_AT_ONCE = 1_000
+const OMITTED_MAX = 10
+const KEYS_AT_ONCE = 1_000
 /** The CAS uniques that copies choose lie above those of a log, and below those of a volatile cache. */
 const UNIQUES = { first: 2 ** 51, copyCount: 2 ** 16 } as const
 
@@ -43,21 +47,29 @@ export interface Copied {
   readonly releasedCount: number
   /** The items that the sources have evicted meanwhile. An eviction looks like a deletion. */
   readonly evictionCount: number
+  /** The copies that the target no longer has, and the items that it has evicted meanwhile. */
+  readonly missingCount: number
+  readonly targetEvictionCount: number
   /** When the last pass began, in Unix milliseconds. */
   readonly asOfMs: number
 }
 
-/** Repeats `work` on new connections while it fails for a passing reason. */
+/**
+ * Repeats `work` on new connections while it fails for a passing reason.
+ * @param work Its argument reports progress, which restarts the time limit.
+ */
 export async function retrying<T>(
   { clock, timers }: Io,
   peers: readonly Peer[],
-  work: () => Promise<T>,
+  work: (onProgress: () => void) => Promise<T>,
   onRetry: (error: Error) => void = () => {},
 ): Promise<T> {
   let untilMs: number | null = null
   for (;;) {
     try {
-      return await work()
+      return await work(() => {
+        untilMs = null
+      })
     } catch (error) {
       for (const peer of peers) peer.close()
       if (!(error instanceof PassingError)) throw error
@@ -73,7 +85,7 @@ export class Copy {
   readonly #task: CopyTask
   readonly #peers: readonly Peer[]
   #passCount = 0
-  /** Each source's count of evictions when this copy first asked, and last. */
+  /** Each peer's count of evictions when this copy first asked, and last. */
   readonly #evictions = new Map<Peer, { readonly first: number; last: number }>()
 
   constructor(task: CopyTask) {
@@ -83,7 +95,7 @@ export class Copy {
 
   /** @throws InterruptedError if a copy that does not follow gets the signal. */
   async run(): Promise<Copied> {
-    const { io, state, follows, signal, target } = this.#task
+    const { io, state, follows, signal } = this.#task
     await this.#retrying(() => this.#begin())
     let { result: last, startMs } = await this.#pass()
     // The second pass finds the items that the first listing has missed.
@@ -93,20 +105,46 @@ export class Copy {
       isLast = !follows || signal.aborted
       ;({ result: last, startMs } = await this.#pass())
     }
+    const copied = { ...(await this.#retrying(() => this.#count())), last, asOfMs: startMs }
     if (last.refusedCount === 0) await (follows ? state.finish() : state.remove())
-    let [releasedCount, evictionCount] = [0, 0]
-    for (const { status } of state.records.values()) if (status === 'released') releasedCount++
-    for (const { first, last } of this.#evictions.values())
-      evictionCount += Math.max(0, last - first)
-    let targetCount = 0
-    await this.#retrying(() => {
-      targetCount = 0
-      return this.#listSelected(target, () => targetCount++)
-    })
-    return { last, targetCount, releasedCount, evictionCount, asOfMs: startMs }
+    return copied
   }
 
-  #retrying<T>(work: () => Promise<T>): Promise<T> {
+  async #count(): Promise<Omit<Copied, 'last' | 'asOfMs'>> {
+    const { io, sources, target, state } = this.#task
+    const found = new Set<KeyRecord | undefined>()
+    let [targetCount, releasedCount, missingCount] = [0, 0, 0]
+    await this.#listSelected(target, (key) => {
+      targetCount++
+      found.add(state.records.get(key))
+    })
+    const soonS = io.clock.wallMs() / 1000 + SLACK_S
+    const missing = [...state.records].filter(([, record]) => {
+      if (record.status === 'released') releasedCount++
+      const isLive = record.expiresS === -1 || record.expiresS > soonS
+      return record.status === 'copied' && isLive && !found.has(record)
+    })
+    // A listing can miss an item.
+    while (missing.length > 0) {
+      const keys = missing.splice(-KEYS_AT_ONCE)
+      const answers = await target.ask(keys.map(([key]) => ({ kind: 'inspect', key })))
+      missingCount += answers.filter(({ status }) => status === 'missing').length
+    }
+    const evictionsOf = (peer: Peer): number => {
+      const { first = 0, last = 0 } = this.#evictions.get(peer) ?? {}
+      return Math.max(0, last - first)
+    }
+    const evictionCount = sources.reduce((sum, source) => sum + evictionsOf(source), 0)
+    return {
+      targetCount,
+      releasedCount,
+      missingCount,
+      evictionCount,
+      targetEvictionCount: evictionsOf(target),
+    }
+  }
+
+  #retrying<T>(work: (onProgress: () => void) => Promise<T>): Promise<T> {
     const { io, onNote } = this.#task
     return retrying(io, this.#peers, work, ({ message }) => onNote(`${message}; trying again`))
   }
@@ -115,46 +153,83 @@ export class Copy {
     const { io, state, selection, ifOccupied, onNote } = this.#task
     const { header, path } = state
     const peers = await this.#identities()
-    if (header && (!state.isFinished || ifOccupied === 'resume')) {
+    const replaces = ifOccupied === 'replace'
+    // The same command is run again. The application may be using the target by now.
+    const isRepeated = header !== null && (!replaces || header.hasReplaced)
+    if (isRepeated && replaces && state.isFinished) {
+      const advice = `give --resume instead of --replace, or delete ${path} to remove the keys again`
+      throw new StoreError(
+        'conflict',
+        `this copy has already replaced the keys, and has ended: ${advice}`,
+      )
+    }
+    if (isRepeated && (!state.isFinished || ifOccupied === 'resume')) {
       assertSameCopy(header, peers, path)
       if (String(header.prefixes) !== String(selection.prefixes)) {
         const advice = 'give the same prefixes, or remove it to start over'
         throw new StoreError('invalid', `${path} belongs to a copy of other keys: ${advice}`)
       }
-      onNote(`resuming the copy that is recorded in ${path}`)
+      onNote(
+        `resuming the copy that is recorded in ${path}${replaces ? '; nothing is removed' : ''}`,
+      )
       return state.rewrite(header)
     }
     await this.#emptyTarget()
     const copy = Math.floor(io.random.float() * UNIQUES.copyCount)
     state.records.clear()
     const firstUnique = UNIQUES.first + copy * COPY_UNIQUES
-    await state.rewrite({ peers, prefixes: selection.prefixes, firstUnique })
+    await state.rewrite({ peers, prefixes: selection.prefixes, firstUnique, hasReplaced: replaces })
   }
 
   async #emptyTarget(): Promise<void> {
-    const { sources, target, state, ifOccupied, onNote } = this.#task
-    // Nothing is removed for a source that cannot be listed.
-    for (const source of sources) await source.list([], () => {})
+    const { target, state, ifOccupied, signal, onNote } = this.#task
+    const sourceCount = await this.#surveySources()
     const keys = new Set<string>()
     await this.#listSelected(target, (key) => keys.add(key))
     if (keys.size === 0) return
-    const what = counted(keys.size, 'key')
+    const [example = ''] = keys
+    const what = `${counted(keys.size, 'key')} that the copy covers, such as ${textOf(example)}`
     if (ifOccupied !== 'replace') {
       const resume = state.header ? ', or --resume to continue the last copy' : ''
-      const advice = `add --replace to remove them first${resume}`
+      const advice = `narrow --prefix, or add --replace to remove them all first${resume}`
+      throw new StoreError('conflict', `${target.name} already has ${what}: ${advice}`)
+    }
+    if (sourceCount === 0) {
+      const advice = 'check its address, or remove the keys with client delete --prefix'
       throw new StoreError(
         'conflict',
-        `${target.name} already has ${what} of the copy's kind: ${advice}`,
+        `the source has no keys to replace those of ${target.name}: ${advice}`,
       )
     }
-    onNote(`removing ${what} from ${target.name}`)
+    onNote(`removing from ${target.name} ${what}`)
     for (const left = [...keys]; left.length > 0; ) {
-      const requests = left
-        .splice(-DELETED_AT_ONCE)
-        .map((key) => ({ kind: 'delete', key }) as const)
+      if (signal.aborted) throw new InterruptedError('interrupted while removing keys')
+      const requests = left.splice(-KEYS_AT_ONCE).map((key) => ({ kind: 'delete', key }) as const)
       const why = (await target.ask(requests)).find((answer) => answer.why)?.why
       if (why) throw new StoreError('unknown', `${target.name} refuses to delete a key: ${why}`)
     }
+  }
+
+  /** Warns of sessions that are not selected. @returns the number of keys that are. */
+  async #surveySources(): Promise<number> {
+    const { sources, selection, onNote } = this.#task
+    const omitted = new Map<string, string>()
+    let count = 0
+    for (const source of sources) {
+      await source.list([''], ({ key }) => {
+        if (selection.includes(key)) return void count++
+        const known = omitted.size < OMITTED_MAX ? recognizeKey(key) : null
+        if (known?.use === 'session') omitted.set(known.prefix, known.software)
+      })
+    }
+    for (const [prefix, software] of omitted) {
+      onNote(
+        `the sessions of ${software} under ${textOf(prefix)} are NOT copied: add that prefix to keep or --prefix`,
+      )
+    }
+    if (count === 0)
+      onNote('no key is selected yet: compare your prefixes with client import --dry-run')
+    return count
   }
 
   #listSelected(peer: Peer, onKey: (key: string) => void): Promise<void> {
@@ -173,10 +248,17 @@ export class Copy {
       }
       onProgress(doneCount, totalCount)
     }
-    return this.#retrying(async () => {
+    return this.#retrying(async (onBatch) => {
       const startMs = io.clock.wallMs()
       await assertSamePeers()
-      const options = { ...this.#task, assertSamePeers, onProgress: progress }
+      const options = {
+        ...this.#task,
+        assertSamePeers,
+        onProgress: (...counts: [number, number]) => {
+          onBatch()
+          progress(...counts)
+        },
+      }
       const pass = new Pass(options, ++this.#passCount)
       await pass.run()
       await assertSamePeers()
@@ -190,7 +272,6 @@ export class Copy {
     for (const peer of this.#peers) {
       const { identity, evictionCount } = await peer.facts()
       identities.push(`${peer.name}\n${identity}`)
-      if (peer === this.#task.target) continue
       const first = this.#evictions.get(peer)?.first ?? evictionCount
       this.#evictions.set(peer, { first, last: evictionCount })
     }
@@ -212,6 +293,6 @@ function assertSameCopy(
   const changed = peers.find((peer, at) => peer !== before[at])
   if (changed === undefined) return
   const what = `${nameOf(changed)} was restarted, flushed or replaced during the copy`
-  const advice = `what was copied stays, and may be incomplete; to start over, remove ${path}`
+  const advice = `what was copied stays, and may be incomplete; if the application uses it, delete ${path} and do not copy again`
   throw new StoreError('conflict', `${what}: ${advice}`, false)
 }

@@ -4,8 +4,11 @@
  * A copy is only ever added, or changed by CAS. A key that the target has in another version, or has
  * lost, belongs to the application from then on. See docs/internals/copy.md.
  */
+
+import { crc32 } from 'node:zlib'
 import type { Io } from '../../io/io.ts'
-import { MIB } from '../../protocol/bytes.ts'
+import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
+import { PassingError } from './link.ts'
 import type { ListedItem } from './listing.ts'
 import type { Peer } from './peer.ts'
 import type { ItemAnswer, ItemRequest } from './requests.ts'
@@ -15,7 +18,7 @@ import { type CopyState, KeyRecord } from './state.ts'
 const BATCH_KEYS = 500
 const BATCH_BYTES = 4 * MIB
 /** Expiry times are whole seconds of different clocks. */
-const SLACK_S = 2
+export const SLACK_S = 2
 /** How many CAS uniques belong to one copy. */
 export const COPY_UNIQUES = 2 ** 35
 
@@ -96,7 +99,8 @@ export class Pass {
       records.set(Buffer.from(item.key, 'latin1').toString('latin1'), record) // a flat string
     }
     if (record.listedPass !== this.#number) this.result.listedCount++
-    else if (record.source !== source) this.result.duplicateCount++
+    else if (record.listedSource !== source) this.result.duplicateCount++
+    record.listedSource = source
     record.listedPass = this.#number
     if (record.source !== source) {
       if (accessedS <= record.accessedS) return
@@ -114,6 +118,7 @@ export class Pass {
   /** A listing can miss an item, so a key that is not listed is fetched too. */
   #isDue(record: KeyRecord): boolean {
     const { status, isChanged, listedPass, sourcePass } = record
+    if (record.sentChecksum !== -1) return true
     if (listedPass !== this.#number) return !this.#staysReleased(record)
     if (sourcePass !== this.#number) return status === 'copied'
     return isChanged && status !== 'released'
@@ -146,11 +151,14 @@ export class Pass {
         kind: 'fetch',
         key,
       }))) {
+        assertAnswered(source, answer)
         change.item = answer.status === 'done' ? answer : null
       }
     }
     await assertSamePeers()
-    const copied = batch.filter(({ record }) => record.status === 'copied')
+    const copied = batch.filter(
+      ({ record }) => record.status === 'copied' || record.sentChecksum !== -1,
+    )
     await this.#inspect(copied)
     const taken = await this.#write(batch)
     // An add that finds a copy repeats a write whose reply was lost.
@@ -165,26 +173,31 @@ export class Pass {
 
   /** Finds the copies in the target, and releases the keys that the application has written. */
   async #inspect(changes: readonly Change[]): Promise<void> {
-    const answers = await askFor(this.#options.target, changes, ({ key }) => ({
-      kind: 'inspect',
-      key,
-    }))
+    const { target } = this.#options
+    const answers = await askFor(target, changes, ({ key, record }) => {
+      return { kind: record.sentChecksum === -1 ? 'inspect' : 'fetch', key }
+    })
     for (const [change, answer] of answers) {
       const { record } = change
-      if (answer.status === 'done' && this.#isCopy(record, answer.casUnique)) {
+      assertAnswered(target, answer)
+      if (answer.status !== 'done') {
+        const isDeleted = record.status === 'copied' && !this.#hasExpired(record)
+        record.status = isDeleted ? 'released' : 'none'
+      } else if (this.#isCopy(record, answer)) {
         change.copy = answer
         record.status = 'copied'
-      } else {
-        const hasExpired = answer.status === 'missing' && this.#hasExpired(record)
-        record.status = hasExpired ? 'none' : 'released'
-      }
+        record.targetUnique = answer.casUnique ?? '0'
+      } else record.status = 'released'
+      record.sentChecksum = -1
     }
   }
 
-  #isCopy({ targetUnique }: KeyRecord, casUnique: string | undefined): boolean {
-    const offset = Number(casUnique) - (this.#options.state.header?.firstUnique ?? 0)
-    const isChosen = this.#options.target.acceptsUniques && offset >= 0 && offset < COPY_UNIQUES
-    return isChosen || casUnique === targetUnique
+  #isCopy({ targetUnique, sentChecksum }: KeyRecord, { casUnique, value }: ItemAnswer): boolean {
+    const { state, target } = this.#options
+    if (casUnique === targetUnique) return true
+    if (!target.acceptsUniques) return value !== undefined && crc32(value) === sentChecksum
+    const offset = Number(casUnique) - (state.header?.firstUnique ?? 0)
+    return offset >= 0 && offset < COPY_UNIQUES
   }
 
   #hasExpired({ expiresS }: KeyRecord): boolean {
@@ -194,14 +207,21 @@ export class Pass {
   /** @returns the keys that could not be added, because the target has an item. */
   async #write(changes: readonly Change[]): Promise<Change[]> {
     const { result } = this
+    const { state, target } = this.#options
     const taken: Change[] = []
-    const open = changes.filter(({ record }) => record.status !== 'released')
-    const answers = await askFor(this.#options.target, open, (change) => this.#requestFor(change))
+    const open = changes.filter(
+      (change) => change.record.status !== 'released' && this.#fits(change),
+    )
+    // If the reply is lost, the record is what leads to the copy.
+    const stores = open.filter(({ item }) => item)
+    for (const { record, item } of stores) record.sentChecksum = crc32(item?.value ?? NO_BYTES)
+    await state.save(stores.map(({ key }) => key))
+    const answers = await askFor(target, open, (change) => this.#requestFor(change))
+    for (const { record } of stores) record.sentChecksum = -1
     for (const [change, { status, casUnique = '0', why = '' }] of answers) {
       const { key, record, item, copy } = change
       if (status === 'refused') {
-        result.refusedCount++
-        result.refusal ??= { key, why }
+        this.#noteRefused(key, why)
       } else if (status === 'conflict' && !copy) taken.push(change)
       else if (status !== 'done') record.status = 'released'
       else if (item) {
@@ -216,22 +236,46 @@ export class Pass {
     return taken
   }
 
+  #fits({ key, item }: Change): boolean {
+    const fits = key.length + (item?.value?.length ?? 0) <= this.#options.target.itemBytesMax
+    if (!fits) this.#noteRefused(key, 'it is too large')
+    return fits
+  }
+
+  #noteRefused(key: string, why: string): void {
+    this.result.refusedCount++
+    this.result.refusal ??= { key, why }
+  }
+
   #requestFor({ key, record, item, copy }: Change): ItemRequest | null {
     const { io, state, target } = this.#options
     if (!item) {
       // The application may have touched the copy, so an expiry is not passed on.
-      const isDeleted = copy?.casUnique && !this.#hasExpired(record)
-      return isDeleted ? { kind: 'delete', key, casUnique: copy.casUnique } : null
+      if (!copy?.casUnique) return null
+      if (!this.#hasExpired(record)) return { kind: 'delete', key, casUnique: copy.casUnique }
+      record.status = 'released'
+      return null
     }
-    const secondsLeft = longerOf(this.#secondsLeft(record, item), copy?.secondsLeft ?? 0)
+    const secondsLeft = longerOf(
+      this.#secondsLeft(record, item),
+      this.#touchedSeconds(record, copy),
+    )
     if (secondsLeft === 0) return null
     const offset = Math.floor(io.random.float() * COPY_UNIQUES)
     const newUnique = target.acceptsUniques
       ? `${(state.header?.firstUnique ?? 0) + offset}`
       : undefined
-    const { value = Buffer.alloc(0), flags = 0 } = item
+    const { value = NO_BYTES, flags = 0 } = item
     const exptime = target.exptimeOf(secondsLeft)
     return { kind: 'store', key, value, flags, exptime, casUnique: copy?.casUnique, newUnique }
+  }
+
+  /** The lifetime that the application has given to the copy; 0 if it has not touched it. */
+  #touchedSeconds({ expiresS }: KeyRecord, copy: ItemAnswer | null): number {
+    const secondsLeft = copy?.secondsLeft
+    if (secondsLeft === undefined) return 0
+    if (secondsLeft === -1 || expiresS === -1) return secondsLeft === expiresS ? 0 : secondsLeft
+    return Math.abs(this.#nowS + secondsLeft - expiresS) <= SLACK_S ? 0 : secondsLeft
   }
 
   #secondsLeft({ listedExpiresS, source }: KeyRecord, { secondsLeft }: ItemAnswer): number {
@@ -262,6 +306,11 @@ async function askFor(
   })
   const answers = await peer.ask(asked.map(({ request }) => request))
   return asked.map(({ change }, at) => [change, answers[at] as ItemAnswer])
+}
+
+/** A refused read says nothing about its item. */
+function assertAnswered({ name }: Peer, { why }: ItemAnswer): void {
+  if (why !== undefined) throw new PassingError(`${name} cannot read an item: ${why}`, 'notRead')
 }
 
 /** -1 stands for no expiry. */

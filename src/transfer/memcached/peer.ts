@@ -23,6 +23,8 @@ export const OLDEST_MEMCACHED = '1.6.10'
 /** The longest relative time; a larger number is a Unix time. */
 const RELATIVE_S_MAX = 30 * 24 * 3_600
 
+const ITEM_OVERHEAD_BYTES = 64
+
 export type Stats = ReadonlyMap<string, string>
 
 export interface PeerFacts {
@@ -41,6 +43,8 @@ export abstract class Peer {
   protected readonly io: Io
   /** How far the server's clock is ahead of this machine's. */
   aheadS = 0
+  /** A larger key and value must not be sent: memcached would remove the key's item, even for an add. */
+  itemBytesMax = Number.POSITIVE_INFINITY
   readonly #links = new Map<LinkUse, Link>()
 
   constructor(io: Io) {
@@ -124,12 +128,20 @@ export class MemcachedPeer extends Peer {
       const hint = 'if it is running and requires SASL or TLS, it cannot be copied'
       throw error instanceof PassingError ? new PassingError(`${error.message}; ${hint}`) : error
     })
+    if (stats.has('store_version')) {
+      throw new StoreError(
+        'invalid',
+        `${this.name} is raftcached, not memcached: check the address`,
+      )
+    }
     const version = stats.get('version') ?? '0'
     if (version.localeCompare(OLDEST_MEMCACHED, 'en', { numeric: true }) < 0) {
       const what = `${this.name} has version ${shown(version)}`
       throw new StoreError('protocol', `${what}: a copy needs ${OLDEST_MEMCACHED} or later`)
     }
-    if ((await this.stats('settings')).get('cas_enabled') === 'no') {
+    const settings = await this.stats('settings')
+    this.itemBytesMax = Number(settings.get('item_size_max')) - ITEM_OVERHEAD_BYTES
+    if (settings.get('cas_enabled') === 'no') {
       const what = `${this.name} runs with -C, so it has no CAS uniques`
       throw new StoreError('protocol', `${what}: a copy needs them to notice changes`)
     }

@@ -11,7 +11,7 @@ export interface Selection {
 }
 
 export function selectPrefixes(prefixes: readonly string[]): Selection {
-  return { prefixes, includes: (key) => !isSessionLock(key) }
+  return { prefixes, includes: (key) => has(key, prefixes) && !isSessionLock(key) }
 }
 
 /** The keys that the store never evicts. @param settings Its reply to `stats settings`. */
@@ -27,12 +27,15 @@ export function selectKept(settings: Stats): Selection {
       `the store keeps no keys, so there is nothing to copy: ${advice}`,
     )
   }
-  const has = (key: string, list: readonly string[]) => list.some((each) => key.startsWith(each))
   const isKept = (key: string) => !has(key, evict) || (has(key, keep) && !has(key, except))
   return {
     prefixes: evictsAll ? keep : [''],
     includes: (key) => isKept(key) && !isSessionLock(key),
   }
+}
+
+function has(key: string, prefixes: readonly string[]): boolean {
+  return prefixes.some((prefix) => key.startsWith(prefix))
 }
 
 /** A copy of such a lock would outlive its holder. */

@@ -30,10 +30,13 @@ export class KeyRecord {
   targetUnique = '0'
   /** When the copy expires, in this machine's Unix seconds; -1 for never. */
   expiresS = -1
+  /** The checksum of a value that was sent to the target without a reply; -1 if there is none. */
+  sentChecksum = -1
   /** The remaining fields are not saved. The last passes that listed the key, and that item. */
   listedPass = 0
   sourcePass = 0
-  /** What that pass listed. */
+  /** The last source that listed the key, and what was listed for the item that counts. */
+  listedSource = 0
   listedExpiresS = -1
   listedBytes = 0
   isChanged = false
@@ -45,6 +48,8 @@ export interface StateHeader {
   readonly prefixes: readonly string[]
   /** The CAS uniques that this copy chooses begin here. */
   readonly firstUnique: number
+  /** Whether it was told to remove the target's keys first. */
+  readonly hasReplaced: boolean
 }
 
 const FORMAT = 'raftcached copy 1'
@@ -89,11 +94,16 @@ export class CopyState {
   #parse(bytes: Buffer): void {
     const damaged = new FileError(`${this.path} is not the state of a copy: choose another --state`)
     let start = bytes.indexOf(LF) + 1
-    const { format, peers, prefixes, firstUnique } =
+    const { format, peers, prefixes, firstUnique, hasReplaced } =
       parseObject(bytes.toString('utf8', 0, start)) ?? {}
     const areTexts = listOf(isText, Number.POSITIVE_INFINITY)
     if (format !== FORMAT || !areTexts(peers) || !areTexts(prefixes)) throw damaged
-    this.header = { peers, prefixes, firstUnique: Number(firstUnique) }
+    this.header = {
+      peers,
+      prefixes,
+      firstUnique: Number(firstUnique),
+      hasReplaced: hasReplaced === true,
+    }
     for (let end = bytes.indexOf(LF, start); end !== -1; end = bytes.indexOf(LF, start)) {
       const line = bytes.toString('latin1', start, end)
       start = end + 1
@@ -118,7 +128,7 @@ export class CopyState {
       expiresS,
     ] = fields
     const status = STATUSES.find((each) => each === name)
-    if (!status || fields.length !== 7 || !fields.slice(1).every((each) => /^-?\d+$/.test(each)))
+    if (!status || fields.length !== 8 || !fields.slice(1).every((each) => /^-?\d+$/.test(each)))
       return false
     const record = new KeyRecord()
     record.status = status
@@ -128,6 +138,7 @@ export class CopyState {
     record.sourceExpiresS = Number(sourceExpiresS)
     record.targetUnique = targetUnique
     record.expiresS = Number(expiresS)
+    record.sentChecksum = Number(fields[7])
     this.records.set(key, record)
     return true
   }
@@ -194,6 +205,6 @@ export class CopyState {
     if (!record) return `${escapeKey(key)}\n`
     const { status, source, accessedS, sourceUnique, sourceExpiresS, targetUnique, expiresS } =
       record
-    return `${[escapeKey(key), status, source, accessedS, sourceUnique, sourceExpiresS, targetUnique, expiresS].join(' ')}\n`
+    return `${[escapeKey(key), status, source, accessedS, sourceUnique, sourceExpiresS, targetUnique, expiresS, record.sentChecksum].join(' ')}\n`
   }
 }

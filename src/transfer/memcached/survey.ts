@@ -1,6 +1,9 @@
 /** The dry run: what memcached servers hold, and the `store serve` command that would replace one. */
+
 import type { Io } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
+import { whyNoPrefixList } from '../../protocol/cluster/eviction-settings.ts'
+import { escapeKey } from '../../protocol/escaped-key.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/known-keys.ts'
 import type { SampledItem } from '../../server/keystore/item-store.ts'
 import { groupByPrefix } from '../../server/service/usage.ts'
@@ -89,7 +92,11 @@ function flagsFor(servers: readonly Stats[], known: readonly SurveyedPrefix[]): 
     known
       .filter((row) => (row.known?.use === 'sessionLock') === areLocks)
       .map(({ prefix }) => prefix)
-  const keep = prefixesOf(false).sort()
+  // In a flag, a comma or a space would separate two prefixes.
+  const keep = [
+    ...new Set(prefixesOf(false).map((prefix) => prefix.replace(/[,\s].*/s, ''))),
+  ].sort()
+  if (whyNoPrefixList(keep.map(escapeKey)) !== null) return [...flags, '-M']
   // A session's lock exists only during a request, so the listing may have none.
   const except = new Set([
     ...prefixesOf(true),

@@ -12,6 +12,31 @@ import { seededRandom } from '../../support/random.ts'
 import { runCli } from '../../support/run-cli.ts'
 import { binaryClient, startCopy, startRealMemcached, startStore } from './servers.ts'
 
+/** Changes the first reply that matches, or closes the connection instead if `change` gives null. */
+async function startRelay(
+  to: number,
+  pattern: RegExp,
+  change: (text: string) => Promise<string | null>,
+) {
+  const port = await freePorts(1)
+  const relay = { address: `127.0.0.1:${port}`, isDue: true }
+  const listener = net.createServer((client) => {
+    const server = net.connect(to, '127.0.0.1').on('error', () => {})
+    client.on('error', () => {}).pipe(server)
+    server.on('data', async (chunk) => {
+      const text = chunk.toString('latin1')
+      if (!relay.isDue || !pattern.test(text)) return void client.write(chunk)
+      relay.isDue = false
+      const changed = await change(text)
+      if (changed === null) client.destroy()
+      else client.write(changed, 'latin1')
+    })
+  })
+  listener.listen(port, '127.0.0.1')
+  onTestFinished(() => void listener.close())
+  return relay
+}
+
 async function prepare(flags: string[] = []) {
   const [memcached, store] = await Promise.all([
     startRealMemcached(flags),
@@ -83,7 +108,7 @@ test.each(['restart', 'flush'])(
     if (how === 'flush') await old.flush()
     else await memcached.stop().then(() => startRealMemcached([], memcached.port))
     expect((await following.ended).last?.message).toContain('was restarted, flushed or replaced')
-    expect((await copy('--follow', '--replace').ended).code).toBe(4)
+    expect((await copy('--follow', '--replace').ended).last?.message).toContain('has no keys')
     expect(await fresh.get('s:a')).toBe('1')
   },
 )
@@ -126,6 +151,54 @@ test('of several servers, the item that was accessed last counts, also once it i
   expect(await fresh.get('s:a')).toBeNull()
 })
 
+test('--replace removes nothing for the store itself, an empty source, or a repeated command', async () => {
+  const { store, copy, old, fresh } = await prepare()
+  await fresh.set('s:a', 'stays')
+  const itself = startCopy(store, 'export', '--to-memcached', store.address, '--replace')
+  expect((await itself.ended).last?.message).toContain('is raftcached')
+  expect((await copy('--replace').ended).last?.message).toContain('has no keys')
+  expect(await fresh.get('s:a')).toBe('stays')
+  await old.set('s:b', '1')
+  for (const signal of ['SIGHUP', 'SIGINT'] as const) {
+    const following = copy('--replace', '--follow')
+    await following.caughtUp()
+    await fresh.set(`s:${signal}`, 'login')
+    await following.stop(signal)
+  }
+  expect((await copy('--replace', '--follow').ended).last?.message).toContain('--resume')
+  expect(await Promise.all(['s:SIGHUP', 's:SIGINT'].map(fresh.get))).toEqual(['login', 'login'])
+})
+
+test('it warns of sessions that keep omits, and passes on a shorter lifetime', async () => {
+  const { store, copy, old } = await prepare()
+  await Promise.all([old.set(`memc.sess.key.${'a1'.repeat(13)}`, 'v'), old.set('s:a', 'v')])
+  const following = copy('--follow')
+  await following.caughtUp()
+  await old.touch('s:a', 50)
+  expect((await following.stop()).stderr).toContain('memc.sess.key. are NOT copied')
+  const text = await store.connect()
+  expect(await text.request('mg s:a t\r\n')).toMatch(/^HD t[345]\d$/)
+  text.close()
+})
+
+test('a target that evicts copies makes the copy fail', async () => {
+  const { memcached, store, fresh } = await prepare(['-m', '2'])
+  for (let at = 0; at < 500; at++) await fresh.set(`s:${at}`, 'x'.repeat(10_000))
+  const { code, last } = await startCopy(store, 'export', '--to-memcached', memcached.address).ended
+  expect([code, last?.message]).toEqual([4, expect.stringContaining('the copy is incomplete')])
+})
+
+test('a logout is passed on after the reply to its copy was lost', async () => {
+  const { memcached, store, old, fresh } = await prepare()
+  await Promise.all([fresh.set('s:a', '1'), fresh.set('s:b', '1')])
+  const relay = await startRelay(memcached.port, /^HD c/, async () => {
+    await Promise.all([fresh.delete('s:a'), fresh.set('s:b', '2')])
+    return null
+  })
+  expect((await startCopy(store, 'export', '--to-memcached', relay.address).ended).code).toBe(0)
+  expect([relay.isDue, await old.get('s:a'), await old.get('s:b')]).toEqual([false, null, '2'])
+})
+
 test('an item that the store refuses makes the copy fail', async () => {
   const { copy, old, fresh } = await prepare(['-I', '4m'])
   await Promise.all([old.set('s:large', 'x'.repeat(2_000_000)), old.set('s:small', 'v')])
@@ -157,23 +230,13 @@ test.each([
 ])('%s is retried or reported', async (_, pattern, replacement, code) => {
   const { memcached, store, old, fresh } = await prepare()
   await old.set('s:a', '1')
-  let isDue = true
-  const relay = net.createServer((client) => {
-    const server = net.connect(memcached.port, '127.0.0.1').on('error', () => {})
-    client.on('error', () => {}).pipe(server)
-    server.on('data', (chunk) => {
-      const text = chunk.toString('latin1')
-      if (!isDue || !pattern.test(text)) return void client.write(chunk)
-      isDue = false
-      if (replacement === null) client.destroy()
-      else client.write(text.replace(pattern, replacement), 'latin1')
-    })
-  })
-  const port = await freePorts(1)
-  relay.listen(port, '127.0.0.1')
-  onTestFinished(() => void relay.close())
-  const ended = await startCopy(store, 'import', '--from-memcached', `127.0.0.1:${port}`).ended
-  expect([isDue, ended.code, await fresh.get('s:a')]).toEqual([
+  const relay = await startRelay(
+    memcached.port,
+    pattern,
+    async (text) => replacement && text.replace(pattern, replacement),
+  )
+  const ended = await startCopy(store, 'import', '--from-memcached', relay.address).ended
+  expect([relay.isDue, ended.code, await fresh.get('s:a')]).toEqual([
     false,
     code,
     code === 0 ? '1' : null,
