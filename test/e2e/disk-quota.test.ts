@@ -119,7 +119,7 @@ test.skipIf(!isAble)(
       expect(found.size).toBe(stored.length)
     }
     for (const server of servers) expect(server.process?.exitCode).toBeNull()
-    expect(cluster.log).toContain('the disk is full, regardless of reported free space')
+    expect(cluster.log).toMatch(/the disk is full.*, regardless of reported free space/)
 
     for (const server of servers) mount(server.directory, 256 * MIB)
     await eventually('writes again', async () => (await write(first)) === 'STORED', 30_000)
