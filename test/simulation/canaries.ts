@@ -207,7 +207,9 @@ export const CANARIES: readonly Canary[] = [
     name: 'unchanged-resent',
     what: 'a numbered delete is answered without a record, and a copy is applied later',
     edits: [['server/memcached/connection.js', 'return !isNumbered ||', 'return true ||']],
-    scenario: waiting('is recorded if it is numbered, so that a copy removes no newer value'),
+    scenario: waiting(
+      'is recorded if it is numbered, so that a copy removes no newer value (fills may be provisional: false)',
+    ),
   },
   {
     name: 'read-passes-removal',
@@ -285,7 +287,7 @@ export const CANARIES: readonly Canary[] = [
     name: 'volatile-resent',
     what: 'a copy of a volatile write is applied after a restart',
     edits: [['server/keystore/sessions.js', 'volatile?.isLost === true &&', 'false &&']],
-    scenario: volatile('brings back no replaced value after a start with'),
+    scenario: volatile('brings back no replaced value after a start with {}'),
   },
   {
     name: 'volatile-after',

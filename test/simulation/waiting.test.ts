@@ -160,8 +160,10 @@ describe('a write that changes nothing', () => {
     const scenario = await new Scenario().ready()
     slowDown(scenario)
     const client = scenario.connect(leaderOf(scenario))
-    const replies = await client.ask(`${set('k', 'v')}delete k\r\nget k\r\n`, MISS)
-    expect(replies).toBe(`STORED\r\nDELETED\r\n${MISS}`)
+    const writer = scenario.connect(leaderOf(scenario))
+    writer.send(set('k', 'v'))
+    await scenario.cluster.pass(10)
+    expect(await client.ask('delete k\r\nget k\r\n', MISS)).toBe(`DELETED\r\n${MISS}`)
   })
 
   test.each(['leader', 'proxy'])('keeps its place in a pipeline at the %s', async (where) => {
@@ -173,13 +175,13 @@ describe('a write that changes nothing', () => {
     )
   })
 
-  test.each(['', 'accept-provisional\r\n'])(
-    'is recorded if it is numbered, so that a copy removes no newer value (after %j)',
-    async (request) => {
+  test.each([false, true])(
+    'is recorded if it is numbered, so that a copy removes no newer value (fills may be provisional: %s)',
+    async (acceptsFills) => {
       const scenario = await new Scenario().ready()
       const client = scenario.connect(leaderOf(scenario))
       const numbered = `once ${await openSession(client)} 1 0\r\ndelete k\r\n`
-      if (request) await client.ask(request)
+      if (acceptsFills) await client.ask('accept-provisional\r\n')
       expect(await client.ask(numbered)).toBe('NOT_FOUND\r\n')
       await client.ask(set('k', 'v'))
       expect(await client.ask(numbered)).toBe('NOT_FOUND\r\n')

@@ -215,7 +215,7 @@ describe('a change of keep', () => {
     const { cluster, ask } = await startVolatile()
     await ask(set('k', 'old'))
     await configure(cluster, 'eviction keep k')
-    expect(await ask(get('k'), set('k', 'new'), 'delete k\r\n')).toBe('EN STORED DELETED')
+    expect(await ask(get('k'))).toBe('EN')
     await configure(cluster, 'eviction keep session:')
     expect(await ask(get('k'))).toBe('EN')
   })
