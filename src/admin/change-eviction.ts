@@ -7,6 +7,7 @@ import {
 import {
   askFirstShard,
   changeAllShards,
+  RefusedError,
   waitUntil,
   whyNotDone,
   withEndMarker,
@@ -30,6 +31,9 @@ export async function changeEviction(
   let version = ''
   const change = (): Promise<string | null> =>
     askFirstShard(cluster, `eviction ${name} ${wordsOfList(list)}`, (lines) => {
+      if (lines[0]?.includes('expected evict LIST')) {
+        throw new RefusedError(`the servers are too old for ${name}: upgrade all of them first`)
+      }
       version = lines[0]?.split(' ')[1] ?? ''
       return whyNotDone(lines)
     })

@@ -692,7 +692,8 @@ export class Member {
       this.#isStopped = true // or a load balancer's next message would open the data again
       throw error
     })
-    if (standalone && this.#replica) await lead(io, this.#replica, this.#self, standalone)
+    if (standalone && this.#replica)
+      await lead(io, this.#replica, this.#self, standalone, this.#options.logger)
     // A growing server is the only voter, so its clients need not wait for an election timeout.
     else if (this.#replica?.raft.config.growth && this.#replica.raft.isVoter)
       this.#replica.admin.campaign()

@@ -8,15 +8,18 @@
  */
 
 import { type Io, sleep } from '../io/io.ts'
+import type { Logger } from '../io/logger.ts'
 import {
   type EvictionLists,
   isEvicting,
   NO_EVICTION,
   type PrefixList,
   parsePrefixList,
+  prefixesOf,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
+import { counted } from '../protocol/words.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { LogStore } from './log/log-store.ts'
@@ -31,6 +34,8 @@ import { createLog, writeFirstEntry } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
 import type { SheddingRules } from './snapshots/shedding.ts'
 
+const NOTHING_KEPT =
+  'no key is kept, so every restart empties the store: name the prefixes of your sessions in --keep'
 const POLL_MS = 1
 /** The limit for the election, and for each configuration change at startup. */
 const STEP_MS = 30_000
@@ -150,6 +155,7 @@ export async function lead(
   replica: Replica,
   self: ServerAddress,
   settings: StandaloneSettings,
+  logger: Logger,
 ): Promise<void> {
   const { itemSizeMax, hasOwnLimit, isCacheMode, isVolatile } = settings
   const { raft, admin, proposer } = replica
@@ -198,7 +204,15 @@ export async function lead(
     await complete(() => admin.changeSetting('cache-mode', 'off'))
   await complete(() => admin.changeEviction(lists))
   if (isCacheMode) await complete(() => admin.changeSetting('cache-mode', 'on'))
-  if (isVolatile) await complete(() => removeEvictable(replica))
+  if (isVolatile) {
+    const countBefore = replica.machine.items.count
+    await complete(() => removeEvictable(replica))
+    const removedCount = countBefore - replica.machine.items.count
+    const removed = `the volatile cache has removed ${counted(removedCount, 'evictable item')} from the disk`
+    if (removedCount > 0) logger.warn({}, removed)
+    if (lists.keep.length === 0 && prefixesOf(lists.evict).includes(''))
+      logger.warn({}, NOTHING_KEPT)
+  }
   if (replica.hasShed) {
     await replica.keystore.writeNow().catch((error: Error) => {
       throw new Error(

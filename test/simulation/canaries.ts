@@ -287,7 +287,7 @@ export const CANARIES: readonly Canary[] = [
     name: 'volatile-resent',
     what: 'a copy of a volatile write is applied after a restart',
     edits: [['server/keystore/sessions.js', 'volatile?.isLost === true &&', 'false &&']],
-    scenario: volatile('brings back no replaced value after a start with {}'),
+    scenario: volatile('brings back no replaced value after a start with the flag'),
   },
   {
     name: 'volatile-after',

@@ -45,7 +45,7 @@ import { serveModeOf, settingsFlags } from './role.ts'
 const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
 const VOLATILE_CACHE_ENDED =
-  'a member of a cluster has no volatile cache, so evictable items are stored on disk: remove --volatile-cache, and consider store config cache-mode on'
+  'a member of a cluster has no volatile cache, so evictable items are stored on disk: remove --volatile-cache; unless cache mode is on, flush_all now removes the kept keys too'
 const EVICTION_STAYS_OFF =
   'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run store config evict all'
 

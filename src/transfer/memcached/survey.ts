@@ -104,7 +104,7 @@ function flagsFor(servers: readonly Stats[], known: readonly SurveyedPrefix[]): 
   ])
   if (keep.length > 0) flags.push('--keep', ...keep)
   if (except.size > 0) flags.push('--except', ...except)
-  return [...flags, '--volatile-cache']
+  return [...flags, '--cache-mode', '--volatile-cache']
 }
 
 function isSessionLock(prefix: string): boolean {

@@ -286,15 +286,16 @@ describe('a numbered write', () => {
     )
   })
 
-  test.each([{}, { isVolatile: false }, { keep: ['k'] }])(
-    'brings back no replaced value after a start with %j',
-    async (settings) => {
-      const { restart, ask, once } = await withSession()
-      await ask(once(1, set('k', 'old')), set('k', 'new'))
-      await restart(settings)
-      expect(await ask(once(1, set('k', 'old')), get('k'))).toBe(`${OVER} EN`)
-    },
-  )
+  test.each([
+    ['the flag', {}],
+    ['no flag', { isVolatile: false }],
+    ['the key kept', { keep: ['k'] }],
+  ])('brings back no replaced value after a start with %s', async (_, settings) => {
+    const { restart, ask, once } = await withSession()
+    await ask(once(1, set('k', 'old')), set('k', 'new'))
+    await restart(settings)
+    expect(await ask(once(1, set('k', 'old')), get('k'))).toBe(`${OVER} EN`)
+  })
 
   test('of a kept key is applied once across a restart', async () => {
     const { restart, ask, once } = await withSession()
