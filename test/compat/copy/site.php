@@ -7,11 +7,11 @@ while ($line = fgets(STDIN)) {
   [$servers, $action, $id, $value] = explode(' ', trim($line));
   session_save_path($servers);
   session_id($id);
-  session_start();
+  session_start(['read_and_close' => $action == 'check']);
   if ($action == 'login') $_SESSION['user'] = $value;
   $found = $_SESSION['user'] ?? '-';
   if ($action == 'change' && $found != '-') $_SESSION['user'] = $value;
-  if ($action == 'logout' || $found == '-') session_destroy();
+  if ($action != 'check' && ($action == 'logout' || $found == '-')) session_destroy();
   else session_write_close();
   fwrite(STDOUT, "$found\n");
 }

@@ -22,6 +22,7 @@ interface User {
   value: string
   servers: string
   isPaused: boolean
+  visitNumber?: number
 }
 
 async function startSite(name: keyof typeof SITES, serverCount: number) {
@@ -69,6 +70,7 @@ async function startSite(name: keyof typeof SITES, serverCount: number) {
   let requestCount = 0
   const visit = async (user: User, action: string) => {
     const [before, next] = [user.value, `${user.id}:${requestCount++}`]
+    user.visitNumber = requestCount
     const found = await request(user, action, next)
     if (action !== 'login' && found !== before) wrong.push(`${user.id} has ${found}, not ${before}`)
     user.value = { login: next, logout: '-', change: found === '-' ? '-' : next }[action] ?? found
@@ -100,7 +102,7 @@ async function startSite(name: keyof typeof SITES, serverCount: number) {
       return running
     }
   }
-  const checkAll = () => forAll((user) => visit(user, 'read'))
+  const checkAll = () => forAll((user) => visit(user, 'check'))
   return {
     store,
     addresses,
@@ -109,6 +111,7 @@ async function startSite(name: keyof typeof SITES, serverCount: number) {
     wrong,
     startTraffic,
     checkAll,
+    visit,
     requestCount: () => requestCount,
   }
 }
@@ -154,23 +157,31 @@ test.each(CASES)(
 longTest.each(['Django', 'PHP'] as const)(
   '%s switches all users at once, and only recent changes are affected',
   async (name) => {
-    const { store, addresses, users, wrong, startTraffic, checkAll, requestCount } =
-      await startSite(name, 1)
+    const { store, addresses, users, wrong, startTraffic, visit, requestCount } = await startSite(
+      name,
+      1,
+    )
     const copy = startCopy(store, 'import', '--from-memcached', ...addresses, '--follow')
     await copy.caughtUp()
     const startMs = performance.now()
     const stopTraffic = startTraffic()
     await sleep(5_000)
     const rate = Math.round((1_000 * requestCount()) / (performance.now() - startMs))
-    for (const user of users) user.servers = store.address
-    await sleep(3_000)
-    const { behindMs } = copy.lines.at(-1) ?? {}
-    await copy.stop()
     await stopTraffic()
-    await checkAll()
+    // The worst case: every recent user returns at the moment of the switch, the latest first.
+    const { behindMs } = copy.lines.at(-1) ?? {}
+    for (const user of users) user.servers = store.address
+    const recent = users
+      .filter((user) => user.visitNumber)
+      .sort((a, b) => (b.visitNumber ?? 0) - (a.visitNumber ?? 0))
+    for (const user of recent) await visit(user, 'check')
+    const behindCount = wrong.length
+    expect((await copy.stop()).code).toBe(0)
+    for (const user of recent) await visit(user, 'check')
     console.log(
-      `${name}: ${rate} requests per second, passes of ${behindMs} ms, ${wrong.length} wrong sessions`,
+      `${name}: ${rate} requests per second, passes of ${behindMs} ms, ${behindCount} sessions behind`,
     )
+    expect(wrong).toHaveLength(behindCount)
     const isOfAnotherUser = (line: string) =>
       /has [un]\w+:/.test(line) && !line.includes(`has ${line.split(' ')[0]}`)
     expect(wrong.filter(isOfAnotherUser)).toEqual([])
