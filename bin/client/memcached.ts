@@ -12,7 +12,7 @@ import type { PassResult } from '../../src/transfer/memcached/pass.ts'
 import { ClusterPeer, MemcachedPeer, type Peer } from '../../src/transfer/memcached/peer.ts'
 import { selectKept, selectPrefixes } from '../../src/transfer/memcached/selection.ts'
 import { CopyState } from '../../src/transfer/memcached/state.ts'
-import { type Survey, survey } from '../../src/transfer/memcached/survey.ts'
+import { type MemcachedSurvey, survey } from '../../src/transfer/memcached/survey.ts'
 import { parseAddresses, parseSocketPath } from '../lib/flags.ts'
 import { socketAddress, throughSocket } from '../lib/standalone.ts'
 import { type ClientFlags, withClient } from './connection.ts'
@@ -227,7 +227,10 @@ function printCopied(
   return EXIT.done
 }
 
-function printSurvey({ items, bytes, prefixes, flags }: Survey, { json }: CopyFlags): number {
+function printSurvey(
+  { items, bytes, prefixes, flags }: MemcachedSurvey,
+  { json }: CopyFlags,
+): number {
   const command = ['store', 'serve', ...flags.map((flag) => shellWord(textOf(flag)))].join(' ')
   if (json) {
     const rows = prefixes.map(({ known, ...row }) => {

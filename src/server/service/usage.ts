@@ -1,25 +1,14 @@
-/**
- * Groups a sample of the items by key prefix. Pure.
- *
- * Applications build keys from names and IDs, as in `wiki:pcache:1842`. A key's prefix is the part
- * before its first ID, or a longer prefix from the eviction settings.
- */
+/** Reports the items by key prefix, or by a longer prefix from the eviction settings. Pure. */
 
 import { prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
 import { largestOf, mergedPrefixes, type Usage } from '../../protocol/cluster/usage.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
-import { type ItemStore, itemBytes, type SampledItem } from '../keystore/item-store.ts'
+import { type ItemStore, itemBytes } from '../keystore/item-store.ts'
 import { totalOf } from '../keystore/merged-items.ts'
+import { groupByPrefix } from '../keystore/prefix-groups.ts'
 
 /** Examining this many items blocks a server for some tens of milliseconds. */
 const SAMPLE_ITEMS = 10_000
-const DEPTH_MAX = 4
-/** A segment of a key ends with a separator. */
-const SEGMENT = /[:/._|#-]*[^:/._|#-]+[:/._|#-]+/y
-/** More different words in one position are IDs, such as user names. */
-const NAMES_MAX = 32
-/** A segment with digits is a name, such as a version, if this share of the keys has it. */
-const COMMON_SHARE = 1 / 5
 
 export function usageOf(...stores: readonly ItemStore[]): Usage {
   const sample = stores.flatMap((items) => items.sample(SAMPLE_ITEMS / stores.length))
@@ -50,39 +39,4 @@ export function usageOf(...stores: readonly ItemStore[]): Usage {
       return { key: escapeKey(key), valueBytes, isKept }
     }),
   }
-}
-
-type Group = readonly [prefix: string, members: readonly SampledItem[]]
-
-export function groupByPrefix(sample: readonly SampledItem[]): Group[] {
-  return groupsOf(sample, '', 0)
-}
-
-/** Divides items whose keys begin with `prefix` by the names that follow it. */
-function groupsOf(items: readonly SampledItem[], prefix: string, depth: number): Group[] {
-  if (depth === DEPTH_MAX) return [[prefix, items]]
-  const bySegment = new Map<string, SampledItem[]>()
-  for (const item of items) {
-    SEGMENT.lastIndex = prefix.length
-    const segment = SEGMENT.exec(item.key)?.[0] ?? ''
-    const same = bySegment.get(segment)
-    if (same) same.push(item)
-    else bySegment.set(segment, [item])
-  }
-  const isWord = (segment: string) => !/\d/.test(segment)
-  const areWordsNames = [...bySegment.keys()].filter(isWord).length <= NAMES_MAX
-  const commonCount = COMMON_SHARE * countOf(items)
-  const groups: Group[] = []
-  const rest: SampledItem[][] = []
-  for (const [segment, members] of bySegment) {
-    const isCommon = countOf(members) >= commonCount
-    const isName = depth === 0 || isCommon || (areWordsNames && isWord(segment))
-    if (segment === '' || members.length < 2 || !isName) rest.push(members)
-    else groups.push(...groupsOf(members, prefix + segment, depth + 1))
-  }
-  return [...groups, [prefix, rest.flat()]]
-}
-
-function countOf(items: readonly SampledItem[]): number {
-  return items.reduce((sum, { weight }) => sum + weight, 0)
 }

@@ -7,7 +7,7 @@ import { textOf } from '../../protocol/latin1.ts'
 import { counted } from '../../protocol/words.ts'
 import { InterruptedError } from '../errors.ts'
 import { PassingError } from './link.ts'
-import { COPY_UNIQUES, Pass, type PassResult, SLACK_S } from './pass.ts'
+import { COPY_UNIQUES, CopyPass, type PassResult, SLACK_S } from './pass.ts'
 import type { Peer } from './peer.ts'
 import type { Selection } from './selection.ts'
 import type { CopyState, KeyRecord, StateHeader } from './state.ts'
@@ -259,7 +259,7 @@ export class Copy {
           progress(...counts)
         },
       }
-      const pass = new Pass(options, ++this.#passCount)
+      const pass = new CopyPass(options, ++this.#passCount)
       await pass.run()
       await assertSamePeers()
       onPass(pass.result, io.clock.wallMs() - startMs)

@@ -16,7 +16,7 @@ export class PassingError extends StoreError {
   }
 }
 
-export class Link {
+export class MemcachedLink {
   readonly name: string
   readonly #io: Io
   readonly #stream: Stream
@@ -50,8 +50,8 @@ export class Link {
   }
 
   /** @param kind What to call the server in messages. */
-  static async open(io: Io, address: Address, kind: string): Promise<Link> {
-    const link = new Link(io, address, kind)
+  static async open(io: Io, address: Address, kind: string): Promise<MemcachedLink> {
+    const link = new MemcachedLink(io, address, kind)
     while (!link.#isOpen) await link.#change()
     return link
   }

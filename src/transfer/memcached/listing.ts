@@ -2,10 +2,10 @@
 import { StoreError } from '../../client/errors.ts'
 import { LF, SPACE } from '../../protocol/bytes.ts'
 import { unescapeKey } from '../../protocol/escaped-key.ts'
-import { type Link, PassingError } from './link.ts'
-import { shown } from './requests.ts'
+import { type MemcachedLink, PassingError } from './link.ts'
+import { shownReply } from './requests.ts'
 
-export interface ListedItem {
+export interface DumpedItem {
   /** A latin1 string. */
   readonly key: string
   /** Unix seconds by the server's clock, as is `accessedS`; -1 if the item does not expire. */
@@ -25,9 +25,9 @@ const FIELDS = /^ exp=(-?\d+) la=(\d+) cas=(\d+) .*\bsize=(\d+)/
  * @throws unless the listing is complete.
  */
 export async function listItems(
-  link: Link,
+  link: MemcachedLink,
   prefixes: readonly string[],
-  onItem: (item: ListedItem) => void,
+  onItem: (item: DumpedItem) => void,
 ): Promise<void> {
   link.send(['lru_crawler metadump hash\r\n']) // `all` would skip busy items
   for (;;) {
@@ -64,7 +64,7 @@ function digitAt(line: Buffer, at: number): number {
   return (byte & 0xf) + (byte >> 6) * 9
 }
 
-function parseItem(link: Link, lines: Buffer, start: number, end: number): ListedItem {
+function parseItem(link: MemcachedLink, lines: Buffer, start: number, end: number): DumpedItem {
   const keyEnd = lines.indexOf(SPACE, start)
   const [, exp, la, casUnique, size] = FIELDS.exec(lines.toString('latin1', keyEnd, end)) ?? []
   if (casUnique === undefined) throw refusal(link, lines.toString('latin1', start, end))
@@ -72,13 +72,16 @@ function parseItem(link: Link, lines: Buffer, start: number, end: number): Liste
   return { key, expiresS: Number(exp), accessedS: Number(la), casUnique, bytes: Number(size) }
 }
 
-function refusal(link: Link, line: string): StoreError {
+function refusal(link: MemcachedLink, line: string): StoreError {
   if (/^(BUSY|ERROR locked|SERVER_ERROR)/.test(line)) {
-    return new PassingError(`${link.name} cannot list its keys now: ${shown(line)}`, 'notStored')
+    return new PassingError(
+      `${link.name} cannot list its keys now: ${shownReply(line)}`,
+      'notStored',
+    )
   }
   const advice = 'it needs its LRU crawler, and must not run with -X'
   return new StoreError(
     'protocol',
-    `${link.name} does not list its keys (${shown(line)}): ${advice}`,
+    `${link.name} does not list its keys (${shownReply(line)}): ${advice}`,
   )
 }

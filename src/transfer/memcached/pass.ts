@@ -9,7 +9,7 @@ import { crc32 } from 'node:zlib'
 import type { Io } from '../../io/io.ts'
 import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
 import { PassingError } from './link.ts'
-import type { ListedItem } from './listing.ts'
+import type { DumpedItem } from './listing.ts'
 import type { Peer } from './peer.ts'
 import type { ItemAnswer, ItemRequest } from './requests.ts'
 import type { Selection } from './selection.ts'
@@ -55,7 +55,7 @@ interface Change {
   copy: ItemAnswer | null
 }
 
-export class Pass {
+export class CopyPass {
   readonly result = new PassResult()
   readonly #options: PassOptions
   readonly #number: number
@@ -88,7 +88,7 @@ export class Pass {
   // ---------------------------------------------------------------- listing
 
   /** Of a key's items on several sources, the one that was accessed last counts, even once it is gone. */
-  #note(item: ListedItem, source: number, aheadS: number): void {
+  #note(item: DumpedItem, source: number, aheadS: number): void {
     const { records } = this.#options.state
     const accessedS = item.accessedS - aheadS
     let record = records.get(item.key)

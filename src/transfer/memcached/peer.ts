@@ -7,15 +7,15 @@ import { StoreError } from '../../client/errors.ts'
 import { LoginError } from '../../client/login.ts'
 import { type Address, addressText, type Io } from '../../io/io.ts'
 import { needsBase64 } from '../../protocol/commands/commands.ts'
-import { Link, PassingError } from './link.ts'
-import { type ListedItem, listItems } from './listing.ts'
+import { MemcachedLink, PassingError } from './link.ts'
+import { type DumpedItem, listItems } from './listing.ts'
 import {
   askMeta,
   askPackets,
   type ItemAnswer,
   type ItemRequest,
   needsPacket,
-  shown,
+  shownReply,
 } from './requests.ts'
 
 /** The first version that accepts keys in base64. */
@@ -25,7 +25,7 @@ const RELATIVE_S_MAX = 30 * 24 * 3_600
 
 const ITEM_OVERHEAD_BYTES = 64
 
-export type Stats = ReadonlyMap<string, string>
+export type StatLines = ReadonlyMap<string, string>
 
 export interface PeerFacts {
   /** Changes when a memcached restarts or is flushed, or when another cluster answers. */
@@ -45,16 +45,16 @@ export abstract class Peer {
   aheadS = 0
   /** A larger key and value must not be sent: memcached would remove the key's item, even for an add. */
   itemBytesMax = Number.POSITIVE_INFINITY
-  readonly #links = new Map<LinkUse, Link>()
+  readonly #links = new Map<LinkUse, MemcachedLink>()
 
   constructor(io: Io) {
     this.io = io
   }
 
-  protected abstract connect(): Promise<Link>
+  protected abstract connect(): Promise<MemcachedLink>
   /** Answers the requests whose keys `needsPacket`. */
   protected abstract askLong(requests: readonly ItemRequest[]): Promise<ItemAnswer[]>
-  protected abstract identityOf(stats: Stats): string
+  protected abstract identityOf(stats: StatLines): string
 
   async facts(): Promise<PeerFacts> {
     const stats = await this.stats('')
@@ -66,7 +66,7 @@ export abstract class Peer {
     return { identity: this.identityOf(stats), itemCount, evictionCount }
   }
 
-  async stats(group: string): Promise<Stats> {
+  async stats(group: string): Promise<StatLines> {
     const link = await this.link('text')
     link.send([`stats ${group}`.trimEnd(), '\r\n'])
     const stats = new Map<string, string>()
@@ -78,7 +78,7 @@ export abstract class Peer {
     return stats
   }
 
-  async list(prefixes: readonly string[], onItem: (item: ListedItem) => void): Promise<void> {
+  async list(prefixes: readonly string[], onItem: (item: DumpedItem) => void): Promise<void> {
     const link = await this.connect()
     await listItems(link, prefixes, onItem).finally(() => link.close())
   }
@@ -104,7 +104,7 @@ export abstract class Peer {
     this.#links.clear()
   }
 
-  protected async link(use: LinkUse): Promise<Link> {
+  protected async link(use: LinkUse): Promise<MemcachedLink> {
     const link = this.#links.get(use) ?? (await this.connect())
     this.#links.set(use, link)
     return link
@@ -136,7 +136,7 @@ export class MemcachedPeer extends Peer {
     }
     const version = stats.get('version') ?? '0'
     if (version.localeCompare(OLDEST_MEMCACHED, 'en', { numeric: true }) < 0) {
-      const what = `${this.name} has version ${shown(version)}`
+      const what = `${this.name} has version ${shownReply(version)}`
       throw new StoreError('protocol', `${what}: a copy needs ${OLDEST_MEMCACHED} or later`)
     }
     const settings = await this.stats('settings')
@@ -147,8 +147,8 @@ export class MemcachedPeer extends Peer {
     }
   }
 
-  protected connect(): Promise<Link> {
-    return Link.open(this.io, this.#address, 'memcached')
+  protected connect(): Promise<MemcachedLink> {
+    return MemcachedLink.open(this.io, this.#address, 'memcached')
   }
 
   protected async askLong(requests: readonly ItemRequest[]): Promise<ItemAnswer[]> {
@@ -156,7 +156,7 @@ export class MemcachedPeer extends Peer {
   }
 
   /** memcached's `time` is its start time plus `uptime`, by one clock. */
-  protected identityOf(stats: Stats): string {
+  protected identityOf(stats: StatLines): string {
     const startS = Number(stats.get('time')) - Number(stats.get('uptime'))
     return `${stats.get('pid')} ${startS} ${stats.get('cmd_flush')}`
   }
@@ -176,7 +176,7 @@ export class ClusterPeer extends Peer {
   }
 
   /** Every server forwards requests for the keys of other shards. */
-  protected async connect(): Promise<Link> {
+  protected async connect(): Promise<MemcachedLink> {
     const { io, servers, asked, whom } = this.#cluster
     const status = await fetchRoutedStatus(io, asked, whom).catch((error: Error) => {
       throw error instanceof LoginError ? error : new PassingError(error.message)
@@ -187,7 +187,7 @@ export class ClusterPeer extends Peer {
     if (!leader) throw new PassingError(`the store has no leader: ${status.whyNoLeader}`)
     this.#id = status.cluster ?? ''
     const address = { host: leader.cip, port: leader.cport }
-    return Link.open(this.#identity.check(servers), address, 'server')
+    return MemcachedLink.open(this.#identity.check(servers), address, 'server')
   }
 
   /** The store takes any long key verbatim, and has none with a space or a line feed. */
@@ -206,11 +206,11 @@ export class ClusterPeer extends Peer {
   }
 }
 
-function noStats(link: Link, line: string): StoreError {
+function noStats(link: MemcachedLink, line: string): StoreError {
   if (!/auth/i.test(line)) {
     return new StoreError(
       'protocol',
-      `${link.name} does not answer stats like memcached: ${shown(line)}`,
+      `${link.name} does not answer stats like memcached: ${shownReply(line)}`,
     )
   }
   return new StoreError('login', `${link.name} requires a login, which a copy does not support`)

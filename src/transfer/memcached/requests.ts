@@ -7,7 +7,7 @@
 import { StoreError } from '../../client/errors.ts'
 import { NO_BYTES } from '../../protocol/bytes.ts'
 import { printable } from '../../protocol/printable.ts'
-import { type Link, PassingError } from './link.ts'
+import { type MemcachedLink, PassingError } from './link.ts'
 
 export type ItemRequest =
   | { readonly kind: 'fetch' | 'inspect'; readonly key: string }
@@ -52,7 +52,10 @@ export function needsPacket(key: string): boolean {
   return key.length > BASE64_KEY_BYTES_MAX && /[\0-\x20]/.test(key)
 }
 
-export async function askMeta(link: Link, requests: readonly ItemRequest[]): Promise<ItemAnswer[]> {
+export async function askMeta(
+  link: MemcachedLink,
+  requests: readonly ItemRequest[],
+): Promise<ItemAnswer[]> {
   link.send([...requests.flatMap(metaRequest), 'mn\r\n'])
   const answers: ItemAnswer[] = []
   for (const at of requests.keys()) answers.push(await readMeta(link, at))
@@ -81,11 +84,11 @@ function metaRequest(request: ItemRequest, at: number): (Buffer | string)[] {
   }
 }
 
-async function readMeta(link: Link, at: number): Promise<ItemAnswer> {
+async function readMeta(link: MemcachedLink, at: number): Promise<ItemAnswer> {
   const line = await link.line()
   if (REFUSAL.test(line)) return { status: 'refused', why: line }
   if (line.startsWith('SERVER_ERROR'))
-    throw new PassingError(`${link.name}: ${shown(line)}`, 'unknown')
+    throw new PassingError(`${link.name}: ${shownReply(line)}`, 'unknown')
   const [code = '', ...words] = line.split(' ')
   const status = META_STATUSES[code]
   const field = (flag: string) => words.find((word) => word[0] === flag)?.slice(1)
@@ -106,7 +109,7 @@ const OPCODES = { fetch: 0, inspect: 0, set: 1, add: 2, delete: 4 } as const
 const PACKET_STATUSES: readonly ItemAnswer['status'][] = ['done', 'missing', 'conflict']
 
 export async function askPackets(
-  link: Link,
+  link: MemcachedLink,
   requests: readonly ItemRequest[],
 ): Promise<ItemAnswer[]> {
   link.send(requests.flatMap(packetRequest))
@@ -122,7 +125,7 @@ export async function askPackets(
     const casUnique = String(header.readBigUInt64BE(16))
     answers.push(
       status === 'refused'
-        ? { status, why: shown(value.toString('latin1')) }
+        ? { status, why: shownReply(value.toString('latin1')) }
         : { status, casUnique, flags, value },
     )
   }
@@ -148,11 +151,11 @@ function packetRequest(request: ItemRequest, at: number): (Buffer | string)[] {
   return [head, request.key, value]
 }
 
-export function shown(line: string): string {
+export function shownReply(line: string): string {
   return printable(Buffer.from(line.slice(0, 200), 'latin1'))
 }
 
-function mismatch(link: Link, reply: string): StoreError {
-  const message = `${link.name} sent a reply that does not belong to its request, so the copy has stopped: ${shown(reply)}`
+function mismatch(link: MemcachedLink, reply: string): StoreError {
+  const message = `${link.name} sent a reply that does not belong to its request, so the copy has stopped: ${shownReply(reply)}`
   return new StoreError('protocol', message, false)
 }

@@ -2,7 +2,7 @@
 import { StoreError } from '../../client/errors.ts'
 import { prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
 import { recognizeKey } from '../../protocol/known-keys.ts'
-import type { Stats } from './peer.ts'
+import type { StatLines } from './peer.ts'
 
 export interface Selection {
   /** Every selected key has one of these, as latin1 strings. */
@@ -15,7 +15,7 @@ export function selectPrefixes(prefixes: readonly string[]): Selection {
 }
 
 /** The keys that the store never evicts. @param settings Its reply to `stats settings`. */
-export function selectKept(settings: Stats): Selection {
+export function selectKept(settings: StatLines): Selection {
   const [evict = [], keep = [], except = []] = ['evict', 'keep', 'except'].map((name) =>
     prefixesOf(settings.get(`${name}_prefixes`)?.split(',') ?? []),
   )

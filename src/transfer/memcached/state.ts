@@ -24,7 +24,7 @@ export class KeyRecord {
   /** The source whose item counts, and when that was last accessed, in this machine's Unix seconds. */
   source = 0
   accessedS = 0
-  /** The version of that item which was copied; see `ListedItem`. */
+  /** The version of that item which was copied; see `DumpedItem`. */
   sourceUnique = '0'
   sourceExpiresS = -1
   targetUnique = '0'

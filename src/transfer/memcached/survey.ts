@@ -6,8 +6,8 @@ import { whyNoPrefixList } from '../../protocol/cluster/eviction-settings.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/known-keys.ts'
 import type { SampledItem } from '../../server/keystore/item-store.ts'
-import { groupByPrefix } from '../../server/service/usage.ts'
-import type { Peer, Stats } from './peer.ts'
+import { groupByPrefix } from '../../server/keystore/prefix-groups.ts'
+import type { Peer, StatLines } from './peer.ts'
 
 /** Keys that match no pattern are grouped by a sample of this size. */
 const SAMPLE_ITEMS = 10_000
@@ -22,7 +22,7 @@ export interface SurveyedPrefix {
   readonly known?: KnownKey
 }
 
-export interface Survey {
+export interface MemcachedSurvey {
   readonly items: number
   readonly bytes: number
   /** The largest first. */
@@ -31,11 +31,11 @@ export interface Survey {
   readonly flags: readonly string[]
 }
 
-export async function survey({ random }: Io, sources: readonly Peer[]): Promise<Survey> {
+export async function survey({ random }: Io, sources: readonly Peer[]): Promise<MemcachedSurvey> {
   const known = new Map<string, SurveyedPrefix>()
   const sample: SampledItem[] = []
   let [items, bytes, otherCount] = [0, 0, 0]
-  const settings: Stats[] = []
+  const settings: StatLines[] = []
   for (const source of sources) {
     settings.push(await source.stats('settings'))
     await source.list([''], ({ key, bytes: valueBytes }) => {
@@ -75,7 +75,7 @@ export async function survey({ random }: Io, sources: readonly Peer[]): Promise<
 }
 
 /** One server gets the memory and the connections of all of them. */
-function flagsFor(servers: readonly Stats[], known: readonly SurveyedPrefix[]): string[] {
+function flagsFor(servers: readonly StatLines[], known: readonly SurveyedPrefix[]): string[] {
   const numbers = (name: string) => servers.map((settings) => Number(settings.get(name)))
   const total = (name: string) => numbers(name).reduce((sum, each) => sum + each, 0)
   const [first] = servers

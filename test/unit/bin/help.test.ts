@@ -66,6 +66,12 @@ test('every flag names its variable, except command-line-only flags', () => {
       '--dry-run',
       '--all',
       '--prefix',
+      '--follow',
+      '--replace',
+      '--resume',
+      '--state',
+      '--from-memcached',
+      '--to-memcached',
     ]),
   )
   const status = store.commands.find((command) => command.name() === 'status')

@@ -1,0 +1,50 @@
+/**
+ * Groups a sample of items by key prefix. Pure.
+ *
+ * Applications build keys from names and IDs, as in `wiki:pcache:1842`. A key's prefix is the part
+ * before its first ID.
+ */
+import type { SampledItem } from './item-store.ts'
+
+const DEPTH_MAX = 4
+/** A segment of a key ends with a separator. */
+const SEGMENT = /[:/._|#-]*[^:/._|#-]+[:/._|#-]+/y
+/** More different words in one position are IDs, such as user names. */
+const NAMES_MAX = 32
+/** A segment with digits is a name, such as a version, if this share of the keys has it. */
+const COMMON_SHARE = 1 / 5
+
+type Group = readonly [prefix: string, members: readonly SampledItem[]]
+
+export function groupByPrefix(sample: readonly SampledItem[]): Group[] {
+  return groupsOf(sample, '', 0)
+}
+
+/** Divides items whose keys begin with `prefix` by the names that follow it. */
+function groupsOf(items: readonly SampledItem[], prefix: string, depth: number): Group[] {
+  if (depth === DEPTH_MAX) return [[prefix, items]]
+  const bySegment = new Map<string, SampledItem[]>()
+  for (const item of items) {
+    SEGMENT.lastIndex = prefix.length
+    const segment = SEGMENT.exec(item.key)?.[0] ?? ''
+    const same = bySegment.get(segment)
+    if (same) same.push(item)
+    else bySegment.set(segment, [item])
+  }
+  const isWord = (segment: string) => !/\d/.test(segment)
+  const areWordsNames = [...bySegment.keys()].filter(isWord).length <= NAMES_MAX
+  const commonCount = COMMON_SHARE * countOf(items)
+  const groups: Group[] = []
+  const rest: SampledItem[][] = []
+  for (const [segment, members] of bySegment) {
+    const isCommon = countOf(members) >= commonCount
+    const isName = depth === 0 || isCommon || (areWordsNames && isWord(segment))
+    if (segment === '' || members.length < 2 || !isName) rest.push(members)
+    else groups.push(...groupsOf(members, prefix + segment, depth + 1))
+  }
+  return [...groups, [prefix, rest.flat()]]
+}
+
+function countOf(items: readonly SampledItem[]): number {
+  return items.reduce((sum, { weight }) => sum + weight, 0)
+}
