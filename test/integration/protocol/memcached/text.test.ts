@@ -743,7 +743,11 @@ describe('batches of plain sets', () => {
   })
 
   test('contain no value above the size limit', () => {
-    expect(together(`${a}${a}${b}${a}`, 9, 1)).toEqual([`2: ${escaped(a + a)}`, refusedSet('b'), one(a)])
+    expect(together(`${a}${a}${b}${a}`, 9, 1)).toEqual([
+      `2: ${escaped(a + a)}`,
+      refusedSet('b'),
+      one(a),
+    ])
   })
 
   test('hold at most 16 KiB, except for a single set', () => {
