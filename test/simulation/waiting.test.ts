@@ -219,6 +219,23 @@ describe('fills', () => {
     expect((lastIndexOf(leader) ?? 0) - lastIndex).toBeLessThan(Math.min(50, 3 * holdCount))
   })
 
+  test('are not read before they are applied if their sender may resend them', async () => {
+    const scenario = await started()
+    const connect = () => scenario.connect(leaderOf(scenario))
+    const [filler, reader] = [connect(), connect()]
+    const session = await openSession(filler)
+    await filler.ask('accept-provisional\r\n')
+    await scenario.cluster.pass(100)
+    slowDown(scenario)
+    expect(await filler.ask(`once ${session} 1 0\r\n${set('k', 'v')}`)).toBe(
+      'PROVISIONAL STORED\r\n',
+    )
+    expect(await reader.ask('get other\r\n')).toBe(MISS)
+    expect(reader.tookMs).toBeLessThan(FAST_MS)
+    expect(await reader.ask('get k\r\n', MISS)).toBe(hit('k', 'v'))
+    expect(reader.tookMs).toBeGreaterThan(SYNC_MS / 2)
+  })
+
   test('are read as they will be applied', async () => {
     const scenario = await started()
     const client = scenario.connect(leaderOf(scenario))

@@ -3,7 +3,7 @@
  * an evictable key that is absent, so losing it is the same as evicting it.
  *
  * The reply waits only for a confirmation of this leader's term. From then on the fill is pending:
- * until it is applied or certain to be lost, its key is read from its log entry (read-policy.ts).
+ * until it is applied or certain to be lost, read-policy.ts decides how its key is read.
  * No client waits for that entry, so it may be held back to share its sync with the next fills.
  */
 
@@ -62,6 +62,8 @@ export class Fills implements PendingFills {
   /** The key hashes of the pending fills, and the last entry with any of them. */
   readonly #pending = new ByEntry<number>()
   #lastIndex = 0
+  /** The key hashes of the pending fills that are numbered. */
+  readonly #numbered = new ByEntry<number>()
   /** The pending fill that was read last, because a read looks up its key several times. */
   #lastRead: FetchedItems | null = null
   /** The pending fills that were read, and their entries. Their items count as read once applied. */
@@ -153,6 +155,7 @@ export class Fills implements PendingFills {
     const { id, waiter, hashes, sequence: index } = fill
     if (!this.isLeading || !this.#proposals.isAwaiting(id, waiter)) return
     for (const hash of hashes) this.#pending.add(hash, id.index)
+    if (fill.once) for (const hash of hashes) this.#numbered.add(hash, id.index)
     this.#lastRead = null
     this.#lastIndex = Math.max(this.#lastIndex, id.index)
     this.#proposals.answerEarly(id, waiter, {
@@ -177,6 +180,10 @@ export class Fills implements PendingFills {
 
   indexOf(key: string): number {
     return this.lastIndex === 0 ? 0 : this.#pending.indexOf(hashOf(key))
+  }
+
+  mayBeResent(key: string): boolean {
+    return this.#numbered.indexOf(hashOf(key)) > 0
   }
 
   itemsFor(key: string): Items | null {
@@ -213,6 +220,7 @@ export class Fills implements PendingFills {
       machine.find(key, clocks.wallS)
     }
     this.#pending.dropThrough(lastIndex)
+    this.#numbered.dropThrough(lastIndex)
     this.#numbers.dropThrough(lastIndex)
     if (!isOver) return
     this.#unconfirmed.clear()

@@ -48,6 +48,8 @@ export interface PendingFills {
   readonly isLeading: boolean
   /** The entry with this key's fill; 0 if there is none. */
   indexOf(key: string): number
+  /** Whether the sender of this key's fill sends the fill again if the reply is lost. */
+  mayBeResent(key: string): boolean
   /** The key's item as its entry will store it. null if the key only shares a fill's hash. */
   itemsFor(key: string): Items | null
 }
@@ -172,12 +174,16 @@ export class ReadPolicy {
     return this.#facts.isCacheSuspected() && this.#facts.machine().items.isEvictableKey(key)
   }
 
-  /** A former leader does not know whether its pending fills have survived. */
+  /**
+   * A former leader does not know whether its pending fills have survived. A fill that is read,
+   * lost and resent would take effect twice, so a fill that may be resent must be applied first.
+   */
   #withFill(key: string): Items | null {
     const { fills } = this.#facts
     const machine = this.#facts.machine()
     if (fills.indexOf(key) === 0) return machine
-    return fills.isLeading ? (fills.itemsFor(key) ?? machine) : null
+    if (!fills.isLeading || fills.mayBeResent(key)) return null
+    return fills.itemsFor(key) ?? machine
   }
 
   #isOverdueIn(items: Items, key: string): boolean {
