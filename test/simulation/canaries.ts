@@ -186,6 +186,12 @@ export const CANARIES: readonly Canary[] = [
     edits: [['server/requests/read-policy.js', 'fillIndex > raft.log.commitIndex', 'false']],
   },
   {
+    name: 'fill-read-resent',
+    what: 'a numbered fill is read before it is applied, so a copy can bring its value back',
+    edits: [['server/requests/read-policy.js', 'fills.mayBeResent(key)', 'false']],
+    scenario: waiting('are not read before they are applied if their sender may resend them'),
+  },
+  {
     name: 'unchanged-unconfirmed',
     what: 'a deposed leader answers a write that changes nothing',
     edits: [
@@ -287,7 +293,7 @@ export const CANARIES: readonly Canary[] = [
     name: 'volatile-resent',
     what: 'a copy of a volatile write is applied after a restart',
     edits: [['server/keystore/sessions.js', 'volatile?.isLost === true &&', 'false &&']],
-    scenario: volatile('brings back no replaced value after a start with the flag'),
+    scenario: volatile('brings back no replaced value after a start with no flag'),
   },
   {
     name: 'volatile-after',
