@@ -174,7 +174,8 @@ longTest.each(['Django', 'PHP'] as const)(
     const recent = users
       .filter((user) => user.visitNumber)
       .sort((a, b) => (b.visitNumber ?? 0) - (a.visitNumber ?? 0))
-    for (const user of recent) await visit(user, 'check')
+    // A visit remembers what it found, but the last pass must bring the latest values.
+    for (const user of recent) await visit({ ...user }, 'check')
     const behindCount = wrong.length
     expect((await copy.stop()).code).toBe(0)
     for (const user of recent) await visit(user, 'check')
