@@ -12,7 +12,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { parseCapacity, parseCount } from '../bin/lib/flags.ts'
 import { withCluster } from './cache/cluster.ts'
-import { measureFills, SYNC_MS } from './cache/fills.ts'
+import { measureFills, type Quartiles, SYNC_MS } from './cache/fills.ts'
 import { OVERFLOW, overflow, type Sizes } from './cache/overflow.ts'
 import { type Misses, readThrough } from './cache/read-through.ts'
 import { measureResident, type Resident } from './cache/resident.ts'
@@ -122,10 +122,15 @@ async function compareMisses(workloads: readonly Workload[]): Promise<void> {
 }
 
 async function compareFills(): Promise<void> {
+  const withSpread = (quartiles: Quartiles, textOf: (value: number) => string) => {
+    const [low, median, high] = quartiles.map((value) => textOf(value))
+    return `${median} (${low} to ${high})`
+  }
   const rows = (await measureFills()).map(({ name, fast, slow, ratio }) => {
-    return [name, '', countText(fast), countText(slow), ratio.toFixed(2)]
+    const ratioText = withSpread(ratio, (value) => value.toFixed(2))
+    return [name, '', withSpread(fast, countText), withSpread(slow, countText), ratioText]
   })
-  say('Misses and fills of new keys per second, by one client\n')
+  say('Misses and fills of new keys per second, by one client: medians and quartiles\n')
   say(alignRight([['', '', 'this disk', `syncs of ${SYNC_MS} ms`, 'ratio'], ...rows]))
 }
 
