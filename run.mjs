@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * Builds what a task needs and runs it. The npm scripts `suite`, `check`, `bench` and `docs` call
+ * Builds what a task needs and runs it. The npm scripts `suite`, `check`, `bench`, `package` and `docs` call
  *
  *     node run.mjs SCRIPT NAME [ARGUMENT...]
  *
@@ -50,6 +50,9 @@ const SCRIPTS = {
     cache: compiled('eviction, memory use and cache mode', 'bench/cache'),
     watch: compiled('cost and latency of watches', 'bench/watch'),
   },
+  package: {
+    linux: compiled('a .deb and a tarball that contain Node.js', 'packaging/main'),
+  },
   docs: {
     reference: vitest('regenerate the command and metrics references', [
       'test/unit/reference.test.ts',
@@ -64,7 +67,7 @@ const SCRIPTS = {
  * The task that a script runs if no name is given.
  * @type {Record<string, string>}
  */
-const DEFAULT_NAMES = { bench: 'main' }
+const DEFAULT_NAMES = { bench: 'main', package: 'linux' }
 
 await main(process.argv.slice(2))
 
@@ -115,7 +118,7 @@ function suite(name, purpose) {
 }
 
 /**
- * A task that compiles and runs a program of `test` or `bench`.
+ * A task that compiles and runs a program of `test`, `bench` or `packaging`.
  * @param {string} purpose
  * @param {string} source The program's path, without its extension.
  * @param {string[]} nodeFlags

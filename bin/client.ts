@@ -1,6 +1,5 @@
 #!/usr/bin/env node
 /** The `client` command. */
-import './lib/no-debugger.ts'
+import { launch } from './lib/launch.ts'
 
-const { clientProgram } = await import('./client/program.ts')
-await clientProgram().parseAsync()
+launch(() => import('./client/main.ts'))

@@ -1,8 +1,5 @@
 #!/usr/bin/env node
 /** The `store` command. */
-import './lib/no-debugger.ts'
+import { launch } from './lib/launch.ts'
 
-const { ignoreOutputErrors } = await import('./lib/output.ts')
-const { runStore, storeProgram } = await import('./store/program.ts')
-ignoreOutputErrors()
-await runStore(await storeProgram(process.argv[2]))
+launch(() => import('./store/main.ts'))

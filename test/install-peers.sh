@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs the Debian packages that only some tests and the benchmark use. Without them those
-# tests are skipped, and the benchmark leaves them out.
+# tests are skipped, and the benchmark leaves them out. With the argument `all`, it also installs what
+# only `npm run suite -- all` needs.
 set -eu
 packages="
   chromium
@@ -39,6 +40,15 @@ packages="
   tcpdump
   zsh
 "
+if [ "${1-}" = all ]; then
+  packages="$packages e2fsprogs lintian mmdebstrap qemu-system-x86"
+  # Debian has no Kubernetes API server.
+  if ! command -v kube-apiserver >/dev/null; then
+    micromamba create --yes --quiet --prefix /opt/kubernetes --override-channels --channel conda-forge kubernetes-server &&
+      ln -s /opt/kubernetes/bin/kube-apiserver /usr/local/bin/ ||
+      echo "not root, or no micromamba: tests will be skipped that need kube-apiserver"
+  fi
+fi
 if dpkg -s $packages >/dev/null 2>&1; then
   exit 0
 fi

@@ -63,7 +63,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   http: ['e2e/http/history', 'e2e/metrics'],
   security: ['e2e/auth/newcomer', 'integration/auth/tls', 'e2e/proxy-audit'],
   operation: ['e2e/serve', 'simulation/diagnosis', 'simulation/backup-and-restore'],
-  deployment: ['compat/examples/deploy'],
+  deployment: ['compat/examples/deploy', 'e2e/startup'],
   applications: ['compat/clients/proxy', 'compat/page/browser', 'compat/copy/commands'],
   releases: [
     'compat/release/data',

@@ -42,8 +42,10 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm ci
+      - uses: mamba-org/setup-micromamba@v2
       # Some tests need root, for namespaces and mounts.
-      - run: sudo test/install-peers.sh
+      - run: sudo apt-get install --yes debian-archive-keyring
+      - run: sudo env "PATH=$PATH" test/install-peers.sh all
       - run: |
           sudo chown -R root: .
           sudo env "PATH=$PATH" npm run suite -- all --shard ${{ matrix.part }}/4

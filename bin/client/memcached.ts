@@ -1,4 +1,5 @@
 /** Runs `client import --from-memcached` and `client export --to-memcached`. */
+
 import { resolve } from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
 import { StoreError } from '../../src/client/errors.ts'
@@ -13,6 +14,7 @@ import { ClusterPeer, MemcachedPeer, type Peer } from '../../src/transfer/memcac
 import { selectKept, selectPrefixes } from '../../src/transfer/memcached/selection.ts'
 import { CopyState } from '../../src/transfer/memcached/state.ts'
 import { type MemcachedSurvey, survey } from '../../src/transfer/memcached/survey.ts'
+import { withCommandName } from '../lib/command-name.ts'
 import { parseAddresses, parseSocketPath } from '../lib/flags.ts'
 import { socketAddress, throughSocket } from '../lib/standalone.ts'
 import { type ClientFlags, withClient } from './connection.ts'
@@ -231,7 +233,10 @@ function printSurvey(
   { items, bytes, prefixes, flags }: MemcachedSurvey,
   { json }: CopyFlags,
 ): number {
-  const command = ['store', 'serve', ...flags.map((flag) => shellWord(textOf(flag)))].join(' ')
+  const command = [
+    withCommandName('store serve'),
+    ...flags.map((flag) => shellWord(textOf(flag))),
+  ].join(' ')
   if (json) {
     const rows = prefixes.map(({ known, ...row }) => {
       return {

@@ -2,10 +2,12 @@
  * Builds command lines for hints that users can copy. They work in any directory, unlike
  * `npx client`, which would fetch a different package outside this project.
  */
+
 import { realpathSync } from 'node:fs'
 import { delimiter, dirname, extname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { shellWord } from '../../src/protocol/words.ts'
+import { isCombinedCommand } from './command-name.ts'
 
 /** How this process was started. */
 export interface Start {
@@ -29,20 +31,37 @@ function thisStart(): Start {
   }
 }
 
-/** The file that implements a program. */
-export function programPath(name: 'store' | 'client', { directory }: Start = thisStart()): string {
+/** The file that runs `store` commands in a child process, under the name that the user typed. */
+export function storePath(): string {
+  return programPath(isCombinedCommand() ? 'raftcached' : 'store', thisStart())
+}
+
+function programPath(name: string, { directory }: Start): string {
   return join(directory, name + extname(OWN_PATH))
 }
 
 /** The shortest command line that runs the program from a shell. */
 export function commandLineOf(name: 'store' | 'client', start: Start = thisStart()): string {
-  const program = programPath(name, start)
   const path = start.path.filter(isOfUser)
+  const launcher = launcherOf(start)
+  if (launcher !== null) {
+    const command = isSame(firstIn(path, 'raftcached'), launcher)
+      ? 'raftcached'
+      : shellWord(launcher)
+    return name === 'store' ? command : `${command} client`
+  }
+  const program = programPath(name, start)
   if (isSame(firstIn(path, name), program)) return name
   const beside = join(dirname(start.argv1), name)
   if (isSame(beside, program)) return shellWord(beside)
   const node = isSame(firstIn(path, 'node'), start.node) ? 'node' : shellWord(start.node)
   return `${node} ${shellWord(program)}`
+}
+
+/** The only command of the .deb and the tarball; null in other installations. */
+function launcherOf({ directory, node }: Start): string | null {
+  const root = dirname(dirname(directory))
+  return isSame(join(root, 'libexec', 'node'), node) ? join(root, 'bin', 'raftcached') : null
 }
 
 /** Whether a directory is in the user's own PATH, and was not added by npm or npx. */

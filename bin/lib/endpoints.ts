@@ -36,10 +36,17 @@ export async function withInherited(
     }
     addresses.push(address)
   }
-  if (inherited.path && configured.path && inherited.path !== configured.path) {
+  if (inherited.path && configured.path && !(await isSameFile(inherited.path, configured.path))) {
     throw conflict(configured.path, inherited.path)
   }
   return { addresses, path: inherited.path ?? configured.path, areSocketsKept: true }
+}
+
+/** systemd replaces `/var/run` by `/run`, and other links may lead to the same socket. */
+async function isSameFile(path: string, other: string): Promise<boolean> {
+  if (path === other) return true
+  const [id, otherId] = await Promise.all([path, other].map((each) => io.disk.fileId(each)))
+  return Boolean(id) && id?.file === otherId?.file && id?.device === otherId?.device
 }
 
 function covers(host: string, ip: string): boolean {

@@ -5,9 +5,11 @@
  * A typed flag overrides its variable, and an empty variable is ignored. A boolean flag is enabled
  * by 1, true, yes or on, and disabled by 0, false, no or off.
  */
+
 import { createRequire } from 'node:module'
 import { Command, type Option } from 'commander'
 import { printableMessage } from '../../src/protocol/printable.ts'
+import { withPriority } from './service-manager.ts'
 
 const MANIFEST = createRequire(import.meta.url)('raftcached/package.json') as { version: string }
 
@@ -22,6 +24,8 @@ const COPY_FLAGS = ['--prefix', '--replace', '--resume', '--follow', '--state', 
 /** They select what is changed, so a variable that was meant for another command must not set them. */
 const TYPED_ONLY_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   delete: ['--prefix'],
+  serve: ['--check'],
+  takeover: ['--undo', '--yes', '--replace', '--keep', '--except', '--evict'],
   import: ['--from-memcached', ...COPY_FLAGS],
   export: ['--to-memcached', ...COPY_FLAGS],
 }
@@ -53,7 +57,9 @@ const OFF = ['0', 'false', 'no', 'off']
 export function createProgram(name: string): Command {
   const program = new EnvironmentCommand(name)
   program.version(VERSION, '-V, --version', 'print the version')
-  program.configureOutput({ outputError: (text, write) => write(printableError(text)) })
+  program.configureOutput({
+    outputError: (text, write) => write(withPriority('error', printableError(text))),
+  })
   return program.hook('preAction', (_, command) => {
     for (const one of [program, command]) {
       for (const option of one.options) readSwitch(one, option)

@@ -1,8 +1,12 @@
 /** Reports the failure of a command. */
-import { explain } from '../../src/admin/explain.ts'
 
-/** Prints one line on standard error, and sets the exit status to 1. */
+import { explain } from '../../src/admin/explain.ts'
+import { SettingError } from '../../src/server/setting-error.ts'
+import { settingsExitStatus } from './launch.ts'
+import { withPriority } from './service-manager.ts'
+
+/** Prints one line on standard error, and sets the exit status. */
 export function reportFailure(name: string, error: unknown): void {
-  process.stderr.write(`${name}: ${explain(error)}\n`)
-  process.exitCode = 1
+  process.stderr.write(withPriority('error', `${name}: ${explain(error)}\n`))
+  process.exitCode = error instanceof SettingError ? settingsExitStatus() : 1
 }

@@ -19,7 +19,7 @@ export function forkMember(
     execArgv: [...MEMBER_NODE_FLAGS, ...process.execArgv], // flags that were typed override these
     detached: true,
     // otherwise RAFTCACHED_LB could connect it to another cluster
-    env: environmentWithout(process.env),
+    env: { ...environmentWithout(process.env), NOTIFY_SOCKET: undefined },
     stdio: isRead ? ['ignore', 'ignore', 'pipe', 'ipc'] : ['ignore', 1, 2, 'ipc'],
   })
 }

@@ -1,7 +1,9 @@
 /** Creates the logger of a process that runs in the foreground. */
-import { type Logger, pino } from 'pino'
+import { type Logger, levels, pino } from 'pino'
+import { withCommandName } from './command-name.ts'
 import { LossyOutput } from './lossy-output.ts'
 import { createReadable } from './readable-log.ts'
+import { type LogLevel, withPriority } from './service-manager.ts'
 
 /** Logs to standard error: readable lines on a terminal, and JSON lines otherwise. */
 export function createLogger(name: string, isVerbose = false): Logger {
@@ -11,6 +13,9 @@ export function createLogger(name: string, isVerbose = false): Logger {
     name,
     base: { name },
     timestamp: () => `,"time":"${new Date().toISOString()}"`,
+    serializers: {
+      msg: (text: unknown) => (typeof text === 'string' ? withCommandName(text) : text),
+    },
   }
   const output = new LossyOutput(2, (lost) => {
     log.warn({ lost }, `log lines dropped because the output was blocked: ${lost}`)
@@ -18,6 +23,12 @@ export function createLogger(name: string, isVerbose = false): Logger {
   const readable = process.stderr.isTTY
     ? createReadable({ translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname' })
     : (line: string) => line
-  const log = pino(options, { write: (line: string) => output.write(readable(line)) })
+  const write = (line: string): void => output.write(withPriority(levelOf(line), readable(line)))
+  const log = pino(options, { write })
   return log
+}
+
+/** pino begins each line with its level. */
+function levelOf(line: string): LogLevel {
+  return levels.labels[Number.parseInt(line.slice('{"level":'.length), 10)] as LogLevel
 }

@@ -1,11 +1,10 @@
 /**
  * Keeps SIGUSR1, which log rotation often sends, from opening Node's debugger port: any local user
- * could run code through it. Entry points import only this module statically, because Node loads
- * all static imports before it runs the first.
+ * could run code through it. Like launch.ts, this module must be valid in Node.js 12.
  */
 
 /** A helper thread opens the port, so a signal from Node's own startup can take effect late. */
-const RECHECKS_MS = [20, 200, 2_000]
+const RECHECKS_MS = [20, 200, 2000]
 const DEBUG_FLAG = /(^|\s)--inspect(-brk|-wait)?(=|\s|$)/
 
 function closeDebugger(): void {
@@ -13,11 +12,12 @@ function closeDebugger(): void {
   if (inspector.url() !== undefined) inspector.close()
 }
 
-// This listener replaces Node's handler. Commands that use the signal add their own.
-process.on('SIGUSR1', () => {})
+export function refuseDebugger(): void {
+  // This listener replaces Node's handler. Commands that use the signal add their own.
+  process.on('SIGUSR1', () => {})
 
-const nodeFlags = [...process.execArgv, process.env.NODE_OPTIONS ?? '']
-if (process.features.inspector && !nodeFlags.some((flags) => DEBUG_FLAG.test(flags))) {
+  const nodeFlags = [...process.execArgv, process.env.NODE_OPTIONS || '']
+  if (!process.features.inspector || nodeFlags.some((flags) => DEBUG_FLAG.test(flags))) return
   closeDebugger()
   for (const delayMs of RECHECKS_MS) setTimeout(closeDebugger, delayMs).unref()
 }

@@ -1,20 +1,29 @@
+import { uptime } from 'node:os'
 import { resolve } from 'node:path'
 import { explain } from '../../src/admin/explain.ts'
 import type { HttpFlags } from '../../src/http/app.ts'
 import { EventLog } from '../../src/http/events.ts'
 import { isWildcardAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
+import { SettingError } from '../../src/server/setting-error.ts'
 import { STARTED } from '../store/up/supervisor.ts'
 import { type SecurityFlags, watchKeys, watchTls } from './credentials/security.ts'
 import { explainData } from './data-errors.ts'
 import { io, openFilesMax } from './io.ts'
-import { LossyOutput } from './lossy-output.ts'
+import { settingsExitStatus } from './launch.ts'
 import { readPageFiles } from './page-files.ts'
 import type { AddressFlags } from './service-flags.ts'
+import { printError, reportReady } from './service-manager.ts'
 import { exit, onStopSignal } from './signals.ts'
 
-/** Reports an error without blocking on standard error. */
-const printError = (text: string) => new LossyOutput(2).write(text)
+/** The errors that can pass by themselves while the settings are read. */
+const TRANSIENT = ['EAI_AGAIN', 'EAI_FAIL', 'EIO', 'EMFILE', 'ENFILE', 'ENOSPC']
+/** These pass once the network is up, and otherwise mean a mistyped address. */
+const TRANSIENT_AT_BOOT = ['EADDRNOTAVAIL', 'ENOTFOUND']
+const BOOT_S = 300
+
+/** Whether the settings have been read, and the service is starting or running. */
+let isConfigured = false
 
 /** Runs a long-running command. Windows cannot sync a directory, which durability depends on. */
 export async function runService(name: string, run: () => Promise<void>): Promise<void> {
@@ -23,8 +32,17 @@ export async function runService(name: string, run: () => Promise<void>): Promis
     throw new Error('Windows is not supported: use WSL (wsl --install), and run it there')
   } catch (error) {
     printError(`${name}: ${explain(error)}\n`)
-    process.exitCode = 1
+    process.exitCode = isBadSetting(error) ? settingsExitStatus() : 1
   }
+}
+
+function isBadSetting(error: unknown): boolean {
+  if (error instanceof SettingError) return true
+  const { code = '', syscall, cause } = error as NodeJS.ErrnoException
+  if (code === 'EACCES' && (syscall === 'listen' || syscall === 'bind')) return true
+  const { code: causeCode = '' } = (cause ?? {}) as NodeJS.ErrnoException
+  const transient = uptime() < BOOT_S ? [...TRANSIENT, ...TRANSIENT_AT_BOOT] : TRANSIENT
+  return !isConfigured && !transient.includes(code) && !transient.includes(causeCode)
 }
 
 /** File descriptors reserved for everything except clients: logs, peers and backups. */
@@ -64,7 +82,7 @@ export function advertised(
 ): string {
   if (configured !== undefined) return configured
   if (!isWildcardAddress(bound)) return bound
-  throw new Error(`--${flag} ${bound} can't be advertised: add --advertise-${flag} <host>`)
+  throw new SettingError(`--${flag} ${bound} can't be advertised: add --advertise-${flag} <host>`)
 }
 
 /** Loads the logger module on demand, so that short commands start faster. */
@@ -120,6 +138,7 @@ export async function runUntilStopped<T extends Stoppable>(
   directory: string,
   start: () => Promise<T>,
 ): Promise<T> {
+  isConfigured = true
   let running: T | null = null
   let isStopping = false
   const end = async () => {
@@ -140,6 +159,7 @@ export async function runUntilStopped<T extends Stoppable>(
   }
   try {
     running = await start()
+    reportReady()
     // If sending fails the parent process is gone; then `disconnect` stops the service.
     if (process.connected) process.send?.(STARTED, undefined, undefined, () => {})
     return running

@@ -28,6 +28,7 @@ import { addressText } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable, printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
+import { withCommandName } from './command-name.ts'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
 
@@ -309,7 +310,7 @@ function asCell(cell: Cell | string): Cell {
  * @param mark The prefix of the first line.
  */
 export function wrapped(given: string, columns: number, mark = ''): string[] {
-  const text = printable(Buffer.from(given))
+  const text = printable(Buffer.from(withCommandName(given)))
   const lines: string[] = []
   let line = mark
   let isBegun = false

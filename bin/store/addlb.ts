@@ -15,6 +15,7 @@ import {
 import { withProxy } from '../lib/proxy-process.ts'
 import { prepareService, runService, runUntilStopped, type ServiceFlags } from '../lib/service.ts'
 import { addHttpFlags } from '../lib/service-flags.ts'
+import { addSysexitsFlag } from '../lib/service-manager.ts'
 
 interface AddlbFlags extends ServiceFlags {
   readonly discover: DiscoverPolicy
@@ -25,7 +26,7 @@ interface AddlbFlags extends ServiceFlags {
 }
 
 export function register(program: Command): void {
-  addHttpFlags(addSecurityFlags(program.command('addlb')), '8000')
+  addHttpFlags(addSecurityFlags(addSysexitsFlag(program.command('addlb'))), '8000')
     .description(
       'run a load balancer in the foreground; it provides discovery, and with --proxy relays requests',
     )

@@ -36,6 +36,7 @@ import {
   addHttpFlags,
   type ClientsFlags,
 } from '../lib/service-flags.ts'
+import { addSysexitsFlag } from '../lib/service-manager.ts'
 
 interface ServerFlags extends ServiceFlags, AddressFlags, BalancersFlags, ClientsFlags {
   readonly zone?: string
@@ -49,7 +50,11 @@ interface ServerFlags extends ServiceFlags, AddressFlags, BalancersFlags, Client
 }
 
 export function register(program: Command): void {
-  const command = addBalancersFlags(addSecurityFlags(program.command('addsrv')), 5001, 'servers')
+  const command = addBalancersFlags(
+    addSecurityFlags(addSysexitsFlag(program.command('addsrv'))),
+    5001,
+    'servers',
+  )
   addClientsFlags(command, 'also accept clients on this Unix socket')
   addAddressFlags(addHttpFlags(command, '--cport plus 1000'))
     .description('run a server in the foreground')

@@ -7,6 +7,7 @@ import { reportFailure } from '../lib/errors.ts'
 const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): void }>>([
   ['up', () => import('./up/command.ts')],
   ['serve', () => import('./serve/command.ts')],
+  ['takeover', () => import('./takeover/command.ts')],
   ['addlb', () => import('./addlb.ts')],
   ['addsrv', () => import('./addsrv.ts')],
   ['proxy', () => import('./proxy.ts')],

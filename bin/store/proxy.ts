@@ -20,6 +20,7 @@ import {
 import { io } from '../lib/io.ts'
 import { connectionsFor, loadLogger, runService, runUntilStopped } from '../lib/service.ts'
 import { addConnectionFlags, addHttpFlags, type ClientsFlags } from '../lib/service-flags.ts'
+import { addSysexitsFlag } from '../lib/service-manager.ts'
 import { answerPings } from '../lib/watchdog.ts'
 
 interface ProxyFlags extends BalancersFlags, ClientsFlags, HttpFlags, SecurityFlags {
@@ -36,7 +37,7 @@ interface ProxyFlags extends BalancersFlags, ClientsFlags, HttpFlags, SecurityFl
 }
 
 export function register(program: Command): void {
-  const command = addBalancersFlags(program.command('proxy'), 5002, 'clients')
+  const command = addBalancersFlags(addSysexitsFlag(program.command('proxy')), 5002, 'clients')
     .description('run a proxy that hides server failures from memcached clients')
     .option('--server <list>', 'servers to ask instead of a load balancer, as host:port', parseView)
     .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')

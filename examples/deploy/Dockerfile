@@ -13,7 +13,7 @@ RUN npm pack && npm install --global --prefix /package ./raftcached-*.tgz
 
 FROM ${NODE_IMAGE}
 COPY --from=build /package /usr/local
-COPY examples/deploy/image/memcached examples/deploy/image/entrypoint /usr/local/bin/
+COPY examples/deploy/image/ /usr/local/bin/
 # A numeric ID, so that Kubernetes can verify that it is not root. This is the image's node user.
 RUN install --directory --owner=1000 --group=1000 --mode=700 /data
 USER 1000:1000
@@ -21,4 +21,7 @@ WORKDIR /data
 VOLUME /data
 # Node.js runs as PID 1: it receives signals directly, and has no child processes to reap.
 ENTRYPOINT ["entrypoint"]
+ENV RAFTCACHED_HEALTH_FILE=/dev/shm/raftcached-health
+# A server loads all items before it is healthy.
+HEALTHCHECK --interval=10s --start-period=30m CMD ["healthcheck"]
 EXPOSE 11211

@@ -48,6 +48,8 @@ services:
       dockerfile: examples/deploy/Dockerfile
     entrypoint: [sleep, infinity]
     init: true
+    healthcheck:
+      disable: true
     ports:
       - '127.0.0.1:5002:5002'
       - '127.0.0.1:7001-7003:7001-7003'

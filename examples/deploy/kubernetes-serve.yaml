@@ -29,12 +29,19 @@ spec:
     spec:
       # The server writes a snapshot on shutdown.
       terminationGracePeriodSeconds: 60
+      # Service variables could begin with RAFTCACHED_, and collide with the program's settings.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
         fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: memcached
-          image: registry.example/raftcached:0.3.0
+          image: registry.example/raftcached:0.4.0
           command: [memcached]
           # Keep the prefix of your framework's sessions; this one is that of Rails.
           args: ['-m', '256', '--keep', '_session_id:', '--cache-mode']
@@ -42,13 +49,27 @@ spec:
             - name: memcache
               containerPort: 11211
           # The port opens once the data is loaded.
+          startupProbe:
+            tcpSocket:
+              port: memcache
+            periodSeconds: 1
+            failureThreshold: 1800
+          livenessProbe:
+            exec: { command: [healthcheck] }
+            timeoutSeconds: 10
+            failureThreshold: 6
           readinessProbe:
             tcpSocket:
               port: memcache
             periodSeconds: 1
+          # 1.6 times -m, plus 130 MiB. The limit that memcached had is too low.
           resources:
             limits:
               memory: 600Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           volumeMounts:
             - name: data
               mountPath: /data

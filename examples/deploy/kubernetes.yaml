@@ -92,7 +92,7 @@ spec:
               app.kubernetes.io/component: server
       containers:
         - name: server
-          image: raftcached:0.3.0
+          image: raftcached:0.4.0
           args:
             - addsrv
             - --data=/data/server
@@ -123,8 +123,9 @@ spec:
             httpGet: { path: /livez, port: http }
             timeoutSeconds: 10
             failureThreshold: 6
+          # /readyz would pass while a server with a new volume is only a learner.
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz/quorum, port: http }
             periodSeconds: 5
             timeoutSeconds: 4
             failureThreshold: 2
@@ -205,7 +206,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: lb
-          image: raftcached:0.3.0
+          image: raftcached:0.4.0
           args:
             - addlb
             - --data=/data/lb
@@ -222,6 +223,10 @@ spec:
             - { name: clients, containerPort: 5002 }
             - { name: http, containerPort: 8000 }
             - { name: servers, containerPort: 5001, protocol: UDP }
+          startupProbe:
+            httpGet: { path: /livez, port: http }
+            periodSeconds: 1
+            failureThreshold: 120
           livenessProbe:
             httpGet: { path: /livez, port: http }
             timeoutSeconds: 10
@@ -285,12 +290,21 @@ spec:
         runAsUser: 1000
         runAsGroup: 1000
         seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: { app.kubernetes.io/name: raftcached-proxy }
       containers:
         - name: proxy
-          image: raftcached:0.3.0
+          image: raftcached:0.4.0
           args:
             - proxy
-            - --lb=raftcached-lb:5002
+            # With the servers' names, a proxy also starts while the load balancer is down.
+            - --server=raftcached-0.raftcached-servers:7001,raftcached-1.raftcached-servers:7001,raftcached-2.raftcached-servers:7001
             - --cip=0.0.0.0
             # Clients with auto discovery then keep using the service, not one pod.
             - --advertise-cip=raftcached-proxy.$(NAMESPACE).svc
@@ -301,6 +315,14 @@ spec:
           ports:
             - { name: memcached, containerPort: 11211 }
             - { name: http, containerPort: 12211 }
+          # Serves until the Service has stopped sending new connections here.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, '10'] }
+          startupProbe:
+            httpGet: { path: /livez, port: http }
+            periodSeconds: 1
+            failureThreshold: 120
           livenessProbe:
             httpGet: { path: /livez, port: http }
             timeoutSeconds: 10
@@ -317,6 +339,16 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: raftcached-proxy
+  labels: { app.kubernetes.io/name: raftcached-proxy }
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: raftcached-proxy }
 ---
 # ---------------------------------------------------------------- backups
 apiVersion: v1
@@ -357,8 +389,12 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: backup
-          image: raftcached:0.3.0
+          image: raftcached:0.4.0
           args: [backup, --lb=raftcached-lb:5002, --to=/backups, --every=1h, --keep=24]
+          startupProbe:
+            exec: { command: [healthcheck] }
+            periodSeconds: 2
+            failureThreshold: 60
           resources:
             requests: { cpu: 50m, memory: 128Mi }
             limits: { memory: 512Mi }

@@ -11,6 +11,7 @@ import { type Address, addressText, type Io, isWildcardAddress, type ServerTls }
 import type { Logger } from '../io/logger.ts'
 import type { Balancer } from '../lb/lb.ts'
 import { CLIENT_MEMORY_BYTES } from '../server/limits/client-memory.ts'
+import { whyNoVote } from '../server/members/readiness.ts'
 import type { Server } from '../server/server.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
 import type { ItemLists } from '../server/service/dump-reply.ts'
@@ -21,7 +22,7 @@ import { httpOf, seenFrom } from './dashboard/origins.ts'
 import { pageOfBalancer, pageOfServer } from './dashboard/routes.ts'
 import { type EventLog, eventRoute } from './events.ts'
 import { type FrontOptions, HttpFront } from './front.ts'
-import { answerReady, LIVE, ready, readyRoute, statusRoute } from './health.ts'
+import { answerReady, LIVE, quorumRoute, ready, readyRoute, statusRoute } from './health.ts'
 import { keyListRoute } from './key-list.ts'
 import { keyRoutes, redirects } from './keys.ts'
 import { balancerMetricsText, metricsRoute, metricsText, problemMetricsText } from './metrics.ts'
@@ -165,6 +166,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
         status,
         events,
         unixMs: () => gateway.unixMs,
+        whyNoVote: () => whyNoVote(server.id, server.replica?.raft.config.members ?? []),
         metrics: () => metricsText(reports, replies) + problemMetricsText(diagnoseSelf(reports)),
       }).concat(page.routes),
       () => gateway.whyRefused,
@@ -181,6 +183,7 @@ export interface ServerRoutesOptions {
   readonly status: (call: HttpCall) => Promise<unknown>
   readonly events: EventLog
   readonly metrics: () => string
+  readonly whyNoVote: () => string | null
 }
 
 export function serverRoutes(options: ServerRoutesOptions): HttpRoute[] {
@@ -195,6 +198,7 @@ export function serverRoutes(options: ServerRoutesOptions): HttpRoute[] {
     OPENAPI,
     LIVE,
     readyRoute(store),
+    quorumRoute(store, options.whyNoVote),
   ]
 }
 

@@ -22,6 +22,14 @@ export function readyRoute(store: ClientStore): HttpRoute {
   })
 }
 
+/** Also requires that the server counts towards its shard's quorum, or is not needed for it. */
+export function quorumRoute(store: ClientStore, whyNoVote: () => string | null): HttpRoute {
+  const route = ready((call) => {
+    store.barrier(readerOf((why) => answerReady(call, why ?? whyNoVote()), call.client))
+  })
+  return { ...route, path: '/readyz/quorum' }
+}
+
 export function ready(handle: (call: HttpCall) => void): HttpRoute {
   return { method: 'GET', path: '/readyz', isOpen: true, handle }
 }

@@ -20,6 +20,12 @@ export async function assertFree(addresses: readonly Address[], path?: string): 
   if (path !== undefined && !isInherited(path)) await prepareSocketFile(path)
 }
 
+/** Throws unless the addresses are inherited or belong to this machine. Their ports may be in use. */
+export function assertLocal(addresses: readonly Address[]): Promise<void> {
+  const own = addresses.filter((address) => !isInherited(address))
+  return assertFree(own.map(({ host }) => ({ host, port: 0 })))
+}
+
 /** A TCP port of the loopback interface that is free now. */
 export function freePort(host: string): Promise<number> {
   return new Promise((resolve, reject) => {

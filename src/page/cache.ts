@@ -5,18 +5,17 @@ import { countText } from './words.ts'
 
 export function cacheFigures(cache: CacheFigures | null | undefined): Tree {
   const { hitRate = null, evictionsPerSecond = null, readMs = null, writeMs = null } = cache ?? {}
+  const entry = (title: string, text: string) =>
+    tag('div', { 'data-key': title }, tag('dt', {}, title), tag('dd', {}, text))
   const figure = (title: string, value: number | null, unit: string) =>
-    tag(
-      'div',
-      { 'data-key': title },
-      tag('dt', {}, title),
-      tag('dd', {}, value === null ? '–' : `${numberText(value)}${unit}`),
-    )
+    entry(title, value === null ? '–' : `${numberText(value)}${unit}`)
+  const latency = (title: string, ms: number | null) =>
+    ms !== null && ms < 0.1 ? entry(title, '< 0.1 ms') : figure(title, ms, ' ms')
   return [
     figure('Hit rate', hitRate === null ? null : 100 * hitRate, ' %'),
     figure('Evictions', evictionsPerSecond, '/s'),
-    figure('Read latency', readMs, ' ms'),
-    figure('Write latency', writeMs, ' ms'),
+    latency('Read latency', readMs),
+    latency('Write latency', writeMs),
   ]
 }
 

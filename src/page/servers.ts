@@ -25,8 +25,10 @@ const COLUMNS: readonly Column[] = [
     title: 'Sync',
     kind: 'number',
     hint: 'Mean latency of recent log syncs',
-    cell: ({ syncMs: ms }) =>
-      ms === null ? null : `${ms < 10 ? ms.toFixed(1) : countText(ms)} ms`,
+    cell: ({ syncMs: ms }) => {
+      if (ms === null) return null
+      return ms < 0.1 ? '< 0.1 ms' : `${ms < 10 ? ms.toFixed(1) : countText(ms)} ms`
+    },
   },
   {
     title: 'Requests',

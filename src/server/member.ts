@@ -665,7 +665,8 @@ export class Member {
     this.#shards?.changed()
     this.#options.admission.update()
     this.#link.register()
-    const state = role === 'leader' ? 'this server leads' : `follows ${leaderId ?? 'nobody'}`
+    const following = leaderId === null ? 'has no leader' : `follows ${leaderId}`
+    const state = role === 'leader' ? 'this server leads' : following
     if (state === this.#lastState) return
     this.#lastState = state
     const shard = this.#shards ? { shard: this.#shards.position.index } : {}

@@ -32,6 +32,7 @@ import { type Arrival, checkLocation } from './relocation/fingerprint.ts'
 import type { Changed } from './replica/admin.ts'
 import { createLog, writeFirstEntry } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
+import { SettingError } from './setting-error.ts'
 import type { SheddingRules } from './snapshots/shedding.ts'
 
 const NOTHING_KEPT =
@@ -123,13 +124,13 @@ export function assertStandalone(
     throw corruptionError(directory, `${directory} has lost log entries to corruption`)
   }
   if (isAlone) return
-  throw new Error(
+  throw new SettingError(
     `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: add --join, start it with store addsrv, or choose another --data`,
   )
 }
 
 function corruptionError(directory: string, what: string): Error {
-  return new Error(
+  return new SettingError(
     `${what}: run store recover --data ${directory} to see what can be saved, restore a backup, or remove the directory to start empty`,
   )
 }
@@ -196,7 +197,7 @@ export async function lead(
   const lists = listsWith(settings, { ...before, evict: evictable })
   if ((isCacheMode || isVolatile) && lists.evict.length === 0) {
     const flag = isVolatile ? '--volatile-cache' : '--cache-mode'
-    throw new Error(
+    throw new SettingError(
       `${isVolatile ? 'a volatile cache' : 'cache mode'} needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit ${flag}`,
     )
   }

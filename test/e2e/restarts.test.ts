@@ -118,6 +118,14 @@ describe.each(['serve', 'proxy'])('store %s with inherited sockets', (command) =
     )
   })
 
+  test('recognizes its Unix socket through a symbolic link', async () => {
+    const { manager, path, args } = await prepare()
+    symlinkSync(served.directory, join(served.directory, 'link'))
+    const linked = join(served.directory, 'link', 'socket')
+    await manager.start([...args, command === 'proxy' ? '--socket' : '-s', linked])
+    expect(await ask(path, 'get k\r\n')).toBe('END\r\n')
+  })
+
   test('also opens an address from its flags, unless a socket covers it', async () => {
     const { manager, port, args } = await prepare()
     const flags = (host: string) => {

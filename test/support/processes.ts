@@ -9,7 +9,7 @@ import { ROOT } from './root.ts'
 export const io = createNodeIo()
 
 /** The path of a built command. */
-export function commandPath(name: 'store' | 'client'): string {
+export function commandPath(name: 'store' | 'client' | 'raftcached'): string {
   return join(ROOT, 'dist', 'bin', `${name}.js`)
 }
 

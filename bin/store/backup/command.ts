@@ -9,6 +9,7 @@ import { recordBackup } from '../../../src/admin/record-backup.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { counted } from '../../../src/protocol/words.ts'
+import { SettingError } from '../../../src/server/setting-error.ts'
 import { BackupDirectory } from '../../../src/transfer/backup/directory.ts'
 import { runSchedule } from '../../../src/transfer/backup/schedule.ts'
 import type { SavedBackup } from '../../../src/transfer/backup/take.ts'
@@ -20,6 +21,7 @@ import { parseCount } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'
 import { outputDestination, withOutputStream } from '../../lib/output-stream.ts'
+import { addSysexitsFlag, printError, reportReady } from '../../lib/service-manager.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
 import { checkTarget } from './target.ts'
@@ -34,7 +36,10 @@ interface BackupFlags extends ClusterFlags {
 export function register(program: Command): void {
   const option = (flags: string, help: string): Option =>
     new Option(flags, help).env(`RAFTCACHED_BACKUP_${/\w+/.exec(flags)?.[0].toUpperCase()}`)
-  addClusterFlags(program.command('backup [file]'), 'take the backup from this server')
+  addClusterFlags(
+    addSysexitsFlag(program.command('backup [file]')),
+    'take the backup from this server',
+  )
     .description('write a snapshot of all items in a running cluster to a file')
     .option('--force', 'overwrite an existing file, or write to a named pipe or a device')
     .addOption(option('--to <dir>', 'write a file named after the cluster and the time here'))
@@ -72,7 +77,9 @@ Examples:
       if (path !== undefined && typed) {
         throw new Error(`--${typed} does not work with a file: name only a directory, with --to`)
       }
-      const cluster = await connect(flags)
+      const cluster = await connect(flags).catch((error) => {
+        throw new SettingError(explain(error))
+      })
       if (path !== undefined) {
         const destination = outputDestination(path)
         await checkTarget(cluster.io.disk, destination, flags.force === true)
@@ -163,6 +170,7 @@ function backUpOnSchedule(to: string, everyMs: number, flags: BackupFlags): Prom
       isTaking = false
     })
   }
+  reportReady()
   // The password and certificates are read each time, because they may have been replaced.
   return runSchedule(io, {
     everyMs,
@@ -175,7 +183,7 @@ function backUpOnSchedule(to: string, everyMs: number, flags: BackupFlags): Prom
         await backUpToDirectory(await connect(flags), to, flags, take)
         return true
       } catch (error) {
-        printProgress(`store backup: ${explain(error)}`)
+        printError(`store backup: ${explain(error)}\n`)
         return false
       }
     },

@@ -5,7 +5,7 @@ import { isAbsolute, join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
-import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
+import { type Address, addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { slabBytes } from '../../../src/server/keystore/slabs.ts'
 import { Server } from '../../../src/server/server.ts'
@@ -13,7 +13,7 @@ import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
 import { withInherited } from '../../lib/endpoints.ts'
 import { VERSION } from '../../lib/environment.ts'
-import { assertFree, io, limitHeap } from '../../lib/io.ts'
+import { assertFree, assertLocal, io, limitHeap } from '../../lib/io.ts'
 import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
 import {
@@ -23,6 +23,7 @@ import {
   runService,
   runUntilStopped,
 } from '../../lib/service.ts'
+import { addSysexitsFlag } from '../../lib/service-manager.ts'
 import { socketAddress, throughSocket } from '../../lib/standalone.ts'
 import { parseConfigFile } from './config-file.ts'
 import {
@@ -34,6 +35,7 @@ import {
 } from './options.ts'
 import {
   becomeUser,
+  idOf,
   isInBackground,
   isRoot,
   reportingStart,
@@ -50,9 +52,10 @@ const EVICTION_STAYS_OFF =
   'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run store config evict all'
 
 export function register(program: Command): void {
-  addServeOptions(program.command('serve'))
+  addServeOptions(addSysexitsFlag(program.command('serve')))
     .description("run a single durable server in place of memcached, with memcached's options")
     .option('--config <path>', "read options from a file like Debian's /etc/memcached.conf")
+    .option('--check', 'validate the options and the files that they name, and exit')
     .addHelpText(
       'after',
       `
@@ -74,6 +77,7 @@ Examples:
     .action((_, command: Command) =>
       runService('store serve', async () => {
         const flags = await withConfigFile(command)
+        if (flags.check) return check(flags)
         if (!flags.daemon || isInBackground) return reportingStart(() => serve(flags))
         process.stdout.write(`${await startInBackground(flags.logfile)}\n`)
       }),
@@ -96,6 +100,22 @@ async function withConfigFile(command: Command): Promise<ServeFlags> {
   }
 }
 
+/** Changes nothing, and works while another server holds the port and the data directory. */
+async function check(flags: ServeFlags): Promise<void> {
+  assertCompatible(flags)
+  const listen = tcpAddresses(flags)
+  assertHttpPort(flags, listen)
+  await assertLocal(listen)
+  if (isRoot() && flags.user !== undefined) idOf('-u', flags.user)
+  const logger = await loadLogger('serve')
+  const warning = cgroupWarning('-m', flags)
+  if (warning) logger.warn({}, warning)
+  await watchTls(io, logger, flags)
+  if (flags.authFile !== undefined) await watchUsers(io, logger, flags.authFile)
+  await serveModeOf(flags, listen, listen[0] ?? socketAddress(flags.unixSocket ?? ''), logger)
+  process.stdout.write('the options are valid\n')
+}
+
 /** Starts the server. @returns the message that it logged. */
 async function serve(flags: ServeFlags): Promise<string> {
   const { unixSocket, authFile, user } = flags
@@ -103,6 +123,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const configured = { addresses: tcpAddresses(flags), path: unixSocket && resolve(unixSocket) }
   const endpoints = await withInherited(configured, flags.hasOwnAddress === true)
   const { addresses: listen, path: socketPath, areSocketsKept } = endpoints
+  await assertLocal(listen)
   const socket = socketPath === undefined ? null : { path: socketPath, mode: flags.unixMask }
   /** The Unix socket, if there is no TCP. */
   const path = listen.length === 0 ? (socketPath ?? null) : null
@@ -124,9 +145,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const warning = cgroupWarning('-m', flags)
   if (warning) logger.warn({}, warning)
   const { hport = path === null ? undefined : 0, httpHost = [] } = flags
-  if (listen.some(({ host, port }) => host === flags.hip && port === hport)) {
-    throw new Error(`--hport ${hport} is the port for clients: choose another`)
-  }
+  assertHttpPort(flags, listen)
   const httpFlags = { httpHost, ...(hport === undefined ? {} : { hport }) }
   const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
   const { tls, io: tcpIo } = await watchTls(io, logger, flags)
@@ -196,6 +215,11 @@ async function serve(flags: ServeFlags): Promise<string> {
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
   return [message, isProtected && EVICTION_STAYS_OFF, warning].filter(Boolean).join('\n')
+}
+
+function assertHttpPort({ hip, hport }: ServeFlags, listen: readonly Address[]): void {
+  if (!listen.some(({ host, port }) => host === hip && port === hport)) return
+  throw new Error(`--hport ${hport} is the port for clients: choose another`)
 }
 
 function assertCompatible({ disableEvictions, evict, cacheMode, volatileCache }: ServeFlags): void {

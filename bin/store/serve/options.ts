@@ -52,6 +52,7 @@ export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly verbose?: number
   readonly extended?: readonly string[]
   readonly config?: string
+  readonly check?: boolean
   readonly data?: string
   readonly diskReserve?: number
   readonly join?: readonly Address[]
@@ -273,7 +274,7 @@ function parseInterface(word: string): Interface {
 }
 
 /** Splits lists, so that one value, such as a variable's, can name several prefixes. */
-function parsePrefixes(text: string, before: readonly string[] = []): string[] {
+export function parsePrefixes(text: string, before: readonly string[] = []): string[] {
   const words = text.split(/[,\s]+/).filter(Boolean)
   if (words.length === 0) throw new InvalidArgumentError('a prefix is like session:.')
   const texts = [...before, ...words]

@@ -152,7 +152,7 @@ function asUser(uid: number, act: () => void): void {
 }
 
 /** Node cannot look up other users; `id` knows every source of them, such as LDAP. */
-function idOf(flag: '-u' | '-g', name: string): number {
+export function idOf(flag: '-u' | '-g', name: string): number {
   const { stdout, error } = spawnSync('id', [flag, '--', name], { encoding: 'utf8' })
   if (error) throw new Error(`-u needs the program id (${error.message}): install it, or remove -u`)
   if (!/^\d+\n$/.test(stdout)) throw new Error(`there is no user ${name}: create it, or change -u`)

@@ -22,6 +22,7 @@ import { watchKeys, watchTls } from '../../lib/credentials/security.ts'
 import { argumentsOf, type FlagValues, forkMember } from '../../lib/fork-member.ts'
 import { LossyOutput } from '../../lib/lossy-output.ts'
 import { proxyArguments } from '../../lib/proxy-process.ts'
+import { reportReady } from '../../lib/service-manager.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { describeStatus } from '../../lib/status-screen.ts'
 import type { UpOptions } from './options.ts'
@@ -129,12 +130,14 @@ async function awaitReady(
     if (supervisor.isStopping) return
     if (status && isComplete(status, options)) {
       supervisor.becomeReady()
+      reportReady()
       view?.events.becomeReady()
       return print(`\n${describe(status)}\n${examples(options, view !== null, mayLogIn, pagePort)}`)
     }
     const nowMs = io.clock.monotonicMs()
     if (nowMs - startedMs > READY_MS) {
       supervisor.becomeReady()
+      reportReady()
       view?.events.becomeReady(false)
       const rest = view ? `\n${examples(options, true, mayLogIn, pagePort)}` : ''
       if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)

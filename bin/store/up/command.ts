@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { warnAbout } from '../../lib/cluster-flags.ts'
-import { programPath } from '../../lib/command-line.ts'
+import { storePath } from '../../lib/command-line.ts'
 import { addSecurityFlags } from '../../lib/credentials/security.ts'
 import {
   parseCapacity,
@@ -108,7 +108,7 @@ Examples:
         warnAbout(flags.authFile)
         warnAbout(flags.clusterKey, 'keys')
         warnAbout(flags.tlsKey, 'key')
-        return up(io, programPath('store'), { ...flags, memoryLimit }).catch(throwOf(flags.data))
+        return up(io, storePath(), { ...flags, memoryLimit }).catch(throwOf(flags.data))
       }),
     )
 }

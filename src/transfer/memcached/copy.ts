@@ -30,7 +30,7 @@ export interface CopyTask {
   /** Whether to go on until `signal`, and then make a last pass. */
   readonly follows: boolean
   /** What to do if the target has selected keys, and no interrupted copy explains them. */
-  readonly ifOccupied: 'refuse' | 'replace' | 'resume'
+  readonly ifOccupied: 'refuse' | 'replace' | 'resume' | 'add'
   readonly signal: AbortSignal
   readonly onNote: (text: string) => void
   readonly onProgress: (doneCount: number, totalCount: number) => void
@@ -96,22 +96,32 @@ export class Copy {
   /** @throws InterruptedError if a copy that does not follow gets the signal. */
   async run(): Promise<Copied> {
     const { io, state, follows, signal } = this.#task
-    await this.#retrying(() => this.#begin())
-    let { result: last, startMs } = await this.#pass()
+    await this.begin()
+    let { result: last, startMs } = await this.pass()
     // The second pass finds the items that the first listing has missed.
     for (let isLast = false; !isLast; ) {
       const pauseMs = Math.max(PAUSE_MS, (io.clock.wallMs() - startMs) / 2)
       if (follows && !signal.aborted) await sleep(io.timers, Math.min(pauseMs, 1_000))
       isLast = !follows || signal.aborted
-      ;({ result: last, startMs } = await this.#pass())
+      ;({ result: last, startMs } = await this.pass())
     }
-    const copied = { ...(await this.#retrying(() => this.#count())), last, asOfMs: startMs }
+    const copied = { ...(await this.count()), last, asOfMs: startMs }
     if (last.refusedCount === 0) await (follows ? state.finish() : state.remove())
     return copied
   }
 
-  async #count(): Promise<Omit<Copied, 'last' | 'asOfMs'>> {
-    const { io, sources, target, state } = this.#task
+  /** Prepares the target and the state. `run` does this, and makes the passes too. */
+  begin(): Promise<void> {
+    return this.#retrying(() => this.#begin())
+  }
+
+  /** Compares the copies with the target, which may have moved to another address. */
+  count(target = this.#task.target): Promise<Omit<Copied, 'last' | 'asOfMs'>> {
+    return this.#retrying(() => this.#count(target), [target])
+  }
+
+  async #count(target: Peer): Promise<Omit<Copied, 'last' | 'asOfMs'>> {
+    const { io, sources, state } = this.#task
     const found = new Set<KeyRecord | undefined>()
     let [targetCount, releasedCount, missingCount] = [0, 0, 0]
     await this.#listSelected(target, (key) => {
@@ -144,9 +154,9 @@ export class Copy {
     }
   }
 
-  #retrying<T>(work: (onProgress: () => void) => Promise<T>): Promise<T> {
+  #retrying<T>(work: (onProgress: () => void) => Promise<T>, peers = this.#peers): Promise<T> {
     const { io, onNote } = this.#task
-    return retrying(io, this.#peers, work, ({ message }) => onNote(`${message}; trying again`))
+    return retrying(io, peers, work, ({ message }) => onNote(`${message}; trying again`))
   }
 
   async #begin(): Promise<void> {
@@ -174,7 +184,7 @@ export class Copy {
       )
       return state.rewrite(header)
     }
-    await this.#emptyTarget()
+    if (ifOccupied !== 'add') await this.#emptyTarget()
     const copy = Math.floor(io.random.float() * UNIQUES.copyCount)
     state.records.clear()
     const firstUnique = UNIQUES.first + copy * COPY_UNIQUES
@@ -237,7 +247,8 @@ export class Copy {
     return peer.list(selection.prefixes, ({ key }) => selection.includes(key) && onKey(key))
   }
 
-  async #pass(): Promise<{ result: PassResult; startMs: number }> {
+  /** @returns the pass's result, and when it began in Unix milliseconds. */
+  async pass(): Promise<{ result: PassResult; startMs: number }> {
     const { io, state, follows, signal, onProgress, onPass } = this.#task
     const assertSamePeers = async (): Promise<void> => {
       assertSameCopy(state.header as StateHeader, await this.#identities(), state.path)

@@ -16,20 +16,32 @@ export function selectPrefixes(prefixes: readonly string[]): Selection {
 
 /** The keys that the store never evicts. @param settings Its reply to `stats settings`. */
 export function selectKept(settings: StatLines): Selection {
-  const [evict = [], keep = [], except = []] = ['evict', 'keep', 'except'].map((name) =>
-    prefixesOf(settings.get(`${name}_prefixes`)?.split(',') ?? []),
-  )
-  const evictsAll = evict.includes('')
-  if (evictsAll && keep.length === 0) {
+  const [evict, keep, except] = prefixListsOf(settings)
+  if (evict.includes('') && keep.length === 0) {
     const advice = 'set the prefixes of your sessions with store config keep, or give --prefix'
     throw new StoreError(
       'invalid',
       `the store keeps no keys, so there is nothing to copy: ${advice}`,
     )
   }
+  return selectByLists(evict, keep, except)
+}
+
+/** As latin1 strings. */
+type Prefixes = readonly string[]
+
+export function prefixListsOf(
+  settings: StatLines,
+): [evict: Prefixes, keep: Prefixes, except: Prefixes] {
+  const listOf = (name: string) => prefixesOf(settings.get(`${name}_prefixes`)?.split(',') ?? [])
+  return [listOf('evict'), listOf('keep'), listOf('except')]
+}
+
+/** The keys that these eviction settings keep. */
+export function selectByLists(evict: Prefixes, keep: Prefixes, except: Prefixes): Selection {
   const isKept = (key: string) => !has(key, evict) || (has(key, keep) && !has(key, except))
   return {
-    prefixes: evictsAll ? keep : [''],
+    prefixes: evict.includes('') ? keep : [''],
     includes: (key) => isKept(key) && !isSessionLock(key),
   }
 }

@@ -78,7 +78,9 @@ test('servers serve status, events, health and the OpenAPI document', async () =
   expect(JSON.stringify(status)).toContain(`${leader.cport}`)
   expect((await at('/v1/events')).events.length).toBeGreaterThan(0)
   expect((await at('/v1/openapi.json')).openapi).toMatch(/^3\.1/)
-  expect((await ask(portOf(follower), 'GET', '/readyz')).body).toBe('ok\n')
+  for (const path of ['/readyz', '/readyz/quorum']) {
+    expect((await ask(portOf(follower), 'GET', path)).body).toBe('ok\n')
+  }
 })
 
 test('cross-origin requests are allowed only from the pages of other servers', async () => {

@@ -103,6 +103,7 @@ export class Served {
         status: async () => STATUS,
         events,
         metrics: () => '',
+        whyNoVote: () => null,
         unixMs: () => START_MS,
         // A machine whose wall clock was never set.
         io: { timers: io.timers, clock: { ...io.clock, wallMs: () => 0 } },

@@ -38,6 +38,7 @@ const routes = serverRoutes({
   unixMs: () => 0,
   status: async () => ({}),
   metrics: () => '',
+  whyNoVote: () => null,
 })
 const unasked = (): never => {
   throw new Error('these routes are only compared')

@@ -1,0 +1,4 @@
+/** Runs `client`. */
+import { clientProgram } from './program.ts'
+
+await clientProgram().parseAsync()

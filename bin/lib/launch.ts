@@ -1,0 +1,37 @@
+/**
+ * Starts a command. Entry points import only this module statically, because Node.js parses all
+ * static imports before it runs the first. Its syntax must be valid in Node.js 12.
+ */
+import { refuseDebugger } from './no-debugger.ts'
+
+/** As in the `engines` of package.json. */
+const OLDEST_NODE = { major: 20, minor: 19 }
+/** Node.js exits with this status if a program awaits something that can never happen. */
+const EXIT_UNSETTLED = 13
+
+export function launch(load: () => Promise<unknown>): void {
+  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
+  if (major < OLDEST_NODE.major || (major === OLDEST_NODE.major && minor < OLDEST_NODE.minor)) {
+    process.stderr.write(
+      `raftcached needs Node.js ${OLDEST_NODE.major}.${OLDEST_NODE.minor} or later, but ${process.execPath} is ${process.versions.node}: upgrade Node.js, or install raftcached's .deb or tarball, which include it.\n`,
+    )
+    process.exit(settingsExitStatus())
+  }
+  refuseDebugger()
+  const onUnsettled = (): void => {
+    if (process.exitCode === undefined) process.exitCode = EXIT_UNSETTLED
+  }
+  process.once('beforeExit', onUnsettled)
+  void load().then(() => process.off('beforeExit', onUnsettled))
+}
+
+/** `EX_CONFIG` of sysexits.h. */
+const EXIT_CONFIG = 78
+
+/** The exit status for an invalid setting. It is needed even if the flags cannot be parsed. */
+export function settingsExitStatus(): number {
+  const isChosen =
+    process.argv.includes('--sysexits') ||
+    /^(1|true|yes|on)$/i.test(process.env.RAFTCACHED_SYSEXITS || '')
+  return isChosen ? EXIT_CONFIG : 1
+}

@@ -1,0 +1,66 @@
+/** Tells systemd or a container engine how a long-running command is doing. */
+import { execFile } from 'node:child_process'
+import fs from 'node:fs'
+import { type Command, Option } from 'commander'
+import { withCommandName } from './command-name.ts'
+import { settingsExitStatus } from './launch.ts'
+import { LossyOutput } from './lossy-output.ts'
+
+/** The priorities of syslog(3). */
+const PRIORITIES = { fatal: 2, error: 3, warn: 4, info: 6, debug: 7, trace: 7 } as const
+const HEALTH_MS = 5_000
+
+export type LogLevel = keyof typeof PRIORITIES
+
+/** systemd names the device and inode of its stream, so a redirected stream does not match. */
+function isJournal(): boolean {
+  const { JOURNAL_STREAM: stream } = process.env
+  if (stream === undefined) return false
+  const { dev, ino } = fs.fstatSync(2, { bigint: true })
+  return stream === `${dev}:${ino}`
+}
+
+const IS_JOURNAL = isJournal()
+
+/** Marks the lines of standard error for the journal, which removes the mark; see sd-daemon(3). */
+export function withPriority(level: LogLevel, lines: string): string {
+  return IS_JOURNAL ? lines.replace(/^(?=.)/gm, `<${PRIORITIES[level]}>`) : lines
+}
+
+/** Reports an error without blocking on standard error. */
+export function printError(text: string): void {
+  new LossyOutput(2).write(withPriority('error', withCommandName(text)))
+}
+
+/** Adds `--sysexits`, and applies it to errors in the command's flags and variables. */
+export function addSysexitsFlag(command: Command): Command {
+  const help =
+    'exit with status 78 instead of 1 if a setting is invalid, so that a restart is futile'
+  return command.addOption(new Option('--sysexits', help)).exitOverride(({ exitCode }) => {
+    process.exit(exitCode === 0 ? 0 : settingsExitStatus())
+  })
+}
+
+/** Reports that startup is complete. */
+export function reportReady(): void {
+  notifySystemd()
+  keepHealthFileFresh()
+}
+
+/** Node.js has no Unix datagram sockets, so systemd's own program sends the notification. */
+function notifySystemd(): void {
+  if (!process.env.NOTIFY_SOCKET) return
+  execFile('systemd-notify', ['--ready'], (error) => {
+    if (error) printError(`systemd-notify has failed (${error.code}): use Type=exec in the unit\n`)
+  })
+}
+
+/** The image's health check reads the file's age, which works for every command, port and login. */
+function keepHealthFileFresh(): void {
+  const { RAFTCACHED_HEALTH_FILE: path } = process.env
+  if (!path) return
+  // A failure leaves the file old or absent, which the health check reports.
+  const touch = (): void => fs.writeFile(path, `${process.pid}\n`, () => {})
+  touch()
+  setInterval(touch, HEALTH_MS).unref()
+}

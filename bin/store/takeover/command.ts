@@ -1,0 +1,62 @@
+/** `store takeover`: replaces the machine's memcached service; see docs/internals/takeover.md. */
+import { existsSync } from 'node:fs'
+import type { Command } from 'commander'
+import { io } from '../../lib/io.ts'
+import { parsePrefixes } from '../serve/options.ts'
+import { isRoot } from '../serve/process.ts'
+import { takeOver } from './forward.ts'
+import { Operation } from './operation.ts'
+import type { PrefixLists } from './settings.ts'
+import { undoTakeover } from './undo.ts'
+
+const LOCK_FILE = '/run/raftcached-takeover.lock'
+
+export interface TakeoverFlags extends PrefixLists {
+  readonly yes?: boolean
+  readonly replace?: boolean
+  readonly undo?: boolean
+}
+
+export function register(program: Command): void {
+  program
+    .command('takeover')
+    .description("replace this machine's memcached service, and keep its sessions")
+    .option(
+      '--keep <prefix...>',
+      'copy keys with these prefixes, and never evict them (default: well-known sessions, locks and rate limits)',
+      parsePrefixes,
+    )
+    .option('--except <prefix...>', 'do not apply --keep to these prefixes', parsePrefixes)
+    .option('--evict <prefix...>', 'copy and keep all keys except these', parsePrefixes)
+    .option('--replace', 'delete the data of an earlier takeover first')
+    .option('--undo', 'put memcached back in service, with the kept keys')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .addHelpText(
+      'after',
+      `
+Run it as root, on a machine with systemd and the memcached package of Debian or Ubuntu. It copies
+the kept keys while memcached serves, and then moves the port to raftcached-serve.service, which
+also answers to the name memcached.service. If a step fails, memcached stays in service or returns.
+
+Examples:
+  store takeover
+  store takeover --keep _session_id: --yes
+  store takeover --undo`,
+    )
+    .action(run)
+}
+
+async function run(flags: TakeoverFlags): Promise<void> {
+  if (flags.undo && (flags.keep || flags.except || flags.evict || flags.replace)) {
+    throw new Error('--undo copies the keys that the server keeps: give no other flag than --yes')
+  }
+  if (!existsSync('/run/systemd/system')) {
+    throw new Error('this machine does not run systemd: use client import --from-memcached instead')
+  }
+  if (!isRoot()) throw new Error('only root can change services: run the command with sudo')
+  const lock = await io.disk.lock(LOCK_FILE)
+  if (!lock) throw new Error('another takeover is running: wait for it to end')
+  await Operation.run(flags.yes === true, (operation) =>
+    flags.undo ? undoTakeover(operation) : takeOver(operation, flags),
+  )
+}

@@ -1,0 +1,243 @@
+/** Moves the machine from memcached to raftcached. */
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { totalmem } from 'node:os'
+import { basename, dirname } from 'node:path'
+import { explain } from '../../../src/admin/explain.ts'
+import { replaceFile } from '../../../src/io/replace-file.ts'
+import { MIB } from '../../../src/protocol/bytes.ts'
+import { textOf } from '../../../src/protocol/latin1.ts'
+import { counted, sizeText } from '../../../src/protocol/words.ts'
+import { retrying } from '../../../src/transfer/memcached/copy.ts'
+import type { MemcachedPeer, Peer } from '../../../src/transfer/memcached/peer.ts'
+import type { Selection } from '../../../src/transfer/memcached/selection.ts'
+import { type MemcachedSurvey, survey } from '../../../src/transfer/memcached/survey.ts'
+import { printWarning } from '../../lib/credentials/secret-file.ts'
+import { io } from '../../lib/io.ts'
+import { peakMemoryBytes } from '../../lib/memory-limit.ts'
+import type { TakeoverFlags } from './command.ts'
+import {
+  assertIsService,
+  assertReplaceable,
+  CONFIG_FILE,
+  firstListener,
+  memcachedAt,
+  readConfig,
+} from './memcached.ts'
+import { type Operation, say } from './operation.ts'
+import { chooseSettings } from './settings.ts'
+import { DATA_DIRECTORY, keptKeysOf, startStaged, stopStaged, storeAt } from './store.ts'
+import {
+  isActive,
+  isTakenOver,
+  MEMCACHED,
+  propertyOf,
+  reload,
+  rememberBoundUnits,
+  SERVICE,
+  SOCKET,
+  STOP_AT_ONCE,
+  stopAlone,
+  syncUnits,
+  systemctl,
+} from './systemd.ts'
+import { reportSwitch, Transfer } from './transfer.ts'
+import { restoreMemcached } from './undo.ts'
+import { type Listener, listenersOf, listenerText, socketDropIn } from './units.ts'
+
+const ENVIRONMENT_FILE = '/etc/raftcached/serve.env'
+const SOCKET_DROP_IN = `/etc/systemd/system/${SOCKET}.d/takeover.conf`
+const ROWS_MAX = 20
+
+interface Plan {
+  readonly memcached: MemcachedPeer
+  readonly listeners: readonly Listener[]
+  /** The new text of serve.env. */
+  readonly environment: string
+}
+
+export async function takeOver(operation: Operation, flags: TakeoverFlags): Promise<void> {
+  // A takeover that was killed may have left its override and its server.
+  operation.removeOverride(MEMCACHED)
+  await stopStaged()
+  await reload()
+  if (await isTakenOver()) {
+    if (await isActive(SERVICE)) return say('raftcached has already replaced memcached.')
+    throw new Error(
+      `raftcached has replaced memcached, but is not running: start ${SERVICE}, or add --undo`,
+    )
+  }
+  const progress = { isStopped: false, isDataNeeded: false }
+  try {
+    const plan = await makePlan(operation, flags)
+    await operation.confirm('Replace memcached?')
+    const restartBound = await rememberBoundUnits()
+    operation.defer(restartBound)
+    await configure(operation, plan, () => progress.isDataNeeded)
+    await copyAndSwitch(operation, plan, () => {
+      progress.isStopped = true
+      progress.isDataNeeded = true
+    })
+  } catch (error) {
+    const why = operation.signal.aborted ? 'interrupted' : explain(error)
+    if (!progress.isStopped) throw new Error(`${why}; memcached is unchanged`)
+    say(`The switch has failed: ${explain(error)}`)
+    await restoreMemcached(operation)
+    progress.isDataNeeded = false
+    throw new Error(`memcached is back in service: see journalctl --unit ${SERVICE} for the cause`)
+  }
+}
+
+/** Checks the machine, and shows what would be kept. It changes nothing. */
+async function makePlan(operation: Operation, flags: TakeoverFlags): Promise<Plan> {
+  if ((await propertyOf(SERVICE, 'LoadState')) !== 'loaded') {
+    throw new Error(`${SERVICE} is not installed: install the .deb, or copy the units by hand`)
+  }
+  if (!(await propertyOf(SERVICE, 'Type')).includes('notify')) {
+    throw new Error(
+      `${await propertyOf(SERVICE, 'FragmentPath')} is from an earlier version: replace or remove the file`,
+    )
+  }
+  for (const unit of [SERVICE, SOCKET]) {
+    if (await isActive(unit)) throw new Error(`${unit} is in use beside memcached: stop it first`)
+  }
+  await assertReplaceable()
+  const config = await readConfig()
+  if (dataFiles().length > 0 && !flags.replace) {
+    throw new Error(
+      `${DATA_DIRECTORY} has earlier data: add --replace to delete it, or move it away`,
+    )
+  }
+  const memcached = memcachedAt(operation, firstListener(config))
+  await assertIsService(memcached)
+  const listeners = listenersOf(await memcached.stats('conns'))
+  const neededBytes = peakMemoryBytes(config.memoryLimit ?? 64 * MIB)
+  if (neededBytes > totalmem()) {
+    printWarning(
+      `a full server needs ${sizeText(neededBytes)} of memory, more than this machine has: lower -m in ${CONFIG_FILE}`,
+    )
+  }
+
+  say(`Listing the keys of memcached at ${listeners.map(listenerText).join(', ')}`)
+  const found = await retrying(io, [memcached], () => survey(io, [memcached]))
+  const { selection, environment } = chooseSettings(
+    flags,
+    config,
+    readText(ENVIRONMENT_FILE) ?? '',
+    found,
+  )
+  showKeys(found, selection)
+  return { memcached, listeners, environment }
+}
+
+function showKeys({ prefixes }: MemcachedSurvey, selection: Selection): void {
+  const row = (items: string, bytes: string, fate: string, prefix: string) =>
+    say(`${items.padStart(10)} ${bytes.padStart(10)}  ${fate.padEnd(5)}  ${prefix}`)
+  row('items', 'bytes', '', 'prefix')
+  for (const { items, bytes, prefix, known } of prefixes.filter(
+    (each, at) => each.known || at < ROWS_MAX,
+  )) {
+    const isPartly = selection.prefixes.some((kept) => kept.startsWith(prefix))
+    const isKept = known?.use !== 'sessionLock' && selection.includes(prefix)
+    const fate = isKept ? 'keep' : isPartly ? 'part' : 'cache'
+    const name = `${textOf(prefix) || '(other keys)'}${known ? `  (${known.software})` : ''}`
+    row(String(items), sizeText(bytes), fate, name)
+  }
+  say('Kept keys are copied, survive restarts, and are never evicted. The cache starts empty.')
+}
+
+/** Writes the settings. Unless the data is needed in the end, the machine is left as it was. */
+async function configure(
+  operation: Operation,
+  plan: Plan,
+  isDataNeeded: () => boolean,
+): Promise<void> {
+  const path = plan.listeners.find((each) => typeof each === 'string')
+  const files = {
+    [ENVIRONMENT_FILE]: plan.environment,
+    [SOCKET_DROP_IN]: socketDropIn(plan.listeners, path === undefined ? null : statSync(path)),
+  }
+  for (const [file, text] of Object.entries(files)) {
+    const before = readText(file)
+    operation.defer(() => isDataNeeded() || readText(file) === before || writeText(file, before))
+    await writeText(file, text)
+  }
+  deleteData()
+  operation.defer(() => isDataNeeded() || deleteData())
+}
+
+async function copyAndSwitch(operation: Operation, plan: Plan, onStop: () => void): Promise<void> {
+  say(`Starting raftcached with the options of ${CONFIG_FILE}`)
+  operation.override(MEMCACHED, ...STOP_AT_ONCE)
+  const staged = await startStaged(operation)
+  const selection = await keptKeysOf(staged)
+  say('Copying while memcached serves')
+  const transfer = await Transfer.start(operation, {
+    source: plan.memcached,
+    target: staged,
+    selection,
+  })
+  await transfer.assertComplete()
+  await assertWritable(staged, selection)
+
+  const times = await transfer.switchOver(
+    () => {
+      operation.assertNotInterrupted()
+      onStop()
+      return stopAlone(MEMCACHED)
+    },
+    () => systemctl('start', SOCKET),
+  )
+  await systemctl('start', '--no-block', SERVICE)
+  operation.removeOverride(MEMCACHED)
+  await systemctl('enable', SERVICE, SOCKET)
+  await syncUnits()
+  await systemctl('start', SERVICE)
+  const waitedMs = io.clock.wallMs() - times.openedMs
+
+  if (!(await isTakenOver())) throw new Error(`${MEMCACHED} has not become a name of ${SERVICE}`)
+  const stores = plan.listeners.map((listener) => storeAt(operation, listener))
+  for (const store of stores) await assertWritable(store, selection)
+  const keyCount = await transfer.countAt(stores[0] as Peer)
+  if (keyCount === null) throw new Error('the server lacks the copied keys')
+  say(`raftcached has replaced memcached, with ${counted(keyCount, 'kept key')}.`)
+  reportSwitch(times)
+  say(`New connections then waited for at most ${(waitedMs / 1000).toFixed(2)} s.`)
+  say(`The prefixes are in ${ENVIRONMENT_FILE}. To go back, run store takeover --undo`)
+}
+
+/** Stores and deletes a kept key, which needs the disk. */
+async function assertWritable(store: Peer, { prefixes: [prefix = ''] }: Selection): Promise<void> {
+  const key = `${prefix}raftcached-takeover-${io.random.hex(8)}`
+  const [stored] = await store.ask([
+    { kind: 'store', key, value: Buffer.from('1'), flags: 0, exptime: 60 },
+  ])
+  await store.ask([{ kind: 'delete', key }])
+  if (stored?.status !== 'done') throw new Error(`the server refuses writes (${stored?.why})`)
+}
+
+function dataFiles(): string[] {
+  const names = existsSync(DATA_DIRECTORY) ? readdirSync(DATA_DIRECTORY) : []
+  return names.filter((name) => name !== 'lost+found')
+}
+
+/** The directory itself stays, because it may be a mount point or a link. */
+function deleteData(): void {
+  for (const name of dataFiles()) rmSync(`${DATA_DIRECTORY}/${name}`, { recursive: true })
+}
+
+function readText(path: string): string | null {
+  return existsSync(path) ? readFileSync(path, 'utf8') : null
+}
+
+/** @param text null removes the file. */
+async function writeText(path: string, text: string | null): Promise<void> {
+  if (text === null) return rmSync(path, { force: true })
+  try {
+    mkdirSync(dirname(path), { recursive: true })
+    await replaceFile(io.disk, dirname(path), basename(path), [Buffer.from(text)])
+  } catch (error) {
+    rmSync(`${path}.tmp`, { force: true })
+    const { code } = error as NodeJS.ErrnoException
+    throw new Error(`${path} can't be written (${code}): check that its disk has room`)
+  }
+}

@@ -1,0 +1,81 @@
+/** The memcached service of Debian's package. */
+import { existsSync, readFileSync } from 'node:fs'
+import { explain } from '../../../src/admin/explain.ts'
+import { retrying } from '../../../src/transfer/memcached/copy.ts'
+import { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
+import { readSecretFile } from '../../lib/credentials/secret-file.ts'
+import { io } from '../../lib/io.ts'
+import { STANDALONE, throughSocket } from '../../lib/standalone.ts'
+import { parseConfigFile } from '../serve/config-file.ts'
+import { type ServeFlags, tcpAddresses } from '../serve/options.ts'
+import { DROP_IN, type Operation } from './operation.ts'
+import { addressOf } from './store.ts'
+import { isActive, MEMCACHED, propertyOf } from './systemd.ts'
+import { type Listener, riskySetting } from './units.ts'
+
+export const CONFIG_FILE = '/etc/memcached.conf'
+export const WRAPPER = '/usr/share/memcached/scripts/systemd-memcached-wrapper'
+
+export type MemcachedConfig = Partial<ServeFlags>
+
+/** @throws Error if raftcached does not accept the file. */
+export async function readConfig(): Promise<MemcachedConfig> {
+  if (!existsSync(CONFIG_FILE)) {
+    throw new Error(`${CONFIG_FILE} does not exist: install memcached, or restore the file`)
+  }
+  return parseConfigFile(await readSecretFile(io.disk, CONFIG_FILE, 'memcached'), CONFIG_FILE)
+}
+
+/** One of the places where memcached listens with this configuration. */
+export function firstListener(config: MemcachedConfig): Listener {
+  const [first] = tcpAddresses({ port: STANDALONE.port, ...config } as ServeFlags)
+  return first ?? (config.unixSocket as string)
+}
+
+export function memcachedAt(operation: Operation, listener: Listener): MemcachedPeer {
+  const address = addressOf(listener)
+  const peer = new MemcachedPeer(throughSocket(io, address), address)
+  operation.defer(() => peer.close())
+  return peer
+}
+
+/** Waits for a memcached that has just been started. */
+export async function awaitMemcached(peer: MemcachedPeer): Promise<void> {
+  await retrying(io, [peer], () => peer.check())
+}
+
+/** @throws Error unless the unit runs as packaged, so that an alias can replace it. */
+export async function assertReplaceable(): Promise<void> {
+  const byHand = 'follow the guide "Move from memcached" instead'
+  if (!(await isActive(MEMCACHED))) {
+    throw new Error(
+      `${MEMCACHED} is not running: start it, or start empty with systemctl enable --now raftcached-serve.service raftcached-serve.socket`,
+    )
+  }
+  const path = await propertyOf(MEMCACHED, 'FragmentPath')
+  if (path.startsWith('/etc/')) {
+    throw new Error(`${path} has the name that raftcached needs: remove the file, or ${byHand}`)
+  }
+  if (!(await propertyOf(MEMCACHED, 'ExecStart')).includes(`${WRAPPER} ${CONFIG_FILE}`)) {
+    throw new Error(`${MEMCACHED} does not take its options from ${CONFIG_FILE}: ${byHand}`)
+  }
+  for (const dropIn of (await propertyOf(MEMCACHED, 'DropInPaths')).split(' ')) {
+    if (!dropIn.includes(`/${MEMCACHED}.d/`) || dropIn.endsWith(DROP_IN)) continue
+    const name = riskySetting(readFileSync(dropIn, 'utf8'))
+    if (name === null) continue
+    throw new Error(
+      `${dropIn} sets ${name}=, which would apply to raftcached too: remove the line, and run systemctl daemon-reload`,
+    )
+  }
+}
+
+/** @throws Error unless the peer is the unit's process. Another memcached has other sessions. */
+export async function assertIsService(peer: MemcachedPeer): Promise<void> {
+  const advice = `if ${CONFIG_FILE} has changed since memcached started, restore its -p, -l and -s`
+  await peer.check().catch((error) => {
+    throw new Error(`${explain(error)}; ${advice}`)
+  })
+  const cgroups = await io.disk.readFile(`/proc/${(await peer.stats('')).get('pid')}/cgroup`)
+  if (cgroups?.includes(`/${MEMCACHED}`)) return
+  throw new Error(`${peer.name} does not belong to ${MEMCACHED}: ${advice}`)
+}

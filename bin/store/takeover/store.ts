@@ -1,0 +1,73 @@
+/** The raftcached server of a takeover: on memcached's addresses, or staged on a private socket. */
+import { readFileSync, writeFileSync } from 'node:fs'
+import type { Address } from '../../../src/io/io.ts'
+import { ClusterPeer } from '../../../src/transfer/memcached/peer.ts'
+import {
+  prefixListsOf,
+  type Selection,
+  selectByLists,
+} from '../../../src/transfer/memcached/selection.ts'
+import { clusterWith } from '../../lib/cluster-flags.ts'
+import { io } from '../../lib/io.ts'
+import { socketAddress } from '../../lib/standalone.ts'
+import { type Operation, WORK_DIRECTORY } from './operation.ts'
+import { reload, SERVICE, SOCKET, systemctl } from './systemd.ts'
+import { type Listener, withoutSocket } from './units.ts'
+
+export const DATA_DIRECTORY = '/var/lib/raftcached-serve'
+export const STAGED = 'raftcached-staged.service'
+const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
+const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
+
+/** The address at which this machine reaches a listener. */
+export function addressOf(listener: Listener): Address {
+  if (typeof listener === 'string') return socketAddress(listener)
+  return { host: LOOPBACK[listener.host] ?? listener.host, port: listener.port }
+}
+
+export function storeAt(operation: Operation, listener: Listener): ClusterPeer {
+  const flags = { server: addressOf(listener), lbip: '', lbport: 0 }
+  const peer = new ClusterPeer(clusterWith(io, flags, { login: null, tls: null }))
+  operation.defer(() => peer.close())
+  return peer
+}
+
+export async function keptKeysOf(store: ClusterPeer): Promise<Selection> {
+  return selectByLists(...prefixListsOf(await store.stats('settings')))
+}
+
+/**
+ * Starts a copy of the real unit, with its user, sandbox, settings and data. That proves that the
+ * real unit can start. Starting the real unit stops the copy first.
+ */
+export async function startStaged(operation: Operation): Promise<ClusterPeer> {
+  const [variables, log] = [`${WORK_DIRECTORY}/staged.env`, `${WORK_DIRECTORY}/staged.log`]
+  writeFileSync(variables, `RAFTCACHED_UNIX_SOCKET=${STAGED_SOCKET}\n`)
+  writeFileSync(log, '')
+  const unit = [
+    withoutSocket(await systemctl('cat', SERVICE), SOCKET),
+    '[Unit]',
+    'Description=raftcached server during a takeover',
+    `Conflicts=${SERVICE}`,
+    `Before=${SERVICE}`,
+    'CollectMode=inactive-or-failed',
+    '[Service]',
+    `EnvironmentFile=${variables}`,
+    `StandardError=append:${log}`,
+    'ExecStopPost=',
+    'Restart=no',
+  ]
+  operation.addUnit(STAGED, `${unit.join('\n')}\n`)
+  await reload()
+  operation.defer(stopStaged)
+  await systemctl('restart', STAGED).catch(() => {
+    const last = readFileSync(log, 'utf8').trim().split('\n').at(-1)
+    throw new Error(`the server cannot start: ${last || `see journalctl --unit ${STAGED}`}`)
+  })
+  return storeAt(operation, STAGED_SOCKET)
+}
+
+/** The unit does not exist unless a takeover is running, or was killed. */
+export async function stopStaged(): Promise<void> {
+  await systemctl('stop', STAGED.replace('.service', '.*'))
+}

@@ -1,0 +1,72 @@
+/** Runs systemctl, and names the units that a takeover switches between. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+
+export const MEMCACHED = 'memcached.service'
+export const SERVICE = 'raftcached-serve.service'
+export const SOCKET = 'raftcached-serve.socket'
+
+/** The settings with which a stop frees a port at once. A graceful stop goes on accepting writes. */
+export const STOP_AT_ONCE = ['KillSignal=SIGKILL', 'SuccessExitStatus=SIGKILL']
+
+/** @returns the standard output. @throws Error with the first line of standard error. */
+export async function runProgram(program: string, ...args: string[]): Promise<string> {
+  const child = spawn(program, args, {
+    // In a session of its own, Ctrl-C or a lost connection cannot interrupt a step.
+    detached: true,
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: { ...process.env, LC_ALL: 'C', SYSTEMD_COLORS: '0', SYSTEMCTL_SKIP_SYSV: '1' },
+  })
+  const [[status], output, errors] = await Promise.all([
+    once(child, 'close'),
+    child.stdout.setEncoding('utf8').toArray(),
+    child.stderr.setEncoding('utf8').toArray(),
+  ])
+  if (status === 0) return output.join('').trim()
+  throw new Error(`${[program, ...args].join(' ')} has failed (${errors.join('').split('\n')[0]})`)
+}
+
+export function systemctl(...args: string[]): Promise<string> {
+  return runProgram('systemctl', '--quiet', ...args)
+}
+
+export function reload(): Promise<string> {
+  return systemctl('daemon-reload')
+}
+
+export function propertyOf(unit: string, name: string): Promise<string> {
+  return systemctl('show', '--value', `--property=${name}`, unit)
+}
+
+export async function isActive(unit: string): Promise<boolean> {
+  return (await propertyOf(unit, 'ActiveState')) === 'active'
+}
+
+/** Stops a unit, but not the units that require it. */
+export function stopAlone(unit: string, ...flags: string[]): Promise<string> {
+  return systemctl('stop', '--job-mode=ignore-dependencies', ...flags, unit)
+}
+
+/** Whether memcached.service is a name of raftcached's service. */
+export async function isTakenOver(): Promise<boolean> {
+  return (await propertyOf(MEMCACHED, 'Id')) === SERVICE
+}
+
+/**
+ * systemd stops units with `BindsTo=` however memcached stops.
+ * @returns a function that starts those that are running now.
+ */
+export async function rememberBoundUnits(): Promise<() => Promise<void>> {
+  const running: string[] = []
+  for (const unit of (await propertyOf(MEMCACHED, 'BoundBy')).split(' ').filter(Boolean)) {
+    if (await isActive(unit)) running.push(unit)
+  }
+  return async () => {
+    if (running.length > 0) await systemctl('start', '--no-block', ...running)
+  }
+}
+
+/** Makes the units' links durable, so that a power failure cannot reverse a switch. */
+export function syncUnits(): Promise<string> {
+  return runProgram('sync', '--file-system', '/etc/systemd/system')
+}

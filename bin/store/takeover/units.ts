@@ -1,0 +1,74 @@
+/** Reads and composes the text of systemd units. Pure. */
+import { splitAddress } from '../../../src/client/where.ts'
+import { type Address, addressText } from '../../../src/io/io.ts'
+import type { StatLines } from '../../../src/transfer/memcached/peer.ts'
+
+/** A TCP address, or the path of a Unix socket. */
+export type Listener = Address | string
+
+export interface SocketAccess {
+  readonly mode: number
+  readonly uid: number
+  readonly gid: number
+}
+
+/** The settings of a drop-in for memcached that are harmless to raftcached. */
+const HARMLESS =
+  /^(Description|Documentation|After|Before|Wants|Requires|PartOf|OnFailure|Restart\w*|StartLimit\w+|Limit(NOFILE|MEMLOCK|CORE)|Nice|OOM\w+|CPU\w+|WantedBy)$/
+
+/** @param connections memcached's reply to `stats conns`. */
+export function listenersOf(connections: StatLines): Listener[] {
+  return [...connections].flatMap(([name, state]) => {
+    if (state !== 'conn_listening') return []
+    const text = connections.get(name.replace(/state$/, 'addr')) ?? ''
+    return parseListener(text.replace(/^(tcp6?|unix):/, ''))
+  })
+}
+
+/** @param text As in `ListenStream=`. */
+export function parseListener(text: string): Listener {
+  if (text.startsWith('/')) return text
+  const address = splitAddress(text)
+  if (!address) throw new Error(`${text} is neither a TCP address nor the path of a socket`)
+  return { host: address.host, port: Number(address.port) }
+}
+
+export function listenerText(listener: Listener): string {
+  return typeof listener === 'string' ? listener : addressText(listener)
+}
+
+/**
+ * A drop-in that makes the socket unit listen where memcached does.
+ * @param access Of the Unix socket, if there is one.
+ */
+export function socketDropIn(listeners: readonly Listener[], access: SocketAccess | null): string {
+  const lines = [
+    "# Written by raftcached takeover: memcached's addresses.",
+    '[Socket]',
+    'ListenStream=',
+    ...listeners.map((each) => `ListenStream=${listenerText(each).replaceAll('%', '%%')}`),
+  ]
+  const path = listeners.find((each) => typeof each === 'string')
+  if (path === undefined || !access) lines.push('BindIPv6Only=ipv6-only', 'FreeBind=yes')
+  else {
+    // SocketUser= would fail once a purge of memcached has deleted the user.
+    const word = JSON.stringify(path).replace(/[%$]/g, '$&$&')
+    lines.push(`SocketMode=0${(access.mode & 0o777).toString(8)}`)
+    lines.push(`ExecStartPost=chown ${access.uid}:${access.gid} ${word}`)
+  }
+  return `${lines.join('\n')}\n`
+}
+
+/**
+ * systemd applies the drop-ins of memcached.service to every unit with that alias.
+ * @returns the first setting that could keep raftcached from running; null if there is none.
+ */
+export function riskySetting(dropIn: string): string | null {
+  const names = [...dropIn.matchAll(/^\s*([A-Z]\w*)\s*=/gm)].map(([, name = '']) => name)
+  return names.find((name) => !HARMLESS.test(name)) ?? null
+}
+
+/** The text of a service and its drop-ins, without the dependencies on a socket unit. */
+export function withoutSocket(service: string, socket: string): string {
+  return service.replace(/^(Requires|After)=.*$/gm, (line) => line.replace(socket, ''))
+}

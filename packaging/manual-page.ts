@@ -1,0 +1,69 @@
+/** Writes raftcached(1) from the commands' own help. */
+import type { Command } from 'commander'
+import { clientProgram } from '../bin/client/program.ts'
+import { useCombinedCommand, withCommandName } from '../bin/lib/command-name.ts'
+import { VERSION } from '../bin/lib/environment.ts'
+import { storeProgram } from '../bin/store/program.ts'
+
+const FILES = {
+  '/etc/raftcached/': 'The settings of the systemd units, as variables.',
+  '/etc/memcached.conf': 'The options of raftcached-serve.service.',
+  '/var/lib/raftcached-serve/': 'The data of raftcached-serve.service.',
+  '/usr/share/doc/raftcached/docs/': 'The manual.',
+}
+
+export async function manualPage(): Promise<string> {
+  useCombinedCommand()
+  const client = clientProgram()
+  const lines = [
+    `.TH RAFTCACHED 1 "" "raftcached ${VERSION}"`,
+    '.ad l',
+    '.SH NAME',
+    'raftcached \\- a durable, replicated key-value store for memcached clients',
+    '.SH SYNOPSIS',
+    '.B raftcached',
+    '[\\fBclient\\fR] \\fIcommand\\fR [\\fIoptions\\fR]',
+    '.SH DESCRIPTION',
+    'raftcached speaks the memcached protocol, and keeps its items through restarts and failures.',
+    'Each command prints its defaults, variables and examples with \\fB\\-\\-help\\fR.',
+    '.SH COMMANDS',
+    ...commandsOf(await storeProgram(), 'raftcached'),
+    '.SH CLIENT COMMANDS',
+    ...optionsOf(client),
+    ...commandsOf(client, 'raftcached client'),
+    '.SH FILES',
+    ...Object.entries(FILES).flatMap(([path, about]) => entry(path, about)),
+    '.SH SEE ALSO',
+    '.BR memcached (1)',
+  ]
+  return `${lines.join('\n')}\n`
+}
+
+function commandsOf(program: Command, name: string): string[] {
+  return program
+    .createHelp()
+    .visibleCommands(program)
+    .filter((command) => command.name() !== 'help')
+    .flatMap((command) => [
+      `.SS ${escaped(`${name} ${command.name()} ${command.usage()}`)}`,
+      escaped(withCommandName(command.description())),
+      ...optionsOf(command),
+    ])
+}
+
+function optionsOf({ options }: Command): string[] {
+  return options
+    .filter(({ hidden }) => !hidden)
+    .flatMap((each) => entry(each.flags, each.description))
+}
+
+function entry(term: string, about: string): string[] {
+  return ['.TP', `\\fB${escaped(term)}\\fR`, escaped(withCommandName(about))]
+}
+
+function escaped(text: string): string {
+  return text
+    .replaceAll('\\', '\\e')
+    .replaceAll('-', '\\-')
+    .replace(/^(?=[.'])/gm, '\\&')
+}

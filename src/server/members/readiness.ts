@@ -1,0 +1,17 @@
+/** Whether a server makes its shard safe to lose another one. Pure. */
+import type { Config, ServerId } from '../raft/types.ts'
+import { isSameAddress } from './membership.ts'
+
+/** The fewest voters that tolerate a failure. */
+const VOTERS_MIN = 3
+
+/** @returns null for a voter, and for a standby that no vote is waiting for. */
+export function whyNoVote(id: ServerId, members: Config['members']): string | null {
+  const self = members.find((member) => member.id === id)
+  if (!self) return 'this server is not a member yet'
+  if (self.voter) return null
+  const voters = members.filter(({ voter }) => voter)
+  const predecessor = voters.find((voter) => isSameAddress(voter, self))
+  if (predecessor) return `this server has not replaced the voter ${predecessor.id} yet`
+  return voters.length < VOTERS_MIN ? 'this server is not a voter yet' : null
+}

@@ -1,0 +1,15 @@
+/** Builds the packages with little compression, from the `dist` that the tests use. */
+import { execFile } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { ROOT } from '../../support/root.ts'
+
+export async function buildPackages(out: string): Promise<{ deb: string; tarball: string }> {
+  const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'gzip', DPKG_DEB_COMPRESSOR_LEVEL: '1' }
+  const program = join(ROOT, 'dist-test', 'packaging', 'main.js')
+  await promisify(execFile)(process.execPath, [program, '--out', out], { cwd: ROOT, env })
+  const named = (suffix: string) =>
+    join(out, `${readdirSync(out).find((name) => name.endsWith(suffix))}`)
+  return { deb: named('.deb'), tarball: named('.tar.gz') }
+}

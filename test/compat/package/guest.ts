@@ -1,0 +1,128 @@
+/**
+ * A Debian 12 guest with systemd and memcached, but without Node.js or a network device. It needs
+ * root, mmdebstrap and QEMU, but no KVM. Scripts reach it through its second serial port.
+ */
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { promisify } from 'node:util'
+import { kill } from '../../support/processes.ts'
+
+const PACKAGES = 'systemd,systemd-sysv,udev,dbus,kmod,linux-image-cloud-amd64,memcached,libstdc++6'
+const UNUSED_UNITS = ['serial-getty@ttyS0', 'getty@tty1', 'getty-static', 'e2scrub_reap']
+
+/** Each line of input is a script in base64. */
+const AGENT = `#!/bin/bash
+exec <>/dev/ttyS1 >&0 2>&1
+stty raw -echo
+echo @@READY
+while read -r line; do
+  base64 -d <<<"$line" >/run/script
+  SYSTEMD_PAGER= DEBIAN_FRONTEND=noninteractive bash -e /run/script </dev/null 2>&1 | cat
+  echo "@@STATUS \${PIPESTATUS[0]};"
+done
+`
+const AGENT_UNIT = `[Unit]
+After=multi-user.target
+[Service]
+ExecStart=/usr/local/sbin/agent
+IgnoreSIGPIPE=no
+[Install]
+WantedBy=graphical.target
+`
+
+const execute = promisify(execFile)
+
+export class Guest {
+  readonly #directory: string
+  #qemu: ChildProcess | null = null
+  #output = ''
+  #onChange = () => {}
+
+  constructor(directory: string) {
+    this.#directory = directory
+  }
+
+  /** @param files They appear in /root, beside Debian's package of memcached. */
+  async build(files: readonly string[]): Promise<void> {
+    const root = join(this.#directory, 'root')
+    const download = 'chroot "$1" sh -c "cd /root && apt-get download memcached"'
+    const flags = [
+      '--variant=apt',
+      '--mode=root',
+      `--include=${PACKAGES}`,
+      `--customize-hook=${download}`,
+    ]
+    await execute('mmdebstrap', [...flags, 'bookworm', root], { maxBuffer: 2 ** 24 })
+    for (const file of files) cpSync(file, join(root, 'root', basename(file)))
+    writeFileSync(join(root, 'etc/fstab'), '/dev/vda / ext4 defaults 0 1\n')
+    writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost\n::1 localhost\n')
+    writeFileSync(join(root, 'usr/local/sbin/agent'), AGENT, { mode: 0o755 })
+    writeFileSync(join(root, 'etc/systemd/system/agent.service'), AGENT_UNIT)
+    await execute('chroot', [root, 'systemctl', 'enable', 'agent'])
+    await execute('chroot', [root, 'systemctl', 'mask', ...UNUSED_UNITS])
+    cpSync(join(root, 'boot'), join(this.#directory, 'boot'), { recursive: true })
+    await execute('mke2fs', ['-q', '-t', 'ext4', '-d', root, join(this.#directory, 'disk'), '3G'])
+    rmSync(root, { recursive: true })
+  }
+
+  async start(): Promise<void> {
+    const boot = join(this.#directory, 'boot')
+    const file = (prefix: string) =>
+      join(boot, `${readdirSync(boot).find((name) => name.startsWith(prefix))}`)
+    const qemu = spawn('qemu-system-x86_64', [
+      ...'-accel tcg -cpu qemu64 -m 2048 -nic none -display none -monitor none'.split(' '),
+      ...['-kernel', file('vmlinuz'), '-initrd', file('initrd')],
+      ...['-append', 'root=/dev/vda rw quiet console=ttyS0 mitigations=off'],
+      ...['-drive', `file=${join(this.#directory, 'disk')},format=raw,if=virtio`],
+      ...['-serial', `file:${join(this.#directory, 'console')}`, '-serial', 'stdio'],
+    ])
+    this.#qemu = qemu
+    for (const stream of [qemu.stdout, qemu.stderr]) {
+      stream.on('data', (chunk) => {
+        this.#output += chunk
+        this.#onChange()
+      })
+    }
+    qemu.on('close', () => this.#onChange())
+    await this.#await(/@@READY/)
+  }
+
+  /** Runs a script as root. It ends at the first command that fails. */
+  async try(script: string): Promise<{ status: number; output: string }> {
+    this.#qemu?.stdin?.write(`${Buffer.from(script).toString('base64')}\n`)
+    const [, output = '', status] = await this.#await(/^(.*?)@@STATUS (\d+);/s)
+    return { status: Number(status), output: output.trim() }
+  }
+
+  async run(script: string): Promise<string> {
+    const { status, output } = await this.try(script)
+    if (status !== 0) throw new Error(`status ${status} of ${script}\n${output}`)
+    return output
+  }
+
+  async reboot(): Promise<void> {
+    this.#qemu?.stdin?.write(`${Buffer.from('systemctl reboot').toString('base64')}\n`)
+    await this.#await(/@@READY/)
+  }
+
+  /** Whatever the guest has not written to its disk is lost. */
+  cutPower(): Promise<void> {
+    return kill(this.#qemu)
+  }
+
+  /** Consumes the output up to the end of the match. */
+  async #await(pattern: RegExp): Promise<RegExpExecArray> {
+    for (;;) {
+      const match = pattern.exec(this.#output)
+      if (match) {
+        this.#output = this.#output.slice(match.index + match[0].length)
+        return match
+      }
+      if (this.#qemu?.exitCode !== null) throw new Error(`QEMU has exited: ${this.#output}`)
+      await new Promise<void>((resolve) => {
+        this.#onChange = resolve
+      })
+    }
+  }
+}

@@ -1,0 +1,69 @@
+/** The .deb satisfies lintian, and the tarball works with nothing else on the machine. */
+import { execFile, spawnSync } from 'node:child_process'
+import { mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { longDescribe } from '../../support/long.ts'
+import { freePorts } from '../../support/ports.ts'
+import { makeDirectory } from '../../support/processes.ts'
+import { ROOT } from '../../support/root.ts'
+import { buildPackages } from './build.ts'
+
+const SLOW = { timeout: 600_000 }
+const execute = promisify(execFile)
+
+longDescribe('the packages', () => {
+  const directory = makeDirectory()
+  const root = join(directory, 'un packed')
+  const bin = join(directory, 'bin')
+  let deb = ''
+
+  beforeAll(async () => {
+    const built = await buildPackages(directory)
+    deb = built.deb
+    for (const path of [root, bin]) mkdirSync(path)
+    await execute('tar', ['-xf', built.tarball, '-C', root, '--strip-components=1'])
+    symlinkSync(join(root, 'bin', 'raftcached'), join(bin, 'raftcached'))
+  }, SLOW.timeout)
+
+  afterAll(() => rmSync(directory, { recursive: true }))
+
+  test.skipIf(spawnSync('lintian', ['--version']).error)(
+    'lintian finds no error',
+    SLOW,
+    async () => {
+      const { stdout } = await execute('lintian', ['--fail-on', 'none', deb])
+      expect(stdout.split('\n').filter((line) => line.startsWith('E:'))).toEqual([])
+    },
+  )
+
+  test("the README's first example works with an empty environment", async () => {
+    const [, block = ''] =
+      /```sh manual\n(raftcached serve.*?)```/s.exec(
+        readFileSync(join(ROOT, 'README.md'), 'utf8'),
+      ) ?? []
+    const script = block
+      .replaceAll('11311', `${await freePorts(1)}`)
+      .replaceAll('raftcached serve', 'raftcached serve --hport 0')
+      .replaceAll('raftcached ', `${bin}/raftcached `)
+    onTestFinished(() => void process.kill(Number(readFileSync(join(directory, 'pid'))), 'SIGKILL'))
+    const { stdout } = await execute('/bin/sh', ['-ec', script], { cwd: directory, env: {} })
+    expect(stdout).toMatch(/STORED\n.*\nalice\n?$/)
+  })
+
+  test('the licenses, the manual page and the completion are included', async () => {
+    const licenses = readFileSync(join(root, 'THIRD-PARTY-LICENSES'), 'utf8')
+    for (const name of ['Node.js', 'OpenSSL', 'commander', 'pino']) expect(licenses).toContain(name)
+    const page = readFileSync(join(root, 'share/man/man1/raftcached.1'), 'utf8')
+    expect(page).toContain('.SS raftcached takeover')
+    expect(page).not.toMatch(/\bstore (serve|config|passwd)/)
+    const script = `source "$0"; COMP_WORDS=(raftcached ta) COMP_CWORD=1; _raftcached_complete; echo $COMPREPLY; complete`
+    const { stdout } = await execute('bash', [
+      '-c',
+      script,
+      join(root, 'share/bash-completion/completions/raftcached'),
+    ])
+    expect(stdout).toBe('takeover\ncomplete -F _raftcached_complete raftcached\n')
+  })
+})
