@@ -72,7 +72,10 @@ const SCREENS: Readonly<Record<string, () => Promise<string>>> = {
       const port = members.find(({ id }) => id === follower)?.cport
       const victim = cluster.servers.find(({ cport }) => cport === port)
       if (victim) await cluster.killServer(victim)
-      return screenOf(cluster, / dead {2}/)
+      const screen = await screenOf(cluster, / dead {2}/)
+      // The tables are like those of the first screen.
+      const lines = screen.split('\n').filter((line) => /^(cluster |! |shard \d+: )/.test(line))
+      return `${lines.join('\n').replace(/\n(?=! |shard 0)/g, '\n\n')}\n`
     })
   },
 }

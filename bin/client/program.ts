@@ -151,7 +151,7 @@ Examples:
       'copy from running memcached servers',
       parseMemcached,
     )
-    .option('--dry-run', 'only report what they hold, and the store serve command that fits')
+    .option('--dry-run', 'only report what they hold, and which options of store serve fit')
   addFlags(addCopyFlags(importing))
     .description(
       'import items from a JSON Lines file, as written by client export, or from memcached',

@@ -33,10 +33,14 @@ function settingsOf(language: string, at = 0): string {
 }
 
 function prefixOf(framework: string): string {
-  const row = readPage(GUIDE)
+  const [software, store = ''] = framework.split(' with ')
+  const row = readPage('docs/reference/key-patterns.md')
     .split('\n')
-    .find((line) => line.startsWith(`| ${framework} |`))
-  return /`(\S+)` \|$/.exec(row ?? '')?.[1] ?? 'missing from the guide'
+    .find((line) => line.startsWith(`| ${software} | sessions |`) && line.includes(store))
+  const [, prefix, example = ''] = /`…?(\S+)` \| `(\S+)`/.exec(row ?? '') ?? []
+  if (prefix === undefined) return 'missing from the manual'
+  // The example has the framework's default namespace.
+  return example.slice(0, example.indexOf(prefix) + prefix.length)
 }
 
 /** The counters cover the current process. */
@@ -86,7 +90,7 @@ options[:cache] = ActiveSupport::Cache.lookup_store(*config.cache_store) if name
 site = ->(env) { env["rack.session"]["user"] = 1; [200, {}, []] }
 ActionDispatch::Session.const_get(name.to_s.camelize).new(site, options).call(Rack::MockRequest.env_for("/"))`
 
-/** For each row of the guide's table, a command that creates one session. */
+/** For some of the key patterns, a command that creates one session. */
 const SESSIONS: Readonly<Record<string, () => [string, ...string[]]>> = {
   'Rails with `:cache_store`': () => ['ruby', '-e', rails(settingsOf('ruby'))],
   'Rails with `:mem_cache_store`': () => [
@@ -119,11 +123,14 @@ assert cache.set("page", "text") and cache.get("page") == "text" and cache.delet
   ],
 }
 
-longTest.each(Object.entries(SESSIONS))('%s has the prefix in the guide', async (name, command) => {
-  await served.start()
-  const [program, ...args] = command()
-  await run(program, args)
-  const client = await served.connect()
-  expect(await client.request('stats cachedump 1 0\r\n')).toContain(`ITEM ${prefixOf(name)}`)
-  expect(await client.line()).toBe('END')
-})
+longTest.each(Object.entries(SESSIONS))(
+  '%s has the prefix in the manual',
+  async (name, command) => {
+    await served.start()
+    const [program, ...args] = command()
+    await run(program, args)
+    const client = await served.connect()
+    expect(await client.request('stats cachedump 1 0\r\n')).toContain(`ITEM ${prefixOf(name)}`)
+    expect(await client.line()).toBe('END')
+  },
+)

@@ -55,6 +55,12 @@ test('every flag names its variable, except command-line-only flags', () => {
   expect(new Set(without)).toEqual(
     new Set([
       '--force',
+      '--check',
+      '--undo',
+      '--yes',
+      '--keep',
+      '--except',
+      '--evict',
       '--role',
       '--put',
       '--val',
