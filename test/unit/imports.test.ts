@@ -176,6 +176,7 @@ const SERVER_PARTS = [
   'member.ts',
   'options.ts',
   'identify.ts',
+  'setting-error.ts',
   'standalone.ts',
   'offline',
   'memcached',

@@ -4,16 +4,14 @@ import type { Command } from 'commander'
 import { io } from '../../lib/io.ts'
 import { parsePrefixes } from '../serve/options.ts'
 import { isRoot } from '../serve/process.ts'
-import { takeOver } from './forward.ts'
-import { Operation } from './operation.ts'
-import type { PrefixLists } from './settings.ts'
+import { type ForwardFlags, takeOver } from './forward.ts'
+import { Takeover } from './takeover.ts'
 import { undoTakeover } from './undo.ts'
 
 const LOCK_FILE = '/run/raftcached-takeover.lock'
 
-export interface TakeoverFlags extends PrefixLists {
+interface TakeoverFlags extends ForwardFlags {
   readonly yes?: boolean
-  readonly replace?: boolean
   readonly undo?: boolean
 }
 
@@ -56,7 +54,7 @@ async function run(flags: TakeoverFlags): Promise<void> {
   if (!isRoot()) throw new Error('only root can change services: run the command with sudo')
   const lock = await io.disk.lock(LOCK_FILE)
   if (!lock) throw new Error('another takeover is running: wait for it to end')
-  await Operation.run(flags.yes === true, (operation) =>
-    flags.undo ? undoTakeover(operation) : takeOver(operation, flags),
-  )
+  await Takeover.run(flags.yes === true, (takeover) =>
+    flags.undo ? undoTakeover(takeover) : takeOver(takeover, flags),
+  ).finally(() => lock.release())
 }

@@ -1,5 +1,13 @@
 /** Moves the machine from memcached to raftcached. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+} from 'node:fs'
 import { totalmem } from 'node:os'
 import { basename, dirname } from 'node:path'
 import { explain } from '../../../src/admin/explain.ts'
@@ -14,7 +22,6 @@ import { type MemcachedSurvey, survey } from '../../../src/transfer/memcached/su
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { peakMemoryBytes } from '../../lib/memory-limit.ts'
-import type { TakeoverFlags } from './command.ts'
 import {
   assertIsService,
   assertReplaceable,
@@ -23,10 +30,10 @@ import {
   memcachedAt,
   readConfig,
 } from './memcached.ts'
-import { type Operation, say } from './operation.ts'
-import { chooseSettings } from './settings.ts'
+import { chooseSettings, type PrefixLists } from './settings.ts'
 import { DATA_DIRECTORY, keptKeysOf, startStaged, stopStaged, storeAt } from './store.ts'
 import {
+  enableRaftcached,
   isActive,
   isTakenOver,
   MEMCACHED,
@@ -40,24 +47,29 @@ import {
   syncUnits,
   systemctl,
 } from './systemd.ts'
+import { say, type Takeover } from './takeover.ts'
 import { reportSwitch, Transfer } from './transfer.ts'
 import { restoreMemcached } from './undo.ts'
-import { type Listener, listenersOf, listenerText, socketDropIn } from './units.ts'
+import { type ListenPoint, listenersOf, listenerText, socketDropIn } from './units.ts'
 
 const ENVIRONMENT_FILE = '/etc/raftcached/serve.env'
 const SOCKET_DROP_IN = `/etc/systemd/system/${SOCKET}.d/takeover.conf`
 const ROWS_MAX = 20
 
+export interface ForwardFlags extends PrefixLists {
+  readonly replace?: boolean
+}
+
 interface Plan {
   readonly memcached: MemcachedPeer
-  readonly listeners: readonly Listener[]
+  readonly listeners: readonly ListenPoint[]
   /** The new text of serve.env. */
   readonly environment: string
 }
 
-export async function takeOver(operation: Operation, flags: TakeoverFlags): Promise<void> {
+export async function takeOver(takeover: Takeover, flags: ForwardFlags): Promise<void> {
   // A takeover that was killed may have left its override and its server.
-  operation.removeOverride(MEMCACHED)
+  takeover.removeOverride(MEMCACHED)
   await stopStaged()
   await reload()
   if (await isTakenOver()) {
@@ -68,27 +80,27 @@ export async function takeOver(operation: Operation, flags: TakeoverFlags): Prom
   }
   const progress = { isStopped: false, isDataNeeded: false }
   try {
-    const plan = await makePlan(operation, flags)
-    await operation.confirm('Replace memcached?')
+    const plan = await makePlan(takeover, flags)
+    await takeover.confirm('Replace memcached?')
     const restartBound = await rememberBoundUnits()
-    operation.defer(restartBound)
-    await configure(operation, plan, () => progress.isDataNeeded)
-    await copyAndSwitch(operation, plan, () => {
+    takeover.defer(restartBound)
+    await configure(takeover, plan, () => progress.isDataNeeded)
+    await copyAndSwitch(takeover, plan, () => {
       progress.isStopped = true
       progress.isDataNeeded = true
     })
   } catch (error) {
-    const why = operation.signal.aborted ? 'interrupted' : explain(error)
+    const why = takeover.signal.aborted ? 'interrupted' : explain(error)
     if (!progress.isStopped) throw new Error(`${why}; memcached is unchanged`)
     say(`The switch has failed: ${explain(error)}`)
-    await restoreMemcached(operation)
+    await restoreMemcached(takeover)
     progress.isDataNeeded = false
     throw new Error(`memcached is back in service: see journalctl --unit ${SERVICE} for the cause`)
   }
 }
 
 /** Checks the machine, and shows what would be kept. It changes nothing. */
-async function makePlan(operation: Operation, flags: TakeoverFlags): Promise<Plan> {
+async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> {
   if ((await propertyOf(SERVICE, 'LoadState')) !== 'loaded') {
     throw new Error(`${SERVICE} is not installed: install the .deb, or copy the units by hand`)
   }
@@ -107,7 +119,7 @@ async function makePlan(operation: Operation, flags: TakeoverFlags): Promise<Pla
       `${DATA_DIRECTORY} has earlier data: add --replace to delete it, or move it away`,
     )
   }
-  const memcached = memcachedAt(operation, firstListener(config))
+  const memcached = memcachedAt(takeover, firstListener(config))
   await assertIsService(memcached)
   const listeners = listenersOf(await memcached.stats('conns'))
   const neededBytes = peakMemoryBytes(config.memoryLimit ?? 64 * MIB)
@@ -147,7 +159,7 @@ function showKeys({ prefixes }: MemcachedSurvey, selection: Selection): void {
 
 /** Writes the settings. Unless the data is needed in the end, the machine is left as it was. */
 async function configure(
-  operation: Operation,
+  takeover: Takeover,
   plan: Plan,
   isDataNeeded: () => boolean,
 ): Promise<void> {
@@ -158,20 +170,21 @@ async function configure(
   }
   for (const [file, text] of Object.entries(files)) {
     const before = readText(file)
-    operation.defer(() => isDataNeeded() || readText(file) === before || writeText(file, before))
+    takeover.defer(() => isDataNeeded() || readText(file) === before || writeText(file, before))
     await writeText(file, text)
   }
+  chmodSync(SOCKET_DROP_IN, 0o644)
   deleteData()
-  operation.defer(() => isDataNeeded() || deleteData())
+  takeover.defer(() => isDataNeeded() || deleteData())
 }
 
-async function copyAndSwitch(operation: Operation, plan: Plan, onStop: () => void): Promise<void> {
+async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void): Promise<void> {
   say(`Starting raftcached with the options of ${CONFIG_FILE}`)
-  operation.override(MEMCACHED, ...STOP_AT_ONCE)
-  const staged = await startStaged(operation)
+  takeover.override(MEMCACHED, ...STOP_AT_ONCE)
+  const staged = await startStaged(takeover)
   const selection = await keptKeysOf(staged)
   say('Copying while memcached serves')
-  const transfer = await Transfer.start(operation, {
+  const transfer = await Transfer.start(takeover, {
     source: plan.memcached,
     target: staged,
     selection,
@@ -181,21 +194,23 @@ async function copyAndSwitch(operation: Operation, plan: Plan, onStop: () => voi
 
   const times = await transfer.switchOver(
     () => {
-      operation.assertNotInterrupted()
+      takeover.assertNotInterrupted()
       onStop()
       return stopAlone(MEMCACHED)
     },
-    () => systemctl('start', SOCKET),
+    async () => {
+      takeover.removeOverride(MEMCACHED)
+      await enableRaftcached()
+      await systemctl('start', SOCKET)
+    },
   )
   await systemctl('start', '--no-block', SERVICE)
-  operation.removeOverride(MEMCACHED)
-  await systemctl('enable', SERVICE, SOCKET)
   await syncUnits()
   await systemctl('start', SERVICE)
   const waitedMs = io.clock.wallMs() - times.openedMs
 
   if (!(await isTakenOver())) throw new Error(`${MEMCACHED} has not become a name of ${SERVICE}`)
-  const stores = plan.listeners.map((listener) => storeAt(operation, listener))
+  const stores = plan.listeners.map((listener) => storeAt(takeover, listener))
   for (const store of stores) await assertWritable(store, selection)
   const keyCount = await transfer.countAt(stores[0] as Peer)
   if (keyCount === null) throw new Error('the server lacks the copied keys')

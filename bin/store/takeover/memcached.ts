@@ -8,10 +8,10 @@ import { io } from '../../lib/io.ts'
 import { STANDALONE, throughSocket } from '../../lib/standalone.ts'
 import { parseConfigFile } from '../serve/config-file.ts'
 import { type ServeFlags, tcpAddresses } from '../serve/options.ts'
-import { DROP_IN, type Operation } from './operation.ts'
-import { addressOf } from './store.ts'
+import { dialAddress } from './store.ts'
 import { isActive, MEMCACHED, propertyOf } from './systemd.ts'
-import { type Listener, riskySetting } from './units.ts'
+import { DROP_IN, type Takeover } from './takeover.ts'
+import { type ListenPoint, riskySetting } from './units.ts'
 
 export const CONFIG_FILE = '/etc/memcached.conf'
 export const WRAPPER = '/usr/share/memcached/scripts/systemd-memcached-wrapper'
@@ -27,15 +27,15 @@ export async function readConfig(): Promise<MemcachedConfig> {
 }
 
 /** One of the places where memcached listens with this configuration. */
-export function firstListener(config: MemcachedConfig): Listener {
+export function firstListener(config: MemcachedConfig): ListenPoint {
   const [first] = tcpAddresses({ port: STANDALONE.port, ...config } as ServeFlags)
   return first ?? (config.unixSocket as string)
 }
 
-export function memcachedAt(operation: Operation, listener: Listener): MemcachedPeer {
-  const address = addressOf(listener)
+export function memcachedAt(takeover: Takeover, listener: ListenPoint): MemcachedPeer {
+  const address = dialAddress(listener)
   const peer = new MemcachedPeer(throughSocket(io, address), address)
-  operation.defer(() => peer.close())
+  takeover.defer(() => peer.close())
   return peer
 }
 

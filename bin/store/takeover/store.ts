@@ -10,9 +10,9 @@ import {
 import { clusterWith } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
 import { socketAddress } from '../../lib/standalone.ts'
-import { type Operation, WORK_DIRECTORY } from './operation.ts'
 import { reload, SERVICE, SOCKET, systemctl } from './systemd.ts'
-import { type Listener, withoutSocket } from './units.ts'
+import { type Takeover, WORK_DIRECTORY } from './takeover.ts'
+import { type ListenPoint, withoutSocket } from './units.ts'
 
 export const DATA_DIRECTORY = '/var/lib/raftcached-serve'
 export const STAGED = 'raftcached-staged.service'
@@ -20,15 +20,15 @@ const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
 const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
 
 /** The address at which this machine reaches a listener. */
-export function addressOf(listener: Listener): Address {
+export function dialAddress(listener: ListenPoint): Address {
   if (typeof listener === 'string') return socketAddress(listener)
   return { host: LOOPBACK[listener.host] ?? listener.host, port: listener.port }
 }
 
-export function storeAt(operation: Operation, listener: Listener): ClusterPeer {
-  const flags = { server: addressOf(listener), lbip: '', lbport: 0 }
+export function storeAt(takeover: Takeover, listener: ListenPoint): ClusterPeer {
+  const flags = { server: dialAddress(listener), lbip: '', lbport: 0 }
   const peer = new ClusterPeer(clusterWith(io, flags, { login: null, tls: null }))
-  operation.defer(() => peer.close())
+  takeover.defer(() => peer.close())
   return peer
 }
 
@@ -40,7 +40,7 @@ export async function keptKeysOf(store: ClusterPeer): Promise<Selection> {
  * Starts a copy of the real unit, with its user, sandbox, settings and data. That proves that the
  * real unit can start. Starting the real unit stops the copy first.
  */
-export async function startStaged(operation: Operation): Promise<ClusterPeer> {
+export async function startStaged(takeover: Takeover): Promise<ClusterPeer> {
   const [variables, log] = [`${WORK_DIRECTORY}/staged.env`, `${WORK_DIRECTORY}/staged.log`]
   writeFileSync(variables, `RAFTCACHED_UNIX_SOCKET=${STAGED_SOCKET}\n`)
   writeFileSync(log, '')
@@ -57,14 +57,14 @@ export async function startStaged(operation: Operation): Promise<ClusterPeer> {
     'ExecStopPost=',
     'Restart=no',
   ]
-  operation.addUnit(STAGED, `${unit.join('\n')}\n`)
+  takeover.addUnit(STAGED, `${unit.join('\n')}\n`)
   await reload()
-  operation.defer(stopStaged)
+  takeover.defer(stopStaged)
   await systemctl('restart', STAGED).catch(() => {
     const last = readFileSync(log, 'utf8').trim().split('\n').at(-1)
     throw new Error(`the server cannot start: ${last || `see journalctl --unit ${STAGED}`}`)
   })
-  return storeAt(operation, STAGED_SOCKET)
+  return storeAt(takeover, STAGED_SOCKET)
 }
 
 /** The unit does not exist unless a takeover is running, or was killed. */

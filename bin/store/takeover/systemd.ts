@@ -1,6 +1,5 @@
 /** Runs systemctl, and names the units that a takeover switches between. */
 import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 
 export const MEMCACHED = 'memcached.service'
 export const SERVICE = 'raftcached-serve.service'
@@ -17,8 +16,8 @@ export async function runProgram(program: string, ...args: string[]): Promise<st
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, LC_ALL: 'C', SYSTEMD_COLORS: '0', SYSTEMCTL_SKIP_SYSV: '1' },
   })
-  const [[status], output, errors] = await Promise.all([
-    once(child, 'close'),
+  const [status, output, errors] = await Promise.all([
+    new Promise((resolve, reject) => child.on('close', resolve).on('error', reject)),
     child.stdout.setEncoding('utf8').toArray(),
     child.stderr.setEncoding('utf8').toArray(),
   ])
@@ -64,6 +63,14 @@ export async function rememberBoundUnits(): Promise<() => Promise<void>> {
   return async () => {
     if (running.length > 0) await systemctl('start', '--no-block', ...running)
   }
+}
+
+/**
+ * Gives raftcached the name of memcached. Both services must be stopped: the reload merges their
+ * states, and systemd 252 crashes if a process of either then exits.
+ */
+export async function enableRaftcached(): Promise<void> {
+  await systemctl('enable', SERVICE, SOCKET)
 }
 
 /** Makes the units' links durable, so that a power failure cannot reverse a switch. */

@@ -6,7 +6,7 @@ import type { Peer } from '../../../src/transfer/memcached/peer.ts'
 import type { Selection } from '../../../src/transfer/memcached/selection.ts'
 import { CopyState } from '../../../src/transfer/memcached/state.ts'
 import { io } from '../../lib/io.ts'
-import { type Operation, say } from './operation.ts'
+import { say, type Takeover } from './takeover.ts'
 
 const PROGRESS_MS = 2_000
 const LAST_PASSES_MAX = 5
@@ -41,12 +41,12 @@ export class Transfer {
 
   /** Copies all selected keys once. A key that the target already has is left alone. */
   static async start(
-    operation: Operation,
+    takeover: Takeover,
     { source, target, selection }: Sides,
-    signal = operation.signal,
+    signal = takeover.signal,
   ): Promise<Transfer> {
-    const state = await CopyState.open(io.disk, `${operation.makeDirectory()}/state`)
-    operation.defer(() => state.close())
+    const state = await CopyState.open(io.disk, `${takeover.makeDirectory()}/state`)
+    takeover.defer(() => state.close())
     let shownMs = io.clock.monotonicMs()
     const onProgress = (doneCount: number, totalCount: number): void => {
       if (io.clock.monotonicMs() < shownMs + PROGRESS_MS) return

@@ -4,7 +4,7 @@ import { type Address, addressText } from '../../../src/io/io.ts'
 import type { StatLines } from '../../../src/transfer/memcached/peer.ts'
 
 /** A TCP address, or the path of a Unix socket. */
-export type Listener = Address | string
+export type ListenPoint = Address | string
 
 export interface SocketAccess {
   readonly mode: number
@@ -17,7 +17,7 @@ const HARMLESS =
   /^(Description|Documentation|After|Before|Wants|Requires|PartOf|OnFailure|Restart\w*|StartLimit\w+|Limit(NOFILE|MEMLOCK|CORE)|Nice|OOM\w+|CPU\w+|WantedBy)$/
 
 /** @param connections memcached's reply to `stats conns`. */
-export function listenersOf(connections: StatLines): Listener[] {
+export function listenersOf(connections: StatLines): ListenPoint[] {
   return [...connections].flatMap(([name, state]) => {
     if (state !== 'conn_listening') return []
     const text = connections.get(name.replace(/state$/, 'addr')) ?? ''
@@ -26,14 +26,14 @@ export function listenersOf(connections: StatLines): Listener[] {
 }
 
 /** @param text As in `ListenStream=`. */
-export function parseListener(text: string): Listener {
+export function parseListener(text: string): ListenPoint {
   if (text.startsWith('/')) return text
   const address = splitAddress(text)
   if (!address) throw new Error(`${text} is neither a TCP address nor the path of a socket`)
   return { host: address.host, port: Number(address.port) }
 }
 
-export function listenerText(listener: Listener): string {
+export function listenerText(listener: ListenPoint): string {
   return typeof listener === 'string' ? listener : addressText(listener)
 }
 
@@ -41,7 +41,10 @@ export function listenerText(listener: Listener): string {
  * A drop-in that makes the socket unit listen where memcached does.
  * @param access Of the Unix socket, if there is one.
  */
-export function socketDropIn(listeners: readonly Listener[], access: SocketAccess | null): string {
+export function socketDropIn(
+  listeners: readonly ListenPoint[],
+  access: SocketAccess | null,
+): string {
   const lines = [
     "# Written by raftcached takeover: memcached's addresses.",
     '[Socket]',

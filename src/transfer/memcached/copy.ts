@@ -16,6 +16,8 @@ const RETRY_MS = 30_000
 const RETRY_PAUSE_MS = 300
 /** A copy that follows rests between passes for this long, or for half as long as its last listing. */
 const PAUSE_MS = 100
+/** Batches shrink after a failure, because a slow server may time out on a large one. */
+const BATCH_KEYS = { min: 10, max: 500, divisor: 5 } as const
 const OMITTED_MAX = 10
 const KEYS_AT_ONCE = 1_000
 /** The CAS uniques that copies choose lie above those of a log, and below those of a volatile cache. */
@@ -85,6 +87,7 @@ export class Copy {
   readonly #task: CopyTask
   readonly #peers: readonly Peer[]
   #passCount = 0
+  #batchKeys: number = BATCH_KEYS.max
   /** Each peer's count of evictions when this copy first asked, and last. */
   readonly #evictions = new Map<Peer, { readonly first: number; last: number }>()
 
@@ -264,6 +267,7 @@ export class Copy {
       await assertSamePeers()
       const options = {
         ...this.#task,
+        batchKeys: this.#batchKeys,
         assertSamePeers,
         onProgress: (...counts: [number, number]) => {
           onBatch()
@@ -271,7 +275,11 @@ export class Copy {
         },
       }
       const pass = new CopyPass(options, ++this.#passCount)
-      await pass.run()
+      await pass.run().catch((error) => {
+        this.#batchKeys = Math.max(BATCH_KEYS.min, Math.floor(this.#batchKeys / BATCH_KEYS.divisor))
+        throw error
+      })
+      this.#batchKeys = Math.min(BATCH_KEYS.max, 2 * this.#batchKeys)
       await assertSamePeers()
       onPass(pass.result, io.clock.wallMs() - startMs)
       return { result: pass.result, startMs }

@@ -15,7 +15,6 @@ import type { ItemAnswer, ItemRequest } from './requests.ts'
 import type { Selection } from './selection.ts'
 import { type CopyState, KeyRecord } from './state.ts'
 
-const BATCH_KEYS = 500
 const BATCH_BYTES = 4 * MIB
 /** Expiry times are whole seconds of different clocks. */
 export const SLACK_S = 2
@@ -28,6 +27,8 @@ export interface PassOptions {
   readonly target: Peer
   readonly selection: Selection
   readonly state: CopyState
+  /** The most keys in one batch. */
+  readonly batchKeys: number
   /** Rejects if a source has lost its items, or the target its copies. */
   readonly assertSamePeers: () => Promise<void>
   /** Called after each batch. It may throw to end the pass. */
@@ -132,7 +133,7 @@ export class CopyPass {
   #batchFrom(keys: readonly string[], first: number): Change[] {
     const batch: Change[] = []
     let bytes = 0
-    for (const key of keys.slice(first, first + BATCH_KEYS)) {
+    for (const key of keys.slice(first, first + this.#options.batchKeys)) {
       const record = this.#options.state.records.get(key) as KeyRecord
       bytes += record.listedBytes
       if (bytes > BATCH_BYTES && batch.length > 0) break

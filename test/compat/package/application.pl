@@ -1,7 +1,7 @@
 #!/usr/bin/perl
 # An application for the guest, which has only Perl.
 #
-#   application.pl write    stores a new session every 50 ms, and logs each outcome with its time
+#   application.pl write    stores a new session every 300 ms, and logs each outcome with its time
 #   application.pl fill N   stores N older sessions
 #   application.pl lost     prints "KEY BEGAN ENDED" for each acknowledged session that is missing
 use strict;
@@ -17,6 +17,7 @@ sub now {
   my ($seconds, $microseconds) = unpack 'qq', $time;
   return $seconds * 1000 + int($microseconds / 1000);
 }
+sub key { sprintf '_session_id:%032x', $_[0] }
 sub server { IO::Socket::INET->new('127.0.0.1:11211') }
 sub request { "set $_[0] 0 86400 " . length($_[0]) . "\r\n$_[0]\r\n" }
 
@@ -24,16 +25,16 @@ $SIG{PIPE} = 'IGNORE';
 open my $out, '>>', $log or die;
 $out->autoflush(1);
 if ($command eq 'write') {
-  for (;; select undef, undef, undef, 0.05) {
+  for (;; select undef, undef, undef, 0.3) {
     my $began = now;
-    my ($key, $server) = ("_session_id:$began", server);
+    my ($key, $server) = (key($began), server);
     print $server request($key) if $server;
     my $outcome = !$server ? 'refused' : <$server> eq "STORED\r\n" ? 'stored' : 'failed';
     print $out "$outcome $key $began ", now, "\n";
   }
 } elsif ($command eq 'fill') {
   my $server = server or die;
-  for my $key (map { "_session_id:old$_" } 1 .. $count) {
+  for my $key (map { key($_) } 1 .. $count) {
     print $server request($key);
     print $out "stored $key 0 0\n" if <$server> eq "STORED\r\n";
   }

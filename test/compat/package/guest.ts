@@ -73,7 +73,10 @@ export class Guest {
     const qemu = spawn('qemu-system-x86_64', [
       ...'-accel tcg -cpu qemu64 -m 2048 -nic none -display none -monitor none'.split(' '),
       ...['-kernel', file('vmlinuz'), '-initrd', file('initrd')],
-      ...['-append', 'root=/dev/vda rw quiet console=ttyS0 mitigations=off'],
+      ...[
+        '-append',
+        'root=/dev/vda rw quiet console=ttyS0 mitigations=off tsc=reliable clocksource=tsc',
+      ],
       ...['-drive', `file=${join(this.#directory, 'disk')},format=raw,if=virtio`],
       ...['-serial', `file:${join(this.#directory, 'console')}`, '-serial', 'stdio'],
     ])

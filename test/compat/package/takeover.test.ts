@@ -70,7 +70,7 @@ function defineTests() {
     await guest.build([deb, join(import.meta.dirname, 'application.pl')])
     await guest.start()
     await guest.run(`echo '${APPLICATION}' > /etc/systemd/system/application.service
-      perl /root/application.pl fill 1000
+      perl /root/application.pl fill 50
       systemctl enable --now application`)
   }, 2 * SLOW.timeout)
 

@@ -2,8 +2,8 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { expect, onTestFinished } from 'vitest'
 import { awaitMemcached, memcachedAt } from '../../../bin/store/takeover/memcached.ts'
-import type { Operation } from '../../../bin/store/takeover/operation.ts'
 import { keptKeysOf, storeAt } from '../../../bin/store/takeover/store.ts'
+import type { Takeover } from '../../../bin/store/takeover/takeover.ts'
 import { reportSwitch, Transfer } from '../../../bin/store/takeover/transfer.ts'
 import { longTest } from '../../support/long.ts'
 import { kill } from '../../support/processes.ts'
@@ -21,13 +21,13 @@ longTest('no session from before the reported window is lost', async ({ skip }) 
   const flags = ['-u', 'root', '-m', '256', '-l', address.host, '-p', `${address.port}`]
   const memcached: ChildProcess = spawn('memcached', flags)
   onTestFinished(() => kill(memcached))
-  const operation = {
+  const takeover = {
     signal: new AbortController().signal,
     defer: (cleanup: () => void) => onTestFinished(cleanup),
     makeDirectory: () => served.directory,
-  } as unknown as Operation
+  } as unknown as Takeover
 
-  const application = memcachedAt(operation, address)
+  const application = memcachedAt(takeover, address)
   await awaitMemcached(application)
   const acknowledgedMs = new Map<string, number>()
   const write = async (count: number) => {
@@ -41,13 +41,13 @@ longTest('no session from before the reported window is lost', async ({ skip }) 
     for (;;) await write(5).then(() => new Promise((resolve) => setTimeout(resolve, 10)))
   })().catch(() => {})
 
-  const target = storeAt(operation, { ...address, port: served.port })
+  const target = storeAt(takeover, { ...address, port: served.port })
   const sides = {
-    source: memcachedAt(operation, address),
+    source: memcachedAt(takeover, address),
     target,
     selection: await keptKeysOf(target),
   }
-  const transfer = await Transfer.start(operation, sides)
+  const transfer = await Transfer.start(takeover, sides)
   await transfer.assertComplete()
   const times = await transfer.switchOver(
     () => kill(memcached),

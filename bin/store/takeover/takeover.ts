@@ -18,7 +18,7 @@ export function say(text: string): void {
   process.stdout.write(`${printableMessage(text)}\n`)
 }
 
-export class Operation {
+export class Takeover {
   readonly #controller = new AbortController()
   readonly #cleanups: (() => unknown)[] = []
   readonly #isConfirmed: boolean
@@ -30,16 +30,16 @@ export class Operation {
   /** A signal never ends the process: it aborts the work if the switch has not begun. */
   static async run(
     isConfirmed: boolean,
-    work: (operation: Operation) => Promise<void>,
+    work: (takeover: Takeover) => Promise<void>,
   ): Promise<void> {
-    const operation = new Operation(isConfirmed)
-    const signals = onStopSignal(() => operation.#controller.abort())
+    const takeover = new Takeover(isConfirmed)
+    const signals = onStopSignal(() => takeover.#controller.abort())
     try {
       mkdirSync(WORK_DIRECTORY, { recursive: true })
-      await work(operation)
+      await work(takeover)
     } finally {
       const removeFiles = () => rmSync(WORK_DIRECTORY, { recursive: true, force: true })
-      for (const cleanup of [...operation.#cleanups, removeFiles, reload]) {
+      for (const cleanup of [...takeover.#cleanups, removeFiles, reload]) {
         try {
           await cleanup()
         } catch (error) {
@@ -83,7 +83,7 @@ export class Operation {
     return mkdtempSync(`${WORK_DIRECTORY}/private-`)
   }
 
-  /** Writes a unit file, which lasts until the operation ends. It takes effect at the next reload. */
+  /** Writes a unit file, which lasts until the command ends. It takes effect at the next reload. */
   addUnit(name: string, text: string): void {
     const path = `${RUNTIME_UNITS}/${name}`
     this.defer(() => rmSync(path, { force: true }))
