@@ -35,7 +35,10 @@ const SCRIPTS = {
     compat: suite('compat', 'client libraries, the browser, examples and upgrades'),
     stress: suite('stress', "a short fuzzer run and the benchmark's tests"),
     all: compiled('the gate for a release: every test and planted bug', 'test/release-gate/main'),
-    long: vitest('every test, with more rounds and fresh seeds; takes hours', [], { LONG: '1' }),
+    long: {
+      ...vitest('every test, with more rounds and fresh seeds; takes hours', [], { LONG: '1' }),
+      setup: [BUILD, COMPILE_TESTS],
+    },
   },
   check: {
     install: compiled('install the package as users do', 'test/compat/install/main'),

@@ -95,6 +95,7 @@ export const ALONE: readonly string[] = [
 export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
+  'test/e2e/auth/random-cluster.test.ts',
   'test/e2e/membership.test.ts',
   'test/e2e/resharding.test.ts',
 ]

@@ -199,6 +199,24 @@ test('a logout is passed on after the reply to its copy was lost', async () => {
   expect([relay.isDue, await old.get('s:a'), await old.get('s:b')]).toEqual([false, null, '2'])
 })
 
+test('a server that fails on large batches gets smaller ones', async () => {
+  const { memcached, store, old } = await prepare()
+  await Promise.all(Array.from({ length: 600 }, (_, at) => old.set(`s:${at}`, 'v')))
+  const port = await freePorts(1)
+  const relay = net.createServer((client) => {
+    const server = net.connect(memcached.port, '127.0.0.1').on('error', () => {})
+    server.pipe(client.on('error', () => {}))
+    client.on('data', (chunk) => {
+      if (`${chunk}`.split('\n').length > 200) client.destroy()
+      else server.write(chunk)
+    })
+  })
+  relay.listen(port, '127.0.0.1')
+  onTestFinished(() => void relay.close())
+  const { ended } = startCopy(store, 'import', '--from-memcached', `127.0.0.1:${port}`)
+  expect(await ended).toMatchObject({ code: 0, last: { targetKeys: 600 } })
+})
+
 test('an item that the store refuses makes the copy fail', async () => {
   const { copy, old, fresh } = await prepare(['-I', '4m'])
   await Promise.all([old.set('s:large', 'x'.repeat(2_000_000)), old.set('s:small', 'v')])
