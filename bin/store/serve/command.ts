@@ -123,7 +123,8 @@ async function serve(flags: ServeFlags): Promise<string> {
   const configured = { addresses: tcpAddresses(flags), path: unixSocket && resolve(unixSocket) }
   const endpoints = await withInherited(configured, flags.hasOwnAddress === true)
   const { addresses: listen, path: socketPath, areSocketsKept } = endpoints
-  await assertLocal(listen)
+  // A member of a cluster waits for a late network instead, by being restarted.
+  if (!flags.join) await assertLocal(listen)
   const socket = socketPath === undefined ? null : { path: socketPath, mode: flags.unixMask }
   /** The Unix socket, if there is no TCP. */
   const path = listen.length === 0 ? (socketPath ?? null) : null

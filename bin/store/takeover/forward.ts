@@ -31,14 +31,13 @@ import {
   readConfig,
 } from './memcached.ts'
 import { chooseSettings, type PrefixLists } from './settings.ts'
-import { DATA_DIRECTORY, keptKeysOf, startStaged, stopStaged, storeAt } from './store.ts'
+import { DATA_DIRECTORY, keptKeysOf, startStaged, storeAt } from './store.ts'
 import {
   enableRaftcached,
   isActive,
   isTakenOver,
   MEMCACHED,
   propertyOf,
-  reload,
   rememberBoundUnits,
   SERVICE,
   SOCKET,
@@ -68,10 +67,6 @@ interface Plan {
 }
 
 export async function takeOver(takeover: Takeover, flags: ForwardFlags): Promise<void> {
-  // A takeover that was killed may have left its override and its server.
-  takeover.removeOverride(MEMCACHED)
-  await stopStaged()
-  await reload()
   if (await isTakenOver()) {
     if (await isActive(SERVICE)) return say('raftcached has already replaced memcached.')
     throw new Error(
@@ -112,6 +107,12 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
   for (const unit of [SERVICE, SOCKET]) {
     if (await isActive(unit)) throw new Error(`${unit} is in use beside memcached: stop it first`)
   }
+  if (!(await isActive(MEMCACHED))) {
+    const data = dataFiles().length > 0 ? `with the items in ${DATA_DIRECTORY}` : 'empty'
+    throw new Error(
+      `${MEMCACHED} is not running: start it, or start raftcached ${data} by systemctl enable --now ${SERVICE} ${SOCKET}`,
+    )
+  }
   await assertReplaceable()
   const config = await readConfig()
   if (dataFiles().length > 0 && !flags.replace) {
@@ -138,6 +139,14 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
     found,
   )
   showKeys(found, selection)
+  for (const { prefix, known } of found.prefixes) {
+    if (known?.use !== 'session' || selection.includes(prefix)) continue
+    const what = `the sessions of ${known.software} under ${textOf(prefix)} would be lost`
+    if (!flags.keep && !flags.evict && !flags.except) {
+      throw new Error(`with the prefixes that are configured, ${what}: choose the keys with --keep`)
+    }
+    printWarning(what)
+  }
   return { memcached, listeners, environment }
 }
 
@@ -182,6 +191,9 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
   say(`Starting raftcached with the options of ${CONFIG_FILE}`)
   takeover.override(MEMCACHED, ...STOP_AT_ONCE)
   const staged = await startStaged(takeover)
+  if ((await staged.facts()).itemCount > 0) {
+    throw new Error(`${SERVICE} has outdated items in another directory: move its --data away`)
+  }
   const selection = await keptKeysOf(staged)
   say('Copying while memcached serves')
   const transfer = await Transfer.start(takeover, {
@@ -196,6 +208,7 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
     () => {
       takeover.assertNotInterrupted()
       onStop()
+      takeover.holdMemcached(true)
       return stopAlone(MEMCACHED)
     },
     async () => {

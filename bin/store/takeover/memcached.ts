@@ -9,7 +9,7 @@ import { STANDALONE, throughSocket } from '../../lib/standalone.ts'
 import { parseConfigFile } from '../serve/config-file.ts'
 import { type ServeFlags, tcpAddresses } from '../serve/options.ts'
 import { dialAddress } from './store.ts'
-import { isActive, MEMCACHED, propertyOf } from './systemd.ts'
+import { MEMCACHED, propertyOf } from './systemd.ts'
 import { DROP_IN, type Takeover } from './takeover.ts'
 import { type ListenPoint, riskySetting } from './units.ts'
 
@@ -47,11 +47,6 @@ export async function awaitMemcached(peer: MemcachedPeer): Promise<void> {
 /** @throws Error unless the unit runs as packaged, so that an alias can replace it. */
 export async function assertReplaceable(): Promise<void> {
   const byHand = 'follow the guide "Move from memcached" instead'
-  if (!(await isActive(MEMCACHED))) {
-    throw new Error(
-      `${MEMCACHED} is not running: start it, or start empty with systemctl enable --now raftcached-serve.service raftcached-serve.socket`,
-    )
-  }
   const path = await propertyOf(MEMCACHED, 'FragmentPath')
   if (path.startsWith('/etc/')) {
     throw new Error(`${path} has the name that raftcached needs: remove the file, or ${byHand}`)

@@ -10,12 +10,11 @@ import {
 import { clusterWith } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
 import { socketAddress } from '../../lib/standalone.ts'
-import { reload, SERVICE, SOCKET, systemctl } from './systemd.ts'
+import { reload, SERVICE, SOCKET, STAGED, stopTemporary, systemctl } from './systemd.ts'
 import { type Takeover, WORK_DIRECTORY } from './takeover.ts'
 import { type ListenPoint, withoutSocket } from './units.ts'
 
 export const DATA_DIRECTORY = '/var/lib/raftcached-serve'
-export const STAGED = 'raftcached-staged.service'
 const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
 const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
 
@@ -59,15 +58,10 @@ export async function startStaged(takeover: Takeover): Promise<ClusterPeer> {
   ]
   takeover.addUnit(STAGED, `${unit.join('\n')}\n`)
   await reload()
-  takeover.defer(stopStaged)
+  takeover.defer(() => stopTemporary(STAGED))
   await systemctl('restart', STAGED).catch(() => {
     const last = readFileSync(log, 'utf8').trim().split('\n').at(-1)
     throw new Error(`the server cannot start: ${last || `see journalctl --unit ${STAGED}`}`)
   })
   return storeAt(takeover, STAGED_SOCKET)
-}
-
-/** The unit does not exist unless a takeover is running, or was killed. */
-export async function stopStaged(): Promise<void> {
-  await systemctl('stop', STAGED.replace('.service', '.*'))
 }

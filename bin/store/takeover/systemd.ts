@@ -4,6 +4,9 @@ import { spawn } from 'node:child_process'
 export const MEMCACHED = 'memcached.service'
 export const SERVICE = 'raftcached-serve.service'
 export const SOCKET = 'raftcached-serve.socket'
+/** Each receives the keys on a private socket, before the switch. */
+export const STAGED = 'raftcached-staged.service'
+export const STAGED_MEMCACHED = 'raftcached-staged-memcached.service'
 
 /** The settings with which a stop frees a port at once. A graceful stop goes on accepting writes. */
 export const STOP_AT_ONCE = ['KillSignal=SIGKILL', 'SuccessExitStatus=SIGKILL']
@@ -46,19 +49,29 @@ export function stopAlone(unit: string, ...flags: string[]): Promise<string> {
   return systemctl('stop', '--job-mode=ignore-dependencies', ...flags, unit)
 }
 
+/** With a pattern, a unit that does not exist is no error. */
+export function stopTemporary(service: string): Promise<string> {
+  return systemctl('stop', service.replace('.service', '.*'))
+}
+
 /** Whether memcached.service is a name of raftcached's service. */
 export async function isTakenOver(): Promise<boolean> {
   return (await propertyOf(MEMCACHED, 'Id')) === SERVICE
 }
 
 /**
- * systemd stops units with `BindsTo=` however memcached stops.
+ * systemd stops units with `BindsTo=` however memcached stops, and the units that require those.
  * @returns a function that starts those that are running now.
  */
 export async function rememberBoundUnits(): Promise<() => Promise<void>> {
+  const namesIn = async (unit: string, properties: string) =>
+    (await propertyOf(unit, properties)).split(/\s+/).filter(Boolean)
   const running: string[] = []
-  for (const unit of (await propertyOf(MEMCACHED, 'BoundBy')).split(' ').filter(Boolean)) {
-    if (await isActive(unit)) running.push(unit)
+  const units = new Set(await namesIn(MEMCACHED, 'BoundBy'))
+  for (const unit of units) {
+    if (!(await isActive(unit))) continue
+    running.push(unit)
+    for (const next of await namesIn(unit, 'RequiredBy,BoundBy,ConsistsOf')) units.add(next)
   }
   return async () => {
     if (running.length > 0) await systemctl('start', '--no-block', ...running)

@@ -1,15 +1,25 @@
 /** One takeover or undo: its dialogue, its temporary files, and the cleanup after any outcome. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { explain } from '../../../src/admin/explain.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { onStopSignal } from '../../lib/signals.ts'
-import { reload } from './systemd.ts'
+import {
+  MEMCACHED,
+  reload,
+  runProgram,
+  SERVICE,
+  STAGED,
+  STAGED_MEMCACHED,
+  stopTemporary,
+} from './systemd.ts'
 
 /** In memory, so that a full disk or a power failure leaves nothing behind. */
 export const WORK_DIRECTORY = '/run/raftcached-takeover'
+export const MEMORY_DIRECTORY = `${WORK_DIRECTORY}/memory`
+const HOLD_FILE = `${WORK_DIRECTORY}/hold`
 const RUNTIME_UNITS = '/run/systemd/system'
 /** Marks the drop-ins of a takeover. It sorts last, so that they override others. */
 export const DROP_IN = 'zz-raftcached-takeover.conf'
@@ -35,11 +45,13 @@ export class Takeover {
     const takeover = new Takeover(isConfirmed)
     const signals = onStopSignal(() => takeover.#controller.abort())
     try {
-      mkdirSync(WORK_DIRECTORY, { recursive: true })
+      // A killed command leaves its units and files.
+      if (existsSync(WORK_DIRECTORY)) await removeTemporaries()
+      mkdirSync(WORK_DIRECTORY)
+      chmodSync(WORK_DIRECTORY, 0o755)
       await work(takeover)
     } finally {
-      const removeFiles = () => rmSync(WORK_DIRECTORY, { recursive: true, force: true })
-      for (const cleanup of [...takeover.#cleanups, removeFiles, reload]) {
+      for (const cleanup of [...takeover.#cleanups, removeTemporaries]) {
         try {
           await cleanup()
         } catch (error) {
@@ -86,18 +98,41 @@ export class Takeover {
   /** Writes a unit file, which lasts until the command ends. It takes effect at the next reload. */
   addUnit(name: string, text: string): void {
     const path = `${RUNTIME_UNITS}/${name}`
-    this.defer(() => rmSync(path, { force: true }))
     mkdirSync(dirname(path), { recursive: true })
-    writeFileSync(path, text, { mode: 0o644 })
+    writeFileSync(path, text)
+    chmodSync(path, 0o644)
   }
 
-  /** Overrides settings of a service, likewise. */
+  /** Overrides settings of a service, likewise. `holdMemcached` needs an override of memcached. */
   override(service: string, ...settings: string[]): void {
-    this.addUnit(`${service}.d/${DROP_IN}`, ['[Service]', ...settings, ''].join('\n'))
+    const condition = service === MEMCACHED ? ['[Unit]', `ConditionPathExists=!${HOLD_FILE}`] : []
+    this.addUnit(`${service}.d/${DROP_IN}`, [...condition, '[Service]', ...settings, ''].join('\n'))
   }
 
-  /** Also removes an override that a killed takeover has left. */
-  removeOverride(service: string): void {
-    rmSync(`${RUNTIME_UNITS}/${service}.d/${DROP_IN}`, { force: true })
+  /** Keeps other units from starting memcached in the middle of a switch. */
+  holdMemcached(isHeld: boolean): void {
+    if (isHeld) writeFileSync(HOLD_FILE, '')
+    else rmSync(HOLD_FILE, { force: true })
   }
+
+  removeOverride(service: string): void {
+    rmSync(overridePath(service), { force: true })
+  }
+}
+
+function overridePath(service: string): string {
+  return `${RUNTIME_UNITS}/${service}.d/${DROP_IN}`
+}
+
+/** The units go first: without its configuration file, memcached would run as root on all addresses. */
+async function removeTemporaries(): Promise<void> {
+  await stopTemporary(STAGED)
+  await stopTemporary(STAGED_MEMCACHED)
+  const units = [`${RUNTIME_UNITS}/${STAGED}`, ...[MEMCACHED, SERVICE].map(overridePath)]
+  for (const path of units) rmSync(path, { force: true })
+  await reload()
+  // The memory stays mapped until memcached exits.
+  if (existsSync(MEMORY_DIRECTORY))
+    await runProgram('umount', '--lazy', MEMORY_DIRECTORY).catch(() => {})
+  rmSync(WORK_DIRECTORY, { recursive: true, force: true })
 }

@@ -32,9 +32,12 @@ export interface Sides {
 export class Transfer {
   readonly #copy: Copy
   readonly #target: Peer
+  /** Ends the effect of signals. */
+  readonly #detach: () => void
   #keyCount = 0
 
-  private constructor(copy: Copy, target: Peer) {
+  private constructor(copy: Copy, target: Peer, detach: () => void) {
+    this.#detach = detach
     this.#copy = copy
     this.#target = target
   }
@@ -53,15 +56,20 @@ export class Transfer {
       shownMs = io.clock.monotonicMs()
       say(`  copied ${doneCount} of ${counted(totalCount, 'key')}`)
     }
-    const task = { io, sources: [source], target, selection, state, signal, onProgress }
+    const controller = new AbortController()
+    const abort = () => controller.abort()
+    if (signal.aborted) abort()
+    signal.addEventListener('abort', abort)
+    const task = { io, sources: [source], target, selection, state, onProgress }
     const copy = new Copy({
       ...task,
+      signal: controller.signal,
       follows: false,
       ifOccupied: 'add',
       onNote: (text) => say(`  ${text}`),
       onPass: () => {},
     })
-    const transfer = new Transfer(copy, target)
+    const transfer = new Transfer(copy, target, () => signal.removeEventListener('abort', abort))
     await copy.begin()
     await transfer.#pass()
     // The second pass finds the items that the first listing has missed.
@@ -79,11 +87,12 @@ export class Transfer {
     throw new Error(`${what}: raise -m in /etc/memcached.conf`)
   }
 
-  /** Makes passes until they get no shorter, and then moves the port without delay. */
+  /** Makes passes until they get no shorter, and then moves the port at once. It ignores signals. */
   async switchOver(
     close: () => Promise<unknown>,
     open: () => Promise<unknown>,
   ): Promise<SwitchTimes> {
+    this.#detach()
     let lastPassMs = 0
     let previousMs = Number.POSITIVE_INFINITY
     for (let left = LAST_PASSES_MAX; left > 0; left--) {

@@ -42,7 +42,7 @@ function defineTests() {
     return stats.includes('store_version') ? 'raftcached' : 'memcached'
   }
   const switchWith = async (flags: string) => {
-    const output = await guest.run(`raftcached takeover --yes ${flags}`)
+    const output = await guest.run(`umask 077; raftcached takeover --yes ${flags}`)
     expect(output).toMatch(/The port was closed for at most [\d.]+ s/)
     const [, from = '', to = ''] = /Writes from (\S+) to (\S+) /.exec(output) ?? []
     windows.push([Date.parse(from), Date.parse(to)])
@@ -70,6 +70,7 @@ function defineTests() {
     await guest.build([deb, join(import.meta.dirname, 'application.pl')])
     await guest.start()
     await guest.run(`echo '${APPLICATION}' > /etc/systemd/system/application.service
+      echo '-c 2000' >> /etc/memcached.conf
       perl /root/application.pl fill 50
       systemctl enable --now application`)
   }, 2 * SLOW.timeout)
@@ -147,8 +148,8 @@ function defineTests() {
   })
 
   test('a purge of memcached and a power cut lose nothing', SLOW, async () => {
-    await guest.run('dpkg --purge memcached; systemctl start raftcached-serve')
-    await guest.run('while systemctl list-jobs | grep -q application; do sleep 1; done')
+    await guest.run('dpkg --purge memcached')
+    await guest.run('while systemctl list-jobs | grep -q service; do sleep 1; done')
     await expectSessionsIn('raftcached')
     await expectRefusal('--undo', /memcached is not installed/)
     // The log must not forget what was acknowledged.
@@ -159,7 +160,7 @@ function defineTests() {
   })
 
   test('an undo returns the sessions to memcached', SLOW, async () => {
-    await guest.run('dpkg -i /root/memcached_*.deb')
+    await guest.run('dpkg -i /root/memcached_*.deb; grep -x -e "-c 2000" /etc/memcached.conf')
     const before = await propertyOf('application', 'MainPID')
     expect(await switchWith('--undo')).not.toContain('started empty')
     expect(await propertyOf('application', 'MainPID')).toBe(before)
@@ -167,6 +168,7 @@ function defineTests() {
     expect(await guest.run('systemctl is-enabled memcached raftcached-serve')).toBe(
       'enabled\ndisabled',
     )
+    await expectRefusal('--undo', /nothing to undo/)
     await expectRefusal('', /has earlier data: add --replace/)
   })
 
