@@ -1,7 +1,8 @@
 /** Where a server or a proxy accepts clients. */
+
 import { findIps } from '../../src/io/find-ips.ts'
 import { type Address, addressText } from '../../src/io/io.ts'
-import { inheritSockets, io } from './io.ts'
+import { assertSocketPath, inheritSockets, io } from './io.ts'
 
 export interface Endpoints {
   readonly addresses: readonly Address[]
@@ -20,6 +21,9 @@ export async function withInherited(
   areAddressesGiven: boolean,
 ): Promise<Endpoints & { readonly areSocketsKept: boolean }> {
   const inherited = inheritSockets()
+  if (configured.path !== undefined && inherited?.path === undefined) {
+    assertCreatable(configured.path, inherited !== null)
+  }
   if (!inherited) return { ...configured, areSocketsKept: false }
   const addresses = [...inherited.addresses]
   for (const address of areAddressesGiven ? configured.addresses : []) {
@@ -40,6 +44,17 @@ export async function withInherited(
     throw conflict(configured.path, inherited.path)
   }
   return { addresses, path: inherited.path ?? configured.path, areSocketsKept: true }
+}
+
+function assertCreatable(path: string, hasSocketUnit: boolean): void {
+  try {
+    assertSocketPath(path)
+  } catch (error) {
+    const advice = hasSocketUnit
+      ? `; under systemd, set ListenStream=${path} in the socket unit`
+      : ''
+    throw new Error(`${(error as Error).message}${advice}`)
+  }
 }
 
 /** systemd replaces `/var/run` by `/run`, and other links may lead to the same socket. */

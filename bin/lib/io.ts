@@ -7,3 +7,4 @@ export { assertFree, assertLocal, freePort } from '../../src/io/free-addresses.t
 export { limitHeap } from '../../src/io/heap.ts'
 export { inheritSockets } from '../../src/io/inherited-sockets.ts'
 export { machineMemoryBytes, openFilesMax } from '../../src/io/node-js.ts'
+export { assertSocketPath } from '../../src/io/socket-file.ts'

@@ -39,6 +39,7 @@ export async function runService(name: string, run: () => Promise<void>): Promis
 function isBadSetting(error: unknown): boolean {
   if (error instanceof SettingError) return true
   const { code = '', syscall, cause } = error as NodeJS.ErrnoException
+  if (code === 'ENOTDIR' || (code === 'EEXIST' && syscall === 'mkdir')) return true
   if (code === 'EACCES' && (syscall === 'listen' || syscall === 'bind')) return true
   const { code: causeCode = '' } = (cause ?? {}) as NodeJS.ErrnoException
   const transient = uptime() < BOOT_S ? [...TRANSIENT, ...TRANSIENT_AT_BOOT] : TRANSIENT

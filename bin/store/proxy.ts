@@ -92,9 +92,10 @@ async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
   const logger = await loadLogger(`proxy-${client.port}`, flags.verbose)
   const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
   const { tls, io: memberIo } = await watchTls(io, logger, flags)
+  const upstream = flags.memberTls ? memberIo : await upstreamIo(flags)
   await runUntilStopped('.', async () => {
     const proxy = await ProxyServer.start({
-      io: flags.memberTls ? memberIo : await upstreamIo(flags),
+      io: upstream,
       logger,
       tls,
       connectionsMax,

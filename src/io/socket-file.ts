@@ -16,6 +16,13 @@ export const SOCKET_PATH_BYTES_MAX = process.platform === 'linux' ? 107 : 103
 
 /** Removes a stale socket. @throws Error if no socket can be created at this path. */
 export async function prepareSocketFile(path: string): Promise<void> {
+  assertSocketPath(path)
+  await removeLeftover(path)
+  assertWritableBeside(path)
+}
+
+/** @throws Error if no socket could be created at this path, even once an existing one is gone. */
+export function assertSocketPath(path: string): void {
   const bytes = Buffer.byteLength(path)
   if (bytes > SOCKET_PATH_BYTES_MAX) {
     throw new Error(
@@ -28,9 +35,18 @@ export async function prepareSocketFile(path: string): Promise<void> {
       `the Unix socket ${path} can't be created because there is no directory ${directory}: create it, or choose another path`,
     )
   }
-  await removeLeftover(path)
+  const found = fileAt(path)
+  if (!found) assertWritableBeside(path)
+  else if (!found.isSocket()) throw otherFileError(path)
+}
+
+function otherFileError(path: string): Error {
+  return new Error(`${path} exists and is not a Unix socket: choose another path, or remove it`)
+}
+
+function assertWritableBeside(path: string): void {
   try {
-    accessSync(directory, constants.W_OK)
+    accessSync(dirname(path), constants.W_OK)
   } catch (error) {
     throw creationError(path, error as NodeJS.ErrnoException)
   }
@@ -68,9 +84,7 @@ async function removeLeftover(path: string): Promise<void> {
   for (;;) {
     const found = fileAt(path)
     if (!found) return
-    if (!found.isSocket()) {
-      throw new Error(`${path} exists and is not a Unix socket: choose another path, or remove it`)
-    }
+    if (!found.isSocket()) throw otherFileError(path)
     const refusal = await connectTo(path)
     if (refusal === null) {
       throw new Error(

@@ -39,6 +39,8 @@ test('--check validates beside a running server, and creates nothing', async () 
     ['--config', at('conf')],
     ['-Y', at('none')],
     ['-M', '--cache-mode'],
+    ['--data', at('conf')],
+    ['-s', at('conf')],
     ['-l', '192.0.2.1'],
   ]
   for (const flags of bad) expect((await check(...flags)).code, `${flags}`).toBe(1)
@@ -51,6 +53,9 @@ test('with --sysexits a bad setting exits with 78, and a port that is in use wit
     ['addsrv', '--cip', '0.0.0.0', '--data', at('server')],
     ['addlb', '--cluster-key', at('none'), '--data', at('lb')],
     ['proxy', '--cport', 'x'],
+    ['proxy', '--cport', served.port, '--upstream-tls-ca', at('none')],
+    served.args('-s', at('none/socket')),
+    served.args('--data', commandPath('store')),
     [
       'backup',
       '--every',
@@ -164,6 +169,7 @@ test.each([
   [{ MEMCACHED_PASSWORD: 'a\nb:c' }, []],
   [{ MEMCACHED_PASSWORD_FILE: '/dev/null' }, []],
   [{ MEMCACHED_USERNAME: 'app' }, []],
+  [{ MEMCACHED_CACHE_SIZE: '512' }, ['serve']],
 ])('the image refuses %j with the arguments %j', async (variables, args) => {
   const run = runImage(variables, ...args)
   await eventually('it exits', () => run.child.exitCode !== null && run.log !== '')

@@ -176,7 +176,6 @@ const SERVER_PARTS = [
   'member.ts',
   'options.ts',
   'identify.ts',
-  'setting-error.ts',
   'standalone.ts',
   'offline',
   'memcached',
@@ -194,6 +193,7 @@ const SERVER_PARTS = [
   'keystore',
   'log',
   'raft',
+  'setting-error.ts',
 ]
 
 test('parts of a server import only from lower layers', () => {

@@ -13,7 +13,7 @@ import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
 import { withInherited } from '../../lib/endpoints.ts'
 import { VERSION } from '../../lib/environment.ts'
-import { assertFree, assertLocal, io, limitHeap } from '../../lib/io.ts'
+import { assertFree, assertLocal, assertSocketPath, io, limitHeap } from '../../lib/io.ts'
 import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
 import {
@@ -106,6 +106,8 @@ async function check(flags: ServeFlags): Promise<void> {
   const listen = tcpAddresses(flags)
   assertHttpPort(flags, listen)
   await assertLocal(listen)
+  if (flags.unixSocket !== undefined) assertSocketPath(flags.unixSocket)
+  if (flags.data !== undefined) await io.disk.list(resolve(flags.data))
   if (isRoot() && flags.user !== undefined) idOf('-u', flags.user)
   const logger = await loadLogger('serve')
   const warning = cgroupWarning('-m', flags)

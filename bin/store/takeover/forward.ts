@@ -90,7 +90,9 @@ export async function takeOver(takeover: Takeover, flags: ForwardFlags): Promise
     say(`The switch has failed: ${explain(error)}`)
     await restoreMemcached(takeover)
     progress.isDataNeeded = false
-    throw new Error(`memcached is back in service: see journalctl --unit ${SERVICE} for the cause`)
+    throw new Error(
+      `memcached is back in service: see journalctl --unit 'raftcached*' for the cause`,
+    )
   }
 }
 
@@ -122,7 +124,7 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
   }
   const memcached = memcachedAt(takeover, firstListener(config))
   await assertIsService(memcached)
-  const listeners = listenersOf(await memcached.stats('conns'))
+  const listeners = listenersOf(await memcached.stats('settings'), await memcached.stats('conns'))
   const neededBytes = peakMemoryBytes(config.memoryLimit ?? 64 * MIB)
   if (neededBytes > totalmem()) {
     printWarning(
@@ -163,7 +165,7 @@ function showKeys({ prefixes }: MemcachedSurvey, selection: Selection): void {
     const name = `${textOf(prefix) || '(other keys)'}${known ? `  (${known.software})` : ''}`
     row(String(items), sizeText(bytes), fate, name)
   }
-  say('Kept keys are copied, survive restarts, and are never evicted. The cache starts empty.')
+  say('Kept keys are copied, survive restarts, and are never evicted. Other keys are not copied.')
 }
 
 /** Writes the settings. Unless the data is needed in the end, the machine is left as it was. */
@@ -230,7 +232,7 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
   say(`raftcached has replaced memcached, with ${counted(keyCount, 'kept key')}.`)
   reportSwitch(times)
   say(`New connections then waited for at most ${(waitedMs / 1000).toFixed(2)} s.`)
-  say(`The prefixes are in ${ENVIRONMENT_FILE}. To go back, run store takeover --undo`)
+  say(`The settings are in ${ENVIRONMENT_FILE}. To go back, run store takeover --undo`)
 }
 
 /** Stores and deletes a kept key, which needs the disk. */

@@ -37,7 +37,10 @@ export function chooseSettings(
     if (LISTS.some((name) => typed[name])) {
       throw new Error('memcached runs with -M, so every key is kept: give no prefixes')
     }
-    return { selection: selectByLists([], [], []), environment }
+    // An earlier takeover may have set these, and they contradict -M.
+    const names = ['evict', 'cache_mode', 'volatile_cache']
+    const cleared = names.reduce((text, name) => withVariable(text, name, ''), environment)
+    return { selection: selectByLists([], [], []), environment: cleared }
   }
   const [keep, except, evict] = LISTS.map((name) => {
     const text = variableIn(environment, name)

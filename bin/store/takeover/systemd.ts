@@ -25,7 +25,8 @@ export async function runProgram(program: string, ...args: string[]): Promise<st
     child.stderr.setEncoding('utf8').toArray(),
   ])
   if (status === 0) return output.join('').trim()
-  throw new Error(`${[program, ...args].join(' ')} has failed (${errors.join('').split('\n')[0]})`)
+  const [why] = errors.join('').split('\n')
+  throw new Error(`${[program, ...args].join(' ')} has failed${why ? ` (${why})` : ''}`)
 }
 
 export function systemctl(...args: string[]): Promise<string> {

@@ -1,6 +1,8 @@
 /** Reads and composes the text of systemd units. Pure. */
+
 import { splitAddress } from '../../../src/client/where.ts'
 import { type Address, addressText } from '../../../src/io/io.ts'
+import { textOf } from '../../../src/protocol/latin1.ts'
 import type { StatLines } from '../../../src/transfer/memcached/peer.ts'
 
 /** A TCP address, or the path of a Unix socket. */
@@ -16,12 +18,14 @@ export interface SocketAccess {
 const HARMLESS =
   /^(Description|Documentation|After|Before|Wants|Requires|PartOf|OnFailure|Restart\w*|StartLimit\w+|Limit(NOFILE|MEMLOCK|CORE)|Nice|OOM\w+|CPU\w+|WantedBy)$/
 
-/** @param connections memcached's reply to `stats conns`. */
-export function listenersOf(connections: StatLines): ListenPoint[] {
+/** Reads memcached's replies to `stats settings` and `stats conns`. The latter truncates a path. */
+export function listenersOf(settings: StatLines, connections: StatLines): ListenPoint[] {
+  const path = settings.get('domain_socket') ?? 'NULL'
+  if (path !== 'NULL') return [parseListener(textOf(path))]
   return [...connections].flatMap(([name, state]) => {
     if (state !== 'conn_listening') return []
     const text = connections.get(name.replace(/state$/, 'addr')) ?? ''
-    return parseListener(text.replace(/^(tcp6?|unix):/, ''))
+    return parseListener(text.replace(/^tcp6?:/, ''))
   })
 }
 

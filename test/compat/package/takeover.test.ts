@@ -1,6 +1,7 @@
 /**
  * The life of the .deb on a machine with systemd, under an application that requires memcached and
- * writes sessions. Each test continues from the state that the previous one has left.
+ * writes sessions. Each test continues from the state that the previous one has left. LONG=1 adds a
+ * failed switch and the removal of the package.
  */
 import { spawnSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
@@ -171,6 +172,8 @@ function defineTests() {
     await expectRefusal('--undo', /nothing to undo/)
     await expectRefusal('', /has earlier data: add --replace/)
   })
+
+  if (!process.env.LONG) return
 
   test('a switch that fails puts memcached back, with the sessions', SLOW, async () => {
     const dropIn = '/etc/systemd/system/raftcached-serve.socket.d/broken.conf'

@@ -50,4 +50,6 @@ test('a prefix with special characters is quoted, and read back', () => {
 test('with -M, every key is kept and no mode is set', () => {
   const { environment, selection } = chooseSettings({}, { disableEvictions: true }, '', EMPTY)
   expect([environment, selection.includes('page')]).toEqual(['', true])
+  const again = chooseSettings({}, { disableEvictions: true }, MODES, EMPTY)
+  expect(again.environment).toBe(MODES.replaceAll('=1', '='))
 })
