@@ -84,6 +84,7 @@ describe('bash', () => {
       'growth',
       'evict',
       'keep',
+      'except',
     ])
     expect(await offered('store', 'config', '--lb', 'h', ':', '1', 'r')).toEqual(['reads'])
     expect(await offered('store', 'config', 'reads', 'r')).toEqual([])
