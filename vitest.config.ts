@@ -3,6 +3,7 @@ import { defineConfig, type Plugin } from 'vitest/config'
 import { filesOf, runsAlone } from './test/suites.ts'
 import { NO_SKIPS } from './test/support/runner/no-skips.ts'
 import { ProgressReporter } from './test/support/runner/progress.ts'
+import { SlowestFirst } from './test/support/runner/sequencer.ts'
 
 const ROOT = import.meta.dirname
 /** The simulator sets this variable to run a test against a planted bug. */
@@ -54,6 +55,7 @@ const SETTINGS = {
 
 export default defineConfig({
   test: {
+    sequence: { sequencer: SlowestFirst },
     reporters: [
       'default',
       ...(CI ? [NO_SKIPS] : []),

@@ -100,6 +100,12 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/e2e/resharding.test.ts',
 ]
 
+/** With their long tests, these take many minutes. They must not be in `ALONE`. */
+export const SLOWEST: readonly string[] = [
+  'test/compat/package/takeover.test.ts',
+  'test/compat/page/random.test.ts',
+]
+
 export function runsAlone(file: string, hasLongTests: boolean): boolean {
   return [...ALONE, ...(hasLongTests ? ALONE_IF_LONG : [])].some((path) => file.startsWith(path))
 }
