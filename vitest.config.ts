@@ -1,9 +1,8 @@
 import { dirname, join, relative } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
-import { filesOf, runsAlone } from './test/suites.ts'
+import { filesOf, GUEST_FILE, runsAlone } from './test/suites.ts'
 import { NO_SKIPS } from './test/support/runner/no-skips.ts'
 import { ProgressReporter } from './test/support/runner/progress.ts'
-import { SlowestFirst } from './test/support/runner/sequencer.ts'
 
 const ROOT = import.meta.dirname
 /** The simulator sets this variable to run a test against a planted bug. */
@@ -27,8 +26,8 @@ const BUILT: Plugin = {
 /** Clusters are waited for half the time: three files at once keep two cores busy. */
 const WORKERS = 3
 
-const { SUITE, ALL, LONG, CI, PARTS } = process.env
-const FILES = filesOf(SUITE)
+const { SUITE, ALL, LONG, CI, PARTS, WITHOUT_GUEST } = process.env
+const FILES = filesOf(SUITE).filter((file) => !WITHOUT_GUEST || file !== GUEST_FILE)
 const isAlone = (file: string): boolean => runsAlone(file, Boolean(ALL || LONG))
 const isSlowRun = Boolean(SUITE || ALL || LONG)
 
@@ -55,7 +54,6 @@ const SETTINGS = {
 
 export default defineConfig({
   test: {
-    sequence: { sequencer: SlowestFirst },
     reporters: [
       'default',
       ...(CI ? [NO_SKIPS] : []),

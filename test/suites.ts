@@ -91,19 +91,20 @@ export const ALONE: readonly string[] = [
   'test/unit/io/',
 ]
 
+/**
+ * The emulated guest needs most of a core for a long time, but measures nothing. The release gate
+ * runs it beside the planted bugs, instead of among the other files.
+ */
+export const GUEST_FILE = 'test/compat/package/takeover.test.ts'
+
 /** These run alone if they include their long tests. */
 export const ALONE_IF_LONG: readonly string[] = [
+  GUEST_FILE,
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
   'test/e2e/auth/random-cluster.test.ts',
   'test/e2e/membership.test.ts',
   'test/e2e/resharding.test.ts',
-]
-
-/** With their long tests, these take many minutes. They must not be in `ALONE`. */
-export const SLOWEST: readonly string[] = [
-  'test/compat/package/takeover.test.ts',
-  'test/compat/page/random.test.ts',
 ]
 
 export function runsAlone(file: string, hasLongTests: boolean): boolean {

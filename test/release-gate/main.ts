@@ -2,11 +2,13 @@
  * `npm run suite -- all`, the gate for a release: every test, the long ones at their smallest size,
  * the packaging test, a short torture run and every planted bug. Later steps run even if one fails.
  */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { Command } from 'commander'
 import { CANARIES } from '../simulation/canaries.ts'
+import { GUEST_FILE } from '../suites.ts'
 import { ROOT } from '../support/root.ts'
 import { orphanedTests } from '../support/runner/orphans.ts'
 
@@ -33,17 +35,21 @@ if (orphans.length > 0) {
 }
 
 const results: string[] = []
-for (const step of stepsOfPart()) {
-  console.log(`\n=== ${step.name}\n`)
+for (const steps of stagesOfPart()) {
+  console.log(`\n=== ${steps.map(({ name }) => name).join(', and ')}\n`)
   const startMs = performance.now()
-  const isPassed = await run(step)
-  const minutes = ((performance.now() - startMs) / 60_000).toFixed(1)
-  results.push(`${isPassed ? 'passed' : 'FAILED'} ${minutes.padStart(5)} min  ${step.name}`)
-  if (!isPassed) process.exitCode = 1
+  const running = steps.map(async (step) => {
+    const isPassed = await run(step)
+    const minutes = ((performance.now() - startMs) / 60_000).toFixed(1)
+    results.push(`${isPassed ? 'passed' : 'FAILED'} ${minutes.padStart(5)} min  ${step.name}`)
+    if (!isPassed) process.exitCode = 1
+  })
+  await Promise.all(running)
 }
 console.log(`\n=== part ${shard}\n\n${results.join('\n')}`)
 
-function stepsOfPart(): Step[] {
+/** The steps of one stage run at the same time. */
+function stagesOfPart(): Step[][] {
   const isInPart = (_: unknown, at: number): boolean => at % partCount === part - 1
   const compiled = (name: string, source: string, ...args: string[]): Step => {
     return { name, args: ['--enable-source-maps', `dist-test/test/${source}/main.js`, ...args] }
@@ -54,16 +60,19 @@ function stepsOfPart(): Step[] {
     compiled('packaging', 'compat/install'),
     compiled('torture', 'stress/torture', '--seconds', TORTURE_SECONDS),
   ]
-  return [
-    {
-      name: 'tests',
-      args: [vitest, 'run', `--shard=${shard}`],
-      // With CI set, a skipped test fails the run.
-      env: { ALL: '1', BUILT: '1', CI: '1', PARTS: `${partCount}` },
-    },
-    ...programs.filter(isInPart),
+  // With CI set, a skipped test fails the run.
+  const env = { ALL: '1', BUILT: '1', CI: '1' }
+  const tests = {
+    name: 'tests',
+    args: [vitest, 'run', `--shard=${shard}`],
+    env: { ...env, PARTS: `${partCount}`, WITHOUT_GUEST: '1' },
+  }
+  const last = [
     ...(bugs.length > 0 ? [compiled('planted bugs', 'simulation', '--bug', ...bugs)] : []),
+    ...(part === partCount ? [{ name: 'the guest', args: [vitest, 'run', GUEST_FILE], env }] : []),
   ]
+  const stages = [[tests], ...programs.filter(isInPart).map((step) => [step]), last]
+  return stages.filter((steps) => steps.length > 0)
 }
 
 /** @returns whether the step passed. Exits if a signal interrupts it. */

@@ -5,8 +5,15 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ROOT } from '../../support/root.ts'
 
-export async function buildPackages(out: string): Promise<{ deb: string; tarball: string }> {
-  const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'gzip', DPKG_DEB_COMPRESSOR_LEVEL: '1' }
+export async function buildPackages(
+  out: string,
+  compressor: 'gzip' | 'none',
+): Promise<{ deb: string; tarball: string }> {
+  const env = {
+    ...process.env,
+    DPKG_DEB_COMPRESSOR_TYPE: compressor,
+    DPKG_DEB_COMPRESSOR_LEVEL: '1',
+  }
   const program = join(ROOT, 'dist-test', 'packaging', 'main.js')
   await promisify(execFile)(process.execPath, [program, '--out', out], { cwd: ROOT, env })
   const named = (suffix: string) =>

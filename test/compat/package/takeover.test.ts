@@ -67,7 +67,7 @@ function defineTests() {
   }
 
   beforeAll(async () => {
-    const { deb } = await buildPackages(join(directory, 'packages'))
+    const { deb } = await buildPackages(join(directory, 'packages'), 'none')
     await guest.build([deb, join(import.meta.dirname, 'application.pl')])
     await guest.start()
     await guest.run(`echo '${APPLICATION}' > /etc/systemd/system/application.service
