@@ -9,8 +9,7 @@ Usage: raftcached <command> [options]
 A durable, replicated key-value store that any memcached client can use.
 
 Run it:
-  takeover                replace this machine's memcached, with its sessions
-  up, serve               run a local cluster; run one server like memcached
+  takeover, serve, up     replace memcached; run one server; run a local cluster
   addlb, addsrv, proxy    run one load balancer, one server, or a failover proxy
   node                    run a load balancer and a server, with a JSON API
   status, usage, shards   show problems and members; what is stored; reshard
