@@ -5,7 +5,8 @@
 
 const STORE_WORDS =
   '--help|up|serve|takeover|addlb|addsrv|proxy|node|status|usage|shards|remove|transfer-leadership|hand-over|config|keygen|passwd|moved|recover|backup|restore|log|keystore|verify|completion'
-const CLIENT_WORDS = '--help|get|read|set|delete|flush|stats|watch|lock|import|export'
+/** The overview of commands has the list `client get, gets`, which stays as it is. */
+const CLIENT_WORDS = '--help|get(?!,)|read|set|delete|flush|stats|watch|lock|import|export'
 /** Excludes a path, a name that is already replaced, and the nouns of a sentence. */
 const BEGINS = String.raw`(?<![\w/.:-]|\b(?:raftcached|the|an?|each|every|another) )`
 const STORE = new RegExp(String.raw`${BEGINS}store(?= (?:${STORE_WORDS})(?![\w/-]))`, 'g')

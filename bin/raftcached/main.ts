@@ -36,8 +36,7 @@ function renameTo(name: string, program: Command): void {
     `\\b${program.name()}(?= (?:${words})\\b| \\[| --)|(?<=^ {2}|\\| )${program.name()}$`,
     'gm',
   )
-  const rename = (text: string) =>
-    text === OVERVIEW ? text : withCommandName(text.replace(own, name))
+  const rename = (text: string) => withCommandName(text.replace(own, name))
   for (const command of [program, ...program.commands]) {
     command.configureOutput({
       writeOut: (text) => process.stdout.write(rename(text)),
