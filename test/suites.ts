@@ -82,6 +82,7 @@ export const ALONE: readonly string[] = [
   'test/e2e/failover.test.ts',
   'test/e2e/greedy-clients.test.ts',
   'test/e2e/http/greedy.test.ts',
+  'test/e2e/resident-memory.test.ts',
   'test/e2e/restarts.test.ts',
   'test/compat/clients/maintenance.test.ts',
   'test/compat/memcached-suite/',
