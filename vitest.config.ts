@@ -1,6 +1,7 @@
 import { dirname, join, relative } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
 import { filesOf, GUEST_FILE, runsAlone } from './test/suites.ts'
+import { COMPILER_FLAGS } from './test/support/runner/compiler-flags.ts'
 import { NO_SKIPS } from './test/support/runner/no-skips.ts'
 import { ProgressReporter } from './test/support/runner/progress.ts'
 
@@ -39,7 +40,7 @@ const SETTINGS = {
   // Some files have only long tests (test/support/long.ts).
   passWithNoTests: true,
   // Simulations allocate quickly, and collect less often with a larger young generation.
-  execArgv: ['--max-semi-space-size=64'],
+  execArgv: ['--max-semi-space-size=64', ...COMPILER_FLAGS],
   setupFiles: ['test/support/setup.ts'],
   server: { deps: { external: [/\/dist\/src\//, /\/dist-test\//] } },
   env: {

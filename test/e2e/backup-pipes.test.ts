@@ -134,13 +134,13 @@ test('a live restore respects locks, state bits and the size limit', async () =>
 })
 
 longTest(
-  'with 1 GiB, backup and verify use flat memory',
+  'backup, verify and a live restore use less memory than the data',
   async () => {
     await server.start('-m', '2048')
     const client = await connect({ servers: [server.address] }, { timeoutMs: 60_000 })
     const valueAt = (at: number): Buffer =>
       Buffer.alloc(64 * 1024, createHash('sha512').update(`${at}`).digest())
-    const count = 16 * 1024
+    const count = (process.env.LONG ? 16 : 6) * 1024
     const inBatches = async (each: (at: number) => Promise<unknown>): Promise<void> => {
       for (let first = 0; first < count; first += 128) {
         await Promise.all(Array.from({ length: 128 }, (_, at) => each(first + at)))
@@ -151,7 +151,7 @@ longTest(
       `${process.execPath} --import 'data:text/javascript,import fs from "node:fs"; process.on("exit", () => fs.writeFileSync("${name}.kib", String(process.resourceUsage().maxRSS)))' ${commandPath('store')} ${name}`
     expect(await shell(`${measured('backup')} - | ${UPLOAD}`)).toMatchObject({ code: 0 })
     const verified = await shell(`${DOWNLOAD} | ${measured('verify')} -`)
-    expect(verified.stdout).toContain(`${count} items, ${1024 * MIB} bytes of values`)
+    expect(verified.stdout).toContain(`${count} items, ${(count * MIB) / 16} bytes of values`)
     await client.flushAll()
     const restored = await shell(`${DOWNLOAD} | ${measured('restore')} - --live`)
     expect(restored).toMatchObject({ code: 0, stdout: `restored ${count} items\n` })

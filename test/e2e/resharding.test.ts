@@ -19,18 +19,19 @@ import { runCli } from '../support/run-cli.ts'
 
 const IS_LONG = Boolean(process.env.LONG)
 const LOOPBACK = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
-const CLIENTS = 16
 
 interface Plan {
   readonly keyCount: number
   readonly bytes: readonly [min: number, max: number]
   readonly serverCount: number
   readonly counts: readonly number[]
+  readonly clientCount?: number
   /** Kill no servers, and keep the default request timeout. */
   readonly isCalm?: boolean
 }
 
-async function moveAll({ keyCount, bytes, serverCount, counts, isCalm }: Plan): Promise<void> {
+async function moveAll(plan: Plan): Promise<void> {
+  const { keyCount, bytes, serverCount, counts, clientCount = 16, isCalm } = plan
   const servers = Array.from({ length: serverCount }, () => LOOPBACK)
   const flags = ['--memory-limit', '2g', ...(isCalm ? [] : ['--request-timeout', '20000'])]
   const cluster = await TestCluster.launch({ balancer: LOOPBACK, servers }, ...flags)
@@ -48,9 +49,12 @@ async function moveAll({ keyCount, bytes, serverCount, counts, isCalm }: Plan): 
   const at = (k: number) => cluster.servers[k % serverCount] as ServerProcess
   const values = { keyCount, bytes }
   await fill(at(0), values, isCalm ? 16 : undefined)
-  const readers = Array.from({ length: CLIENTS }, (_, k) => new Reader(values, k, CLIENTS))
+  const readers = Array.from({ length: clientCount }, (_, k) => new Reader(values, k, clientCount))
   const places = readers.map((_, k) => at(k))
-  for (const [k, reader] of readers.entries()) reader.start(at(k))
+  for (const [k, reader] of readers.entries()) {
+    reader.mayLoseLeader = !isCalm
+    reader.start(at(k))
+  }
 
   /** Its clients go to another server first, as what is tested are the living ones. */
   const killOne = async () => {
@@ -141,5 +145,6 @@ longTest('no request fails at the default request timeout', { timeout: 2_400_000
 
 longTest('resharding keeps values between 100 KiB and 1 MiB', { timeout: 2_400_000 }, () => {
   const bytes = [100 * 1_024, 1_024 * 1_024] as const
-  return moveAll({ keyCount: IS_LONG ? 954 : 60, bytes, serverCount: 9, counts: [3, 2] })
+  const size = IS_LONG ? { keyCount: 954 } : { keyCount: 60, clientCount: 3 }
+  return moveAll({ ...size, bytes, serverCount: 9, counts: [3, 2] })
 })

@@ -68,7 +68,9 @@ function stagesOfPart(): Step[][] {
     env: { ...env, PARTS: `${partCount}`, WITHOUT_GUEST: '1' },
   }
   const last = [
-    ...(bugs.length > 0 ? [compiled('planted bugs', 'simulation', '--bug', ...bugs)] : []),
+    ...(bugs.length > 0
+      ? [compiled('planted bugs', 'simulation', '--trust-scenarios', '--bug', ...bugs)]
+      : []),
     ...(part === partCount ? [{ name: 'the guest', args: [vitest, 'run', GUEST_FILE], env }] : []),
   ]
   const stages = [[tests], ...programs.filter(isInPart).map((step) => [step]), last]

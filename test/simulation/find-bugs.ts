@@ -1,6 +1,6 @@
 /** Plants bugs, looks for each with seeds or its scenario, and prints a table of the results. */
 import { execFile } from 'node:child_process'
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
 import { CACHE_SEEDS, SHARDED_CACHE_SEEDS } from './cache/clients.ts'
@@ -21,6 +21,12 @@ const VITEST = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs')
 /** Failures that prove nothing: a patch uses a name that no longer exists, or the machine is busy. */
 const INCONCLUSIVE = /\b(Type|Reference|Syntax)Error\b|\b(Test|Hook) timed out/
 
+/**
+ * The seed that last found each bug, by name. A change of the code can make a seed miss its bug,
+ * which only costs a search. REWRITE=1 records the results of searches.
+ */
+const FINDING_SEEDS_PATH = join(ROOT, 'test', 'testdata', 'finding-seeds.json')
+
 interface Finding {
   /** The seeds or the scenario that found the bug; null if none did. */
   readonly by: string | null
@@ -28,7 +34,15 @@ interface Finding {
   readonly evidence: string
 }
 
+interface Search {
+  /** The seeds to try for a bug with a scenario, before that scenario. */
+  readonly rareSeedCount?: number | undefined
+  /** The caller runs all tests, which shows that each scenario passes without its bug. */
+  readonly areScenariosTrusted?: boolean | undefined
+}
+
 const cleanSeeds = new Map<number, Promise<boolean>>()
+const findingSeeds: Record<string, number> = JSON.parse(readFileSync(FINDING_SEEDS_PATH, 'utf8'))
 
 export function needsShards({ name }: Canary): boolean {
   return /^(shard|move)-/.test(name)
@@ -36,10 +50,9 @@ export function needsShards({ name }: Canary): boolean {
 
 /**
  * Looks for as many bugs at once as there are cores.
- * @param rareSeedCount The seeds to try for a bug with a scenario, before that scenario.
  * @returns whether all were found.
  */
-export async function findBugs(canaries: readonly Canary[], rareSeedCount = 0): Promise<boolean> {
+export async function findBugs(canaries: readonly Canary[], search: Search): Promise<boolean> {
   const cores = availableParallelism()
   const workerCount = Math.ceil(cores / canaries.length)
   const waiting = [...canaries]
@@ -48,8 +61,7 @@ export async function findBugs(canaries: readonly Canary[], rareSeedCount = 0): 
   const findWaiting = async () => {
     for (let canary = waiting.shift(); canary; canary = waiting.shift()) {
       const startMs = performance.now()
-      const count = canary.scenario ? rareSeedCount : BUG_SEEDS_MAX
-      const { by, evidence } = await findBug(canary, count, workerCount)
+      const { by, evidence } = await findBug(canary, search, workerCount)
       const { name, what } = canary
       const seconds = Math.round((performance.now() - startMs) / 1000)
       const isFound = by !== null && !INCONCLUSIVE.test(evidence)
@@ -73,24 +85,36 @@ export async function findBugs(canaries: readonly Canary[], rareSeedCount = 0): 
   return missed.length === 0
 }
 
-async function findBug(canary: Canary, count: number, workerCount: number): Promise<Finding> {
+async function findBug(canary: Canary, search: Search, workerCount: number): Promise<Finding> {
+  const count = canary.scenario ? (search.rareSeedCount ?? 0) : BUG_SEEDS_MAX
   const compiled = plant(canary, COMPILED)
   try {
-    const seeds = { ...seedsToFind(canary), count }
-    const { results, failed } = await runSeeds(seeds, { compiled, workerCount })
+    const run = (seeds: Seeds) => runSeeds(seeds, { compiled, workerCount })
+    const first = findingSeeds[canary.name]
+    const repeated = first === undefined ? null : await run({ first, count: 1, step: 1 })
+    const { results, failed } = repeated?.failed
+      ? repeated
+      : await run({ ...seedsToFind(canary), count })
     if (failed?.violation) {
       if (!(await isClean(failed.seed))) {
         return { by: null, evidence: `seed ${failed.seed} fails without the bug, too` }
       }
+      if (process.env.REWRITE && !canary.scenario) recordSeed(canary, failed.seed)
       return { by: `seed ${failed.seed} (${results.length} tried)`, evidence: failed.violation }
     }
-    if (canary.scenario) return await findByScenario(canary.scenario, compiled)
+    if (canary.scenario) return await findByScenario(canary.scenario, compiled, search)
     return { by: null, evidence: `no violation in ${results.length} seeds` }
   } catch (error) {
     return { by: null, evidence: `the search failed: ${error}` }
   } finally {
     rmSync(compiled, { recursive: true })
   }
+}
+
+function recordSeed({ name }: Canary, seed: number): void {
+  findingSeeds[name] = seed
+  const names = Object.keys(findingSeeds).sort()
+  writeFileSync(FINDING_SEEDS_PATH, `${JSON.stringify(findingSeeds, names, 2)}\n`)
 }
 
 /** Whether a seed has no violation without a planted bug. Many bugs are found by the same seed. */
@@ -116,10 +140,14 @@ function seedsToFind({ name }: Canary): Omit<Seeds, 'count'> {
 }
 
 /** A scenario finds a bug if it fails with the bug and passes without it. */
-async function findByScenario(scenario: Scenario, planted: string): Promise<Finding> {
+async function findByScenario(
+  scenario: Scenario,
+  planted: string,
+  search: Search,
+): Promise<Finding> {
   const failure = await failureOf(scenario, planted)
   if (failure === null) return { by: null, evidence: 'its scenario passes' }
-  if ((await failureOf(scenario, COMPILED)) !== null) {
+  if (!search.areScenariosTrusted && (await failureOf(scenario, COMPILED)) !== null) {
     return { by: null, evidence: 'its scenario fails without the bug, too' }
   }
   return { by: 'its scenario', evidence: failure }

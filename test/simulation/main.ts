@@ -10,8 +10,10 @@
  * Exits with status 1 at the first violation, printing the seed, the checker and the last events.
  * With --bug, exits with status 1 if the bug is not found.
  */
+import { setFlagsFromString } from 'node:v8'
 import { Command } from 'commander'
 import { isCount } from '../../src/protocol/cluster/shape.ts'
+import { COMPILER_FLAGS } from '../support/runner/compiler-flags.ts'
 import { CANARIES } from './canaries.ts'
 import type { SimulationResult } from './driver.ts'
 import { findBugs, needsShards } from './find-bugs.ts'
@@ -31,8 +33,10 @@ interface Flags {
   readonly bug?: readonly string[]
   readonly bugs?: boolean
   readonly rareSeeds?: number
+  readonly trustScenarios?: boolean
 }
 
+for (const flag of COMPILER_FLAGS) setFlagsFromString(flag)
 process.exitCode = await main()
 
 async function main(): Promise<number> {
@@ -47,17 +51,23 @@ async function main(): Promise<number> {
     .option('--bug <names...>', `plant these bugs: ${CANARIES.map(({ name }) => name).join(', ')}`)
     .option('--bugs', 'plant every bug in turn')
     .option('--rare-seeds <count>', "seeds to try before a bug's scenario (default: 0)", Number)
+    .option('--trust-scenarios', 'do not check that a scenario passes without its bug')
     .parse()
   const flags = program.opts<Flags>()
   if (flags.bugs || flags.bug) {
-    const { bug: names, shards, rareSeeds } = flags
+    const { bug: names, shards, rareSeeds, trustScenarios } = flags
     const unknown = names?.find((name) => !CANARIES.some((canary) => canary.name === name))
     if (unknown !== undefined) program.error(`there is no bug named ${unknown}: see --help`)
     if (rareSeeds !== undefined && !isCount(rareSeeds)) program.error('--rare-seeds takes a count')
     const canaries = CANARIES.filter(
       (canary) => names?.includes(canary.name) ?? (!shards || needsShards(canary)),
     )
-    return (await findBugs(canaries, rareSeeds)) ? 0 : 1
+    return (await findBugs(canaries, {
+      rareSeedCount: rareSeeds,
+      areScenariosTrusted: trustScenarios,
+    }))
+      ? 0
+      : 1
   }
   if (flags.seed !== undefined) return replay(flags.seed, flags.trace === true)
   const { minutes, seeds = minutes === undefined ? '1-200' : '1-1000000000' } = flags

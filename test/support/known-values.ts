@@ -14,6 +14,8 @@ export interface Values {
 const COUNTERS = 50
 const FOR_EVER = { lifetime: 0 }
 
+const DEPOSED = 'not stored: another leader took over'
+
 const keyOf = (k: number) => `key-${k}`
 
 /** The value encodes its key and version, and its length varies with both. */
@@ -69,6 +71,8 @@ export class Reader {
   #client: MemcacheClient | null = null
   /** Whether a server is down or has only just returned. */
   isDisturbed = false
+  /** Whether a write may be refused by a leader that was replaced. Such a write must have no effect. */
+  mayLoseLeader = false
   isMoving: (key: string) => boolean = () => false
   readonly faults: string[] = []
 
@@ -98,9 +102,15 @@ export class Reader {
       const wasDisturbed = this.isDisturbed
       const counter =
         Math.random() < 0.3 ? `n${this.#first}-${Math.floor(Math.random() * COUNTERS)}` : null
-      if (counter) await this.#count(client, counter)
-      else if (Math.random() < 0.5) await this.#set(client, k)
-      else await this.#get(client, k)
+      try {
+        if (counter) await this.#count(client, counter)
+        else if (Math.random() < 0.5) await this.#set(client, k)
+        else await this.#get(client, k)
+      } catch (error) {
+        if (!this.mayLoseLeader || !`${error}`.includes(DEPOSED)) throw error
+        // The next increment checks a counter.
+        if (!counter) await this.#get(client, k)
+      }
       const isDisturbed = wasDisturbed || this.isDisturbed
       const kind = isDisturbed
         ? 'disturbed'
@@ -113,9 +123,9 @@ export class Reader {
 
   async #count(client: MemcacheClient, key: string): Promise<void> {
     const next = (this.#counts.get(key) ?? -1) + 1
+    if (next === 0) await client.set(key, '0', FOR_EVER)
+    const count = next === 0 ? 0 : Number(await client.incr(key, 1))
     this.#counts.set(key, next)
-    if (next === 0) return void (await client.set(key, '0', FOR_EVER))
-    const count = Number(await client.incr(key, 1))
     if (count !== next) this.#fail(`${key} is ${count} and not ${next}`)
   }
 

@@ -83,6 +83,8 @@ longDescribe('a page that stays open', { timeout: 900_000 }, () => {
     await confirmChange(page, /1 to 2 shards on 4 servers: about [\d,]{6,7} keys move/)
     await expectText(page, '#shards').toMatch(/% of all keys.*Hashes .* from shard 0 to shard 1/)
     await press(page, 'Stop migration…')
+    // Stopping would remove a new shard that has no keys yet.
+    await expectText(page, '#shards').toMatch(/Shard 1: (?!0\.0 )/)
     await confirmChange(page, /then the migration stops/)
     await expectText(page, '#shards').toContain('Migration stopped')
     await press(page, 'Reshard…')

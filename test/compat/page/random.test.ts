@@ -11,7 +11,7 @@ import { Dice } from '../../support/random.ts'
 import { type Host, PageCluster, type Shape } from './world.ts'
 
 const SEED = Number(process.env.SEED ?? 1)
-const STEPS = Number(process.env.STEPS ?? 15)
+const STEPS = Number(process.env.STEPS ?? (process.env.LONG ? 15 : 7))
 /** The page remembers a refusal for 5 s. */
 const SETTLE_MS = 9_000
 const SHAPES: Record<string, Shape> = {

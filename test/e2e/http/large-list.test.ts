@@ -9,7 +9,7 @@ import { HttpCluster } from '../../support/http/cluster.ts'
 import { HAS_LONG_TESTS, longTest } from '../../support/long.ts'
 import { TextClient } from '../../support/text-client.ts'
 
-const KEYS = 3_000_000
+const KEYS = process.env.LONG ? 3_000_000 : 1_300_000
 /** `key-12` and all that begin so. */
 const MATCHING = 111_111
 const MIB = 1024 * 1024
@@ -61,7 +61,7 @@ function quantile(sorted: readonly number[], share: number): number {
 }
 
 longTest(
-  'three million keys are listed in bounded memory while a client writes',
+  'keys are listed among millions in bounded memory while a client writes',
   async () => {
     const before = await writeUntil(new Promise((resolve) => setTimeout(resolve, 10_000)))
     const bytes = rssOf(leader)
@@ -78,7 +78,7 @@ longTest(
       `writes, ms at 50, 95, 99 and 99.9 %: ${text(were)}; during the list: ${text(are)}; ` +
         `${during.length} writes, grown by ${grownMiB.toFixed(0)} MiB\n`,
     )
-    expect(grownMiB).toBeLessThan(100)
+    expect(grownMiB).toBeLessThan(KEYS / 30_000)
   },
   FILL_MS,
 )

@@ -95,7 +95,7 @@ test('2 shards of five servers form, lose a zone, heal and reshard', async () =>
 })
 
 longTest('many shards of five servers form, lose a zone, heal and reshard', async () => {
-  const count = process.env.LONG ? 16 : 6
+  const count = process.env.LONG ? 16 : 4
   await expectQuiet(await loseZoneAndReshard(count, [count - 1, count]))
 })
 

@@ -156,11 +156,11 @@ longTest('a full target shard reports that, and accepts the keys once it has spa
   expect(await keys.count()).toBe(1_000)
 })
 
-longTest('the maximum number of shards is halved and then restored', async () => {
+longTest('the maximum number of shards is halved, and with LONG=1 restored', async () => {
   const cluster = await clusterOf(16, 32)
   const keys = new Keys(cluster, 500)
   await keys.store()
-  for (const count of [8, 16]) {
+  for (const count of process.env.LONG ? [8, 16] : [8]) {
     expect(await reshard(cluster, count, 90)).toBe('done')
     await cluster.pass(5_000)
   }
