@@ -148,6 +148,10 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'fill-confirmed-in-order',
     what: 'the leader takes the last confirmed fill for the last logged fill',
+    scenario: [
+      'simulation/cache/cache-mode.test.ts',
+      'a follower reads a fill that a renewed lease has confirmed ahead of an older fill',
+    ],
     edits: [['server/replica/fills.js', 'Math.max(this.#lastIndex, id.index)', 'id.index']],
   },
   {
