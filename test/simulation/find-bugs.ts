@@ -23,7 +23,7 @@ const INCONCLUSIVE = /\b(Type|Reference|Syntax)Error\b|\b(Test|Hook) timed out/
 
 /**
  * The seed that last found each bug, by name. A change of the code can make a seed miss its bug,
- * which only costs a search. REWRITE=1 records the results of searches.
+ * which only costs a search. `--record` saves the results of searches.
  */
 const FINDING_SEEDS_PATH = join(ROOT, 'test', 'testdata', 'finding-seeds.json')
 
@@ -39,6 +39,7 @@ interface Search {
   readonly rareSeedCount?: number | undefined
   /** The caller runs all tests, which shows that each scenario passes without its bug. */
   readonly areScenariosTrusted?: boolean | undefined
+  readonly isRecording?: boolean | undefined
 }
 
 const cleanSeeds = new Map<number, Promise<boolean>>()
@@ -99,7 +100,7 @@ async function findBug(canary: Canary, search: Search, workerCount: number): Pro
       if (!(await isClean(failed.seed))) {
         return { by: null, evidence: `seed ${failed.seed} fails without the bug, too` }
       }
-      if (process.env.REWRITE && !canary.scenario) recordSeed(canary, failed.seed)
+      if (search.isRecording && !canary.scenario) recordSeed(canary, failed.seed)
       return { by: `seed ${failed.seed} (${results.length} tried)`, evidence: failed.violation }
     }
     if (canary.scenario) return await findByScenario(canary.scenario, compiled, search)
@@ -163,7 +164,9 @@ interface TestResult {
 async function failureOf([file, title]: Scenario, compiled: string): Promise<string | null> {
   const pattern = `${title.replace(/\W/g, '\\$&')}$`
   const args = [VITEST, 'run', join('test', file), '--testNamePattern', pattern, '--reporter=json']
-  const options = { cwd: ROOT, env: { ...process.env, BUILT: '1', BUILT_DIRECTORY: compiled } }
+  // The output of a planted bug must never become the expected output.
+  const env = { ...process.env, BUILT: '1', BUILT_DIRECTORY: compiled, REWRITE: '' }
+  const options = { cwd: ROOT, env }
   const output = await new Promise<string>((resolve) => {
     execFile(process.execPath, args, options, (_error, stdout) => resolve(stdout))
   })

@@ -34,6 +34,7 @@ interface Flags {
   readonly bugs?: boolean
   readonly rareSeeds?: number
   readonly trustScenarios?: boolean
+  readonly record?: boolean
 }
 
 for (const flag of COMPILER_FLAGS) setFlagsFromString(flag)
@@ -52,10 +53,11 @@ async function main(): Promise<number> {
     .option('--bugs', 'plant every bug in turn')
     .option('--rare-seeds <count>', "seeds to try before a bug's scenario (default: 0)", Number)
     .option('--trust-scenarios', 'do not check that a scenario passes without its bug')
+    .option('--record', 'save the seed that finds each bug, to be tried first next time')
     .parse()
   const flags = program.opts<Flags>()
   if (flags.bugs || flags.bug) {
-    const { bug: names, shards, rareSeeds, trustScenarios } = flags
+    const { bug: names, shards, rareSeeds, trustScenarios, record } = flags
     const unknown = names?.find((name) => !CANARIES.some((canary) => canary.name === name))
     if (unknown !== undefined) program.error(`there is no bug named ${unknown}: see --help`)
     if (rareSeeds !== undefined && !isCount(rareSeeds)) program.error('--rare-seeds takes a count')
@@ -65,6 +67,7 @@ async function main(): Promise<number> {
     return (await findBugs(canaries, {
       rareSeedCount: rareSeeds,
       areScenariosTrusted: trustScenarios,
+      isRecording: record,
     }))
       ? 0
       : 1

@@ -354,16 +354,25 @@ test('a follower reads a fill that a renewed lease has confirmed ahead of an old
   const [first, second] = [cluster.connect(leader), cluster.connect(leader)]
   const reader = cluster.connect(followerOf(scenario))
   await cluster.pass(1_000)
-  cluster.network.datagramsLostTo.add(leader.host.name)
-  await cluster.pass(600)
-  for (const host of cluster.hosts) host.syncDelayMs = [400, 400]
+  const replica = leader.replica as Replica
+  const receive = vi.spyOn(replica, 'receive').mockReturnValue()
+  const { host } = leader
+  await cluster.world.runFor(2_000, () => !replica.raft.holdsLease(host.monotonicMs, host.wallMs))
+  // These replies will renew the lease, but are too old to confirm the first fill.
+  const earlier = [...receive.mock.calls]
+  for (const each of cluster.hosts) each.syncDelayMs = [400, 400]
   first.send(set('first', 'v'))
-  await cluster.pass(50)
+  await cluster.pass(20)
   second.send(set('second', 'v'))
-  await cluster.pass(50)
-  cluster.network.datagramsLostTo.clear()
-  await cluster.world.runFor(300, () => first.replies !== '' && second.replies !== '')
-  expect([first.replies, second.replies]).toEqual(['STORED\r\n', 'STORED\r\n'])
+  await cluster.pass(20)
+  const later = receive.mock.calls.slice(earlier.length)
+  receive.mockRestore()
+  for (const [message] of earlier) replica.receive(message)
+  await cluster.world.runFor(300, () => second.replies !== '')
+  expect([first.replies, second.replies]).toEqual(['', 'STORED\r\n'])
+  for (const [message] of later) replica.receive(message)
+  await cluster.world.runFor(300, () => first.replies !== '')
+  expect(first.replies).toBe('STORED\r\n')
   reader.send('get second\r\n')
   await cluster.pass(1_500)
   expect(reader.replies).toBe('VALUE second 0 1\r\nv\r\nEND\r\n')
