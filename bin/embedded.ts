@@ -99,7 +99,7 @@ async function start(
   const starting = Server.start({
     ...standaloneMode(client, {
       evicts: true,
-      hasOwnLimit: memoryLimit !== undefined,
+      ownLimitBytes: memoryLimit,
       keep: keep && parsePrefixList(keep.length > 0 ? keep : ['none']),
       isCacheMode: cacheMode,
     }),

@@ -43,6 +43,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/cache/cache-mode',
     'simulation/cache/refused-sets',
     'simulation/volatile/volatile-cache',
+    'simulation/keep/when-full',
   ],
   shards: [
     'simulation/shards/stories',

@@ -7,16 +7,22 @@ import type { Address, Io } from '../../src/io/io.ts'
 import { parsePrefixList, prefixesOf } from '../../src/protocol/cluster/eviction-settings.ts'
 import { textOf } from '../../src/protocol/latin1.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
-import { counted, shellWord, sizeText } from '../../src/protocol/words.ts'
+import { counted, shellWord } from '../../src/protocol/words.ts'
 import { type Copied, Copy, retrying } from '../../src/transfer/memcached/copy.ts'
 import type { PassResult } from '../../src/transfer/memcached/pass.ts'
 import { ClusterPeer, MemcachedPeer, type Peer } from '../../src/transfer/memcached/peer.ts'
-import { selectKept, selectPrefixes } from '../../src/transfer/memcached/selection.ts'
+import { modeFlagsOf, recommend } from '../../src/transfer/memcached/recommendation.ts'
+import {
+  listedPrefixesOf,
+  selectByDefault,
+  selectPrefixes,
+} from '../../src/transfer/memcached/selection.ts'
 import { CopyState } from '../../src/transfer/memcached/state.ts'
 import { type MemcachedSurvey, survey } from '../../src/transfer/memcached/survey.ts'
 import { withCommandName } from '../lib/command-name.ts'
 import { parseAddresses, parseSocketPath } from '../lib/flags.ts'
 import { socketAddress, throughSocket } from '../lib/standalone.ts'
+import { surveyReport } from '../lib/survey-report.ts'
 import { type ClientFlags, withClient } from './connection.ts'
 import { EXIT, UsageError } from './outcome.ts'
 
@@ -34,14 +40,6 @@ export interface CopyFlags extends ClientFlags {
 const COPY_FLAGS = ['prefix', 'replace', 'resume', 'follow', 'dryRun', 'state'] as const
 /** How often progress is printed. */
 const PROGRESS_MS = 2_000
-const ROWS_MAX = 30
-const USES = {
-  session: 'sessions',
-  sessionLock: 'session locks',
-  lock: 'locks',
-  rateLimit: 'rate limits',
-  result: 'task results',
-} as const
 
 const note = (text: string) => process.stderr.write(`client: ${printableMessage(text)}\n`)
 const print = (text: string) => process.stdout.write(`${printableMessage(text)}\n`)
@@ -49,7 +47,10 @@ const printJson = (value: object) => process.stdout.write(`${printableJson(value
 
 export function addCopyFlags(command: Command): Command {
   return command
-    .option('--prefix <prefix...>', 'copy these keys, or all (default: those that the store keeps)')
+    .option(
+      '--prefix <prefix...>',
+      'copy these keys, or all (default: those that the store keeps, and in cache mode those that may be sessions)',
+    )
     .option('--replace', 'first remove such keys from the target')
     .option('--follow', 'keep copying changes until Ctrl-C, then make a last pass')
     .option('--resume', 'continue a --follow that has made its last pass')
@@ -107,7 +108,14 @@ async function copy(
   const [sources, target] = flags.fromMemcached ? [servers, store] : [[store], servers[0] as Peer]
   const selection = flags.prefix
     ? selectPrefixes(chosenPrefixes(flags.prefix))
-    : selectKept(await retrying(io, [store], () => store.stats('settings')))
+    : selectByDefault(await retrying(io, [store], () => store.stats('settings')))
+  if (!flags.prefix && listedPrefixesOf(selection).length === 0) {
+    const advice = 'set the prefixes of your sessions with store config keep, or give --prefix'
+    throw new StoreError(
+      'invalid',
+      `the store keeps no keys, so there is nothing to copy: ${advice}`,
+    )
+  }
   const name = `memcached-${flags.fromMemcached ? 'import' : 'export'}.state`
   const state = await CopyState.open(io.disk, resolve(flags.state ?? name))
   const controller = new AbortController()
@@ -229,16 +237,16 @@ function printCopied(
   return EXIT.done
 }
 
-function printSurvey(
-  { items, bytes, prefixes, flags }: MemcachedSurvey,
-  { json }: CopyFlags,
-): number {
-  const command = [
-    withCommandName('store serve'),
-    ...flags.map((flag) => shellWord(textOf(flag))),
-  ].join(' ')
+function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
+  const recommendation = recommend(found)
+  const { rows, keptBytes, sessionsWithoutExpiry, warnings } = recommendation
+  const flags = [...found.flags, ...modeFlagsOf(recommendation)].map((flag) =>
+    shellWord(textOf(flag)),
+  )
+  const command = [withCommandName('store serve'), ...flags].join(' ')
   if (json) {
-    const rows = prefixes.map(({ known, ...row }) => {
+    const { items, bytes, limitBytes, evictionCount: evictions } = found
+    const prefixes = rows.map(({ known, ...row }) => {
       return {
         ...row,
         prefix: textOf(row.prefix),
@@ -246,22 +254,20 @@ function printSurvey(
         use: known?.use ?? null,
       }
     })
-    printJson({ items, bytes, prefixes: rows, command })
-    return EXIT.done
+    printJson({
+      items,
+      bytes,
+      prefixes,
+      command,
+      keptBytes,
+      limitBytes,
+      sessionsWithoutExpiry,
+      evictions,
+    })
+  } else {
+    for (const line of surveyReport(found, recommendation)) print(line)
+    print(`This command fits: ${command}`)
   }
-  print(`${counted(items, 'item')}, ${sizeText(bytes)}`)
-  print(`${'items'.padStart(10)} ${'bytes'.padStart(10)}  prefix`)
-  for (const { known, ...row } of prefixes.filter((each, at) => each.known || at < ROWS_MAX)) {
-    const use = known ? `  (${USES[known.use]} of ${known.software})` : ''
-    print(
-      `${String(row.items).padStart(10)} ${sizeText(row.bytes).padStart(10)}  ${textOf(row.prefix) || '(other keys)'}${use}`,
-    )
-  }
-  print(`This command fits: ${command}`)
-  const hasSessions = prefixes.some(({ known }) => known?.use === 'session')
-  if (!hasSessions)
-    note(
-      'no key looks like a session: if you have any, add their prefix with --keep, or name the cache with --evict',
-    )
+  for (const warning of warnings) note(warning)
   return EXIT.done
 }

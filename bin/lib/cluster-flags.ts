@@ -5,12 +5,20 @@ import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { type Login, withLogin } from '../../src/client/login.ts'
 import { withTls } from '../../src/client/tls.ts'
 import type { Address, ClientTls, Disk, Io } from '../../src/io/io.ts'
+import { addressText } from '../../src/io/io.ts'
+import { shellWord } from '../../src/protocol/words.ts'
 import { firstLogin, readAuthFile } from './credentials/auth-file.ts'
 import { printWarning, warningAbout } from './credentials/secret-file.ts'
 import { readClientTls, type TlsFlags } from './credentials/tls-files.ts'
 import { addBalancersFlags, type BalancersFlags, balancersOf, parseAddress } from './flags.ts'
 import { io as realIo } from './io.ts'
-import { isOnlyStandalone, STANDALONE, socketAddress, throughSocket } from './standalone.ts'
+import {
+  isOnlyStandalone,
+  STANDALONE,
+  socketAddress,
+  socketPathOf,
+  throughSocket,
+} from './standalone.ts'
 
 export interface ClusterFlags extends BalancersFlags, TlsFlags {
   readonly tls?: boolean
@@ -36,6 +44,21 @@ export function addClusterFlags(
       warnAbout(command.opts().authFile)
       await defaultToStandalone(command)
     })
+}
+
+/** The flags of `addClusterFlags` that were typed, for repeating them in another command line. */
+export function typedClusterFlags(command: Command): string {
+  const textOfValue = (value: string | number | Address): string =>
+    typeof value === 'object' ? (socketPathOf(value) ?? addressText(value)) : String(value)
+  const words = command.options.flatMap((option) => {
+    const { long = '' } = option
+    const name = option.attributeName()
+    const isTyped = command.getOptionValueSource(name) === 'cli'
+    if (!isTyped || !/^--(server|lb|auth-file|tls)/.test(long)) return []
+    const value = command.getOptionValue(name)
+    return value === true ? [long] : [long, shellWord([value].flat().map(textOfValue).join())]
+  })
+  return words.join(' ')
 }
 
 /** A path names the Unix socket of `store serve -s`. */

@@ -23,6 +23,7 @@ const PREFIX = 'RAFTCACHED_'
 const COPY_FLAGS = ['--prefix', '--replace', '--resume', '--follow', '--state', '--dry-run']
 /** They select what is changed, so a variable that was meant for another command must not set them. */
 const TYPED_ONLY_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
+  config: ['--add', '--remove'],
   delete: ['--prefix'],
   serve: ['--check'],
   takeover: ['--undo', '--yes', '--replace', '--keep', '--except', '--evict'],

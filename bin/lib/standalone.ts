@@ -43,6 +43,11 @@ export function socketAddress(path: string): Address {
   return { host: UNIX + encodeURI(path), port: STANDALONE.port }
 }
 
+/** The inverse of `socketAddress`; null for a TCP address. */
+export function socketPathOf({ host }: Address): string | null {
+  return host.startsWith(UNIX) ? decodeURI(host.slice(UNIX.length)) : null
+}
+
 /**
  * If `server` is a Unix socket, returns an Io whose connections all go there. An address in a
  * server's reply therefore never selects a local socket.

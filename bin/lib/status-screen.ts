@@ -6,7 +6,7 @@
  */
 
 import { describeBackup } from '../../src/admin/backup-status.ts'
-import { byVersion } from '../../src/admin/differences.ts'
+import { besides, byVersion } from '../../src/admin/differences.ts'
 import {
   describeSpan,
   limitText,
@@ -23,8 +23,10 @@ import {
 } from '../../src/admin/observed-shard.ts'
 import { type Overview, overviewOf, type ShardOverview } from '../../src/admin/overview.ts'
 import { describePeerTransports } from '../../src/admin/peer-security.ts'
+import { isAdvisory, type Problem } from '../../src/admin/problems.ts'
 import { describeVotes, roleOf } from '../../src/admin/roles.ts'
 import { addressText } from '../../src/io/io.ts'
+import { settingNamed } from '../../src/protocol/cluster/settings.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable, printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
@@ -36,6 +38,8 @@ export interface ScreenOptions {
   readonly columns: number
   /** Applies a style; returns the text unchanged if there are no colours. */
   readonly paint: (style: Style, text: string) => string
+  /** The flags with which a recommended command reaches this cluster. */
+  readonly clusterFlags?: string | undefined
 }
 
 export const PLAIN: ScreenOptions = { columns: 80, paint: (_, text) => text }
@@ -64,15 +68,10 @@ export function drawScreen(overview: Overview, given: ScreenOptions = PLAIN): st
   const { members, problems, differences } = overview
   const parts = [
     headline(overview, look),
-    problems.flatMap(({ text, kind, severity, shard }) => {
-      if (kind === 'noLeader' && shard === undefined) return [] // it is in the headline
-      const style = severity === 'critical' || kind === 'silent' ? 'red' : 'yellow'
-      return wrapped(text, look.columns, '! ').map((line) => look.paint(style, line))
-    }),
-    differences.flatMap(({ text, commands = [] }) => [
+    problems.flatMap((each) => problemLines(each, look)),
+    besides(problems, differences).flatMap(({ text, commands }) => [
       ...wrapped(text, look.columns, '- ').map((line) => look.paint('yellow', line)),
-      // Not wrapped: pasting a part of such a line would set a part of a list.
-      ...commands.map((command) => `    ${printableMessage(command)}`),
+      ...commandLines(commands, look),
     ]),
     members.length === 0 ? [] : membersTable(overview, look),
     hasStatistics(overview) ? statistics(overview, look) : [],
@@ -80,6 +79,26 @@ export function drawScreen(overview: Overview, given: ScreenOptions = PLAIN): st
   ]
   const blocks = parts.filter((lines) => lines.length > 0)
   return blocks.map((lines) => lines.map((line) => `${line}\n`).join('')).join('\n')
+}
+
+function problemLines(problem: Problem, look: ScreenOptions): string[] {
+  const { text, kind, severity, shard, advice, commands } = problem
+  if (kind === 'noLeader' && shard === undefined) return [] // it is in the headline
+  const style = severity === 'critical' || kind === 'silent' ? 'red' : 'yellow'
+  const advised = `${text}. ${advice}`
+  const whole = isAdvisory(problem) ? `warning: ${advised}` : commands ? advised : text
+  const lines = wrapped(whole, look.columns, '! ').map((line) => look.paint(style, line))
+  return [...lines, ...commandLines(commands, look)]
+}
+
+/** They are not wrapped, because a pasted part of such a line would be another command. */
+function commandLines(commands: readonly string[] = [], { clusterFlags }: ScreenOptions): string[] {
+  return commands.map((command) => {
+    const line = clusterFlags
+      ? command.replace(/ -- |$/, (end) => ` ${clusterFlags}${end}`)
+      : command
+    return `    ${printableMessage(line)}`
+  })
 }
 
 function headline(overview: Overview, look: ScreenOptions): string[] {
@@ -125,6 +144,7 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
     ]),
     overview.isSingle ? 'each key is on one server: there is no failover' : null,
     reads === null ? null : `reads: ${readsOf(shards ?? []) ?? reads}`,
+    ...describeModes(members.find(({ id }) => id === overview.leader)),
     overview.backup ? describeBackup(overview.backup) : null,
     ...byVersion(members).map(([version, those]) => {
       return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, uptimeText)}`).join(', ')}`
@@ -133,6 +153,22 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
     ...describePeerTransports(overview.gates),
   ]
   return facts.filter((fact) => fact !== null).flatMap((fact) => wrapped(fact, look.columns))
+}
+
+const CACHE_TEXTS = {
+  durable: 'on disk; a flush removes the kept items too',
+  cacheMode: 'cache mode; a flush spares the kept items',
+  volatile: 'volatile cache, in memory only; a restart removes them',
+} as const
+
+function describeModes(leader: MemberOverview | undefined): string[] {
+  if (!leader?.cache || !leader.whenFull) return []
+  const { cache, whenFull, keptEvictions } = leader
+  const count = keptEvictions ? ` (${keptEvictions} so far)` : ''
+  return [
+    `evictable items: ${CACHE_TEXTS[cache]}`,
+    `when-full: ${settingNamed('when-full').describe(whenFull)}${count}`,
+  ]
 }
 
 function describeShard({ shard, membership, ...votes }: ShardOverview): string {

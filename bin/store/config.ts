@@ -1,18 +1,25 @@
 /** `store config`: shows and changes cluster-wide settings, which each shard stores in its log. */
 
-import { Argument, type Command } from 'commander'
+import { Argument, type Command, Option } from 'commander'
 import { askAllLeaders, changeAllShards, withEndMarker } from '../../src/admin/ask-leader.ts'
 import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import {
   describeList,
-  type EvictionLists,
+  LIST_NAMES,
+  type ListName,
+  listOfStat,
+  type PrefixList,
   parsePrefixList,
+  type Reclassified,
+  shellWordsOf,
   statOfList,
+  withoutPrefixes,
 } from '../../src/protocol/cluster/eviction-settings.ts'
 import { SETTINGS, type Setting } from '../../src/protocol/cluster/settings.ts'
 import { OLDEST_PEER_PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
+import { counted } from '../../src/protocol/words.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { parseCount, parseItemSize } from '../lib/flags.ts'
@@ -20,12 +27,22 @@ import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
 
 const NAME_COLUMNS = 11
+const VOLATILE_CACHE =
+  'volatile-cache: on, evictable items are in memory only and a restart removes them'
+
+interface ConfigFlags extends ClusterFlags {
+  readonly timeout: number
+  readonly add?: boolean
+  readonly remove?: boolean
+}
 
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
     .addArgument(new Argument('[setting]', 'the setting to print or change').choices(SETTING_NAMES))
     .argument('[value...]', 'the new value; for evict, keep and except, a list')
     .description('print the cluster-wide settings, or change one')
+    .addOption(new Option('--add', 'add the prefixes to the list').conflicts('remove'))
+    .option('--remove', 'remove the prefixes from the list')
     .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
     .addHelpText(
       'after',
@@ -35,29 +52,32 @@ Settings apply to all servers, and persist across restarts.
 ${SETTINGS.flatMap(helpOf).join('\n')}
   evict      The keys that may be evicted when memory is full: none (default), all, or a
              list of key prefixes.
-  keep       Prefixes of keys that are never evicted, whatever evict says; or none (default).
+  keep       Prefixes of keys that are not evictable, whatever evict says; or none (default).
              Set it before evict.
-  except     Prefixes of keys to which keep does not apply; or none (default).
-             Each of these three replaces its whole list.
+  except     Prefixes within those of keep that stay evictable; or none (default).
+
+Without --add or --remove, the prefixes replace the whole list. Changing a list deletes no item.
 
 Examples:
   store config item-size 4m
   store config reads lease
   store config keep session: lock:
+  store config keep --add cart:
   store config evict all
-  store config cache-mode on`,
+  store config cache-mode on
+  store config when-full evict`,
     )
-    .action(
-      async (
-        setting: string | undefined,
-        values: string[],
-        flags: ClusterFlags & { timeout: number },
-      ) => {
-        const cluster = await clusterOf(io, flags)
-        if (setting === undefined || values.length === 0) await printConfig(cluster, setting)
-        else await changeConfig(cluster, setting, values, flags.timeout)
-      },
-    )
+    .action(async (setting: string | undefined, values: string[], flags: ConfigFlags) => {
+      const isListChange = LIST_NAMES.some((name) => name === setting) && values.length > 0
+      if ((flags.add || flags.remove) && !isListChange) {
+        throw new Error(
+          '--add and --remove need a list and prefixes, as in store config keep --add session:',
+        )
+      }
+      const cluster = await clusterOf(io, flags)
+      if (setting === undefined || values.length === 0) await printConfig(cluster, setting)
+      else await changeConfig(cluster, setting, values, flags)
+    })
 }
 
 /** A setting as this command handles it. */
@@ -67,7 +87,7 @@ interface Entry {
   /** Its value while it is not set, if a leader may then omit it. The list omits it too. */
   readonly unset?: string | undefined
   /** Changes it in all shards. @returns the new value. @throws Error if that fails. */
-  readonly change: (cluster: ClusterAccess, texts: string[], timeoutMs: number) => Promise<string>
+  readonly change: (cluster: ClusterAccess, texts: string[], flags: ConfigFlags) => Promise<string>
   readonly describe: (value: string) => string
 }
 
@@ -77,29 +97,44 @@ function helpOf({ name, help }: Setting): string[] {
 
 function entryOf(setting: Setting): Entry {
   const { request, stat, isSize, canonical, rule, describe, since, defaultWord } = setting
-  const change: Entry['change'] = async (cluster, [text = '', ...more], timeoutMs) => {
+  const change: Entry['change'] = async (cluster, [text = '', ...more], { timeout }) => {
     if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
     const word = canonical(isSize ? String(parseItemSize(text)) : text)
     if (word === null) throw new Error(rule)
-    await changeAllShards(cluster, withEndMarker(`${request} ${word}`), timeoutMs, printProgress)
+    await changeAllShards(cluster, withEndMarker(`${request} ${word}`), timeout, printProgress)
     return word
   }
   return { stat, change, describe, unset: since > OLDEST_PEER_PROTOCOL ? defaultWord : undefined }
 }
 
-function prefixSetting(name: keyof EvictionLists): Entry {
-  return {
+function prefixSetting(name: ListName): Entry {
+  const storedList = async (cluster: ClusterAccess): Promise<PrefixList> => {
+    const [value] = await askAllLeaders(cluster, 'stats settings', (lines) => valueIn(lines, entry))
+    return listOfStat(value)
+  }
+  const entry: Entry = {
     stat: `${name}_prefixes`,
     unset: '',
-    change: async (cluster, texts, timeoutMs) => {
-      const list = parsePrefixList(texts)
+    change: async (cluster, texts, { add, remove, timeout }) => {
+      const prefixes = parsePrefixList(texts)
       const joined = texts.find((text) => text.includes(','))
       if (joined) printWarning(`"${joined}" is one prefix: separate several with spaces`)
-      await changeEviction(cluster, name, list, timeoutMs, printProgress)
-      return statOfList(list)
+      const absent = remove ? withoutPrefixes(prefixes, await storedList(cluster)) : []
+      if (absent.length > 0) printWarning(`${name} does not list ${shellWordsOf(absent)}`)
+      const how = add ? 'add' : remove ? 'remove' : 'replace'
+      const counts = await changeEviction(cluster, { name, how, prefixes }, timeout, printProgress)
+      if (counts) printProgress(describeReclassified(counts))
+      return statOfList(how === 'replace' ? prefixes : await storedList(cluster))
     },
-    describe: (value) => describeList(value === '' ? [] : value.split(',')),
+    describe: (value) => describeList(listOfStat(value)),
   }
+  return entry
+}
+
+function describeReclassified({ keptCount, evictableCount }: Reclassified): string {
+  const counts = `${counted(keptCount, 'item')} became kept, and ${evictableCount} became evictable`
+  if (evictableCount === 0) return counts
+  return `${counts}: those stay until their memory is needed, a flush, or the next restart of a volatile cache`
 }
 
 const ENTRIES = new Map<string, Entry>([
@@ -119,9 +154,8 @@ function entryNamed(name: string): Entry {
 /** @param only The setting to print; all of them by default. */
 async function printConfig(cluster: ClusterAccess, only?: string): Promise<void> {
   const names = only ? [only] : SETTING_NAMES
-  const shards = await askAllLeaders(cluster, 'stats settings', (lines) =>
-    names.map((name) => valueIn(lines, entryNamed(name))),
-  )
+  const replies = await askAllLeaders(cluster, 'stats settings', (lines) => lines)
+  const shards = replies.map((lines) => names.map((name) => valueIn(lines, entryNamed(name))))
   await printing(async (out) => {
     for (const [at, name] of names.entries()) {
       const values = shards.map((told) => told[at] ?? '')
@@ -130,6 +164,7 @@ async function printConfig(cluster: ClusterAccess, only?: string): Promise<void>
       // A change is in progress, or was abandoned.
       else for (const [shard, value] of values.entries()) out.line(lineOf(name, value, shard))
     }
+    if (!only && replies[0]?.includes('STAT volatile_cache on')) out.line(VOLATILE_CACHE)
   })
 }
 
@@ -138,9 +173,9 @@ async function changeConfig(
   cluster: ClusterAccess,
   name: string,
   texts: string[],
-  timeoutMs: number,
+  flags: ConfigFlags,
 ): Promise<void> {
-  const value = await entryNamed(name).change(cluster, texts, timeoutMs)
+  const value = await entryNamed(name).change(cluster, texts, flags)
   process.stdout.write(`${lineOf(name, value)}\n`)
 }
 

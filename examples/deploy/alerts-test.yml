@@ -125,8 +125,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, cluster: main, instance: a }
             exp_annotations:
-              summary: 'Items that cannot be evicted use 100% of the memory limit of server a'
-              description: 'Writes are rejected at the limit. Raise --memory-limit on all servers.'
+              summary: 'Kept items use 100% of the memory limit of server a'
+              description: 'At the limit, writes are rejected or kept items are evicted, as `store config when-full` says. Raise --memory-limit on all servers.'
       - alertname: RaftcachedDiskLow
         eval_time: 10m
         exp_alerts:
@@ -282,3 +282,17 @@ tests:
             exp_annotations:
               summary: 'Proxy r fails 1 requests per second'
               description: 'The error replies give the reason. Check that it can reach the servers of every shard.'
+
+  - name: kept items are evicted
+    interval: 1m
+    input_series:
+      - { series: 'raftcached_kept_evictions_total{cluster="main", instance="a"}', values: '0x10 1+1x10' }
+    alert_rule_test:
+      - { alertname: RaftcachedKeptEvictions, eval_time: 9m }
+      - alertname: RaftcachedKeptEvictions
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: main }
+            exp_annotations:
+              summary: 'Cluster main evicts its least used kept items'
+              description: 'Idle users may be logged out. Raise --memory-limit on all servers, or give sessions a shorter lifetime.'

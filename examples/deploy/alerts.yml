@@ -99,8 +99,15 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Items that cannot be evicted use {{ $value | humanizePercentage }} of the memory limit of server {{ $labels.instance }}'
-          description: 'Writes are rejected at the limit. Raise --memory-limit on all servers.'
+          summary: 'Kept items use {{ $value | humanizePercentage }} of the memory limit of server {{ $labels.instance }}'
+          description: 'At the limit, writes are rejected or kept items are evicted, as `store config when-full` says. Raise --memory-limit on all servers.'
+
+      - alert: RaftcachedKeptEvictions
+        expr: max by (cluster) (increase(raftcached_kept_evictions_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }} evicts its least used kept items'
+          description: 'Idle users may be logged out. Raise --memory-limit on all servers, or give sessions a shorter lifetime.'
 
       - alert: RaftcachedDiskLow
         # The log counts as free space, because each snapshot compacts it.

@@ -6,7 +6,7 @@ services:
   memcached:
     image: raftcached
     # Keep the prefix of your framework's sessions; this one is that of Rails.
-    command: ['memcached', '-m', '256', '--keep', '_session_id:', '--cache-mode']
+    command: ['memcached', '-m', '256', '--keep', '_session_id:', '--cache-mode', '--when-full', 'evict']
     volumes: ['memcached:/data']
     mem_limit: 600m
     restart: unless-stopped

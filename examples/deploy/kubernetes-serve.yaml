@@ -44,7 +44,7 @@ spec:
           image: registry.example/raftcached:0.4.0
           command: [memcached]
           # Keep the prefix of your framework's sessions; this one is that of Rails.
-          args: ['-m', '256', '--keep', '_session_id:', '--cache-mode']
+          args: ['-m', '256', '--keep', '_session_id:', '--cache-mode', '--when-full', 'evict']
           ports:
             - name: memcache
               containerPort: 11211

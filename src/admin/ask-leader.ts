@@ -95,7 +95,7 @@ export async function changeShardOf(
 /**
  * Polls until `ask` resolves with null instead of a reason to wait.
  * @param say Receives progress messages.
- * @param isLong Whether each new reason restarts the timeout.
+ * @param isProgress Whether a reason, if it is new, restarts the timeout.
  * @throws Error with the last reason on timeout; LoginError or RefusedError immediately.
  */
 export async function waitUntil(
@@ -103,7 +103,7 @@ export async function waitUntil(
   ask: () => Promise<string | null>,
   timeoutMs: number,
   say: (line: string) => void,
-  isLong = false,
+  isProgress: (why: string) => boolean = () => false,
 ): Promise<void> {
   let startMs = clock.monotonicMs()
   let lastGist = ''
@@ -112,6 +112,7 @@ export async function waitUntil(
     const reason = await ask().catch(reasonOf)
     if (reason === null) return
     const why = printable(Buffer.from(reason))
+    const isLong = isProgress(why)
     if (isLong && why !== last) {
       if (last !== '') say(why)
       startMs = clock.monotonicMs()

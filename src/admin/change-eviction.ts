@@ -1,10 +1,13 @@
 /** Changes one of the cluster's eviction lists. */
 import {
-  type EvictionLists,
+  type ListName,
   type PrefixList,
+  type Reclassified,
+  WRITING_KEPT,
   wordsOfList,
 } from '../protocol/cluster/eviction-settings.ts'
 import {
+  askAllLeaders,
   askFirstShard,
   changeAllShards,
   RefusedError,
@@ -14,29 +17,62 @@ import {
 } from './ask-leader.ts'
 import type { ClusterAccess } from './cluster.ts'
 
+export interface ListEdit {
+  readonly name: ListName
+  readonly how: 'replace' | 'add' | 'remove'
+  readonly prefixes: PrefixList
+}
+
 /**
  * Resolves once every shard has committed the change.
- * @throws Error if a member is too old for eviction, or on timeout.
+ * @returns how many stored items have changed class; null if a leader cannot tell.
+ * @throws Error if a member is too old for the change, or on timeout.
  */
 export async function changeEviction(
   cluster: ClusterAccess,
-  name: keyof EvictionLists,
-  list: PrefixList,
+  { name, how, prefixes }: ListEdit,
   timeoutMs: number,
   say: (line: string) => void,
-): Promise<void> {
+): Promise<Reclassified | null> {
   const awaitVersion = (version: string): Promise<void> =>
     changeAllShards(cluster, withEndMarker(`eviction version ${version}`), timeoutMs, say)
   await awaitVersion('0') // fails unless all shards support eviction
+  const request = `eviction ${how === 'replace' ? '' : `${how} `}${name} ${wordsOfList(prefixes)}`
   let version = ''
+  let replyCount = 0
   const change = (): Promise<string | null> =>
-    askFirstShard(cluster, `eviction ${name} ${wordsOfList(list)}`, (lines) => {
+    askFirstShard(cluster, request, (lines) => {
       if (lines[0]?.includes('expected evict LIST')) {
-        throw new RefusedError(`the servers are too old for ${name}: upgrade all of them first`)
+        throw new RefusedError(
+          how === 'replace'
+            ? `the servers are too old for ${name}: upgrade all of them first`
+            : `the servers are too old for --${how}: give the whole list instead`,
+        )
       }
+      replyCount++
       version = lines[0]?.split(' ')[1] ?? ''
       return whyNotDone(lines)
     })
-  await waitUntil(cluster, change, timeoutMs, say)
+  // A volatile cache may have many items to write, and reports its progress.
+  await waitUntil(cluster, change, timeoutMs, say, (why) => why.startsWith(WRITING_KEPT))
   await awaitVersion(version)
+  // Only a request that changes nothing is complete at once.
+  if (replyCount === 1) return { keptCount: 0, evictableCount: 0 }
+  return countReclassified(cluster, timeoutMs, say).catch(() => null)
+}
+
+async function countReclassified(
+  cluster: ClusterAccess,
+  timeoutMs: number,
+  say: (line: string) => void,
+): Promise<Reclassified | null> {
+  let replies: string[][] = []
+  const ask = async (): Promise<string | null> => {
+    replies = await askAllLeaders(cluster, 'eviction changes', ([line = '']) => line.split(' '))
+    return replies.some(([word]) => word === 'waiting') ? 'counting the items' : null
+  }
+  await waitUntil(cluster, ask, timeoutMs, say)
+  if (replies.some(([word]) => word !== 'done')) return null
+  const total = (at: number): number => replies.reduce((sum, words) => sum + Number(words[at]), 0)
+  return { keptCount: total(1), evictableCount: total(2) }
 }

@@ -15,15 +15,9 @@ import { listed } from '../protocol/words.ts'
 import { backupOf, backupProblems } from './backup-status.ts'
 import { accessOf } from './differences.ts'
 import { describeAgo, describeLag, describeSpan, shortSizeText, uptimeText } from './format.ts'
-import {
-  connectionsOf,
-  isDiskFull,
-  isDiskLow,
-  isMemoryFull,
-  mayBeStuck,
-  memoryOf,
-} from './gauges.ts'
+import { connectionsOf, isDiskFull, isDiskLow, mayBeStuck } from './gauges.ts'
 import { memberConditions, processConditions } from './legacy-status.ts'
+import { memoryProblems, volatileSessions } from './memory-problems.ts'
 import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
 import { isUnresponsive, type Observation, ownStatusOf } from './observation.ts'
 import {
@@ -72,6 +66,7 @@ export function diagnose(observation: Observation): Problem[] {
     ),
     ...balancerProblems(observation, members),
     ...missingStats(observation, members),
+    ...volatileSessions(observation, shards),
   ].sort(bySeriousness)
 }
 
@@ -193,7 +188,7 @@ function unusedData({ status }: Observation, shards: readonly ObservedShard[]): 
 // ---------------------------------------------------------------- members
 
 function memberProblems(member: MemberOverview, observed: ObservedShard): Problem[] {
-  const { shard, status, observation } = observed
+  const { shard, observation } = observed
   const { id: server, lastHeardMsAgo, lag, lagBytes } = member
   const problems: Problem[] = []
   const add = (code: ProblemCode, text: string, details?: Details): void => {
@@ -214,12 +209,7 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
       `disk low: ${shortSizeText(free ?? 0)} free, writes are refused below ${shortSizeText(kept ?? 0)}`,
     )
   }
-  const memory = memoryOf(member)
-  // Only the leader's limit decides whether a write is accepted.
-  if (server === status.leader && isMemoryFull(member)) {
-    const impact = 'reads continue, writes that need space may be refused'
-    add('memoryFull', `has reached its memory limit: ${memory?.text}`, { impact })
-  } else if (memory?.isNear) add('memoryLow', `is near its memory limit: ${memory.text}`)
+  problems.push(...memoryProblems(member, observed))
   const connections = connectionsOf(member, observation.samples.get(server))
   if (connections?.isNear) {
     add('connectionsLow', `is near its connection limit: ${connections.text}`)

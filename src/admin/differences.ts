@@ -4,7 +4,11 @@
  */
 import { addressText } from '../io/io.ts'
 import { describeList } from '../protocol/cluster/eviction-settings.ts'
-import { keepAdviceFor, readUnprotected } from '../protocol/cluster/unprotected-keys.ts'
+import {
+  keepAdviceFor,
+  readUnprotected,
+  type Unprotected,
+} from '../protocol/cluster/unprotected-keys.ts'
 import { describeAccessDifferences, type NamedAccess } from './access-differences.ts'
 import { limitText } from './format.ts'
 import { type Observation, ownStatusOf } from './observation.ts'
@@ -43,15 +47,31 @@ export function differencesOf(
   ]
 }
 
-/** Only leaders are asked, because a follower may have old lists, and the advice repeats them. */
-function unprotectedKeys({ samples }: Observation, shards: readonly ObservedShard[]): Difference[] {
+function unprotectedKeys(observation: Observation, shards: readonly ObservedShard[]): Difference[] {
+  const unprotected = unprotectedOf(observation, shards)
+  const advice = unprotected && keepAdviceFor(unprotected)
+  return advice ? [{ server: null, ...advice }] : []
+}
+
+/** The differences that no problem reports too. */
+export function besides(
+  problems: readonly Problem[],
+  differences: readonly Difference[],
+): Difference[] {
+  return differences.filter(({ text }) => !problems.some((each) => each.text === text))
+}
+
+/** Only leaders are asked, because a follower may have old lists. */
+export function unprotectedOf(
+  { samples }: Observation,
+  shards: readonly ObservedShard[],
+): Unprotected | null {
   const reports = shards
     .flatMap(({ status }) => samples.get(status.leader ?? '') ?? [])
     .map(({ stats }) => readUnprotected(stats))
     .filter(({ found }) => found.length > 0)
   const [first] = reports
-  const advice = first && keepAdviceFor({ ...first, found: reports.flatMap(({ found }) => found) })
-  return advice ? [{ server: null, ...advice }] : []
+  return first ? { ...first, found: reports.flatMap(({ found }) => found) } : null
 }
 
 /** A prefix of `keep` that no shard has a key for may be mistyped, which matters once items are evicted. */

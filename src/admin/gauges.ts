@@ -8,13 +8,13 @@ import type { MemberOverview } from './observed-shard.ts'
 
 const NEAR = 0.9
 
-/** A full cache is healthy: only memory that cannot be evicted brings a server near its limit. */
+/** A full cache is healthy: only kept items bring a server near its limit. */
 export function memoryOf(stats: MemberStats): Gauge | null {
   const { itemBytes, unevictableBytes, evictions, memoryLimitBytes } = stats
   const all = gaugeOf(itemBytes, memoryLimitBytes, shortSizeText)
   const kept = gaugeOf(unevictableBytes, memoryLimitBytes, shortSizeText)
   if (!all || !kept || evictions === null) return all
-  const text = `${all.text}, ${shortSizeText(unevictableBytes ?? 0)} not evictable`
+  const text = `${all.text}, ${shortSizeText(unevictableBytes ?? 0)} kept`
   return { ...all, text, isNear: kept.isNear, note: `${shortCountText(evictions)} evicted` }
 }
 

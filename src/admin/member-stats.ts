@@ -1,5 +1,6 @@
 /** Extracts a member's statistics from its `stats` reply. Rates need two samples. Pure. */
 
+import type { WhenFull } from '../protocol/cluster/settings.ts'
 import { COMMANDS } from '../protocol/commands/table.ts'
 import type { Observation, Sample } from './observation.ts'
 
@@ -9,10 +10,15 @@ export interface MemberStats {
   readonly uptimeS: number | null
   readonly items: number | null
   readonly itemBytes: number | null
-  /** The part of `itemBytes` that cannot be evicted: all of it while eviction is off. */
+  /** The part of `itemBytes` that is kept: all of it while eviction is off. */
   readonly unevictableBytes: number | null
   /** How many items it has evicted since it started; null while eviction is off. */
   readonly evictions: number | null
+  /** The kept items among them. */
+  readonly keptEvictions: number | null
+  /** How evictable items are stored; null while eviction is off, or if the server is too old to say. */
+  readonly cache: 'durable' | 'cacheMode' | 'volatile' | null
+  readonly whenFull: WhenFull | null
   /** 0 if there is no limit. */
   readonly memoryLimitBytes: number | null
   readonly diskFreeBytes: number | null
@@ -43,6 +49,9 @@ export function statsOf({ samples, before }: Observation, id: string): MemberSta
     itemBytes: stat('bytes'),
     unevictableBytes: stat('unevictable_bytes') ?? stat('bytes'),
     evictions: stat('unevictable_bytes') === null ? null : stat('evictions'),
+    keptEvictions: stat('kept_evictions'),
+    cache: sample ? cacheOf(sample) : null,
+    whenFull: sample ? (sample.stats.has('when_full') ? 'evict' : 'refuse') : null,
     memoryLimitBytes: stat('limit_maxbytes'),
     diskFreeBytes: stat('disk_free'),
     diskKeptBytes: stat('disk_kept_free'),
@@ -52,6 +61,15 @@ export function statsOf({ samples, before }: Observation, id: string): MemberSta
     readsPerSecond: rateOf(before.get(id), sample, READS),
     writesPerSecond: rateOf(before.get(id), sample, WRITES),
   }
+}
+
+function cacheOf({ stats }: Sample): MemberStats['cache'] {
+  if (!stats.has('kept_evictions')) return null
+  return stats.has('volatile_cache')
+    ? 'volatile'
+    : stats.has('cache_mode')
+      ? 'cacheMode'
+      : 'durable'
 }
 
 function countOf({ stats }: Sample, name: string): number | null {

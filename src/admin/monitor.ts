@@ -42,17 +42,21 @@ export function logProblems(
   const logged = new Map<string, Problem>()
   let last = new Map<string, Problem>()
   const run = (): void => {
-    const problems = check()
+    // The replica logs that warning itself, marked as one that names keys.
+    const problems = check()?.filter(({ code }) => code !== 'sessionsVolatile')
     if (!problems) return
     const now = new Map(problems.map((each) => [`${each.code} ${each.server} ${each.shard}`, each]))
     const appeared = [...now].filter(([key]) => last.has(key) && !logged.has(key))
     const cleared = [...logged].filter(([key]) => !now.has(key) && !last.has(key))
     for (const [key, problem] of [...appeared, ...cleared].slice(0, LINES_PER_CHECK_MAX)) {
-      const { code, severity, summary, text, advice } = problem
+      const { code, severity, summary, text, advice, commands = [] } = problem
       if (logged.delete(key)) logger.info({ code }, `problem cleared: ${summary}`)
       else {
         logged.set(key, problem)
-        logger.warn({ code, severity }, `problem: ${text}. ${advice}`)
+        logger.warn(
+          { code, severity },
+          [`problem: ${text}. ${advice}`, ...commands.map((line) => `\`${line}\``)].join(' '),
+        )
       }
     }
     last = now

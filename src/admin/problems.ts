@@ -18,6 +18,8 @@ export interface Problem {
   /** The effect on requests; null if reads and writes are served. */
   readonly impact: string | null
   readonly advice: string
+  /** The command lines that solve it, if it has any. */
+  readonly commands?: readonly string[]
   /** The affected shard; absent if there is none, or in an unsharded cluster. */
   readonly shard?: number
 }
@@ -27,6 +29,8 @@ interface Definition extends Pick<Problem, 'kind' | 'severity' | 'summary' | 'ad
   readonly impact?: string
   /** Whether `store status --wait` waits until the problem clears. */
   readonly blocksRestart?: boolean
+  /** Whether it leaves the exit status of `store status --check` alone. */
+  readonly isAdvisory?: boolean
 }
 
 const OUTAGE = { kind: 'condition', severity: 'critical', blocksRestart: true } as const
@@ -36,9 +40,10 @@ const UNCERTAIN = { ...OUTAGE, impact: 'reads and writes{keys} may fail' } as co
 const REFUSING = { kind: 'condition', severity: 'critical' } as const
 const WARNING = { kind: 'condition', severity: 'warning' } as const
 const DEGRADED = { ...WARNING, blocksRestart: true } as const
+const ADVISORY = { ...WARNING, isAdvisory: true } as const
 
-const ADD_MEMORY =
-  'Delete keys, raise --memory-limit, add a shard, or allow more eviction with store config evict.'
+const ADD_MEMORY = 'Delete keys, raise --memory-limit (-m), or add a shard.'
+const KEEP_ALL = 'To keep them all, raise --memory-limit (-m), or give sessions a shorter lifetime.'
 const ADD_DISK = 'Free space on the disk, or delete keys.'
 const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
 const AWAIT_ELECTION =
@@ -259,6 +264,17 @@ const DEFINITIONS = {
     summary: 'Some requests have just failed',
     advice: 'This is normal after a failover. If it lasts, read the logs of the servers.',
   },
+  sessionsVolatile: {
+    ...ADVISORY,
+    summary: 'The next restart would lose sessions',
+    advice: 'Keep their prefixes, which deletes nothing.',
+  },
+  keptEvicted: {
+    ...ADVISORY,
+    summary: 'The least used kept items are being evicted',
+    advice: KEEP_ALL,
+  },
+  keptNearLimit: { ...ADVISORY, summary: 'Kept items will soon be evicted', advice: KEEP_ALL },
   loginRequired: {
     kind: 'figures',
     severity: 'info',
@@ -286,7 +302,22 @@ export function problem(code: ProblemCode, text: string, details: Details = {}):
       .replace('{keys}', shard === null ? '' : ' of its keys')
   const [summary, impact] = [fill(all.summary), all.impact ? fill(all.impact) : null]
   const where = shard === null ? {} : { shard }
-  return { kind, server, text, code, severity, summary, impact, advice, ...where }
+  return {
+    kind,
+    server,
+    text,
+    code,
+    severity,
+    summary,
+    impact,
+    advice,
+    ...where,
+    ...(details.commands && { commands: details.commands }),
+  }
+}
+
+export function isAdvisory({ code }: Problem): boolean {
+  return PROBLEMS[code].isAdvisory === true
 }
 
 const CODES = Object.keys(PROBLEMS)

@@ -57,7 +57,7 @@ export function stopResharding(
   timeoutMs: number,
   say: (line: string) => void,
 ): Promise<void> {
-  return waitUntil(cluster, new PlanRequest(cluster, 'stop').ask, timeoutMs, say, true)
+  return waitUntil(cluster, new PlanRequest(cluster, 'stop').ask, timeoutMs, say, () => true)
 }
 
 /**
@@ -71,7 +71,7 @@ export async function reshardCluster(
   say: (line: string) => void,
 ): Promise<void> {
   const request = new PlanRequest(cluster, count)
-  await waitUntil(cluster, request.ask, timeoutMs, say, true)
+  await waitUntil(cluster, request.ask, timeoutMs, say, () => true)
   const areBack = () => !request.servers || request.servers.now >= request.servers.before
   const whyNotBack = async () => {
     if (!areBack()) await request.ask()

@@ -194,8 +194,13 @@ function writeSpace(out: Exposition, { machine, allItems, proposer, info }: Repl
   out.gauge('raftcached_memory_bytes', 'Memory used by items.', totalOf(allItems, 'bytes'))
   out.gauge(
     'raftcached_memory_unevictable_bytes',
-    'Memory used by items that cannot be evicted.',
+    'Memory used by kept items and locks.',
     machine.items.keptBytes,
+  )
+  out.counter(
+    'raftcached_kept_evictions_total',
+    'Kept items evicted as a last resort.',
+    machine.items.removals.evictedKept,
   )
   out.gauge('raftcached_memory_limit_bytes', 'Item memory limit.', proposer.memoryLimitBytes)
   out.gauge(

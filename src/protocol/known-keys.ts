@@ -3,7 +3,6 @@
  * Keys and prefixes are latin1 strings. docs/reference/key-patterns.md gives each pattern's source.
  */
 
-/** A `sessionLock` must stay evictable, or it could outlive its holder. The others need keeping. */
 export type KeyUse = 'session' | 'sessionLock' | 'lock' | 'rateLimit' | 'result'
 
 export interface KnownKey {
@@ -32,6 +31,8 @@ const NOT_EMPTY = /./s
 /** Rack stores a session under its ID, or under a versioned digest of it. */
 const RACK_ID = /^(\d::)?[0-9a-f]{32,}$/
 const PHP_ID = /^[A-Za-z0-9,-]{22,}$/
+/** The cookie's name and the client's address may precede the ID. */
+const CODEIGNITER_ID = /(^|:)[A-Za-z0-9,-]{22,}$/
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 const FLASK_ID = new RegExp(`${UUID.source}|^[\\w-]{43}$`)
 const LIMITS_ID = /\/\d+\/\d+\/(second|minute|hour|day|month|year)(\/|$)/
@@ -47,6 +48,8 @@ export const KEY_PATTERNS: readonly KeyPattern[] = (
     ['PHP', 'session', ANY, 'memc.sess.key.', NOT_EMPTY],
     ['Symfony', 'session', null, 'sf2s', PHP_ID],
     ['MediaWiki', 'session', ANY, ':MWSession:', /^[\w-]{32,}$/],
+    ['CodeIgniter', 'session', null, 'ci_session:', CODEIGNITER_ID],
+    ['SimpleSAMLphp', 'session', /^(simpleSAMLphp)?$/i, '.session.', /^[0-9a-f]{32}$/],
     ['Flask-Session', 'session', ONE_NAME, 'session:', FLASK_ID],
     // These two have no marker of their own. The manual recommends this one.
     ['express-session', 'session', ONE_NAME, 'session:', /^[\w-]{32}$/],
@@ -76,4 +79,12 @@ export function recognizeKey(key: string): KnownKey | null {
     if (id.test(key.slice(end))) return { software, use, prefix: key.slice(0, end) }
   }
   return null
+}
+
+/** These locks have no expiry by default, so only a flush or a restart frees that of a dead worker. */
+const ENDLESS_LOCKS = ['laravel_unique_job:', 'laravel-queue-overlap:']
+
+/** A lock that is kept could outlive its holder, unless it expires. */
+export function needsKeeping({ use, prefix }: KnownKey): boolean {
+  return use !== 'sessionLock' && !ENDLESS_LOCKS.some((marker) => prefix.endsWith(marker))
 }

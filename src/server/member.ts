@@ -11,6 +11,7 @@ import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { describeLists, NO_EVICTION } from '../protocol/cluster/eviction-settings.ts'
 import { clusterOfGroup, shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
+import { describeOverridden } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { renew } from './identify.ts'
@@ -127,6 +128,7 @@ export class Member {
   #isStopped = false
   #isCopy = false
   #lastState = ''
+  #hasComparedOptions = false
 
   constructor(options: MemberOptions, { identity, arrival, known }: Found) {
     this.#options = options
@@ -367,6 +369,7 @@ export class Member {
         otherFiles: [`${directory}/identity`],
         isStandalone: standalone !== undefined,
         isVolatile: standalone?.isVolatile === true,
+        startOptions: this.#options.startOptions,
         shedding: standalone && limits && sheddingOf(standalone, limits.memoryBytes),
         isUnconfirmed: this.#arrival.isUnconfirmed === true,
         protocolOf: (id) => this.#peers.protocolOf(id),
@@ -665,12 +668,22 @@ export class Member {
     this.#shards?.changed()
     this.#options.admission.update()
     this.#link.register()
+    this.#compareOptions(replica)
     const following = leaderId === null ? 'has no leader' : `follows ${leaderId}`
     const state = role === 'leader' ? 'this server leads' : following
     if (state === this.#lastState) return
     this.#lastState = state
     const shard = this.#shards ? { shard: this.#shards.position.index } : {}
     this.#options.logger.info({ term, role, leader: leaderId, ...shard }, state)
+  }
+
+  /** Warns of options that the cluster's settings override, once this server knows those. */
+  #compareOptions({ raft, machine: { config } }: Replica): void {
+    const { startOptions, logger } = this.#options
+    if (!startOptions || this.#hasComparedOptions || raft.leaderId === null) return
+    if (!memberOf(config, this.id) || config.shard?.index) return
+    this.#hasComparedOptions = true
+    for (const text of describeOverridden(config, startOptions)) logger.warn({}, text)
   }
 
   // ---------------------------------------------------------------- sockets
@@ -702,9 +715,9 @@ export class Member {
   }
 
   /** These settings persist, so the flags of a start do not show them. */
-  #logSettings({ eviction = NO_EVICTION, cacheMode }: Config): void {
+  #logSettings({ eviction = NO_EVICTION, cacheMode, whenFull }: Config): void {
     const volatile = this.#replica?.volatileCache ? ', volatile cache on' : ''
-    const settings = `${describeLists(eviction)}, cache mode ${cacheMode ?? 'off'}${volatile}`
+    const settings = `${describeLists(eviction)}, cache mode ${cacheMode ?? 'off'}${volatile}, when-full ${whenFull ?? 'refuse'}`
     this.#options.logger.info({}, `eviction settings in force: ${settings}`)
   }
 

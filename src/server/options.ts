@@ -2,10 +2,10 @@ import type { ClusterKeys } from '../auth/cluster-keys.ts'
 import type { Users } from '../auth/users.ts'
 import type { Address, Io, ServerTls, SocketFile } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
+import type { StartOptions } from '../protocol/cluster/start-options.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
 import type { MembershipRules } from './members/membership.ts'
 import type { RaftTiming } from './raft/raft.ts'
-import type { StandaloneSettings } from './standalone.ts'
 
 export interface ServerOptions {
   readonly io: Io
@@ -29,7 +29,9 @@ export interface ServerOptions {
   /** Load balancers; the first one bootstraps the cluster. */
   readonly balancers: readonly Address[]
   /** If present, the server runs alone and opens no peer port; see standalone.ts. */
-  readonly standalone?: StandaloneSettings
+  readonly standalone?: StartOptions
+  /** The settings of a cluster that this server bootstraps. Any other cluster keeps its own. */
+  readonly startOptions?: StartOptions
   /**
    * Whether its clients know no other server. It then opens its port only once its data is loaded,
    * and answers their requests before it stops. A standalone server always does.

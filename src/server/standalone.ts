@@ -10,16 +10,26 @@
 import { type Io, sleep } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import {
+  areSameLists,
+  coversPrefix,
   type EvictionLists,
-  isEvicting,
   NO_EVICTION,
-  type PrefixList,
-  parsePrefixList,
-  prefixesOf,
 } from '../protocol/cluster/eviction-settings.ts'
+import { areSameSettings } from '../protocol/cluster/settings.ts'
+import {
+  describeOverridden,
+  listsWith,
+  optionNeedingEviction,
+  type StartOptions,
+  withStartOptions,
+} from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
+import { EVICT_ALL } from '../protocol/commands/refused-sets.ts'
+import { evictLine } from '../protocol/commands/removal-lines.ts'
 import { counted } from '../protocol/words.ts'
+import { EvictionRule } from './keystore/evictable.ts'
+import type { StateMachine } from './keystore/state-machine.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { LogStore } from './log/log-store.ts'
@@ -37,31 +47,16 @@ import type { SheddingRules } from './snapshots/shedding.ts'
 
 const NOTHING_KEPT =
   'no key is kept, so every restart empties the store: name the prefixes of your sessions in --keep'
+const NOTHING_VOLATILE =
+  '--volatile-cache has no effect, because eviction is off: run store config evict all, and restart'
+/** How many items one line of the log may remove at startup. */
+const REMOVED_AT_ONCE = 128
 const POLL_MS = 1
 /** The limit for the election, and for each configuration change at startup. */
 const STEP_MS = 30_000
 
 /** Heartbeats reach no other server. They only pace the maintenance of an idle one. */
 export const STANDALONE_TIMING: RaftTiming = { ...DEFAULT_TIMING, heartbeatMs: 500 }
-
-/** The cluster settings to establish at startup. An absent one stays as it is. */
-export interface StandaloneSettings {
-  readonly itemSizeMax?: number | undefined
-  /**
-   * If true, a list of evictable prefixes stays in force. Without a list, every key becomes
-   * evictable if the store is empty, or if its items fit in a memory limit that the operator chose.
-   */
-  readonly evicts: boolean
-  /** Whether the operator chose the memory limit. */
-  readonly hasOwnLimit?: boolean
-  readonly evict?: PrefixList | undefined
-  readonly keep?: PrefixList | undefined
-  readonly except?: PrefixList | undefined
-  /** Whether evictable items live in memory only. It holds for this process alone. */
-  readonly isVolatile?: boolean | undefined
-  /** Cache mode is also turned off together with eviction. */
-  readonly isCacheMode?: boolean | undefined
-}
 
 /**
  * Loads the directory's identity, and creates a cluster in it if it has none.
@@ -136,18 +131,9 @@ function corruptionError(directory: string, what: string): Error {
 }
 
 /** A start drops only items that are evictable once these settings are in force. */
-export function sheddingOf(settings: StandaloneSettings, limitBytes: number): SheddingRules {
-  return { limitBytes, listsAfter: (logged = NO_EVICTION) => listsWith(settings, logged) }
-}
-
-function listsWith(settings: StandaloneSettings, before: EvictionLists): EvictionLists {
-  const {
-    evicts,
-    evict = before.evict,
-    keep = before.keep,
-    except = before.except ?? [],
-  } = settings
-  return { evict: evicts ? evict : [], keep, except }
+export function sheddingOf(options: StartOptions, limitBytes: number): SheddingRules {
+  const tooMany = { count: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY }
+  return { limitBytes, listsAfter: (logged = {}) => listsWith(logged, options, tooMany) }
 }
 
 /** Elects this server, and commits its current address, protocol version and settings. */
@@ -155,10 +141,9 @@ export async function lead(
   { clock, timers }: Io,
   replica: Replica,
   self: ServerAddress,
-  settings: StandaloneSettings,
+  options: StartOptions,
   logger: Logger,
 ): Promise<void> {
-  const { itemSizeMax, hasOwnLimit, isCacheMode, isVolatile } = settings
   const { raft, admin, proposer } = replica
   const complete = async (step: () => Changed): Promise<void> => {
     const endMs = clock.monotonicMs() + STEP_MS
@@ -170,7 +155,6 @@ export async function lead(
     }
   }
   // Under the previous settings, a lower limit would evict items that the new ones protect.
-  const { memoryLimitBytes } = proposer
   proposer.isTrimmingPaused = true
   admin.campaign()
   await complete(() => ({ isDone: raft.role === 'leader', why: 'the election has not ended' }))
@@ -184,36 +168,37 @@ export async function lead(
     if (!isDone) admin.changeConfig({ ...config, members, protocol: PROTOCOL })
     return { isDone, why: 'the configuration is not current' }
   })
-  if (itemSizeMax !== undefined)
-    await complete(() => admin.changeSetting('item-size', String(itemSizeMax)))
-  await complete(() => {
-    const isDone = replica.machine.appliedIndex >= raft.log.lastIndex
-    return { isDone, why: 'the log is not applied yet' }
-  })
-  const before = raft.config.eviction ?? NO_EVICTION
-  const { count, bytes } = replica.machine.items
-  const mayTurnOn = count === 0 || (hasOwnLimit && bytes <= memoryLimitBytes)
-  const evictable = !isEvicting(before) && mayTurnOn ? parsePrefixList(['all']) : before.evict
-  const lists = listsWith(settings, { ...before, evict: evictable })
-  if ((isCacheMode || isVolatile) && lists.evict.length === 0) {
-    const flag = isVolatile ? '--volatile-cache' : '--cache-mode'
+  const applied = (): Promise<void> =>
+    complete(() => {
+      const isDone = replica.machine.appliedIndex >= raft.log.lastIndex
+      return { isDone, why: 'the log is not applied yet' }
+    })
+  await applied()
+  const { items } = replica.machine
+  const flag = optionNeedingEviction(raft.config, options, items)
+  if (flag !== null) {
     throw new SettingError(
-      `${isVolatile ? 'a volatile cache' : 'cache mode'} needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit ${flag}`,
+      `${flag === '--cache-mode' ? 'cache mode' : 'a volatile cache'} needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit ${flag}`,
     )
   }
-  if (lists.evict.length === 0 || isCacheMode === false)
-    await complete(() => admin.changeSetting('cache-mode', 'off'))
-  await complete(() => admin.changeEviction(lists))
-  if (isCacheMode) await complete(() => admin.changeSetting('cache-mode', 'on'))
+  const next = withStartOptions(raft.config, options, items, replica.clocks.unixMs)
+  const lists = next.eviction ?? NO_EVICTION
+  const isVolatile = options.isVolatile === true && lists.evict.length > 0
   if (isVolatile) {
-    const countBefore = replica.machine.items.count
-    await complete(() => removeEvictable(replica))
-    const removedCount = countBefore - replica.machine.items.count
-    const removed = `the volatile cache has removed ${counted(removedCount, 'evictable item')} from the disk`
-    if (removedCount > 0) logger.warn({}, removed)
-    if (lists.keep.length === 0 && prefixesOf(lists.evict).includes(''))
-      logger.warn({}, NOTHING_KEPT)
+    const countBefore = items.count
+    for (const line of removalsOfCache(replica.machine, lists)) {
+      await complete(() => ({ isDone: replica.proposeInternal(line, 1), why: 'the log is busy' }))
+    }
+    await applied()
+    const removed = `the volatile cache has removed ${counted(countBefore - items.count, 'evictable item')} from the disk`
+    if (items.count < countBefore) logger.warn({}, removed)
+    if (lists.keep.length === 0 && coversPrefix(lists.evict, '')) logger.warn({}, NOTHING_KEPT)
+  } else if (options.isVolatile) logger.warn({}, NOTHING_VOLATILE)
+  if (!areSameAtStart(next, raft.config)) {
+    await complete(() => ({ isDone: admin.changeConfig(next), why: 'the settings are not logged' }))
+    await applied()
   }
+  for (const text of describeOverridden(next, options)) logger.warn({}, text)
   if (replica.hasShed) {
     await replica.keystore.writeNow().catch((error: Error) => {
       throw new Error(
@@ -225,11 +210,28 @@ export async function lead(
   if (isVolatile) replica.startVolatileCache()
 }
 
-/** Takes one step in removing the evictable items from the disk. */
-function removeEvictable({ machine, raft, proposer }: Replica): Changed {
+function areSameAtStart(a: Config, b: Config): boolean {
+  const isSameRecord = JSON.stringify(a.startOptions) === JSON.stringify(b.startOptions)
+  return isSameRecord && a.eviction === b.eviction && areSameSettings(a, b)
+}
+
+/**
+ * The log lines that remove the items which are evictable both now and under `lists`. Items that only
+ * become evictable stay, so that another start can correct a mistyped option.
+ */
+function* removalsOfCache(machine: StateMachine, lists: EvictionLists): Generator<Buffer> {
   const { evictable } = machine.items
-  const isApplied = machine.appliedIndex >= raft.log.lastIndex && !evictable?.isCounting
-  const isDone = isApplied && !evictable?.bytes
-  if (isApplied && !isDone) proposer.evictAll()
-  return { isDone, why: 'the evictable items are not removed yet' }
+  while (evictable?.isCounting) machine.items.countEvictable()
+  if (!evictable?.bytes) return
+  if (areSameLists(evictable.lists, lists)) return yield EVICT_ALL
+  const rules = [evictable.rule, new EvictionRule(lists)]
+  let after: string | null = null
+  do {
+    const page = machine.itemsAfter(after, REMOVED_AT_ONCE)
+    const victims = page.items
+      .filter(([key, { marks }]) => rules.every((rule) => rule.allowsKey(key, marks)))
+      .map(([key, item]) => ({ key, ...item }))
+    if (victims.length > 0) yield evictLine(victims)
+    after = page.last
+  } while (after !== null)
 }

@@ -40,6 +40,83 @@ function halfWorking(title: string): Scenario {
 
 export const CANARIES: readonly Canary[] = [
   {
+    name: 'keep-lock-evicted',
+    what: 'a lock is evicted like any kept item',
+    edits: [
+      [
+        'server/keystore/item-store.js',
+        'return (this.#arena.marks(location) & PINNED) !== 0;',
+        'return false;',
+      ],
+    ],
+  },
+  {
+    name: 'keep-evicted-with-room',
+    what: 'a kept item is evicted although evictable items could make room',
+    edits: [
+      [
+        'server/replica/last-resort.js',
+        'return keptBytes > this.#limitBytes() - this.cacheFloorBytes;',
+        'return true;',
+      ],
+      ['server/replica/last-resort.js', 'Math.min(lackingBytes, spareBytes)', '0'],
+    ],
+  },
+  {
+    name: 'keep-write-overwritten',
+    what: 'an item that becomes kept overwrites a write that arrived while it was in transit',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        'this.transit.machineFor(key) ? null : this.machine',
+        'this.transit.machineFor(key) ?? this.machine',
+      ],
+      [
+        'server/replica/volatile-cache.js',
+        'if (this.listChange.claims(command.key))',
+        'if (this.transit.machineFor(command.key)) return true;\nif (this.listChange.claims(command.key))',
+      ],
+    ],
+  },
+  {
+    name: 'keep-write-unlogged',
+    what: 'a key that is about to become kept is written to the volatile cache',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        'if (this.listChange.claims(command.key))',
+        'if (false)',
+      ],
+    ],
+  },
+  {
+    name: 'keep-flush-spares-logged',
+    what: 'a flush spares the items that have become evictable on disk',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        "hasVerb(line, 'flush_all') && this.#hasLoggedItems",
+        'false',
+      ],
+    ],
+  },
+  {
+    name: 'keep-start-undoes-config',
+    what: 'a start with unchanged options applies them again',
+    edits: [
+      [
+        'protocol/cluster/start-options.js',
+        'const record = stored.startOptions;',
+        'return options;\nconst record = null;',
+      ],
+      [
+        'protocol/cluster/start-options.js',
+        'return unionOf(given, withoutPrefixes(',
+        'return given ?? unionOf(given, withoutPrefixes(',
+      ],
+    ],
+  },
+  {
     name: 'watch-lost-delete',
     what: 'a watch misses a key that was deleted while it had no subscription',
     edits: [['client/watch/watch.js', 'for (const key of scan.unseen)', 'for (const key of [])']],

@@ -30,7 +30,11 @@ async function start(settings: Partial<Settings> = {}, shards = 1, servers = 3 *
 /** One server as under `store serve`. `restart` gives it another limit and other settings. */
 async function startStandalone(memoryBytes: number, evicts: boolean) {
   const limits = { memoryBytes, diskReserveBytes: 0 }
-  const standalone = { evicts, hasOwnLimit: true, keep: [] as string[] }
+  const standalone = {
+    evicts,
+    ownLimitBytes: memoryBytes as number | undefined,
+    keep: [] as string[],
+  }
   const prepare = ({ servers }: SmallCluster) => {
     for (const each of servers) {
       each.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
@@ -42,7 +46,7 @@ async function startStandalone(memoryBytes: number, evicts: boolean) {
   await started()
   const restart = async (memoryBytes: number, settings: Partial<typeof standalone>) => {
     Object.assign(limits, { memoryBytes })
-    Object.assign(standalone, settings)
+    Object.assign(standalone, { ownLimitBytes: memoryBytes }, settings)
     server.kill(10)
     await started()
   }
@@ -124,7 +128,7 @@ test('a full cache accepts writes at every server, and keeps the kept keys', asy
   const { items } = cluster.leader?.replica?.machine ?? {}
   expect(items?.keptBytes).toBeGreaterThan(LIMIT - 2 * VALUE.length)
   expect(await operator.problems()).toContainEqual(
-    expect.objectContaining({ code: 'memoryFull', text: expect.stringContaining('not evictable') }),
+    expect.objectContaining({ code: 'memoryFull', text: expect.stringContaining(' kept') }),
   )
 })
 
@@ -179,7 +183,7 @@ test.each([
   const { cluster, server, restart } = await startStandalone(LIMIT, false)
   const orders = keys('order:', 100)
   await store(cluster, server, orders)
-  await restart(limit, { evicts: true, hasOwnLimit })
+  await restart(limit, { evicts: true, ownLimitBytes: hasOwnLimit ? limit : undefined })
   await cluster.pass(1_000)
   expect(await hits(cluster, server, orders)).toBe(orders.length)
   expect(server.replica?.machine.config.eviction?.evict ?? []).toEqual(evict)

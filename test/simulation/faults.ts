@@ -33,6 +33,9 @@ export type FaultKind =
   | 'stranded readers'
   | 'power loss after a fill'
   | 'lapsed lease'
+  | 'change of the lists'
+  | 'change of when-full'
+  | 'crash of a full store'
 
 type DrawnKind =
   | 'kill'

@@ -5,6 +5,7 @@ import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
 import { CACHE_SEEDS, SHARDED_CACHE_SEEDS } from './cache/clients.ts'
 import { type Canary, plant, type Scenario } from './canaries.ts'
+import { KEEP_SEEDS } from './keep/keep-run.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { READER_SEEDS } from './readers.ts'
 import { COMPILED, runSeeds, type Seeds } from './run-seeds.ts'
@@ -131,6 +132,7 @@ function seedsToFind({ name }: Canary): Omit<Seeds, 'count'> {
   if (name.startsWith('reads-')) return READER_SEEDS
   if (name.startsWith('fill-')) return CACHE_SEEDS
   if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
+  if (name.startsWith('keep-')) return KEEP_SEEDS
   if (name.startsWith('proxy-')) return PROXY_SEEDS
   if (name.startsWith('move-')) return MOVING_SEEDS
   if (name.startsWith('shard-')) return { first: 2 * SHARDS_EVERY, step: SHARDS_EVERY }

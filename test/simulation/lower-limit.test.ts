@@ -1,8 +1,9 @@
 /** A standalone server starts with a memory limit far below its data. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { MIB } from '../../src/protocol/bytes.ts'
+import type { StartOptions } from '../../src/protocol/cluster/start-options.ts'
 import { ItemStore } from '../../src/server/keystore/item-store.ts'
-import { STANDALONE_TIMING, type StandaloneSettings } from '../../src/server/standalone.ts'
+import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
 import { keys } from './cache/scenario.ts'
 import type { ServerProcess } from './cluster.ts'
 import { set } from './proxy/scenario.ts'
@@ -15,7 +16,7 @@ const SESSIONS = keys('session:', 10)
 async function filled(segmentBytes: number) {
   const cluster = new SmallCluster(() => {}, { segmentBytes }, 1, 1, 1)
   const [server] = cluster.servers as [ServerProcess]
-  const restart = async (limitMib: number, settings: Partial<StandaloneSettings> = {}) => {
+  const restart = async (limitMib: number, settings: Partial<StartOptions> = {}) => {
     const standalone = { evicts: true, keep: ['session:'], ...settings }
     const limits = { memoryBytes: limitMib * MIB, diskReserveBytes: 0 }
     server.overrides = { standalone, limits, balancers: [], timing: STANDALONE_TIMING }

@@ -2,6 +2,7 @@
  * npm run sim -- --seeds 1-500      runs those seeds
  * npm run sim -- --shards           runs only the sharded seeds
  * npm run sim -- --proxy            runs only the seeds that focus on the proxy
+ * npm run sim -- --keep             runs only the seeds with a store full of kept items
  * npm run sim -- --minutes 40       sets a time limit; without --seeds, runs until then
  * npm run sim -- --seed 17 --trace  replays one seed and prints every event
  * npm run sim -- --bug NAME         plants a bug, and looks for it with seeds or its scenario
@@ -17,6 +18,7 @@ import { COMPILER_FLAGS } from '../support/runner/compiler-flags.ts'
 import { CANARIES } from './canaries.ts'
 import type { SimulationResult } from './driver.ts'
 import { findBugs, needsShards } from './find-bugs.ts'
+import { KEEP_SEEDS } from './keep/keep-run.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY, simulate } from './simulation.ts'
@@ -27,6 +29,7 @@ interface Flags {
   readonly seeds?: string
   readonly shards?: boolean
   readonly proxy?: boolean
+  readonly keep?: boolean
   readonly minutes?: number
   readonly seed?: number
   readonly trace?: boolean
@@ -46,6 +49,7 @@ async function main(): Promise<number> {
     .option('--seeds <first-last>', 'seeds to run (default: 1-200)')
     .option('--shards', 'only sharded seeds (every fourth); with --bugs, only sharding bugs')
     .option('--proxy', 'only seeds with a proxy (every sixteenth)')
+    .option('--keep', 'only seeds with a store full of kept items (every eighth)')
     .option('--minutes <number>', 'start no new seed after this time', Number)
     .option('--seed <number>', 'one seed', Number)
     .option('--trace', 'print every event of that seed')
@@ -83,7 +87,8 @@ async function main(): Promise<number> {
   return checkSeeds({ first, count, step }, minutes)
 }
 
-function seedsFor({ shards, proxy }: Flags): Omit<Seeds, 'count'> {
+function seedsFor({ shards, proxy, keep }: Flags): Omit<Seeds, 'count'> {
+  if (keep) return KEEP_SEEDS
   const step = shards ? SHARDS_EVERY : 1
   return proxy ? PROXY_SEEDS : { first: step, step }
 }

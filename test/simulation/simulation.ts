@@ -36,6 +36,7 @@ import {
   withEnoughSpace,
 } from './hardware.ts'
 import { Host } from './host.ts'
+import { isKeepRun, KeepRun } from './keep/keep-run.ts'
 import { Keyring } from './keyring.ts'
 import { Lifetimes } from './lifetimes.ts'
 import { SimNetwork } from './network.ts'
@@ -78,7 +79,7 @@ const OPERATIONS_MIN = 200
 /** Fraction of seeds that use only basic commands. */
 const PLAIN_RATIO = 0.4
 /** The peer protocols of the releases. */
-const RELEASED_PROTOCOLS = [6, 10, 11, 12]
+const RELEASED_PROTOCOLS = [6, 10, 11, 12, 13]
 /** Fraction of seeds that enable lease reads. */
 const LEASE_RATIO = 0.5
 /** The same for seeds with readers, which confirm reads only without a lease. */
@@ -98,6 +99,7 @@ export async function simulate(
   seed: number,
   onTrace: ((line: string) => void) | null = null,
 ): Promise<SimulationResult> {
+  if (isKeepRun(seed)) return new KeepRun(seed, onTrace).run()
   if (isProxyRun(seed)) return new ProxyRun(seed, onTrace).run()
   return (isMovingRun(seed) ? new MovingRun(seed, onTrace) : new Simulation(seed, onTrace)).run()
 }

@@ -14,6 +14,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/protocol/cluster/versions.ts',
     'src/protocol/cluster/backup-record.ts',
     'src/protocol/cluster/eviction-settings.ts',
+    'src/protocol/cluster/start-options.ts',
     'src/protocol/cluster/shape.ts',
     'src/protocol/cluster/shard-state.ts',
     'src/protocol/cluster/status.ts',

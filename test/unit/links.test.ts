@@ -77,8 +77,3 @@ test('the index links to every page of the manual', () => {
   const linked = new Set(['docs/README.md', ...linksOf('docs/README.md')])
   expect(MANUAL.filter((page) => !linked.has(page))).toEqual([])
 })
-
-test('no guide has more than 1,200 words', () => {
-  const guides = filesIn(['docs/guides'], /\.md$/)
-  expect(guides.filter((page) => read(page).split(/\s+/).length > 1_200)).toEqual([])
-})

@@ -42,7 +42,7 @@ import {
   startInBackground,
   writePidFile,
 } from './process.ts'
-import { serveModeOf, settingsFlags } from './role.ts'
+import { serveModeOf } from './role.ts'
 
 const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
@@ -50,6 +50,8 @@ const VOLATILE_CACHE_ENDED =
   'a member of a cluster has no volatile cache, so evictable items are stored on disk: remove --volatile-cache; unless cache mode is on, flush_all now removes the kept keys too'
 const EVICTION_STAYS_OFF =
   'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run store config evict all'
+const EVICTION_IS_OFF =
+  'the options differ from the stored setting evict, which applies: eviction stays off; add -M, or run store config evict all'
 
 export function register(program: Command): void {
   addServeOptions(addSysexitsFlag(program.command('serve')))
@@ -62,8 +64,9 @@ export function register(program: Command): void {
 memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
 override the options in --config. A -d in that file is ignored, as in Debian's scripts.
 
--I, --keep, --except, --evict and --cache-mode change the settings of store config, which persist.
---no-cache-mode turns cache mode off, and -M turns eviction off too. If eviction was off, it is
+-I, -M, --keep, --except, --evict, --cache-mode and --when-full change the settings of store config,
+which persist. Each takes effect when it is new or has changed, so a restart undoes no store config.
+With --join, they apply only to a cluster that this server bootstraps. If eviction was off, it is
 turned on only by --evict, if the store is empty, or if -m is given and the items fit.
 --volatile-cache holds only for this start, and removes the evictable items that are on disk.
 
@@ -71,7 +74,7 @@ It also accepts clients on the sockets that systemd passes to it. To grow into a
 store config growth on, and restart it with --join.
 
 Examples:
-  store serve -p 11211 -m 64 --keep _session_id: --cache-mode
+  store serve -p 11211 -m 64 --keep _session_id: --cache-mode --when-full evict
   store serve --config /etc/memcached.conf`,
     )
     .action((_, command: Command) =>
@@ -141,8 +144,7 @@ async function serve(flags: ServeFlags): Promise<string> {
 
   const ignored = ignoredOptions(flags)
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
-  if (flags.join) ignored.push(...settingsFlags(flags).map((flag) => `${flag} (use store config)`))
-  else if (flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
+  if (!flags.join && flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
   if (flags.join && flags.volatileCache) logger.warn({}, VOLATILE_CACHE_ENDED)
   const warning = cgroupWarning('-m', flags)
@@ -208,16 +210,17 @@ async function serve(flags: ServeFlags): Promise<string> {
     })
   })
   server.admin.verbosity = flags.verbose ?? 0
-  const shouldEvict = role.standalone?.evicts === true && !flags.evict
-  const isProtected = shouldEvict && !isEvicting(server.replica?.raft.config.eviction)
-  if (isProtected) logger.warn({ directory }, EVICTION_STAYS_OFF)
+  const { eviction, startOptions } = server.replica?.raft.config ?? {}
+  const isOff = role.standalone?.evicts === true && !flags.evict && !isEvicting(eviction)
+  const whyOff = isOff && (startOptions?.isEvictionDeferred ? EVICTION_STAYS_OFF : EVICTION_IS_OFF)
+  if (whyOff) logger.warn({ directory }, whyOff)
   if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
 
   const page = port && `${tls ? 'https' : 'http'}://${addressText({ host: flags.hip, port })}`
   const where = [...listen.map(addressText), ...(socket ? [socket.path] : [])].join(', ')
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
-  return [message, isProtected && EVICTION_STAYS_OFF, warning].filter(Boolean).join('\n')
+  return [message, whyOff, warning].filter(Boolean).join('\n')
 }
 
 function assertHttpPort({ hip, hport }: ServeFlags, listen: readonly Address[]): void {
@@ -225,7 +228,10 @@ function assertHttpPort({ hip, hport }: ServeFlags, listen: readonly Address[]):
   throw new Error(`--hport ${hport} is the port for clients: choose another`)
 }
 
-function assertCompatible({ disableEvictions, evict, cacheMode, volatileCache }: ServeFlags): void {
+function assertCompatible(flags: ServeFlags): void {
+  const { disableEvictions, evict, cacheMode, volatileCache, whenFull } = flags
+  if (disableEvictions && whenFull === 'evict')
+    throw new Error('-M turns eviction off: remove either -M or --when-full evict')
   const isNone = evict?.[0] === 'none'
   if (disableEvictions && evict && !isNone)
     throw new Error('-M turns eviction off: remove either -M or --evict')

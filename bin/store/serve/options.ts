@@ -5,6 +5,7 @@ import { splitAddress } from '../../../src/client/where.ts'
 import { type Address, BACKLOG } from '../../../src/io/io.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
+import { WHEN_FULL, type WhenFull } from '../../../src/protocol/cluster/settings.ts'
 import { addKeyFlags, type KeyFlags } from '../../lib/credentials/security.ts'
 import type { TlsFlags } from '../../lib/credentials/tls-files.ts'
 import {
@@ -39,6 +40,7 @@ export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly except?: readonly string[]
   readonly volatileCache?: boolean
   readonly cacheMode?: boolean
+  readonly whenFull?: WhenFull
   readonly connLimit: number
   readonly listenBacklog?: number
   readonly clientMemory?: number
@@ -136,7 +138,7 @@ export function addServeOptions(command: Command): Command {
     .option('-M, --disable-evictions', 'reject writes when memory is full, instead of evicting')
     .option(
       '--keep <prefix...>',
-      'never evict keys with these prefixes; none clears the list (default: unchanged)',
+      'protect keys with these prefixes from eviction; none clears the list (default: unchanged)',
       parsePrefixes,
     )
     .option(
@@ -155,6 +157,12 @@ export function addServeOptions(command: Command): Command {
       'do not wait for the disk to store absent evictable keys; flush_all spares kept keys',
     )
     .option('--no-cache-mode', 'turn cache mode off (default: unchanged, initially off)')
+    .addOption(
+      new Option(
+        '--when-full <action>',
+        'once kept items fill the memory, evict the least used or refuse writes (default: unchanged, initially refuse)',
+      ).choices(WHEN_FULL),
+    )
     .option('-c, --conn-limit <count>', 'maximum number of connections', parseCount, 1024)
     .option(
       '-b, --listen-backlog <count>',

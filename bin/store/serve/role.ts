@@ -2,8 +2,9 @@
 import { type Address, isWildcardAddress } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
+import type { StartOptions } from '../../../src/protocol/cluster/start-options.ts'
 import type { ServerOptions } from '../../../src/server/options.ts'
-import { STANDALONE_TIMING, type StandaloneSettings } from '../../../src/server/standalone.ts'
+import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
 import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
 import type { ServeFlags } from './options.ts'
@@ -15,6 +16,7 @@ const UNUSED_PEER: Address = { host: '127.0.0.1', port: 6001 }
 export type ServeMode = Pick<
   ServerOptions,
   | 'standalone'
+  | 'startOptions'
   | 'isOnlyAddress'
   | 'timing'
   | 'peer'
@@ -25,7 +27,7 @@ export type ServeMode = Pick<
   | 'requestTimeoutMs'
 >
 
-export function standaloneMode(client: Address, standalone: StandaloneSettings): ServeMode {
+export function standaloneMode(client: Address, standalone: StartOptions): ServeMode {
   return {
     standalone,
     timing: STANDALONE_TIMING,
@@ -45,18 +47,7 @@ export async function serveModeOf(
   logger: Logger,
 ): Promise<ServeMode> {
   const { join: balancers, sip, sport } = flags
-  if (!balancers) {
-    return standaloneMode(client, {
-      itemSizeMax: flags.maxItemSize,
-      evicts: !flags.disableEvictions,
-      hasOwnLimit: flags.hasOwnLimit === true,
-      evict: flags.evict && parsePrefixList(flags.evict),
-      keep: flags.keep && parsePrefixList(flags.keep),
-      except: flags.except && parsePrefixList(flags.except),
-      isVolatile: flags.volatileCache,
-      isCacheMode: flags.cacheMode,
-    })
-  }
+  if (!balancers) return standaloneMode(client, startOptionsOf(flags))
   if (isWildcardAddress(sip)) {
     throw new Error(`--sip ${sip} can't be advertised: give the address that other servers use`)
   }
@@ -70,6 +61,7 @@ export async function serveModeOf(
   }
   return {
     isOnlyAddress: true,
+    startOptions: startOptionsOf(flags),
     peer: { host: sip, port: sport },
     advertiseCip: sip,
     advertiseSip: sip,
@@ -79,16 +71,16 @@ export async function serveModeOf(
   }
 }
 
-/** The given flags that change cluster settings, which only a standalone server does at startup. */
-export function settingsFlags(flags: ServeFlags): string[] {
-  const given = {
-    '-I': flags.maxItemSize,
-    '-M': flags.disableEvictions,
-    '--evict': flags.evict,
-    '--keep': flags.keep,
-    '--except': flags.except,
-    '--cache-mode': flags.cacheMode,
-    '--no-cache-mode': flags.cacheMode === false,
+function startOptionsOf(flags: ServeFlags): StartOptions {
+  return {
+    itemSizeMax: flags.maxItemSize,
+    evicts: !flags.disableEvictions,
+    ownLimitBytes: flags.hasOwnLimit ? flags.memoryLimit : undefined,
+    evict: flags.evict && parsePrefixList(flags.evict),
+    keep: flags.keep && parsePrefixList(flags.keep),
+    except: flags.except && parsePrefixList(flags.except),
+    isVolatile: flags.volatileCache,
+    isCacheMode: flags.cacheMode,
+    whenFull: flags.whenFull,
   }
-  return Object.entries(given).flatMap(([flag, value]) => (value ? flag : []))
 }

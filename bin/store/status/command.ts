@@ -1,5 +1,10 @@
 import type { Command } from 'commander'
-import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
+import {
+  addClusterFlags,
+  type ClusterFlags,
+  clusterOf,
+  typedClusterFlags,
+} from '../../lib/cluster-flags.ts'
 import { parseCount } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { type StatusFlags, showStatus } from './show.ts'
@@ -9,7 +14,10 @@ export function register(program: Command): void {
     .description("print the cluster's problems, leaders, members and statistics")
     .option('--json', 'print one JSON object, described in docs/reference/status.md')
     .option('--watch', 'refresh every second until Ctrl-C')
-    .option('--check', 'exit with status 1 if there is a problem (a line that begins with !)')
+    .option(
+      '--check',
+      'exit with status 1 if there is a problem (a line that begins with !, but not with "! warning:")',
+    )
     .option('--wait', 'first wait until all voters are available, so that one can be restarted')
     .option(
       '--timeout <ms>',
@@ -30,7 +38,10 @@ Examples:
   store status --json | jq '.problems[].text'
   for host in a b c; do ssh $host systemctl restart raftcached && store status --wait || break; done`,
     )
-    .action(async (flags: ClusterFlags & StatusFlags) =>
-      showStatus(await clusterOf(io, flags), flags),
+    .action(async (flags: ClusterFlags & StatusFlags, command: Command) =>
+      showStatus(await clusterOf(io, flags), {
+        ...flags,
+        clusterFlags: typedClusterFlags(command),
+      }),
     )
 }

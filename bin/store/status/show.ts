@@ -13,6 +13,7 @@ import { explain } from '../../../src/admin/explain.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
+import { isAdvisory } from '../../../src/admin/problems.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import { LoginError } from '../../../src/client/login.ts'
 import { printableJson } from '../../../src/protocol/printable.ts'
@@ -28,6 +29,8 @@ export interface StatusFlags {
   readonly check?: boolean
   readonly wait?: boolean
   readonly timeout: number
+  /** See `ScreenOptions`. */
+  readonly clusterFlags?: string
 }
 
 export async function showStatus(cluster: ClusterAccess, flags: StatusFlags): Promise<void> {
@@ -35,7 +38,7 @@ export async function showStatus(cluster: ClusterAccess, flags: StatusFlags): Pr
   if (flags.watch) return watchStatus(cluster, flags)
   const observation = ready ?? (await observe(cluster))
   await printing(async (out) => out.line(describe(observation, flags).trimEnd()))
-  if (flags.check && overviewOf(observation).problems.length > 0) process.exitCode = 1
+  if (flags.check && !overviewOf(observation).problems.every(isAdvisory)) process.exitCode = 1
 }
 
 /** @throws Error with the reason if it is still unsafe to stop a server at the timeout. */
@@ -50,9 +53,9 @@ async function waitForVoters(cluster: ClusterAccess, timeoutMs: number): Promise
   return observation
 }
 
-function describe(observation: Observation, { json }: StatusFlags): string {
+function describe(observation: Observation, { json, clusterFlags }: StatusFlags): string {
   const overview = overviewOf(observation)
-  return json ? `${printableJson(overview)}\n` : drawScreen(overview, lookOf())
+  return json ? `${printableJson(overview)}\n` : drawScreen(overview, { ...lookOf(), clusterFlags })
 }
 
 /** Node enables colours on a terminal unless NO_COLOR is set, and elsewhere with FORCE_COLOR. */

@@ -21,7 +21,7 @@ export function register(program: Command): void {
     .description("replace this machine's memcached service, and keep its sessions")
     .option(
       '--keep <prefix...>',
-      'copy keys with these prefixes, and never evict them (default: well-known sessions, locks and rate limits)',
+      'copy and keep keys with these prefixes (default: well-known sessions, locks and rate limits)',
       parsePrefixes,
     )
     .option('--except <prefix...>', 'do not apply --keep to these prefixes', parsePrefixes)
@@ -33,8 +33,9 @@ export function register(program: Command): void {
       'after',
       `
 Run it as root, on a machine with systemd and the memcached package of Debian or Ubuntu. It copies
-the kept keys while memcached serves, and then moves the port to raftcached-serve.service, which
-also answers to the name memcached.service. If a step fails, memcached stays in service or returns.
+the kept keys and possible sessions while memcached serves, and then moves the port to
+raftcached-serve.service, which also answers to the name memcached.service.
+If a step fails, memcached stays in service or returns.
 
 Examples:
   store takeover

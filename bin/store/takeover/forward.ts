@@ -13,15 +13,18 @@ import { basename, dirname } from 'node:path'
 import { explain } from '../../../src/admin/explain.ts'
 import { replaceFile } from '../../../src/io/replace-file.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
-import { textOf } from '../../../src/protocol/latin1.ts'
+import { LIST_NAMES, prefixesOf } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { counted, sizeText } from '../../../src/protocol/words.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
 import type { MemcachedPeer, Peer } from '../../../src/transfer/memcached/peer.ts'
+import { recommend } from '../../../src/transfer/memcached/recommendation.ts'
 import type { Selection } from '../../../src/transfer/memcached/selection.ts'
-import { type MemcachedSurvey, survey } from '../../../src/transfer/memcached/survey.ts'
+import { listsIn, selectKept, selectSurviving } from '../../../src/transfer/memcached/selection.ts'
+import { survey } from '../../../src/transfer/memcached/survey.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { peakMemoryBytes } from '../../lib/memory-limit.ts'
+import { surveyReport } from '../../lib/survey-report.ts'
 import {
   assertIsService,
   assertReplaceable,
@@ -30,8 +33,8 @@ import {
   memcachedAt,
   readConfig,
 } from './memcached.ts'
-import { chooseSettings, type PrefixLists } from './settings.ts'
-import { DATA_DIRECTORY, keptKeysOf, startStaged, storeAt } from './store.ts'
+import { chosenLists, describeModes, type PrefixLists, withSettings } from './settings.ts'
+import { DATA_DIRECTORY, startStaged, storeAt } from './store.ts'
 import {
   enableRaftcached,
   isActive,
@@ -53,7 +56,6 @@ import { type ListenPoint, listenersOf, listenerText, socketDropIn } from './uni
 
 const ENVIRONMENT_FILE = '/etc/raftcached/serve.env'
 const SOCKET_DROP_IN = `/etc/systemd/system/${SOCKET}.d/takeover.conf`
-const ROWS_MAX = 20
 
 export interface ForwardFlags extends PrefixLists {
   readonly replace?: boolean
@@ -133,39 +135,24 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
   }
 
   say(`Listing the keys of memcached at ${listeners.map(listenerText).join(', ')}`)
-  const found = await retrying(io, [memcached], () => survey(io, [memcached]))
-  const { selection, environment } = chooseSettings(
-    flags,
-    config,
-    readText(ENVIRONMENT_FILE) ?? '',
-    found,
+  const before = readText(ENVIRONMENT_FILE) ?? ''
+  const chosen = chosenLists(flags, config, before)
+  const configured = prefixesOf(LIST_NAMES.flatMap((name) => chosen[name] ?? []))
+  const found = await retrying(io, [memcached], () => survey(io, [memcached], configured))
+  const recommendation = recommend(found, chosen)
+  const environment = withSettings(before, config, recommendation)
+  for (const line of surveyReport(found, recommendation)) say(line)
+  for (const line of describeModes(environment)) say(line)
+  for (const warning of recommendation.warnings) printWarning(warning)
+  const losesSessions = recommendation.rows.some(
+    ({ known, fate }) => known?.use === 'session' && fate === 'cache',
   )
-  showKeys(found, selection)
-  for (const { prefix, known } of found.prefixes) {
-    if (known?.use !== 'session' || selection.includes(prefix)) continue
-    const what = `the sessions of ${known.software} under ${textOf(prefix)} would be lost`
-    if (!flags.keep && !flags.evict && !flags.except) {
-      throw new Error(`with the prefixes that are configured, ${what}: choose the keys with --keep`)
-    }
-    printWarning(what)
+  if (losesSessions && !LIST_NAMES.some((name) => flags[name])) {
+    throw new Error(
+      `with the prefixes in ${ENVIRONMENT_FILE}, sessions would be lost: correct them, or choose the keys with --keep`,
+    )
   }
   return { memcached, listeners, environment }
-}
-
-function showKeys({ prefixes }: MemcachedSurvey, selection: Selection): void {
-  const row = (items: string, bytes: string, fate: string, prefix: string) =>
-    say(`${items.padStart(10)} ${bytes.padStart(10)}  ${fate.padEnd(5)}  ${prefix}`)
-  row('items', 'bytes', '', 'prefix')
-  for (const { items, bytes, prefix, known } of prefixes.filter(
-    (each, at) => each.known || at < ROWS_MAX,
-  )) {
-    const isPartly = selection.prefixes.some((kept) => kept.startsWith(prefix))
-    const isKept = known?.use !== 'sessionLock' && selection.includes(prefix)
-    const fate = isKept ? 'keep' : isPartly ? 'part' : 'cache'
-    const name = `${textOf(prefix) || '(other keys)'}${known ? `  (${known.software})` : ''}`
-    row(String(items), sizeText(bytes), fate, name)
-  }
-  say('Kept keys are copied, survive restarts, and are never evicted. Other keys are not copied.')
 }
 
 /** Writes the settings. Unless the data is needed in the end, the machine is left as it was. */
@@ -196,7 +183,10 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
   if ((await staged.facts()).itemCount > 0) {
     throw new Error(`${SERVICE} has outdated items in another directory: move its --data away`)
   }
-  const selection = await keptKeysOf(staged)
+  const settings = await staged.stats('settings')
+  const selection = (settings.has('volatile_cache') ? selectKept : selectSurviving)(
+    listsIn(settings),
+  )
   say('Copying while memcached serves')
   const transfer = await Transfer.start(takeover, {
     source: plan.memcached,
@@ -229,7 +219,7 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
   for (const store of stores) await assertWritable(store, selection)
   const keyCount = await transfer.countAt(stores[0] as Peer)
   if (keyCount === null) throw new Error('the server lacks the copied keys')
-  say(`raftcached has replaced memcached, with ${counted(keyCount, 'kept key')}.`)
+  say(`raftcached has replaced memcached, with ${counted(keyCount, 'key')}.`)
   reportSwitch(times)
   say(`New connections then waited for at most ${(waitedMs / 1000).toFixed(2)} s.`)
   say(`The settings are in ${ENVIRONMENT_FILE}. To go back, run store takeover --undo`)

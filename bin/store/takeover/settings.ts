@@ -1,8 +1,13 @@
-/** Chooses the keys that a takeover keeps, and records the choice in serve.env. Pure. */
-import { parsePrefixList, prefixesOf } from '../../../src/protocol/cluster/eviction-settings.ts'
-import { textOf } from '../../../src/protocol/latin1.ts'
-import { type Selection, selectByLists } from '../../../src/transfer/memcached/selection.ts'
-import type { MemcachedSurvey } from '../../../src/transfer/memcached/survey.ts'
+/** Reads the operator's choice of keys, and records the settings of a takeover in serve.env. Pure. */
+import {
+  ALL_KEYS,
+  describeList,
+  LIST_NAMES,
+  type ListName,
+  type PrefixList,
+  parsePrefixList,
+} from '../../../src/protocol/cluster/eviction-settings.ts'
+import type { ChosenLists, Recommendation } from '../../../src/transfer/memcached/recommendation.ts'
 import { parsePrefixes, type ServeFlags } from '../serve/options.ts'
 
 export interface PrefixLists {
@@ -11,75 +16,70 @@ export interface PrefixLists {
   readonly evict?: readonly string[] | undefined
 }
 
-export interface Choice {
-  readonly selection: Selection
-  /** The new text of serve.env. */
-  readonly environment: string
-}
-
-const LISTS = ['keep', 'except', 'evict'] as const
-const NO_SESSIONS =
-  'no key in memcached looks like a session: name the prefixes of your sessions with --keep, or those of your cache with --evict, or give --keep none'
-
 /**
- * Flags override the lists in the configuration, and those override the survey.
- * @param config The options in memcached.conf.
+ * Flags override the lists in serve.env, and those override the lists in memcached.conf.
  * @param environment The text of serve.env.
- * @throws Error if nothing says which keys are sessions.
  */
-export function chooseSettings(
+export function chosenLists(
   typed: PrefixLists,
   config: Partial<ServeFlags>,
   environment: string,
-  survey: MemcachedSurvey,
-): Choice {
+): ChosenLists {
   if (config.disableEvictions) {
-    if (LISTS.some((name) => typed[name])) {
-      throw new Error('memcached runs with -M, so every key is kept: give no prefixes')
-    }
-    // An earlier takeover may have set these, and they contradict -M.
-    const names = ['evict', 'cache_mode', 'volatile_cache']
-    const cleared = names.reduce((text, name) => withVariable(text, name, ''), environment)
-    return { selection: selectByLists([], [], []), environment: cleared }
+    if (!LIST_NAMES.some((name) => typed[name])) return { evict: [] }
+    throw new Error('memcached runs with -M, so every key is kept: give no prefixes')
   }
-  const [keep, except, evict] = LISTS.map((name) => {
+  const listOf = (name: ListName): PrefixList | undefined => {
     const text = variableIn(environment, name)
-    return typed[name] ?? (text ? parsePrefixes(text) : config[name])
-  })
-  const hasSessions = survey.prefixes.some(({ known }) => known?.use === 'session')
-  const suggested = (flag: string) => listIn(survey.flags, flag)
-  if (!keep && !evict && !(hasSessions && suggested('--keep'))) throw new Error(NO_SESSIONS)
-  const lists = {
-    keep: keep ?? (evict ? undefined : suggested('--keep')),
-    except: except ?? (evict ? undefined : suggested('--except')),
-    evict,
+    const texts = typed[name] ?? (text ? parsePrefixes(text) : config[name])
+    return texts && parsePrefixList(texts)
   }
-
-  let text = environment
-  for (const name of LISTS) {
-    const list = lists[name]
-    if (list && list !== config[name]) text = withVariable(text, name, list.join(','))
-  }
-  const modes = { cache_mode: config.cacheMode, volatile_cache: config.volatileCache }
-  for (const [name, configured] of Object.entries(modes)) {
-    const isOpen = configured === undefined && !variableIn(text, name)
-    if (isOpen && evict?.[0] !== 'none') text = withVariable(text, name, '1')
-  }
-  const prefixes = (list: readonly string[] = []) => prefixesOf(parsePrefixList(list))
-  const selection = selectByLists(
-    prefixes(lists.evict ?? ['all']),
-    prefixes(lists.keep),
-    prefixes(lists.except),
-  )
-  return { selection, environment: text }
+  return { keep: listOf('keep'), except: listOf('except'), evict: listOf('evict') }
 }
 
-/** The values of a flag in a command line. */
-function listIn(words: readonly string[], flag: string): string[] | undefined {
-  if (!words.includes(flag)) return undefined
-  const rest = words.slice(words.indexOf(flag) + 1)
-  const end = rest.findIndex((word) => word.startsWith('--'))
-  return rest.slice(0, end === -1 ? undefined : end).map(textOf)
+/** A mode that the operator has set stays, unless it would lose keys that are copied. @returns the new serve.env. */
+export function withSettings(
+  environment: string,
+  config: Partial<ServeFlags>,
+  { lists, isVolatile }: Recommendation,
+): string {
+  let text = environment
+  const set = (name: string, value: string): void => {
+    text = withVariable(text, name, value)
+  }
+  const textOfList = (list: PrefixList = []): string =>
+    list.map((word) => describeList([word])).join()
+  if (lists.evict.length === 0) {
+    // An earlier takeover may have set these, and they need eviction.
+    for (const name of ['cache_mode', 'volatile_cache', 'when_full']) set(name, '')
+    set('evict', config.disableEvictions ? '' : 'none')
+    return text
+  }
+  for (const name of ['keep', 'except'] as const)
+    set(name, textOfList(lists[name]) || (config[name] ? 'none' : ''))
+  set('evict', lists.evict[0] === ALL_KEYS && !config.evict ? '' : textOfList(lists.evict))
+  const suggest = (name: string, configured: unknown, value: string): void => {
+    if (configured === undefined && !variableIn(text, name)) set(name, value)
+  }
+  suggest('cache_mode', config.cacheMode, '1')
+  if (isVolatile) suggest('volatile_cache', config.volatileCache, '1')
+  else set('volatile_cache', '')
+  suggest('when_full', config.whenFull, 'evict')
+  return text
+}
+
+/** What the modes in serve.env mean for the keys. */
+export function describeModes(environment: string): string[] {
+  const lines: string[] = []
+  if (variableIn(environment, 'volatile_cache') === '1') {
+    lines.push('Volatile cache: only kept keys survive a restart or a flush.')
+  } else if (variableIn(environment, 'cache_mode') === '1') {
+    lines.push('Cache mode: all keys survive a restart, and kept keys a flush too.')
+  }
+  if (variableIn(environment, 'when_full') === 'evict') {
+    lines.push('If kept keys fill the memory, the least used are evicted (when-full evict).')
+  }
+  return lines
 }
 
 function assignments(name: string): RegExp {

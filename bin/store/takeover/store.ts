@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import type { Address } from '../../../src/io/io.ts'
 import { ClusterPeer } from '../../../src/transfer/memcached/peer.ts'
 import {
-  prefixListsOf,
+  listsIn,
   type Selection,
-  selectByLists,
+  selectSurviving,
 } from '../../../src/transfer/memcached/selection.ts'
 import { clusterWith } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
@@ -31,8 +31,9 @@ export function storeAt(takeover: Takeover, listener: ListenPoint): ClusterPeer 
   return peer
 }
 
-export async function keptKeysOf(store: ClusterPeer): Promise<Selection> {
-  return selectByLists(...prefixListsOf(await store.stats('settings')))
+/** The keys that go back to memcached. */
+export async function survivingKeysOf(store: ClusterPeer): Promise<Selection> {
+  return selectSurviving(listsIn(await store.stats('settings')))
 }
 
 /**

@@ -16,7 +16,7 @@ import {
   readConfig,
   WRAPPER,
 } from './memcached.ts'
-import { DATA_DIRECTORY, keptKeysOf, startStaged, storeAt } from './store.ts'
+import { DATA_DIRECTORY, startStaged, storeAt, survivingKeysOf } from './store.ts'
 import {
   enableRaftcached,
   isActive,
@@ -71,10 +71,10 @@ async function copyAndSwitch(takeover: Takeover, isServing: boolean): Promise<vo
     const source = isServing
       ? storeAt(takeover, parseListener(listen))
       : await startStaged(takeover)
-    const selection = await keptKeysOf(source)
+    const selection = await survivingKeysOf(source)
     say(`Starting memcached with the options of ${CONFIG_FILE}`)
     const target = await stageMemcached(takeover, config)
-    say('Copying the kept keys')
+    say('Copying the kept keys, and those that may be sessions')
     const transfer = await Transfer.start(takeover, { source, target, selection })
     await transfer.assertComplete()
     takeover.assertNotInterrupted()
@@ -191,7 +191,7 @@ async function copyIntoRunning(takeover: Takeover): Promise<void> {
     await awaitMemcached(target)
     say('memcached has started empty; copying the kept keys into it')
     const source = await startStaged(takeover)
-    const sides = { source, target, selection: await keptKeysOf(source) }
+    const sides = { source, target, selection: await survivingKeysOf(source) }
     await Transfer.start(takeover, sides, new AbortController().signal)
     await stopTemporary(STAGED)
     say('memcached is back in service, with the kept keys.')

@@ -13,6 +13,7 @@ import { isatty } from 'node:tty'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
+import { isAdvisory } from '../../../src/admin/problems.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
 import { PROXY_PORT } from '../../../src/proxy/defaults.ts'
@@ -175,7 +176,9 @@ async function isHealthy(io: Io, status: ClusterStatus, options: UpOptions): Pro
   const cluster = clusterWith(io, flags, wayIn ?? { login: null, tls: null })
   const observation = await observe(cluster).catch(() => null)
   if (observation === null) return false
-  return overviewOf(observation).problems.every(({ kind }) => !wayIn && kind === 'figures')
+  return overviewOf(observation).problems.every(
+    (each) => isAdvisory(each) || (!wayIn && each.kind === 'figures'),
+  )
 }
 
 function loginFlags({ cip, lbcport, authFile }: UpOptions): ClusterFlags {

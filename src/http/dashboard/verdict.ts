@@ -1,5 +1,6 @@
 /** Presents the diagnosis as the page's headline, and says how many servers may still fail. Pure. */
 import { describeBackup } from '../../admin/backup-status.ts'
+import { besides } from '../../admin/differences.ts'
 import { isDiskFull } from '../../admin/gauges.ts'
 import { isLoginRequired, migrationProgress, type Observation } from '../../admin/observation.ts'
 import {
@@ -25,8 +26,10 @@ export function verdictOf(observation: Observation): HealthSummary {
     margin: marginOf(observation),
     advice: worst?.advice ?? null,
     details: [
-      ...problems.map(({ text }) => text),
-      ...differences.flatMap(({ text, commands = [] }) => [text, ...commands]),
+      ...[...problems, ...besides(problems, differences)].flatMap(({ text, commands = [] }) => [
+        text,
+        ...commands,
+      ]),
       ...(backup ? [describeBackup(backup)] : []),
     ],
   }

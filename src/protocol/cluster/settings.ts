@@ -18,11 +18,16 @@ export const SETTING_VALUES = {
   reads: optional(oneOf('lease')),
   /** `on`: fills do not wait for the disk, and `flush_all` removes only evictable items. */
   cacheMode: optional(oneOf('on')),
+  /** `evict`: as a last resort, the least used kept items are evicted. Absent: writes are refused. */
+  whenFull: optional(oneOf('evict')),
   /** `on`: the only voter accepts writes. The entry that adds a second voter removes the field. */
   growth: optional(oneOf('on')),
 }
 /** The field names are disk and wire format. An absent field has its default value. */
 export type SettingValues = Shaped<typeof SETTING_VALUES>
+
+export const WHEN_FULL = ['evict', 'refuse'] as const
+export type WhenFull = (typeof WHEN_FULL)[number]
 
 type Field = keyof SettingValues
 
@@ -127,6 +132,28 @@ export const SETTINGS = [
     help: [
       'on: storing an absent evictable key does not wait for the disk, and flush_all',
       'removes only evictable items. It needs evict. The default is off.',
+    ],
+  },
+  {
+    name: 'when-full',
+    request: 'when-full',
+    stat: 'when_full',
+    title: 'when-full',
+    field: 'whenFull',
+    since: SINCE.whenFull,
+    defaultWord: 'refuse',
+    canonical: (word) => WHEN_FULL.find((each) => each === word) ?? null,
+    rule: 'when-full is either evict or refuse',
+    stored: (word) => (word === 'evict' ? word : undefined),
+    joined: (words) => (words.every((word) => word === 'evict') ? 'evict' : 'refuse'),
+    describe: (word) =>
+      word === 'evict'
+        ? 'evict, the least used kept items are evicted as a last resort'
+        : `${word}, writes fail once kept items fill the memory`,
+    help: [
+      'What happens once kept items fill the memory. refuse (default): writes fail.',
+      'evict: the least used kept items are evicted, which leaves an eighth of the',
+      'memory for evictable items. Locks are never evicted.',
     ],
   },
   {

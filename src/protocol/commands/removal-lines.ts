@@ -6,7 +6,7 @@
  *     sweep <bucket> ...\r\n                          removes the expired items of these buckets
  *
  * Keys are escaped (escaped-key.ts). The expiry is in log time, or 0. A bucket is one 4096th of the
- * hash space.
+ * hash space. Under `when-full evict`, `evict` also removes kept items, except for locks.
  */
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import { escapeKey, unescapeKey } from '../escaped-key.ts'

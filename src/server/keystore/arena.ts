@@ -25,9 +25,9 @@ import {
   type StoredItem,
 } from './item.ts'
 import type { ItemKey } from './item-key.ts'
+import { type ItemUse, usedMsOf } from './item-use.ts'
 import { ItemsView, type Viewed } from './items-view.ts'
 import {
-  ACCESSED_WORD,
   type ArenaSegment,
   emptySegment,
   FETCHED,
@@ -35,15 +35,18 @@ import {
   KEY_LENGTH_OFFSET,
   KEY_OFFSET,
   type Large,
+  LENGTH_MASK,
   MARKS_OFFSET,
   markDead,
   readRecord,
+  readUse,
   recordBytes,
   sizeOfLarge,
   sizeOfRecord,
   UNIT_BYTES,
   UNIT_DOUBLES,
   UNIT_WORDS,
+  writeUse,
 } from './records.ts'
 import { Slabs } from './slabs.ts'
 
@@ -156,7 +159,7 @@ export class Arena implements Viewed {
         words[UNIT_WORDS * unit + 3] as number,
       ),
       marks: (bytes[unit * UNIT_BYTES + MARKS_OFFSET] as number) & MARKS_MAX,
-      value: bytes.subarray(start, start + (words[UNIT_WORDS * unit] as number)),
+      value: bytes.subarray(start, start + ((words[UNIT_WORDS * unit] as number) & LENGTH_MASK)),
     }
   }
 
@@ -190,33 +193,42 @@ export class Arena implements Viewed {
     return true
   }
 
-  /** Like `item`, but includes the local access fields. */
-  stored(location: number): StoredItem {
+  /**
+   * Like `item`, but includes the local access fields.
+   * @param aheadS How far log time is ahead of this machine's clock.
+   */
+  stored(location: number, aheadS: number): StoredItem {
     const { flags, expiresAtMs, casUnique, marks, value } = this.item(location)
-    if (location >= LARGE) {
-      const { isFetched, accessedS } = this.#large(location)
-      return { flags, expiresAtMs, casUnique, marks, value, isFetched, accessedS }
-    }
-    const { bytes, words } = this.#segment(location)
-    const unit = location & OFFSET_MASK
-    const isFetched = (bytes[unit * UNIT_BYTES + MARKS_OFFSET] as number) >= FETCHED
-    const accessedS = words[UNIT_WORDS * unit + ACCESSED_WORD] as number
+    const isFetched = this.#isFetched(location)
+    const accessedS = Math.max(0, Math.floor(usedMsOf(this.useAt(location)) / 1_000) - aheadS)
     return { flags, expiresAtMs, casUnique, marks, value, isFetched, accessedS }
   }
 
-  /** Records a client read at `nowS`. */
-  noteAccess(location: number, nowS: number): void {
+  #isFetched(location: number): boolean {
+    if (location >= LARGE) return this.#large(location).isFetched
+    const offset = (location & OFFSET_MASK) * UNIT_BYTES + MARKS_OFFSET
+    return (this.#segment(location).bytes[offset] as number) >= FETCHED
+  }
+
+  markFetched(location: number): void {
     if (location >= LARGE) {
-      const large = this.#large(location)
-      large.isFetched = true
-      large.accessedS = nowS
+      this.#large(location).isFetched = true
       return
     }
-    const { bytes, words } = this.#segment(location)
-    const unit = location & OFFSET_MASK
-    const marksOffset = unit * UNIT_BYTES + MARKS_OFFSET
-    bytes[marksOffset] = (bytes[marksOffset] as number) | FETCHED
-    words[UNIT_WORDS * unit + ACCESSED_WORD] = nowS
+    const { bytes } = this.#segment(location)
+    const offset = (location & OFFSET_MASK) * UNIT_BYTES + MARKS_OFFSET
+    bytes[offset] = (bytes[offset] as number) | FETCHED
+  }
+
+  useAt(location: number): ItemUse {
+    if (location >= LARGE) return this.#large(location).use
+    return readUse(this.#segment(location), location & OFFSET_MASK)
+  }
+
+  /** Call it after `append` and `rewrite`, too. */
+  setUse(location: number, use: ItemUse): void {
+    if (location >= LARGE) this.#large(location).use = use
+    else writeUse(this.#segment(location), location & OFFSET_MASK, use)
   }
 
   marks(location: number): number {
@@ -259,7 +271,7 @@ export class Arena implements Viewed {
     return this.sizeAt(location) === recordBytes(keyLength, valueLength)
   }
 
-  /** Writes all of a record except its key. */
+  /** Writes all of a record except its key and its use. */
   rewrite(location: number, fields: StoredFields, value: Buffer, start: number, end: number): void {
     const { bytes, words, doubles, view } = this.#segment(location)
     const unit = location & OFFSET_MASK
@@ -269,7 +281,6 @@ export class Arena implements Viewed {
     words[UNIT_WORDS * unit + 2] = lowWordOf(casUnique)
     words[UNIT_WORDS * unit + 3] = highWordOf(casUnique)
     doubles[UNIT_DOUBLES * unit + 2] = fields.expiresAtMs
-    words[UNIT_WORDS * unit + ACCESSED_WORD] = fields.accessedS
     const offset = unit * UNIT_BYTES
     bytes[offset + MARKS_OFFSET] = fields.isFetched ? fields.marks | FETCHED : fields.marks
     const valueStart = offset + KEY_OFFSET + (bytes[offset + KEY_LENGTH_OFFSET] as number)
@@ -455,7 +466,7 @@ export class Arena implements Viewed {
     start: number,
     end: number,
   ): number {
-    const { flags, expiresAtMs, casUnique, marks, isFetched, accessedS } = fields
+    const { flags, expiresAtMs, casUnique, marks, isFetched } = fields
     const id = this.#vacantLarges.pop() ?? this.#larges.length
     let value = given
     if (this.#ownValues.has(given)) this.garbageBytes -= recordBytes(key.length, value.length)
@@ -468,7 +479,7 @@ export class Arena implements Viewed {
       this.hasNewLarge = true
     }
     const item = { flags, expiresAtMs, casUnique, marks, value }
-    this.#larges[id] = { key: key.toString(), item, isFetched, accessedS }
+    this.#larges[id] = { key: key.toString(), item, isFetched, use: 0 }
     this.#otherBytes += recordBytes(key.length, value.length)
     return LARGE + id
   }

@@ -8,14 +8,39 @@ import {
   prefixesOf,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
-import { type KnownKey, recognizeKey } from '../../protocol/known-keys.ts'
-import { EvictionPolicy } from './eviction-policy.ts'
+import { type KnownKey, needsKeeping, recognizeKey } from '../../protocol/known-keys.ts'
+import { EvictionPolicy, type PastUse } from './eviction-policy.ts'
 import { PINNED } from './item.ts'
-import type { ItemKey } from './item-key.ts'
+import { ItemKey } from './item-key.ts'
 import { mayHaveMarker } from './marker-filter.ts'
 
 /** Limits the cost of each key and the length of the reports; `keep` could hold no more. */
 const RECOGNIZED_MAX = 32
+
+/** Tells evictable items from kept ones. */
+export class EvictionRule {
+  readonly #evict: readonly string[]
+  readonly #keep: readonly string[]
+  readonly #except: readonly string[]
+  readonly #key = new ItemKey()
+
+  constructor({ evict, keep, except = [] }: EvictionLists) {
+    this.#evict = prefixesOf(evict)
+    this.#keep = prefixesOf(keep)
+    this.#except = prefixesOf(except)
+  }
+
+  /** Whether an item with this key and these state bits is evictable. */
+  allows(key: ItemKey, marks: number): boolean {
+    if ((marks & PINNED) !== 0 || !hasPrefix(key, this.#evict)) return false
+    return !hasPrefix(key, this.#keep) || hasPrefix(key, this.#except)
+  }
+
+  allowsKey(key: string, marks = 0): boolean {
+    this.#key.is(key)
+    return this.allows(this.#key, marks)
+  }
+}
 
 export class Evictable {
   readonly lists: EvictionLists
@@ -24,7 +49,7 @@ export class Evictable {
   bytes = 0
   /** Items with lower hashes have been counted. */
   countedHashes = 0
-  readonly #evict: readonly string[]
+  readonly rule: EvictionRule
   readonly #keep: readonly string[]
   readonly #except: readonly string[]
   /** The prefixes of `keep` that no key has had since the items were first counted. */
@@ -40,7 +65,7 @@ export class Evictable {
     this.unprotected = [...unprotected]
     this.#recognized = unprotected.map(({ prefix }) => prefix)
     this.lists = lists
-    this.#evict = prefixesOf(lists.evict)
+    this.rule = new EvictionRule(lists)
     this.#keep = prefixesOf(lists.keep)
     this.#except = prefixesOf(lists.except ?? [])
     this.#unmatched = this.#keep
@@ -62,10 +87,11 @@ export class Evictable {
     return this.countedHashes < HASHES
   }
 
-  /** Whether an item with this key and these state bits may be evicted. */
-  allows(key: ItemKey, marks: number): boolean {
-    if ((marks & PINNED) !== 0 || !hasPrefix(key, this.#evict)) return false
-    return !hasPrefix(key, this.#keep) || hasPrefix(key, this.#except)
+  /** Counts an evictable item that was stored before these settings applied. */
+  countStored(key: ItemKey, bytes: number, past: PastUse): void {
+    this.bytes += bytes
+    this.policy.addStored(key.hash, bytes, this.bytes, past)
+    if (mayHaveMarker(key)) this.#recognize(key)
   }
 
   /**
@@ -94,7 +120,7 @@ export class Evictable {
       (prefix) => prefix.length >= known.prefix.length && hasPrefix(key, [prefix]),
     )
     this.#recognized.push(exception ?? known.prefix)
-    if (exception === undefined && known.use !== 'sessionLock') this.unprotected.push(known)
+    if (exception === undefined && needsKeeping(known)) this.unprotected.push(known)
   }
 }
 

@@ -25,6 +25,8 @@ const GRACE = TURNOVER / 16
 const FIRST_READ = { least: TURNOVER / 8, most: TURNOVER / 4 } as const
 /** By use count: how many times longer an item may be idle than an unused item of its size. */
 const WEIGHTS = [1, 6, 10, 14, 18, 22, 26, 30]
+/** The use count with which a reused item enters a new ranking. */
+const USES_OF_REUSED = 3
 const GHOST_LIFETIME = 2 * TURNOVER
 /**
  * How many entries are compared. The search continues until one is nearly as idle as recent victims,
@@ -33,7 +35,7 @@ const GHOST_LIFETIME = 2 * TURNOVER
 const SAMPLE_SIZE = { least: 16, most: 256 } as const
 const NEARLY_AS_IDLE = 0.7
 /** Further hints are dropped until the collected ones have been taken. */
-const HINTS_MAX = 4096
+export const HINTS_MAX = 4096
 
 /** The table is split by the upper hash bits, so that resizing a part takes little time. */
 const PART_BITS = 8
@@ -67,6 +69,13 @@ const CLASS_SIZES = Array.from({ length: SIZE_MASK + 1 }, (_, sizeClass) => {
   return SIZE_MIN * 2 ** (sizeClass / CLASSES_PER_DOUBLING)
 })
 
+/** What its record says about an item (item-use.ts). */
+export interface PastUse {
+  /** The share of the items that were used later. */
+  readonly idleRank: number
+  readonly isReused: boolean
+}
+
 interface Part {
   slots: Uint32Array
   liveCount: number
@@ -95,22 +104,42 @@ export class EvictionPolicy {
    * @param totalBytes The size of all items, with this one.
    */
   add(hash: number, bytes: number, totalBytes: number): void {
-    const part = this.#partOf(hash)
-    this.#liveCount++
-    this.#totalBytes = totalBytes
     this.#clock = (this.#clock + (TURNOVER * bytes) / totalBytes) % (TIME_MASK + 1)
     this.#now = Math.floor(this.#clock)
-    if (part.usedCount + 1 > (LOAD_MAX * part.slots.length) / 2) this.#resize(part)
-    const { slots } = part
-    const slot = find(slots, hash, GHOST)
-    const ghost = slots[slot + 1] as number
+    const part = this.#partOf(hash)
+    const slot = this.#claim(part, hash, totalBytes)
+    const ghost = part.slots[slot + 1] as number
     const isRemembered = ghost !== 0 && this.#ageOf(ghost) < GHOST_LIFETIME
-    slots[slot] = hash
-    slots[slot + 1] = isRemembered
+    part.slots[slot + 1] = isRemembered
       ? this.#word(classOfSize(bytes), usesOf(ghost) + 1, LIVE | (ghost & WANTED))
       : this.#word(classOfSize(bytes), 0, LIVE)
+  }
+
+  /** Like `add`, for an item that was stored before this ranking began. */
+  addStored(hash: number, bytes: number, totalBytes: number, past: PastUse): void {
+    const part = this.#partOf(hash)
+    const slot = this.#claim(part, hash, totalBytes)
+    const word = past.isReused
+      ? this.#word(classOfSize(bytes), USES_OF_REUSED, LIVE | WANTED)
+      : this.#word(classOfSize(bytes), 0, LIVE)
+    part.slots[slot + 1] = word - (Math.floor(TURNOVER * past.idleRank) << TIME_SHIFT)
+  }
+
+  /** @returns the slot for a new entry. Its word is still that of the key's ghost, or 0. */
+  #claim(part: Part, hash: number, totalBytes: number): number {
+    this.#liveCount++
+    this.#totalBytes = totalBytes
+    if (part.usedCount + 1 > (LOAD_MAX * part.slots.length) / 2) this.#resize(part)
+    const slot = find(part.slots, hash, GHOST)
+    part.slots[slot] = hash
     part.liveCount++
-    if (ghost === 0) part.usedCount++
+    if (part.slots[slot + 1] === 0) part.usedCount++
+    return slot
+  }
+
+  /** The number of items. */
+  get count(): number {
+    return this.#liveCount
   }
 
   /** Removes an item that was added. @returns whether it was read at any server. */

@@ -10,12 +10,13 @@ import {
   areSameLists,
   type EvictionLists,
   isEvicting,
+  type Reclassified,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { ALL_HASHES, HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { Victim } from '../../protocol/commands/removal-lines.ts'
 import type { KnownKey } from '../../protocol/known-keys.ts'
 import { Arena } from './arena.ts'
-import { Evictable } from './evictable.ts'
+import { Evictable, type EvictionRule } from './evictable.ts'
 import { isExpired } from './expiry.ts'
 import { BUCKETS, bucketOf, ExpiryBounds, rangeOfBucket } from './expiry-bounds.ts'
 import { HashIndex } from './hash-index.ts'
@@ -24,12 +25,15 @@ import {
   FoundItem,
   isLarge,
   type KeystoreItem,
+  PINNED,
   type StoredFields,
   type StoredItem,
 } from './item.ts'
 import { ItemKey } from './item-key.ts'
+import { type EvictionCandidate, isReused } from './item-use.ts'
 import type { ItemsView } from './items-view.ts'
 import { recordBytes } from './records.ts'
+import { UseTracker } from './use-tracker.ts'
 
 export { SMALL_BYTES_MAX } from './arena.ts'
 export {
@@ -47,7 +51,7 @@ export type KeyedItem = readonly [key: string, item: KeystoreItem]
 export interface SampledItem {
   readonly key: string
   readonly valueBytes: number
-  /** Whether it may not be evicted. */
+  /** Whether it is a kept item or a lock. */
   readonly isKept: boolean
   /** How many items it stands for. */
   readonly weight: number
@@ -111,6 +115,8 @@ export function itemBytes(keyLength: number, valueLength: number): number {
 /** How many items this server has removed on the cluster's behalf, for `stats`. */
 export class Removals {
   evicted = 0
+  /** The kept items among them. */
+  evictedKept = 0
   /** Evicted, and not read at any server since they were written. */
   evictedUnfetched = 0
   expired = 0
@@ -127,9 +133,14 @@ export class ItemStore {
   clearCount = 0
   readonly expiryBounds = new ExpiryBounds()
   #evictable: Evictable | null = null
+  /** Complete once the items have been counted. */
+  reclassified: Reclassified = { keptCount: 0, evictableCount: 0 }
+  /** The rule before that change; null if eviction was off. */
+  #formerRule: EvictionRule | null = null
   readonly #arena = new Arena()
   readonly #heavy = new HeavyItems()
   readonly #index = new HashIndex(this.#arena)
+  readonly uses = new UseTracker(this.#arena, this.#index)
   /** The current call's key and result. Both objects are reused. */
   readonly #key = new ItemKey()
   readonly #found = new FoundItem()
@@ -160,7 +171,7 @@ export class ItemStore {
     return this.#evictable
   }
 
-  /** The part of `bytes` that cannot be evicted. It is an estimate while items are being counted. */
+  /** The part of `bytes` that is not evictable. It is an estimate while items are being counted. */
   get keptBytes(): number {
     if (!this.#evictable) return this.#bytes
     const { bytes, countedHashes } = this.#evictable
@@ -205,7 +216,7 @@ export class ItemStore {
   look(key: string, nowS?: number): StoredItem | undefined {
     this.#key.is(key)
     const location = this.#index.get(this.#key)
-    const item = location === 0 ? undefined : this.#arena.stored(location)
+    const item = location === 0 ? undefined : this.#arena.stored(location, this.uses.aheadS)
     if (nowS !== undefined) this.#noteRead(location, nowS)
     return item
   }
@@ -221,9 +232,10 @@ export class ItemStore {
 
   /** Records a logged command for this key, which protects its item from eviction like a read. */
   noteUse(key: string): void {
-    if (!this.#evictable) return
     this.#key.is(key)
-    this.#evictable.policy.used(this.#key.hash)
+    const location = this.#index.get(this.#key)
+    if (location !== 0) this.uses.touched(location)
+    this.#evictable?.policy.used(this.#key.hash)
   }
 
   /** Stores a copy of `item`. */
@@ -288,7 +300,7 @@ export class ItemStore {
     this.expiryBounds.clear()
     this.#heavy.clear()
     // A flush that has removed unprotected sessions must not remove the warning too.
-    if (this.#evictable) this.#startCounting(this.#evictable.lists, this.#evictable.unprotected)
+    this.rerank()
   }
 
   /** Removes the evictable items at the start of the range. @returns the first hash that is left. */
@@ -371,9 +383,19 @@ export class ItemStore {
 
   /** Applies the eviction settings. If they have changed, all items have to be counted again. */
   setEviction(lists: EvictionLists | undefined): void {
-    if (!isEvicting(lists)) this.#evictable = null
-    else if (!this.#evictable || !areSameLists(this.#evictable.lists, lists))
-      this.#startCounting(lists)
+    const before = this.#evictable
+    if (before && lists && areSameLists(before.lists, lists)) return
+    if (!before && !isEvicting(lists)) return
+    this.#formerRule = before?.rule ?? null
+    this.reclassified = { keptCount: 0, evictableCount: 0 }
+    if (isEvicting(lists)) return this.#startCounting(lists)
+    this.reclassified.keptCount = before?.policy.count ?? 0
+    this.#evictable = null
+  }
+
+  /** Ranks the evictable items anew, by the uses in their records. */
+  rerank(): void {
+    if (this.#evictable) this.#startCounting(this.#evictable.lists, this.#evictable.unprotected)
   }
 
   /** Takes one step in counting the evictable items, if `evictable.isCounting`. */
@@ -383,17 +405,27 @@ export class ItemStore {
     const first = evictable.countedHashes
     const width = Math.ceil(HASHES * Math.min(1, COUNTED_AT_ONCE / this.#count))
     evictable.countedHashes = Math.min(HASHES, first + width)
+    const idleRankOf = this.uses.idleRanks(this.#count)
     this.#index.forEachIn([first, evictable.countedHashes - 1], (location, hash) => {
       this.#pointKeyAt(location, hash)
       evictable.noteKey(this.#key)
-      evictable.change(this.#key, 0, this.#evictableBytesAt(location))
+      const bytes = this.#evictableBytesAt(location)
+      const wasEvictable = this.#formerRule?.allows(this.#key, this.#found.marks) ?? false
+      if (wasEvictable && bytes === 0) this.reclassified.keptCount++
+      if (bytes === 0) return
+      if (!wasEvictable) this.reclassified.evictableCount++
+      const use = this.#arena.useAt(location)
+      evictable.countStored(this.#key, bytes, {
+        idleRank: idleRankOf(use),
+        isReused: isReused(use),
+      })
     })
   }
 
   /** Whether an item with this key may be evicted, unless it is pinned. */
   isEvictableKey(key: string): boolean {
     this.#key.is(key)
-    return this.#evictable?.allows(this.#key, 0) ?? false
+    return this.#evictable?.rule.allows(this.#key, 0) ?? false
   }
 
   /** An evictable item with this hash. The result is valid only until the next call or change. */
@@ -405,16 +437,47 @@ export class ItemStore {
     return location === 0 ? null : this.#found
   }
 
-  /** Removes the item, unless it has changed since it was chosen or is no longer evictable. */
-  evict({ key, casUnique, expiresAtMs }: Victim, timeMs: number): void {
+  /** The kept items of a range, except for locks. */
+  keptIn(range: HashRange): EvictionCandidate[] {
+    const sample: EvictionCandidate[] = []
+    this.#index.forEachIn(range, (location, hash) => {
+      if (!this.#isUnlockedKept(location, hash)) return
+      const { expiresAtMs, casUnique } = this.#found
+      sample.push({ hash, use: this.#arena.useAt(location), expiresAtMs, casUnique })
+    })
+    return sample
+  }
+
+  /** Like `findEvictable`, for a sampled item. null if the item has been used since. */
+  findKept({ hash, use }: EvictionCandidate): FoundItem | null {
+    const location = this.#index.findByHash(hash, (each) => {
+      return this.#arena.useAt(each) === use && this.#isUnlockedKept(each, hash)
+    })
+    return location === 0 ? null : this.#found
+  }
+
+  #isUnlockedKept(location: number, hash: number): boolean {
+    this.#pointKeyAt(location, hash)
+    return !this.#isLock(location) && this.#evictableBytesAt(location) === 0
+  }
+
+  #isLock(location: number): boolean {
+    return (this.#arena.marks(location) & PINNED) !== 0
+  }
+
+  /** Removes the item, unless it has changed since it was chosen or may no longer be evicted. */
+  evict({ key, casUnique, expiresAtMs }: Victim, timeMs: number, mayBeKept = false): void {
     const found = this.#found
     this.#key.is(key)
     const location = this.#index.get(this.#key)
-    if (location === 0 || this.#evictableBytesAt(location) === 0) return
+    if (location === 0 || this.#isLock(location)) return
+    const isKept = this.#evictableBytesAt(location) === 0
+    if (isKept && !mayBeKept) return
     this.#arena.find(location, found)
     if (found.casUnique !== casUnique || found.expiresAtMs !== expiresAtMs) return
     this.#index.delete(this.#key)
     const cause = isExpired(expiresAtMs, timeMs) ? 'expired' : 'evicted'
+    if (isKept && cause === 'evicted') this.removals.evictedKept++
     this.#arena.clean(this.#reclaim(location, cause), this.#index)
   }
 
@@ -438,7 +501,10 @@ export class ItemStore {
     range = ALL_HASHES,
   ): (readonly [key: string, StoredItem])[] {
     const locations = this.#index.locationsAfter(after, countMax, range)
-    return locations.map((location) => [this.#arena.key(location), this.#arena.stored(location)])
+    return locations.map((location) => [
+      this.#arena.key(location),
+      this.#arena.stored(location, this.uses.aheadS),
+    ])
   }
 
   /**
@@ -518,16 +584,20 @@ export class ItemStore {
     let changedBytes = size
     this.observer?.changed(key)
     const before = this.#index.get(key)
+    const useBefore = before === 0 ? null : this.#arena.useAt(before)
     if (this.#evictable) {
       this.#evictable.noteKey(key)
-      const after = this.#evictable.allows(key, fields.marks) ? size + INDEX_BYTES : 0
+      const after = this.#evictable.rule.allows(key, fields.marks) ? size + INDEX_BYTES : 0
       this.#evictable.change(key, this.#evictableBytesAt(before), after)
     }
     if (before !== 0 && this.#arena.mayRewrite(before, key.length, end - start)) {
       if (this.#arena.expiresAtMs(before) !== 0) this.#expiringCount--
       this.#arena.rewrite(before, fields, value, start, end)
+      this.uses.written(before, fields.accessedS, useBefore)
     } else {
-      this.#index.set(key, this.#arena.append(key, fields, value, start, end))
+      const location = this.#arena.append(key, fields, value, start, end)
+      this.uses.written(location, fields.accessedS, useBefore)
+      this.#index.set(key, location)
       this.#count++
       this.#bytes += size + INDEX_BYTES
       this.#heavy.change(key.hash, size, 1)
@@ -598,7 +668,8 @@ export class ItemStore {
 
   /** The size of the current key's item, which is at `location`; 0 if absent or not evictable. */
   #evictableBytesAt(location: number): number {
-    if (location === 0 || !this.#evictable?.allows(this.#key, this.#arena.marks(location))) return 0
+    if (location === 0 || !this.#evictable?.rule.allows(this.#key, this.#arena.marks(location)))
+      return 0
     return this.#arena.sizeAt(location) + INDEX_BYTES
   }
 
@@ -611,8 +682,13 @@ export class ItemStore {
   }
 
   #noteRead(location: number, nowS: number): void {
-    if (location !== 0) this.#arena.noteAccess(location, nowS)
-    this.#evictable?.policy.read(this.#key.hash)
+    const { hash } = this.#key
+    this.#evictable?.policy.read(hash)
+    if (location === 0) return
+    this.#arena.markFetched(location)
+    // The policy sends the hints for evictable items.
+    const isHinted = this.uses.hints !== null && this.#evictableBytesAt(location) === 0
+    this.uses.read(location, isHinted ? hash : null, nowS)
   }
 
   /** Releases the current key's item, which has left the index. @returns the size of its record. */

@@ -38,7 +38,7 @@ export interface KeystoreItem extends ItemFields {
 export interface StoredFields extends ItemFields {
   /** Whether a client has read the item since it was written. */
   readonly isFetched: boolean
-  /** Time of the last client read or, if none, of the write, in Unix seconds. */
+  /** Time of the last read or write, in Unix seconds. */
   readonly accessedS: number
 }
 

@@ -16,8 +16,11 @@ export class MergedItems implements AllItems {
   readonly stores: readonly ItemStore[]
   readonly #logged: StateMachine
   readonly #volatile: StateMachine
+  readonly #transit: StateMachine
 
-  constructor(logged: StateMachine, volatile: StateMachine) {
+  /** @param transit The items on their way from the cache to the log. The totals omit them. */
+  constructor(logged: StateMachine, volatile: StateMachine, transit: StateMachine) {
+    this.#transit = transit
     this.stores = [logged.items, volatile.items]
     this.#logged = logged
     this.#volatile = volatile
@@ -32,12 +35,12 @@ export class MergedItems implements AllItems {
   }
 
   look(key: string): StoredItem | undefined {
-    return this.#logged.look(key) ?? this.#volatile.look(key)
+    return this.#logged.look(key) ?? this.#volatile.look(key) ?? this.#transit.look(key)
   }
 
-  /** The page ends where the first of the two pages does. */
+  /** The page ends where the first of their pages does. */
   itemsAfter(after: string | null, looksMax: number, range = ALL_HASHES): ItemsPart {
-    const pages = [this.#logged, this.#volatile].map((machine) =>
+    const pages = [this.#logged, this.#volatile, this.#transit].map((machine) =>
       machine.itemsAfter(after, Math.ceil(looksMax / 2), range),
     )
     const [last = null] = pages.flatMap((page) => page.last ?? []).sort(inScanOrder)

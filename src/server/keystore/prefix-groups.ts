@@ -14,16 +14,20 @@ const NAMES_MAX = 32
 /** A segment with digits is a name, such as a version, if this share of the keys has it. */
 const COMMON_SHARE = 1 / 5
 
-type Group = readonly [prefix: string, members: readonly SampledItem[]]
+type Group<T> = readonly [prefix: string, members: readonly T[]]
 
-export function groupByPrefix(sample: readonly SampledItem[]): Group[] {
+export function groupByPrefix<T extends SampledItem>(sample: readonly T[]): Group<T>[] {
   return groupsOf(sample, '', 0)
 }
 
 /** Divides items whose keys begin with `prefix` by the names that follow it. */
-function groupsOf(items: readonly SampledItem[], prefix: string, depth: number): Group[] {
+function groupsOf<T extends SampledItem>(
+  items: readonly T[],
+  prefix: string,
+  depth: number,
+): Group<T>[] {
   if (depth === DEPTH_MAX) return [[prefix, items]]
-  const bySegment = new Map<string, SampledItem[]>()
+  const bySegment = new Map<string, T[]>()
   for (const item of items) {
     SEGMENT.lastIndex = prefix.length
     const segment = SEGMENT.exec(item.key)?.[0] ?? ''
@@ -34,8 +38,8 @@ function groupsOf(items: readonly SampledItem[], prefix: string, depth: number):
   const isWord = (segment: string) => !/\d/.test(segment)
   const areWordsNames = [...bySegment.keys()].filter(isWord).length <= NAMES_MAX
   const commonCount = COMMON_SHARE * countOf(items)
-  const groups: Group[] = []
-  const rest: SampledItem[][] = []
+  const groups: Group<T>[] = []
+  const rest: T[][] = []
   for (const [segment, members] of bySegment) {
     const isCommon = countOf(members) >= commonCount
     const isName = depth === 0 || isCommon || (areWordsNames && isWord(segment))

@@ -1,27 +1,33 @@
 /**
  * The layout of an item in a segment of the arena. Records begin at multiples of 16 bytes (units):
  *
- *     value bytes, and `DEAD`, u32 | flags, u32 | CAS unique, two u32, the lower first
+ *     value bytes, use and `DEAD`, u32 | flags, u32 | CAS unique, two u32, the lower first
  *     expires at, double | accessed at, u32 | marks, and 128 if it was fetched, u8
  *     key bytes, u8 | key | value | padding
  *
- * The access time and the fetched bit are local to this server. No snapshot has them, so they are
- * always updated in place. In a dead record, the access time is replaced by the number of the view
- * that still has to read the record, or by 0.
+ * The use (item-use.ts) consists of the access time in seconds, its milliseconds and a count. It and
+ * the fetched bit are local to this server. No snapshot has them, so they are always updated in
+ * place. In a dead record, the access time is replaced by the number of the view that still has to
+ * read the record, or by 0.
  */
 import { viewOf } from './copier.ts'
 import { type FoundItem, type KeystoreItem, MARKS_MAX } from './item.ts'
+import { type ItemUse, itemUse, useCountOf, usedMsOf } from './item-use.ts'
 
 export const UNIT_BYTES = 16
 export const UNIT_WORDS = UNIT_BYTES / 4
 export const UNIT_DOUBLES = UNIT_BYTES / 8
-export const ACCESSED_WORD = 6
+const ACCESSED_WORD = 6
 export const MARKS_OFFSET = 28
 export const KEY_LENGTH_OFFSET = 29
 export const KEY_OFFSET = KEY_LENGTH_OFFSET + 1
 export const FETCHED = MARKS_MAX + 1
-const DEAD = 2 ** 24
-const LENGTH_MASK = DEAD - 1
+/** The fields of the first word. */
+const MILLISECONDS_SHIFT = 18
+const MILLISECONDS_MASK = 1_023
+const COUNT_SHIFT = 28
+const DEAD = 2 ** 30
+export const LENGTH_MASK = 2 ** MILLISECONDS_SHIFT - 1
 
 export interface ArenaSegment {
   readonly bytes: Buffer
@@ -45,7 +51,7 @@ export interface Large {
   readonly key: string
   readonly item: KeystoreItem
   isFetched: boolean
-  accessedS: number
+  use: ItemUse
 }
 
 export function emptySegment(words: Uint32Array): ArenaSegment {
@@ -79,6 +85,23 @@ export function sizeOfLarge({ key, item }: Large): number {
 
 export function isDead({ words }: ArenaSegment, unit: number): boolean {
   return (words[UNIT_WORDS * unit] as number) >= DEAD
+}
+
+/** Only for a live record, as is `writeUse`. */
+export function readUse({ words }: ArenaSegment, unit: number): ItemUse {
+  const first = words[UNIT_WORDS * unit] as number
+  const seconds = words[UNIT_WORDS * unit + ACCESSED_WORD] as number
+  const milliseconds = (first >>> MILLISECONDS_SHIFT) & MILLISECONDS_MASK
+  return itemUse(1_000 * seconds + milliseconds, first >>> COUNT_SHIFT)
+}
+
+export function writeUse({ words }: ArenaSegment, unit: number, use: ItemUse): void {
+  const usedMs = usedMsOf(use)
+  const seconds = Math.floor(usedMs / 1_000)
+  const length = (words[UNIT_WORDS * unit] as number) & LENGTH_MASK
+  words[UNIT_WORDS * unit] =
+    length | ((usedMs - 1_000 * seconds) << MILLISECONDS_SHIFT) | (useCountOf(use) << COUNT_SHIFT)
+  words[UNIT_WORDS * unit + ACCESSED_WORD] = seconds
 }
 
 /** @param viewNumber The view that still has to read the record; 0 for none. */

@@ -159,6 +159,8 @@ export class StateMachine {
   readonly sessions = new Sessions()
   /** Whether a command applied here has marked an item as stale. Not replicated. */
   hasInvalidated = false
+  /** Called when a `load` has been applied. */
+  onLoaded: ((key: string) => void) | null = null
   /** null if the current commands belong to no session. */
   #run: CurrentRun | null = null
   /** Reusable objects for the next fast-path commands. */
@@ -184,6 +186,7 @@ export class StateMachine {
   /** @param items Empty. A store that was cleared reuses its memory. */
   constructor(items = new ItemStore()) {
     this.#items = items
+    items.uses.nowMs = 0
   }
 
   get appliedIndex(): number {
@@ -206,6 +209,11 @@ export class StateMachine {
   /** A new shard inherits the setting, possibly before all of its members support it. */
   get isCacheMode(): boolean {
     return this.#config.cacheMode === 'on' && configProtocol(this.#config) >= SINCE.cacheMode
+  }
+
+  /** Whether kept items may be evicted as a last resort. A new shard inherits this setting too. */
+  get evictsKept(): boolean {
+    return this.#config.whenFull === 'evict' && configProtocol(this.#config) >= SINCE.whenFull
   }
 
   get evictionVersion(): number {
@@ -291,6 +299,8 @@ export class StateMachine {
     this.#appliedIndex = index
     this.#timeMs = timeMs
     this.#timeS = Math.floor(timeMs / 1000)
+    this.#items.uses.nowMs = timeMs
+    this.#items.uses.snapshotMs = timeMs
     this.#flushAtMs = flushAtMs
     this.#flushes = flushes ?? NO_FLUSHES
     this.#cache = cache ?? NO_CACHE_STATE
@@ -493,7 +503,9 @@ export class StateMachine {
       case 'load':
         return this.#applyLoad(command)
       case 'evict':
-        for (const victim of victimsIn(command)) this.#items.evict(victim, this.#timeMs)
+        for (const victim of victimsIn(command)) {
+          this.#items.evict(victim, this.#timeMs, this.evictsKept)
+        }
         return OK
       case 'sweep':
         for (const bucket of bucketsIn(command)) this.#items.sweepBuckets(bucket, 1, this.#timeMs)
@@ -553,12 +565,13 @@ export class StateMachine {
     return this.#applyCommand(parseCommand(command), sequence)
   }
 
-  /** Stores an item that is migrating from another shard. */
+  /** Stores an item from another shard, or from a volatile cache. */
   #applyLoad(command: Buffer): CommandReply {
     const { key, flush, leftMs, flags, casUnique, marks, value } = itemToLoad(command)
     if (flush < this.#flushes.done) return NOT_STORED_REPLY // this shard has since applied a flush
     const expiresAtMs = leftMs === 0 ? 0 : this.#timeMs + leftMs
     this.#put(key, { flags, expiresAtMs, casUnique, marks, value })
+    this.onLoaded?.(key)
     return STORED
   }
 
@@ -747,7 +760,7 @@ export class StateMachine {
 
   /**
    * Stores an item, or removes it if it is null or has expired.
-   * @param before The previous item, if its access time and fetched bit should carry over.
+   * @param before The previous item, if its fetched bit should carry over.
    */
   #put(key: string, item: KeystoreItem | null, before?: StoredItem): void {
     if (!item || isExpired(item.expiresAtMs, this.#timeMs)) {
@@ -757,7 +770,7 @@ export class StateMachine {
     const { flags, expiresAtMs, casUnique, marks, value } = item
     if (marks & STALE) this.hasInvalidated = true
     const isFetched = before?.isFetched ?? false
-    const accessedS = before?.accessedS ?? this.#timeS
+    const accessedS = this.#timeS
     const stored = { flags, expiresAtMs, casUnique, marks, value, isFetched, accessedS }
     this.#items.set(key, stored)
   }
@@ -796,6 +809,7 @@ export class StateMachine {
   configure(config: Config, index: number): void {
     if (config.eviction?.version !== this.#config.eviction?.version) {
       this.sessions.markVolatile('isOfAnyKey')
+      this.#items.reclassified = { keptCount: 0, evictableCount: 0 }
     }
     this.#config = config
     this.#configIndex = index
@@ -824,6 +838,7 @@ export class StateMachine {
     const toSecond = Math.floor(timeMs / 1000)
     this.#timeMs = timeMs
     this.#timeS = toSecond
+    this.#items.uses.nowMs = timeMs
     if (this.#flushAtMs !== 0 && this.#flushAtMs <= timeMs) {
       this.#flush(this.#flushes.next)
     }

@@ -19,6 +19,8 @@ export interface StoredValues {
   readonly isCacheMode?: boolean
   /** The key's value; undefined if there is none. */
   lookUp(key: string): Buffer | undefined
+  /** Absent if `cacheGrowthBytes` is not needed. */
+  readonly isEvictable?: ((key: string) => boolean) | undefined
 }
 
 /** Upper bounds for an item's value. */
@@ -31,6 +33,8 @@ interface Bound {
 export class MemoryProjection {
   /** By how much the commands so far change the memory in use; negative if they free some. */
   growthBytes = 0
+  /** The part of that growth which writes of evictable keys cause. */
+  cacheGrowthBytes = 0
   readonly #stored: StoredValues
   /** The keys that those commands change; null if the key has no item afterwards. */
   readonly #changed = new Map<string, Bound | null>()
@@ -58,7 +62,9 @@ export class MemoryProjection {
     if (command.verb === 'flush_all') return this.#addFlush(command)
     const before = this.#boundOf(command)
     const after = boundAfter(command, before)
-    this.growthBytes += sizeOf(command, after) - sizeOf(command, before)
+    const growthBytes = sizeOf(command, after) - sizeOf(command, before)
+    this.growthBytes += growthBytes
+    if (this.#stored.isEvictable?.(command.key)) this.cacheGrowthBytes += growthBytes
     this.#changed.set(command.key, after)
   }
 

@@ -30,7 +30,9 @@ export function auditedAction(request: Request): string | null {
     case 'setting':
       return `${settingNamed(request.name).request} ${request.word}`
     case 'eviction':
-      return request.words[0] === 'version' ? null : `eviction ${request.words.join(' ')}`
+      return ['version', 'changes'].includes(request.words[0] ?? '')
+        ? null
+        : `eviction ${request.words.join(' ')}`
     case 'recordBackup':
       return request.words.length === 0 ? null : `record-backup ${request.words.join(' ')}`
     case 'moveServer':

@@ -326,7 +326,7 @@ const ACCESSED = {
   ...ENVELOPE,
   hashes: listOf(countWithin(0, HASHES - 1), ACCESSED_MAX),
 }
-/** Hashes of evictable keys that were read at the sender, for the other members' rankings. */
+/** Hashes of keys that were read at the sender, for the other members' rankings. */
 export type Accessed = MessageOf<PeerShapes, 'accessed'>
 
 const LEAVE = {

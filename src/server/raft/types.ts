@@ -5,6 +5,7 @@ import type { EvictionSettings } from '../../protocol/cluster/eviction-settings.
 import type { SettingValues } from '../../protocol/cluster/settings.ts'
 import { isCount, type Shaped } from '../../protocol/cluster/shape.ts'
 import type { ShardState } from '../../protocol/cluster/shard-state.ts'
+import type { StartRecord } from '../../protocol/cluster/start-options.ts'
 
 export type ServerId = string
 
@@ -74,6 +75,8 @@ export interface Config extends SettingValues {
   readonly membersVersion?: number
   /** Which items may be evicted (eviction-settings.ts); absent if that was never set. */
   readonly eviction?: EvictionSettings
+  /** The options that `store serve` has applied (start-options.ts). */
+  readonly startOptions?: StartRecord
   /** The results of the latest backups (backup-record.ts); only in shard 0. */
   readonly backup?: BackupRecord
   /** Oldest first; absent if there are none. */

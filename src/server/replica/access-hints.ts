@@ -1,5 +1,5 @@
 /**
- * Tells the other members which evictable items were read here. Clients spread their keys over the
+ * Tells the other members which items were read here. Clients spread their keys over the
  * servers, so the leader sees few of the reads, and any member may be the next leader.
  */
 import type { Parts } from './parts.ts'
@@ -17,12 +17,16 @@ export class AccessHints {
     this.#parts = parts
   }
 
-  sendDue(nowMs: number): void {
+  /** @param ranksKept Whether the reads of kept items matter too. */
+  sendDue(nowMs: number, ranksKept: boolean): void {
     const { raft, machine, options } = this.#parts
-    const policy = machine.items.evictable?.policy
-    if (!policy || policy.hintCount < (nowMs < this.#dueMs ? MESSAGE_HASHES : 1)) return
+    const { uses, evictable } = machine.items
+    if (ranksKept && raft.config.members.length > 1) uses.hints ??= []
+    else uses.hints = null
+    const count = (evictable?.policy.hintCount ?? 0) + (uses.hints?.length ?? 0)
+    if (count < (nowMs < this.#dueMs ? MESSAGE_HASHES : 1)) return
     this.#dueMs = nowMs + INTERVAL_MS
-    const all = policy.takeHints()
+    const all = (evictable?.policy.takeHints() ?? []).concat(uses.hints?.splice(0) ?? [])
     for (let at = 0; at < all.length; at += MESSAGE_HASHES) {
       const hashes = all.slice(at, at + MESSAGE_HASHES)
       for (const { id: to } of raft.config.members) {
@@ -32,7 +36,11 @@ export class AccessHints {
   }
 
   receive(hashes: readonly number[]): void {
-    const policy = this.#parts.machine.items.evictable?.policy
-    for (const hash of hashes) policy?.readElsewhere(hash)
+    const { uses, evictable } = this.#parts.machine.items
+    const { wallS } = this.#parts.clocks
+    for (const hash of hashes) {
+      evictable?.policy.readElsewhere(hash)
+      if (uses.hints) uses.readElsewhere(hash, wallS)
+    }
   }
 }

@@ -6,6 +6,7 @@ import {
   type EvictionSettings,
   isNewer,
   NO_EVICTION,
+  withLists,
 } from '../../protocol/cluster/eviction-settings.ts'
 import {
   type SettingName,
@@ -44,6 +45,8 @@ interface ConfigChange {
 }
 
 export class Admin {
+  /** null unless there is a volatile cache; see list-change.ts. */
+  listChange: { prepare(lists: EvictionLists, commit: () => Changed): Changed | null } | null = null
   readonly #parts: Parts
   #onDeposed = (): void => {}
 
@@ -107,7 +110,7 @@ export class Admin {
   }
 
   /**
-   * Replaces one or both eviction lists. Only shard 0 may do that.
+   * Replaces some of the eviction lists. Only shard 0 may do that.
    * @returns once the change is committed: the version of the settings, as `why`.
    */
   changeEviction(lists: Partial<EvictionLists>): Changed {
@@ -117,21 +120,22 @@ export class Admin {
       return { isDone: false, isRefused: true, why: 'only shard 0 changes the eviction settings' }
     }
     const current = config.eviction ?? NO_EVICTION
-    // With the time in it, a shard that was recovered from old data does not reuse a version.
-    const version = Math.max(current.version + 1, Math.floor(clocks.unixMs))
-    const { except = [], ...others } = { ...current, ...lists, version }
-    const eviction = except.length > 0 ? { ...others, except } : others
+    const eviction = withLists(current, lists, clocks.unixMs)
     const isCurrent = areSameLists(eviction, current)
-    const since = except.length > 0 ? SINCE.keepExceptions : SINCE.eviction
+    const since = eviction.except ? SINCE.keepExceptions : SINCE.eviction
     const tooOld = isCurrent ? null : this.#whyUnsupported(since)
     if (tooOld) return tooOld
-    if (this.#parts.volatileItems && eviction.evict.length === 0) {
+    if (this.listChange && eviction.evict.length === 0) {
       const why = 'a volatile cache needs eviction: restart without --volatile-cache first'
       return { isDone: false, isRefused: true, why }
     }
     if (config.cacheMode && eviction.evict.length === 0) {
       const why = 'cache mode needs eviction: run store config cache-mode off first'
       return { isDone: false, isRefused: true, why }
+    }
+    if (!isCurrent && this.#parts.files.loss === null) {
+      const unprepared = this.listChange?.prepare(eviction, () => this.changeEviction(lists))
+      if (unprepared) return unprepared
     }
     return this.#changeConfigTo({
       isCurrent,
@@ -148,6 +152,13 @@ export class Admin {
     const applied = machine.evictionVersion
     const why = applied >= version ? String(applied) : 'the eviction settings have not arrived yet'
     return this.#whyUnsupported(SINCE.eviction) ?? { isDone: applied >= version, why }
+  }
+
+  /** @returns as `why`, how many items of this shard the last lists have made kept, and evictable. */
+  countReclassified(): Changed {
+    const { evictable, reclassified } = this.#parts.machine.items
+    if (evictable?.isCounting) return { isDone: false, why: 'counting the items' }
+    return { isDone: true, why: `${reclassified.keptCount} ${reclassified.evictableCount}` }
   }
 
   /**

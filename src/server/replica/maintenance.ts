@@ -81,7 +81,10 @@ export class Maintenance {
 
   checkClocks(nowMs: number): void {
     this.#clocksAtMs = nowMs + CLOCKS_MS
-    this.#parts.clocks.poll()
+    const { clocks, raft, stores, options } = this.#parts
+    clocks.poll()
+    const aheadS = Math.round((raft.logTimeMs - options.io.clock.wallMs()) / 1_000)
+    for (const { uses } of stores) uses.aheadS = aheadS
   }
 
   /**

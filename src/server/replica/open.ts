@@ -1,6 +1,12 @@
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import { settingsOf } from '../../protocol/cluster/settings.ts'
 import { bootstrapState } from '../../protocol/cluster/shard-map.ts'
+import {
+  bootstrapSettings,
+  protocolForSettings,
+  type StartOptions,
+} from '../../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { DEFAULT_LIMITS, type Limits, type SlownessRules } from '../limits/capacity-rules.ts'
@@ -51,6 +57,8 @@ export interface ReplicaOptions {
   readonly isStandalone?: boolean
   /** Whether it will have a volatile cache. */
   readonly isVolatile?: boolean
+  /** The settings of a cluster that this server bootstraps. */
+  readonly startOptions?: StartOptions | undefined
   readonly shedding?: SheddingRules | undefined
   /** See `Arrival`. */
   readonly isUnconfirmed?: boolean
@@ -176,16 +184,30 @@ export function directoryOf({ directory, group, clusterId }: ReplicaOptions): st
 
 /** Writes the first entry of a new group: a configuration with this server alone. */
 export async function writeFirstEntry(
-  { self, io, clusterId }: Pick<ReplicaOptions, 'self' | 'io' | 'clusterId'>,
+  {
+    self,
+    io,
+    clusterId,
+    startOptions,
+  }: Pick<ReplicaOptions, 'self' | 'io' | 'clusterId' | 'startOptions'>,
   { shard, isSingle }: BootstrapParams,
   store: LogStore,
 ): Promise<void> {
   const members = [{ ...self, voter: true }]
-  const ofShard = shard ? { shard: bootstrapState(clusterId, shard), protocol: SINCE.shards } : {}
-  const config: Config = { members, floor: isSingle ? 1 : 2, ...ofShard }
+  const wallMs = Math.floor(io.clock.wallMs())
+  const state = shard && bootstrapState(clusterId, shard)
+  // A shard that is added later inherits its settings, and only shard 0 chooses the lists.
+  const given = startOptions && !state?.moves ? bootstrapSettings(startOptions, wallMs) : {}
+  const protocol = Math.max(state ? SINCE.shards : 0, protocolForSettings(given))
+  const config: Config = {
+    members,
+    floor: isSingle ? 1 : 2,
+    ...(state && { shard: state }),
+    ...(protocol > 0 && { protocol }),
+    ...(state?.index ? settingsOf(given) : given),
+  }
   const id = { term: 1, index: 1 }
   const payload = { kind: 'config', config } as const
-  const wallMs = Math.floor(io.clock.wallMs())
   const entry = new RecordWriter(clusterId).createEntry(id, wallMs, payload)
   await new Promise<void>((resolve, reject) => {
     store.onStable = () => resolve()

@@ -34,6 +34,7 @@ export class PendingWrites {
       bytes: machine.items.bytes,
       isCacheMode: (machine.config.cacheMode ?? raft.config.cacheMode) === 'on',
       lookUp: (key) => machine.look(key)?.value,
+      isEvictable: machine.evictsKept ? (key) => machine.items.isEvictableKey(key) : undefined,
     })
   }
 

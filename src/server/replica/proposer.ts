@@ -36,6 +36,7 @@ import type { EntryId, Pace } from '../raft/types.ts'
 import type { ProposedRun } from '../requests/forward-server.ts'
 import type { Proposals } from '../requests/proposals.ts'
 import { DiskAdmission } from './disk-admission.ts'
+import { LastResort } from './last-resort.ts'
 import type { Parts } from './parts.ts'
 import { PendingWrites } from './pending-writes.ts'
 import { evictableItem, type Fit, Reclaimer } from './reclaimer.ts'
@@ -49,11 +50,12 @@ export class Proposer {
   memoryLimitBytes: number
   /** While it is set, no item is evicted merely because the items exceed a limit. */
   isTrimmingPaused = false
+  readonly reclaimer: Reclaimer
+  readonly lastResort: LastResort
+  readonly disk: DiskAdmission
   readonly #parts: Parts
   readonly #proposals: () => Proposals
   readonly #raft: Raft<LogEntry>
-  readonly #reclaimer: Reclaimer
-  readonly #disk: DiskAdmission
   readonly #staleCache: StaleCache
   readonly #pendingWrites: PendingWrites
   /** The commands accepted so far by `proposeRun`, and the most memory that they can take. */
@@ -66,8 +68,14 @@ export class Proposer {
     this.#parts = parts
     this.#raft = parts.raft
     this.#pendingWrites = new PendingWrites(parts)
-    this.#reclaimer = new Reclaimer(parts, (command) => this.#proposeOwn(command, 'any'))
-    this.#disk = new DiskAdmission(parts, staleCache)
+    this.reclaimer = new Reclaimer(parts, (command) => this.#proposeOwn(command, 'any'))
+    this.lastResort = new LastResort(
+      parts,
+      this.reclaimer,
+      this.#pendingWrites,
+      () => this.#limitBytes,
+    )
+    this.disk = new DiskAdmission(parts, staleCache)
     this.#staleCache = staleCache
   }
 
@@ -90,7 +98,8 @@ export class Proposer {
     const { raft, clocks, files } = this.#parts
     if (count > 1 && !mayGroup(raft.config)) return null
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
-    if (this.#isThrottled() || this.#disk.isRestricted || files.loss !== null) return null
+    if (this.#isThrottled() || this.disk.isRestricted || files.loss !== null) return null
+    if (this.#needsLastResort(commands, count)) return null
     if (this.#fitOf(commands, count, this.#cacheLimitBytes) !== 'now') return null
     const pace = areFills ? 'hold' : undefined
     const id = raft.propose({ kind: 'command', command: commands, count, pace })
@@ -210,17 +219,31 @@ export class Proposer {
    * @returns null if it may be proposed; otherwise its refusal, or the command to log in its place.
    */
   #lackFor(command: Buffer, isForwarded: boolean): Buffer | WriteOutcome | Refusal | null {
-    const lack = this.#disk.isRestricted ? this.#disk.check(command, isForwarded) : null
+    const lack = this.disk.isRestricted ? this.disk.check(command, isForwarded) : null
     if (lack !== null) return lack === 'wait' ? BUSY : lack
     const limitBytes = this.#cacheLimitBytes
     if (definitelyFit(command, 1, this.#freeBytes(limitBytes)) || makesRoom(command)) return null
-    let fit = this.#fitOfGrowth(command, limitBytes)
-    // The disk's limit only causes evictions.
-    if (fit === 'never' && limitBytes < this.#limitBytes)
-      fit = this.#fitOfGrowth(command, this.#limitBytes)
+    const fit = this.#makeRoom(command, limitBytes)
     if (fit !== 'never') return fit === 'now' ? null : BUSY
     if (!this.#parts.machine.items.evictable) return lackOutcome('memory')
     return this.#inPlaceOf(command, 'no_memory') ?? NOTHING_TO_EVICT
+  }
+
+  #makeRoom(command: Buffer, limitBytes: number): Fit {
+    if (this.#needsLastResort(command, 1))
+      return this.lastResort.makeRoom(command, this.#runCommands)
+    const fit = this.#fitOfGrowth(command, limitBytes)
+    // The disk's limit only causes evictions.
+    const isOfDisk = fit === 'never' && limitBytes < this.#limitBytes
+    return isOfDisk ? this.#fitOfGrowth(command, this.#limitBytes) : fit
+  }
+
+  /** Whether kept items may have to make room for these commands. */
+  #needsLastResort(commands: Buffer, count: number): boolean {
+    if (!this.lastResort.isOn) return false
+    const costBytes = costBound(commands, count)
+    if (costBytes <= this.#freeBytes(this.#limitBytes)) return false
+    return this.lastResort.isCrowded(this.#inFlightBytes + costBytes)
   }
 
   /** The command that removes the old value of a refused `set`; null if that has to stay. */
@@ -241,7 +264,7 @@ export class Proposer {
     const { key } = parseCommand(command)
     const fitOf = (growthBytes: number, freeBytes: number, runBytes: number): Fit => {
       if (growthBytes <= Math.max(0, freeBytes)) return 'now'
-      return this.#reclaimer.makeRoom(growthBytes, freeBytes, limitBytes - runBytes, key)
+      return this.reclaimer.makeRoom(growthBytes, freeBytes, limitBytes - runBytes, key)
     }
     // A cache is always full, so its sets first try to do without parsing the writes in flight.
     // That can underestimate the growth of an existing item, which must therefore be evictable.
@@ -252,7 +275,7 @@ export class Proposer {
       if (fit !== 'never') return fit
     }
     const { projection, batchBytes } = this.#pendingWrites.after(this.#runCommands)
-    const usedBytes = items.bytes + projection.growthBytes - this.#reclaimer.pendingBytes
+    const usedBytes = items.bytes + projection.growthBytes - this.reclaimer.pendingBytes
     const freeBytes = limitBytes - usedBytes
     return fitOf(projection.growthOf(command), freeBytes, Math.max(0, batchBytes))
   }
@@ -262,7 +285,7 @@ export class Proposer {
    * cannot wait for the entries in flight, so it may exceed the limit by their size.
    */
   hasRoomFor(loads: Buffer, count: number): boolean {
-    if (this.#disk.isShort) return false
+    if (this.disk.isShort) return false
     const fit = this.#fitOf(loads, count, this.#limitBytes)
     if (fit !== 'soon') return fit === 'now'
     // The search for expired items may be unfinished, and may find none.
@@ -272,10 +295,11 @@ export class Proposer {
   /** Evicts while the items exceed the limit. The leader calls it in each turn. */
   trim(): void {
     const { machine, conditions, files } = this.#parts
-    const { bytes } = machine.items
-    const excessBytes = bytes - this.#cacheLimitBytes
+    const { bytes, keptBytes } = machine.items
+    const allowedBytes = Math.max(this.#limitBytes, keptBytes + this.lastResort.cacheFloorBytes)
+    const excessBytes = bytes - Math.min(allowedBytes, conditions.itemLimitBytes)
     if (excessBytes <= 0 || this.isTrimmingPaused || files.loss !== null) return
-    if (this.#disk.mayMakeRoom) return this.#reclaimer.trim(excessBytes)
+    if (this.disk.mayMakeRoom) return this.reclaimer.trim(excessBytes)
     if (bytes > conditions.itemLimitBytes) this.emptyCache()
   }
 
@@ -292,13 +316,13 @@ export class Proposer {
     const costBytes = costBound(commands, count)
     const freeBytes = this.#freeBytes(limitBytes)
     if (costBytes <= freeBytes) return 'now'
-    return this.#reclaimer.makeRoom(costBytes, freeBytes, limitBytes - this.#runBytes)
+    return this.reclaimer.makeRoom(costBytes, freeBytes, limitBytes - this.#runBytes)
   }
 
   /** The memory left after stored items and in-flight proposals. */
   #freeBytes(limitBytes: number): number {
-    const freeBytes = limitBytes - this.#parts.machine.items.bytes
-    return freeBytes - this.#inFlightBytes + this.#reclaimer.pendingBytes
+    const freeBytes = limitBytes - this.#parts.machine.items.bytes - this.lastResort.reservedBytes
+    return freeBytes - this.#inFlightBytes + this.reclaimer.pendingBytes
   }
 
   /** Like `limitBytes`, or less if eviction has to keep the items within the disk. */

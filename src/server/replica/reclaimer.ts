@@ -1,5 +1,6 @@
 /**
  * Frees memory on the leader: it logs the removal of expired items, and then of evictable ones.
+ * last-resort.ts decides when kept items follow.
  *
  * The removals precede the write that needs the space in the log, so that write is proposed at once
  * and their size is credited until they are applied. If a write in flight changes a victim, the
@@ -13,9 +14,9 @@ import {
   type Victim,
 } from '../../protocol/commands/removal-lines.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
-import type { Evictable } from '../keystore/evictable.ts'
 import { isExpired } from '../keystore/expiry.ts'
 import { BUCKETS, bucketOf } from '../keystore/expiry-bounds.ts'
+import type { FoundItem } from '../keystore/item.ts'
 import { type ItemStore, itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { EntryId } from '../raft/types.ts'
@@ -36,10 +37,18 @@ const EXAMINED_MAX = 32_768
 /** If eviction is possible, the search ends once it has examined this many per expired item. */
 const EXAMINED_PER_EXPIRED = 64
 
+/** An item to evict, and the memory that this frees. */
+export interface ChosenVictim extends Victim {
+  readonly hash: number
+  readonly bytes: number
+}
+
 /** A removal that is proposed and not yet applied. */
 interface Pending {
   readonly id: EntryId
   readonly bytes: number
+  /** The size of its evictable victims. */
+  readonly cacheBytes: number
   /** The hashes of its victims or the buckets that it sweeps, and the set that holds them. */
   readonly members: readonly number[]
   readonly set: Set<number>
@@ -50,6 +59,7 @@ export class Reclaimer {
   readonly #propose: (line: Buffer) => EntryId | null
   readonly #pending: Pending[] = []
   #pendingBytes = 0
+  #pendingCacheBytes = 0
   readonly #chosen = new Set<number>()
   readonly #sweeping = new Set<number>()
   #nextBucket = 0
@@ -69,9 +79,70 @@ export class Reclaimer {
       if (first.id.term === raft.term && first.id.index > machine.appliedIndex) break
       this.#pending.shift()
       this.#pendingBytes -= first.bytes
+      this.#pendingCacheBytes -= first.cacheBytes
       for (const member of first.members) first.set.delete(member)
     }
     return this.#pendingBytes
+  }
+
+  /** The size of the evictable items that those removals leave. */
+  get cacheBytes(): number {
+    const bytes = this.#parts.machine.items.evictable?.bytes ?? 0
+    return this.pendingBytes > 0 ? bytes - this.#pendingCacheBytes : bytes
+  }
+
+  /** Whether the eviction of an item with this hash is in flight. */
+  isChosen(hash: number): boolean {
+    return this.#chosen.has(hash | 0)
+  }
+
+  /** Proposes to remove expired items, unless there are few. @returns the memory that this frees. */
+  sweep(wantedBytes: number): number {
+    const before = this.pendingBytes
+    this.#sweep(before + wantedBytes, true)
+    return this.#pendingBytes - before
+  }
+
+  /** Proposes to evict evictable items other than that of `key`. @returns the memory that this frees. */
+  evictCache(wantedBytes: number, key: string): number {
+    const { items } = this.#parts.machine
+    const before = this.cacheBytes
+    const hash = evictableItem(items, key)?.hash ?? null
+    this.#evictExcept(hash, this.pendingBytes + wantedBytes)
+    return before - this.cacheBytes
+  }
+
+  /** The evictable item that would go next; null if there is none. */
+  nextVictim(): ChosenVictim | null {
+    return this.#areListsChanging ? null : nextVictimIn(this.#parts.machine.items, this.#chosen)
+  }
+
+  /** Proposes to evict these items. @returns false if Raft refuses that. */
+  evict(all: readonly ChosenVictim[], kind: 'kept' | 'evictable'): boolean {
+    for (let at = 0; at < all.length; at += LINE_VICTIMS_MAX) {
+      const victims = all.slice(at, at + LINE_VICTIMS_MAX)
+      const hashes = victims.map(({ hash }) => hash | 0)
+      const bytes = victims.reduce((sum, victim) => sum + this.#creditFor(victim), 0)
+      for (const hash of hashes) this.#chosen.add(hash)
+      const cacheBytes = kind === 'kept' ? 0 : bytes
+      if (!this.#log([evictLine(victims)], bytes, hashes, this.#chosen, cacheBytes)) return false
+    }
+    return true
+  }
+
+  /** A sweep in flight has been credited with the expired items of its buckets. */
+  #creditFor({ expiresAtMs, hash, bytes }: ChosenVictim): number {
+    const isSwept =
+      isExpired(expiresAtMs, this.#parts.raft.logTimeMs) && this.#sweeping.has(bucketOf(hash))
+    return isSwept ? 0 : bytes
+  }
+
+  /** Under `when-full evict`, applying an eviction would not spare a victim that has become kept. */
+  get #areListsChanging(): boolean {
+    const { whenFull, eviction } = this.#parts.raft.config
+    return (
+      whenFull !== undefined && (eviction?.version ?? 0) !== this.#parts.machine.evictionVersion
+    )
   }
 
   /**
@@ -94,7 +165,7 @@ export class Reclaimer {
     if (!evictable || !this.#mayFit(items, neededBytes, limitBytes)) {
       return isSwept ? 'never' : 'soon'
     }
-    this.#evictExcept(spared?.hash ?? null, evictable, before + wanted)
+    this.#evictExcept(spared?.hash ?? null, before + wanted)
     // Above the limit, a write that adds no more than was freed for it need not wait.
     const isFreed = this.#pendingBytes - before >= Math.min(lacking, costBytes)
     return isFreed && items.smallBytes <= SMALL_BYTES_MAX ? 'now' : 'soon'
@@ -106,7 +177,7 @@ export class Reclaimer {
     if (!evictable || this.pendingBytes > 0) return
     const goal = Math.min(excessBytes, STEP_BYTES)
     this.#sweep(goal, true)
-    this.#evict(evictable, goal)
+    this.#evict(goal)
   }
 
   /** Whether the write could fit once everything evictable is gone. */
@@ -154,40 +225,38 @@ export class Reclaimer {
     return this.#log(lines, bytes, buckets, this.#sweeping) && isSwept
   }
 
-  #evictExcept(hash: number | null, evictable: Evictable, goalBytes: number): void {
-    if (hash === null || this.#chosen.has(hash | 0)) return this.#evict(evictable, goalBytes)
+  #evictExcept(hash: number | null, goalBytes: number): void {
+    if (hash === null || this.#chosen.has(hash | 0)) return this.#evict(goalBytes)
     this.#chosen.add(hash | 0)
-    this.#evict(evictable, goalBytes)
+    this.#evict(goalBytes)
     this.#chosen.delete(hash | 0)
   }
 
   /** Proposes to evict items until `pendingBytes` reaches the goal or none are left. */
-  #evict({ policy }: Evictable, goalBytes: number): void {
-    const { raft, machine } = this.#parts
+  #evict(goalBytes: number): void {
     for (let isAnyLeft = true; isAnyLeft && this.#pendingBytes < goalBytes; ) {
-      const victims: Victim[] = []
-      const hashes: number[] = []
+      const victims: ChosenVictim[] = []
       let bytes = 0
-      while (hashes.length < LINE_VICTIMS_MAX && this.#pendingBytes + bytes < goalBytes) {
-        const hash = policy.chooseVictim(this.#chosen)
-        const found = hash === null ? null : machine.items.findEvictable(hash)
-        isAnyLeft = found !== null
-        if (hash === null || !found) break
-        const { key, casUnique, expiresAtMs, valueBytes } = found
-        hashes.push(hash | 0)
-        this.#chosen.add(hash | 0)
-        victims.push({ key, casUnique, expiresAtMs })
-        const isCredited =
-          isExpired(expiresAtMs, raft.logTimeMs) && this.#sweeping.has(bucketOf(hash))
-        if (!isCredited) bytes += itemBytes(key.length, valueBytes)
+      while (victims.length < LINE_VICTIMS_MAX && this.#pendingBytes + bytes < goalBytes) {
+        const victim = this.nextVictim()
+        isAnyLeft = victim !== null
+        if (!victim) break
+        this.#chosen.add(victim.hash | 0)
+        victims.push(victim)
+        bytes += this.#creditFor(victim)
       }
-      if (victims.length > 0 && !this.#log([evictLine(victims)], bytes, hashes, this.#chosen))
-        return
+      if (!this.evict(victims, 'evictable')) return
     }
   }
 
   /** @returns false if Raft refused a line; the members are then released. */
-  #log(lines: readonly Buffer[], freedBytes: number, members: number[], set: Set<number>): boolean {
+  #log(
+    lines: readonly Buffer[],
+    freedBytes: number,
+    members: number[],
+    set: Set<number>,
+    cacheBytes = 0,
+  ): boolean {
     let id: EntryId | null = null
     let bytes = freedBytes
     for (const line of lines) {
@@ -196,11 +265,24 @@ export class Reclaimer {
       bytes += itemBytes(line.length, 0) // the proposer counts every command as a new item
     }
     if (id) {
-      this.#pending.push({ id, bytes, members, set })
+      this.#pending.push({ id, bytes, cacheBytes, members, set })
+      this.#pendingCacheBytes += cacheBytes
       this.#pendingBytes += bytes
     } else for (const member of members) set.delete(member)
     return id !== null
   }
+}
+
+/** @param spared Signed hashes to skip. */
+export function nextVictimIn(items: ItemStore, spared: ReadonlySet<number>): ChosenVictim | null {
+  const hash = items.evictable?.policy.chooseVictim(spared) ?? null
+  const found = hash === null ? null : items.findEvictable(hash)
+  return hash === null || !found ? null : victimOf(hash, found)
+}
+
+export function victimOf(hash: number, found: FoundItem): ChosenVictim {
+  const { key, casUnique, expiresAtMs, valueBytes } = found
+  return { key, casUnique, expiresAtMs, hash, bytes: itemBytes(key.length, valueBytes) }
 }
 
 /** The hash and size of the key's item; null if it is absent or not evictable. */

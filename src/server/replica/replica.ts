@@ -48,6 +48,7 @@ import { Proposer } from './proposer.ts'
 import { StaleCache } from './stale-cache.ts'
 import { Timekeeper } from './timekeeper.ts'
 import { UnchangedWrites } from './unchanged-writes.ts'
+import { restoreUses, UseFile } from './use-file.ts'
 import { VolatileCache } from './volatile-cache.ts'
 
 /** Holds the requests of this server's clients for other shards. */
@@ -96,6 +97,7 @@ export class Replica {
   readonly #parts: Parts
   readonly #maintenance: Maintenance
   readonly #accessHints: AccessHints
+  readonly #useFile: UseFile
   readonly #timekeeper: Timekeeper
   readonly #followerReads: FollowerReads
   readonly #staleCache: StaleCache
@@ -145,6 +147,7 @@ export class Replica {
     this.#timekeeper = new Timekeeper(parts, proposer.emptyCache)
     this.#maintenance = new Maintenance(parts, this.#timekeeper)
     this.#accessHints = new AccessHints(parts)
+    this.#useFile = new UseFile(parts, directoryOf(options))
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
     this.batching = new Batching({
       timers: io.timers,
@@ -158,11 +161,11 @@ export class Replica {
         raft,
         machine,
         propose: (command, waiter, epoch) => {
+          if (this.volatileCache?.release(command) === false) return { refused: 'busy' }
           let fill = null as Fill | null
           let isMoved = false
           const id = proposer.propose(command, epoch, (ready) => {
-            if (this.volatileCache) this.volatileCache.logging(ready)
-            else fill = this.fills.recognize(ready, waiter, epoch)
+            if (!this.volatileCache) fill = this.fills.recognize(ready, waiter, epoch)
             isMoved = ready !== command && withoutNumber(ready).equals(MOVED)
             return fill !== null
           })
@@ -214,6 +217,10 @@ export class Replica {
       fills: this.fills,
       machine,
       volatileItemsFor: (key) => this.volatileCache?.machineFor(key) ?? null,
+      itemsInTransit: () => {
+        const transit = this.volatileCache?.transit
+        return transit && !transit.isEmpty ? transit.machine : null
+      },
       isOnlyLeader: () => this.#isOnlyLeader,
       isDelegatedTo: ({ delegation }) => delegation?.holdsFor(raft, options) === true,
       keepsUp: () =>
@@ -261,6 +268,7 @@ export class Replica {
       const { machine, raft } = replica
       return machine.items.bytes + (raft.role === 'leader' ? raft.unappliedBytes : 0)
     })
+    await restoreUses(options.io.disk, directoryOf(options), recovered.machine.items)
     replica = new Replica(options, recovered)
     return replica
   }
@@ -287,12 +295,13 @@ export class Replica {
     const cache = new VolatileCache({
       parts: this.#parts,
       metrics: this.metrics,
-      limitBytes: () => this.proposer.memoryLimitBytes,
+      proposer: this.proposer,
       write: (command, waiter) => this.#log(command, waiter),
       propose: (line) => this.proposeInternal(line, 1),
     })
     this.volatileCache = cache
     this.#parts.volatileItems = cache.machine.items
+    this.admin.listChange = cache.listChange
   }
 
   /** Whether the items of `machine` are being replaced, and must not be read. */
@@ -578,6 +587,7 @@ export class Replica {
     await this.#staleCache.settled()
     await this.#parts.store.close()
     if (!received) await this.keystore.writeLast()
+    await this.#useFile.close(!received && this.#ranksKept)
     await this.#parts.voteFile.close()
   }
 
@@ -657,7 +667,7 @@ export class Replica {
       if (!this.isLoadingSnapshot) this.#reads.serve(this.machine.appliedIndex)
       if (this.#followerReads.release()) this.#wake()
       // After applying, so that one step of evictions leads to the next on an idle server.
-      if (this.machine.items.evictable) this.#maintainEviction(nowMs)
+      if (this.machine.items.evictable || this.machine.evictsKept) this.#maintainEviction(nowMs)
       this.volatileCache?.runDue()
       if (!mayWait) this.#forwarder.sendForwards()
       this.#forwardServer.sendResults()
@@ -688,11 +698,23 @@ export class Replica {
 
   #maintainEviction(nowMs: number): void {
     const { items } = this.machine
-    this.#accessHints.sendDue(nowMs)
-    if (items.evictable?.isCounting) {
+    this.#accessHints.sendDue(nowMs, this.#ranksKept)
+    if (this.machine.evictsKept && this.#isHalfKept) this.#useFile.saveIfDue(nowMs)
+    if (!items.evictable) return
+    if (items.evictable.isCounting) {
       items.countEvictable()
       this.#wake()
     } else if (this.raft.role === 'leader') this.proposer.trim()
+  }
+
+  /** Whether the use of kept items matters: they may be evicted, or status will soon advise that. */
+  get #ranksKept(): boolean {
+    const { evictsKept, items } = this.machine
+    return evictsKept || (items.evictable !== null && this.#isHalfKept)
+  }
+
+  get #isHalfKept(): boolean {
+    return this.machine.items.keptBytes > this.proposer.memoryLimitBytes / 2
   }
 
   /**

@@ -2,7 +2,10 @@
 
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
+import { itemToLoad } from '../../protocol/commands/migration-lines.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -64,6 +67,8 @@ export class UnappliedKeys {
   #storeIndex = 0
   /** The last entry with a command that removes items. */
   #removalIndex = 0
+  /** The last entry with a `flush_all`. */
+  #flushIndex = 0
 
   constructor(parts: LogAndMachine) {
     this.#parts = parts
@@ -95,6 +100,12 @@ export class UnappliedKeys {
     return this.#removalIndex > this.#parts.machine.appliedIndex
   }
 
+  /** Whether any unapplied entry has a `flush_all`. Valid only on the leader. */
+  get hasAnyFlush(): boolean {
+    this.#update()
+    return this.#flushIndex > this.#parts.machine.appliedIndex
+  }
+
   #update(): void {
     const { raft, machine } = this.#parts
     if (this.#term !== raft.term || this.#index <= machine.appliedIndex) {
@@ -102,7 +113,7 @@ export class UnappliedKeys {
       this.#term = raft.term
       this.#index = machine.appliedIndex + 1
       this.#offset = 0
-      this.#storeIndex = this.#removalIndex = 0
+      this.#storeIndex = this.#removalIndex = this.#flushIndex = 0
     }
     this.#hashes.dropThrough(machine.appliedIndex)
     const entries = raft.log.slice(this.#index, raft.log.lastIndex, Number.POSITIVE_INFINITY)
@@ -110,9 +121,12 @@ export class UnappliedKeys {
       const unread = index === this.#index ? body.subarray(this.#offset) : body
       for (const line of config ? [] : commandsIn(unread)) {
         const command = withoutNumber(line)
-        const hash = hashOfCommand(command)
+        const hash = hasVerb(command, 'load')
+          ? hashOf(itemToLoad(command).key)
+          : hashOfCommand(command)
         const removes = makesRoom(command)
         if (removes) this.#removalIndex = index
+        if (hash === null && hasVerb(command, 'flush_all')) this.#flushIndex = index
         if (hash === null) continue
         this.#hashes.add(hash, index)
         if (!removes) this.#storeIndex = index

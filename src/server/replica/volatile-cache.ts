@@ -3,7 +3,8 @@
  *
  * They live in a second state machine, which applies each write at once. The logged state machine
  * never sees them, so neither its replay nor its snapshots depend on them. A key is in at most one of
- * the two: a write is logged if its key is kept, if it takes a lock, or if the log has the key.
+ * the two: a write is logged if its key is kept or about to be, if it takes a lock, or if the log has
+ * the key.
  */
 import { hasKey } from '../../protocol/commands/command-shard.ts'
 import { type Command, parseCommand } from '../../protocol/commands/commands.ts'
@@ -22,7 +23,6 @@ import {
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { isExpired } from '../keystore/expiry.ts'
-import { SMALL_BYTES_MAX } from '../keystore/item-store.ts'
 import { MergedItems } from '../keystore/merged-items.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
 import { type Outcome, SESSIONS_MAX } from '../keystore/sessions.ts'
@@ -33,23 +33,22 @@ import { asRefusal, NOTHING_TO_EVICT } from '../peers/refusals.ts'
 import type { Config } from '../raft/types.ts'
 import type { RequestMetrics } from '../requests/metrics.ts'
 import { type Waiter, waiterOf } from '../requests/writes.ts'
+import { ListChange } from './list-change.ts'
 import type { Parts } from './parts.ts'
+import type { Proposer } from './proposer.ts'
+import { Transit } from './transit.ts'
+import { VolatileMemory } from './volatile-memory.ts'
 
 /** CAS uniques lie above those of the log, in a range for each term. */
 const FIRST_UNIQUE = 2 ** 52
 const UNIQUES_PER_TERM = 2 ** 36
 const TERMS = 2 ** 16
-/** How much is evicted at once, beyond what a write has added. */
-const STEP_BYTES = 256 * 1024
-/** How long an item that has replaced a lock stays. Meanwhile, the writes of its key are logged. */
-const LOGGED_MS = 10_000
 const FLUSH = Buffer.from('flush_all\r\n')
 
 export interface VolatileCacheOptions {
   readonly parts: Parts
   readonly metrics: RequestMetrics
-  /** The memory limit for the items of both state machines. */
-  readonly limitBytes: () => number
+  readonly proposer: Proposer
   /** Logs a client's write. */
   readonly write: (command: Buffer, waiter: Waiter) => void
   /** Logs a line that no client waits for. @returns false if that is refused. */
@@ -60,27 +59,32 @@ export class VolatileCache {
   readonly machine = new StateMachine()
   /** The items of both state machines. */
   readonly merged: MergedItems
+  readonly transit: Transit
+  readonly listChange: ListChange
+  readonly #memory: VolatileMemory
   readonly #options: VolatileCacheOptions
   readonly #parts: Parts
   /** What this cache has last seen of the logged state machine. */
   #config: Config | null = null
   #loggedClearCount: number
   #flushedAtMs = 0
+  /** The flushes of this cache that have been passed on to the logged evictable items. */
   #clearCount = 0
-  /** When to remove the evictable items of the logged state machine, if it still has any. */
-  #emptyLogAtMs = Number.POSITIVE_INFINITY
   #tickedMs = Number.NEGATIVE_INFINITY
   /** The term whose CAS uniques are being issued, and the position in its range. */
   #term = 0
   #uniqueCount = 0
-  #nextBucket = 0
-  readonly #spared = new Set<number>()
 
   constructor(options: VolatileCacheOptions) {
     const { parts } = options
     this.#options = options
     this.#parts = parts
-    this.merged = new MergedItems(parts.machine, this.machine)
+    const { machine: cache } = this
+    const transit = new Transit(parts, cache, (line) => this.#propose(line))
+    this.transit = transit
+    this.listChange = new ListChange({ parts, cache, transit, mayLog: () => this.#mayLog })
+    this.#memory = new VolatileMemory(parts, options.proposer, cache)
+    this.merged = new MergedItems(parts.machine, cache, transit.machine)
     this.machine.items.removals = parts.machine.items.removals
     this.#loggedClearCount = parts.machine.items.clearCount
     this.#follow()
@@ -92,7 +96,8 @@ export class VolatileCache {
   machineFor(key: string): StateMachine | null {
     this.#follow()
     const { machine: logged } = this.#parts
-    return logged.items.isEvictableKey(key) && !logged.find(key) ? this.machine : null
+    if (!logged.items.isEvictableKey(key) || logged.find(key)) return null
+    return this.transit.machineFor(key) ? null : this.machine
   }
 
   /** Advances the time, which may remove items. No entry is needed, since they cannot reappear. */
@@ -107,6 +112,7 @@ export class VolatileCache {
     if (logged.flushAtMs === this.#flushedAtMs || !isExpired(logged.flushAtMs, timeMs)) return
     this.#flushedAtMs = logged.flushAtMs
     this.machine.items.clear()
+    this.#clearCount++
   }
 
   /** Follows the settings and the flushes of the logged state machine. */
@@ -115,10 +121,9 @@ export class VolatileCache {
     if (items.clearCount !== this.#loggedClearCount) {
       this.#loggedClearCount = items.clearCount
       this.machine.applyAlone(FLUSH, 0)
+      this.#clearCount++
     }
     if (config === this.#config) return
-    // A key that becomes kept must not have an item that is not durable.
-    if (config.eviction?.version !== this.#config?.eviction?.version) this.machine.items.clear()
     this.#config = config
     const { cacheMode: _, ...settings } = config
     this.machine.configure(settings, 0)
@@ -139,6 +144,7 @@ export class VolatileCache {
     if (!hasKey(line, 0)) return shardToOpenIn(bytes) === null
     const command = parseCommand(line)
     if (!this.machineFor(command.key) || this.#takesLock(command)) return false
+    if (this.listChange.claims(command.key)) return false
     const isAllApplied = logged.appliedIndex === this.#parts.raft.log.lastIndex
     return isAllApplied || !unapplied.hasAny([hashOf(command.key)])
   }
@@ -165,10 +171,23 @@ export class VolatileCache {
     return null
   }
 
-  /** Call it just before a client's write is proposed. Its key leaves this cache. */
-  logging(bytes: Buffer): void {
+  /**
+   * Call it before a client's write is proposed. The key's item precedes the write in the log.
+   * @returns false if the write has to wait.
+   */
+  release(bytes: Buffer): boolean {
+    this.#follow()
     const line = withoutNumber(bytes)
-    if (hasKey(line, 0)) this.machine.items.delete(parseCommand(line).key)
+    if (!hasKey(line, 0)) return true
+    const { key } = parseCommand(line)
+    if (this.#mayLog) return this.transit.move(key)
+    this.machine.items.delete(key)
+    return true
+  }
+
+  get #mayLog(): boolean {
+    const { conditions, files } = this.#parts
+    return !conditions.isLogFull && files.loss === null && !this.#options.proposer.disk.isRestricted
   }
 
   /** The session is logged too, for its kept writes, but its client need not wait for that. */
@@ -191,14 +210,17 @@ export class VolatileCache {
   #write(bytes: Buffer, line: Buffer, waiter: Waiter): void {
     const costBytes = costBound(line, 1)
     const number = bytes.subarray(0, bytes.length - line.length)
-    const fits = costBytes <= this.#limitBytes || makesRoom(line) || this.#addsNothing(line)
+    const fits =
+      costBytes <= this.#memory.itemBytesMax || makesRoom(line) || this.#addsNothing(line)
     if (!fits && !hasVerb(line, 'set')) return this.#answer(waiter, NOTHING_TO_EVICT)
     const ready = fits
       ? this.#parts.clocks.byLogTime(line)
       : refusedSet(parseCommand(line).key, 'no_memory')
     const command = ready === line ? bytes : Buffer.concat([number, ready])
+    const { bytes: bytesBefore, clearCount } = this.machine.items
     const outcome = outcomeOf(this.machine.applyAlone(command, this.#nextUnique()))
-    if (this.machine.items.bytes > this.#limitBytes) this.#evict(costBytes + STEP_BYTES, line)
+    this.#clearCount += this.machine.items.clearCount - clearCount
+    this.#memory.written(line, costBytes, bytesBefore)
     if (hasVerb(line, 'flush_all') && this.#hasLoggedItems) this.#flushLogged(waiter, outcome)
     else this.#answer(waiter, outcome)
   }
@@ -209,9 +231,10 @@ export class VolatileCache {
     return rejectionOf(command, item) !== null || (item !== undefined && command.value.length === 0)
   }
 
-  /** An item that has replaced a lock is evictable, but logged. */
+  /** Whether the log may have evictable items: they were kept, are about to be, or have replaced a lock. */
   get #hasLoggedItems(): boolean {
     const { evictable } = this.#parts.machine.items
+    if (!this.transit.isEmpty) return true
     return evictable !== null && (evictable.bytes > 0 || evictable.isCounting)
   }
 
@@ -219,7 +242,7 @@ export class VolatileCache {
     if (this.machine.flushAtMs !== 0) return this.#answer(waiter, outcome)
     const done = (logged: WriteOutcome): void => {
       const hasAny = (this.#parts.machine.items.evictable?.bytes ?? 0) > 0
-      waiter.done(hasAny ? logged : outcome)
+      waiter.done(hasAny || logged.kind === 'unknown' ? logged : outcome)
     }
     this.#options.write(EVICT_ALL, waiterOf(waiter.client, done))
   }
@@ -253,50 +276,16 @@ export class VolatileCache {
     this.#follow()
     this.refreshTime()
     const { items } = this.machine
-    if (items.bytes > this.#limitBytes && this.#evict(STEP_BYTES, null)) this.#parts.wake()
-    if (items.clearCount !== this.#clearCount) this.#emptyLogAtMs = 0
-    this.#clearCount = items.clearCount
-    this.#emptyLogIfDue()
-  }
-
-  #emptyLogIfDue(): void {
-    if (this.#parts.machine.items.evictable?.isCounting) return
-    const nowMs = this.#tickedMs
-    if (!this.#hasLoggedItems) this.#emptyLogAtMs = Number.POSITIVE_INFINITY
-    else if (nowMs < this.#emptyLogAtMs) {
-      this.#emptyLogAtMs = Math.min(this.#emptyLogAtMs, nowMs + LOGGED_MS)
-    } else if (this.#propose(EVICT_ALL)) this.#emptyLogAtMs = nowMs + LOGGED_MS
-  }
-
-  /** What the logged items leave of the memory limit. */
-  get #limitBytes(): number {
-    const { bytes, smallBytes } = this.machine.items
-    const leftBytes = this.#options.limitBytes() - this.#parts.machine.items.bytes
-    return Math.max(0, Math.min(leftBytes, SMALL_BYTES_MAX + bytes - smallBytes))
-  }
-
-  /**
-   * Frees memory until the items are within the limit, expired items first.
-   * @param line The write whose item goes last.
-   * @returns whether it has stopped at `bytesMax`.
-   */
-  #evict(bytesMax: number, line: Buffer | null): boolean {
-    const { items, timeMs } = this.machine
-    const goalBytes = Math.max(this.#limitBytes, items.bytes - bytesMax)
-    const spared = this.#spared
-    spared.clear()
-    const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, spared)
-    if (bucket !== null) items.sweepBuckets(bucket, 1, timeMs)
-    this.#nextBucket = bucket ?? 0
-    if (line && hasKey(line, 0)) spared.add(hashOf(parseCommand(line).key) | 0)
-    while (items.bytes > goalBytes) {
-      const hash = items.evictable?.policy.chooseVictim(spared) ?? null
-      const found = hash === null ? null : items.findEvictable(hash)
-      if (!found) return false
-      const { key, casUnique, expiresAtMs } = found
-      items.evict({ key, casUnique, expiresAtMs }, timeMs)
+    if (items.evictable?.isCounting) {
+      items.countEvictable()
+      this.#parts.wake()
     }
-    return items.bytes > this.#limitBytes
+    if (this.#memory.trim()) this.#parts.wake()
+    // A delayed flush has become due.
+    if (items.clearCount !== this.#clearCount && this.#hasLoggedItems && !this.#propose(EVICT_ALL))
+      return
+    this.#clearCount = items.clearCount
+    this.listChange.runDue()
   }
 }
 

@@ -62,6 +62,8 @@ export interface ReadFacts {
   machine(): StateMachine
   /** null unless the key belongs to a volatile cache, whose items have no obstacles. */
   volatileItemsFor(key: string): Items | null
+  /** The items on their way from a volatile cache to the log; null if there are none. */
+  itemsInTransit(): Items | null
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
   isOnlyLeader(): boolean
   /** Whether this client confirms the leader's term itself. */
@@ -110,7 +112,8 @@ export class ReadPolicy {
   /** Whether no key has an obstacle. Cheap, and may be false although none has. */
   get isClear(): boolean {
     const facts = this.#facts
-    if (facts.fills.lastIndex > 0 || facts.isCacheSuspected()) return false
+    if (facts.fills.lastIndex > 0 || facts.isCacheSuspected() || facts.itemsInTransit())
+      return false
     return !this.#mayBeOverdue(facts.raft.logTimeMs)
   }
 
@@ -123,7 +126,7 @@ export class ReadPolicy {
     if (volatile) return volatile
     if (this.isClear) return this.#facts.machine()
     if (this.#isSuspected(key)) return null
-    const items = this.#withFill(key)
+    const items = this.#inTransit(key) ?? this.#withFill(key)
     if (isLocal || !items) return items
     return this.#isOverdueIn(items, key) ? null : items
   }
@@ -168,6 +171,11 @@ export class ReadPolicy {
    */
   mayPinKey(key: string): boolean {
     return !this.#isOverdueIn(this.#facts.machine(), key)
+  }
+
+  #inTransit(key: string): Items | null {
+    const items = this.#facts.itemsInTransit()
+    return items?.find(key) ? items : null
   }
 
   #isSuspected(key: string): boolean {

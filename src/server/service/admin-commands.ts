@@ -10,7 +10,9 @@ import { resultOfWords } from '../../protocol/cluster/backup-record.ts'
 import {
   LIST_NAMES,
   listOfWords,
+  unionOf,
   whyNoPrefixList,
+  withoutPrefixes,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { settingNamed } from '../../protocol/cluster/settings.ts'
 import { isUnused } from '../../protocol/cluster/shard-map.ts'
@@ -118,26 +120,31 @@ function changeSetting(request: RequestOf<'setting'>, { gateway }: AdminTarget):
 }
 
 function changeEviction(
-  request: RequestOf<'eviction'>,
-  { admin }: Replica,
+  { words }: RequestOf<'eviction'>,
+  { admin, raft }: Replica,
   { gateway }: AdminTarget,
 ): string {
-  const [name = '', ...words] = request.words
-  const list = listOfWords(words)
-  const isList = LIST_NAMES.some((each) => each === name) && words.length > 0
-  const isVersion = name === 'version' && /^\d{1,15}$/.test(words.join(' '))
-  const invalid =
-    isList || isVersion
-      ? whyNoPrefixList(list)
-      : 'expected evict LIST, keep LIST, except LIST or version N'
-  if (invalid !== null) return failure(invalid)
-  // An older shard would adopt the new version without the exceptions.
-  if (name === 'except' && list.length > 0 && !gateway.speaks(SINCE.keepExceptions)) {
-    return progress({ isDone: false, isRefused: true, why: WHY_OLDER })
+  if (/^version \d{1,15}$/.test(words.join(' ')))
+    return progress(admin.awaitEviction(Number(words[1])))
+  if (words.join(' ') === 'changes') return progress(admin.countReclassified())
+  const edit = words[0] === 'add' || words[0] === 'remove' ? words[0] : null
+  const [word, ...prefixes] = words.slice(edit ? 1 : 0)
+  const name = LIST_NAMES.find((each) => each === word)
+  if (!name || prefixes.length === 0) {
+    return failure(
+      'expected evict LIST, keep LIST or except LIST, which may follow add or remove; version N; or changes',
+    )
   }
-  return progress(
-    isList ? admin.changeEviction({ [name]: list }) : admin.awaitEviction(Number(words[0])),
-  )
+  const given = listOfWords(prefixes)
+  const invalid = whyNoPrefixList(given)
+  if (invalid !== null) return failure(invalid)
+  const current = raft.config.eviction?.[name] ?? []
+  const list = edit === null ? given : (edit === 'add' ? unionOf : withoutPrefixes)(current, given)
+  // An older shard would adopt the new version without the exceptions.
+  const isTooNew = name === 'except' && list.length > 0 && !gateway.speaks(SINCE.keepExceptions)
+  const why = isTooNew ? WHY_OLDER : whyNoPrefixList(list)
+  if (why !== null) return progress({ isDone: false, isRefused: true, why })
+  return progress(admin.changeEviction({ [name]: list }))
 }
 
 /** Without words, replies with the cluster's time. */

@@ -100,7 +100,8 @@ export class ReplicaView implements OverlapView {
 
   itemsFor(key: string): Items | null {
     if (!this.#hasItems) return null
-    const volatile = this.#replica.volatileCache?.machineFor(key)
+    const cache = this.#replica.volatileCache
+    const volatile = cache?.machineFor(key) ?? cache?.transit.machineFor(key)
     if (volatile) return volatile
     const isSharded = this.#machine.config.shard !== undefined
     return !isSharded || this.#owns(hashOf(key)) ? this.#machine : null

@@ -130,7 +130,8 @@ export class Reports {
       itemCount: replica ? totalOf(replica.allItems, 'count') : 0,
       itemBytes: replica ? totalOf(replica.allItems, 'bytes') : 0,
       hasVolatileCache: Boolean(replica?.volatileCache),
-      unevictableBytes: items?.evictable ? items.keptBytes : undefined,
+      unevictableBytes:
+        items?.evictable || replica?.machine.evictsKept ? items?.keptBytes : undefined,
       unmatchedKeep: items?.evictable?.unmatchedKeep,
       unprotected: replica ? unprotectedIn(replica.allItems, prefix) : undefined,
       removals: items?.removals,

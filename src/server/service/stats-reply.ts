@@ -42,7 +42,7 @@ export interface ServerFacts extends ItemLists {
   readonly systemCpuMs: number
   readonly itemCount: number
   readonly itemBytes: number
-  /** The part of `itemBytes` that cannot be evicted; absent while eviction is off. */
+  /** The part of `itemBytes` that is kept; absent while eviction is off. */
   readonly unevictableBytes?: number | undefined
   readonly hasVolatileCache?: boolean
   /** The prefixes of `keep` that have matched no key here. */
@@ -177,7 +177,7 @@ function detailReply(word: string, stats: Stats): string {
 }
 
 function general(stats: Stats, facts: ServerFacts): Line[] {
-  const { unevictableBytes, unmatchedKeep = [] } = facts
+  const { unmatchedKeep = [] } = facts
   const { total_items, ...counts } = stats.counts
   const { total_connections, rejected_connections, ...commands } = counts
   return [
@@ -222,7 +222,7 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ...(facts.shard === undefined ? [] : ([['shard', facts.shard]] as const)),
     ['load_balancers', facts.balancers.map(addressText).join() || '-'],
     ...(facts.isAuthNeeded ? ([['access_denied', stats.deniedCount]] as const) : []),
-    ...(unevictableBytes === undefined ? [] : ([['unevictable_bytes', unevictableBytes]] as const)),
+    ...eviction(facts),
     ...(unmatchedKeep.length === 0
       ? []
       : ([['unmatched_keep_prefixes', statOfList(unmatchedKeep)]] as const)),
@@ -230,6 +230,20 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ['log_syncs', facts.logSyncCount],
     ...disk(facts.disk),
     ...memory(facts),
+  ]
+}
+
+function eviction({ unevictableBytes, removals, settings, hasVolatileCache }: ServerFacts): Line[] {
+  if (unevictableBytes === undefined) return []
+  const modes = {
+    when_full: settings.whenFull,
+    cache_mode: settings.cacheMode,
+    volatile_cache: hasVolatileCache ? 'on' : undefined,
+  }
+  return [
+    ['unevictable_bytes', unevictableBytes],
+    ['kept_evictions', removals?.evictedKept ?? 0],
+    ...Object.entries(modes).flatMap(([name, word]): Line[] => (word ? [[name, word]] : [])),
   ]
 }
 
@@ -259,7 +273,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ['inter', facts.client.host],
     ['verbosity', facts.verbosity],
     ['oldest', 0],
-    ['evictions', isEvicting(facts.eviction) ? 'on' : 'off'],
+    ['evictions', isEvicting(facts.eviction) || facts.settings.whenFull ? 'on' : 'off'],
     ['domain_socket', facts.socket ? bytesOf(facts.socket.path) : 'NULL'],
     ['umask', (facts.socket?.mode ?? 0o700).toString(8)],
     ['shutdown_command', yesNo(facts.mayShutDown)],

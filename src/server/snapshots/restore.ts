@@ -100,7 +100,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   items.clear()
   items.setEviction(undefined)
   const { tail, configs } = surveyed.raftLog
-  const lists = shedding.listsAfter(configs.at(-1)?.config.eviction)
+  const lists = shedding.listsAfter(configs.at(-1)?.config)
   if (!isEvicting(lists)) return restoreInto({ items }, options)
   const limit = mib(shedding.limitBytes)
   logger.info(

@@ -9,11 +9,12 @@
 
 import { MIB } from '../../protocol/bytes.ts'
 import type { EvictionLists } from '../../protocol/cluster/eviction-settings.ts'
+import type { StoredSettings } from '../../protocol/cluster/start-options.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { isFlushRange } from '../../protocol/commands/flush-lines.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
-import { Evictable } from '../keystore/evictable.ts'
+import { EvictionRule } from '../keystore/evictable.ts'
 import { BUCKETS, rangeOfBucket } from '../keystore/expiry-bounds.ts'
 import type { ItemKey } from '../keystore/item-key.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
@@ -25,8 +26,8 @@ const SLACK_BYTES = 4 * MIB
 
 export interface SheddingRules {
   readonly limitBytes: number
-  /** The eviction lists that the server will run with, given those of its log. */
-  listsAfter(logged: EvictionLists | undefined): EvictionLists
+  /** The eviction lists that the server will run with, given the settings in its log. */
+  listsAfter(logged: StoredSettings | undefined): EvictionLists
 }
 
 export class Survey {
@@ -68,12 +69,12 @@ export class Shedder {
   #bucketCount = 0
 
   constructor(items: ItemStore, limitBytes: number, lists: EvictionLists, survey: Survey) {
-    const evictable = new Evictable(lists)
+    const rule = new EvictionRule(lists)
     this.#items = items
     this.#limitBytes = limitBytes
     this.#bytesMax = withSlack(limitBytes)
     this.#isDropped = (key, marks) => {
-      const isDropped = evictable.allows(key, marks) && !survey.sparedHashes.has(key.hash)
+      const isDropped = rule.allows(key, marks) && !survey.sparedHashes.has(key.hash)
       this.hasDropped ||= isDropped
       return isDropped
     }

@@ -9,7 +9,9 @@ import { InterruptedError } from '../errors.ts'
 import { PassingError } from './link.ts'
 import { COPY_UNIQUES, CopyPass, type PassResult, SLACK_S } from './pass.ts'
 import type { Peer } from './peer.ts'
+import { mayBeSession } from './possible-sessions.ts'
 import type { Selection } from './selection.ts'
+import { listedPrefixesOf } from './selection.ts'
 import type { CopyState, KeyRecord, StateHeader } from './state.ts'
 
 const RETRY_MS = 30_000
@@ -227,12 +229,14 @@ export class Copy {
   async #surveySources(): Promise<number> {
     const { sources, selection, onNote } = this.#task
     const omitted = new Map<string, string>()
-    let count = 0
+    let [count, possibleCount] = [0, 0]
     for (const source of sources) {
       await source.list([''], ({ key }) => {
         if (selection.includes(key)) return void count++
-        const known = omitted.size < OMITTED_MAX ? recognizeKey(key) : null
-        if (known?.use === 'session') omitted.set(known.prefix, known.software)
+        const known = recognizeKey(key)
+        if (!known && mayBeSession(key)) possibleCount++
+        if (known?.use === 'session' && omitted.size < OMITTED_MAX)
+          omitted.set(known.prefix, known.software)
       })
     }
     for (const [prefix, software] of omitted) {
@@ -240,6 +244,10 @@ export class Copy {
         `the sessions of ${software} under ${textOf(prefix)} are NOT copied: add that prefix to keep or --prefix`,
       )
     }
+    if (possibleCount > 0)
+      onNote(
+        `${counted(possibleCount, 'key')} that may be sessions will NOT be copied: client import --dry-run shows the prefixes, and the options that include them`,
+      )
     if (count === 0)
       onNote('no key is selected yet: compare your prefixes with client import --dry-run')
     return count
@@ -247,7 +255,10 @@ export class Copy {
 
   #listSelected(peer: Peer, onKey: (key: string) => void): Promise<void> {
     const { selection } = this.#task
-    return peer.list(selection.prefixes, ({ key }) => selection.includes(key) && onKey(key))
+    return peer.list(
+      listedPrefixesOf(selection),
+      ({ key }) => selection.includes(key) && onKey(key),
+    )
   }
 
   /** @returns the pass's result, and when it began in Unix milliseconds. */

@@ -13,6 +13,7 @@ import type { DumpedItem } from './listing.ts'
 import type { Peer } from './peer.ts'
 import type { ItemAnswer, ItemRequest } from './requests.ts'
 import type { Selection } from './selection.ts'
+import { listedPrefixesOf } from './selection.ts'
 import { type CopyState, KeyRecord } from './state.ts'
 
 const BATCH_BYTES = 4 * MIB
@@ -70,10 +71,12 @@ export class CopyPass {
   async run(): Promise<void> {
     const { sources, selection, state, onProgress } = this.#options
     for (const [at, source] of sources.entries()) {
-      await source.list(selection.prefixes, (item) => this.#note(item, at, source.aheadS))
+      await source.list(listedPrefixesOf(selection), (item) => this.#note(item, at, source.aheadS))
     }
-    const due: string[] = []
-    for (const [key, record] of state.records) if (this.#isDue(record)) due.push(key)
+    const changed: [string, KeyRecord][] = []
+    for (const entry of state.records) if (this.#isDue(entry[1])) changed.push(entry)
+    // A full target later evicts the oldest copies first, so those must be the least used.
+    const due = changed.sort((a, b) => a[1].accessedS - b[1].accessedS).map(([key]) => key)
     for (let first = 0; first < due.length; ) {
       const batch = this.#batchFrom(due, first)
       await this.#update(batch)

@@ -1,56 +1,68 @@
-/** Which keys a copy covers. Pure. */
-import { StoreError } from '../../client/errors.ts'
-import { prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
-import { recognizeKey } from '../../protocol/known-keys.ts'
+import {
+  ALL_KEYS,
+  coversPrefix,
+  type EvictionLists,
+  type ListName,
+  listOfStat,
+  type PrefixList,
+  prefixesOf,
+  withoutPrefixes,
+} from '../../protocol/cluster/eviction-settings.ts'
+import { EvictionRule } from '../../server/keystore/evictable.ts'
 import type { StatLines } from './peer.ts'
+import { isSessionLock, mustSurvive } from './possible-sessions.ts'
 
 export interface Selection {
-  /** Every selected key has one of these, as latin1 strings. */
+  /** They identify the copy, as latin1 strings. Every selected key has one, unless `hasOthers`. */
   readonly prefixes: readonly string[]
+  readonly hasOthers?: boolean
   includes(key: string): boolean
 }
 
+/** The prefixes that a listing needs in order to find every selected key. */
+export function listedPrefixesOf({ prefixes, hasOthers }: Selection): readonly string[] {
+  return hasOthers ? [''] : prefixes
+}
+
 export function selectPrefixes(prefixes: readonly string[]): Selection {
-  return { prefixes, includes: (key) => has(key, prefixes) && !isSessionLock(key) }
+  const includes = (key: string): boolean =>
+    prefixes.some((prefix) => key.startsWith(prefix)) && !isSessionLock(key)
+  return { prefixes, includes }
 }
 
-/** The keys that the store never evicts. @param settings Its reply to `stats settings`. */
-export function selectKept(settings: StatLines): Selection {
-  const [evict, keep, except] = prefixListsOf(settings)
-  if (evict.includes('') && keep.length === 0) {
-    const advice = 'set the prefixes of your sessions with store config keep, or give --prefix'
-    throw new StoreError(
-      'invalid',
-      `the store keeps no keys, so there is nothing to copy: ${advice}`,
-    )
-  }
-  return selectByLists(evict, keep, except)
+/**
+ * The keys that a store keeps. In cache mode, also the evictable keys that may be sessions, unless a
+ * volatile cache would lose them at its next restart.
+ * @param settings Its reply to `stats settings`.
+ */
+export function selectByDefault(settings: StatLines): Selection {
+  const isCacheMode = settings.get('cache_mode') === 'on' && !settings.has('volatile_cache')
+  return (isCacheMode ? selectSurviving : selectKept)(listsIn(settings))
 }
 
-/** As latin1 strings. */
-type Prefixes = readonly string[]
-
-export function prefixListsOf(
-  settings: StatLines,
-): [evict: Prefixes, keep: Prefixes, except: Prefixes] {
-  const listOf = (name: string) => prefixesOf(settings.get(`${name}_prefixes`)?.split(',') ?? [])
-  return [listOf('evict'), listOf('keep'), listOf('except')]
+export function listsIn(settings: StatLines): EvictionLists {
+  const listOf = (name: ListName): PrefixList => listOfStat(settings.get(`${name}_prefixes`))
+  return { evict: listOf('evict'), keep: listOf('keep'), except: listOf('except') }
 }
 
-/** The keys that these eviction settings keep. */
-export function selectByLists(evict: Prefixes, keep: Prefixes, except: Prefixes): Selection {
-  const isKept = (key: string) => !has(key, evict) || (has(key, keep) && !has(key, except))
+export function selectKept(lists: EvictionLists): Selection {
+  const rule = new EvictionRule(lists)
   return {
-    prefixes: evict.includes('') ? keep : [''],
-    includes: (key) => isKept(key) && !isSessionLock(key),
+    prefixes: coversPrefix(lists.evict, '') ? prefixesOf(lists.keep) : [''],
+    includes: (key) => !rule.allowsKey(key) && !isSessionLock(key),
   }
 }
 
-function has(key: string, prefixes: readonly string[]): boolean {
-  return prefixes.some((prefix) => key.startsWith(prefix))
+/** The kept keys, and those that may be sessions unless a list names them as cache. */
+export function selectSurviving(lists: EvictionLists): Selection {
+  const kept = selectKept(lists)
+  const cache = prefixesOf(namedCacheOf(lists))
+  const includes = (key: string): boolean =>
+    kept.includes(key) || (mustSurvive(key) && !cache.some((prefix) => key.startsWith(prefix)))
+  return { prefixes: kept.prefixes, hasOthers: true, includes }
 }
 
-/** A copy of such a lock would outlive its holder. */
-function isSessionLock(key: string): boolean {
-  return recognizeKey(key)?.use === 'sessionLock'
+/** The prefixes that an operator has declared to be evictable. */
+export function namedCacheOf({ evict, except = [] }: EvictionLists): PrefixList {
+  return [...withoutPrefixes(evict, [ALL_KEYS]), ...except]
 }

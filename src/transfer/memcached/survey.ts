@@ -1,13 +1,13 @@
-/** The dry run: what memcached servers hold, and the `store serve` command that would replace one. */
+/** The dry run: what memcached servers hold, and how they are set up. */
 
 import type { Io } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
-import { whyNoPrefixList } from '../../protocol/cluster/eviction-settings.ts'
-import { escapeKey } from '../../protocol/escaped-key.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/known-keys.ts'
 import type { SampledItem } from '../../server/keystore/item-store.ts'
 import { groupByPrefix } from '../../server/keystore/prefix-groups.ts'
+import type { DumpedItem } from './listing.ts'
 import type { Peer, StatLines } from './peer.ts'
+import { mustSurvive } from './possible-sessions.ts'
 
 /** Keys that match no pattern are grouped by a sample of this size. */
 const SAMPLE_ITEMS = 10_000
@@ -18,8 +18,11 @@ export interface SurveyedPrefix {
   readonly prefix: string
   items: number
   bytes: number
+  itemsWithoutExpiry: number
   /** Absent if the keys match no pattern. The counts may then be estimates. */
   readonly known?: KnownKey
+  /** Whether the keys match no pattern, but may be sessions. */
+  readonly mayBeSessions: boolean
 }
 
 export interface MemcachedSurvey {
@@ -27,55 +30,102 @@ export interface MemcachedSurvey {
   readonly bytes: number
   /** The largest first. */
   readonly prefixes: readonly SurveyedPrefix[]
-  /** The arguments of `store serve`, as latin1 strings. */
+  readonly limitBytes: number
+  /** How many items the servers have evicted since they started; null if they run with `-M`. */
+  readonly evictionCount: number | null
+  /** The arguments of `store serve` for the address and the limits, as latin1 strings. */
   readonly flags: readonly string[]
 }
 
-export async function survey({ random }: Io, sources: readonly Peer[]): Promise<MemcachedSurvey> {
-  const known = new Map<string, SurveyedPrefix>()
-  const sample: SampledItem[] = []
-  let [items, bytes, otherCount] = [0, 0, 0]
+/** A uniform sample of keys that match no pattern. */
+class Reservoir {
+  readonly #sample: (SampledItem & { readonly expires: boolean })[] = []
+  #count = 0
+
+  add({ key, bytes, expiresS }: DumpedItem, random: Io['random']): void {
+    const at =
+      ++this.#count <= SAMPLE_ITEMS ? this.#sample.length : Math.floor(random.float() * this.#count)
+    if (at >= SAMPLE_ITEMS) return
+    this.#sample[at] = {
+      key,
+      valueBytes: bytes,
+      isKept: false,
+      weight: 1,
+      expires: expiresS !== -1,
+    }
+  }
+
+  /** @param shared A prefix that all keys have. */
+  rows(shared: string, mayBeSessions: boolean): SurveyedPrefix[] {
+    const scaled = (value: number): number =>
+      Math.round((value * this.#count) / this.#sample.length)
+    const groups = groupByPrefix(this.#sample).filter(([, members]) => members.length > 0)
+    return groups.map(([prefix, members]) => ({
+      prefix: prefix.length > shared.length ? prefix : shared,
+      items: scaled(members.length),
+      bytes: scaled(members.reduce((sum, { valueBytes }) => sum + valueBytes, 0)),
+      itemsWithoutExpiry: scaled(members.filter(({ expires }) => !expires).length),
+      mayBeSessions,
+    }))
+  }
+}
+
+/** @param configured Prefixes whose keys share no row with others, as latin1 strings. */
+export async function survey(
+  { random }: Io,
+  sources: readonly Peer[],
+  configured: readonly string[] = [],
+): Promise<MemcachedSurvey> {
+  const rowsOfKnown = new Map<string, SurveyedPrefix>()
+  // Possible sessions have a sample of their own, or many pages would hide a few of them.
+  const samples = [...configured, '']
+    .sort((a, b) => b.length - a.length)
+    .map((prefix) => ({ prefix, sessions: new Reservoir(), others: new Reservoir() }))
+  let [items, bytes, evictionCount] = [0, 0, 0]
+  const add = (item: DumpedItem): void => {
+    items++
+    bytes += item.bytes
+    const known = recognizeKey(item.key)
+    if (!known || (!rowsOfKnown.has(known.prefix) && rowsOfKnown.size >= KNOWN_PREFIXES_MAX)) {
+      const sample = samples.find(({ prefix }) => item.key.startsWith(prefix))
+      return sample?.[mustSurvive(item.key) ? 'sessions' : 'others'].add(item, random)
+    }
+    const { prefix } = known
+    const row = rowsOfKnown.get(prefix) ?? {
+      prefix,
+      items: 0,
+      bytes: 0,
+      itemsWithoutExpiry: 0,
+      known,
+      mayBeSessions: false,
+    }
+    rowsOfKnown.set(prefix, row)
+    row.items++
+    row.bytes += item.bytes
+    if (item.expiresS === -1) row.itemsWithoutExpiry++
+  }
   const settings: StatLines[] = []
   for (const source of sources) {
     settings.push(await source.stats('settings'))
-    await source.list([''], ({ key, bytes: valueBytes }) => {
-      items++
-      bytes += valueBytes
-      const match = recognizeKey(key)
-      if (match && (known.has(match.prefix) || known.size < KNOWN_PREFIXES_MAX)) {
-        const row = known.get(match.prefix) ?? {
-          prefix: match.prefix,
-          items: 0,
-          bytes: 0,
-          known: match,
-        }
-        known.set(match.prefix, row)
-        row.items++
-        row.bytes += valueBytes
-        return
-      }
-      const at =
-        ++otherCount <= SAMPLE_ITEMS ? sample.length : Math.floor(random.float() * otherCount)
-      if (at < SAMPLE_ITEMS) sample[at] = { key, valueBytes, isKept: false, weight: 1 }
-    })
+    evictionCount += (await source.facts()).evictionCount
+    await source.list([''], add)
   }
-  const weight = otherCount / sample.length
-  const others = groupByPrefix(sample).map(([prefix, members]) => ({
-    prefix,
-    items: Math.round(weight * members.length),
-    bytes: Math.round(weight * members.reduce((sum, { valueBytes }) => sum + valueBytes, 0)),
-  }))
-  const rows = [...known.values(), ...others.filter((row) => row.items > 0)]
+  const rows = samples.flatMap(({ prefix, sessions, others }) => [
+    ...sessions.rows(prefix, true),
+    ...others.rows(prefix, false),
+  ])
   return {
     items,
     bytes,
-    prefixes: rows.sort((a, b) => b.bytes - a.bytes),
-    flags: flagsFor(settings, [...known.values()]),
+    prefixes: [...rowsOfKnown.values(), ...rows].sort((a, b) => b.bytes - a.bytes),
+    limitBytes: settings.reduce((sum, each) => sum + Number(each.get('maxbytes')), 0),
+    evictionCount: settings[0]?.get('evictions') === 'off' ? null : evictionCount,
+    flags: flagsFor(settings),
   }
 }
 
 /** One server gets the memory and the connections of all of them. */
-function flagsFor(servers: readonly StatLines[], known: readonly SurveyedPrefix[]): string[] {
+function flagsFor(servers: readonly StatLines[]): string[] {
   const numbers = (name: string) => servers.map((settings) => Number(settings.get(name)))
   const total = (name: string) => numbers(name).reduce((sum, each) => sum + each, 0)
   const [first] = servers
@@ -87,26 +137,5 @@ function flagsFor(servers: readonly StatLines[], known: readonly SurveyedPrefix[
   if (total('maxconns') > 1_024) flags.push('-c', `${total('maxconns')}`)
   const itemBytes = Math.max(...numbers('item_size_max'))
   if (itemBytes !== MIB) flags.push('-I', `${Math.min(itemBytes, 16 * MIB)}`)
-  if (first?.get('evictions') === 'off') return [...flags, '-M']
-  const prefixesOf = (areLocks: boolean) =>
-    known
-      .filter((row) => (row.known?.use === 'sessionLock') === areLocks)
-      .map(({ prefix }) => prefix)
-  // In a flag, a comma or a space would separate two prefixes.
-  const keep = [
-    ...new Set(prefixesOf(false).map((prefix) => prefix.replace(/[,\s].*/s, ''))),
-  ].sort()
-  if (whyNoPrefixList(keep.map(escapeKey)) !== null) return [...flags, '-M']
-  // A session's lock exists only during a request, so the listing may have none.
-  const except = new Set([
-    ...prefixesOf(true),
-    ...keep.map((prefix) => `${prefix}lock.`).filter(isSessionLock),
-  ])
-  if (keep.length > 0) flags.push('--keep', ...keep)
-  if (except.size > 0) flags.push('--except', ...except)
-  return [...flags, '--cache-mode', '--volatile-cache']
-}
-
-function isSessionLock(prefix: string): boolean {
-  return recognizeKey(`${prefix}${'a1'.repeat(13)}`)?.use === 'sessionLock'
+  return flags
 }

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { expect, onTestFinished } from 'vitest'
 import { awaitMemcached, memcachedAt } from '../../../bin/store/takeover/memcached.ts'
-import { keptKeysOf, storeAt } from '../../../bin/store/takeover/store.ts'
+import { storeAt, survivingKeysOf } from '../../../bin/store/takeover/store.ts'
 import type { Takeover } from '../../../bin/store/takeover/takeover.ts'
 import { reportSwitch, Transfer } from '../../../bin/store/takeover/transfer.ts'
 import { longTest } from '../../support/long.ts'
@@ -45,7 +45,7 @@ longTest('no session from before the reported window is lost', async ({ skip }) 
   const sides = {
     source: memcachedAt(takeover, address),
     target,
-    selection: await keptKeysOf(target),
+    selection: await survivingKeysOf(target),
   }
   const transfer = await Transfer.start(takeover, sides)
   await transfer.assertComplete()

@@ -1,7 +1,8 @@
 /** A simulated standalone server that keeps `session:`, with or without a volatile cache. */
 import { connect } from '../../../src/client/client.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
-import { STANDALONE_TIMING, type StandaloneSettings } from '../../../src/server/standalone.ts'
+import type { StartOptions } from '../../../src/protocol/cluster/start-options.ts'
+import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
 import { CRASH_POLICIES, type CrashPolicy } from '../../support/io/memory-disk.ts'
 import { within } from '../calls/in-sim.ts'
 import { ProgramIo } from '../calls/world-of-calls.ts'
@@ -13,7 +14,7 @@ const LIMITS = { memoryBytes: MIB, diskReserveBytes: null }
 const ADDRESS = { host: 's1', port: CLIENT_PORT }
 
 export async function startVolatile(seed = 1, settings: Partial<Settings> = {}) {
-  const configure = (server: ServerProcess, changes: Partial<StandaloneSettings>) => {
+  const configure = (server: ServerProcess, changes: Partial<StartOptions>) => {
     const standalone = { evicts: true, keep: ['session:'], isVolatile: true, ...changes }
     server.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
   }
@@ -27,7 +28,7 @@ export async function startVolatile(seed = 1, settings: Partial<Settings> = {}) 
   await cluster.pass(1_000)
   /** Cuts the power, and starts with these settings. */
   const restart = async (
-    changes: Partial<StandaloneSettings> = {},
+    changes: Partial<StartOptions> = {},
     policy = CRASH_POLICIES[0] as CrashPolicy,
   ) => {
     configure(server, changes)

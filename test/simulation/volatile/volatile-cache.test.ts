@@ -211,13 +211,70 @@ describe('a restart', () => {
 })
 
 describe('a change of keep', () => {
-  test('leaves no kept item that is not durable', async () => {
-    const { cluster, ask } = await startVolatile()
-    await ask(set('k', 'old'))
-    await configure(cluster, 'eviction keep k')
+  test('makes items durable with their flags, expiry and CAS unique', async () => {
+    const { cluster, ask, restart } = await startVolatile()
+    await ask('set k 7 1000 1\r\nv\r\n', ...keys('k', 2_500).map((key) => set(key, 'v')))
+    const before = await ask('mg k f c v\r\n')
+    await configure(cluster, 'eviction add keep k')
+    expect(await configure(cluster, 'eviction changes')).toBe('done 2501 0')
+    await restart()
+    expect(await ask('mg k f c v\r\n')).toBe(before)
+    expect(await ask('mg k t\r\n')).toMatch(/^HD t(99\d|1000)$/)
+    expect(await ask('stats\r\n')).toContain('curr_items 2501 ')
+  })
+
+  test('serves and lists an item in transit, and applies a delete after it', async () => {
+    const { cluster, scenario, server, ask, stall } = await startVolatile()
+    await ask(set('k', 'v'))
+    const resume = stall()
+    await ask('eviction add keep k\r\n')
+    const talk = scenario.connect(server)
+    talk.send('delete k\r\n')
+    await cluster.pass(100)
+    expect(await ask(get('k'), 'lru_crawler metadump all\r\n')).toMatch(/^VA 1 v .*key=k /)
+    resume()
+    await cluster.pass(100)
+    expect([talk.text, await ask(get('k'))]).toEqual(['DELETED\r\n', 'EN'])
+  })
+
+  test('does not carry an item past a flush of all items', async () => {
+    const { cluster, ask, stall, library } = await startVolatile()
+    const client = await library('a')
+    await within(cluster, 1_000, client.set('k', 'v'))
+    const resume = stall()
+    const flushed = client.flushAll({ all: true })
+    await cluster.pass(100)
+    await ask('eviction add keep k\r\n')
+    await cluster.pass(100)
+    resume()
+    await within(cluster, 1_000, flushed)
+    await configure(cluster, 'eviction add keep k')
     expect(await ask(get('k'))).toBe('EN')
-    await configure(cluster, 'eviction keep session:')
-    expect(await ask(get('k'))).toBe('EN')
+  })
+
+  test.each(['flush_all', 'flush_all 2', 'a restart'])(
+    'leaves evictable items until %s',
+    async (end) => {
+      const { cluster, ask, restart } = await startVolatile()
+      await ask(set('session:1', 'v'), set('page', 'v'))
+      await configure(cluster, 'eviction remove keep session:')
+      expect(await configure(cluster, 'eviction changes')).toBe('done 0 1')
+      await cluster.pass(30_000)
+      expect(await ask(get('session:1'), get('page'))).toBe('VA 1 v VA 1 v')
+      await (end === 'a restart' ? restart() : ask(`${end}\r\n`))
+      await cluster.pass(3_000)
+      expect(await ask(get('session:1'), get('page'))).toBe('EN EN')
+    },
+  )
+
+  test('by a mistyped flag can be corrected', async () => {
+    const { ask, restart } = await startVolatile()
+    await restart({ isVolatile: false })
+    await ask(set('session:1', 'v'), set('page', 'v'))
+    await restart({ keep: ['sesion:'] })
+    expect(await ask(get('session:1'), get('page'))).toBe('VA 1 v EN')
+    await restart()
+    expect(await ask('flush_all\r\n', get('session:1'))).toBe('OK VA 1 v')
   })
 
   test('brings back no item that has become evictable', async () => {
@@ -262,10 +319,9 @@ describe('a lock', () => {
     expect(await ask(get('k'), get('j'))).toBe('EN EN')
   })
 
-  test('leaves its key to the cache soon after it was replaced', async () => {
-    const { cluster, ask, stall } = await startVolatile()
-    await ask(lock('k'), set('k', 'v'))
-    await cluster.pass(11_000)
+  test('leaves its key to the cache once it is deleted', async () => {
+    const { ask, stall } = await startVolatile()
+    await ask(lock('k'), set('k', 'v'), 'delete k\r\n')
     stall()
     expect(await ask(set('k', 'w'))).toBe('STORED')
   })

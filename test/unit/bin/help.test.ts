@@ -56,6 +56,8 @@ test('every flag names its variable, except command-line-only flags', () => {
     new Set([
       '--force',
       '--check',
+      '--add',
+      '--remove',
       '--undo',
       '--yes',
       '--keep',

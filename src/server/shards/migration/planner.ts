@@ -444,6 +444,7 @@ function isReady(
   // An older leader would send the keys on to their contiguous ranges.
   if (protocol < SINCE.layouts && !isContiguous(plan)) return false
   if (protocol < SINCE.cacheMode && situation.settings.cacheMode) return false
+  if (protocol < SINCE.whenFull && situation.settings.whenFull) return false
   if (leader === null || !situation.mayMigrateTo(group)) return false
   return !isUnused(state) || isKnownToAll(shard, plan, situation)
 }

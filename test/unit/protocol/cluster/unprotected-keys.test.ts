@@ -33,35 +33,31 @@ function adviceOf(items: ItemStore, userPrefix = '') {
   return keepAdviceFor(readUnprotected(stats))
 }
 
-test('names the software and the whole new list, but no ID', () => {
+test('names the software and the prefixes to add, but no ID', () => {
   const items = storeWith({ keep: ['queue:'] }, [DJANGO + ID, 'rlflx:10.0.0.7', 'page:1'])
   expect(adviceOf(items)).toEqual({
-    text: `keys that look like Django sessions and rate-limiter-flexible rate limits can be evicted (${DJANGO} rlflx:): keep them with store config, and if you use store serve, also in its flags`,
-    commands: [
-      `store config keep queue: ${DJANGO} rlflx:`,
-      `store serve ... --keep queue: ${DJANGO} rlflx:`,
-    ],
+    text: `keys that look like Django sessions and rate-limiter-flexible rate limits can be evicted (${DJANGO} rlflx:)`,
+    commands: [`store config keep --add ${DJANGO} rlflx:`],
   })
 })
 
 test('quotes prefixes for a shell, and escapes control characters', () => {
   const keys = [`it's, 5%2C caf\xc3\xa9${DJANGO}${ID}`, `\x1b${DJANGO}${ID}`]
   expect(adviceOf(storeWith({ keep: ['a,b', '$x'] }, keys))?.commands[0]).toBe(
-    `store config keep a,b '$x' '\\x1b${DJANGO}' 'it'\\''s, 5%2C café${DJANGO}'`,
+    `store config keep --add '\\x1b${DJANGO}' 'it'\\''s, 5%2C café${DJANGO}'`,
   )
 })
 
 test("leaves PHP's session locks evictable", () => {
   expect(adviceOf(storeWith({ except: ['tmp:'] }, [`memc.sess.key.${ID}`]))?.commands).toEqual([
-    'store config keep memc.sess.key.',
-    'store config except tmp: memc.sess.key.lock.',
-    'store serve ... --keep memc.sess.key. --except tmp: memc.sess.key.lock.',
+    'store config except --add memc.sess.key.lock.',
+    'store config keep --add memc.sess.key.',
   ])
 })
 
 test('removes an exception that is too broad', () => {
   const items = storeWith({ keep: [DJANGO], except: [':1:'] }, [DJANGO + ID])
-  expect(adviceOf(items)?.commands[0]).toBe('store config except none')
+  expect(adviceOf(items)?.commands[0]).toBe('store config except --remove :1:')
 })
 
 test.each([
@@ -76,7 +72,7 @@ test.each([
 
 test('an exception for some keys of a prefix does not hide the others', () => {
   const items = storeWith({ except: ['rlflx:10.'] }, ['rlflx:10.0.0.7', 'rlflx:192.0.2.1'])
-  expect(adviceOf(items)?.commands[0]).toBe('store config keep rlflx:')
+  expect(adviceOf(items)?.commands[0]).toBe('store config keep --add rlflx:')
 })
 
 test('finds one session among many pages that were stored before eviction was turned on', () => {
@@ -97,7 +93,7 @@ test('the advice outlasts a flush, but not a change of the lists', () => {
 
 test('a user with a prefix sees only its own keys', () => {
   const items = storeWith({}, [`shop${DJANGO}${ID}`, `blog${DJANGO}${ID}`])
-  expect(adviceOf(items, 'shop:')?.commands[0]).toBe(`store config keep shop${DJANGO}`)
+  expect(adviceOf(items, 'shop:')?.commands[0]).toBe(`store config keep --add shop${DJANGO}`)
   expect(adviceOf(items, 'wiki:')).toBeNull()
 })
 
@@ -109,4 +105,9 @@ test('remembers a bounded number of prefixes, and recommends no list that is too
     text: expect.stringMatching(/use fewer or shorter prefixes$/),
     commands: [],
   })
+})
+
+test('does not advise keeping locks that may never expire', () => {
+  const locks = ['app:laravel_unique_job:Reindex:1', 'app:laravel-queue-overlap:Bill:1']
+  expect(adviceOf(storeWith({}, locks))).toBeNull()
 })

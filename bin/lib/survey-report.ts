@@ -1,0 +1,51 @@
+/** What the dry run and the takeover print about memcached's keys. Pure. */
+
+import { textOf } from '../../src/protocol/latin1.ts'
+import { counted, sizeText } from '../../src/protocol/words.ts'
+import type { Fate, Recommendation } from '../../src/transfer/memcached/recommendation.ts'
+import type { MemcachedSurvey, SurveyedPrefix } from '../../src/transfer/memcached/survey.ts'
+
+/** Smaller groups of cached items are omitted. */
+const ROWS_MAX = 30
+const USES = {
+  session: 'sessions',
+  sessionLock: 'session locks',
+  lock: 'locks',
+  rateLimit: 'rate limits',
+  result: 'task results',
+} as const
+const FATES: Readonly<Record<Fate, string>> = {
+  keep: 'copied and kept',
+  copy: 'copied, but evictable',
+  cache: 'not copied',
+}
+
+export function surveyReport(survey: MemcachedSurvey, recommendation: Recommendation): string[] {
+  const { limitBytes, evictionCount } = survey
+  const { keptBytes, sessionsWithoutExpiry } = recommendation
+  const line = (items: string, bytes: string, fate: string, prefix: string): string =>
+    `${items.padStart(10)} ${bytes.padStart(10)}  ${fate.padEnd(5)}  ${prefix}`
+  const rows = recommendation.rows.filter(
+    ({ known, fate }, at) => known || fate !== 'cache' || at < ROWS_MAX,
+  )
+  const share = Math.round((100 * keptBytes) / limitBytes)
+  return [
+    `${counted(survey.items, 'item')}, ${sizeText(survey.bytes)}`,
+    line('items', 'bytes', '', 'prefix'),
+    ...rows.map((row) => line(String(row.items), sizeText(row.bytes), row.fate, nameOfRow(row))),
+    Object.entries(FATES)
+      .map(([fate, meaning]) => `${fate}: ${meaning}`)
+      .join('; '),
+    `Kept keys take ${share}% of the memory limit of ${sizeText(limitBytes)}.`,
+    `Sessions without an expiry: ${sessionsWithoutExpiry}.`,
+    evictionCount === null
+      ? 'memcached runs with -M, so nothing is evicted, and writes fail once the memory is full.'
+      : `memcached has evicted ${counted(evictionCount, 'item')} since it started.`,
+  ]
+}
+
+function nameOfRow({ prefix, known, mayBeSessions }: SurveyedPrefix): string {
+  const name = textOf(prefix) || '(other keys)'
+  if (known) return `${name}  (${USES[known.use]} of ${known.software})`
+  return mayBeSessions ? `${name}  (may be sessions)` : name
+}

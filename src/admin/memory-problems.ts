@@ -1,0 +1,77 @@
+/** The problems of memory that kept items fill, and of sessions that are not kept. Pure. */
+
+import { keepAdviceFor } from '../protocol/cluster/unprotected-keys.ts'
+import { counted } from '../protocol/words.ts'
+import { unprotectedOf } from './differences.ts'
+import { isMemoryFull, memoryOf } from './gauges.ts'
+import type { MemberStats } from './member-stats.ts'
+import type { Observation } from './observation.ts'
+import { type MemberOverview, nameOf, type ObservedShard } from './observed-shard.ts'
+import type { Details, Problem } from './problems.ts'
+import { type ProblemCode, problem } from './problems.ts'
+
+/** Under `when-full evict`, kept items are evicted from seven eighths of the limit on. */
+const KEPT_WARNING_SHARE = 3 / 4
+
+const EVICT_KEPT: Details = {
+  advice: 'Raise --memory-limit (-m), or let the least used kept items be evicted.',
+  commands: ['store config when-full evict'],
+}
+
+export function memoryProblems(
+  member: MemberOverview,
+  { shard, status }: ObservedShard,
+): Problem[] {
+  const { id: server, keptEvictions, unevictableBytes, memoryLimitBytes } = member
+  const found = (code: ProblemCode, text: string, details?: Details): Problem[] => [
+    problem(code, `${nameOf(member)} ${text}`, { server, shard, ...details }),
+  ]
+  const memory = memoryOf(member)
+  // Only the leader's limit decides whether a write is accepted, or an item evicted.
+  const isLeader = server === status.leader
+  if (member.whenFull === 'evict') {
+    const share = memoryLimitBytes ? (unevictableBytes ?? 0) / memoryLimitBytes : 0
+    if (!isLeader || share < KEPT_WARNING_SHARE) return []
+    return keptEvictions
+      ? found(
+          'keptEvicted',
+          `has evicted ${counted(keptEvictions, 'kept item')} for lack of memory: ${memory?.text}`,
+        )
+      : found(
+          'keptNearLimit',
+          `will evict the least used kept items once its memory is full: ${memory?.text}`,
+        )
+  }
+  const remedy = memoryRemedyFor(member)
+  if (isLeader && isMemoryFull(member)) {
+    const impact = 'reads continue, writes that need space may be refused'
+    return found('memoryFull', `has reached its memory limit: ${memory?.text}`, {
+      impact,
+      ...remedy,
+    })
+  }
+  return memory?.isNear
+    ? found('memoryLow', `is near its memory limit: ${memory.text}`, remedy)
+    : []
+}
+
+/** A store that evicts nothing may hold data, for which eviction is no remedy. */
+function memoryRemedyFor({ cache }: MemberStats): Details {
+  return cache === null ? {} : EVICT_KEPT
+}
+
+export function volatileSessions(
+  observation: Observation,
+  shards: readonly ObservedShard[],
+): Problem[] {
+  const unprotected = unprotectedOf(observation, shards)
+  const isAtRisk = unprotected?.isVolatile && unprotected.found.some(({ use }) => use === 'session')
+  const advice = isAtRisk ? keepAdviceFor(unprotected) : null
+  if (!advice) return []
+  const { text, commands } = advice
+  const withoutCommand = {
+    advice:
+      'A short prefix can cover many. With --cache-mode in place of --volatile-cache, new sessions survive restarts.',
+  }
+  return [problem('sessionsVolatile', text, commands.length > 0 ? { commands } : withoutCommand)]
+}

@@ -1,0 +1,253 @@
+/**
+ * Reconciles the options of `store serve` with the persistent settings. Pure.
+ *
+ * The configuration records the options that a start has applied. An option takes effect when it
+ * differs from that record, so a start with unchanged options never undoes `store config`.
+ */
+
+import {
+  ALL_KEYS,
+  areSameLists,
+  coversPrefix,
+  type EvictionLists,
+  type EvictionSettings,
+  isEvicting,
+  type ListName,
+  NO_EVICTION,
+  type PrefixList,
+  prefixesOf,
+  shellWordsOf,
+  unionOf,
+  whyNoPrefixList,
+  withLists,
+  withoutPrefixes,
+} from './eviction-settings.ts'
+import type { SettingValues, WhenFull } from './settings.ts'
+import { type SettingName, settingNamed, withSetting, wordOf } from './settings.ts'
+import { SINCE } from './versions.ts'
+
+/** An absent option leaves its setting as it is. The field names are disk format. */
+export interface StartOptions {
+  readonly itemSizeMax?: number | undefined
+  /** False with `-M`, which also ends cache mode and `when-full evict`. */
+  readonly evicts: boolean
+  /** The memory limit, if the operator chose one. */
+  readonly ownLimitBytes?: number | undefined
+  readonly evict?: PrefixList | undefined
+  readonly keep?: PrefixList | undefined
+  readonly except?: PrefixList | undefined
+  /** Whether evictable items live in memory only. It holds for this process alone. */
+  readonly isVolatile?: boolean | undefined
+  readonly isCacheMode?: boolean | undefined
+  readonly whenFull?: WhenFull | undefined
+}
+
+/** The value with which each option was last given. */
+export interface StartRecord extends StartOptions {
+  /** A start has left eviction off to protect the items. Another `-m` may turn it on. */
+  readonly isEvictionDeferred?: boolean | undefined
+}
+
+export interface StoredSettings extends SettingValues {
+  readonly eviction?: EvictionSettings
+  /** Absent if no start has recorded its options: before version 0.5, and in most clusters. */
+  readonly startOptions?: StartRecord
+}
+
+export interface StoredItems {
+  readonly count: number
+  readonly bytes: number
+}
+
+export const NO_ITEMS: StoredItems = { count: 0, bytes: 0 }
+
+/** The settings that a start with these options establishes, with the record of the options. */
+export function withStartOptions<T extends StoredSettings>(
+  stored: T,
+  options: StartOptions,
+  items: StoredItems,
+  unixMs: number,
+): T {
+  const current = stored.eviction ?? NO_EVICTION
+  const changed = changedOptions(stored, options)
+  const lists = listsWith(stored, options, items)
+  const isOff = !isEvicting(lists)
+  const cacheMode = changed.isCacheMode === undefined ? undefined : onOrOff(changed.isCacheMode)
+  const words: [SettingName, string | undefined][] = [
+    ['item-size', changed.itemSizeMax?.toString()],
+    ['cache-mode', isOff ? 'off' : cacheMode],
+    ['when-full', changed.evicts === false ? 'refuse' : changed.whenFull],
+  ]
+  let next = areSameLists(lists, current)
+    ? stored
+    : { ...stored, eviction: withLists(current, lists, unixMs) }
+  for (const [name, word] of words) {
+    if (word !== undefined) next = withSetting(next, settingNamed(name), word)
+  }
+  const isDeferred =
+    isOff &&
+    options.evicts &&
+    !options.evict &&
+    (asksForEviction(stored, changed) || stored.startOptions?.isEvictionDeferred === true)
+  return { ...next, startOptions: recordOf(stored.startOptions, options, isDeferred) }
+}
+
+/** The option that cannot take effect because eviction stays off, if it is new; otherwise null. */
+export function optionNeedingEviction(
+  stored: StoredSettings,
+  options: StartOptions,
+  items: StoredItems,
+): '--volatile-cache' | '--cache-mode' | null {
+  if (isEvicting(listsWith(stored, options, items))) return null
+  const changed = changedOptions(stored, options)
+  if (!asksForEviction(stored, changed)) return null
+  return changed.isVolatile ? '--volatile-cache' : changed.isCacheMode ? '--cache-mode' : null
+}
+
+export function listsWith(
+  stored: StoredSettings,
+  options: StartOptions,
+  items: StoredItems,
+): EvictionLists {
+  const current = stored.eviction ?? NO_EVICTION
+  const changed = changedOptions(stored, options)
+  const merged = isOfUnknownOrigin(stored)
+    ? keptByEither(current, options)
+    : withChanges(current, changed, stored.startOptions)
+  const valid = (name: ListName): PrefixList =>
+    (whyNoPrefixList(merged[name] ?? []) === null ? merged[name] : current[name]) ?? []
+  const lists = { evict: valid('evict'), keep: valid('keep'), except: valid('except') }
+  if (changed.evicts === false || changed.evict?.length === 0) return { ...lists, evict: [] }
+  // Items that were stored without eviction may be data, so none of them may have to go.
+  const fits = items.count === 0 || items.bytes <= (options.ownLimitBytes ?? 0)
+  const turnsOn =
+    lists.evict.length === 0 && options.evicts && fits && asksForEviction(stored, changed)
+  return turnsOn ? { ...lists, evict: options.evict ?? [ALL_KEYS] } : lists
+}
+
+/** One sentence for each given option that differs from the setting in force. */
+export function describeOverridden(stored: StoredSettings, options: StartOptions): string[] {
+  const lists = stored.eviction ?? NO_EVICTION
+  const { itemSizeMax, isCacheMode, whenFull } = options
+  const ofSetting = (name: SettingName, given: string | undefined) =>
+    [name, wordOf(settingNamed(name), stored), given] as const
+  const ofList = (name: ListName, given: PrefixList | undefined) =>
+    [
+      name,
+      shellWordsOf((lists[name] ?? []).toSorted()),
+      given && shellWordsOf(given.toSorted()),
+    ] as const
+  return [
+    ofSetting('item-size', itemSizeMax?.toString()),
+    ofList('keep', options.keep),
+    ofList('except', options.except),
+    ofList('evict', options.evicts ? options.evict : []),
+    ofSetting('cache-mode', isCacheMode === undefined ? undefined : onOrOff(isCacheMode)),
+    ofSetting('when-full', options.evicts ? whenFull : 'refuse'),
+  ].flatMap(([name, inForce, given]) => {
+    if (given === undefined || given === inForce) return []
+    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; update the options, or change the setting with store config`
+  })
+}
+
+/** The settings that the first server of a new cluster gives it. Unasked, a cluster does not evict. */
+export function bootstrapSettings(options: StartOptions, unixMs: number): StoredSettings {
+  const { keep, except, evict, isVolatile, isCacheMode = isVolatile, whenFull } = options
+  const isCache = Boolean(keep || except || evict || isCacheMode || whenFull === 'evict')
+  const wanted = { ...options, isCacheMode, evicts: options.evicts && isCache }
+  const { startOptions: _, ...settings } = withStartOptions<StoredSettings>(
+    {},
+    wanted,
+    NO_ITEMS,
+    unixMs,
+  )
+  return settings
+}
+
+/** The peer protocol version that members need for these settings; 0 if any will do. */
+export function protocolForSettings(settings: StoredSettings): number {
+  const { eviction, cacheMode, whenFull } = settings
+  if (whenFull) return SINCE.whenFull
+  if (eviction?.except) return SINCE.keepExceptions
+  return cacheMode ? SINCE.cacheMode : eviction ? SINCE.eviction : 0
+}
+
+/** Whether the stored lists may have come either from `store config` or from options. */
+function isOfUnknownOrigin({ startOptions, eviction }: StoredSettings): boolean {
+  return startOptions === undefined && eviction !== undefined
+}
+
+/** Without a record, all options count as changed, except those that would take something away. */
+function changedOptions(stored: StoredSettings, options: StartOptions): Partial<StartOptions> {
+  const record = stored.startOptions
+  if (!record) {
+    const { itemSizeMax, isCacheMode } = options
+    const largest = itemSizeMax && Math.max(itemSizeMax, stored.itemSizeMax ?? 0)
+    return { ...options, itemSizeMax: largest, isCacheMode: isCacheMode || undefined }
+  }
+  const textOfValue = (value: unknown) => String(Array.isArray(value) ? value.toSorted() : value)
+  const entries = Object.entries(options).filter(([name, value]) => {
+    return textOfValue(value) !== textOfValue(record[name as keyof StartOptions])
+  })
+  return Object.fromEntries(entries)
+}
+
+function asksForEviction(stored: StoredSettings, changed: Partial<StartOptions>): boolean {
+  if (isOfUnknownOrigin(stored)) return false
+  if (changed.evicts || changed.isCacheMode || changed.isVolatile) return true
+  return stored.startOptions?.isEvictionDeferred === true && changed.ownLimitBytes !== undefined
+}
+
+/** A changed list spares the prefixes that `store config` has added. */
+function withChanges(
+  current: EvictionLists,
+  changed: Partial<StartOptions>,
+  record: StartRecord | undefined,
+): EvictionLists {
+  const listOf = (name: ListName, notAdded: PrefixList = []): PrefixList => {
+    const [given, list = []] = [changed[name], current[name]]
+    if (!given) return list
+    return unionOf(given, withoutPrefixes(list, [...(record?.[name] ?? []), ...notAdded]))
+  }
+  return { evict: listOf('evict', [ALL_KEYS]), keep: listOf('keep'), except: listOf('except') }
+}
+
+/** Lists that keep every key which the stored lists or the options keep. */
+function keptByEither(current: EvictionLists, options: StartOptions): EvictionLists {
+  const { except: excepted = [] } = current
+  const { evict = current.evict, keep = current.keep, except = excepted } = options
+  const within = (list: PrefixList, other: PrefixList): PrefixList =>
+    list.filter((word) => coversPrefix(other, prefixesOf([word])[0] as string))
+  const common = (a: PrefixList, b: PrefixList): PrefixList => unionOf(within(a, b), within(b, a))
+  const apart = (list: PrefixList, kept: PrefixList): PrefixList =>
+    list.filter((word) => common([word], kept).length === 0)
+  return {
+    evict: common(current.evict, evict),
+    keep: unionOf(current.keep, keep),
+    except: unionOf(common(excepted, except), [
+      ...apart(excepted, keep),
+      ...apart(except, current.keep),
+    ]),
+  }
+}
+
+/** Turning eviction off undoes other options, so they apply again when they are next given. */
+function recordOf(
+  before: StartRecord | undefined,
+  options: StartOptions,
+  isDeferred: boolean,
+): StartRecord {
+  const { keep, except, itemSizeMax } = before ?? {}
+  const isOff = !options.evicts || options.evict?.length === 0
+  const given = Object.entries(options).filter(([, value]) => value !== undefined)
+  return {
+    ...(isOff ? { keep, except, itemSizeMax } : before),
+    ...Object.fromEntries(given),
+    evicts: options.evicts,
+    isEvictionDeferred: isDeferred || undefined,
+  }
+}
+
+function onOrOff(isOn: boolean): string {
+  return isOn ? 'on' : 'off'
+}

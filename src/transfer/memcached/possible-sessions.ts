@@ -1,0 +1,48 @@
+/**
+ * Judges keys that no pattern of known-keys.ts matches. Pure. A cached page that is taken for a session
+ * is merely copied, whereas a missed session logs a user out, so the rules are generous.
+ */
+import { needsKeeping, recognizeKey } from '../../protocol/known-keys.ts'
+
+/** Parts of the keys of well-known caches; docs/reference/key-patterns.md gives their sources. */
+const KNOWN_CACHE = new RegExp(
+  [
+    /views\.decorators\.cache\.|template\.cache\.|django\.contrib\.sessions\.cached_db/,
+    /(^|:)views\//,
+    /WANCache:|:pcache:/,
+    /\b(wp_query|get_terms|get_comments|get_pages|get_page_by_path|wp_get_archives):/,
+  ]
+    .map(({ source }) => source)
+    .join('|'),
+)
+const SESSION_NAME = /(?<!as|ob|pos)sess|(^|[^a-z])sid[^a-z]/i
+const ANY_LOCK = /(^|[:._/-])(lock|mutex)([:./]|$)/i
+/** CodeIgniter and PHP's extension memcache append this to the key of the session. */
+const LOCK_SUFFIX = /[:.]lock$/
+const TOKEN_LENGTH_MIN = 20
+const UUID_AT_END = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
+
+export function mayBeSession(key: string): boolean {
+  if (!SESSION_NAME.test(key) && !endsInToken(key)) return false
+  return !KNOWN_CACHE.test(key) && !ANY_LOCK.test(key)
+}
+
+/** Whether a move must not lose this key, even if the store does not keep it. */
+export function mustSurvive(key: string): boolean {
+  const known = recognizeKey(key)
+  return known ? needsKeeping(known) && known.use !== 'lock' : mayBeSession(key)
+}
+
+/** A copy of such a lock would outlive its holder. */
+export function isSessionLock(key: string): boolean {
+  if (LOCK_SUFFIX.test(key)) return endsInToken(key.replace(LOCK_SUFFIX, ''))
+  return recognizeKey(key)?.use === 'sessionLock'
+}
+
+/** Unlike the words of a title, a token with separators has capitals inside its parts. */
+function endsInToken(key: string): boolean {
+  const end = key.slice(-TOKEN_LENGTH_MIN)
+  if (end.length < TOKEN_LENGTH_MIN || /[^\w,+/=-]/.test(end)) return false
+  if (/^[A-Za-z0-9]+$/.test(end) || UUID_AT_END.test(key)) return true
+  return /[A-Za-z0-9][A-Z]/.test(key.slice(-2 * TOKEN_LENGTH_MIN).replace(/^.*[^\w,+/=-]/s, ''))
+}

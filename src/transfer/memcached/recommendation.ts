@@ -1,0 +1,171 @@
+/**
+ * Chooses the settings of a server that replaces memcached, for the dry run and the takeover. Pure.
+ * docs/guides/configure.md states the same rule:
+ *
+ * 1. If memcached runs with `-M`, nothing is evicted.
+ * 2. Otherwise, well-known sessions are kept, with cache mode and `when-full evict`.
+ * 3. The cache is volatile only if keys are kept, and no other key may be a session.
+ */
+import {
+  ALL_KEYS,
+  coversPrefix,
+  type EvictionLists,
+  type ListName,
+  NO_EVICTION,
+  type PrefixList,
+  prefixesOf,
+  unionOf,
+  whyNoPrefixList,
+} from '../../protocol/cluster/eviction-settings.ts'
+import { lockPrefixesOf } from '../../protocol/cluster/unprotected-keys.ts'
+import { escapeKey } from '../../protocol/escaped-key.ts'
+import { needsKeeping } from '../../protocol/known-keys.ts'
+import { textOf } from '../../protocol/latin1.ts'
+import { counted, listed } from '../../protocol/words.ts'
+import { EvictionRule } from '../../server/keystore/evictable.ts'
+import { namedCacheOf } from './selection.ts'
+import type { MemcachedSurvey, SurveyedPrefix } from './survey.ts'
+
+/** How many prefixes a warning names. */
+const NAMED_MAX = 5
+
+/** `keep`: copied and kept. `copy`: copied, and evictable. `cache`: not copied. */
+export type Fate = 'keep' | 'copy' | 'cache'
+
+export interface Recommendation {
+  /** Cache mode and `when-full evict` are on unless these evict nothing. */
+  readonly lists: EvictionLists
+  readonly isVolatile: boolean
+  readonly rows: readonly (SurveyedPrefix & { readonly fate: Fate })[]
+  readonly keptBytes: number
+  readonly sessionsWithoutExpiry: number
+  readonly warnings: readonly string[]
+}
+
+export type ChosenLists = { readonly [Name in ListName]?: PrefixList | undefined }
+
+/** @param chosen The lists that the operator has given. */
+export function recommend(survey: MemcachedSurvey, chosen: ChosenLists = {}): Recommendation {
+  const lists = survey.evictionCount === null ? NO_EVICTION : listsFor(survey, chosen)
+  const rows = survey.prefixes.map((row) => ({ ...row, fate: fateOf(row, lists) }))
+  const keepsAny = lists.keep.length > 0 || !coversPrefix(lists.evict, '')
+  const isAutomatic = !chosen.keep && !chosen.evict
+  return {
+    lists,
+    isVolatile: lists.evict.length > 0 && keepsAny && rows.every(({ fate }) => fate !== 'copy'),
+    rows,
+    keptBytes: sumOf(
+      rows.filter(({ fate }) => fate === 'keep'),
+      'bytes',
+    ),
+    sessionsWithoutExpiry: sumOf(rows.filter(hasSessions), 'itemsWithoutExpiry'),
+    warnings: lists.evict.length === 0 ? [] : warningsFor(rows, isAutomatic),
+  }
+}
+
+/** The arguments of `store serve` for a recommendation without chosen lists, as latin1 strings. */
+export function modeFlagsOf({
+  lists: { evict, keep, except = [] },
+  isVolatile,
+}: Recommendation): string[] {
+  if (evict.length === 0) return ['-M']
+  return [
+    ...(keep.length > 0 ? ['--keep', ...prefixesOf(keep)] : []),
+    ...(except.length > 0 ? ['--except', ...prefixesOf(except)] : []),
+    '--cache-mode',
+    ...(isVolatile ? ['--volatile-cache'] : []),
+    '--when-full',
+    'evict',
+  ]
+}
+
+function listsFor({ prefixes }: MemcachedSurvey, chosen: ChosenLists): EvictionLists {
+  const { evict = [ALL_KEYS] } = chosen
+  if (chosen.evict) return { evict, keep: chosen.keep ?? [], except: chosen.except ?? [] }
+  const isSession = ({ known }: SurveyedPrefix): number => Number(known?.use === 'session')
+  const wanted = prefixes
+    .filter(isWorthKeeping)
+    .sort((a, b) => isSession(b) - isSession(a) || b.items - a.items)
+  let [keep, except]: [PrefixList, PrefixList] = [[], []]
+  for (const { known } of wanted) {
+    // In a flag, a comma or a space would separate two prefixes, and a hyphen would begin a flag.
+    if (!known || /^-|[,\s]/.test(known.prefix)) continue
+    const moreKept = unionOf(keep, [escapeKey(known.prefix)])
+    // A session's lock exists only during a request, so the listing may have none.
+    const moreExcepted = unionOf(except, lockPrefixesOf(known).map(escapeKey))
+    if (whyNoPrefixList(moreKept) !== null || whyNoPrefixList(moreExcepted) !== null) continue
+    keep = moreKept
+    except = moreExcepted
+  }
+  return { evict, keep: chosen.keep ?? keep.toSorted(), except: chosen.except ?? except.toSorted() }
+}
+
+function isWorthKeeping({ known, itemsWithoutExpiry }: SurveyedPrefix): boolean {
+  if (!known || !needsKeeping(known)) return false
+  return known.use !== 'lock' || itemsWithoutExpiry === 0
+}
+
+function fateOf(row: SurveyedPrefix, lists: EvictionLists): Fate {
+  const { prefix, known, mayBeSessions } = row
+  if (known?.use === 'sessionLock') return 'cache'
+  if (!new EvictionRule(lists).allowsKey(prefix)) return 'keep'
+  const isValuable = known ? known.use !== 'lock' : mayBeSessions
+  return isValuable && !coversPrefix(namedCacheOf(lists), prefix) ? 'copy' : 'cache'
+}
+
+function warningsFor(rows: Recommendation['rows'], isAutomatic: boolean): string[] {
+  const warnings: string[] = []
+  const warnOf = (
+    isMeant: (row: (typeof rows)[number]) => unknown,
+    textFor: (keys: string) => string,
+  ): void => {
+    const those = rows.filter(isMeant)
+    if (those.length > 0) warnings.push(textFor(describeKeys(those)))
+  }
+  const evictable =
+    'They are copied and survive a restart, but as in memcached a flush or an eviction removes them'
+  warnOf(
+    ({ fate, known }) => fate === 'copy' && !known,
+    (keys) =>
+      `${keys} may be sessions. ${evictable}. If a prefix has only sessions, add it to --keep`,
+  )
+  warnOf(
+    ({ fate, known }) => fate === 'copy' && known,
+    (keys) =>
+      isAutomatic
+        ? `not all prefixes fit into --keep, which leaves out ${keys}. ${evictable}. To keep them, use fewer or shorter prefixes`
+        : `the chosen prefixes leave out ${keys}, which look like sessions or other lasting data. ${evictable}. To keep them, add them to --keep`,
+  )
+  warnOf(
+    ({ fate, known }) => fate === 'cache' && known?.use === 'session',
+    (keys) => `the sessions in ${keys} would be lost, because --evict or --except names them`,
+  )
+  warnOf(
+    (row) => row.fate === 'cache' && row.known?.use === 'lock' && !isWorthKeeping(row),
+    (keys) =>
+      `the locks in ${keys} are neither copied nor kept, because such locks may never expire: a flush frees them, as in memcached`,
+  )
+  if (isAutomatic && !rows.some(hasSessions)) {
+    warnings.push(
+      'no key looks like a session: if you have any, add their prefix with --keep, or name the cache with --evict',
+    )
+  }
+  return warnings
+}
+
+function describeKeys(rows: readonly SurveyedPrefix[]): string {
+  const names = rows.slice(0, NAMED_MAX).map(({ prefix }) => textOf(prefix) || 'no common prefix')
+  const more = rows.length > NAMED_MAX ? [`${rows.length - NAMED_MAX} more`] : []
+  return `${counted(sumOf(rows, 'items'), 'key')} (${listed([...names, ...more])})`
+}
+
+function hasSessions({ known, mayBeSessions }: SurveyedPrefix): boolean {
+  return mayBeSessions || known?.use === 'session'
+}
+
+function sumOf(
+  rows: readonly SurveyedPrefix[],
+  field: 'items' | 'bytes' | 'itemsWithoutExpiry',
+): number {
+  return rows.reduce((sum, row) => sum + row[field], 0)
+}

@@ -1,0 +1,162 @@
+/** A store that kept items have filled, under `when-full evict`. */
+import { describe, expect, test } from 'vitest'
+import { MIB } from '../../../src/protocol/bytes.ts'
+import { totalOf } from '../../../src/server/keystore/merged-items.ts'
+import { configure, followerOf, keys, leaderOf, started } from '../cache/scenario.ts'
+import type { ServerProcess } from '../cluster.ts'
+import { type Scenario, set } from '../proxy/scenario.ts'
+import { SmallCluster } from '../small-cluster.ts'
+import { startVolatile } from '../volatile/server.ts'
+import { KeepRun } from './keep-run.ts'
+
+const VALUE = 'x'.repeat(940)
+/** About as many items as fit. */
+const CAPACITY = 1_040
+const USERS = keys('session:user', 50)
+
+function siteOf(scenario: Scenario, server: ServerProcess) {
+  const count = async (requests: string[], reply: string) => {
+    const text = await scenario.connect(server).ask(`${requests.join('')}mn\r\n`, 'MN\r\n')
+    return text.split('\r\n').filter((line) => line === reply).length
+  }
+  const store = async (names: string[], value = VALUE) =>
+    expect(
+      await count(
+        names.map((key) => set(key, value)),
+        'STORED',
+      ),
+    ).toBe(names.length)
+  const found = (names: string[]) =>
+    count(
+      names.map((key) => `mg ${key}\r\n`),
+      'HD',
+    )
+  /** Like Django, it reads each session that it has created. */
+  const crawl = async (name: string, total: number) => {
+    for (let at = 0; at < total; at += 100) {
+      await store(keys(`session:${name}${at}-`, 100))
+      await found(keys(`session:${name}${at}-`, 100))
+    }
+  }
+  const logIn = async () => {
+    await store(USERS)
+    await scenario.cluster.pass(2_000)
+    await found(USERS)
+    await scenario.cluster.pass(100)
+  }
+  const keptEvictions = () => server.replica?.machine.items.removals.evictedKept
+  return { store, found, crawl, logIn, keptEvictions }
+}
+
+describe.each([true, false])('one server (volatile: %s)', (isVolatile) => {
+  async function start() {
+    const limits = { memoryBytes: MIB, diskReserveBytes: null }
+    const run = await startVolatile(1, { limits, segmentBytes: 100_000 })
+    const restart = () => run.restart({ isVolatile, isCacheMode: true, whenFull: 'evict' })
+    await restart()
+    return { ...run, ...siteOf(run.scenario, run.server), restart, limits }
+  }
+
+  test('keeps users who only read their sessions, through crawlers and a power loss', async () => {
+    const { logIn, crawl, found, restart, store, server } = await start()
+    await logIn()
+    await crawl('a', 3 * CAPACITY)
+    await restart()
+    await crawl('b', 3 * CAPACITY)
+    await store(keys('page', 100))
+    expect([await found(USERS), await found(keys('page', 100))]).toEqual([50, 100])
+    expect(totalOf(server.replica?.allItems ?? expect.unreachable(), 'bytes')).toBeLessThanOrEqual(
+      MIB,
+    )
+  })
+
+  test('evicts no kept item for pages or overwrites, however many are in flight', async () => {
+    const { store, found, keptEvictions } = await start()
+    const sessions = keys('session:', 0.85 * CAPACITY)
+    await store(sessions)
+    await store([...keys('page', 3 * CAPACITY), ...sessions, ...sessions])
+    expect([await found(sessions), keptEvictions()]).toEqual([sessions.length, 0])
+  })
+
+  test('stores a page that exceeds the share of the cache', async () => {
+    const { store, found, crawl, cluster } = await start()
+    await crawl('a', 2 * CAPACITY)
+    await store(['page'], 'x'.repeat(MIB / 3))
+    await cluster.pass(1_000)
+    expect(await found(['page'])).toBe(1)
+  })
+
+  test('above a lowered limit, evicts only as much as the writes add', async () => {
+    const { store, found, restart, limits, cluster, keptEvictions } = await start()
+    await store(keys('session:', 900))
+    limits.memoryBytes = MIB / 2
+    await restart()
+    await store(keys('page', 100), 'v')
+    await store(keys('session:new', 10))
+    await cluster.pass(30_000)
+    expect(await found(keys('page', 100))).toBe(100)
+    expect(keptEvictions()).toBe(17)
+  })
+
+  test('refuses writes again after when-full refuse, also after a restart', async () => {
+    const { crawl, cluster, restart, ask } = await start()
+    await crawl('a', 2 * CAPACITY)
+    await configure(cluster, 'when-full refuse')
+    await restart()
+    expect(await ask(set('session:new', VALUE + VALUE))).toContain('out of memory')
+  })
+
+  test('refuses a write, and evicts no lock, if locks fill the memory', async () => {
+    const { ask, found } = await start()
+    const locks = keys('session:lock', 2 * CAPACITY)
+    const replies = await ask(...locks.map((key) => `ms ${key} 940 ME H\r\n${VALUE}\r\n`))
+    expect(replies).toContain('out of memory')
+    expect(await found(locks)).toBe(replies.match(/HD/g)?.length)
+  })
+
+  test('keeps active users after their sessions have become evictable', async () => {
+    const { logIn, crawl, found, cluster } = await start()
+    await logIn()
+    await crawl('a', 2 * CAPACITY)
+    await found(USERS)
+    await configure(cluster, 'eviction keep none')
+    for (let round = 0; round < 10; round++) {
+      await crawl(`b${round}-`, 300)
+      expect(await found(USERS)).toBe(50)
+    }
+    expect(await found(keys('session:b8-200-', 100))).toBe(100)
+  })
+})
+
+test.each([1, 2])(
+  'with %d shards, the reads at a follower protect sessions, also under the next leader',
+  async (shards) => {
+    const scenario = await started(shards, 3 * shards, {
+      limits: { memoryBytes: MIB, diskReserveBytes: 0 },
+    })
+    const { cluster } = scenario
+    for (let shard = 0; shard < shards; shard++) await configure(cluster, 'when-full evict', shard)
+    const { logIn, crawl, found, keptEvictions } = siteOf(scenario, followerOf(scenario))
+    await logIn()
+    await crawl('a', 3 * CAPACITY)
+    leaderOf(scenario).kill(60_000)
+    await cluster.pass(3_000)
+    await crawl('b', 3 * CAPACITY)
+    expect(await found(USERS)).toBe(50)
+    expect(keptEvictions()).toBeGreaterThan(CAPACITY)
+  },
+)
+
+test('when-full evict is refused while a member is older', async () => {
+  const cluster = new SmallCluster(({ servers }) =>
+    Object.assign(servers[2] ?? {}, { overrides: { protocol: 13 } }),
+  )
+  await cluster.settle()
+  expect(await configure(cluster, 'when-full evict')).toMatch(/^refused/)
+})
+
+test.each([2, 26, 34])('random changes and crashes lose nothing: seed %d', async (seed) => {
+  const { violation, evictedCount } = await new KeepRun(seed, null).run()
+  expect(violation).toBeNull()
+  expect(evictedCount).toBeGreaterThan(100)
+})

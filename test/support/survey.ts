@@ -1,0 +1,21 @@
+/** Surveys a memcached that has the given keys, without a network. */
+import type { Io } from '../../src/io/io.ts'
+import type { DumpedItem } from '../../src/transfer/memcached/listing.ts'
+import type { Peer } from '../../src/transfer/memcached/peer.ts'
+import { survey } from '../../src/transfer/memcached/survey.ts'
+
+export function surveyOf(
+  keys: readonly string[],
+  { evictions = 'on', expiresS = 100, configured = [] as string[] } = {},
+) {
+  const settings = { evictions, maxbytes: '1048576', item_size_max: '1048576', tcpport: '11211' }
+  const peer = {
+    stats: async () => new Map(Object.entries(settings)),
+    facts: async () => ({ evictionCount: 7 }),
+    list: async (_: unknown, onItem: (item: DumpedItem) => void) => {
+      for (const key of keys) onItem({ key, expiresS, accessedS: 0, casUnique: '1', bytes: 100 })
+    },
+  }
+  const io = { random: { float: () => 0.999 } }
+  return survey(io as Io, [peer as unknown as Peer], configured)
+}

@@ -1,0 +1,124 @@
+import { describe, expect, test } from 'vitest'
+import {
+  type EvictionLists,
+  NO_EVICTION,
+  withLists,
+} from '../../../../src/protocol/cluster/eviction-settings.ts'
+import {
+  bootstrapSettings,
+  describeOverridden,
+  NO_ITEMS,
+  optionNeedingEviction,
+  type StartOptions,
+  type StoredSettings,
+  withStartOptions,
+} from '../../../../src/protocol/cluster/start-options.ts'
+
+const ITEMS = { count: 10, bytes: 1_000 }
+const FLAGS = {
+  keep: ['a:'],
+  except: ['a:lock'],
+  isCacheMode: true,
+  isVolatile: true,
+  whenFull: 'evict',
+  itemSizeMax: 2_048,
+  ownLimitBytes: 5_000,
+} as const
+
+/** The settings pass through JSON, as in the log. */
+function start(
+  stored: StoredSettings,
+  options: Partial<StartOptions>,
+  items = ITEMS,
+): StoredSettings {
+  return JSON.parse(
+    JSON.stringify(withStartOptions(stored, { evicts: true, ...options }, items, 0)),
+  )
+}
+
+function configured(stored: StoredSettings, lists: Partial<EvictionLists>): StoredSettings {
+  return { ...stored, eviction: withLists(stored.eviction ?? NO_EVICTION, lists, 0) }
+}
+
+const FIRST = start({}, FLAGS, NO_ITEMS)
+
+test('the first start applies all options', () => {
+  expect(FIRST).toMatchObject({
+    eviction: { evict: ['all'], keep: ['a:'], except: ['a:lock'] },
+    cacheMode: 'on',
+    whenFull: 'evict',
+    itemSizeMax: 2_048,
+  })
+})
+
+describe('unchanged options', () => {
+  const { cacheMode: _, whenFull: __, ...plain } = FIRST
+
+  test.each([
+    ['an added prefix', configured(FIRST, { keep: ['a:', 'b:'] })],
+    ['emptied lists', configured(FIRST, { keep: [], except: [] })],
+    ['the item size', { ...FIRST, itemSizeMax: 1_024 }],
+    ['the modes', plain],
+    ['the end of eviction', configured(plain, { evict: [] })],
+  ])('do not undo %s, and the difference is reported', (_name, stored) => {
+    const options = { evicts: true, ...FLAGS }
+    expect(start(stored, FLAGS)).toEqual(stored)
+    expect(start(start(stored, {}), FLAGS, NO_ITEMS)).toEqual(stored)
+    expect(optionNeedingEviction(stored, options, ITEMS)).toBeNull()
+    expect(describeOverridden(stored, options)).not.toEqual([])
+  })
+
+  test('include -M', () => {
+    const stored = configured(start({}, { evicts: false }), { evict: ['all'] })
+    expect(start(stored, { evicts: false })).toEqual(stored)
+  })
+
+  test('are not applied together with a changed one', () => {
+    const stored = configured(plain, { evict: [] })
+    expect(start(stored, { ...FLAGS, ownLimitBytes: 9_000 }).eviction).toEqual(stored.eviction)
+  })
+})
+
+test('a changed list spares the prefixes that store config has added', () => {
+  const stored = configured(FIRST, { keep: ['a:', 'b:'] })
+  expect(start(stored, { keep: ['c:'] }).eviction?.keep).toEqual(['c:', 'b:'])
+  expect(start(stored, { evict: ['page:'] }).eviction?.evict).toEqual(['page:'])
+})
+
+test('-M ends every kind of eviction, and its removal applies the other options again', () => {
+  const off = start(FIRST, { evicts: false })
+  expect([off.eviction?.evict, off.cacheMode, off.whenFull]).toEqual([[], undefined, undefined])
+  expect(start(off, FLAGS)).toMatchObject({
+    eviction: { evict: ['all'] },
+    cacheMode: 'on',
+    whenFull: 'evict',
+  })
+})
+
+test('eviction that stays off for the stored items begins with an -m that holds them', () => {
+  const deferred = start(start({}, { ownLimitBytes: 500 }), {})
+  expect(deferred.eviction).toBeUndefined()
+  expect(start(deferred, { ownLimitBytes: 2_000 }).eviction?.evict).toEqual(['all'])
+})
+
+describe('a directory without a record', () => {
+  test('keeps what either side keeps', () => {
+    const stored = configured({}, { evict: ['all'], keep: ['a:', 'b:'], except: ['a:x', 'b:lock'] })
+    const options = { keep: ['a:', 'c:'], except: ['c:lock'] }
+    const next = start(stored, options)
+    expect(next.eviction).toMatchObject({ keep: ['a:', 'b:', 'c:'], except: ['b:lock', 'c:lock'] })
+    expect(start(next, options)).toEqual(next)
+  })
+
+  test('stays without eviction if that was turned off', () => {
+    expect(start(configured({}, { evict: [] }), FLAGS).eviction?.evict).toEqual([])
+  })
+})
+
+test('a new cluster evicts only if an option asks for that', () => {
+  expect(bootstrapSettings({ evicts: true, ownLimitBytes: 1 }, 0)).toEqual({})
+  expect(bootstrapSettings({ evicts: true, keep: ['a:'], isVolatile: true }, 0)).toEqual({
+    eviction: { version: 1, evict: ['all'], keep: ['a:'] },
+    cacheMode: 'on',
+  })
+})

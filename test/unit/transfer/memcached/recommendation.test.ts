@@ -1,0 +1,88 @@
+import { expect, test } from 'vitest'
+import { mayBeSession } from '../../../../src/transfer/memcached/possible-sessions.ts'
+import {
+  type ChosenLists,
+  modeFlagsOf,
+  recommend,
+} from '../../../../src/transfer/memcached/recommendation.ts'
+import { selectSurviving } from '../../../../src/transfer/memcached/selection.ts'
+import { surveyOf } from '../../../support/survey.ts'
+
+const HEX = '5d1c7a90be34f6028c9e1b7d4a3f6082'
+const RAILS = `_session_id:${HEX}`
+const LARAVEL = 'laravel_cache_:Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSdH8gJ2fQx'
+const CACHE_MODE = '--cache-mode --when-full evict'
+
+async function adviceFor(...args: Parameters<typeof surveyOf>) {
+  const recommendation = recommend(await surveyOf(...args))
+  const flags = modeFlagsOf(recommendation).join(' ')
+  return { ...recommendation, flags, isCopied: selectSurviving(recommendation.lists).includes }
+}
+
+test.each([
+  LARAVEL,
+  '8kq2v0d7m1c5r9t3b6n4h0j2la',
+  'Zk3_v9Xq-2Mc7Lz8B4nT6r0Wy5uE1-Sd',
+  'app:3f2b8c1e-7a4d-4e59-9c06-d1b5a7e8f240',
+  'sess:17',
+  'shop:UserSession:17',
+])('%s may be a session', (key) => expect(mayBeSession(key)).toBe(true))
+
+test.each([
+  'page:17',
+  'post:how-to-bake-bread-in-2024-at-home',
+  'assessment:4',
+  `:1:template.cache.menu.${HEX}`,
+  `:1:django.contrib.sessions.cached_db${HEX}`,
+  `views/posts/show:${HEX}`,
+  `ci_session:${HEX}:lock`,
+  `lock:${HEX}`,
+])('%s is no session', (key) => expect(mayBeSession(key)).toBe(false))
+
+test('the cache is volatile if all sessions are kept', async () => {
+  expect(await adviceFor([RAILS, 'page:1'], { expiresS: -1 })).toMatchObject({
+    flags: '--keep _session_id: --cache-mode --volatile-cache --when-full evict',
+    warnings: [],
+    keptBytes: 100,
+    sessionsWithoutExpiry: 1,
+  })
+})
+
+test('neither a known session nor many pages hide a possible session', async () => {
+  const pages = Array.from({ length: 30_000 }, (_, at) => `page:${at}`)
+  const { flags, warnings, isCopied } = await adviceFor([RAILS, ...pages, LARAVEL])
+  expect(flags).toBe(`--keep _session_id: ${CACHE_MODE}`)
+  expect(warnings).toEqual([expect.stringContaining('may be sessions')])
+  expect([RAILS, LARAVEL, 'page:1'].map(isCopied)).toEqual([true, true, false])
+})
+
+test('sessions whose prefixes do not fit are copied, and eviction stays on', async () => {
+  const keys = Array.from({ length: 40 }, (_, at) => `site${at}:${RAILS}`)
+  const { flags, lists, warnings, isCopied } = await adviceFor([...keys, `a,b:${RAILS}`])
+  expect([lists.keep.length, flags.endsWith(CACHE_MODE)]).toEqual([32, true])
+  expect(warnings).toEqual([expect.stringMatching(/^not all prefixes fit .* 9 keys/)])
+  expect(keys.every(isCopied)).toBe(true)
+})
+
+test('a lock is kept only if its kind expires', async () => {
+  const locks = ['laravel_unique_job:Reindex', `framework/schedule-${HEX}01234567`]
+  expect((await adviceFor(locks)).lists.keep).toEqual(['framework/schedule-'])
+  const { lists, isCopied } = await adviceFor(locks, { expiresS: -1 })
+  expect([lists.keep, locks.some(isCopied)]).toEqual([[], false])
+})
+
+test('the lock of a kept CodeIgniter session is not copied', async () => {
+  const { isCopied } = await adviceFor([`ci_session:${HEX}`])
+  expect([`ci_session:${HEX}`, `ci_session:${HEX}:lock`].map(isCopied)).toEqual([true, false])
+})
+
+test('chosen lists decide on possible sessions', async () => {
+  const found = await surveyOf([`a${HEX}`, `b${HEX}`], { configured: ['a', 'b'] })
+  const fates = (chosen: ChosenLists) => recommend(found, chosen).rows.map(({ fate }) => fate)
+  expect(fates({ keep: ['a'] })).toEqual(['keep', 'copy'])
+  expect(fates({ evict: ['b'] })).toEqual(['keep', 'cache'])
+})
+
+test('a memcached that does not evict is replaced by a server that does not', async () => {
+  expect((await adviceFor([RAILS, LARAVEL], { evictions: 'off' })).flags).toBe('-M')
+})
