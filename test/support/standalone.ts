@@ -15,6 +15,8 @@ export class TestStandalone {
   log = ''
   /** Added to the environment of later starts. */
   env: Record<string, string> = {}
+  /** The `store` program of later starts, which may be that of another build. */
+  program = commandPath('store')
   #process: ChildProcess | null = null
 
   private constructor(port: number) {
@@ -41,7 +43,7 @@ export class TestStandalone {
 
   /** Resolves once it listens. @throws Error with its output if it exits instead. */
   start(...flags: string[]): Promise<void> {
-    const argv = [commandPath('store'), ...this.args(...flags)]
+    const argv = [this.program, ...this.args(...flags)]
     const child = spawn(process.execPath, argv, {
       stdio: ['ignore', 'ignore', 'pipe'],
       env: { ...process.env, ...this.env },

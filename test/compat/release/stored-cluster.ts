@@ -69,8 +69,14 @@ export class StoredCluster {
     }
   }
 
-  /** Starts a proxy, and expects interfaces.sh to print what it printed for the release. */
-  async expectInterfaces(standalone: TestStandalone): Promise<void> {
+  /**
+   * Starts a proxy, and expects interfaces.sh to print what it printed for the release.
+   * @param otherPorts Further ports that the script names, each with its replacement.
+   */
+  async expectInterfaces(
+    standalone: TestStandalone,
+    otherPorts: readonly (readonly [number, number])[] = [],
+  ): Promise<void> {
     const { release, cluster } = this
     const { directory } = cluster
     const proxy = await startProxy(cluster)
@@ -81,6 +87,7 @@ export class StoredCluster {
       [PORTS.proxy, proxy.port],
       [PORTS.proxyHttp, proxy.port + 1],
       [PORTS.standalone, standalone.port],
+      ...otherPorts,
     ])
     const script = readRelease(`${release}/interfaces.sh`).replace(/\b\d{4,5}\b/g, (number) => {
       return `${ports.get(Number(number)) ?? number}`
@@ -96,14 +103,19 @@ export class StoredCluster {
     const args = ['-c', script, 'interfaces.sh', 'checkout']
     const { stdout, stderr } = await run('bash', args, { cwd: directory, env })
     expect(stderr).toBe('')
-    const output = stdout
-      .replace(new RegExp(`(?<=\\||at )${proxy.port}\\b`, 'g'), `${PORTS.proxy}`)
-      .replace(`at ${standalone.port} `, `at ${PORTS.standalone} `)
+    const originals = new Map([...ports].map(([original, port]) => [port, original]))
+    const output = stdout.replace(/(?<=\||at |-p |127\.0\.0\.1:)\d{4,5}\b/g, (number) => {
+      return `${originals.get(Number(number)) ?? number}`
+    })
     expect(output).toBe(readRelease(`${release}/interfaces.txt`))
   }
 }
 
-export async function expectBackupRestores(release: string): Promise<void> {
+/** @param source The export of the store that was backed up. */
+export async function expectBackupRestores(
+  release: string,
+  source: 'items' | 'serve' = 'items',
+): Promise<void> {
   const directory = makeDirectory()
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
   const backup = join(directory, 'backup.keystore')
@@ -111,7 +123,7 @@ export async function expectBackupRestores(release: string): Promise<void> {
   writeFileSync(backup, unzipRelease(`${release}/backup.keystore.gz`))
   await command('store', 'restore', backup, '--data', restored)
   const dump = linesOf(await command('store', 'keystore', restored))
-  expect(dump).toHaveLength(itemsIn(release, 'items').length)
+  expect(dump).toHaveLength(itemsIn(release, source).length)
 }
 
 function itemsIn(release: string, name: string): string[] {

@@ -15,12 +15,15 @@ import { History, type Recorded } from '../../stress/torture/history.ts'
 import { addKey } from '../../support/auth/guarded-cluster.ts'
 import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
+import { keysOf, missingItems, storeItems } from '../../support/items.ts'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { placeOf } from '../../support/other-build.ts'
+import { commandPath } from '../../support/processes.ts'
 import { runCli } from '../../support/run-cli.ts'
 import { TestStandalone } from '../../support/standalone.ts'
 import { type Reply, TextClient } from '../../support/text-client.ts'
 import { buildRelease } from './build.ts'
+import { run } from './files.ts'
 
 const READY_MS = 60_000
 /** Clients at work, and every process there. */
@@ -82,6 +85,7 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['8ffca87', 1, 'without'],
   ['d31fd55', 2, 'without'],
   ['5ed72ac', 1, 'without'],
+  ['a38a0b3', 1, 'without'],
 ]
 if (HAS_LONG_TESTS) {
   UPGRADES.push(
@@ -89,6 +93,7 @@ if (HAS_LONG_TESTS) {
     ['8ffca87', 2, 'without'],
     ['d31fd55', 1, 'without'],
     ['5ed72ac', 2, 'without'],
+    ['a38a0b3', 2, 'without'],
   )
 }
 
@@ -180,3 +185,41 @@ test('clients of release d31fd55 and of this version share a lock', async () => 
   expect(Number(await clients[0]?.get('count'))).toBe(8 * clients.length)
   expect(tokens).toEqual(tokens.toSorted((a, b) => Number(a - b)))
 })
+
+test.each([
+  ['extended', ['session:', 'cart:']],
+  ['replaced', ['cart:']],
+])(
+  'if store config of release a38a0b3 has %s the list of --keep, an upgrade keeps the prefixes of both',
+  async (_, list) => {
+    const served = await TestStandalone.prepare()
+    onTestFinished(() => served.stop())
+    const flags = ['--keep', 'session:', '--volatile-cache']
+    served.program = join(await buildRelease('a38a0b3'), 'dist', 'bin', 'store.js')
+    await served.start(...flags)
+    await run(process.execPath, [
+      served.program,
+      'config',
+      'keep',
+      ...list,
+      '--server',
+      served.address,
+    ])
+    const kept = list.flatMap((prefix) => keysOf(prefix, 50))
+    await storeItems(served.port, kept)
+
+    // The first start finds no record of the options, and the later ones find its record.
+    served.program = commandPath('store')
+    for (const start of [1, 2, 3]) {
+      await served.kill()
+      await served.start(...flags)
+      expect(await missingItems(served.port, kept)).toEqual([])
+      const { keep_prefixes: prefixes } = await served.stats('settings')
+      expect(prefixes?.split(',').sort()).toEqual(['cart:', 'session:'])
+      expect(served.log).toContain('the options differ from the stored setting keep')
+      const added = ['session:', 'cart:'].flatMap((prefix) => keysOf(prefix, 50, 50 * start))
+      await storeItems(served.port, added)
+      kept.push(...added)
+    }
+  },
+)
