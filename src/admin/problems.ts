@@ -77,7 +77,7 @@ const DEFINITIONS = {
     summary: 'The data directory is gone, and the only copy of the data is in memory',
     impact: 'reads and backups continue, writes are refused',
     advice:
-      'Do not stop the server yet. Run store backup, then store restore into a new directory.',
+      'Do not stop the server yet. Run store backup, then store restore into a new directory, and restart store serve with that directory as --data.',
   },
   singleVoter: {
     ...OUTAGE,
@@ -130,7 +130,7 @@ const DEFINITIONS = {
     ...DEGRADED,
     summary: 'The data is not replicated yet',
     advice:
-      'Restart store serve with --join, start two more servers, and wait until they catch up.',
+      'Start a load balancer with store addlb, and restart store serve with --join. Once store status --lb shows it as the leader, start two more servers, and wait until they catch up.',
   },
   shardNotReady: {
     ...DEGRADED,
