@@ -1,0 +1,31 @@
+/** Connections, and the commands that raftcached prints, as a shell reads them. */
+import { execFileSync } from 'node:child_process'
+import { expect } from 'vitest'
+import { runCli } from '../../support/run-cli.ts'
+import { TextClient } from '../../support/text-client.ts'
+
+/** The arguments of a printed `store` command. */
+export function argumentsOf(command: string): string[] {
+  const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' })
+  const [program, ...args] = words.trimEnd().split('\n')
+  expect(program).toBe('store')
+  return args
+}
+
+/** The flags of `store serve` that the dry run prints, except the port, which memcached still has. */
+export async function dryRunFlags(memcachedPort: number): Promise<string[]> {
+  const source = ['--from-memcached', `127.0.0.1:${memcachedPort}`]
+  const { stdout } = await runCli('client', ['import', ...source, '--dry-run'])
+  const args = argumentsOf(/^This command fits: (.*)/m.exec(stdout)?.[1] ?? '')
+  expect(args.slice(0, 3)).toEqual(['serve', '-p', `${memcachedPort}`])
+  return args.slice(3)
+}
+
+export async function withClient<T>(
+  port: number,
+  use: (client: TextClient) => Promise<T>,
+): Promise<T> {
+  const client = await TextClient.connect(port)
+  if (!client) throw new Error(`port ${port} refuses connections`)
+  return use(client).finally(() => client.close())
+}
