@@ -59,11 +59,17 @@ export class ServiceManager {
     if (this.#status !== null) throw new Error(this.log)
   }
 
+  /** The ID of the latest process. */
+  get pid(): number | null {
+    const [, pid] = /^started (\d+)$/m.exec(this.log) ?? []
+    return pid === undefined ? null : Number(pid)
+  }
+
   /** @returns the exit status. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
-    const [, pid] = /^started (\d+)$/m.exec(this.log) ?? []
-    if (pid === undefined) return null
-    if (this.#status === null) process.kill(Number(pid), signal)
+    const { pid } = this
+    if (pid === null) return null
+    if (this.#status === null) process.kill(pid, signal)
     await eventually('it exits', () => this.#status !== null)
     return this.#status
   }

@@ -1,0 +1,40 @@
+# A Rails controller with sessions and a cached fragment. See crawlers.test.ts for the protocol.
+require "logger"
+require "stringio"
+require "active_support/all"
+require "action_controller"
+require "dalli"
+
+config = ActiveSupport::OrderedOptions.new
+def config.session_store(_name, options) = self.session_options = options
+eval(ENV.fetch("SETTINGS"))
+CACHE = ActiveSupport::Cache.lookup_store(*config.cache_store)
+# The store logs an error instead of raising it.
+errors = StringIO.new
+ActiveSupport::Cache::Store.logger = Logger.new(errors, level: :error)
+Dalli.logger = Logger.new(nil)
+
+class PagesController < ActionController::Metal
+  def show
+    session.update(user: params[:name], data: ENV.fetch("DATA")) if params[:name] != "-"
+    CACHE.fetch("views/menu") { "menu" }
+    self.response_body = session[:user] || "-"
+  end
+end
+
+options = { cache: CACHE, **config.session_options }
+sessions = ActionDispatch::Session::CacheStore.new(PagesController.action(:show), options)
+browser = Rack::MockRequest.new(ActionDispatch::Cookies.new(sessions))
+$stdout.sync = true
+$stdin.each_line do |line|
+  cookie, name = line.split
+  errors.string = +""
+  env = { "action_dispatch.cookies_same_site_protection" => proc { :lax } }
+  env["HTTP_COOKIE"] = "_session_id=#{cookie}" if cookie != "-"
+  response = browser.get("/?name=#{name}", env)
+  problems = errors.string + response.errors
+  raise "#{response.status} #{problems}" unless response.ok? && problems.empty?
+  puts "ok #{response["Set-Cookie"].to_s[/_session_id=(\h+)/, 1] || cookie} #{response.body}"
+rescue => error
+  puts "failed #{error.message.inspect}"
+end
