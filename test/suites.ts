@@ -44,6 +44,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/cache/refused-sets',
     'simulation/volatile/volatile-cache',
     'simulation/keep/when-full',
+    'compat/keep/differential',
   ],
   shards: [
     'simulation/shards/stories',
@@ -102,6 +103,7 @@ export const GUEST_FILE = 'test/compat/package/takeover.test.ts'
 /** These run alone if they include their long tests. */
 export const ALONE_IF_LONG: readonly string[] = [
   GUEST_FILE,
+  'test/compat/keep/crawlers.test.ts',
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
   'test/e2e/auth/random-cluster.test.ts',
