@@ -45,6 +45,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/volatile/volatile-cache',
     'simulation/keep/when-full',
     'compat/keep/differential',
+    'e2e/config-lists',
   ],
   shards: [
     'simulation/shards/stories',
@@ -64,7 +65,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   protocols: ['integration/protocol/memcached/text', 'simulation/long-gets', 'e2e/memcached-tool'],
   http: ['e2e/http/history', 'e2e/metrics'],
   security: ['e2e/auth/newcomer', 'integration/auth/tls', 'e2e/proxy-audit'],
-  operation: ['e2e/serve', 'simulation/diagnosis', 'simulation/backup-and-restore'],
+  operation: ['e2e/serve', 'e2e/advice', 'simulation/diagnosis', 'simulation/backup-and-restore'],
   deployment: ['compat/examples/deploy', 'e2e/startup'],
   applications: ['compat/clients/proxy', 'compat/page/browser', 'compat/copy/commands'],
   releases: [
@@ -72,6 +73,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'compat/release/8ffca87',
     'compat/release/d31fd55',
     'compat/release/5ed72ac',
+    'compat/release/a38a0b3',
   ],
 }
 

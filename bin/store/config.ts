@@ -12,6 +12,7 @@ import {
   type PrefixList,
   parsePrefixList,
   type Reclassified,
+  STILL_EVICTS,
   shellWordsOf,
   statOfList,
   withoutPrefixes,
@@ -124,11 +125,21 @@ function prefixSetting(name: ListName): Entry {
       const how = add ? 'add' : remove ? 'remove' : 'replace'
       const counts = await changeEviction(cluster, { name, how, prefixes }, timeout, printProgress)
       if (counts) printProgress(describeReclassified(counts))
+      if (name === 'evict') await warnIfStillEvicting(cluster)
       return statOfList(how === 'replace' ? prefixes : await storedList(cluster))
     },
     describe: (value) => describeList(listOfStat(value)),
   }
   return entry
+}
+
+async function warnIfStillEvicting(cluster: ClusterAccess): Promise<void> {
+  const [stillEvicts] = await askAllLeaders(cluster, 'stats settings', (lines) => {
+    return (
+      !valueIn(lines, entryNamed('evict')) && valueIn(lines, entryNamed('when-full')) === 'evict'
+    )
+  })
+  if (stillEvicts) printWarning(STILL_EVICTS)
 }
 
 function describeReclassified({ keptCount, evictableCount }: Reclassified): string {

@@ -95,7 +95,7 @@ groups:
 
       - alert: RaftcachedMemoryLow
         # A full cache is healthy. Older servers do not evict, and report only the total.
-        expr: (raftcached_memory_unevictable_bytes or raftcached_memory_bytes) / raftcached_memory_limit_bytes > 0.8
+        expr: (raftcached_memory_unevictable_bytes or raftcached_memory_bytes) / raftcached_memory_limit_bytes > 0.7
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -10,8 +10,8 @@ import { type MemberOverview, nameOf, type ObservedShard } from './observed-shar
 import type { Details, Problem } from './problems.ts'
 import { type ProblemCode, problem } from './problems.ts'
 
-/** Under `when-full evict`, kept items are evicted from seven eighths of the limit on. */
-const KEPT_WARNING_SHARE = 3 / 4
+/** Under `when-full evict`, kept items can be evicted from three quarters of the limit on. */
+const KEPT_WARNING_SHARE = 0.7
 
 const EVICT_KEPT: Details = {
   advice: 'Raise --memory-limit (-m), or let the least used kept items be evicted.',

@@ -14,6 +14,7 @@ import {
   coversPrefix,
   type EvictionLists,
   NO_EVICTION,
+  STILL_EVICTS,
 } from '../protocol/cluster/eviction-settings.ts'
 import { areSameSettings } from '../protocol/cluster/settings.ts'
 import {
@@ -199,6 +200,7 @@ export async function lead(
     await applied()
   }
   for (const text of describeOverridden(next, options)) logger.warn({}, text)
+  if (next.whenFull && lists.evict.length === 0) logger.warn({}, STILL_EVICTS)
   if (replica.hasShed) {
     await replica.keystore.writeNow().catch((error: Error) => {
       throw new Error(

@@ -111,7 +111,7 @@ export const CANARIES: readonly Canary[] = [
       ],
       [
         'protocol/cluster/start-options.js',
-        'return unionOf(given, withoutPrefixes(',
+        'return unionOf(wanted, withoutPrefixes(',
         'return given ?? unionOf(given, withoutPrefixes(',
       ],
     ],
@@ -325,20 +325,14 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'volatile-entered-late',
     what: 'the evictable items on disk stay when a volatile cache starts',
-    edits: [['server/standalone.js', 'isApplied && !evictable?.bytes', 'isApplied']],
+    edits: [['server/standalone.js', 'if (!evictable?.bytes)', 'if (true)']],
     scenario: volatile('finds no value from before the volatile cache'),
   },
   {
     name: 'volatile-outlives-keep',
     what: 'a volatile item stays while its key is kept',
-    edits: [
-      [
-        'server/replica/volatile-cache.js',
-        'config.eviction?.version !== this.#config?.eviction?.version',
-        'false',
-      ],
-    ],
-    scenario: volatile('leaves no kept item that is not durable'),
+    edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
+    scenario: volatile('makes items durable with their flags, expiry and CAS unique'),
   },
   {
     name: 'volatile-lock',
@@ -349,13 +343,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'volatile-uncovered',
     what: 'a volatile item returns when the lock that replaced it is deleted',
-    edits: [
-      [
-        'server/replica/volatile-cache.js',
-        'this.machine.items.delete(parseCommand(line).key);',
-        ';',
-      ],
-    ],
+    edits: [['server/replica/volatile-cache.js', 'return this.transit.move(key);', 'return true;']],
     scenario: volatile('does not uncover the item that it has replaced'),
   },
   {

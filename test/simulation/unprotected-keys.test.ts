@@ -66,10 +66,13 @@ test('reports sessions in a volatile cache, also after a flush, until a restart 
   const { log, look } = watch(cluster)
   expect(await ask(set(DJANGO + ID, 'alice'), 'flush_all\r\n')).toBe('STORED OK')
   await cluster.pass(11_000)
-  const { problems, differences } = await look()
-  expect(problems).toEqual([])
-  expect(differences[0]?.text).toContain('empties the volatile cache')
-  expect(differences[0]?.commands).toContain(`store serve ... --keep session: ${DJANGO}`)
+  expect((await look()).problems).toMatchObject([
+    {
+      code: 'sessionsVolatile',
+      text: expect.stringContaining('the next restart removes them'),
+      commands: [`store config keep --add ${DJANGO}`],
+    },
+  ])
   expect(log).toHaveLength(1)
 
   await restart({ keep: ['session:', DJANGO] })

@@ -138,12 +138,12 @@ export function addServeOptions(command: Command): Command {
     .option('-M, --disable-evictions', 'reject writes when memory is full, instead of evicting')
     .option(
       '--keep <prefix...>',
-      'protect keys with these prefixes from eviction; none clears the list (default: unchanged)',
+      'protect keys with these prefixes from eviction; none removes the prefixes of earlier starts (default: unchanged)',
       parsePrefixes,
     )
     .option(
       '--except <prefix...>',
-      'do not apply --keep to keys with these prefixes; none clears the list (default: unchanged)',
+      'do not apply --keep to keys with these prefixes; none removes the prefixes of earlier starts (default: unchanged)',
       parsePrefixes,
     )
     .option(

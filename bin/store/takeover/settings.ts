@@ -58,6 +58,11 @@ export function withSettings(
   for (const name of ['keep', 'except'] as const)
     set(name, textOfList(lists[name]) || (config[name] ? 'none' : ''))
   set('evict', lists.evict[0] === ALL_KEYS && !config.evict ? '' : textOfList(lists.evict))
+  if (config.volatileCache && !isVolatile) {
+    throw new Error(
+      'a volatile cache would lose keys that may be sessions: remove --volatile-cache from memcached.conf',
+    )
+  }
   const suggest = (name: string, configured: unknown, value: string): void => {
     if (configured === undefined && !variableIn(text, name)) set(name, value)
   }

@@ -154,3 +154,6 @@ export function isNewer(
 ): settings is EvictionSettings {
   return (settings?.version ?? 0) > (than?.version ?? 0)
 }
+
+export const STILL_EVICTS =
+  'evict is none, but when-full is evict, so a full store still evicts: run store config when-full refuse to keep every item'

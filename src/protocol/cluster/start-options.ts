@@ -12,6 +12,7 @@ import {
   type EvictionLists,
   type EvictionSettings,
   isEvicting,
+  LIST_NAMES,
   type ListName,
   NO_EVICTION,
   type PrefixList,
@@ -89,7 +90,11 @@ export function withStartOptions<T extends StoredSettings>(
     options.evicts &&
     !options.evict &&
     (asksForEviction(stored, changed) || stored.startOptions?.isEvictionDeferred === true)
-  return { ...next, startOptions: recordOf(stored.startOptions, options, isDeferred) }
+  // A list that does not fit is not recorded, so the next start tries it again.
+  const merged = mergedLists(stored, options)
+  const unfit = LIST_NAMES.filter((name) => whyNoPrefixList(merged[name] ?? []) !== null)
+  const applied = { ...options, ...Object.fromEntries(unfit.map((name) => [name, undefined])) }
+  return { ...next, startOptions: recordOf(stored.startOptions, applied, isDeferred) }
 }
 
 /** The option that cannot take effect because eviction stays off, if it is new; otherwise null. */
@@ -111,9 +116,7 @@ export function listsWith(
 ): EvictionLists {
   const current = stored.eviction ?? NO_EVICTION
   const changed = changedOptions(stored, options)
-  const merged = isOfUnknownOrigin(stored)
-    ? keptByEither(current, options)
-    : withChanges(current, changed, stored.startOptions)
+  const merged = mergedLists(stored, options)
   const valid = (name: ListName): PrefixList =>
     (whyNoPrefixList(merged[name] ?? []) === null ? merged[name] : current[name]) ?? []
   const lists = { evict: valid('evict'), keep: valid('keep'), except: valid('except') }
@@ -198,7 +201,14 @@ function asksForEviction(stored: StoredSettings, changed: Partial<StartOptions>)
   return stored.startOptions?.isEvictionDeferred === true && changed.ownLimitBytes !== undefined
 }
 
-/** A changed list spares the prefixes that `store config` has added. */
+function mergedLists(stored: StoredSettings, options: StartOptions): EvictionLists {
+  const current = stored.eviction ?? NO_EVICTION
+  return isOfUnknownOrigin(stored)
+    ? keptByEither(current, options)
+    : withChanges(current, changedOptions(stored, options), stored.startOptions)
+}
+
+/** A changed list spares the prefixes that `store config` has added, and omits those that it has removed. */
 function withChanges(
   current: EvictionLists,
   changed: Partial<StartOptions>,
@@ -207,7 +217,9 @@ function withChanges(
   const listOf = (name: ListName, notAdded: PrefixList = []): PrefixList => {
     const [given, list = []] = [changed[name], current[name]]
     if (!given) return list
-    return unionOf(given, withoutPrefixes(list, [...(record?.[name] ?? []), ...notAdded]))
+    const recorded = record?.[name] ?? []
+    const wanted = withoutPrefixes(given, withoutPrefixes(recorded, list))
+    return unionOf(wanted, withoutPrefixes(list, [...recorded, ...notAdded]))
   }
   return { evict: listOf('evict', [ALL_KEYS]), keep: listOf('keep'), except: listOf('except') }
 }
@@ -221,8 +233,10 @@ function keptByEither(current: EvictionLists, options: StartOptions): EvictionLi
   const common = (a: PrefixList, b: PrefixList): PrefixList => unionOf(within(a, b), within(b, a))
   const apart = (list: PrefixList, kept: PrefixList): PrefixList =>
     list.filter((word) => common([word], kept).length === 0)
+  const evictable = common(current.evict, evict)
   return {
-    evict: common(current.evict, evict),
+    // An empty list would end cache mode, and so expose the kept keys to a flush.
+    evict: evictable.length > 0 ? evictable : current.evict,
     keep: unionOf(current.keep, keep),
     except: unionOf(common(excepted, except), [
       ...apart(excepted, keep),

@@ -23,6 +23,8 @@ export interface Unprotected {
   readonly except: PrefixList
   /** Whether they are in a volatile cache. */
   readonly isVolatile: boolean
+  /** Whether the server is older than 0.5, and so has no `--add`, and empties a volatile cache at a change. */
+  readonly isOlder?: boolean
 }
 
 export interface KeepAdvice {
@@ -58,7 +60,13 @@ export function readUnprotected(stats: ReadonlyMap<string, string>): Unprotected
     return { software, use: use as KeyUse, prefix: unescapeKey(prefix.join('/')) }
   })
   const isVolatile = stats.has('volatile_cache')
-  return { found, keep: list('keep_prefixes'), except: list('except_prefixes'), isVolatile }
+  return {
+    found,
+    keep: list('keep_prefixes'),
+    except: list('except_prefixes'),
+    isVolatile,
+    ...(!stats.has('kept_evictions') && { isOlder: true }),
+  }
 }
 
 /** @returns null if nothing was found. `found` may repeat a prefix. */
@@ -77,6 +85,15 @@ export function keepAdviceFor(unprotected: Unprotected): KeepAdvice | null {
   const kept = missingIn(keep, wanted)
   const why = whyNoPrefixList([...keep, ...kept]) ?? whyNoPrefixList(unionOf(except, locks))
   if (why) return { text: `${what}: add them to keep, but ${why}`, commands: [] }
+  if (unprotected.isOlder) {
+    const loss = unprotected.isVolatile
+      ? ', but with this version the change empties the volatile cache'
+      : ''
+    return {
+      text: `${what}: add them to keep, also in the flags of store serve${loss}`,
+      commands: [],
+    }
+  }
   const edits = [
     ['except --remove', tooWide],
     ['except --add', locks],

@@ -193,6 +193,12 @@ export class EvictionPolicy {
     return true
   }
 
+  /** For how many turnovers an item which was added has not been used. */
+  idleTurnovers(hash: number): number {
+    const { slots } = this.#partOf(hash)
+    return this.#ageOf(slots[find(slots, hash, LIVE) + 1] as number) / TURNOVER
+  }
+
   get heldBytes(): number {
     return this.#parts.reduce((sum, { slots }) => sum + slots.byteLength, 0)
   }

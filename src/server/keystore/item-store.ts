@@ -443,7 +443,8 @@ export class ItemStore {
     this.#index.forEachIn(range, (location, hash) => {
       if (!this.#isUnlockedKept(location, hash)) return
       const { expiresAtMs, casUnique } = this.#found
-      sample.push({ hash, use: this.#arena.useAt(location), expiresAtMs, casUnique })
+      const bytes = this.#arena.sizeAt(location) + INDEX_BYTES
+      sample.push({ hash, use: this.#arena.useAt(location), bytes, expiresAtMs, casUnique })
     })
     return sample
   }
@@ -593,10 +594,10 @@ export class ItemStore {
     if (before !== 0 && this.#arena.mayRewrite(before, key.length, end - start)) {
       if (this.#arena.expiresAtMs(before) !== 0) this.#expiringCount--
       this.#arena.rewrite(before, fields, value, start, end)
-      this.uses.written(before, fields.accessedS, useBefore)
+      this.uses.written(before, fields, useBefore)
     } else {
       const location = this.#arena.append(key, fields, value, start, end)
-      this.uses.written(location, fields.accessedS, useBefore)
+      this.uses.written(location, fields, useBefore)
       this.#index.set(key, location)
       this.#count++
       this.#bytes += size + INDEX_BYTES

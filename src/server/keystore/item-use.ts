@@ -14,7 +14,7 @@ const USE_COUNTS = 4
 const REUSED = 2
 /** A use after this pause belongs to another page, and makes the item reused. */
 const PAUSE_MS = 1_000
-/** Items on probation go first while they are at least this share, which gives a new user time to return. */
+/** Items on probation go first while they are at least this share of the bytes, which gives a new user time to return. */
 const PROBATION_SHARE = 1 / 2
 /** How many times longer than other evictable items a reused one may be idle. */
 const REUSED_WEIGHT = 8
@@ -50,18 +50,31 @@ export function idleScoreOf(use: ItemUse, bytes: number, nowMs: number): number 
 export interface EvictionCandidate {
   readonly hash: number
   readonly use: ItemUse
+  readonly bytes: number
   readonly expiresAtMs: number
   readonly casUnique: CasUnique
 }
 
-/** The `count` items of a sample that should be evicted first, in that order. */
+/** The items to evict first, in that order: `share` of the bytes of those that are eligible. */
 export function leastUsed(
   sample: readonly EvictionCandidate[],
-  count: number,
+  share: number,
 ): EvictionCandidate[] {
   const onProbation = sample.filter(({ use }) => !isReused(use))
-  const eligible = onProbation.length >= PROBATION_SHARE * sample.length ? onProbation : sample
-  return eligible.toSorted(byLastUse).slice(0, count)
+  const eligible =
+    sizeOfAll(onProbation) >= PROBATION_SHARE * sizeOfAll(sample) ? onProbation : sample
+  const victims: EvictionCandidate[] = []
+  let leftBytes = share * sizeOfAll(eligible)
+  for (const candidate of eligible.toSorted(byLastUse)) {
+    if (leftBytes <= 0) break
+    victims.push(candidate)
+    leftBytes -= candidate.bytes
+  }
+  return victims
+}
+
+export function sizeOfAll(items: readonly { readonly bytes: number }[]): number {
+  return items.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
 /**

@@ -6,6 +6,7 @@ import { HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import type { Arena } from './arena.ts'
 import { HINTS_MAX } from './eviction-policy.ts'
 import type { HashIndex } from './hash-index.ts'
+import type { StoredFields } from './item.ts'
 import { afterUse, type ItemUse, itemUse, useCountOf, usedMsOf } from './item-use.ts'
 
 /** The reads of a reused item cause at most one hint in each period of this length. */
@@ -36,8 +37,10 @@ export class UseTracker {
   }
 
   /** @param before The use of the item that was replaced; null if there was none. */
-  written(location: number, accessedS: number, before: ItemUse | null): void {
-    const nowMs = Math.max(1_000 * accessedS, this.nowMs)
+  written(location: number, { accessedS, isFetched }: StoredFields, before: ItemUse | null): void {
+    // A read can be later than the time of the next entry.
+    const readMs = isFetched ? usedMsOf(before ?? 0) : 0
+    const nowMs = Math.max(1_000 * accessedS, this.nowMs, readMs)
     const count = before === null ? 0 : useCountOf(afterUse(before, nowMs, 0))
     this.#arena.setUse(location, itemUse(nowMs, count))
     this.useCount++

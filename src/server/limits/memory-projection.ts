@@ -51,6 +51,11 @@ export class MemoryProjection {
     return sizeOf(command, boundAfter(command, before)) - sizeOf(command, before)
   }
 
+  /** Whether the commands so far may have changed the key's item. */
+  hasChanged(key: string): boolean {
+    return this.#isFlushed || this.#changed.has(key)
+  }
+
   /** @param line Any line of the log. Its bytes are valid only during the call. */
   add(line: Buffer): void {
     const bytes = withoutNumber(line)

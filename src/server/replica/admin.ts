@@ -46,7 +46,10 @@ interface ConfigChange {
 
 export class Admin {
   /** null unless there is a volatile cache; see list-change.ts. */
-  listChange: { prepare(lists: EvictionLists, commit: () => Changed): Changed | null } | null = null
+  listChange: {
+    conflictsWith(lists: EvictionLists): boolean
+    prepare(lists: EvictionLists, commit: () => Changed): Changed | null
+  } | null = null
   readonly #parts: Parts
   #onDeposed = (): void => {}
 
@@ -132,6 +135,9 @@ export class Admin {
     if (config.cacheMode && eviction.evict.length === 0) {
       const why = 'cache mode needs eviction: run store config cache-mode off first'
       return { isDone: false, isRefused: true, why }
+    }
+    if (this.listChange?.conflictsWith(eviction)) {
+      return { isDone: false, why: 'another change of the eviction settings is in progress' }
     }
     if (!isCurrent && this.#parts.files.loss === null) {
       const unprepared = this.listChange?.prepare(eviction, () => this.changeEviction(lists))

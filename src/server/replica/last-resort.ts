@@ -7,24 +7,25 @@
  * that is above a lowered limit loses nothing in bulk.
  */
 
-import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { parseCommand } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
+import { mustSurvive } from '../../protocol/possible-sessions.ts'
+import { isExpired } from '../keystore/expiry.ts'
 import { itemBytes } from '../keystore/item-store.ts'
-import { type EvictionCandidate, leastUsed } from '../keystore/item-use.ts'
-import { hashSteps } from '../keystore/use-tracker.ts'
+import { type ItemUse, isReused, sizeOfAll } from '../keystore/item-use.ts'
+import { rejectionOf } from '../keystore/rejections.ts'
 import type { MemoryProjection } from '../limits/memory-projection.ts'
+import { KeptVictims } from './kept-victims.ts'
 import type { Parts } from './parts.ts'
 import type { PendingWrites } from './pending-writes.ts'
-import { type ChosenVictim, type Fit, type Reclaimer, victimOf } from './reclaimer.ts'
+import type { ChosenVictim, Fit, Reclaimer } from './reclaimer.ts'
 
 /** The share of the memory limit that kept items leave to evictable items. */
 const CACHE_SHARE = 1 / 8
+/** The most that evictable items retain while sessions among them are evicted before older, abandoned kept items. */
+const RETAINED_SHARE_MAX = 1 / 4
 /** A write that needs room waits while the writes in flight add more than this share of the limit. */
 const BURST_SHARE = 1 / 4
-/** The least used sixteenth of each sample of kept items is evicted. */
-const SAMPLE_SIZE = 256
-const VICTIM_SHARE = 1 / 16
 
 type LastResortParts = Pick<Parts, 'raft' | 'machine' | 'unapplied' | 'volatileItems'>
 
@@ -33,11 +34,11 @@ export class LastResort {
   readonly #reclaimer: Reclaimer
   readonly #pendingWrites: PendingWrites
   readonly #limitBytes: () => number
-  /** The next victims, and the hash at which the next sample begins. */
-  #candidates: EvictionCandidate[] = []
-  #nextHash = 0
-  /** What the last victim has freed beyond the need of its write. It counts only above the limit. */
-  #surplusBytes = 0
+  readonly #victims: KeptVictims
+  /** The use of the last evictable item that was evicted and may be a session, and the share for such items. */
+  #retained: { readonly use: ItemUse; readonly share: number } | null = null
+  /** The size that the items may have, and the term and the limit for which it was determined. */
+  #ceiling = { bytes: 0, term: 0, limitBytes: 0 }
 
   constructor(
     parts: LastResortParts,
@@ -49,6 +50,8 @@ export class LastResort {
     this.#reclaimer = reclaimer
     this.#pendingWrites = pendingWrites
     this.#limitBytes = limitBytes
+    this.#victims = new KeptVictims(parts, reclaimer)
+    reclaimer.onEvicting = (victims) => this.#retainFor(victims)
   }
 
   get isOn(): boolean {
@@ -57,7 +60,7 @@ export class LastResort {
 
   /** The size below which evictable items are not evicted for lack of memory. */
   get cacheFloorBytes(): number {
-    return this.isOn ? CACHE_SHARE * this.#limitBytes() : 0
+    return this.isOn ? Math.max(CACHE_SHARE, this.#retained?.share ?? 0) * this.#limitBytes() : 0
   }
 
   /** The memory of a volatile cache that logged items cannot take. */
@@ -81,9 +84,13 @@ export class LastResort {
     const costBytes = projection.growthOf(command)
     const freeBytes = this.#freeBytesAfter(projection) - this.reservedBytes
     if (costBytes <= Math.max(0, freeBytes)) return 'now'
-    const { key } = parseCommand(command)
-    const current = machine.find(key)
-    const ownBytes = current ? itemBytes(key.length, current.valueBytes) : 0
+    const parsed = parseCommand(command)
+    const { key } = parsed
+    const current = reclaimer.isChosen(hashOf(key)) ? undefined : machine.look(key)
+    const isFinal =
+      current && !isExpired(current.expiresAtMs, raft.logTimeMs) && !projection.hasChanged(key)
+    if (isFinal && rejectionOf(parsed, current)) return 'now'
+    const ownBytes = current ? itemBytes(key.length, current.value.length) : 0
     if (ownBytes + costBytes + batchBytes > this.#limitBytes()) return 'never'
     if (!this.#areClassesKnown) return 'soon'
 
@@ -91,6 +98,7 @@ export class LastResort {
     // Items in flight cannot be chosen, so a long burst would displace the items that are in use.
     if (isBusy && projection.growthBytes - batchBytes > BURST_SHARE * this.#limitBytes())
       return 'soon'
+    this.#reviewRetained()
     const cacheBytes = reclaimer.cacheBytes + projection.cacheGrowthBytes + this.reservedBytes
     const addedCacheBytes = machine.items.isEvictableKey(key) ? costBytes : 0
     const spareBytes = cacheBytes + addedCacheBytes - this.cacheFloorBytes
@@ -102,13 +110,12 @@ export class LastResort {
       if (freedBytes < wantedBytes && isBusy) return 'soon'
       lackingBytes -= freedBytes
     }
-    const victims = this.#choose(lackingBytes, key)
+    const victims = this.#victims.choose(lackingBytes, key)
     lackingBytes -= sizeOfAll(victims)
     // If locks take the rest, or the item is huge, the evictable items give up their share.
     if (lackingBytes > reclaimer.cacheBytes + this.reservedBytes) return isBusy ? 'soon' : 'never'
     if (!reclaimer.evict(victims, 'kept')) return 'soon'
-    if (lackingBytes > 0) lackingBytes -= reclaimer.evictCache(lackingBytes, key)
-    this.#surplusBytes = Math.max(0, -lackingBytes)
+    if (lackingBytes > 0) reclaimer.evictCache(lackingBytes, key)
     return 'now'
   }
 
@@ -127,9 +134,15 @@ export class LastResort {
     const leftBytes = this.#freeBytesAfter(projection) + loggedBytes - entitledBytes
     if (leftBytes >= 0) return
     const lackingBytes = this.#lackAfterSweep(addedBytes, leftBytes + addedBytes)
-    const victims = this.#choose(lackingBytes, null)
-    if (!this.#reclaimer.evict(victims, 'kept')) return
-    this.#surplusBytes = Math.max(0, sizeOfAll(victims) - lackingBytes)
+    const victims = this.#victims.choose(lackingBytes, null)
+    this.#reclaimer.evict(victims, 'kept')
+  }
+
+  /** Whether a logged item may be a session, and was used later than a kept item that is about to go. */
+  isRecentSession({ key, hash }: ChosenVictim): boolean {
+    if (!this.isCrowded(this.cacheFloorBytes) || !mustSurvive(key)) return false
+    const keptUse = this.#victims.nextUse()
+    return keptUse !== null && this.#parts.machine.items.uses.get(hash) > keptUse
   }
 
   get #areClassesKnown(): boolean {
@@ -139,49 +152,47 @@ export class LastResort {
 
   #freeBytesAfter({ growthBytes }: MemoryProjection): number {
     const usedBytes = this.#parts.machine.items.bytes + growthBytes - this.#reclaimer.pendingBytes
-    return this.#limitBytes() - usedBytes
+    return this.#ceilingBytes() - usedBytes
   }
 
+  /** The limit, or the larger size that this leader has found. That size follows the kept items down. */
+  #ceilingBytes(): number {
+    const {
+      raft: { term },
+      machine,
+    } = this.#parts
+    const { bytes, keptBytes } = machine.items
+    const limitBytes = this.#limitBytes()
+    if (!this.#areClassesKnown) return limitBytes
+    if (this.#ceiling.term !== term || this.#ceiling.limitBytes !== limitBytes) {
+      this.#ceiling = { bytes: Math.min(bytes, keptBytes + this.cacheFloorBytes), term, limitBytes }
+    }
+    // Without a margin, an item that is stored and deleted would lower the ceiling each time.
+    this.#ceiling.bytes = Math.min(this.#ceiling.bytes, keptBytes + 2 * this.cacheFloorBytes)
+    return Math.max(limitBytes, this.#ceiling.bytes)
+  }
+
+  /** If the items exceed the ceiling, each write removes at most its own size of that excess. */
   #lackAfterSweep(costBytes: number, freeBytes: number): number {
-    const lackingBytes = costBytes - (freeBytes >= 0 ? freeBytes : this.#surplusBytes)
+    const lackingBytes = costBytes - Math.max(freeBytes, -costBytes)
     return lackingBytes > 0 ? lackingBytes - this.#reclaimer.sweep(lackingBytes) : lackingBytes
   }
 
-  /** The least used kept items that together have `wantedBytes`, or all that can be evicted. */
-  #choose(wantedBytes: number, sparedKey: string | null): ChosenVictim[] {
-    if (wantedBytes <= 0) return []
-    const { machine, unapplied } = this.#parts
-    const victims: ChosenVictim[] = []
-    const taken = new Set(sparedKey === null ? [] : [hashOf(sparedKey)])
-    const isEligible = ({ hash }: EvictionCandidate): boolean =>
-      !taken.has(hash) && !this.#reclaimer.isChosen(hash)
-    for (let bytes = 0; bytes < wantedBytes; ) {
-      if (this.#candidates.length === 0) this.#candidates = this.#sample(isEligible)
-      const candidate = this.#candidates.shift()
-      if (!candidate) break
-      const isIdle = isEligible(candidate) && !unapplied.hasAny([candidate.hash])
-      const found = isIdle ? machine.items.findKept(candidate) : null
-      if (found || !isIdle) taken.add(candidate.hash)
-      if (!found) continue
-      const victim = victimOf(candidate.hash, found)
-      victims.push(victim)
-      bytes += victim.bytes
-    }
-    return victims
+  /** Stops the growth of the kept items at the expense of sessions that are not kept. */
+  #retainFor(victims: readonly ChosenVictim[]): void {
+    const { machine, volatileItems } = this.#parts
+    if (!this.isOn || volatileItems) return
+    const leftShare = 1 - machine.items.keptBytes / this.#limitBytes()
+    const session =
+      leftShare < 2 * RETAINED_SHARE_MAX && victims.find(({ key }) => mustSurvive(key))
+    if (!session) return
+    const share = Math.min(RETAINED_SHARE_MAX, Math.max(leftShare, this.#retained?.share ?? 0))
+    this.#retained = { use: machine.items.uses.get(session.hash), share }
   }
 
-  #sample(isEligible: (candidate: EvictionCandidate) => boolean): EvictionCandidate[] {
-    const { items } = this.#parts.machine
-    const sample: EvictionCandidate[] = []
-    for (const range of hashSteps(items.count, SAMPLE_SIZE, this.#nextHash)) {
-      for (const candidate of items.keptIn(range)) if (isEligible(candidate)) sample.push(candidate)
-      this.#nextHash = (range[1] + 1) % HASHES
-      if (sample.length >= SAMPLE_SIZE) break
-    }
-    return leastUsed(sample, Math.ceil(VICTIM_SHARE * sample.length))
+  #reviewRetained(): void {
+    if (!this.#retained) return
+    const use = this.#victims.nextUse()
+    if (use === null || isReused(use) || use >= this.#retained.use) this.#retained = null
   }
-}
-
-function sizeOfAll(victims: readonly ChosenVictim[]): number {
-  return victims.reduce((sum, { bytes }) => sum + bytes, 0)
 }

@@ -65,8 +65,13 @@ export class ListChange {
     return change !== null && change.phase !== 'measuring' && !change.rule.allowsKey(key)
   }
 
+  /** Whether a change to other lists is in progress, which would override these. */
+  conflictsWith(lists: EvictionLists): boolean {
+    return this.#change !== null && !areSameLists(this.#change.lists, lists)
+  }
+
   /**
-   * Begins a change, which then continues without further requests.
+   * Begins a change, which then continues without further requests. Check `conflictsWith` first.
    * @returns null if the lists may be proposed now.
    */
   prepare(lists: EvictionLists, commit: () => Changed): Changed | null {
@@ -84,9 +89,6 @@ export class ListChange {
       ...progress,
     }
     const { phase, count, movedCount } = this.#change
-    if (!areSameLists(this.#change.lists, lists)) {
-      return { isDone: false, why: 'another change of the eviction settings is in progress' }
-    }
     if (phase === 'moved') return null
     this.#options.parts.wake()
     const why = `${WRITING_KEPT}: ${movedCount} of ${count}`
@@ -145,7 +147,7 @@ export class ListChange {
   }
 
   #fail({ lists, bytes }: Change): void {
-    const why = `the disk has no room for the ${sizeText(bytes)} of items that would become kept, so the settings are unchanged: free some disk space, and try again`
+    const why = `the disk has no room for the ${sizeText(Math.max(bytes, 1024))} of items that would become kept, so the settings are unchanged: free some disk space, and try again`
     this.#options.parts.options.logger.warn({}, why)
     this.#failure = { lists, why, atMs: this.#nowMs }
     this.#change = null

@@ -3,6 +3,7 @@
  * only on demand, when memory is scarce, and only once between two applied entries.
  */
 import { commandsIn } from '../../protocol/commands/commands.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
 import { MemoryProjection } from '../limits/memory-projection.ts'
 import type { Parts } from './parts.ts'
 
@@ -21,9 +22,12 @@ interface Progress {
 
 export class PendingWrites {
   readonly #parts: Parts
+  readonly #isChosen: (hash: number) => boolean
   #progress: Progress | null = null
 
-  constructor(parts: Parts) {
+  /** @param isChosen Whether an item's eviction is in flight, so that its memory counts as free. */
+  constructor(parts: Parts, isChosen: (hash: number) => boolean) {
+    this.#isChosen = isChosen
     this.#parts = parts
   }
 
@@ -33,7 +37,8 @@ export class PendingWrites {
     return new MemoryProjection({
       bytes: machine.items.bytes,
       isCacheMode: (machine.config.cacheMode ?? raft.config.cacheMode) === 'on',
-      lookUp: (key) => machine.look(key)?.value,
+      lookUp: (key) =>
+        machine.evictsKept && this.#isChosen(hashOf(key)) ? undefined : machine.look(key)?.value,
       isEvictable: machine.evictsKept ? (key) => machine.items.isEvictableKey(key) : undefined,
     })
   }

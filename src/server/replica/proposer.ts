@@ -67,7 +67,7 @@ export class Proposer {
     this.#proposals = proposals
     this.#parts = parts
     this.#raft = parts.raft
-    this.#pendingWrites = new PendingWrites(parts)
+    this.#pendingWrites = new PendingWrites(parts, (hash) => this.reclaimer.isChosen(hash))
     this.reclaimer = new Reclaimer(parts, (command) => this.#proposeOwn(command, 'any'))
     this.lastResort = new LastResort(
       parts,

@@ -14,10 +14,12 @@ import {
   type Victim,
 } from '../../protocol/commands/removal-lines.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
+import { mustSurvive } from '../../protocol/possible-sessions.ts'
 import { isExpired } from '../keystore/expiry.ts'
 import { BUCKETS, bucketOf } from '../keystore/expiry-bounds.ts'
 import type { FoundItem } from '../keystore/item.ts'
 import { type ItemStore, itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { EntryId } from '../raft/types.ts'
 import type { Parts } from './parts.ts'
@@ -36,6 +38,8 @@ const LINE_VICTIMS_MAX = 128
 const EXAMINED_MAX = 32_768
 /** If eviction is possible, the search ends once it has examined this many per expired item. */
 const EXAMINED_PER_EXPIRED = 64
+/** How many other victims are tried in place of a possible session that LRU would still hold. */
+const SESSION_CHANCES = 8
 
 /** An item to evict, and the memory that this frees. */
 export interface ChosenVictim extends Victim {
@@ -55,6 +59,8 @@ interface Pending {
 }
 
 export class Reclaimer {
+  /** Called with the evictable items whose eviction is proposed. */
+  onEvicting: (victims: readonly ChosenVictim[]) => void = () => {}
   readonly #parts: Parts
   readonly #propose: (line: Buffer) => EntryId | null
   readonly #pending: Pending[] = []
@@ -114,11 +120,12 @@ export class Reclaimer {
 
   /** The evictable item that would go next; null if there is none. */
   nextVictim(): ChosenVictim | null {
-    return this.#areListsChanging ? null : nextVictimIn(this.#parts.machine.items, this.#chosen)
+    return this.#areListsChanging ? null : nextVictimIn(this.#parts.machine, this.#chosen)
   }
 
   /** Proposes to evict these items. @returns false if Raft refuses that. */
   evict(all: readonly ChosenVictim[], kind: 'kept' | 'evictable'): boolean {
+    if (kind === 'evictable') this.onEvicting(all)
     for (let at = 0; at < all.length; at += LINE_VICTIMS_MAX) {
       const victims = all.slice(at, at + LINE_VICTIMS_MAX)
       const hashes = victims.map(({ hash }) => hash | 0)
@@ -273,8 +280,30 @@ export class Reclaimer {
   }
 }
 
-/** @param spared Signed hashes to skip. */
-export function nextVictimIn(items: ItemStore, spared: ReadonlySet<number>): ChosenVictim | null {
+/**
+ * The ranking evicts an unread item early, but the session of a new user has not been read yet. So
+ * under `when-full evict`, a possible session stays for a turnover, as it would in memcached.
+ * @param spared Signed hashes to skip.
+ */
+export function nextVictimIn(
+  { items, evictsKept }: StateMachine,
+  spared: ReadonlySet<number>,
+): ChosenVictim | null {
+  if (!evictsKept) return lowestRankedIn(items, spared)
+  let oldest: ChosenVictim | null = null
+  let longestIdle = -1
+  for (let chance = 0; chance <= SESSION_CHANCES; chance++) {
+    const victim = lowestRankedIn(items, spared)
+    if (!victim) break
+    const idle = items.evictable?.policy.idleTurnovers(victim.hash) ?? 0
+    if (idle >= 1 || !mustSurvive(victim.key)) return victim
+    if (idle > longestIdle) oldest = victim
+    longestIdle = Math.max(longestIdle, idle)
+  }
+  return oldest
+}
+
+function lowestRankedIn(items: ItemStore, spared: ReadonlySet<number>): ChosenVictim | null {
   const hash = items.evictable?.policy.chooseVictim(spared) ?? null
   const found = hash === null ? null : items.findEvictable(hash)
   return hash === null || !found ? null : victimOf(hash, found)

@@ -221,6 +221,7 @@ export class Replica {
         const transit = this.volatileCache?.transit
         return transit && !transit.isEmpty ? transit.machine : null
       },
+      isCacheFlushPending: () => this.volatileCache?.isFlushPending === true,
       isOnlyLeader: () => this.#isOnlyLeader,
       isDelegatedTo: ({ delegation }) => delegation?.holdsFor(raft, options) === true,
       keepsUp: () =>
@@ -699,7 +700,8 @@ export class Replica {
   #maintainEviction(nowMs: number): void {
     const { items } = this.machine
     this.#accessHints.sendDue(nowMs, this.#ranksKept)
-    if (this.machine.evictsKept && this.#isHalfKept) this.#useFile.saveIfDue(nowMs)
+    const isHalfFull = items.bytes > this.proposer.memoryLimitBytes / 2
+    if (this.machine.evictsKept && isHalfFull) this.#useFile.saveIfDue(nowMs)
     if (!items.evictable) return
     if (items.evictable.isCounting) {
       items.countEvictable()
@@ -710,11 +712,10 @@ export class Replica {
   /** Whether the use of kept items matters: they may be evicted, or status will soon advise that. */
   get #ranksKept(): boolean {
     const { evictsKept, items } = this.machine
-    return evictsKept || (items.evictable !== null && this.#isHalfKept)
-  }
-
-  get #isHalfKept(): boolean {
-    return this.machine.items.keptBytes > this.proposer.memoryLimitBytes / 2
+    return (
+      evictsKept ||
+      (items.evictable !== null && items.keptBytes > this.proposer.memoryLimitBytes / 2)
+    )
   }
 
   /**

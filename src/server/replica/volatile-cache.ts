@@ -70,6 +70,8 @@ export class VolatileCache {
   #flushedAtMs = 0
   /** The flushes of this cache that have been passed on to the logged evictable items. */
   #clearCount = 0
+  /** The entry that passes on the last delayed flush. */
+  #flushIndex = 0
   #tickedMs = Number.NEGATIVE_INFINITY
   /** The term whose CAS uniques are being issued, and the position in its range. */
   #term = 0
@@ -98,6 +100,12 @@ export class VolatileCache {
     const { machine: logged } = this.#parts
     if (!logged.items.isEvictableKey(key) || logged.find(key)) return null
     return this.transit.machineFor(key) ? null : this.machine
+  }
+
+  /** Whether a delayed flush has yet to remove the evictable items of the log. */
+  get isFlushPending(): boolean {
+    if (this.#flushIndex > this.#parts.machine.appliedIndex) return true
+    return this.machine.items.clearCount !== this.#clearCount && this.#hasLoggedItems
   }
 
   /** Advances the time, which may remove items. No entry is needed, since they cannot reappear. */
@@ -282,8 +290,10 @@ export class VolatileCache {
     }
     if (this.#memory.trim()) this.#parts.wake()
     // A delayed flush has become due.
-    if (items.clearCount !== this.#clearCount && this.#hasLoggedItems && !this.#propose(EVICT_ALL))
-      return
+    if (items.clearCount !== this.#clearCount && this.#hasLoggedItems) {
+      if (!this.#propose(EVICT_ALL)) return
+      this.#flushIndex = this.#parts.raft.log.lastIndex
+    }
     this.#clearCount = items.clearCount
     this.listChange.runDue()
   }

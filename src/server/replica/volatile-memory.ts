@@ -91,7 +91,7 @@ export class VolatileMemory {
     if (line && hasKey(line, 0)) spared.add(hashOf(parseCommand(line).key) | 0)
     for (let freedBytes = 0; this.#excessBytes > 0; ) {
       if (freedBytes >= bytesMax) return true
-      const victim = nextVictimIn(items, spared)
+      const victim = nextVictimIn(this.#cache, spared)
       const logged = this.#evictLoggedBefore(victim)
       if (!logged && victim) items.evict(victim, timeMs)
       const evicted = logged ?? victim
@@ -103,9 +103,11 @@ export class VolatileMemory {
 
   /** Evicts the next logged item, unless the volatile item `rival` has been used less. */
   #evictLoggedBefore(rival: ChosenVictim | null): ChosenVictim | null {
-    const { reclaimer } = this.#logged
+    const { reclaimer, lastResort } = this.#logged
     const victim = reclaimer.cacheBytes > 0 && this.#mayEvictLogged ? reclaimer.nextVictim() : null
     if (!victim) return null
+    const hasPages = rival && this.#cache.items.bytes > lastResort.cacheFloorBytes / 2
+    if (hasPages && lastResort.isRecentSession(victim)) return null
     const scoreIn = ({ items }: StateMachine, { hash, bytes }: ChosenVictim): number =>
       idleScoreOf(items.uses.get(hash), bytes, this.#cache.timeMs)
     if (rival && scoreIn(this.#cache, rival) > scoreIn(this.#parts.machine, victim)) return null

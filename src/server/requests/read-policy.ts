@@ -64,6 +64,8 @@ export interface ReadFacts {
   volatileItemsFor(key: string): Items | null
   /** The items on their way from a volatile cache to the log; null if there are none. */
   itemsInTransit(): Items | null
+  /** Whether a delayed flush has emptied a volatile cache, but not yet removed the logged evictable items. */
+  isCacheFlushPending(): boolean
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
   isOnlyLeader(): boolean
   /** Whether this client confirms the leader's term itself. */
@@ -114,7 +116,7 @@ export class ReadPolicy {
     const facts = this.#facts
     if (facts.fills.lastIndex > 0 || facts.isCacheSuspected() || facts.itemsInTransit())
       return false
-    return !this.#mayBeOverdue(facts.raft.logTimeMs)
+    return !facts.isCacheFlushPending() && !this.#mayBeOverdue(facts.raft.logTimeMs)
   }
 
   /**
@@ -197,6 +199,7 @@ export class ReadPolicy {
   #isOverdueIn(items: Items, key: string): boolean {
     const machine = this.#facts.machine()
     const timeMs = this.#facts.raft.logTimeMs
+    if (this.#facts.isCacheFlushPending() && machine.items.isEvictableKey(key)) return true
     if (items === machine && !this.#mayBeOverdue(timeMs)) return false
     const found = items.find(key)
     if (!found) return false

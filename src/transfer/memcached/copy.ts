@@ -4,12 +4,12 @@ import { StoreError } from '../../client/errors.ts'
 import { type Io, sleep } from '../../io/io.ts'
 import { recognizeKey } from '../../protocol/known-keys.ts'
 import { textOf } from '../../protocol/latin1.ts'
+import { mayBeSession } from '../../protocol/possible-sessions.ts'
 import { counted } from '../../protocol/words.ts'
 import { InterruptedError } from '../errors.ts'
 import { PassingError } from './link.ts'
 import { COPY_UNIQUES, CopyPass, type PassResult, SLACK_S } from './pass.ts'
 import type { Peer } from './peer.ts'
-import { mayBeSession } from './possible-sessions.ts'
 import type { Selection } from './selection.ts'
 import { listedPrefixesOf } from './selection.ts'
 import type { CopyState, KeyRecord, StateHeader } from './state.ts'
@@ -89,6 +89,7 @@ export class Copy {
   readonly #task: CopyTask
   readonly #peers: readonly Peer[]
   #passCount = 0
+  #omittedCount = 0
   #batchKeys: number = BATCH_KEYS.max
   /** Each peer's count of evictions when this copy first asked, and last. */
   readonly #evictions = new Map<Peer, { readonly first: number; last: number }>()
@@ -126,13 +127,14 @@ export class Copy {
   }
 
   async #count(target: Peer): Promise<Omit<Copied, 'last' | 'asOfMs'>> {
-    const { io, sources, state } = this.#task
+    const { io, sources, state, selection, onNote } = this.#task
     const found = new Set<KeyRecord | undefined>()
     let [targetCount, releasedCount, missingCount] = [0, 0, 0]
     await this.#listSelected(target, (key) => {
       targetCount++
       found.add(state.records.get(key))
     })
+    let omittedCount = this.#omittedCount
     const soonS = io.clock.wallMs() / 1000 + SLACK_S
     const missing = [...state.records].filter(([, record]) => {
       if (record.status === 'released') releasedCount++
@@ -143,8 +145,13 @@ export class Copy {
     while (missing.length > 0) {
       const keys = missing.splice(-KEYS_AT_ONCE)
       const answers = await target.ask(keys.map(([key]) => ({ kind: 'inspect', key })))
-      missingCount += answers.filter(({ status }) => status === 'missing').length
+      for (const [key] of keys.filter((_, at) => answers[at]?.status === 'missing')) {
+        if (selection.isOptional?.(key)) omittedCount++
+        else missingCount++
+      }
     }
+    if (omittedCount > 0)
+      onNote(`${target.name} lacks ${counted(omittedCount, 'evictable key')} that may be sessions`)
     const evictionsOf = (peer: Peer): number => {
       const { first = 0, last = 0 } = this.#evictions.get(peer) ?? {}
       return Math.max(0, last - first)
@@ -197,10 +204,14 @@ export class Copy {
   }
 
   async #emptyTarget(): Promise<void> {
-    const { target, state, ifOccupied, signal, onNote } = this.#task
+    const { target, state, selection, ifOccupied, signal, onNote } = this.#task
     const sourceCount = await this.#surveySources()
     const keys = new Set<string>()
-    await this.#listSelected(target, (key) => keys.add(key))
+    const replaces = ifOccupied === 'replace' && sourceCount > 0
+    await this.#listSelected(
+      target,
+      (key) => (replaces || !selection.isOptional?.(key)) && keys.add(key),
+    )
     if (keys.size === 0) return
     const [example = ''] = keys
     const what = `${counted(keys.size, 'key')} that the copy covers, such as ${textOf(example)}`
@@ -292,6 +303,7 @@ export class Copy {
       })
       this.#batchKeys = Math.min(BATCH_KEYS.max, 2 * this.#batchKeys)
       await assertSamePeers()
+      this.#omittedCount = pass.result.omittedCount
       onPass(pass.result, io.clock.wallMs() - startMs)
       return { result: pass.result, startMs }
     })

@@ -42,6 +42,8 @@ export class PassResult {
   duplicateCount = 0
   storedCount = 0
   deletedCount = 0
+  /** The optional items for which the target has no room. */
+  omittedCount = 0
   /** The items that the target has refused, and one of them. */
   refusedCount = 0
   refusal: { readonly key: string; readonly why: string } | null = null
@@ -76,7 +78,10 @@ export class CopyPass {
     const changed: [string, KeyRecord][] = []
     for (const entry of state.records) if (this.#isDue(entry[1])) changed.push(entry)
     // A full target later evicts the oldest copies first, so those must be the least used.
-    const due = changed.sort((a, b) => a[1].accessedS - b[1].accessedS).map(([key]) => key)
+    const byUse = changed.sort((a, b) => a[1].accessedS - b[1].accessedS).map(([key]) => key)
+    // memcached gives its memory to the sizes that arrive first.
+    const isOptional = (key: string): boolean => selection.isOptional?.(key) === true
+    const due = [...byUse.filter((key) => !isOptional(key)), ...byUse.filter(isOptional)]
     for (let first = 0; first < due.length; ) {
       const batch = this.#batchFrom(due, first)
       await this.#update(batch)
@@ -247,6 +252,7 @@ export class CopyPass {
   }
 
   #noteRefused(key: string, why: string): void {
+    if (this.#options.selection.isOptional?.(key)) return void this.result.omittedCount++
     this.result.refusedCount++
     this.result.refusal ??= { key, why }
   }

@@ -8,15 +8,17 @@ import {
   prefixesOf,
   withoutPrefixes,
 } from '../../protocol/cluster/eviction-settings.ts'
+import { isSessionLock, mustSurvive } from '../../protocol/possible-sessions.ts'
 import { EvictionRule } from '../../server/keystore/evictable.ts'
 import type { StatLines } from './peer.ts'
-import { isSessionLock, mustSurvive } from './possible-sessions.ts'
 
 export interface Selection {
   /** They identify the copy, as latin1 strings. Every selected key has one, unless `hasOthers`. */
   readonly prefixes: readonly string[]
   readonly hasOthers?: boolean
   includes(key: string): boolean
+  /** Whether a selected key is evictable, so that a copy is complete without it. */
+  isOptional?(key: string): boolean
 }
 
 /** The prefixes that a listing needs in order to find every selected key. */
@@ -59,7 +61,12 @@ export function selectSurviving(lists: EvictionLists): Selection {
   const cache = prefixesOf(namedCacheOf(lists))
   const includes = (key: string): boolean =>
     kept.includes(key) || (mustSurvive(key) && !cache.some((prefix) => key.startsWith(prefix)))
-  return { prefixes: kept.prefixes, hasOthers: true, includes }
+  return {
+    prefixes: kept.prefixes,
+    hasOthers: true,
+    includes,
+    isOptional: (key) => !kept.includes(key),
+  }
 }
 
 /** The prefixes that an operator has declared to be evictable. */

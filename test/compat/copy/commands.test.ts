@@ -330,3 +330,23 @@ test.each(DIRECTIONS)(
     expect(keys.filter((key, at) => found[at] !== expected.get(key)).map(escapeKey)).toEqual([])
   },
 )
+
+test('cached pages that look like sessions fail neither an import nor an export', async () => {
+  const memcached = await startRealMemcached(['-m', '4'])
+  const store = await startStore('--keep', 's:', '--cache-mode')
+  const [old, fresh] = [binaryClient(memcached.port), binaryClient(store.port)]
+  const pages = Array.from({ length: 400 }, (_, at) => `page:${`${at}`.padStart(32, 'a')}`)
+  await Promise.all([
+    old.set('s:a', '1'),
+    ...pages.map((key) => fresh.set(key, 'x'.repeat(20_000))),
+  ])
+  expect((await startCopy(store, 'import', '--from-memcached', memcached.address).ended).code).toBe(
+    0,
+  )
+  const back = startCopy(store, 'export', '--to-memcached', memcached.address, '--replace')
+  expect(await back.ended).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('may be sessions'),
+  })
+  expect(await old.get('s:a')).toBe('1')
+})

@@ -180,10 +180,13 @@ export class KeepRun {
   async #crawl(): Promise<void> {
     const world = this.#world
     const pauseMs = world.pick([30, 100])
+    const revisits = world.chance(0.25)
     for (; this.#isRunning; await this.#sleep(pauseMs)) {
       const sets = Array.from({ length: world.integer(1, 4) }, () => {
         const { key } = this.#newKey(world.pick(['session:', 'session:', 'either:', 'page:']))
-        return storeRequest('set', key, this.#newValue())
+        // An old session may be a victim whose eviction is in flight.
+        const old = `session:old${this.#nextId % 200}`
+        return storeRequest('set', revisits ? old : key, this.#newValue())
       })
       await this.#ask(sets.join(''))
     }

@@ -98,6 +98,37 @@ describe.each([true, false])('one server (volatile: %s)', (isVolatile) => {
     expect(keptEvictions()).toBe(17)
   })
 
+  test('stays within the limit if victims are written again', async () => {
+    const { store, server } = await start()
+    for (let round = 0; round < 8; round++) await store(keys('session:', 1_100 + 50 * round))
+    expect(server.replica?.machine.items.bytes).toBeLessThanOrEqual(MIB)
+  })
+
+  test('above a lowered limit, evicts once for an item that is stored and deleted', async () => {
+    const { store, restart, limits, ask, keptEvictions } = await start()
+    await store(keys('session:', 900))
+    limits.memoryBytes = MIB / 2
+    await restart()
+    for (let round = 0; round < 20; round++) await ask(set('page', VALUE), 'delete page\r\n')
+    expect(keptEvictions()).toBe(1)
+  })
+
+  test('evicts a few large unused items before many small sessions in use', async () => {
+    const { store, found } = await start()
+    const users = keys('session:', 3_000)
+    await store(users, 'v')
+    await found([...users, ...users])
+    for (const key of keys('session:result', 30)) await store([key], 'x'.repeat(100_000))
+    expect(await found(users)).toBe(users.length)
+  })
+
+  test('evicts no kept item for pages that look like sessions', async () => {
+    const { store, keptEvictions } = await start()
+    await store(keys('session:', 0.85 * CAPACITY))
+    await store(keys(`page:${'a'.repeat(32)}`, 2 * CAPACITY))
+    expect(keptEvictions()).toBe(0)
+  })
+
   test('refuses writes again after when-full refuse, also after a restart', async () => {
     const { crawl, cluster, restart, ask } = await start()
     await crawl('a', 2 * CAPACITY)
@@ -146,6 +177,49 @@ test.each([1, 2])(
     expect(keptEvictions()).toBeGreaterThan(CAPACITY)
   },
 )
+
+test('an add that fails at a follower evicts nothing', async () => {
+  const scenario = await started(1, 3, { limits: { memoryBytes: MIB, diskReserveBytes: 0 } })
+  await configure(scenario.cluster, 'when-full evict')
+  const { store, keptEvictions } = siteOf(scenario, leaderOf(scenario))
+  await store(keys('session:', 1_000))
+  const add = `add session:999 0 0 100000\r\n${'x'.repeat(100_000)}\r\n`
+  expect(await scenario.connect(followerOf(scenario)).ask(add)).toBe('NOT_STORED\r\n')
+  expect(keptEvictions()).toBe(0)
+})
+
+describe('a volatile cache whose disk stalls', () => {
+  test('acknowledges no change of a list that an abandoned change would override', async () => {
+    const { cluster, scenario, server, stall } = await startVolatile(1, {
+      limits: { memoryBytes: 8 * MIB, diskReserveBytes: null },
+      segmentBytes: 400_000,
+    })
+    await siteOf(scenario, server).store(keys('page', 2_000))
+    const edit = (how: string) => cluster.ask(`eviction ${how} keep page\r\n`, server, 'end\r\n')
+    const release = stall()
+    await edit('add')
+    await cluster.pass(500)
+    expect(await edit('remove')).toContain('another change')
+    release()
+    await configure(cluster, 'eviction remove keep page')
+    await cluster.pass(5_000)
+    expect(server.replica?.machine.config.eviction?.keep).toEqual(['session:'])
+  })
+
+  test('serves no logged evictable item after a delayed flush', async () => {
+    const { cluster, scenario, server, stall, ask } = await startVolatile()
+    await ask(set('session:1', 'v'))
+    await configure(cluster, 'eviction keep other:')
+    const release = stall()
+    expect(await ask('flush_all 2\r\n')).toBe('OK')
+    await cluster.pass(3_000)
+    const reader = scenario.connect(server)
+    reader.send('mg session:1\r\n')
+    await cluster.pass(200)
+    release()
+    expect(await reader.reply()).toBe('EN\r\n')
+  })
+})
 
 test('when-full evict is refused while a member is older', async () => {
   const cluster = new SmallCluster(({ servers }) =>

@@ -85,6 +85,20 @@ test('a changed list spares the prefixes that store config has added', () => {
   expect(start(stored, { evict: ['page:'] }).eviction?.evict).toEqual(['page:'])
 })
 
+test('a changed list omits the prefixes that store config has removed', () => {
+  expect(start(configured(FIRST, { keep: [] }), { keep: ['a:', 'c:'] }).eviction?.keep).toEqual([
+    'c:',
+  ])
+})
+
+test('a list that does not fit applies at a later start', () => {
+  const keep = ['a:', ...Array.from({ length: 31 }, (_, at) => `p${at}:`)]
+  const options = { keep: ['a:', 'new:'] }
+  const full = start(configured(FIRST, { keep }), options)
+  expect(full.eviction?.keep).toEqual(keep)
+  expect(start(configured(full, { keep: ['a:'] }), options).eviction?.keep).toEqual(options.keep)
+})
+
 test('-M ends every kind of eviction, and its removal applies the other options again', () => {
   const off = start(FIRST, { evicts: false })
   expect([off.eviction?.evict, off.cacheMode, off.whenFull]).toEqual([[], undefined, undefined])
@@ -108,6 +122,11 @@ describe('a directory without a record', () => {
     const next = start(stored, options)
     expect(next.eviction).toMatchObject({ keep: ['a:', 'b:', 'c:'], except: ['b:lock', 'c:lock'] })
     expect(start(next, options)).toEqual(next)
+  })
+
+  test('stays in cache mode if the evict lists have nothing in common', () => {
+    const stored = configured({ cacheMode: 'on' }, { evict: ['page:'] })
+    expect(start(stored, { evict: ['fragment:'] })).toMatchObject(stored)
   })
 
   test('stays without eviction if that was turned off', () => {

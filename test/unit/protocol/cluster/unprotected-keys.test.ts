@@ -30,8 +30,18 @@ function storeWith(lists: Partial<EvictionLists>, keys: readonly string[]): Item
 /** The advice as `store status` derives it from `stats`. */
 function adviceOf(items: ItemStore, userPrefix = '') {
   const stats = new Map(statsOfUnprotected(unprotectedIn({ stores: [items] }, userPrefix)))
-  return keepAdviceFor(readUnprotected(stats))
+  return keepAdviceFor(readUnprotected(stats.set('kept_evictions', '0')))
 }
+
+test('gives no command for version 0.4, where a change empties the volatile cache', () => {
+  const stats = new Map(
+    statsOfUnprotected(unprotectedIn({ stores: [storeWith({}, [DJANGO + ID])] })),
+  )
+  expect(keepAdviceFor(readUnprotected(stats.set('volatile_cache', 'on')))).toEqual({
+    text: expect.stringContaining('empties the volatile cache'),
+    commands: [],
+  })
+})
 
 test('names the software and the prefixes to add, but no ID', () => {
   const items = storeWith({ keep: ['queue:'] }, [DJANGO + ID, 'rlflx:10.0.0.7', 'page:1'])

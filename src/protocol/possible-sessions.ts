@@ -2,7 +2,7 @@
  * Judges keys that no pattern of known-keys.ts matches. Pure. A cached page that is taken for a session
  * is merely copied, whereas a missed session logs a user out, so the rules are generous.
  */
-import { needsKeeping, recognizeKey } from '../../protocol/known-keys.ts'
+import { needsKeeping, recognizeKey } from './known-keys.ts'
 
 /** Parts of the keys of well-known caches; docs/reference/key-patterns.md gives their sources. */
 const KNOWN_CACHE = new RegExp(
@@ -20,10 +20,13 @@ const ANY_LOCK = /(^|[:._/-])(lock|mutex)([:./]|$)/i
 /** CodeIgniter and PHP's extension memcache append this to the key of the session. */
 const LOCK_SUFFIX = /[:.]lock$/
 const TOKEN_LENGTH_MIN = 20
+/** Tomcat and Jetty append the names of nodes to a session's ID. */
+const NODE_SUFFIX = /([-.][a-z]{1,8}\d{1,3}){1,2}$/
 const UUID_AT_END = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 export function mayBeSession(key: string): boolean {
-  if (!SESSION_NAME.test(key) && !endsInToken(key)) return false
+  const hasToken = endsInToken(key) || endsInToken(key.replace(NODE_SUFFIX, ''))
+  if (!hasToken && !SESSION_NAME.test(key)) return false
   return !KNOWN_CACHE.test(key) && !ANY_LOCK.test(key)
 }
 
@@ -35,8 +38,8 @@ export function mustSurvive(key: string): boolean {
 
 /** A copy of such a lock would outlive its holder. */
 export function isSessionLock(key: string): boolean {
-  if (LOCK_SUFFIX.test(key)) return endsInToken(key.replace(LOCK_SUFFIX, ''))
-  return recognizeKey(key)?.use === 'sessionLock'
+  const owner = key.replace(LOCK_SUFFIX, '')
+  return recognizeKey(owner)?.use === (owner === key ? 'sessionLock' : 'session')
 }
 
 /** Unlike the words of a title, a token with separators has capitals inside its parts. */
