@@ -36,7 +36,7 @@ export class LastResort {
   readonly #limitBytes: () => number
   readonly #victims: KeptVictims
   /** The use of the last evictable item that was evicted and may be a session, and the share for such items. */
-  #retained: { readonly use: ItemUse; readonly share: number } | null = null
+  #retained: { readonly use: ItemUse; share: number } | null = null
   /** The size that the items may have, and the term and the limit for which it was determined. */
   #ceiling = { bytes: 0, term: 0, limitBytes: 0 }
 
@@ -66,7 +66,10 @@ export class LastResort {
   /** The memory of a volatile cache that logged items cannot take. */
   get reservedBytes(): number {
     const { volatileItems } = this.#parts
-    return volatileItems ? Math.min(volatileItems.bytes, this.cacheFloorBytes) : 0
+    if (!volatileItems) return 0
+    // Items that have become evictable on disk may be sessions, and get up to half of the share.
+    const loggedBytes = Math.min(this.#reclaimer.cacheBytes, this.cacheFloorBytes / 2)
+    return Math.min(volatileItems.bytes, this.cacheFloorBytes - loggedBytes)
   }
 
   /** Whether this many more bytes of kept items would reach into the share of the evictable items. */
@@ -98,9 +101,9 @@ export class LastResort {
     // Items in flight cannot be chosen, so a long burst would displace the items that are in use.
     if (isBusy && projection.growthBytes - batchBytes > BURST_SHARE * this.#limitBytes())
       return 'soon'
-    this.#reviewRetained()
     const cacheBytes = reclaimer.cacheBytes + projection.cacheGrowthBytes + this.reservedBytes
     const addedCacheBytes = machine.items.isEvictableKey(key) ? costBytes : 0
+    this.#reviewRetained(costBytes - addedCacheBytes)
     const spareBytes = cacheBytes + addedCacheBytes - this.cacheFloorBytes
     let lackingBytes = this.#lackAfterSweep(costBytes, freeBytes)
     const wantedBytes = Math.min(lackingBytes, spareBytes)
@@ -190,8 +193,11 @@ export class LastResort {
     this.#retained = { use: machine.items.uses.get(session.hash), share }
   }
 
-  #reviewRetained(): void {
+  /** The share grows only with new kept items, so that pages alone evict no more of them. */
+  #reviewRetained(addedKeptBytes: number): void {
     if (!this.#retained) return
+    const share = this.#retained.share + addedKeptBytes / this.#limitBytes()
+    this.#retained.share = Math.min(RETAINED_SHARE_MAX, share)
     const use = this.#victims.nextUse()
     if (use === null || isReused(use) || use >= this.#retained.use) this.#retained = null
   }
