@@ -67,7 +67,12 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   security: ['e2e/auth/newcomer', 'integration/auth/tls', 'e2e/proxy-audit'],
   operation: ['e2e/serve', 'e2e/advice', 'simulation/diagnosis', 'simulation/backup-and-restore'],
   deployment: ['compat/examples/deploy', 'e2e/startup'],
-  applications: ['compat/clients/proxy', 'compat/page/browser', 'compat/copy/commands'],
+  applications: [
+    'compat/clients/proxy',
+    'compat/page/browser',
+    'compat/copy/commands',
+    'compat/copy/side-effects',
+  ],
   releases: [
     'compat/release/data',
     'compat/release/8ffca87',

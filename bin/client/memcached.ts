@@ -21,7 +21,8 @@ import { CopyState } from '../../src/transfer/memcached/state.ts'
 import { type MemcachedSurvey, survey } from '../../src/transfer/memcached/survey.ts'
 import { withCommandName } from '../lib/command-name.ts'
 import { parseAddresses, parseSocketPath } from '../lib/flags.ts'
-import { socketAddress, throughSocket } from '../lib/standalone.ts'
+import { beforeSuspension } from '../lib/signals.ts'
+import { defaultDirectory, serverName, socketAddress, throughSocket } from '../lib/standalone.ts'
 import { surveyReport } from '../lib/survey-report.ts'
 import { type ClientFlags, withClient } from './connection.ts'
 import { EXIT, UsageError } from './outcome.ts'
@@ -85,6 +86,10 @@ export async function runCopy(io: Io, flags: CopyFlags): Promise<number> {
   const addresses = flags.fromMemcached ?? flags.toMemcached ?? []
   const servers = addresses.map((address) => new MemcachedPeer(throughSocket(io, address), address))
   const peers: Peer[] = [...servers]
+  // memcached before 1.6.19 hangs while nobody reads its listing.
+  beforeSuspension(() => {
+    for (const server of servers) server.abortListing()
+  })
   try {
     for (const server of servers) await server.check()
     if (flags.dryRun)
@@ -186,9 +191,9 @@ function printCopied(
   copied: Copied,
   sources: readonly Peer[],
   target: Peer,
-  { json, follow }: CopyFlags,
+  { json }: CopyFlags,
 ): number {
-  const { missingCount, targetEvictionCount } = copied
+  const { missingCount, mayBeEvicted, sparedCount } = copied
   const { last, targetCount, releasedCount, evictionCount, asOfMs } = copied
   const { listedCount, duplicateCount, refusedCount, refusal } = last
   const from = sources.map(({ name }) => name).join(', ')
@@ -202,7 +207,11 @@ function printCopied(
     )
   if (evictionCount > 0)
     note(
-      `${counted(evictionCount, 'item')} evicted in ${from} meanwhile: any session among them is lost`,
+      `${counted(evictionCount, 'item')} evicted in ${from} meanwhile: any session among them is lost, unless the application has written or touched its copy`,
+    )
+  if (sparedCount > 0)
+    note(
+      `${counted(sparedCount, 'key')} spared: gone from ${from} during evictions, but touched in ${target.name}`,
     )
   if (refusal) {
     const what = `${target.name} refused ${counted(refusedCount, 'item')}, such as ${textOf(refusal.key)} (${refusal.why})`
@@ -213,25 +222,20 @@ function printCopied(
     )
   }
   const gone = `${counted(missingCount, 'copied key')} no longer in ${target.name}`
-  if (missingCount > 0 && (!follow || targetEvictionCount > 0)) {
-    const why =
-      targetEvictionCount > 0
-        ? 'it evicts items: give it more memory'
-        : 'it was flushed or is in use'
-    throw new StoreError(
-      'noRoom',
-      `the copy is incomplete: ${gone}; ${why}, and copy again with --replace`,
-      false,
-    )
-  }
-  if (missingCount > 0) note(`${gone}: the application has deleted them, or it was flushed`)
+  if (missingCount > 0)
+    note(`${gone}: deleted by the application${mayBeEvicted ? ', or evicted' : ''}`)
   const asOf = new Date(asOfMs).toISOString()
   if (!json)
     print(
       `${counted(listedCount, 'key')} in ${from}, ${targetCount} in ${target.name}, as of ${asOf}`,
     )
   else {
-    const counts = { duplicates: duplicateCount, released: releasedCount, evictions: evictionCount }
+    const counts = {
+      duplicates: duplicateCount,
+      released: releasedCount,
+      evictions: evictionCount,
+      spared: sparedCount,
+    }
     printJson({ sourceKeys: listedCount, targetKeys: targetCount, ...counts, asOf })
   }
   return EXIT.done
@@ -243,7 +247,9 @@ function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
   const flags = [...found.flags, ...modeFlagsOf(recommendation)].map((flag) =>
     shellWord(textOf(flag)),
   )
-  const command = [withCommandName('store serve'), ...flags].join(' ')
+  // The default depends on the port, which changes during a move.
+  const data = ['--data', shellWord(defaultDirectory(serverName(textOf(found.flags[1] ?? ''))))]
+  const command = [withCommandName('store serve'), ...flags, ...data].join(' ')
   if (json) {
     const { items, bytes, limitBytes, evictionCount: evictions } = found
     const prefixes = rows.map(({ known, ...row }) => {

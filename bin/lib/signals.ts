@@ -34,6 +34,14 @@ export function onStopSignal(stop: (signal: StopSignal) => void): { cancel(): vo
   }
 }
 
+/** Calls `prepare` before Ctrl-Z suspends the process. */
+export function beforeSuspension(prepare: () => void): void {
+  process.on('SIGTSTP', () => {
+    prepare()
+    process.kill(process.pid, 'SIGSTOP')
+  })
+}
+
 /**
  * Node restores the terminal's mode on exit, and aborts if the terminal is gone, which may dump
  * core. In that case this terminates the process by SIGHUP instead.

@@ -1,4 +1,6 @@
 /** How commands reach a standalone server (`store serve`), which has no load balancer. */
+import { homedir } from 'node:os'
+import { isAbsolute, join } from 'node:path'
 import { ask } from '../../src/client/balancer-client.ts'
 import type { Address, Io } from '../../src/io/io.ts'
 
@@ -58,4 +60,16 @@ export function throughSocket(io: Io, server: Address | undefined): Io {
   const socket = { host: decodeURI(server.host), port: 0 }
   const connect: Io['network']['connect'] = (_, handler) => network.connect(socket, handler)
   return { ...io, network: { ...network, connect } }
+}
+
+/** @param endpoint The port, or the absolute path of the Unix socket. */
+export function serverName(endpoint: string): string {
+  return `serve-${endpoint.replace(/^\//, '').replace(/[^\w.-]+/g, '-')}`
+}
+
+/** Does not depend on the working directory, so that a restart from elsewhere finds the data. */
+export function defaultDirectory(name: string): string {
+  const { XDG_STATE_HOME: configured = '' } = process.env
+  const own = () => (isAbsolute(configured) ? configured : join(homedir(), '.local', 'state'))
+  return join(process.getuid?.() === 0 ? '/var/lib' : own(), 'raftcached', name)
 }

@@ -1,7 +1,4 @@
-/** `store serve`: one process that takes the place of memcached. */
-
-import { homedir } from 'node:os'
-import { isAbsolute, join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
@@ -24,7 +21,7 @@ import {
   runUntilStopped,
 } from '../../lib/service.ts'
 import { addSysexitsFlag } from '../../lib/service-manager.ts'
-import { socketAddress, throughSocket } from '../../lib/standalone.ts'
+import { defaultDirectory, serverName, socketAddress, throughSocket } from '../../lib/standalone.ts'
 import { parseConfigFile } from './config-file.ts'
 import {
   addServeOptions,
@@ -135,8 +132,9 @@ async function serve(flags: ServeFlags): Promise<string> {
   const path = listen.length === 0 ? (socketPath ?? null) : null
   const client = listen[0] ?? socketAddress(path ?? '')
   // The name selects the data directory, so it depends on the flags alone.
-  const name = `serve-${configured.path?.slice(1).replace(/[^\w.-]+/g, '-') ?? configured.addresses[0]?.port}`
-  const directory = resolve(flags.data ?? join(stateDirectory(), 'raftcached', name))
+  const name = serverName(configured.path ?? `${configured.addresses[0]?.port}`)
+  const directory = resolve(flags.data ?? defaultDirectory(name))
+
   // Load the program's files first: the user of -u may be unable to read them.
   const logger = new EventLog(await loadLogger(name, flags.verbose !== undefined), io.clock)
   const pageFiles = readPageFiles()
@@ -241,11 +239,4 @@ function assertCompatible(flags: ServeFlags): void {
   if (volatileCache) {
     throw new Error(`a volatile cache needs eviction: remove either ${off} or --volatile-cache`)
   }
-}
-
-/** Does not depend on the working directory, so that a restart from elsewhere finds the data. */
-function stateDirectory(): string {
-  if (isRoot()) return '/var/lib'
-  const { XDG_STATE_HOME: configured = '' } = process.env
-  return isAbsolute(configured) ? configured : join(homedir(), '.local', 'state')
 }

@@ -1,6 +1,6 @@
 /**
- * Key listings: `lru_crawler metadump` and `mgdump` list all keys, and `stats cachedump` lists some
- * local keys. Full listings are built in parts as the client reads them, and pin no state. Pure.
+ * Key listings: `lru_crawler metadump`, `mgdump` and `stats cachedump`. They are built in parts as the
+ * client reads them, and pin no state. Pure.
  *
  * Source: memcached's doc/protocol.txt, crawler.c and the behaviour of 1.6.45.
  */
@@ -23,10 +23,6 @@ export const CLASS = 1
 const CLASSES_MAX = 64
 /** The number of items scanned per part, which keeps a part below 256 KiB. */
 const PART_LOOKS = 256
-/** Limits that keep a `cachedump` from stalling other clients. */
-const CACHEDUMP_BYTES_MAX = 256 * 1024
-const CACHEDUMP_LOOKS_MAX = 10_000
-
 export const NO_CLUSTER = 'this server belongs to no cluster'
 
 /** The percent-encoding of each byte. */
@@ -78,29 +74,40 @@ export function dumpReply(
   const end = kind === 'metadump' ? 'END\r\n' : 'EN\r\n'
   if (!ids.includes(CLASS)) return `OK\r\n${end}`
   const lineOf = kind === 'metadump' ? metadumpLine : mgdumpLine
-  const { ofAllShards } = lists
-  if (ofAllShards) return dumpOfAll(lineOf, lists, end, ofAllShards)
-  return dump(lineOf, lists, end, (last) => lists.itemsAfter(last, PART_LOOKS) ?? NO_CLUSTER)
+  return listing({ start: 'OK\r\n', lineOf, end, linesMax: Number.POSITIVE_INFINITY }, lists)
 }
 
-type LineOf = (key: string, item: ListedItem, lists: ItemLists) => string
+interface ListingFormat {
+  readonly start: string
+  /** Empty for an item that is left out. */
+  readonly lineOf: (key: string, item: ListedItem, lists: ItemLists) => string
+  readonly end: string
+  readonly linesMax: number
+}
+
+function listing(format: ListingFormat, lists: ItemLists): PartsOfReply {
+  if (lists.ofAllShards) return dumpOfAll(format, lists, lists.ofAllShards)
+  return dump(format, lists, (last) => lists.itemsAfter(last, PART_LOOKS) ?? NO_CLUSTER)
+}
 
 /** @param partAfter Returns the items after a key, or an error message. */
 function* dump(
-  lineOf: LineOf,
+  { start, lineOf, end, linesMax }: ListingFormat,
   lists: ItemLists,
-  end: string,
   partAfter: (last: string | null) => ListedPart | string,
 ): Generator<string, string> {
-  let before = 'OK\r\n'
+  let before = start
+  let leftCount = linesMax
   for (let last: string | null = null; ; ) {
     const part = partAfter(last)
     if (typeof part === 'string') {
       yield `${before}SERVER_ERROR ${part}\r\n`
       return end // clients wait for the terminator
     }
-    yield before + part.items.map(([key, item]) => lineOf(key, item, lists)).join('')
-    if (part.last === null) return end
+    const lines = part.items.map(([key, item]) => lineOf(key, item, lists)).filter(Boolean)
+    yield before + lines.slice(0, leftCount).join('')
+    leftCount -= lines.length
+    if (part.last === null || leftCount <= 0) return end
     last = part.last
     before = ''
   }
@@ -108,14 +115,13 @@ function* dump(
 
 /** Like `dump`, but fetches parts asynchronously, as they may come from other servers. */
 function dumpOfAll(
-  lineOf: LineOf,
+  format: ListingFormat,
   lists: ItemLists,
-  end: string,
   ofAllShards: NonNullable<ItemLists['ofAllShards']>,
 ): PartsOfReply {
   let part: ListedPart | string = { items: [], last: null }
   let isLast = false
-  const lines = dump(lineOf, lists, end, () => part)
+  const lines = dump(format, lists, () => part)
   const prepare = (done: () => void) => {
     if (isLast) return done()
     const after = typeof part === 'string' ? null : part.last
@@ -143,24 +149,23 @@ function mgdumpLine(key: string): string {
 }
 
 /** @param limit The maximum number of items; 0 for no limit. */
-export function cachedumpReply(classText: string, limit: string, lists: ItemLists): string {
+export function cachedumpReply(
+  classText: string,
+  limit: string,
+  lists: ItemLists,
+): string | PartsOfReply {
   const [classId, most] = [canonicalUint32(classText), canonicalUint32(limit)]
   if (classId === null || most === null) return `${FORMAT_ERROR}\r\n`
   if (Number(classId) >= CLASSES_MAX) return 'CLIENT_ERROR Illegal slab id\r\n'
-  let left = Number(classId) === CLASS ? Number(most) || Number.POSITIVE_INFINITY : 0
-  let reply = ''
-  let last: string | null = null
-  for (let looks = 0; left > 0 && looks < CACHEDUMP_LOOKS_MAX; looks += PART_LOOKS) {
-    const part = lists.itemsAfter(last, PART_LOOKS)
-    for (const [key, { value, expiresAtMs }] of part?.items ?? []) {
-      if (needsBase64(key)) continue // the key cannot be printed in a line
-      reply += `ITEM ${key} [${value.length} b; ${unixTime(expiresAtMs, lists)} s]\r\n`
-      if (--left === 0 || reply.length > CACHEDUMP_BYTES_MAX) return `${reply}END\r\n`
-    }
-    last = part?.last ?? null
-    if (last === null) break
-  }
-  return `${reply}END\r\n`
+  const end = 'END\r\n'
+  if (Number(classId) !== CLASS) return end
+  const linesMax = Number(most) || Number.POSITIVE_INFINITY
+  return listing({ start: '', lineOf: cachedumpLine, end, linesMax }, lists)
+}
+
+function cachedumpLine(key: string, { value, expiresAtMs }: ListedItem, lists: ItemLists): string {
+  if (needsBase64(key)) return '' // the key cannot be printed in a line
+  return `ITEM ${key} [${value.length} b; ${unixTime(expiresAtMs, lists)} s]\r\n`
 }
 
 /** In seconds; 0 stays 0. */

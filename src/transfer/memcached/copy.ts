@@ -7,11 +7,20 @@ import { textOf } from '../../protocol/latin1.ts'
 import { mayBeSession } from '../../protocol/possible-sessions.ts'
 import { counted } from '../../protocol/words.ts'
 import { InterruptedError } from '../errors.ts'
+import {
+  copiedKeys,
+  hasLostAll,
+  KEYS_AT_ONCE,
+  listSelected,
+  missingAmong,
+  planExport,
+} from './census.ts'
 import { PassingError } from './link.ts'
-import { COPY_UNIQUES, CopyPass, type PassResult, SLACK_S } from './pass.ts'
-import type { Peer } from './peer.ts'
+import { COPY_UNIQUES, CopyPass, type PassResult } from './pass.ts'
+import type { Peer, PeerFacts } from './peer.ts'
 import type { Selection } from './selection.ts'
-import { listedPrefixesOf } from './selection.ts'
+import { listsIn, selectKept } from './selection.ts'
+import type { SlabPlan } from './slabs.ts'
 import type { CopyState, KeyRecord, StateHeader } from './state.ts'
 
 const RETRY_MS = 30_000
@@ -21,7 +30,6 @@ const PAUSE_MS = 100
 /** Batches shrink after a failure, because a slow server may time out on a large one. */
 const BATCH_KEYS = { min: 10, max: 500, divisor: 5 } as const
 const OMITTED_MAX = 10
-const KEYS_AT_ONCE = 1_000
 /** The CAS uniques that copies choose lie above those of a log, and below those of a volatile cache. */
 const UNIQUES = { first: 2 ** 51, copyCount: 2 ** 16 } as const
 
@@ -39,7 +47,7 @@ export interface CopyTask {
   readonly onNote: (text: string) => void
   readonly onProgress: (doneCount: number, totalCount: number) => void
   /** @param behindMs The target has every change that is older than this. */
-  readonly onPass: (result: PassResult, behindMs: number) => void
+  readonly onPass?: (result: PassResult, behindMs: number) => void
 }
 
 export interface Copied {
@@ -51,9 +59,11 @@ export interface Copied {
   readonly releasedCount: number
   /** The items that the sources have evicted meanwhile. An eviction looks like a deletion. */
   readonly evictionCount: number
-  /** The copies that the target no longer has, and the items that it has evicted meanwhile. */
+  /** See `PassResult`; for all passes. */
+  readonly sparedCount: number
+  /** The copies that the target no longer has, and whether it has evicted items of their class meanwhile. */
   readonly missingCount: number
-  readonly targetEvictionCount: number
+  readonly mayBeEvicted: boolean
   /** When the last pass began, in Unix milliseconds. */
   readonly asOfMs: number
 }
@@ -91,34 +101,88 @@ export class Copy {
   #passCount = 0
   #omittedCount = 0
   #batchKeys: number = BATCH_KEYS.max
-  /** Each peer's count of evictions when this copy first asked, and last. */
-  readonly #evictions = new Map<Peer, { readonly first: number; last: number }>()
+  #sparedCount = 0
+  #isResumed = false
+  #plan: SlabPlan | null = null
+  /** What each peer said when this copy first asked, when the last complete pass began, and last. */
+  readonly #firstFacts = new Map<Peer, PeerFacts>()
+  #passFacts = new Map<Peer, PeerFacts>()
+  readonly #lastFacts = new Map<Peer, PeerFacts>()
 
   constructor(task: CopyTask) {
     this.#task = task
     this.#peers = [...task.sources, task.target]
   }
 
+  /** The `-m` that a memcached needs as the target; null for the store. */
+  get neededMib(): number | null {
+    return this.#plan?.neededMib ?? null
+  }
+
   /** @throws InterruptedError if a copy that does not follow gets the signal. */
   async run(): Promise<Copied> {
-    const { io, state, follows, signal } = this.#task
+    const { io, state, follows, signal, onPass } = this.#task
     await this.begin()
+    if (this.#isResumed) await this.#assertCopiesExist()
     let { result: last, startMs } = await this.pass()
+    // The operator switches on the first report. After that, a missing copy may be a logout.
+    if (follows && !this.#isResumed && this.#evictionsOf(this.#task.target) > 0)
+      this.#assertRoom(await this.count())
     // The second pass finds the items that the first listing has missed.
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; ; ) {
+      await this.#assertCopiesExist()
+      onPass?.(last, io.clock.wallMs() - startMs)
+      if (isLast) break
       const pauseMs = Math.max(PAUSE_MS, (io.clock.wallMs() - startMs) / 2)
       if (follows && !signal.aborted) await sleep(io.timers, Math.min(pauseMs, 1_000))
       isLast = !follows || signal.aborted
       ;({ result: last, startMs } = await this.pass())
     }
     const copied = { ...(await this.count()), last, asOfMs: startMs }
-    if (last.refusedCount === 0) await (follows ? state.finish() : state.remove())
+    if (last.refusedCount > 0) return copied
+    await (follows ? state.finish() : state.remove())
+    if (!follows && !this.#isResumed) this.#assertRoom(copied)
     return copied
   }
 
+  /** Copying again could undo a deliberate flush, so that is left to the operator. */
+  async #assertCopiesExist(): Promise<void> {
+    const { io, target, state, selection } = this.#task
+    const all = copiedKeys(state, io.clock.wallMs())
+    const kept = all.filter((key) => !selection.isOptional?.(key))
+    const keys = kept.length > 0 ? kept : all
+    if (!(await this.#retrying(() => hasLostAll(target, keys, this.#passCount === 0)))) return
+    const advice = `unless the application already uses it, delete ${state.path} and copy again`
+    throw new StoreError(
+      'noRoom',
+      `${target.name} has lost the copied keys, as after a flush: ${advice}`,
+      false,
+    )
+  }
+
+  #assertRoom({ missingCount, mayBeEvicted }: Pick<Copied, 'missingCount' | 'mayBeEvicted'>): void {
+    if (missingCount === 0 || !mayBeEvicted) return
+    const { target, state, follows } = this.#task
+    const what = `the copy is incomplete: ${target.name} evicts items, and lacks ${counted(missingCount, 'copied key')}`
+    const memory = `give it more memory${this.#plan ? ` (the keys alone need -m ${this.#plan.neededMib})` : ''}`
+    const again = `${follows ? `delete ${state.path} and ` : ''}copy again with --replace`
+    throw new StoreError(
+      'noRoom',
+      `${what}: ${memory}; then, unless the application already uses it, ${again}`,
+      false,
+    )
+  }
+
   /** Prepares the target and the state. `run` does this, and makes the passes too. */
-  begin(): Promise<void> {
-    return this.#retrying(() => this.#begin())
+  async begin(): Promise<void> {
+    const {
+      sources: [source],
+      target: { slabs },
+      selection,
+    } = this.#task
+    await this.#retrying(() => this.#begin())
+    if (source && slabs)
+      this.#plan = await this.#retrying(() => planExport(source, selection, slabs))
   }
 
   /** Compares the copies with the target, which may have moved to another address. */
@@ -129,41 +193,38 @@ export class Copy {
   async #count(target: Peer): Promise<Omit<Copied, 'last' | 'asOfMs'>> {
     const { io, sources, state, selection, onNote } = this.#task
     const found = new Set<KeyRecord | undefined>()
-    let [targetCount, releasedCount, missingCount] = [0, 0, 0]
-    await this.#listSelected(target, (key) => {
+    let [targetCount, releasedCount] = [0, 0]
+    await listSelected(target, selection, ({ key }) => {
       targetCount++
       found.add(state.records.get(key))
     })
-    let omittedCount = this.#omittedCount
-    const soonS = io.clock.wallMs() / 1000 + SLACK_S
-    const missing = [...state.records].filter(([, record]) => {
-      if (record.status === 'released') releasedCount++
-      const isLive = record.expiresS === -1 || record.expiresS > soonS
-      return record.status === 'copied' && isLive && !found.has(record)
-    })
+    for (const { status } of state.records.values()) if (status === 'released') releasedCount++
     // A listing can miss an item.
-    while (missing.length > 0) {
-      const keys = missing.splice(-KEYS_AT_ONCE)
-      const answers = await target.ask(keys.map(([key]) => ({ kind: 'inspect', key })))
-      for (const [key] of keys.filter((_, at) => answers[at]?.status === 'missing')) {
-        if (selection.isOptional?.(key)) omittedCount++
-        else missingCount++
-      }
-    }
-    if (omittedCount > 0)
+    const unlisted = copiedKeys(state, io.clock.wallMs()).filter(
+      (key) => !found.has(state.records.get(key)),
+    )
+    const allMissing = await missingAmong(target, unlisted)
+    const missing = allMissing.filter((key) => !selection.isOptional?.(key))
+    const omittedCount = this.#omittedCount + allMissing.length - missing.length
+    if (omittedCount > 0 && target === this.#task.target) {
       onNote(`${target.name} lacks ${counted(omittedCount, 'evictable key')} that may be sessions`)
-    const evictionsOf = (peer: Peer): number => {
-      const { first = 0, last = 0 } = this.#evictions.get(peer) ?? {}
-      return Math.max(0, last - first)
     }
-    const evictionCount = sources.reduce((sum, source) => sum + evictionsOf(source), 0)
+    const areKept = missing.every(selectKept(listsIn(await target.stats('settings'))).includes)
     return {
       targetCount,
       releasedCount,
-      missingCount,
-      evictionCount,
-      targetEvictionCount: evictionsOf(target),
+      sparedCount: this.#sparedCount,
+      evictionCount: sources.reduce((sum, source) => sum + this.#evictionsOf(source), 0),
+      missingCount: missing.length,
+      mayBeEvicted: this.#evictionsOf(target, areKept ? 'keptEvictionCount' : 'evictionCount') > 0,
     }
+  }
+
+  #evictionsOf(peer: Peer, name: 'evictionCount' | 'keptEvictionCount' = 'evictionCount'): number {
+    return Math.max(
+      0,
+      (this.#lastFacts.get(peer)?.[name] ?? 0) - (this.#firstFacts.get(peer)?.[name] ?? 0),
+    )
   }
 
   #retrying<T>(work: (onProgress: () => void) => Promise<T>, peers = this.#peers): Promise<T> {
@@ -194,6 +255,7 @@ export class Copy {
       onNote(
         `resuming the copy that is recorded in ${path}${replaces ? '; nothing is removed' : ''}`,
       )
+      this.#isResumed = true
       return state.rewrite(header)
     }
     if (ifOccupied !== 'add') await this.#emptyTarget()
@@ -208,16 +270,17 @@ export class Copy {
     const sourceCount = await this.#surveySources()
     const keys = new Set<string>()
     const replaces = ifOccupied === 'replace' && sourceCount > 0
-    await this.#listSelected(
+    await listSelected(
       target,
-      (key) => (replaces || !selection.isOptional?.(key)) && keys.add(key),
+      selection,
+      ({ key }) => (replaces || !selection.isOptional?.(key)) && keys.add(key),
     )
     if (keys.size === 0) return
     const [example = ''] = keys
     const what = `${counted(keys.size, 'key')} that the copy covers, such as ${textOf(example)}`
     if (ifOccupied !== 'replace') {
       const resume = state.header ? ', or --resume to continue the last copy' : ''
-      const advice = `narrow --prefix, or add --replace to remove them all first${resume}`
+      const advice = `narrow --prefix, or, unless the application already uses them, add --replace to remove them all first${resume}`
       throw new StoreError('conflict', `${target.name} already has ${what}: ${advice}`)
     }
     if (sourceCount === 0) {
@@ -264,19 +327,15 @@ export class Copy {
     return count
   }
 
-  #listSelected(peer: Peer, onKey: (key: string) => void): Promise<void> {
-    const { selection } = this.#task
-    return peer.list(
-      listedPrefixesOf(selection),
-      ({ key }) => selection.includes(key) && onKey(key),
-    )
-  }
-
-  /** @returns the pass's result, and when it began in Unix milliseconds. */
-  async pass(): Promise<{ result: PassResult; startMs: number }> {
-    const { io, state, follows, signal, onProgress, onPass } = this.#task
+  /**
+   * @param isUrgent Whether a switch may follow, which no crawl should delay.
+   * @returns the pass's result, and when it began in Unix milliseconds.
+   */
+  async pass(isUrgent = false): Promise<{ result: PassResult; startMs: number }> {
+    const { io, sources, state, follows, signal, onProgress } = this.#task
     const assertSamePeers = async (): Promise<void> => {
       assertSameCopy(state.header as StateHeader, await this.#identities(), state.path)
+      for (const source of isUrgent ? [] : sources) await source.freeExpired()
     }
     const progress = (doneCount: number, totalCount: number): void => {
       if (signal.aborted && !follows) {
@@ -287,9 +346,14 @@ export class Copy {
     return this.#retrying(async (onBatch) => {
       const startMs = io.clock.wallMs()
       await assertSamePeers()
+      const facts = new Map(this.#lastFacts)
       const options = {
         ...this.#task,
         batchKeys: this.#batchKeys,
+        omittedKeys: this.#plan?.omittedKeys ?? new Set<string>(),
+        hasEvicted: (source: Peer) =>
+          this.#lastFacts.get(source)?.evictionCount !==
+          (this.#passFacts.get(source)?.evictionCount ?? 0),
         assertSamePeers,
         onProgress: (...counts: [number, number]) => {
           onBatch()
@@ -304,7 +368,8 @@ export class Copy {
       this.#batchKeys = Math.min(BATCH_KEYS.max, 2 * this.#batchKeys)
       await assertSamePeers()
       this.#omittedCount = pass.result.omittedCount
-      onPass(pass.result, io.clock.wallMs() - startMs)
+      this.#sparedCount += pass.result.sparedCount
+      this.#passFacts = facts
       return { result: pass.result, startMs }
     })
   }
@@ -312,10 +377,10 @@ export class Copy {
   async #identities(): Promise<string[]> {
     const identities: string[] = []
     for (const peer of this.#peers) {
-      const { identity, evictionCount } = await peer.facts()
-      identities.push(`${peer.name}\n${identity}`)
-      const first = this.#evictions.get(peer)?.first ?? evictionCount
-      this.#evictions.set(peer, { first, last: evictionCount })
+      const facts = await peer.facts()
+      identities.push(`${peer.name}\n${facts.identity}`)
+      if (!this.#firstFacts.has(peer)) this.#firstFacts.set(peer, facts)
+      this.#lastFacts.set(peer, facts)
     }
     return identities
   }

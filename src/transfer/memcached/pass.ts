@@ -28,6 +28,10 @@ export interface PassOptions {
   readonly target: Peer
   readonly selection: Selection
   readonly state: CopyState
+  /** The selected keys for which the target has no room. */
+  readonly omittedKeys: ReadonlySet<string>
+  /** Whether a source has evicted items since the last complete pass began. */
+  readonly hasEvicted: (source: Peer) => boolean
   /** The most keys in one batch. */
   readonly batchKeys: number
   /** Rejects if a source has lost its items, or the target its copies. */
@@ -44,6 +48,8 @@ export class PassResult {
   deletedCount = 0
   /** The optional items for which the target has no room. */
   omittedCount = 0
+  /** The touched copies that stay, although their items are gone from a source that evicts. */
+  sparedCount = 0
   /** The items that the target has refused, and one of them. */
   refusedCount = 0
   refusal: { readonly key: string; readonly why: string } | null = null
@@ -78,10 +84,7 @@ export class CopyPass {
     const changed: [string, KeyRecord][] = []
     for (const entry of state.records) if (this.#isDue(entry[1])) changed.push(entry)
     // A full target later evicts the oldest copies first, so those must be the least used.
-    const byUse = changed.sort((a, b) => a[1].accessedS - b[1].accessedS).map(([key]) => key)
-    // memcached gives its memory to the sizes that arrive first.
-    const isOptional = (key: string): boolean => selection.isOptional?.(key) === true
-    const due = [...byUse.filter((key) => !isOptional(key)), ...byUse.filter(isOptional)]
+    const due = changed.sort((a, b) => a[1].accessedS - b[1].accessedS).map(([key]) => key)
     for (let first = 0; first < due.length; ) {
       const batch = this.#batchFrom(due, first)
       await this.#update(batch)
@@ -103,6 +106,7 @@ export class CopyPass {
     let record = records.get(item.key)
     if (!record) {
       if (!this.#options.selection.includes(item.key)) return
+      if (this.#options.omittedKeys.has(item.key)) return void this.result.omittedCount++
       record = new KeyRecord()
       record.source = source
       records.set(Buffer.from(item.key, 'latin1').toString('latin1'), record) // a flat string
@@ -258,11 +262,16 @@ export class CopyPass {
   }
 
   #requestFor({ key, record, item, copy }: Change): ItemRequest | null {
-    const { io, state, target } = this.#options
+    const { io, state, sources, target, hasEvicted } = this.#options
     if (!item) {
       // The application may have touched the copy, so an expiry is not passed on.
       if (!copy?.casUnique) return null
-      if (!this.#hasExpired(record)) return { kind: 'delete', key, casUnique: copy.casUnique }
+      if (!this.#hasExpired(record)) {
+        const isSpared =
+          this.#touchedSeconds(record, copy) !== 0 && hasEvicted(sources[record.source] as Peer)
+        if (!isSpared) return { kind: 'delete', key, casUnique: copy.casUnique }
+        this.result.sparedCount++
+      }
       record.status = 'released'
       return null
     }
@@ -300,7 +309,9 @@ export class CopyPass {
     record.sourceUnique = item.casUnique ?? '0'
     record.sourceExpiresS = record.listedExpiresS
     record.targetUnique = targetUnique
-    record.expiresS = secondsLeft === -1 ? -1 : this.#nowS + secondsLeft
+    const { expiresSMax, aheadS } = this.#options.target
+    record.expiresS =
+      secondsLeft === -1 ? -1 : Math.min(this.#nowS + secondsLeft, expiresSMax - aheadS)
   }
 }
 

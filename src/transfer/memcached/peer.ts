@@ -5,7 +5,8 @@ import { fetchRoutedStatus } from '../../admin/fetch-status.ts'
 import { ClusterIdentity } from '../../client/cluster/identity.ts'
 import { StoreError } from '../../client/errors.ts'
 import { LoginError } from '../../client/login.ts'
-import { type Address, addressText, type Io } from '../../io/io.ts'
+import { type Address, addressText, type Io, sleep } from '../../io/io.ts'
+import { NO_BYTES } from '../../protocol/bytes.ts'
 import { needsBase64 } from '../../protocol/commands/commands.ts'
 import { MemcachedLink, PassingError } from './link.ts'
 import { type DumpedItem, listItems } from './listing.ts'
@@ -17,6 +18,7 @@ import {
   needsPacket,
   shownReply,
 } from './requests.ts'
+import { type SlabLayout, slabLayoutOf } from './slabs.ts'
 
 /** The first version that accepts keys in base64. */
 export const OLDEST_MEMCACHED = '1.6.10'
@@ -24,6 +26,11 @@ export const OLDEST_MEMCACHED = '1.6.10'
 const RELATIVE_S_MAX = 30 * 24 * 3_600
 
 const ITEM_OVERHEAD_BYTES = 64
+/** Before this version, `md` with a CAS unique never deletes. */
+const CONDITIONAL_DELETE_SINCE = '1.6.13'
+/** memcached reads an expiry as a signed 32-bit number, which ends in January 2038. */
+const MEMCACHED_EXPIRY_S_MAX = 2 ** 31 - 1
+const CRAWL = { everyMs: 5_000, pollMs: 20, waitMsMax: 300_000 } as const
 
 export type StatLines = ReadonlyMap<string, string>
 
@@ -32,6 +39,8 @@ export interface PeerFacts {
   readonly identity: string
   readonly itemCount: number
   readonly evictionCount: number
+  /** The kept items among those evictions. memcached spares none. */
+  readonly keptEvictionCount: number
 }
 
 type LinkUse = 'text' | 'packets'
@@ -45,7 +54,12 @@ export abstract class Peer {
   aheadS = 0
   /** A larger key and value must not be sent: memcached would remove the key's item, even for an add. */
   itemBytesMax = Number.POSITIVE_INFINITY
+  /** The latest expiry that the server accepts, in Unix seconds. */
+  expiresSMax = Number.POSITIVE_INFINITY
+  /** null unless the server is a memcached that has been checked. */
+  slabs: SlabLayout | null = null
   readonly #links = new Map<LinkUse, MemcachedLink>()
+  #listing: MemcachedLink | null = null
 
   constructor(io: Io) {
     this.io = io
@@ -63,8 +77,14 @@ export abstract class Peer {
       Number(stats.get('curr_items')),
       Number(stats.get('evictions')),
     ]
-    return { identity: this.identityOf(stats), itemCount, evictionCount }
+    const keptEvictionCount = stats.has('store_version')
+      ? Number(stats.get('kept_evictions') ?? 0)
+      : evictionCount
+    return { identity: this.identityOf(stats), itemCount, evictionCount, keptEvictionCount }
   }
+
+  /** Call it often between listings, which keep memcached from freeing its expired items. */
+  async freeExpired(): Promise<void> {}
 
   async stats(group: string): Promise<StatLines> {
     const link = await this.link('text')
@@ -80,7 +100,14 @@ export abstract class Peer {
 
   async list(prefixes: readonly string[], onItem: (item: DumpedItem) => void): Promise<void> {
     const link = await this.connect()
-    await listItems(link, prefixes, onItem).finally(() => link.close())
+    this.#listing = link
+    await listItems(link, prefixes, onItem).finally(() => this.abortListing())
+  }
+
+  /** A listing in progress fails for a passing reason. */
+  abortListing(): void {
+    this.#listing?.close()
+    this.#listing = null
   }
 
   /** @returns an answer for each request. No two may have the same key. */
@@ -95,7 +122,10 @@ export abstract class Peer {
   /** @param secondsLeft -1 for no expiry. */
   exptimeOf(secondsLeft: number): number {
     if (secondsLeft <= RELATIVE_S_MAX) return Math.max(0, secondsLeft)
-    return Math.floor(this.io.clock.wallMs() / 1000) + this.aheadS + secondsLeft
+    return Math.min(
+      this.expiresSMax,
+      Math.floor(this.io.clock.wallMs() / 1000) + this.aheadS + secondsLeft,
+    )
   }
 
   /** The next request opens a new connection. */
@@ -115,11 +145,17 @@ export class MemcachedPeer extends Peer {
   readonly name: string
   readonly acceptsUniques = false
   readonly #address: Address
+  #hasConditionalDelete = true
+  /** When a crawl was last requested, and whether that may still be running. */
+  #crawledMs: number
+  #isCrawling = false
 
   constructor(io: Io, address: Address) {
     super(io)
     this.name = `memcached ${addressText(address)}`
     this.#address = address
+    this.expiresSMax = MEMCACHED_EXPIRY_S_MAX
+    this.#crawledMs = io.clock.monotonicMs()
   }
 
   /** @throws StoreError if this server cannot take part in a copy. */
@@ -135,16 +171,47 @@ export class MemcachedPeer extends Peer {
       )
     }
     const version = stats.get('version') ?? '0'
-    if (version.localeCompare(OLDEST_MEMCACHED, 'en', { numeric: true }) < 0) {
+    const isBefore = (other: string): boolean =>
+      version.localeCompare(other, 'en', { numeric: true }) < 0
+    this.#hasConditionalDelete = !isBefore(CONDITIONAL_DELETE_SINCE)
+    if (isBefore(OLDEST_MEMCACHED)) {
       const what = `${this.name} has version ${shownReply(version)}`
       throw new StoreError('protocol', `${what}: a copy needs ${OLDEST_MEMCACHED} or later`)
     }
     const settings = await this.stats('settings')
     this.itemBytesMax = Number(settings.get('item_size_max')) - ITEM_OVERHEAD_BYTES
+    this.slabs = slabLayoutOf(settings)
     if (settings.get('cas_enabled') === 'no') {
       const what = `${this.name} runs with -C, so it has no CAS uniques`
       throw new StoreError('protocol', `${what}: a copy needs them to notice changes`)
     }
+  }
+
+  /** memcached suspends its own crawls for a minute whenever one meets a listing. */
+  override async freeExpired(): Promise<void> {
+    const nowMs = this.io.clock.monotonicMs()
+    if (nowMs < this.#crawledMs + CRAWL.everyMs) return
+    this.#crawledMs = nowMs
+    const link = await this.link('text')
+    link.send(['lru_crawler crawl all\r\n'])
+    if ((await link.line()) === 'OK') this.#isCrawling = true
+  }
+
+  /** A listing needs the crawler. */
+  override async list(
+    prefixes: readonly string[],
+    onItem: (item: DumpedItem) => void,
+  ): Promise<void> {
+    const { clock, timers } = this.io
+    while (this.#isCrawling && clock.monotonicMs() < this.#crawledMs + CRAWL.waitMsMax) {
+      await sleep(timers, CRAWL.pollMs)
+      this.#isCrawling = (await this.stats('')).get('lru_crawler_running') === '1'
+    }
+    return super.list(prefixes, onItem)
+  }
+
+  override ask(requests: readonly ItemRequest[]): Promise<ItemAnswer[]> {
+    return super.ask(this.#hasConditionalDelete ? requests : requests.map(withoutConditionalDelete))
   }
 
   protected connect(): Promise<MemcachedLink> {
@@ -204,6 +271,12 @@ export class ClusterPeer extends Peer {
   protected identityOf(): string {
     return this.#id
   }
+}
+
+/** Replaces the item by one that expired in 1970. */
+function withoutConditionalDelete(request: ItemRequest): ItemRequest {
+  if (request.kind !== 'delete' || !request.casUnique) return request
+  return { ...request, kind: 'store', value: NO_BYTES, flags: 0, exptime: RELATIVE_S_MAX + 1 }
 }
 
 function noStats(link: MemcachedLink, line: string): StoreError {

@@ -32,6 +32,8 @@ export interface ItemAnswer {
   /** -1 for an item that does not expire. */
   readonly secondsLeft?: number | undefined
   readonly value?: Buffer | undefined
+  /** Given for `inspect`. */
+  readonly valueBytes?: number | undefined
   /** The server's reason for a refusal. */
   readonly why?: string | undefined
 }
@@ -73,7 +75,7 @@ function metaRequest(request: ItemRequest, at: number): (Buffer | string)[] {
     case 'fetch':
       return [`mg ${key} u c t f v${end}`]
     case 'inspect':
-      return [`mg ${key} u c t${end}`]
+      return [`mg ${key} u c t f s${end}`]
     case 'delete':
       return [`md ${key}${request.casUnique ? ` C${request.casUnique}` : ''}${end}`]
     case 'store': {
@@ -98,10 +100,10 @@ async function readMeta(link: MemcachedLink, at: number): Promise<ItemAnswer> {
   // An invalidated item, or a placeholder, would pass for a valid value in the copy.
   if (words.includes('X') || (words.includes('Z') && value?.length === 0))
     return { status: 'missing' }
-  const [flags, secondsLeft] = [field('f'), field('t')].map((text) =>
+  const [flags, secondsLeft, valueBytes] = [field('f'), field('t'), field('s')].map((text) =>
     text ? Number(text) : undefined,
   )
-  return { status, casUnique: field('c'), flags, secondsLeft, value }
+  return { status, casUnique: field('c'), flags, secondsLeft, value, valueBytes }
 }
 
 const HEADER_BYTES = 24

@@ -10,48 +10,14 @@ import { chosenSeeds } from '../../simulation/calls/in-sim.ts'
 import { freePorts } from '../../support/ports.ts'
 import { seededRandom } from '../../support/random.ts'
 import { runCli } from '../../support/run-cli.ts'
-import { binaryClient, startCopy, startRealMemcached, startStore } from './servers.ts'
-
-/** Changes the first reply that matches, or closes the connection instead if `change` gives null. */
-async function startRelay(
-  to: number,
-  pattern: RegExp,
-  change: (text: string) => Promise<string | null>,
-) {
-  const port = await freePorts(1)
-  const relay = { address: `127.0.0.1:${port}`, isDue: true }
-  const listener = net.createServer((client) => {
-    const server = net.connect(to, '127.0.0.1').on('error', () => {})
-    client.on('error', () => {}).pipe(server)
-    server.on('data', async (chunk) => {
-      const text = chunk.toString('latin1')
-      if (!relay.isDue || !pattern.test(text)) return void client.write(chunk)
-      relay.isDue = false
-      const changed = await change(text)
-      if (changed === null) client.destroy()
-      else client.write(changed, 'latin1')
-    })
-  })
-  listener.listen(port, '127.0.0.1')
-  onTestFinished(() => void listener.close())
-  return relay
-}
-
-async function prepare(flags: string[] = []) {
-  const [memcached, store] = await Promise.all([
-    startRealMemcached(flags),
-    startStore('--keep', 's:'),
-  ])
-  const from = ['import', '--from-memcached', memcached.address]
-  const copy = (...args: string[]) => startCopy(store, ...from, ...args)
-  return {
-    memcached,
-    store,
-    copy,
-    old: binaryClient(memcached.port),
-    fresh: binaryClient(store.port),
-  }
-}
+import {
+  binaryClient,
+  prepare,
+  startCopy,
+  startRealMemcached,
+  startRelay,
+  startStore,
+} from './servers.ts'
 
 test('it copies the kept keys with their flags and lifetimes, and refuses a second attempt', async () => {
   const { store, copy, old, fresh } = await prepare()

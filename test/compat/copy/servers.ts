@@ -97,3 +97,44 @@ export function binaryClient(port: number) {
     },
   }
 }
+
+/** Changes the first reply that matches, or closes the connection instead if `change` gives null. */
+export async function startRelay(
+  to: number,
+  pattern: RegExp,
+  change: (text: string) => Promise<string | null>,
+) {
+  const port = await freePorts(1)
+  const relay = { address: `127.0.0.1:${port}`, isDue: true }
+  const listener = net.createServer((client) => {
+    const server = net.connect(to, '127.0.0.1').on('error', () => {})
+    client.on('error', () => {}).pipe(server)
+    server.on('data', async (chunk) => {
+      const text = chunk.toString('latin1')
+      if (!relay.isDue || !pattern.test(text)) return void client.write(chunk)
+      relay.isDue = false
+      const changed = await change(text)
+      if (changed === null) client.destroy()
+      else client.write(changed, 'latin1')
+    })
+  })
+  listener.listen(port, '127.0.0.1')
+  onTestFinished(() => void listener.close())
+  return relay
+}
+
+export async function prepare(flags: string[] = []) {
+  const [memcached, store] = await Promise.all([
+    startRealMemcached(flags),
+    startStore('--keep', 's:'),
+  ])
+  const from = ['import', '--from-memcached', memcached.address]
+  const copy = (...args: string[]) => startCopy(store, ...from, ...args)
+  return {
+    memcached,
+    store,
+    copy,
+    old: binaryClient(memcached.port),
+    fresh: binaryClient(store.port),
+  }
+}

@@ -12,13 +12,13 @@ export function argumentsOf(command: string): string[] {
   return args
 }
 
-/** The flags of `store serve` that the dry run prints, except the port, which memcached still has. */
+/** The flags of `store serve` that the dry run prints, except the port and the data directory. */
 export async function dryRunFlags(memcachedPort: number): Promise<string[]> {
   const source = ['--from-memcached', `127.0.0.1:${memcachedPort}`]
   const { stdout } = await runCli('client', ['import', ...source, '--dry-run'])
   const args = argumentsOf(/^This command fits: (.*)/m.exec(stdout)?.[1] ?? '')
   expect(args.slice(0, 3)).toEqual(['serve', '-p', `${memcachedPort}`])
-  return args.slice(3)
+  return args.slice(3, args.indexOf('--data'))
 }
 
 export async function withClient<T>(
