@@ -144,7 +144,9 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
     ]),
     overview.isSingle ? 'each key is on one server: there is no failover' : null,
     reads === null ? null : `reads: ${readsOf(shards ?? []) ?? reads}`,
-    ...describeModes(members.find(({ id }) => id === overview.leader)),
+    ...describeModes(
+      members.filter(({ id }) => (shards ?? [overview]).some(({ leader }) => leader === id)),
+    ),
     overview.backup ? describeBackup(overview.backup) : null,
     ...byVersion(members).map(([version, those]) => {
       return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, uptimeText)}`).join(', ')}`
@@ -161,9 +163,11 @@ const CACHE_TEXTS = {
   volatile: 'volatile cache, in memory only; a restart removes them',
 } as const
 
-function describeModes(leader: MemberOverview | undefined): string[] {
+function describeModes(leaders: readonly MemberOverview[]): string[] {
+  const [leader] = leaders
+  const keptEvictions = leaders.reduce((sum, each) => sum + (each.keptEvictions ?? 0), 0)
   if (!leader?.cache || !leader.whenFull) return []
-  const { cache, whenFull, keptEvictions } = leader
+  const { cache, whenFull } = leader
   const count = keptEvictions ? ` (${keptEvictions} so far)` : ''
   return [
     `evictable items: ${CACHE_TEXTS[cache]}`,

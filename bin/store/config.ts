@@ -5,6 +5,7 @@ import { askAllLeaders, changeAllShards, withEndMarker } from '../../src/admin/a
 import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import {
+  ALL_KEYS,
   describeList,
   LIST_NAMES,
   type ListName,
@@ -118,6 +119,10 @@ function prefixSetting(name: ListName): Entry {
     unset: '',
     change: async (cluster, texts, { add, remove, timeout }) => {
       const prefixes = parsePrefixList(texts)
+      if (add && prefixes.includes(ALL_KEYS))
+        throw new Error(
+          `all would replace the other prefixes of ${name}: omit --add if you want that`,
+        )
       const joined = texts.find((text) => text.includes(','))
       if (joined) printWarning(`"${joined}" is one prefix: separate several with spaces`)
       const absent = remove ? withoutPrefixes(prefixes, await storedList(cluster)) : []

@@ -18,6 +18,7 @@ import {
 } from '../protocol/cluster/eviction-settings.ts'
 import { areSameSettings } from '../protocol/cluster/settings.ts'
 import {
+  describeChanged,
   describeOverridden,
   listsWith,
   optionNeedingEviction,
@@ -196,6 +197,8 @@ export async function lead(
     if (lists.keep.length === 0 && coversPrefix(lists.evict, '')) logger.warn({}, NOTHING_KEPT)
   } else if (options.isVolatile) logger.warn({}, NOTHING_VOLATILE)
   if (!areSameAtStart(next, raft.config)) {
+    const isNew = items.count === 0 && raft.config.eviction === undefined
+    for (const text of isNew ? [] : describeChanged(raft.config, next)) logger.warn({}, text)
     await complete(() => ({ isDone: admin.changeConfig(next), why: 'the settings are not logged' }))
     await applied()
   }

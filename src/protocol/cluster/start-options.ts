@@ -24,7 +24,7 @@ import {
   withoutPrefixes,
 } from './eviction-settings.ts'
 import type { SettingValues, WhenFull } from './settings.ts'
-import { type SettingName, settingNamed, withSetting, wordOf } from './settings.ts'
+import { SETTINGS, type SettingName, settingNamed, withSetting, wordOf } from './settings.ts'
 import { SINCE } from './versions.ts'
 
 /** An absent option leaves its setting as it is. The field names are disk format. */
@@ -132,6 +132,10 @@ export function listsWith(
 export function describeOverridden(stored: StoredSettings, options: StartOptions): string[] {
   const lists = stored.eviction ?? NO_EVICTION
   const { itemSizeMax, isCacheMode, whenFull } = options
+  const merged = mergedLists(stored, options)
+  const unfit = new Map<string, string | null>(
+    LIST_NAMES.map((name) => [name, whyNoPrefixList(merged[name] ?? [])]),
+  )
   const ofSetting = (name: SettingName, given: string | undefined) =>
     [name, wordOf(settingNamed(name), stored), given] as const
   const ofList = (name: ListName, given: PrefixList | undefined) =>
@@ -149,8 +153,26 @@ export function describeOverridden(stored: StoredSettings, options: StartOptions
     ofSetting('when-full', options.evicts ? whenFull : 'refuse'),
   ].flatMap(([name, inForce, given]) => {
     if (given === undefined || given === inForce) return []
+    const why = unfit.get(name)
+    if (why)
+      return `--${name} is not applied, because with the prefixes of store config, ${why}: remove some`
     return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; update the options, or change the setting with store config`
   })
+}
+
+/** One sentence for each setting that a start changes. */
+export function describeChanged(before: StoredSettings, after: StoredSettings): string[] {
+  const wordsOf = (stored: StoredSettings): (readonly [string, string])[] => [
+    ...SETTINGS.map((setting) => [setting.name, wordOf(setting, stored)] as const),
+    ...LIST_NAMES.map((name) => [name, shellWordsOf(stored.eviction?.[name] ?? [])] as const),
+  ]
+  const former = new Map(wordsOf(before))
+  return wordsOf(after)
+    .filter(([name, word]) => word !== former.get(name))
+    .map(
+      ([name, word]) =>
+        `the options have changed the setting ${name} from "${former.get(name)}" to "${word}"`,
+    )
 }
 
 /** The settings that the first server of a new cluster gives it. Unasked, a cluster does not evict. */

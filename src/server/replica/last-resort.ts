@@ -24,6 +24,8 @@ import type { ChosenVictim, Fit, Reclaimer } from './reclaimer.ts'
 const CACHE_SHARE = 1 / 8
 /** The most that evictable items retain while sessions among them are evicted before older, abandoned kept items. */
 const RETAINED_SHARE_MAX = 1 / 4
+/** How many bytes of that share each new kept byte returns, as after a flush. */
+const REGAIN_FACTOR = 4
 /** A write that needs room waits while the writes in flight add more than this share of the limit. */
 const BURST_SHARE = 1 / 4
 
@@ -196,7 +198,7 @@ export class LastResort {
   /** The share grows only with new kept items, so that pages alone evict no more of them. */
   #reviewRetained(addedKeptBytes: number): void {
     if (!this.#retained) return
-    const share = this.#retained.share + addedKeptBytes / this.#limitBytes()
+    const share = this.#retained.share + (REGAIN_FACTOR * addedKeptBytes) / this.#limitBytes()
     this.#retained.share = Math.min(RETAINED_SHARE_MAX, share)
     const use = this.#victims.nextUse()
     if (use === null || isReused(use) || use >= this.#retained.use) this.#retained = null

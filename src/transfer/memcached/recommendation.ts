@@ -133,7 +133,7 @@ function warningsFor(rows: Recommendation['rows'], isAutomatic: boolean): string
     ({ fate, known }) => fate === 'copy' && known,
     (keys) =>
       isAutomatic
-        ? `not all prefixes fit into --keep, which leaves out ${keys}. ${evictable}. To keep them, use fewer or shorter prefixes`
+        ? `not all prefixes fit into --keep, which leaves out ${keys}. ${evictable}. To keep them, use fewer or shorter prefixes; add one with a comma or a leading dash later, by store config keep --add`
         : `the chosen prefixes leave out ${keys}, which look like sessions or other lasting data. ${evictable}. To keep them, add them to --keep`,
   )
   warnOf(

@@ -6,6 +6,7 @@ import {
 } from '../../../../src/protocol/cluster/eviction-settings.ts'
 import {
   bootstrapSettings,
+  describeChanged,
   describeOverridden,
   NO_ITEMS,
   optionNeedingEviction,
@@ -96,7 +97,14 @@ test('a list that does not fit applies at a later start', () => {
   const options = { keep: ['a:', 'new:'] }
   const full = start(configured(FIRST, { keep }), options)
   expect(full.eviction?.keep).toEqual(keep)
+  expect(describeOverridden(full, { evicts: true, ...options }).join()).toContain('32')
   expect(start(configured(full, { keep: ['a:'] }), options).eviction?.keep).toEqual(options.keep)
+})
+
+test('a changed setting is reported', () => {
+  expect(describeChanged(FIRST, start(FIRST, { whenFull: 'refuse' }))).toEqual([
+    'the options have changed the setting when-full from "evict" to "refuse"',
+  ])
 })
 
 test('-M ends every kind of eviction, and its removal applies the other options again', () => {
