@@ -68,6 +68,9 @@ function layOut(installation: string, root: string): void {
   }
   fs.mkdirSync(join(root, 'usr/bin'))
   fs.symlinkSync('../lib/raftcached/bin/raftcached', join(root, 'usr/bin/raftcached'))
+  const generator = 'lib/systemd/system-generators/raftcached-generator'
+  move(`${units}/raftcached-generator`, generator)
+  fs.chmodSync(join(root, generator), 0o755)
   for (const name of fs.readdirSync(join(installation, units))) {
     const place = name.endsWith('.env') ? 'usr/share/raftcached' : 'lib/systemd/system'
     move(`${units}/${name}`, `${place}/${name}`)

@@ -15,6 +15,7 @@ packages="
   libmemcached-tools
   libspymemcached-java
   memcached
+  mmdebstrap
   netcat-openbsd
   nutcracker
   openssl
@@ -22,6 +23,7 @@ packages="
   php-memcached
   php-symfony-cache
   php-symfony-lock
+  procps
   prometheus
   python3-binary-memcached
   python3-django
@@ -37,11 +39,12 @@ packages="
   ruby-connection-pool
   ruby-dalli
   systemd
+  systemd-container
   tcpdump
   zsh
 "
 if [ "${1-}" = all ]; then
-  packages="$packages e2fsprogs lintian mmdebstrap qemu-system-x86"
+  packages="$packages e2fsprogs lintian qemu-system-x86"
   # Debian has no Kubernetes API server.
   if ! command -v kube-apiserver >/dev/null; then
     micromamba create --yes --quiet --prefix /opt/kubernetes --override-channels --channel conda-forge kubernetes-server &&

@@ -66,7 +66,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   http: ['e2e/http/history', 'e2e/metrics'],
   security: ['e2e/auth/newcomer', 'integration/auth/tls', 'e2e/proxy-audit'],
   operation: ['e2e/serve', 'e2e/advice', 'simulation/diagnosis', 'simulation/backup-and-restore'],
-  deployment: ['compat/examples/deploy', 'e2e/startup'],
+  deployment: ['compat/examples/deploy', 'e2e/startup', 'compat/package/takeover'],
   applications: [
     'compat/clients/proxy',
     'compat/page/browser',
@@ -105,7 +105,7 @@ export const ALONE: readonly string[] = [
  * The emulated guest needs most of a core for a long time, but measures nothing. The release gate
  * runs it beside the planted bugs, instead of among the other files.
  */
-export const GUEST_FILE = 'test/compat/package/takeover.test.ts'
+export const GUEST_FILE = 'test/compat/package/power-cut.test.ts'
 
 /** These run alone if they include their long tests. */
 export const ALONE_IF_LONG: readonly string[] = [

@@ -12,8 +12,10 @@ import { printWarning, warningAbout } from './credentials/secret-file.ts'
 import { readClientTls, type TlsFlags } from './credentials/tls-files.ts'
 import { addBalancersFlags, type BalancersFlags, balancersOf, parseAddress } from './flags.ts'
 import { io as realIo } from './io.ts'
+import { localServiceAddress } from './local-service.ts'
 import {
   isOnlyStandalone,
+  isRefused,
   STANDALONE,
   socketAddress,
   socketPathOf,
@@ -67,12 +69,14 @@ function parseServer(text: string): Address {
 }
 
 /** If no address is given and no local load balancer runs, uses a local `store serve`. */
-async function defaultToStandalone(command: Command): Promise<void> {
+export async function defaultToStandalone(command: Command): Promise<void> {
   const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
   if (['server', 'lb', 'lbip', 'lbport'].some(isGiven)) return
   const { lbip: host, lbport: port } = command.opts<BalancersFlags>()
-  if (await isOnlyStandalone(realIo, { host, port }, STANDALONE)) {
-    command.setOptionValueWithSource('server', STANDALONE, 'default')
+  const isAtDefault = await isOnlyStandalone(realIo, { host, port }, STANDALONE)
+  const server = isAtDefault ? STANDALONE : localServiceAddress()
+  if (server && (isAtDefault || (await isRefused(realIo, { host, port })))) {
+    command.setOptionValueWithSource('server', server, 'default')
   }
 }
 

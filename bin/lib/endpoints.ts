@@ -1,7 +1,7 @@
 /** Where a server or a proxy accepts clients. */
 
 import { findIps } from '../../src/io/find-ips.ts'
-import { type Address, addressText } from '../../src/io/io.ts'
+import { type Address, addressText, isLoopback } from '../../src/io/io.ts'
 import { assertSocketPath, inheritSockets, io } from './io.ts'
 
 export interface Endpoints {
@@ -14,17 +14,29 @@ export interface Endpoints {
  * Sockets from the service manager replace the defaults. Endpoints that the operator gave are opened
  * in addition, unless those sockets cover them.
  * @param areAddressesGiven Whether `configured.addresses` are more than a default.
- * @throws Error if an endpoint cannot be opened beside those sockets.
  */
 export async function withInherited(
   configured: Endpoints,
   areAddressesGiven: boolean,
+  inherited = inheritSockets(),
 ): Promise<Endpoints & { readonly areSocketsKept: boolean }> {
-  const inherited = inheritSockets()
-  if (configured.path !== undefined && inherited?.path === undefined) {
-    assertCreatable(configured.path, inherited !== null)
-  }
-  if (!inherited) return { ...configured, areSocketsKept: false }
+  if (inherited)
+    return {
+      ...(await besideInherited(inherited, configured, areAddressesGiven)),
+      areSocketsKept: true,
+    }
+  if (configured.path !== undefined) assertCreatable(configured.path, false)
+  return { ...configured, areSocketsKept: false }
+}
+
+/** @throws Error if an endpoint cannot be opened beside those sockets. */
+export async function besideInherited(
+  inherited: Endpoints,
+  configured: Endpoints,
+  areAddressesGiven: boolean,
+): Promise<Endpoints> {
+  if (configured.path !== undefined && inherited.path === undefined)
+    assertCreatable(configured.path, true)
   const addresses = [...inherited.addresses]
   for (const address of areAddressesGiven ? configured.addresses : []) {
     const ips = await findIps(io, address.host)
@@ -43,7 +55,15 @@ export async function withInherited(
   if (inherited.path && configured.path && !(await isSameFile(inherited.path, configured.path))) {
     throw conflict(configured.path, inherited.path)
   }
-  return { addresses, path: inherited.path ?? configured.path, areSocketsKept: true }
+  return { addresses, path: inherited.path ?? configured.path }
+}
+
+/** The inherited addresses that are open to the network, although the options do not name them. */
+export async function openBeyond(inherited: Endpoints, configured: Endpoints): Promise<Address[]> {
+  const ips = (await Promise.all(configured.addresses.map(({ host }) => findIps(io, host)))).flat()
+  return inherited.addresses.filter(
+    ({ host }) => !isLoopback(host) && !ips.some((ip) => covers(ip, host)),
+  )
 }
 
 function assertCreatable(path: string, hasSocketUnit: boolean): void {
@@ -59,7 +79,8 @@ function assertCreatable(path: string, hasSocketUnit: boolean): void {
 
 /** systemd replaces `/var/run` by `/run`, and other links may lead to the same socket. */
 async function isSameFile(path: string, other: string): Promise<boolean> {
-  if (path === other) return true
+  // The directory may be closed to this process.
+  if (path === other || `/var${path}` === other) return true
   const [id, otherId] = await Promise.all([path, other].map((each) => io.disk.fileId(each)))
   return Boolean(id) && id?.file === otherId?.file && id?.device === otherId?.device
 }

@@ -26,7 +26,7 @@ const TYPED_ONLY_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   config: ['--add', '--remove'],
   delete: ['--prefix'],
   serve: ['--check'],
-  takeover: ['--undo', '--yes', '--replace', '--keep', '--except', '--evict'],
+  takeover: ['--apply-addresses', '--undo', '--yes', '--replace', '--keep', '--except', '--evict'],
   import: ['--from-memcached', ...COPY_FLAGS],
   export: ['--to-memcached', ...COPY_FLAGS],
 }

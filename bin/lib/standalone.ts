@@ -24,7 +24,7 @@ export async function isOnlyStandalone(
   return lines.includes('STAT load_balancers -')
 }
 
-function isRefused({ network, timers }: Io, address: Address): Promise<boolean> {
+export function isRefused({ network, timers }: Io, address: Address): Promise<boolean> {
   return new Promise((resolve) => {
     const close = () => stream.destroy()
     const late = timers.after(PROBE_MS, close)

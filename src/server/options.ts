@@ -19,6 +19,8 @@ export interface ServerOptions {
   readonly listen?: readonly Address[]
   /** An additional Unix socket for clients. */
   readonly socket?: SocketFile
+  /** Another, for the server's own user, who may lack access to the first. */
+  readonly adminSocket?: SocketFile | undefined
   /** The address for other servers and load balancers. */
   readonly peer: Address
   /** The hosts advertised to clients (`advertiseCip`) and to servers (`advertiseSip`). */

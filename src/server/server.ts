@@ -122,6 +122,7 @@ export class Server {
         io,
         addresses: options.listen ?? [address],
         socket,
+        adminSocket: options.adminSocket,
         backlog: options.backlog,
         areSocketsKept: options.areSocketsKept,
         tls: options.tls,

@@ -15,7 +15,12 @@ import { runSchedule } from '../../../src/transfer/backup/schedule.ts'
 import type { SavedBackup } from '../../../src/transfer/backup/take.ts'
 import { takeBackupWithProgress } from '../../lib/backup.ts'
 import { copyToOutput } from '../../lib/backup-pipe.ts'
-import { addClusterFlags, type ClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
+import {
+  addClusterFlags,
+  type ClusterFlags,
+  clusterOf,
+  defaultToStandalone,
+} from '../../lib/cluster-flags.ts'
 import { isStream, type OutputDestination, withRegularFiles } from '../../lib/destination.ts'
 import { parseCount } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
@@ -88,7 +93,7 @@ Examples:
       }
       if (!flags.to) throw new Error('name a file, - for standard output, or --to DIR')
       if (flags.every === undefined) return backUpToDirectory(cluster, flags.to, flags)
-      return backUpOnSchedule(flags.to, flags.every, flags)
+      return backUpOnSchedule(flags.to, flags.every, command)
     })
 }
 
@@ -160,7 +165,7 @@ async function backUpToDirectory(
   }
 }
 
-function backUpOnSchedule(to: string, everyMs: number, flags: BackupFlags): Promise<never> {
+function backUpOnSchedule(to: string, everyMs: number, command: Command): Promise<never> {
   // `takeBackupWithProgress` handles signals itself, to remove its unfinished files.
   let isTaking = false
   onStopSignal(() => isTaking || exit(0))
@@ -175,11 +180,13 @@ function backUpOnSchedule(to: string, everyMs: number, flags: BackupFlags): Prom
   return runSchedule(io, {
     everyMs,
     newestMs: () =>
-      connect(flags)
+      connect(command.opts<BackupFlags>())
         .then(async (cluster) => (await BackupDirectory.open(cluster, to)).newestMs())
         .catch(() => null),
     async backUp() {
       try {
+        await defaultToStandalone(command) // the local server may have started or moved since
+        const flags = command.opts<BackupFlags>()
         await backUpToDirectory(await connect(flags), to, flags, take)
         return true
       } catch (error) {

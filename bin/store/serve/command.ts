@@ -8,9 +8,9 @@ import { slabBytes } from '../../../src/server/keystore/slabs.ts'
 import { Server } from '../../../src/server/server.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
-import { withInherited } from '../../lib/endpoints.ts'
 import { VERSION } from '../../lib/environment.ts'
 import { assertFree, assertLocal, assertSocketPath, io, limitHeap } from '../../lib/io.ts'
+import { ADMIN_SOCKET, isLocalService, publishAddress } from '../../lib/local-service.ts'
 import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
 import {
@@ -23,6 +23,7 @@ import {
 import { addSysexitsFlag } from '../../lib/service-manager.ts'
 import { defaultDirectory, serverName, socketAddress, throughSocket } from '../../lib/standalone.ts'
 import { parseConfigFile } from './config-file.ts'
+import { serveEndpoints } from './endpoints.ts'
 import {
   addServeOptions,
   idleTimeoutS,
@@ -97,6 +98,7 @@ async function withConfigFile(command: Command): Promise<ServeFlags> {
     ...Object.fromEntries(added),
     hasOwnLimit: isChosen('memoryLimit'),
     hasOwnAddress: isChosen('listen') || isChosen('port'),
+    overridesAddress: ['listen', 'port', 'unixSocket'].some(isGiven),
   }
 }
 
@@ -123,7 +125,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const { unixSocket, authFile, user } = flags
   assertCompatible(flags)
   const configured = { addresses: tcpAddresses(flags), path: unixSocket && resolve(unixSocket) }
-  const endpoints = await withInherited(configured, flags.hasOwnAddress === true)
+  const endpoints = await serveEndpoints(configured, flags)
   const { addresses: listen, path: socketPath, areSocketsKept } = endpoints
   // A member of a cluster waits for a late network instead, by being restarted.
   if (!flags.join) await assertLocal(listen)
@@ -140,6 +142,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const pageFiles = readPageFiles()
   if (isRoot()) await becomeUser(user, directory)
 
+  if (endpoints.warning) logger.warn({}, endpoints.warning)
   const ignored = ignoredOptions(flags)
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
   if (!flags.join && flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
@@ -171,6 +174,7 @@ async function serve(flags: ServeFlags): Promise<string> {
       tls,
       version: VERSION,
       ...(socket ? { socket } : {}),
+      adminSocket: isLocalService && path !== null ? ADMIN_SOCKET : undefined,
       // The server stores its settings before it listens, so a start that must fail fails here.
       beforeOpen: () =>
         assertFree(hport ? [...listen, { host: flags.hip, port: hport }] : listen, socket?.path),
@@ -191,7 +195,7 @@ async function serve(flags: ServeFlags): Promise<string> {
       },
       onFailure: failWith(logger, directory),
     })
-    return withHttp(server, {
+    const running = await withHttp(server, {
       logger,
       events: logger,
       tls,
@@ -206,13 +210,16 @@ async function serve(flags: ServeFlags): Promise<string> {
       httpConnectionsMax: limits.httpConnectionsMax,
       clientMemoryBytes,
     })
+    // These files must exist when the service manager learns that the server is ready.
+    if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
+    if (isLocalService) publishAddress(logger, path ?? client)
+    return running
   })
   server.admin.verbosity = flags.verbose ?? 0
   const { eviction, startOptions } = server.replica?.raft.config ?? {}
   const isOff = role.standalone?.evicts === true && !flags.evict && !isEvicting(eviction)
   const whyOff = isOff && (startOptions?.isEvictionDeferred ? EVICTION_STAYS_OFF : EVICTION_IS_OFF)
   if (whyOff) logger.warn({ directory }, whyOff)
-  if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
 
   const page = port && `${tls ? 'https' : 'http'}://${addressText({ host: flags.hip, port })}`
   const where = [...listen.map(addressText), ...(socket ? [socket.path] : [])].join(', ')

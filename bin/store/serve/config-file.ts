@@ -27,11 +27,15 @@ export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
       throw new Error(`${path}: line ${at + 1}: ${why}`)
     }
   }
+  return optionsSetIn(command)
+}
+
+export function optionsSetIn(command: Command): OptionValues {
   const isSet = (name: string) => name !== 'daemon' && command.getOptionValueSource(name) === 'cli'
   return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => isSet(name)))
 }
 
-function createParser(): Command {
+export function createParser(): Command {
   const command = addServeOptions(new Command().helpOption(false))
   return command.exitOverride().configureOutput({ outputError: () => {} })
 }

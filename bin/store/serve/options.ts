@@ -34,6 +34,8 @@ export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly hasOwnLimit?: boolean
   /** Likewise for `-l` or `-p`. */
   readonly hasOwnAddress?: boolean
+  /** Whether a flag or a variable gives an address or a socket. */
+  readonly overridesAddress?: boolean
   readonly disableEvictions?: boolean
   readonly evict?: readonly string[]
   readonly keep?: readonly string[]

@@ -7,6 +7,7 @@ import { explain } from '../../../src/admin/explain.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { assertNoStream } from '../../lib/destination.ts'
 import { io } from '../../lib/io.ts'
+import { isLocalService } from '../../lib/local-service.ts'
 import { throwOf } from '../../lib/service.ts'
 
 /** Set in the background process, which reports the result of its startup on `REPORT_FD`. */
@@ -169,6 +170,7 @@ export function writePidFile(logger: Logger, path: string): void {
     // Create the file anew, so that a symbolic link in a shared directory is not followed.
     fs.rmSync(temporary, { force: true })
     fs.writeFileSync(temporary, text, { flag: 'wx', mode: 0o644 })
+    if (isLocalService) fs.chmodSync(temporary, 0o644) // the unit's umask is for the data
     fs.renameSync(temporary, path)
   } catch (error) {
     const { code = 'not a regular file' } = error as NodeJS.ErrnoException

@@ -1,9 +1,10 @@
 /** `store takeover`: replaces the machine's memcached service; see docs/internals/takeover.md. */
 import { existsSync } from 'node:fs'
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { io } from '../../lib/io.ts'
 import { parsePrefixes } from '../serve/options.ts'
 import { isRoot } from '../serve/process.ts'
+import { applyAddresses } from './addresses.ts'
 import { type ForwardFlags, takeOver } from './forward.ts'
 import { Takeover } from './takeover.ts'
 import { undoTakeover } from './undo.ts'
@@ -13,6 +14,7 @@ const LOCK_FILE = '/run/raftcached-takeover.lock'
 interface TakeoverFlags extends ForwardFlags {
   readonly yes?: boolean
   readonly undo?: boolean
+  readonly applyAddresses?: boolean
 }
 
 export function register(program: Command): void {
@@ -29,6 +31,7 @@ export function register(program: Command): void {
     .option('--replace', 'delete the data of an earlier takeover first')
     .option('--undo', 'put memcached back in service, with the kept keys')
     .option('-y, --yes', 'do not ask for confirmation')
+    .addOption(new Option('--apply-addresses').hideHelp())
     .addHelpText(
       'after',
       `
@@ -53,6 +56,7 @@ async function run(flags: TakeoverFlags): Promise<void> {
     throw new Error('this machine does not run systemd: use client import --from-memcached instead')
   }
   if (!isRoot()) throw new Error('only root can change services: run the command with sudo')
+  if (flags.applyAddresses) return applyAddresses()
   const lock = await io.disk.lock(LOCK_FILE)
   if (!lock) throw new Error('another takeover is running: wait for it to end')
   await Takeover.run(flags.yes === true, (takeover) =>

@@ -1,17 +1,8 @@
 /** Moves the machine from memcached to raftcached. */
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-} from 'node:fs'
+import { chmodSync, existsSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { totalmem } from 'node:os'
-import { basename, dirname } from 'node:path'
 import { explain } from '../../../src/admin/explain.ts'
-import { replaceFile } from '../../../src/io/replace-file.ts'
+import { addressText } from '../../../src/io/io.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { LIST_NAMES, prefixesOf } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { counted, sizeText } from '../../../src/protocol/words.ts'
@@ -23,8 +14,11 @@ import { listsIn, selectKept, selectSurviving } from '../../../src/transfer/memc
 import { survey } from '../../../src/transfer/memcached/survey.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
+import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
 import { peakMemoryBytes } from '../../lib/memory-limit.ts'
 import { surveyReport } from '../../lib/survey-report.ts'
+import { assertMayListen, httpAddressOf, serviceOverrides } from './addresses.ts'
+import { APPLIED_CONFIG, ENVIRONMENT_FILE, readText, SOCKET_DROP_IN, writeText } from './files.ts'
 import {
   assertIsService,
   assertReplaceable,
@@ -34,7 +28,7 @@ import {
   readConfig,
 } from './memcached.ts'
 import { chosenLists, describeModes, type PrefixLists, withSettings } from './settings.ts'
-import { DATA_DIRECTORY, startStaged, storeAt } from './store.ts'
+import { askStats, DATA_DIRECTORY, startStaged, storeAt } from './store.ts'
 import {
   enableRaftcached,
   isActive,
@@ -52,10 +46,7 @@ import {
 import { say, type Takeover } from './takeover.ts'
 import { reportSwitch, Transfer } from './transfer.ts'
 import { restoreMemcached } from './undo.ts'
-import { type ListenPoint, listenersOf, listenerText, socketDropIn } from './units.ts'
-
-const ENVIRONMENT_FILE = '/etc/raftcached/serve.env'
-const SOCKET_DROP_IN = `/etc/systemd/system/${SOCKET}.d/takeover.conf`
+import { listenersOf, socketDropIn } from './units.ts'
 
 export interface ForwardFlags extends PrefixLists {
   readonly replace?: boolean
@@ -69,6 +60,8 @@ interface Plan {
 }
 
 export async function takeOver(takeover: Takeover, flags: ForwardFlags): Promise<void> {
+  if (takeover.isUndoing)
+    throw new Error('an undo was interrupted: run store takeover --undo again')
   if (await isTakenOver()) {
     if (await isActive(SERVICE)) return say('raftcached has already replaced memcached.')
     throw new Error(
@@ -126,7 +119,12 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
   }
   const memcached = memcachedAt(takeover, firstListener(config))
   await assertIsService(memcached)
-  const listeners = listenersOf(await memcached.stats('settings'), await memcached.stats('conns'))
+  const listeners = listenersOf(
+    await askStats(memcached, 'settings'),
+    await askStats(memcached, 'conns'),
+  )
+  const overrides = await serviceOverrides()
+  await assertMayListen(listeners, config, overrides)
   const neededBytes = peakMemoryBytes(config.memoryLimit ?? 64 * MIB)
   if (neededBytes > totalmem()) {
     printWarning(
@@ -143,6 +141,11 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
   const environment = withSettings(before, config, recommendation)
   for (const line of surveyReport(found, recommendation)) say(line)
   for (const line of describeModes(environment)) say(line)
+  const http = httpAddressOf(listeners, { ...config, ...overrides })
+  if (http)
+    say(
+      `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and access to all keys. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
+    )
   for (const warning of recommendation.warnings) printWarning(warning)
   const losesSessions = recommendation.rows.some(
     ({ known, fate }) => known?.use === 'session' && fate === 'cache',
@@ -164,6 +167,7 @@ async function configure(
   const path = plan.listeners.find((each) => typeof each === 'string')
   const files = {
     [ENVIRONMENT_FILE]: plan.environment,
+    [APPLIED_CONFIG]: readText(CONFIG_FILE),
     [SOCKET_DROP_IN]: socketDropIn(plan.listeners, path === undefined ? null : statSync(path)),
   }
   for (const [file, text] of Object.entries(files)) {
@@ -180,10 +184,10 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
   say(`Starting raftcached with the options of ${CONFIG_FILE}`)
   takeover.override(MEMCACHED, ...STOP_AT_ONCE)
   const staged = await startStaged(takeover)
-  if ((await staged.facts()).itemCount > 0) {
+  if ((await askStats(staged, '')).get('curr_items') !== '0') {
     throw new Error(`${SERVICE} has outdated items in another directory: move its --data away`)
   }
-  const settings = await staged.stats('settings')
+  const settings = await askStats(staged, 'settings')
   const selection = (settings.has('volatile_cache') ? selectKept : selectSurviving)(
     listsIn(settings),
   )
@@ -227,11 +231,14 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
 
 /** Stores and deletes a kept key, which needs the disk. */
 async function assertWritable(store: Peer, { prefixes: [prefix = ''] }: Selection): Promise<void> {
-  const key = `${prefix}raftcached-takeover-${io.random.hex(8)}`
-  const [stored] = await store.ask([
-    { kind: 'store', key, value: Buffer.from('1'), flags: 0, exptime: 60 },
-  ])
-  await store.ask([{ kind: 'delete', key }])
+  const stored = await retrying(io, [store], async () => {
+    const key = `${prefix}raftcached-takeover-${io.random.hex(8)}`
+    const [answer] = await store.ask([
+      { kind: 'store', key, value: Buffer.from('1'), flags: 0, exptime: 60 },
+    ])
+    await store.ask([{ kind: 'delete', key }])
+    return answer
+  })
   if (stored?.status !== 'done') throw new Error(`the server refuses writes (${stored?.why})`)
 }
 
@@ -243,21 +250,4 @@ function dataFiles(): string[] {
 /** The directory itself stays, because it may be a mount point or a link. */
 function deleteData(): void {
   for (const name of dataFiles()) rmSync(`${DATA_DIRECTORY}/${name}`, { recursive: true })
-}
-
-function readText(path: string): string | null {
-  return existsSync(path) ? readFileSync(path, 'utf8') : null
-}
-
-/** @param text null removes the file. */
-async function writeText(path: string, text: string | null): Promise<void> {
-  if (text === null) return rmSync(path, { force: true })
-  try {
-    mkdirSync(dirname(path), { recursive: true })
-    await replaceFile(io.disk, dirname(path), basename(path), [Buffer.from(text)])
-  } catch (error) {
-    rmSync(`${path}.tmp`, { force: true })
-    const { code } = error as NodeJS.ErrnoException
-    throw new Error(`${path} can't be written (${code}): check that its disk has room`)
-  }
 }

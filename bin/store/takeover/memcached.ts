@@ -5,13 +5,14 @@ import { retrying } from '../../../src/transfer/memcached/copy.ts'
 import { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
+import { dialAddress, type ListenPoint } from '../../lib/local-service.ts'
 import { STANDALONE, throughSocket } from '../../lib/standalone.ts'
 import { parseConfigFile } from '../serve/config-file.ts'
 import { type ServeFlags, tcpAddresses } from '../serve/options.ts'
-import { dialAddress } from './store.ts'
+import { askStats } from './store.ts'
 import { MEMCACHED, propertyOf } from './systemd.ts'
 import { DROP_IN, type Takeover } from './takeover.ts'
-import { type ListenPoint, riskySetting } from './units.ts'
+import { riskySetting } from './units.ts'
 
 export const CONFIG_FILE = '/etc/memcached.conf'
 export const WRAPPER = '/usr/share/memcached/scripts/systemd-memcached-wrapper'
@@ -70,7 +71,7 @@ export async function assertIsService(peer: MemcachedPeer): Promise<void> {
   await peer.check().catch((error) => {
     throw new Error(`${explain(error)}; ${advice}`)
   })
-  const cgroups = await io.disk.readFile(`/proc/${(await peer.stats('')).get('pid')}/cgroup`)
+  const cgroups = await io.disk.readFile(`/proc/${(await askStats(peer, '')).get('pid')}/cgroup`)
   if (cgroups?.includes(`/${MEMCACHED}`)) return
   throw new Error(`${peer.name} does not belong to ${MEMCACHED}: ${advice}`)
 }

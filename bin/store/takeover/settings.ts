@@ -92,7 +92,7 @@ function assignments(name: string): RegExp {
 }
 
 /** As systemd reads an `EnvironmentFile=`, except for values of several lines. */
-function variableIn(environment: string, name: string): string {
+export function variableIn(environment: string, name: string): string {
   const value = [...environment.matchAll(assignments(name))].at(-1)?.[1]?.trim() ?? ''
   if (/^'.*'$/.test(value)) return value.slice(1, -1)
   if (/^".*"$/.test(value)) return value.slice(1, -1).replace(/\\([\\"$`])/g, '$1')

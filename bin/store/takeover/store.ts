@@ -1,7 +1,7 @@
 /** The raftcached server of a takeover: on memcached's addresses, or staged on a private socket. */
 import { readFileSync, writeFileSync } from 'node:fs'
-import type { Address } from '../../../src/io/io.ts'
-import { ClusterPeer } from '../../../src/transfer/memcached/peer.ts'
+import { retrying } from '../../../src/transfer/memcached/copy.ts'
+import { ClusterPeer, type Peer, type StatLines } from '../../../src/transfer/memcached/peer.ts'
 import {
   listsIn,
   type Selection,
@@ -9,20 +9,13 @@ import {
 } from '../../../src/transfer/memcached/selection.ts'
 import { clusterWith } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
-import { socketAddress } from '../../lib/standalone.ts'
-import { reload, SERVICE, SOCKET, STAGED, stopTemporary, systemctl } from './systemd.ts'
+import { dialAddress, type ListenPoint } from '../../lib/local-service.ts'
+import { ADDRESSES, reload, SERVICE, SOCKET, STAGED, stopTemporary, systemctl } from './systemd.ts'
 import { type Takeover, WORK_DIRECTORY } from './takeover.ts'
-import { type ListenPoint, withoutSocket } from './units.ts'
+import { withoutDependency } from './units.ts'
 
 export const DATA_DIRECTORY = '/var/lib/raftcached-serve'
 const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
-const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
-
-/** The address at which this machine reaches a listener. */
-export function dialAddress(listener: ListenPoint): Address {
-  if (typeof listener === 'string') return socketAddress(listener)
-  return { host: LOOPBACK[listener.host] ?? listener.host, port: listener.port }
-}
 
 export function storeAt(takeover: Takeover, listener: ListenPoint): ClusterPeer {
   const flags = { server: dialAddress(listener), lbip: '', lbport: 0 }
@@ -33,7 +26,12 @@ export function storeAt(takeover: Takeover, listener: ListenPoint): ClusterPeer 
 
 /** The keys that go back to memcached. */
 export async function survivingKeysOf(store: ClusterPeer): Promise<Selection> {
-  return selectSurviving(listsIn(await store.stats('settings')))
+  return selectSurviving(listsIn(await askStats(store, 'settings')))
+}
+
+/** Outlasts a slow reply. */
+export function askStats(peer: Peer, group: string): Promise<StatLines> {
+  return retrying(io, [peer], () => peer.stats(group))
 }
 
 /**
@@ -45,7 +43,7 @@ export async function startStaged(takeover: Takeover): Promise<ClusterPeer> {
   writeFileSync(variables, `RAFTCACHED_UNIX_SOCKET=${STAGED_SOCKET}\n`)
   writeFileSync(log, '')
   const unit = [
-    withoutSocket(await systemctl('cat', SERVICE), SOCKET),
+    [SOCKET, ADDRESSES].reduce(withoutDependency, await systemctl('cat', SERVICE)),
     '[Unit]',
     'Description=raftcached server during a takeover',
     `Conflicts=${SERVICE}`,
@@ -54,6 +52,7 @@ export async function startStaged(takeover: Takeover): Promise<ClusterPeer> {
     '[Service]',
     `EnvironmentFile=${variables}`,
     `StandardError=append:${log}`,
+    'ExecStartPost=',
     'ExecStopPost=',
     'Restart=no',
   ]

@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process'
 export const MEMCACHED = 'memcached.service'
 export const SERVICE = 'raftcached-serve.service'
 export const SOCKET = 'raftcached-serve.socket'
+export const ADDRESSES = 'raftcached-addresses.service'
 /** Each receives the keys on a private socket, before the switch. */
 export const STAGED = 'raftcached-staged.service'
 export const STAGED_MEMCACHED = 'raftcached-staged-memcached.service'

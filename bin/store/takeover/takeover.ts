@@ -3,10 +3,13 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } 
 import { dirname } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { explain } from '../../../src/admin/explain.ts'
+import { sleep } from '../../../src/io/io.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
-import { onStopSignal } from '../../lib/signals.ts'
+import { io } from '../../lib/io.ts'
+import { onStopSignal, terminateIfHungUp } from '../../lib/signals.ts'
 import {
+  isTakenOver,
   MEMCACHED,
   reload,
   runProgram,
@@ -20,6 +23,10 @@ import {
 export const WORK_DIRECTORY = '/run/raftcached-takeover'
 export const MEMORY_DIRECTORY = `${WORK_DIRECTORY}/memory`
 const HOLD_FILE = `${WORK_DIRECTORY}/hold`
+/** Exists during the switch of an undo, and after a command that was killed there. */
+const UNDOING_FILE = `${WORK_DIRECTORY}.undoing`
+/** Long enough for the last step of a killed command to end. */
+const SETTLE_MS = 1_000
 const RUNTIME_UNITS = '/run/systemd/system'
 /** Marks the drop-ins of a takeover. It sorts last, so that they override others. */
 export const DROP_IN = 'zz-raftcached-takeover.conf'
@@ -44,10 +51,17 @@ export class Takeover {
   ): Promise<void> {
     const takeover = new Takeover(isConfirmed)
     const signals = onStopSignal(() => takeover.#controller.abort())
+    // A suspended command could hang memcached, or leave the port closed.
+    process.on('SIGTSTP', () => say('The command cannot be suspended. Ctrl-C cancels it.'))
+    process.once('exit', terminateIfHungUp)
+    const removeTemporaries = () => takeover.#removeTemporaries()
     try {
       // A killed command leaves its units and files.
-      if (existsSync(WORK_DIRECTORY)) await removeTemporaries()
-      mkdirSync(WORK_DIRECTORY)
+      if (existsSync(WORK_DIRECTORY)) {
+        await sleep(io.timers, SETTLE_MS)
+        await removeTemporaries()
+      }
+      mkdirSync(WORK_DIRECTORY, { recursive: true })
       chmodSync(WORK_DIRECTORY, 0o755)
       await work(takeover)
     } finally {
@@ -64,6 +78,16 @@ export class Takeover {
 
   get signal(): AbortSignal {
     return this.#controller.signal
+  }
+
+  /** While this is set, memcached stays held even after the command, because it would start empty. */
+  get isUndoing(): boolean {
+    return existsSync(UNDOING_FILE)
+  }
+
+  set isUndoing(isUndoing: boolean) {
+    if (isUndoing) writeFileSync(UNDOING_FILE, '')
+    else rmSync(UNDOING_FILE, { force: true })
   }
 
   assertNotInterrupted(): void {
@@ -118,21 +142,25 @@ export class Takeover {
   removeOverride(service: string): void {
     rmSync(overridePath(service), { force: true })
   }
+
+  /** The units go first: without its configuration file, memcached would run as root on all addresses. */
+  async #removeTemporaries(): Promise<void> {
+    await stopTemporary(STAGED)
+    await stopTemporary(STAGED_MEMCACHED)
+    rmSync(`${RUNTIME_UNITS}/${STAGED}`, { force: true })
+    this.removeOverride(SERVICE)
+    const staysHeld = this.isUndoing && !(await isTakenOver())
+    this.holdMemcached(staysHeld)
+    if (staysHeld) this.override(MEMCACHED)
+    else this.removeOverride(MEMCACHED)
+    await reload()
+    // The memory stays mapped until memcached exits.
+    if (existsSync(MEMORY_DIRECTORY))
+      await runProgram('umount', '--lazy', MEMORY_DIRECTORY).catch(() => {})
+    rmSync(staysHeld ? MEMORY_DIRECTORY : WORK_DIRECTORY, { recursive: true, force: true })
+  }
 }
 
 function overridePath(service: string): string {
   return `${RUNTIME_UNITS}/${service}.d/${DROP_IN}`
-}
-
-/** The units go first: without its configuration file, memcached would run as root on all addresses. */
-async function removeTemporaries(): Promise<void> {
-  await stopTemporary(STAGED)
-  await stopTemporary(STAGED_MEMCACHED)
-  const units = [`${RUNTIME_UNITS}/${STAGED}`, ...[MEMCACHED, SERVICE].map(overridePath)]
-  for (const path of units) rmSync(path, { force: true })
-  await reload()
-  // The memory stays mapped until memcached exits.
-  if (existsSync(MEMORY_DIRECTORY))
-    await runProgram('umount', '--lazy', MEMORY_DIRECTORY).catch(() => {})
-  rmSync(WORK_DIRECTORY, { recursive: true, force: true })
 }

@@ -67,7 +67,6 @@ export class Transfer {
       follows: false,
       ifOccupied: 'add',
       onNote: (text) => say(`  ${text}`),
-      onPass: () => {},
     })
     const transfer = new Transfer(copy, target, () => signal.removeEventListener('abort', abort))
     await copy.begin()
@@ -84,7 +83,7 @@ export class Transfer {
       say(`  ${counted(evictionCount, 'item')} evicted at the source meanwhile`)
     if (missingCount === 0) return
     const what = `${this.#target.name} has no room for ${counted(missingCount, 'key')}`
-    throw new Error(`${what}: raise -m in /etc/memcached.conf`)
+    throw new Error(`${what}: ${this.#memoryAdvice}`)
   }
 
   /** Makes passes until they get no shorter, and then moves the port at once. It ignores signals. */
@@ -96,7 +95,7 @@ export class Transfer {
     let lastPassMs = 0
     let previousMs = Number.POSITIVE_INFINITY
     for (let left = LAST_PASSES_MAX; left > 0; left--) {
-      lastPassMs = await this.#pass()
+      lastPassMs = await this.#pass(true)
       const durationMs = io.clock.wallMs() - lastPassMs
       if (durationMs > PASS_GAIN * previousMs) break
       previousMs = durationMs
@@ -117,14 +116,20 @@ export class Transfer {
     return missingCount > Math.max(DELETED_MAX, this.#keyCount / 2) ? null : targetCount
   }
 
+  get #memoryAdvice(): string {
+    const { neededMib } = this.#copy
+    return `${neededMib === null ? 'raise -m' : `set -m ${neededMib}`} in /etc/memcached.conf, and run the command again`
+  }
+
   /** @returns when the pass began. */
-  async #pass(): Promise<number> {
-    const { result, startMs } = await this.#copy.pass()
+  async #pass(isUrgent = false): Promise<number> {
+    const { result, startMs } = await this.#copy.pass(isUrgent)
     const { refusal, refusedCount, listedCount } = result
     this.#keyCount = listedCount
     if (!refusal) return startMs
     const what = `${this.#target.name} has refused ${counted(refusedCount, 'item')}`
-    throw new Error(`${what}, such as ${textOf(refusal.key)} (${refusal.why})`)
+    const advice = refusal.why.includes('out of memory') ? `: ${this.#memoryAdvice}` : ''
+    throw new Error(`${what}, such as ${textOf(refusal.key)} (${refusal.why})${advice}`)
   }
 }
 

@@ -1,12 +1,6 @@
-/** Reads and composes the text of systemd units. Pure. */
-
-import { splitAddress } from '../../../src/client/where.ts'
-import { type Address, addressText } from '../../../src/io/io.ts'
 import { textOf } from '../../../src/protocol/latin1.ts'
 import type { StatLines } from '../../../src/transfer/memcached/peer.ts'
-
-/** A TCP address, or the path of a Unix socket. */
-export type ListenPoint = Address | string
+import { type ListenPoint, listenerText, parseListener } from '../../lib/local-service.ts'
 
 export interface SocketAccess {
   readonly mode: number
@@ -27,18 +21,6 @@ export function listenersOf(settings: StatLines, connections: StatLines): Listen
     const text = connections.get(name.replace(/state$/, 'addr')) ?? ''
     return parseListener(text.replace(/^tcp6?:/, ''))
   })
-}
-
-/** @param text As in `ListenStream=`. */
-export function parseListener(text: string): ListenPoint {
-  if (text.startsWith('/')) return text
-  const address = splitAddress(text)
-  if (!address) throw new Error(`${text} is neither a TCP address nor the path of a socket`)
-  return { host: address.host, port: Number(address.port) }
-}
-
-export function listenerText(listener: ListenPoint): string {
-  return typeof listener === 'string' ? listener : addressText(listener)
 }
 
 /**
@@ -75,7 +57,7 @@ export function riskySetting(dropIn: string): string | null {
   return names.find((name) => !HARMLESS.test(name)) ?? null
 }
 
-/** The text of a service and its drop-ins, without the dependencies on a socket unit. */
-export function withoutSocket(service: string, socket: string): string {
-  return service.replace(/^(Requires|After)=.*$/gm, (line) => line.replace(socket, ''))
+/** The text of a service and its drop-ins, without the dependencies on another unit. */
+export function withoutDependency(service: string, unit: string): string {
+  return service.replace(/^(Requires|Wants|After)=.*$/gm, (line) => line.replace(unit, ''))
 }

@@ -47,6 +47,7 @@ export interface ClientsOptions {
   readonly addresses: readonly Address[]
   /** An additional Unix socket for clients. */
   readonly socket?: SocketFile | undefined
+  readonly adminSocket?: SocketFile | undefined
   readonly backlog?: number | undefined
   /** Whether a service manager keeps the sockets open, so that new clients wait during a restart. */
   readonly areSocketsKept?: boolean | undefined
@@ -94,14 +95,16 @@ export class ClientListener {
   }
 
   async listen(): Promise<void> {
-    const { addresses, socket, backlog, tls } = this.#options
+    const { addresses, socket, adminSocket, backlog, tls } = this.#options
     const { network } = this.#options.io
     const onStream = (stream: Stream) => this.#accept(stream)
     for (const address of addresses) {
       this.#listeners.push(await network.listen({ ...address, backlog }, onStream, true, tls))
     }
-    if (socket)
-      this.#listeners.push(await network.listenAtFile({ ...socket, backlog }, onStream, true))
+    for (const file of [socket, adminSocket]) {
+      if (file)
+        this.#listeners.push(await network.listenAtFile({ ...file, backlog }, onStream, true))
+    }
   }
 
   get count(): number {

@@ -251,7 +251,7 @@ test('each flag and variable exists', async () => {
 
 test.skipIf(!has('systemd-analyze'))('systemd verifies the units without warnings', async () => {
   const units = readdirSync(SYSTEMD).filter((name) => /\.(service|socket)$/.test(name))
-  expect(units).toHaveLength(7)
+  expect(units).toHaveLength(8)
   const paths = units.map((name) => {
     // It looks whether the program is there.
     const text = read('systemd', name).replace('Start=raftcached ', `Start=${process.execPath} `)

@@ -20,3 +20,11 @@ export async function buildPackages(
     join(out, `${readdirSync(out).find((name) => name.endsWith(suffix))}`)
   return { deb: named('.deb'), tarball: named('.tar.gz') }
 }
+
+/** Builds the .deb of an earlier commit, as COMMIT.deb. */
+export async function buildReleasedDeb(commit: string, out: string): Promise<string> {
+  const script = `mkdir source; git -C "$1" archive $0 | tar -x -C source; cp -a "$1/node_modules" source
+    (cd source; npm run build; DPKG_DEB_COMPRESSOR_TYPE=none npm run package); mv source/packages/*.deb $0.deb; rm -r source`
+  await promisify(execFile)('bash', ['-ec', script, commit, ROOT], { cwd: out })
+  return join(out, `${commit}.deb`)
+}

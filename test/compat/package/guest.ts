@@ -1,14 +1,11 @@
-/**
- * A Debian 12 guest with systemd and memcached, but without Node.js or a network device. It needs
- * root, mmdebstrap and QEMU, but no KVM. Scripts reach it through its second serial port.
- */
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+/** An emulated machine, whose power can be cut. It needs QEMU, but no KVM. Scripts reach it through its second serial port. */
+import { type ChildProcess, spawn } from 'node:child_process'
 import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
-import { promisify } from 'node:util'
+import { join } from 'node:path'
 import { kill } from '../../support/processes.ts'
+import { DebianMachine, execute, installDebian } from './debian.ts'
 
-const PACKAGES = 'systemd,systemd-sysv,udev,dbus,kmod,linux-image-cloud-amd64,memcached,libstdc++6'
+const PACKAGES = ['udev', 'kmod', 'linux-image-cloud-amd64']
 const UNUSED_UNITS = ['serial-getty@ttyS0', 'getty@tty1', 'getty-static', 'e2scrub_reap']
 
 /** Each line of input is a script in base64. */
@@ -31,32 +28,21 @@ IgnoreSIGPIPE=no
 WantedBy=graphical.target
 `
 
-const execute = promisify(execFile)
-
-export class Guest {
+export class Guest extends DebianMachine {
   readonly #directory: string
   #qemu: ChildProcess | null = null
   #output = ''
   #onChange = () => {}
 
   constructor(directory: string) {
+    super()
     this.#directory = directory
   }
 
-  /** @param files They appear in /root, beside Debian's package of memcached. */
   async build(files: readonly string[]): Promise<void> {
     const root = join(this.#directory, 'root')
-    const download = 'chroot "$1" sh -c "cd /root && apt-get download memcached"'
-    const flags = [
-      '--variant=apt',
-      '--mode=root',
-      `--include=${PACKAGES}`,
-      `--customize-hook=${download}`,
-    ]
-    await execute('mmdebstrap', [...flags, 'bookworm', root], { maxBuffer: 2 ** 24 })
-    for (const file of files) cpSync(file, join(root, 'root', basename(file)))
+    await installDebian(root, files, PACKAGES)
     writeFileSync(join(root, 'etc/fstab'), '/dev/vda / ext4 defaults 0 1\n')
-    writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost\n::1 localhost\n')
     writeFileSync(join(root, 'usr/local/sbin/agent'), AGENT, { mode: 0o755 })
     writeFileSync(join(root, 'etc/systemd/system/agent.service'), AGENT_UNIT)
     await execute('chroot', [root, 'systemctl', 'enable', 'agent'])
@@ -98,19 +84,8 @@ export class Guest {
     return { status: Number(status), output: output.trim() }
   }
 
-  async run(script: string): Promise<string> {
-    const { status, output } = await this.try(script)
-    if (status !== 0) throw new Error(`status ${status} of ${script}\n${output}`)
-    return output
-  }
-
-  async reboot(): Promise<void> {
-    this.#qemu?.stdin?.write(`${Buffer.from('systemctl reboot').toString('base64')}\n`)
-    await this.#await(/@@READY/)
-  }
-
   /** Whatever the guest has not written to its disk is lost. */
-  cutPower(): Promise<void> {
+  kill(): Promise<void> {
     return kill(this.#qemu)
   }
 

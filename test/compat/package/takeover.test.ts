@@ -1,85 +1,47 @@
 /**
- * The life of the .deb on a machine with systemd, under an application that requires memcached and
- * writes sessions. Each test continues from the state that the previous one has left. LONG=1 adds a
- * failed switch and the removal of the package.
+ * The life of the .deb on a machine with systemd, at native speed. Each test continues from the state
+ * that the previous one has left. CI runs one takeover and its undo.
  */
-import { spawnSync } from 'node:child_process'
-import { rmSync } from 'node:fs'
-import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
-import { makeDirectory } from '../../support/processes.ts'
-import { buildPackages } from './build.ts'
-import { Guest } from './guest.ts'
+import { buildReleasedDeb } from './build.ts'
+import { Container } from './container.ts'
+import { canBootWith } from './debian.ts'
+import { useSite } from './site.ts'
 
-/** The guest is emulated, so each step takes tens of times as long as on a machine. */
 const SLOW = { timeout: 600_000 }
-const APPLICATION = `[Unit]
-Requires=memcached.service
-After=memcached.service
-[Service]
-ExecStart=perl /root/application.pl write
-[Install]
-WantedBy=multi-user.target`
+/** About 35 MiB, which is more than memcached's memory file leaves of Debian's 64. */
+const SESSION_COUNT = 15_000
 
-const has = (program: string) => spawnSync(program, ['--version']).status === 0
-const canRun = () => process.getuid?.() === 0 && has('mmdebstrap') && has('qemu-system-x86_64')
-
-if (HAS_LONG_TESTS) describe.skipIf(!canRun())('a Debian machine', defineTests)
+describe.skipIf(!canBootWith('systemd-nspawn'))('a Debian machine', defineTests)
 
 function defineTests() {
-  const directory = makeDirectory()
-  const guest = new Guest(directory)
-  /** The reported times in which a write may be lost, in Unix milliseconds. */
-  const windows: [number, number][] = []
-
-  const propertyOf = (unit: string, name: string) =>
-    guest.run(`systemctl show --value -p ${name} ${unit}`)
-  const pids = () => propertyOf('memcached application', 'MainPID')
-  const server = async () => {
-    const stats = await guest.run(
-      `exec 3<>/dev/tcp/127.0.0.1/11211; printf 'stats\\r\\n' >&3; sed '/^END/q' <&3`,
-    )
-    return stats.includes('store_version') ? 'raftcached' : 'memcached'
+  const {
+    guest,
+    windows,
+    propertyOf,
+    pids,
+    stats,
+    switchWith,
+    noteWindow,
+    expectSessionsIn,
+    expectRefusal,
+  } = useSite(Container, SESSION_COUNT, async (directory) =>
+    HAS_LONG_TESTS ? [await buildReleasedDeb('a38a0b3', directory)] : [],
+  )
+  const addresses = async () =>
+    (await propertyOf('raftcached-serve.socket', 'Listen')).replaceAll(' (Stream)', '').split('\n')
+  const setAddresses = (line: string) =>
+    guest.run(`sed -i '/^-[lpsa] /d' /etc/memcached.conf; echo '${line}' >> /etc/memcached.conf`)
+  const restartWith = async (line: string) => {
+    await setAddresses(line)
+    await guest.run('systemctl reset-failed; systemctl restart memcached')
   }
-  const switchWith = async (flags: string) => {
-    const output = await guest.run(`umask 077; raftcached takeover --yes ${flags}`)
-    expect(output).toMatch(/The port was closed for at most [\d.]+ s/)
-    const [, from = '', to = ''] = /Writes from (\S+) to (\S+) /.exec(output) ?? []
-    windows.push([Date.parse(from), Date.parse(to)])
-    return output
-  }
-  const expectSessionsIn = async (expected: string) => {
-    expect(await server()).toBe(expected)
-    expect(await propertyOf('application', 'ActiveState')).toBe('active')
-    const lost = (await guest.run('perl /root/application.pl lost')).split('\n').filter(Boolean)
-    const unexplained = lost.filter((line) => {
-      const [, began = 0, ended = 0] = line.split(' ').map(Number)
-      return !windows.some(([from, to]) => ended >= from && began <= to)
-    })
-    expect(unexplained).toEqual([])
-  }
-  const expectRefusal = async (flags: string, message: RegExp) => {
-    const before = await pids()
-    const { status, output } = await guest.try(`raftcached takeover --yes ${flags}`)
-    expect([status, output]).toEqual([1, expect.stringMatching(message)])
-    expect(await pids()).toBe(before)
-  }
-
-  beforeAll(async () => {
-    const { deb } = await buildPackages(join(directory, 'packages'), 'none')
-    await guest.build([deb, join(import.meta.dirname, 'application.pl')])
-    await guest.start()
-    await guest.run(`echo '${APPLICATION}' > /etc/systemd/system/application.service
-      echo '-c 2000' >> /etc/memcached.conf
-      perl /root/application.pl fill 50
-      systemctl enable --now application`)
-  }, 2 * SLOW.timeout)
-
-  afterAll(async () => {
-    await guest.cutPower()
-    rmSync(directory, { recursive: true })
-  })
+  const expectBackup = () =>
+    guest.run(`rm -rf /var/lib/raftcached-backup; systemctl start raftcached-backup
+    timeout 30 sh -c 'until journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID raftcached-backup) | grep -q " items, "; do sleep 0.2; done'
+    systemctl stop raftcached-backup`)
+  const now = async () => Number(await guest.run('date +%s%3N'))
 
   test('installing the package starts nothing, and adds only one command', SLOW, async () => {
     await guest.run('dpkg -i /root/raftcached_*.deb')
@@ -111,8 +73,97 @@ function defineTests() {
     const output = await switchWith('')
     expect(output).toMatch(/keep +_session_id:/)
     expect(output).toContain('run raftcached takeover --undo')
+    expect(output).toContain('HTTP port, 127.0.0.1:12211')
     expect(await propertyOf('application', 'MainPID')).toBe(before)
     await expectSessionsIn('raftcached')
+  })
+
+  test('systemctl enable, the pid file and the backup unit work', SLOW, async () => {
+    await guest.run(
+      'systemctl enable --now memcached; systemctl disable memcached; systemctl enable memcached',
+    )
+    expect(await guest.run('systemctl is-enabled raftcached-serve')).toBe('enabled')
+    expect(await guest.run('runuser -u nobody cat /run/memcached/memcached.pid')).toBe(
+      await propertyOf('memcached', 'MainPID'),
+    )
+    await expectBackup()
+  })
+
+  test('no read misses a session during an undo', SLOW, async () => {
+    await switchWith('--undo')
+    await expectSessionsIn('memcached')
+  })
+
+  if (!HAS_LONG_TESTS) return
+
+  test('twenty takeovers of a full memcached, and their undos, lose nothing', SLOW, async () => {
+    for (let round = 0; round < 20; round++) {
+      await guest.run('perl /root/application.pl pages 2000')
+      expect(await stats()).toMatch(/^STAT evictions [1-9]/m)
+      await switchWith('--replace')
+      await switchWith('--undo')
+      await expectSessionsIn('memcached')
+    }
+  })
+
+  test('an undo that is killed keeps the port closed until it is repeated', SLOW, async () => {
+    await switchWith('--replace')
+    await guest.run(`raftcached takeover --undo --yes &
+      while systemctl -q is-active raftcached-serve.socket; do :; done; kill -9 $!`)
+    await expectRefusal('', /an undo was interrupted/)
+    noteWindow(
+      await guest.run(`while sleep 0.2; do systemctl reset-failed; systemctl start memcached; done &
+      raftcached takeover --undo --yes`),
+    )
+    await expectSessionsIn('memcached')
+  })
+
+  test(
+    'a hang-up ends a takeover without an abort, and a slow server does not end it',
+    SLOW,
+    async () => {
+      await guest.run(`sleep 60 | script -qfc 'trap : HUP; raftcached takeover --replace; echo $? > /root/status' /root/screen &
+      until grep -qs y/N /root/screen; do sleep 0.1; done; kill -9 $!
+      until [ -s /root/status ]; do sleep 0.1; done`)
+      expect(await guest.run('cat /root/status')).toBe('129')
+      noteWindow(
+        await guest.run(`raftcached takeover --yes --replace &
+      until [ -e /run/raftcached-serve/address ]; do sleep 0.01; done; pid=$(cat /run/raftcached-serve/pid)
+      sleep 0.02; kill -STOP $pid; sleep 7; kill -CONT $pid; wait $!`),
+      )
+      await expectSessionsIn('raftcached')
+    },
+  )
+
+  test('an undo names the -m that the sessions need', SLOW, async () => {
+    await guest.run("echo '-m 8' >> /etc/memcached.conf")
+    await expectRefusal('--undo', /set -m \d\d in .*nothing is undone/)
+    await guest.run("sed -i '/^-m 8$/d' /etc/memcached.conf")
+  })
+
+  test.each([
+    ['-p 11211', '0.0.0.0:11211'],
+    ['-l 127.0.0.2 -p 7000', '127.0.0.2:7000'],
+    ['-s /var/run/memcached/socket', '/run/memcached/socket'],
+    ['-l 127.0.0.1', '127.0.0.1:11211'],
+  ])('%s takes effect, and the commands find the server', SLOW, async (line, address) => {
+    await restartWith(line)
+    expect((await addresses()).filter((each) => each !== '[::]:11211')).toEqual([address])
+    await guest.run(
+      `raftcached status --check --server ${address}; raftcached status --check; raftcached config`,
+    )
+    await expectBackup()
+  })
+
+  test('a variable overrides a changed address, and a reboot applies a change', SLOW, async () => {
+    await guest.run('echo RAFTCACHED_LISTEN=127.0.0.1 >> /etc/raftcached/serve.env')
+    await restartWith('-l 0.0.0.0')
+    expect(await addresses()).toEqual(['127.0.0.1:11211'])
+    await guest.run("sed -i '/^RAFTCACHED_LISTEN/d' /etc/raftcached/serve.env")
+    await guest.reboot()
+    await guest.run('exec 3<>/dev/tcp/127.0.0.2/11211')
+    await restartWith('-l 127.0.0.1')
+    expect((await guest.try('exec 3<>/dev/tcp/127.0.0.2/11211')).output).toContain('refused')
   })
 
   test('a restart of the application does not bring memcached back', SLOW, async () => {
@@ -121,7 +172,7 @@ function defineTests() {
   })
 
   test('an upgrade refuses no connection, and leaves the application running', SLOW, async () => {
-    const refusals = () => guest.run('grep -c -v ^stored /var/log/application || true')
+    const refusals = () => guest.run('grep -c -e ^refused -e ^failed /var/log/application || true')
     const [before, refusedBefore] = [(await pids()).split(/\s+/), await refusals()]
     await guest.run('dpkg -i /root/raftcached_*.deb')
     const after = (await pids()).split(/\s+/)
@@ -148,14 +199,12 @@ function defineTests() {
     await guest.run("sed -i '/^-I 32m/d' /etc/memcached.conf; systemctl start memcached")
   })
 
-  test('a purge of memcached and a power cut lose nothing', SLOW, async () => {
+  test('a purge of memcached and a crash lose nothing', SLOW, async () => {
     await guest.run('dpkg --purge memcached')
     await guest.run('while systemctl list-jobs | grep -q service; do sleep 1; done')
     await expectSessionsIn('raftcached')
     await expectRefusal('--undo', /memcached is not installed/)
-    // The log must not forget what was acknowledged.
-    await guest.run('sync; sleep 1; sync /var/log/application')
-    await guest.cutPower()
+    await guest.kill()
     await guest.start()
     await expectSessionsIn('raftcached')
   })
@@ -173,12 +222,9 @@ function defineTests() {
     await expectRefusal('', /has earlier data: add --replace/)
   })
 
-  if (!process.env.LONG) return
-
   test('a switch that fails puts memcached back, with the sessions', SLOW, async () => {
     const dropIn = '/etc/systemd/system/raftcached-serve.socket.d/broken.conf'
     await guest.run(`printf '[Socket]\\nExecStartPre=false\\n' > ${dropIn}`)
-    const now = async () => Number(await guest.run('date +%s%3N'))
     const fromMs = await now()
     const { status, output } = await guest.try('raftcached takeover --yes --replace')
     windows.push([fromMs, await now()])
@@ -189,10 +235,41 @@ function defineTests() {
 
   test('removing the package undoes a takeover, and keeps the data', SLOW, async () => {
     await switchWith('')
-    const output = await guest.run('dpkg --purge raftcached')
-    const [, from = '', to = ''] = /Writes from (\S+) to (\S+) /.exec(output) ?? []
-    windows.push([Date.parse(from), Date.parse(to)])
+    noteWindow(await guest.run('dpkg --purge raftcached'))
     await expectSessionsIn('memcached')
     expect(await guest.run('ls /var/lib/raftcached-serve')).toContain('vote')
   })
+
+  test(
+    'a machine that a38a0b3 took over keeps its sessions and addresses, and can be undone',
+    SLOW,
+    async () => {
+      await guest.run('rm -r /var/lib/raftcached-backup; dpkg -i /root/a38a0b3.deb')
+      await switchWith('--replace')
+      // That version ignores the change, which must not open the port later.
+      await restartWith('-p 11211')
+      await guest.run(
+        'dpkg -i /root/raftcached_*.deb; systemctl enable memcached; systemctl restart memcached',
+      )
+      expect(await addresses()).toEqual(['127.0.0.1:11211'])
+      await expectSessionsIn('raftcached')
+      await expectBackup()
+      await switchWith('--undo')
+      await expectSessionsIn('memcached')
+    },
+  )
+
+  test(
+    'a small memcached with a socket in a private directory is taken over and returns',
+    SLOW,
+    async () => {
+      await guest.run('install -d -o memcache -m 700 /run/private')
+      await restartWith('-s /var/run/private/socket -m 8')
+      await guest.run('until [ -S /run/private/socket ]; do sleep 0.1; done')
+      await switchWith('--replace --keep s:')
+      await guest.run('raftcached set s:1 a; raftcached set s:2 b')
+      await expectBackup()
+      expect(await switchWith('--undo')).toContain('with 2 keys')
+    },
+  )
 }

@@ -1,0 +1,152 @@
+/** Keeps the socket unit at the addresses of memcached.conf, as raftcached-addresses.service. */
+import { chmodSync, existsSync, readFileSync } from 'node:fs'
+import { PORT_STEP } from '../../../src/http/app.ts'
+import { findIps } from '../../../src/io/find-ips.ts'
+import { assertFree } from '../../../src/io/free-addresses.ts'
+import { type Address, addressText } from '../../../src/io/io.ts'
+import { besideInherited } from '../../lib/endpoints.ts'
+import { io } from '../../lib/io.ts'
+import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
+import { STANDALONE } from '../../lib/standalone.ts'
+import { createParser, optionsSetIn, parseConfigFile } from '../serve/config-file.ts'
+import { type ServeFlags, tcpAddresses } from '../serve/options.ts'
+import { idOf } from '../serve/process.ts'
+import { APPLIED_CONFIG, ENVIRONMENT_FILE, readText, SOCKET_DROP_IN, writeText } from './files.ts'
+import { CONFIG_FILE, type MemcachedConfig } from './memcached.ts'
+import { variableIn } from './settings.ts'
+import { isActive, propertyOf, reload, SERVICE, SOCKET, stopAlone, systemctl } from './systemd.ts'
+import { say } from './takeover.ts'
+import { socketDropIn } from './units.ts'
+
+/** What the service reads; see its unit for when the copy is refreshed. */
+const CONFIG_COPY = '/etc/raftcached/memcached.conf.copy'
+const REMOVED_MARK = '/etc/raftcached/memcached.removed'
+const DEFAULT_CONFIG = '/usr/share/memcached/memcached.conf.default'
+/** The flag that each variable stands for. */
+const ADDRESS_FLAGS = {
+  listen: '-l',
+  cport: '-p',
+  unix_socket: '-s',
+  unix_mask: '-a',
+  hip: '--hip',
+  hport: '--hport',
+} as const
+
+/** Only a change counts, so an upgrade and a socket unit that was edited by hand move nothing. */
+export async function applyAddresses(): Promise<void> {
+  if (!(await propertyOf(SERVICE, 'ExecStart')).includes(CONFIG_COPY)) return
+  const isReinstalled =
+    existsSync(REMOVED_MARK) && readText(CONFIG_FILE) === readText(DEFAULT_CONFIG)
+  const path = existsSync(CONFIG_FILE) && !isReinstalled ? CONFIG_FILE : CONFIG_COPY
+  const appliedPath = [APPLIED_CONFIG, CONFIG_COPY].find((each) => existsSync(each)) ?? path
+  const bytes = readFileSync(path)
+  const config = parseConfigFile(bytes, path)
+  const applied = parseConfigFile(readFileSync(appliedPath), appliedPath)
+  if (!areSameAddresses(config, applied)) {
+    const overrides = await serviceOverrides()
+    // The change stays due, in case the override is removed.
+    if (areSameAddresses({ ...config, ...overrides }, { ...applied, ...overrides })) return
+    return moveSocket({ ...config, ...overrides }, bytes)
+  }
+  await writeText(APPLIED_CONFIG, bytes)
+}
+
+async function moveSocket(config: MemcachedConfig, file: Buffer): Promise<void> {
+  const { unixSocket, unixMask: mode = 0o700, user = 'root' } = config
+  const listeners = await listenersFor(config)
+  const access = unixSocket ? { mode, uid: idOf('-u', user), gid: idOf('-g', user) } : null
+  await writeText(SOCKET_DROP_IN, socketDropIn(listeners, access))
+  chmodSync(SOCKET_DROP_IN, 0o644)
+  // A socket that is not active starts after this unit.
+  const wasActive = await isActive(SOCKET)
+  if (wasActive) await stopAlone(SOCKET)
+  await reload()
+  await writeText(APPLIED_CONFIG, file)
+  if (wasActive) await systemctl('start', '--job-mode=ignore-dependencies', SOCKET)
+  say(`The addresses have changed to ${listeners.map(listenerText).join(', ')}`)
+}
+
+function areSameAddresses(a: MemcachedConfig, b: MemcachedConfig): boolean {
+  const textOf = ({
+    listen,
+    port = STANDALONE.port,
+    unixSocket,
+    unixMask,
+    user,
+  }: MemcachedConfig): string =>
+    JSON.stringify(unixSocket ? [unixSocket, unixMask, user] : [listen, port])
+  return textOf(a) === textOf(b)
+}
+
+/** Without `-l`, memcached listens on all addresses. */
+async function listenersFor({
+  listen,
+  port = STANDALONE.port,
+  unixSocket,
+}: MemcachedConfig): Promise<ListenPoint[]> {
+  if (unixSocket) return [unixSocket]
+  const hasIpv6 = Boolean(readText('/proc/net/if_inet6'))
+  const addresses = new Map<string, Address>()
+  for (const each of listen ?? [{ host: '0.0.0.0' }, { host: '::' }]) {
+    const ips = await findIps(io, each.host)
+    if (ips.length === 0)
+      throw new Error(
+        `${each.host} does not resolve, so the addresses are unchanged: correct -l in ${CONFIG_FILE}`,
+      )
+    for (const host of ips.filter((ip) => hasIpv6 || !ip.includes(':'))) {
+      const address = { port, ...each, host }
+      addresses.set(addressText(address), address)
+    }
+  }
+  return [...addresses.values()].filter(({ host, port }) => {
+    const wildcard = host.includes(':') ? '::' : '0.0.0.0'
+    return host === wildcard || !addresses.has(addressText({ host: wildcard, port }))
+  })
+}
+
+/** The addresses that the variables and flags of the service set. */
+export async function serviceOverrides(): Promise<MemcachedConfig> {
+  const files = (await propertyOf(SERVICE, 'EnvironmentFiles')).match(/^\/.*(?= \()/gm) ?? []
+  const environment = [
+    ...(await propertyOf(SERVICE, 'Environment')).split(' '),
+    ...files.map(readText),
+  ].join('\n')
+  const variables = Object.entries(ADDRESS_FLAGS).flatMap(([name, flag]) => {
+    const value = variableIn(environment, name)
+    return value ? [flag, value] : []
+  })
+  const [, line = ''] = /argv\[\]=(.*?) ;/.exec(await propertyOf(SERVICE, 'ExecStart')) ?? []
+  return { ...optionsIn(variables), ...optionsIn(line.split(' ')) }
+}
+
+function optionsIn(words: string[]): MemcachedConfig {
+  const command = createParser()
+  command.parseOptions(words)
+  return optionsSetIn(command)
+}
+
+/** The trial start cannot have memcached's addresses, so this makes the checks of the real start. */
+export async function assertMayListen(
+  listeners: readonly ListenPoint[],
+  config: MemcachedConfig,
+  overrides: MemcachedConfig,
+): Promise<void> {
+  const flags = { port: STANDALONE.port, ...config, ...overrides } as ServeFlags
+  const addresses = listeners.filter((each) => typeof each !== 'string')
+  const inherited = { addresses, path: listeners.find((each) => typeof each === 'string') }
+  const configured = { addresses: tcpAddresses(flags), path: flags.unixSocket }
+  const all = await besideInherited(inherited, configured, true).catch(() => {
+    throw new Error(
+      `memcached listens at ${listeners.map(listenerText).join(', ')}, but raftcached would not: correct the addresses in ${CONFIG_FILE} or ${ENVIRONMENT_FILE}`,
+    )
+  })
+  await assertFree(all.addresses.slice(addresses.length))
+}
+
+export function httpAddressOf(
+  [first]: readonly ListenPoint[],
+  { hip: host = STANDALONE.host, hport }: MemcachedConfig,
+): Address | null {
+  const port = hport ?? (typeof first === 'object' ? first.port + PORT_STEP : 0)
+  return port === 0 ? null : { host, port }
+}

@@ -1,0 +1,74 @@
+/** A machine that runs at native speed, under systemd-nspawn. Its only network is loopback. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { DebianMachine, execute, installDebian } from './debian.ts'
+
+export class Container extends DebianMachine {
+  readonly #root: string
+  /** The container's first process, by the host's numbering; 0 while there is none. */
+  #init = 0
+  #ended: Promise<unknown> = Promise.resolve()
+
+  constructor(directory: string) {
+    super()
+    this.#root = join(directory, 'root')
+  }
+
+  async build(files: readonly string[]): Promise<void> {
+    await installDebian(this.#root, files)
+    await execute('chroot', [this.#root, 'systemctl', 'mask', 'console-getty'])
+  }
+
+  async start(): Promise<void> {
+    const script = join(import.meta.dirname, 'boot-container.sh')
+    const child = spawn('unshare', ['--mount', '--net', 'bash', script, this.#root], {
+      stdio: ['ignore', 'ignore', 'pipe'],
+    })
+    const errors = child.stderr.toArray()
+    this.#ended = once(child, 'exit')
+    for (let state = ''; !/^(running|degraded)$/.test(state); await sleep(200)) {
+      if (child.exitCode !== null) throw new Error(`the container has ended: ${await errors}`)
+      const nspawn = await childNamed(child.pid ?? 0, 'systemd-nspawn')
+      this.#init = nspawn && (await childNamed(nspawn, 'systemd'))
+      if (this.#init) state = (await this.try('systemctl is-system-running')).output
+    }
+  }
+
+  async try(script: string): Promise<{ status: number; output: string }> {
+    const output = join(this.#root, 'root/output')
+    writeFileSync(join(this.#root, 'root/script'), `exec >/root/output 2>&1\n${script}`)
+    writeFileSync(output, '')
+    const enter = `--target ${this.#init} --mount --uts --ipc --net --pid --cgroup --root --wd`
+    const run =
+      'systemd-run --quiet --wait --collect -p IgnoreSIGPIPE=no -E DEBIAN_FRONTEND=noninteractive bash -e /root/script'
+    const status = await execute('nsenter', `${enter} ${run}`.split(' '), {
+      env: { PATH: '/usr/sbin:/usr/bin' },
+    }).then(
+      () => 0,
+      ({ code }) => code,
+    )
+    return { status, output: readFileSync(output, 'utf8').trim() }
+  }
+
+  async reboot(): Promise<void> {
+    await this.try('systemctl poweroff')
+    await this.#ended
+    await this.start()
+  }
+
+  async kill(): Promise<void> {
+    if (this.#init) process.kill(this.#init, 'SIGKILL')
+    this.#init = 0
+    await this.#ended
+  }
+}
+
+function childNamed(parent: number, name: string): Promise<number> {
+  return execute('pgrep', ['--exact', '--parent', `${parent}`, name]).then(
+    ({ stdout }) => Number(stdout),
+    () => 0,
+  )
+}
