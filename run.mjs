@@ -117,7 +117,7 @@ function vitest(purpose, args, env = {}) {
  * @returns {Task}
  */
 function suite(name, purpose) {
-  return vitest(purpose, [], { SUITE: name })
+  return { ...vitest(purpose, [], { SUITE: name }), setup: [BUILD, COMPILE_TESTS] }
 }
 
 /**
