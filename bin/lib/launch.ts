@@ -26,7 +26,7 @@ export function launch(load: () => Promise<unknown>): void {
 }
 
 /** `EX_CONFIG` of sysexits.h. */
-const EXIT_CONFIG = 78
+export const EXIT_CONFIG = 78
 
 /** The exit status for an invalid setting. It is needed even if the flags cannot be parsed. */
 export function settingsExitStatus(): number {

@@ -15,6 +15,15 @@ import {
 /** The default mode of a Unix socket, as in memcached. */
 const SOCKET_MODE = 0o700
 
+export const ALLOW_ANONYMOUS = [
+  '--allow-anonymous',
+  'serve without --auth-file even if all other servers require a login',
+] as const
+export const CLOSE_WHEN_ISOLATED = [
+  '--close-when-isolated',
+  'reset connections at data commands after 4 s without a leader, so that clients try another server',
+] as const
+
 export interface ClientsFlags {
   readonly maxConnections: number
   readonly idleTimeout: number
@@ -23,6 +32,7 @@ export interface ClientsFlags {
   readonly socketMode: number
   readonly authFile?: string
   readonly allowAnonymous?: boolean
+  readonly closeWhenIsolated?: boolean
   readonly enableShutdown?: boolean
   readonly verbose?: boolean
 }
@@ -74,10 +84,8 @@ export function addClientsFlags(command: Command, socketHelp: string): Command {
       '--auth-file <path>',
       'require clients to log in: a file of user:password lines, or one written by store passwd',
     )
-    .option(
-      '--allow-anonymous',
-      'serve without --auth-file even if all other servers require a login',
-    )
+    .option(...ALLOW_ANONYMOUS)
+    .option(...CLOSE_WHEN_ISOLATED)
     .option('--enable-shutdown', 'allow clients to stop a server with the shutdown command')
     .option('--verbose', 'log debug messages, such as why a vote was granted or rejected')
 }

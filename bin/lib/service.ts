@@ -5,13 +5,15 @@ import type { HttpFlags } from '../../src/http/app.ts'
 import { EventLog } from '../../src/http/events.ts'
 import { isWildcardAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
+import { HistoryError } from '../../src/server/peers/history-checks.ts'
 import { SettingError } from '../../src/server/setting-error.ts'
 import { STARTED } from '../store/up/supervisor.ts'
 import { type SecurityFlags, watchKeys, watchTls } from './credentials/security.ts'
 import { explainData } from './data-errors.ts'
 import { io, openFilesMax } from './io.ts'
-import { settingsExitStatus } from './launch.ts'
+import { EXIT_CONFIG, settingsExitStatus } from './launch.ts'
 import { readPageFiles } from './page-files.ts'
+import { warnOfLoopbackName } from './reachability.ts'
 import type { AddressFlags } from './service-flags.ts'
 import { printError, reportReady } from './service-manager.ts'
 import { exit, onStopSignal } from './signals.ts'
@@ -101,7 +103,7 @@ export function throwOf(directory: string): (error: unknown) => never {
 export function failWith(log: Logger, directory: string): (error: Error) => never {
   return (error) => {
     log.error({ directory }, `stopping: ${explain(explainData(directory, error))}`)
-    process.exit(1)
+    process.exit(error instanceof HistoryError ? EXIT_CONFIG : 1)
   }
 }
 
@@ -116,6 +118,8 @@ export async function prepareService(name: string, flags: ServiceFlags) {
   const directory = resolve(flags.data ?? `./data/${name}`)
   const logger = new EventLog(await loadLogger(name, flags.verbose), io.clock)
   const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
+  for (const flag of ['sip', 'cip'] as const)
+    await warnOfLoopbackName(logger, `--${flag}`, flags[flag])
   const keys = await watchKeys(io, logger, flags)
   const { tls, io: clientIo } = await watchTls(io, logger, flags)
   const shared = { logger, tls, client: { host: flags.cip, port: flags.cport } }

@@ -22,6 +22,7 @@ import {
 } from '../lib/flags.ts'
 import { io, limitHeap } from '../lib/io.ts'
 import { cgroupWarning, defaultMemoryLimit } from '../lib/memory-limit.ts'
+import { reportOpenPorts } from '../lib/reachability.ts'
 import {
   advertised,
   prepareService,
@@ -116,7 +117,7 @@ export function register(program: Command): void {
         if (warning) logger.warn({}, warning)
         const stop = () => process.kill(process.pid, 'SIGTERM')
         limitHeap(slabBytes)
-        const { server } = await runUntilStopped(directory, async () => {
+        const { server, httpPort = 0 } = await runUntilStopped(directory, async () => {
           const server = await Server.start({
             ...options,
             version: VERSION,
@@ -139,6 +140,7 @@ export function register(program: Command): void {
             clientMemoryBytes,
             users,
             allowAnonymous: flags.allowAnonymous,
+            closesWhenIsolated: flags.closeWhenIsolated,
             ...(flags.enableShutdown ? { onShutdown: stop } : {}),
             onLeave: () => {
               logger.info(
@@ -150,6 +152,7 @@ export function register(program: Command): void {
           })
           return withHttp(server, { ...http, clientMemoryBytes })
         })
+        await reportOpenPorts(server, logger, [client, { host: cip, port: httpPort }])
         logger.info(
           { directory },
           `server ${server.id} for clients at ${addressText(client)}${socket === undefined ? '' : ` and ${socket}`}, for peers at ${addressText(peer)}`,

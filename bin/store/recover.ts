@@ -5,8 +5,10 @@ import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
-import { recover } from '../../src/server/offline/recover.ts'
+import { counted } from '../../src/protocol/words.ts'
+import { FIRST_ADDRESS, recover } from '../../src/server/offline/recover.ts'
 import { recoverLost } from '../../src/server/offline/recover-lost.ts'
+import type { Losses } from '../../src/server/offline/salvage.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { parseDirectory } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
@@ -14,7 +16,7 @@ import { loadLogger, throwOf } from '../lib/service.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('recover'))
-    .description('recover from the permanent loss of a quorum, using one surviving server')
+    .description('recover from the permanent loss of a quorum, or from damage to the only server')
     .requiredOption(
       '--data <dir>',
       "the survivor's data directory; stop the server first",
@@ -42,11 +44,9 @@ Examples:
     })
 }
 
-/** Placeholders, replaced by the addresses with which the server is started. */
-const FIRST_ADDRESS = { cip: '127.0.0.1', cport: 7001, sip: '127.0.0.1', sport: 6001 }
-
 async function recoverServer(log: Logger, directory: string, isForced: boolean): Promise<void> {
   const recovery = await recover(io, log, directory, isForced)
+  if (recovery.losses) return printSalvage(recovery.losses, directory, isForced)
   const { serverId, clusterId, newClusterId, shard, commitIndex } = recovery
   const { lastTerm, lastIndex, lastTimeMs } = recovery
   const writtenAt = new Date(lastTimeMs).toISOString()
@@ -56,6 +56,11 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
     '',
     'Effects of recovery:',
     `  - Writes that other servers acknowledged after ${upTo} are lost.`,
+    ...(recovery.cutCount > 0
+      ? [
+          `  - Its log is damaged, so its own last ${recovery.cutCount} entries are lost too: old values and deleted keys may return.`,
+        ]
+      : []),
     `  - Entries after ${commitIndex} may never have been acknowledged; they become committed.`,
     `  - The ${shard ? 'shard' : 'cluster'} continues as ${newClusterId}, with only this server. Do not start other members of`,
     `    ${clusterId} until their data directories are moved away. A load balancer that knows of the`,
@@ -76,8 +81,35 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   lines.push(
     `Done. Start this server with the same --data, then another one with an empty directory:`,
     'writes are accepted again once there are two. The previous data is kept beside the new data.',
+    ...(recovery.wasAlone ? ['store serve needs no second server.'] : []),
   )
   process.stdout.write(`${lines.join('\n')}\n`)
+}
+
+function printSalvage(losses: Losses, directory: string, isForced: boolean): void {
+  const { savedCount, itemCount, entryCount, afterMs, droppedCount, hasLostSettings } = losses
+  const effects = [
+    `Saved: ${counted(savedCount, 'item')}.`,
+    itemCount === null &&
+      'Lost: all items of the snapshot, which cannot be verified, unless the log writes them again.',
+    itemCount &&
+      `Lost: ${counted(itemCount, 'item')} in damaged parts of the snapshot, unless the log writes them again.`,
+    entryCount &&
+      `Lost: the writes in ${entryCount} of the log's entries, from after ${new Date(afterMs).toISOString()}. OLD VALUES AND DELETED KEYS MAY RETURN, so a logout may be undone. To rule that out, run client flush --all after the start.`,
+    droppedCount && `Dropped: ${counted(droppedCount, 'item')} that may be outdated.`,
+    hasLostSettings && 'Lost: the settings. Apply those of store config again.',
+  ]
+  const lines = effects.filter(Boolean).map((effect) => `  - ${effect}\n`)
+  process.stdout.write(
+    `${printableMessage(directory)} is damaged.\n\nEffects of recovery:\n${lines.join('')}\n`,
+  )
+  if (!isForced)
+    throw new Error(
+      'nothing was changed; put a good copy of the damaged file back, or add --force to do it',
+    )
+  process.stdout.write(
+    'Done. Start store serve with the same --data; store addsrv needs a second server.\nThe previous data is kept beside the new data.\n',
+  )
 }
 
 /** `--lost`: recreates a shard without its items. */

@@ -10,7 +10,11 @@ import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { withoutShard } from '../protocol/cluster/shard-map.ts'
-import { describeUnusedData, type MemberStatus } from '../protocol/cluster/status.ts'
+import {
+  describeOpenPorts,
+  describeUnusedData,
+  type MemberStatus,
+} from '../protocol/cluster/status.ts'
 import { listed } from '../protocol/words.ts'
 import { backupOf, backupProblems } from './backup-status.ts'
 import { accessOf } from './differences.ts'
@@ -66,6 +70,8 @@ export function diagnose(observation: Observation): Problem[] {
     ),
     ...balancerProblems(observation, members),
     ...missingStats(observation, members),
+    ...openPorts(observation),
+    ...shards.flatMap(twoVoters),
     ...volatileSessions(observation, shards),
   ].sort(bySeriousness)
 }
@@ -137,6 +143,15 @@ function outageWithLeader(observed: ObservedShard): Problem | null {
     return problem('leaderUnreachable', text, { shard })
   }
   return live.filter(isDiskFull).length > spare ? problem('noDiskQuorum', noDisk, { shard }) : null
+}
+
+function twoVoters(observed: ObservedShard): Problem[] {
+  const { shard, status, ranges } = observed
+  const { voters, missing } = quorumOf(observed)
+  if (voters.length !== 2 || missing.length > 0 || status.leader === null || ranges?.length === 0)
+    return []
+  const text = `${shard === null ? 'the cluster' : `shard ${shard}`} has two voters, and so tolerates no failure: it stops if either does`
+  return [problem('twoVoters', text, { shard })]
 }
 
 function lostQuorum(shard: ObservedShard): Details {
@@ -251,11 +266,16 @@ function reportedProblems(observation: Observation, shards: readonly ObservedSha
       if (code === 'diskRefusals' && isOfFollowers) continue
       const key = `${code} ${shard} ${text}`
       const isShared = problems.has(key) && problems.get(key)?.server !== from.server
-      const server = isShared ? null : (from.server ?? null)
+      const server = isShared || code === 'historyDiffers' ? null : (from.server ?? null)
       problems.set(key, problem(problemCodeOf(condition), text, { server, shard }))
     }
   }
   return [...problems.values()]
+}
+
+function openPorts({ status, told }: Observation): Problem[] {
+  const ports = new Set([status, ...told.values()].flatMap((each) => each.openPorts ?? []))
+  return ports.size === 0 ? [] : [problem('portOpen', describeOpenPorts([...ports]))]
 }
 
 /** Processes usually share a certificate, so there is one problem for all of them. */

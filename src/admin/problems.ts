@@ -77,7 +77,7 @@ const DEFINITIONS = {
     summary: 'The data directory is gone, and the only copy of the data is in memory',
     impact: 'reads and backups continue, writes are refused',
     advice:
-      'Do not stop the server yet. Run store backup, then store restore into a new directory, and restart store serve with that directory as --data.',
+      'Put the directory back. Otherwise, do not stop the server yet. Run store backup, then store restore into a new directory, and restart store serve with that directory as --data.',
   },
   singleVoter: {
     ...OUTAGE,
@@ -119,6 +119,12 @@ const DEFINITIONS = {
     ...WARNING,
     summary: 'There is server data under another port',
     advice: 'Restart store up with its previous --cport and --servers.',
+  },
+  historyDiffers: {
+    ...DEGRADED,
+    summary: 'The histories of two servers differ',
+    advice:
+      'Move the data directory of the server that has exited away, and start that server again.',
   },
   serverUnreachable: {
     ...DEGRADED,
@@ -263,6 +269,17 @@ const DEFINITIONS = {
     ...WARNING,
     summary: 'Some requests have just failed',
     advice: 'This is normal after a failover. If it lasts, read the logs of the servers.',
+  },
+  portOpen: {
+    ...ADVISORY,
+    summary: 'The items are open to the network without a login',
+    advice:
+      'A cluster key does not protect these ports. Add --auth-file, listen on 127.0.0.1, or restrict the ports with a firewall.',
+  },
+  twoVoters: {
+    ...ADVISORY,
+    summary: 'The two voters{shard} tolerate no failure',
+    advice: 'Start a third server.',
   },
   sessionsVolatile: {
     ...ADVISORY,

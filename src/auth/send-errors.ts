@@ -14,7 +14,9 @@ export function logSendErrors(clock: Clock, logger: Logger, local: Address): OnS
     loggedMs.set(code, nowMs)
     const advice = isDnsFailure(error)
       ? 'check the host name and the DNS servers'
-      : `check the route and the firewall, and that --sip ${local.host} can reach that address`
+      : code === 'EINVAL'
+        ? `--sip ${local.host} seems to be a loopback address: give an address that other machines can reach`
+        : `check the route and the firewall, and that --sip ${local.host} can reach that address`
     logger.warn({}, `cannot send UDP to ${addressText(to)} (${message}): ${advice}`)
   }
 }

@@ -338,6 +338,13 @@ export class Caller implements RouteOwner, AttemptOwner {
       else if (isDeposed || nowMs >= call.sentMs + resendDelayMs(call)) again.push(call)
     }
     if (!isNew && again.length === 0) return
+    // With no other server to try, a new connection is the only way past a firewall that has forgotten this one.
+    const isRepeatable = attemptsIn(connection.sent).every(
+      ({ call }) => call.isWrite && mayRepeat(call),
+    )
+    const isDue = again.length > 0 || attemptsIn(connection.sent).length === 0
+    if (isRepeatable && isDue && this.#route.servers.addresses.length === 1)
+      return connection.reset('does not answer')
     const unknown: Failure = { code: 'unknown', why: `${why}: ${ADVICE}` }
     for (const call of again) call.lastFailure = call.isWrite ? unknown : { code: 'notRead', why }
     this.#route.why = why

@@ -360,6 +360,8 @@ export interface Stream extends LocalEnd {
   end(): void
   /** Closes the connection at once; what is not sent yet is lost. */
   destroy(): void
+  /** Like `destroy`, with a TCP reset where that is possible. */
+  reset?(): void
 }
 
 /** Whether this is the wildcard address, which a server can listen on but no client can dial. */

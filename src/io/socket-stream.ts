@@ -127,6 +127,14 @@ export class NodeStream implements Stream {
   destroy(): void {
     this.#socket.destroy()
   }
+
+  reset(): void {
+    try {
+      this.#socket.resetAndDestroy()
+    } catch {
+      this.destroy() // a Unix socket, or TLS
+    }
+  }
 }
 
 /**

@@ -122,6 +122,11 @@ export class TlsStream implements Stream {
     else this.#socket.destroy()
   }
 
+  reset(): void {
+    if (this.#stream?.reset) this.#stream.reset()
+    else this.destroy()
+  }
+
   #whenReady(act: (stream: Stream) => void): void {
     if (this.#stream) act(this.#stream)
     else this.#early.push(act)

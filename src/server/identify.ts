@@ -1,6 +1,7 @@
 /** Loads a server's identity from its data directory, and replaces it when necessary. */
 import type { Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
+import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { VoteCorruptError, VoteFile } from './log/vote-file.ts'
 import {
@@ -9,6 +10,7 @@ import {
   UNSETTLED,
   writeFingerprint,
 } from './relocation/fingerprint.ts'
+import { corruptionError, isOnlyCopy } from './snapshots/only-copy.ts'
 
 interface IdentifyOptions {
   readonly io: Io
@@ -41,6 +43,9 @@ export async function identify(
     return { identity, arrival }
   } catch (error) {
     if (!(error instanceof VoteCorruptError)) throw error
+    const { clusterId } = identity
+    if (await isOnlyCopy(io.disk, groupDirectory(directory, GROUP, clusterId), clusterId))
+      throw corruptionError(directory, error.message)
     return renewed(
       `${error.message}: server ${identity.serverId} may have cast a vote that is now lost`,
     )

@@ -13,7 +13,7 @@ import { clusterOfGroup, shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import { describeOverridden } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
-import { PROTOCOL } from '../protocol/cluster/versions.ts'
+import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import { renew } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
 import { clientMemoryFor } from './limits/client-memory.ts'
@@ -30,6 +30,7 @@ import {
   type KnownNeighbours,
 } from './peers/balancer-link.ts'
 import { Duplicates } from './peers/duplicates.ts'
+import { HistoryChecks } from './peers/history-checks.ts'
 import type { PeerMessage, ReadsRequest, Release, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
 import { MessageValidator } from './peers/validate.ts'
@@ -101,6 +102,7 @@ export class Member {
   readonly #link: BalancerLink
   readonly #presence: Presence
   readonly #duplicates: Duplicates
+  readonly #histories: HistoryChecks
   #validator = new MessageValidator()
   /** null until this server belongs to a cluster. */
   #confirmedMoves: ConfirmedMoves | null = null
@@ -139,11 +141,22 @@ export class Member {
     this.#self = { id: identity.serverId, ...advertisedAddress(options) }
     this.#gateway = options.gateway
     this.#clients = options.clients
-    const { protocol = PROTOCOL, timing: { electionTimeoutMs } = DEFAULT_TIMING } = options
+    const { protocol = PROTOCOL, timing: { electionTimeoutMs, quorumTimeoutMs } = DEFAULT_TIMING } =
+      options
     const duplicates = new Duplicates(electionTimeoutMs)
     this.#duplicates = duplicates
+    this.#histories = new HistoryChecks({
+      clock: options.io.clock,
+      logger: options.logger,
+      directory: options.directory,
+      quorumTimeoutMs,
+      group: () => this.group,
+      replica: () => this.#replica,
+      onFailure: options.onFailure,
+    })
     const speaker = { ...this.#self, protocol, admits: () => options.admission.admits }
     this.#peers = new Peers(options, options.peer, speaker, duplicates, {
+      histories: protocol >= SINCE.history ? this.#histories : undefined,
       onHello: ({ from, admits }) => options.admission.onHello(from, admits),
       refusalOf: (message, spoken) =>
         this.#replica && this.#validator.refusalOf(message, this.#replica.raft, spoken),
@@ -242,7 +255,7 @@ export class Member {
   }
 
   get linkConditions(): readonly HealthCondition[] {
-    return this.#peers.conditions
+    return [...this.#histories.conditions, ...this.#peers.conditions]
   }
 
   get balancersNow(): BalancersNow {
@@ -662,6 +675,7 @@ export class Member {
     const replica = this.#replica
     if (!replica) return
     const { role, term, leaderId } = replica.raft
+    this.#gateway.noteLeader(leaderId !== null)
     this.#findShards(replica)
     this.#setAddresses(replica)
     this.#shards?.gossip.changed()

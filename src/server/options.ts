@@ -65,6 +65,8 @@ export interface ServerOptions {
   readonly users?: Users | undefined
   /** Serve without users even if all other members require a login. */
   readonly allowAnonymous?: boolean | undefined
+  /** Whether data commands reset their connections once the server has had no leader for some seconds. */
+  readonly closesWhenIsolated?: boolean | undefined
   /** If absent, client connections are not encrypted. */
   readonly tls?: ServerTls | undefined
   /** If absent, peer traffic is neither encrypted nor authenticated. */

@@ -69,6 +69,7 @@ export class Server {
       io,
       requestTimeoutMs: options.requestTimeoutMs,
       admission,
+      closesWhenIsolated: options.closesWhenIsolated,
       whyNoReplica: () => this.#member.whyNoReplica,
     })
     this.gateway = gateway

@@ -45,6 +45,7 @@ import type { Changed } from './replica/admin.ts'
 import { createLog, writeFirstEntry } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
 import { SettingError } from './setting-error.ts'
+import { corruptionError } from './snapshots/only-copy.ts'
 import type { SheddingRules } from './snapshots/shedding.ts'
 
 const NOTHING_KEPT =
@@ -123,12 +124,6 @@ export function assertStandalone(
   if (isAlone) return
   throw new SettingError(
     `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: add --join, start it with store addsrv, or choose another --data`,
-  )
-}
-
-function corruptionError(directory: string, what: string): Error {
-  return new SettingError(
-    `${what}: run store recover --data ${directory} to see what can be saved, restore a backup, or remove the directory to start empty`,
   )
 }
 

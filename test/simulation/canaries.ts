@@ -40,6 +40,16 @@ function halfWorking(title: string): Scenario {
 
 export const CANARIES: readonly Canary[] = [
   {
+    name: 'rollback-terms-only',
+    what: 'servers compare only the terms of their histories',
+    edits: [['server/peers/history-checks.js', 'if (history.differsFrom(report))', 'if (false)']],
+  },
+  {
+    name: 'rollback-history-unsaved',
+    what: 'a snapshot omits the checksums of its history',
+    edits: [['server/snapshots/keystore-files.js', 'machine.history.isEmpty ?', 'true ?']],
+  },
+  {
     name: 'keep-lock-evicted',
     what: 'a lock is evicted like any kept item',
     edits: [

@@ -36,6 +36,7 @@ export type FaultKind =
   | 'change of the lists'
   | 'change of when-full'
   | 'crash of a full store'
+  | 'restore from images'
 
 type DrawnKind =
   | 'kill'

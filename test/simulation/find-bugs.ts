@@ -8,6 +8,7 @@ import { type Canary, plant, type Scenario } from './canaries.ts'
 import { KEEP_SEEDS } from './keep/keep-run.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { READER_SEEDS } from './readers.ts'
+import { ROLLBACK_SEEDS } from './rollback/rollback-run.ts'
 import { COMPILED, runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY } from './simulation.ts'
 
@@ -132,6 +133,7 @@ function seedsToFind({ name }: Canary): Omit<Seeds, 'count'> {
   if (name.startsWith('reads-')) return READER_SEEDS
   if (name.startsWith('fill-')) return CACHE_SEEDS
   if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
+  if (name.startsWith('rollback-')) return ROLLBACK_SEEDS
   if (name.startsWith('keep-')) return KEEP_SEEDS
   if (name.startsWith('proxy-')) return PROXY_SEEDS
   if (name.startsWith('move-')) return MOVING_SEEDS

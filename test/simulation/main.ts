@@ -20,6 +20,7 @@ import type { SimulationResult } from './driver.ts'
 import { findBugs, needsShards } from './find-bugs.ts'
 import { KEEP_SEEDS } from './keep/keep-run.ts'
 import { PROXY_SEEDS } from './proxy/proxy-run.ts'
+import { ROLLBACK_SEEDS } from './rollback/rollback-run.ts'
 import { runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY, simulate } from './simulation.ts'
 
@@ -30,6 +31,7 @@ interface Flags {
   readonly shards?: boolean
   readonly proxy?: boolean
   readonly keep?: boolean
+  readonly rollback?: boolean
   readonly minutes?: number
   readonly seed?: number
   readonly trace?: boolean
@@ -50,6 +52,7 @@ async function main(): Promise<number> {
     .option('--shards', 'only sharded seeds (every fourth); with --bugs, only sharding bugs')
     .option('--proxy', 'only seeds with a proxy (every sixteenth)')
     .option('--keep', 'only seeds with a store full of kept items (every eighth)')
+    .option('--rollback', 'only seeds that restore servers from images (every sixteenth)')
     .option('--minutes <number>', 'start no new seed after this time', Number)
     .option('--seed <number>', 'one seed', Number)
     .option('--trace', 'print every event of that seed')
@@ -87,7 +90,8 @@ async function main(): Promise<number> {
   return checkSeeds({ first, count, step }, minutes)
 }
 
-function seedsFor({ shards, proxy, keep }: Flags): Omit<Seeds, 'count'> {
+function seedsFor({ shards, proxy, keep, rollback }: Flags): Omit<Seeds, 'count'> {
+  if (rollback) return ROLLBACK_SEEDS
   if (keep) return KEEP_SEEDS
   const step = shards ? SHARDS_EVERY : 1
   return proxy ? PROXY_SEEDS : { first: step, step }

@@ -44,6 +44,7 @@ import { Ownership } from './ownership.ts'
 import { Program } from './program.ts'
 import { isProxyRun, ProxyRun } from './proxy/proxy-run.ts'
 import { hasReaders, READER_HOSTS, Readers } from './readers.ts'
+import { isRollbackRun, RollbackRun } from './rollback/rollback-run.ts'
 import { KnownKeys } from './shards/known-keys.ts'
 import { MovingRun } from './shards/moving-run.ts'
 import { Turns } from './turns.ts'
@@ -100,6 +101,7 @@ export async function simulate(
   onTrace: ((line: string) => void) | null = null,
 ): Promise<SimulationResult> {
   if (isKeepRun(seed)) return new KeepRun(seed, onTrace).run()
+  if (isRollbackRun(seed)) return new RollbackRun(seed, onTrace).run()
   if (isProxyRun(seed)) return new ProxyRun(seed, onTrace).run()
   return (isMovingRun(seed) ? new MovingRun(seed, onTrace) : new Simulation(seed, onTrace)).run()
 }

@@ -1,3 +1,5 @@
+/** `store serve`: one process that takes the place of memcached. */
+
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { withHttp } from '../../../src/http/app.ts'
@@ -13,6 +15,7 @@ import { assertFree, assertLocal, assertSocketPath, io, limitHeap } from '../../
 import { ADMIN_SOCKET, isLocalService, publishAddress } from '../../lib/local-service.ts'
 import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
+import { reportOpenPorts } from '../../lib/reachability.ts'
 import {
   connectionsFor,
   failWith,
@@ -171,6 +174,8 @@ async function serve(flags: ServeFlags): Promise<string> {
       client,
       listen,
       users,
+      allowAnonymous: flags.allowAnonymous,
+      closesWhenIsolated: flags.closeWhenIsolated,
       tls,
       version: VERSION,
       ...(socket ? { socket } : {}),
@@ -215,6 +220,7 @@ async function serve(flags: ServeFlags): Promise<string> {
     if (isLocalService) publishAddress(logger, path ?? client)
     return running
   })
+  await reportOpenPorts(server, logger, [...listen, { host: flags.hip, port: port ?? 0 }])
   server.admin.verbosity = flags.verbose ?? 0
   const { eviction, startOptions } = server.replica?.raft.config ?? {}
   const isOff = role.standalone?.evicts === true && !flags.evict && !isEvicting(eviction)

@@ -21,7 +21,12 @@ import {
   parseSeconds,
   parseSocketPath,
 } from '../../lib/flags.ts'
-import { clientMemoryOption, DERIVED_CLIENT_MEMORY } from '../../lib/service-flags.ts'
+import {
+  ALLOW_ANONYMOUS,
+  CLOSE_WHEN_ISOLATED,
+  clientMemoryOption,
+  DERIVED_CLIENT_MEMORY,
+} from '../../lib/service-flags.ts'
 import { STANDALONE } from '../../lib/standalone.ts'
 
 export interface ServeFlags extends TlsFlags, KeyFlags {
@@ -53,6 +58,8 @@ export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly logfile?: string
   readonly pidfile?: string
   readonly enableShutdown?: boolean
+  readonly allowAnonymous?: boolean
+  readonly closeWhenIsolated?: boolean
   readonly verbose?: number
   readonly extended?: readonly string[]
   readonly config?: string
@@ -202,6 +209,8 @@ export function addServeOptions(command: Command): Command {
       'reject writes that would leave less free disk space (default: 256m, less on a small disk)',
       parseCapacity,
     )
+    .option(...ALLOW_ANONYMOUS)
+    .option(...CLOSE_WHEN_ISOLATED)
     .option('--hip <host>', 'address for HTTP and the web page', parseHost, STANDALONE.host)
     .option(
       '--hport <port>',

@@ -7,6 +7,7 @@ import type { ServerOptions } from '../../../src/server/options.ts'
 import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
 import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
+import { warnOfLoopbackName } from '../../lib/reachability.ts'
 import type { ServeFlags } from './options.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
@@ -51,6 +52,7 @@ export async function serveModeOf(
   if (isWildcardAddress(sip)) {
     throw new Error(`--sip ${sip} can't be advertised: give the address that other servers use`)
   }
+  await warnOfLoopbackName(logger, '--sip', sip)
   const isReachable = listen.some(({ host, port }) => {
     return port === client.port && (host === sip || isWildcardAddress(host))
   })

@@ -1,3 +1,5 @@
+/** Reads and composes the text of systemd units. Pure. */
+
 import { textOf } from '../../../src/protocol/latin1.ts'
 import type { StatLines } from '../../../src/transfer/memcached/peer.ts'
 import { type ListenPoint, listenerText, parseListener } from '../../lib/local-service.ts'

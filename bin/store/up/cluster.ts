@@ -234,6 +234,7 @@ function membersOf(
       verbose,
       authFile,
       allowAnonymous,
+      closeWhenIsolated: options.closeWhenIsolated,
       maxVoters: votersMaxOf(options),
       // A client that is given 0.0.0.0 uses the host that it asked.
       advertiseCip: options.advertiseCip ?? cip,

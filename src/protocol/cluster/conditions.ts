@@ -37,6 +37,8 @@ type ProcessCode =
   | 'balancerUnreachable'
   | 'linkFailed'
   | 'filesLost'
+  | 'foreignData'
+  | 'historyDiffers'
   | 'serverNotJoined'
   | 'notReplicated'
   | 'shardRecovering'

@@ -169,8 +169,14 @@ const CLUSTER_STATUS = {
   gate: optional(shaped(PEER_TRANSPORT_STATUS)),
   /** The responding process's client security requirements; absent in old versions. */
   access: optional(shaped(CLIENT_ACCESS)),
+  /** Where other machines need no login. It is no condition, which would fail the `--check` of earlier versions. */
+  openPorts: optional(listOf(isText, Number.POSITIVE_INFINITY)),
 }
 export type ClusterStatus = Shaped<typeof CLUSTER_STATUS>
+
+export function describeOpenPorts(ports: readonly string[]): string {
+  return `any machine that reaches ${ports.join(' or ')} can list, read and change all items, without a login`
+}
 
 /**
  * Parses and validates a reply, which may come from any program if the port was mistyped.

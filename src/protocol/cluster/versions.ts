@@ -78,4 +78,6 @@ export const SINCE = {
   keepExceptions: 13,
   /** The setting `whenFull`, under which `evict` may name kept items. */
   whenFull: 14,
+  /** Snapshots, hellos and link checks carry the checksums of the applied entries (history.ts). */
+  history: 14,
 } as const

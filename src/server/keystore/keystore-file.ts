@@ -62,7 +62,9 @@ const BLANK = 32
 
 import { CR, LF, MIB, NO_BYTES, ZERO } from '../../protocol/bytes.ts'
 import { counted } from '../../protocol/words.ts'
+import type { BlockSums } from './block-sums.ts'
 import type { CacheState } from './cache-state.ts'
+import type { HistorySummary } from './history.ts'
 
 type Format = 1 | 2 | 3
 
@@ -83,6 +85,8 @@ export interface KeystoreHeader {
   readonly flushes?: Flushes | undefined
   /** Absent if cache mode has never changed it. */
   readonly cache?: CacheState | undefined
+  /** Absent before protocol 14. */
+  readonly history?: HistorySummary | undefined
   /** The configuration in force at that entry. */
   readonly config: Config
 }
@@ -123,8 +127,9 @@ export async function writeKeystore(
   items: ItemsToWrite,
   sessions: Iterable<readonly [id: string, text: string]> = [],
   signal?: AbortSignal,
+  sums?: BlockSums,
 ): Promise<number> {
-  const chunks = encodeKeystore(header, items, sessions)
+  const chunks = encodeKeystore(header, items, sessions, sums)
   return replaceFile(disk, directory, NAME, unlessAborted(chunks, signal))
 }
 
@@ -133,9 +138,10 @@ export function encodeKeystore(
   header: KeystoreHeader,
   items: ItemsToWrite,
   sessions: Iterable<readonly [id: string, text: string]>,
+  sums?: BlockSums,
 ): Generator<Buffer> {
   const kept = header.format < 3 ? [] : [...sessions] // they may change while the file is written
-  return encode(header, items, kept)
+  return encode(header, items, kept, sums)
 }
 
 function* unlessAborted<T>(chunks: Iterable<T>, signal?: AbortSignal): Generator<T> {
@@ -149,9 +155,11 @@ function* encode(
   header: KeystoreHeader,
   items: ItemsToWrite,
   sessions: readonly (readonly [id: string, text: string])[],
+  sums?: BlockSums,
 ): Generator<Buffer> {
   const { format } = header
   const first = firstLine(header, items.count + sessions.length)
+  sums?.begin(first)
   yield first
   let crc = crc32(first)
   const loan = Loan.take(LONG_CHUNK_BYTES)
@@ -168,6 +176,7 @@ function* encode(
     if (length + bytesMax > Math.min(chunk.length, CHUNK_BYTES + longBytes)) {
       const full = chunk.subarray(0, length)
       crc = updateCrc(full, crc)
+      sums?.endChunk(chunk, length)
       yield full
       if (chunk.length < bytesMax) {
         chunk = anyBuffer(bytesMax)
@@ -193,7 +202,9 @@ function* encode(
     length += valueBytes
     chunk[length++] = CR
     chunk[length++] = LF
+    sums?.endItem(chunk, length)
   }
+  sums?.endChunk(chunk, length)
   const ofSessions = sessions.map(([id, text]) => {
     const bytes = Buffer.from(text, 'latin1')
     return `${id} 0 0 0 ${SESSION} ${bytes.length}\r\n${text}\r\n`
@@ -209,11 +220,27 @@ function* encode(
 export function firstLine(header: KeystoreHeader, count: number): Buffer {
   const { format, clusterId, group, index, term, timeMs, wallMs, flushAtMs, flushes } = header
   // Earlier versions ignore fields of the configuration that they don't know, such as `wallMs`.
-  const config = { ...header.config, wallMs, flushes, cache: header.cache }
+  const config = { ...header.config, wallMs, flushes, cache: header.cache, history: header.history }
   if (format === 1 && flushAtMs !== 0) throw unsupportedInFormat1('a pending flush')
   const flush = format === 1 ? [] : [flushAtMs]
   const fields = [format, clusterId, group, index, term, timeMs, ...flush, count]
   return Buffer.from(checkedLine(`keystore ${fields.join(' ')} ${JSON.stringify(config)}`))
+}
+
+/** @returns null if the line is damaged. */
+export function parseFirstLine(line: string): { header: KeystoreHeader; count: number } | null {
+  const match = /^keystore ([123]) (\S+) (\d[\d ]*) (\{.*)$/.exec(readCheckedLine(line) ?? '')
+  if (!match) return null
+  const format = Number(match[1]) as Format
+  const [, , clusterId = '', fields = '', configJson = ''] = match
+  const numbers = fields.split(' ').map(Number)
+  if (format === 1) numbers.splice(4, 0, 0)
+  if (numbers.length !== 6) return null
+  const [group = 0, index = 0, term = 0, timeMs = 0, flushAtMs = 0, count = 0] = numbers
+  const { wallMs, flushes, cache, history, ...config } = JSON.parse(configJson) as Config &
+    Pick<KeystoreHeader, 'wallMs' | 'flushes' | 'cache' | 'history'>
+  const times = { timeMs, wallMs, flushAtMs, flushes, cache }
+  return { header: { format, clusterId, group, index, term, ...times, history, config }, count }
 }
 
 /** The latin1 line that precedes an item's value in format 2 and later. */
@@ -336,6 +363,16 @@ export async function scanKeystore(
   })
 }
 
+/** Reports the items of a part of the file that has only whole items. */
+export function scanBlock(
+  file: DiskFile,
+  block: Buffer,
+  header: KeystoreHeader,
+  onRecord: (record: ItemRecord) => void,
+): void {
+  new Reader(file, 'a block', block.length).takeAll(block, header, onRecord)
+}
+
 async function withReader<T>(
   disk: Pick<Disk, 'list' | 'open'>,
   path: string,
@@ -405,19 +442,9 @@ class Reader {
   async readHeader(): Promise<{ header: KeystoreHeader; count: number }> {
     await this.#readMore()
     this.#assertUnwrapped()
-    const text = readCheckedLine((await this.#readLine()).toString('utf8'))
-    const match = /^keystore ([123]) (\S+) (\d[\d ]*) (\{.*)$/.exec(text ?? '')
-    if (!match) throw this.#corrupt('first line damaged')
-    const format = Number(match[1]) as Format
-    const [, , clusterId = '', fields = '', configJson = ''] = match
-    const numbers = fields.split(' ').map(Number)
-    if (format === 1) numbers.splice(4, 0, 0)
-    if (numbers.length !== 6) throw this.#corrupt('first line damaged')
-    const [group = 0, index = 0, term = 0, timeMs = 0, flushAtMs = 0, count = 0] = numbers
-    const { wallMs, flushes, cache, ...config } = JSON.parse(configJson) as Config &
-      Pick<KeystoreHeader, 'wallMs' | 'flushes' | 'cache'>
-    const times = { timeMs, wallMs, flushAtMs, flushes, cache }
-    return { header: { format, clusterId, group, index, term, ...times, config }, count }
+    const first = parseFirstLine((await this.#readLine()).toString('utf8'))
+    if (!first) throw this.#corrupt('first line damaged')
+    return first
   }
 
   async readItems(
@@ -436,6 +463,12 @@ class Reader {
     if ((await this.#readLine()).toString('latin1') !== end)
       throw this.#corrupt('checksum mismatch')
     await this.#assertEnd()
+  }
+
+  takeAll(block: Buffer, header: KeystoreHeader, onRecord: (record: ItemRecord) => void): void {
+    this.#chunk = block
+    this.#offset = block.length
+    while (this.#at < block.length && this.#takeItem(header, onRecord, () => {}));
   }
 
   #assertUnwrapped(): void {

@@ -73,6 +73,7 @@ import {
 import { getItem } from './changing-get.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 import { BUCKETS } from './expiry-bounds.ts'
+import { History, type HistorySummary } from './history.ts'
 import { type FoundItem, type KeystoreItem, PINNED, STALE, type StoredItem } from './item.ts'
 import { ItemStore, PREFETCH_MAX, SLICES } from './item-store.ts'
 import { END, NOT_FOUND, NOT_STORED_REPLY, rejectionOf } from './rejections.ts'
@@ -107,6 +108,7 @@ export interface MachineState {
   readonly flushAtMs: number
   readonly flushes?: Flushes | undefined
   readonly cache?: CacheState | undefined
+  readonly history?: HistorySummary | undefined
   readonly config: Config
 }
 
@@ -157,6 +159,7 @@ export class StateMachine {
   /** Invariant: its count and size are both zero or both positive. */
   readonly #items: ItemStore
   readonly sessions = new Sessions()
+  history = new History()
   /** Whether a command applied here has marked an item as stale. Not replicated. */
   hasInvalidated = false
   /** Called when a `load` has been applied. */
@@ -295,7 +298,8 @@ export class StateMachine {
   }
 
   /** Restores the state from a keystore file, except for the items: see `restoreItem`. */
-  restore({ index, timeMs, flushAtMs, flushes, cache, config }: MachineState): void {
+  restore({ index, timeMs, flushAtMs, flushes, cache, history, config }: MachineState): void {
+    this.history = new History(index, history)
     this.#appliedIndex = index
     this.#timeMs = timeMs
     this.#timeS = Math.floor(timeMs / 1000)
@@ -333,7 +337,10 @@ export class StateMachine {
     if (entry.timeMs !== this.#timeMs) this.advanceTime(entry.timeMs)
     if (entry.config) this.configure(entry.config, entry.index)
     const { memory, bodyStart, end } = entry
-    if (hasVerb(memory, 'noop', bodyStart)) {
+    const beginsTerm = hasVerb(memory, 'noop', bodyStart)
+    if (configProtocol(this.#config) < SINCE.history) this.history.skip(entry.index)
+    else this.history.add(entry.index, memory, bodyStart, beginsTerm)
+    if (beginsTerm) {
       if (this.isCacheMode) this.#cache = inNewTerm(this.#cache)
       this.sessions.markVolatile('isLost')
     }

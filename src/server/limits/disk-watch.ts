@@ -177,6 +177,12 @@ export class DiskWatch implements LogReserve {
     for (const end of this.#waits) end()
   }
 
+  /** Ends the effect of `stop`. */
+  resume(): void {
+    this.#isStopped = false
+    this.start()
+  }
+
   wrote(bytes: number): void {
     if (!this.acceptsWrites) this.#scarceBytes += bytes
     this.#newBytes += bytes

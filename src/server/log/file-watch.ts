@@ -18,7 +18,9 @@ export interface NeededFile {
 export interface FileWatchOptions {
   readonly io: Io
   readonly files: () => readonly NeededFile[]
-  /** Called once. @param what Names a file, and says what has happened to it. */
+  /** Called while the same files are in place again. @returns whether `loss` ends. */
+  readonly onBack: () => boolean
+  /** @param what Names a file, and says what has happened to it. */
   readonly onLost: (what: string) => void
 }
 
@@ -50,16 +52,18 @@ export class FileWatch {
   }
 
   async check(): Promise<void> {
-    const { files, onLost } = this.#options
+    const { files, onLost, onBack } = this.#options
+    const wasLost = this.#what !== null
     for (const file of files()) {
       const what = await this.#changeOf(file)
       if (this.#isStopped) return
       // The server itself may have deleted the file meanwhile.
       if (what === null || !files().some(({ path }) => path === file.path)) continue
+      if (this.#what !== null) return
       this.#what = `${file.path} ${what}`
-      this.stop()
       return onLost(this.#what)
     }
+    if (wasLost && this.#what !== null && onBack()) this.#what = null
   }
 
   async #changeOf({ path, id }: NeededFile): Promise<string | null> {
@@ -70,7 +74,7 @@ export class FileWatch {
       return isSame ? null : 'has been replaced by another file'
     } catch (error) {
       // The log finds out about a failing disk.
-      return codeOf(error) === 'ENOTDIR' ? 'no longer exists' : null
+      return codeOf(error) === 'ENOTDIR' || this.#what !== null ? 'no longer exists' : null
     }
   }
 }
@@ -86,7 +90,8 @@ export const WHY_NO_FILES = `${CAUSE}, so this server accepts no writes: store s
 
 /** The condition of a standalone server. */
 export function filesLost(what: string): HealthCondition {
-  const advice = 'do not stop it before store backup has saved the data, then use store restore'
+  const advice =
+    'put the directory back; or else do not stop it before store backup has saved the data, then use store restore, and restart it with the new --data'
   return { code: 'filesLost', text: `${what}: ${CAUSE}; the server refuses writes: ${advice}` }
 }
 

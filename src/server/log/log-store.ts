@@ -88,6 +88,8 @@ export interface LogReserve {
 }
 
 export interface LogStoreOptions {
+  /** Runs after the scan, before the log changes. @param loss The corruption, if entries are lost. */
+  readonly beforeWrite?: ((loss: LogCorruption | null) => Promise<void>) | undefined
   readonly reserve?: LogReserve | undefined
   readonly disk: Disk
   readonly timers: Timers
@@ -206,11 +208,6 @@ export class LogStore {
   /** The paths of the segments, and the identity of the last, which is open. */
   get files(): { readonly paths: readonly string[]; readonly lastId: FileId | null } {
     return { paths: this.#segments.map(({ path }) => path), lastId: this.#newestId }
-  }
-
-  /** Writes nothing more, and reports nothing more as stable. */
-  abandon(why: Error): void {
-    this.#failure ??= why
   }
 
   /** Queues entries to be made durable. */
@@ -697,6 +694,7 @@ export class LogStore {
     } else this.#restartAfter(covered)
     this.#repairTarget = scanned.repairTarget
     if (!this.#needsRepair) this.#repairTarget = NO_ENTRY
+    if (!readOnly) await this.#options.beforeWrite?.(this.#needsRepair ? corruption : null)
     if (!readOnly) await (isHeld ? this.#resume(scanned) : this.#startSegment([]))
     return isHeld
       ? this.#summary(corruption, configs, lastTimeMs, scanned.commitIndex)

@@ -25,7 +25,7 @@ import { LogMemory } from './log-memory.ts'
 const SEAL_START = 115
 const HEADER_BYTES_MAX = 100
 /** Eight hex digits and a newline. */
-const CRC_BYTES = 9
+export const CRC_BYTES = 9
 /** Maximum body size: the largest value plus its command line. */
 export const BODY_BYTES_MAX = ITEM_SIZE_BOUNDS.max + 4 * 1024
 /** Maximum body size of an entry with several commands. */

@@ -236,6 +236,7 @@ export class Members {
       isLive: progress.isLive(this.#nowMs, electionTimeoutMs),
       lag,
       isCaughtUp: progress.state === 'replicate' && isNear,
+      lacksDatagrams: this.#nowMs - progress.heartbeatAnsweredMs > electionTimeoutMs,
       protocol: protocolOf(id),
     }
   }

@@ -55,6 +55,8 @@ export interface Health {
   readonly lag: number
   /** Whether it has (nearly) all of the log. */
   readonly isCaughtUp: boolean
+  /** Whether it has answered no recent heartbeat. Entries travel by TCP, but votes by UDP. */
+  readonly lacksDatagrams?: boolean
   /** Its protocol version; null if it has not reported one since this server started. */
   readonly protocol: number | null
 }
@@ -234,7 +236,8 @@ class Membership {
   #mayVote({ id, voter }: ConfigMember): boolean {
     const { leaving, stopping } = this.#situation
     if (voter || leaving.has(id) || stopping?.has(id)) return false
-    if (!this.#isLive(id) || !this.#situation.health(id).isCaughtUp) return false
+    const { isCaughtUp, lacksDatagrams } = this.#situation.health(id)
+    if (!this.#isLive(id) || !isCaughtUp || lacksDatagrams) return false
     return this.#liveCount(this.#voters) + 1 >= quorumSize(this.#voters.length + 1)
   }
 
@@ -359,10 +362,12 @@ class Membership {
   }
 
   #learnerNote(id: ServerId): HealthCondition {
-    const { lag, isCaughtUp } = this.#situation.health(id)
+    const { lag, isCaughtUp, lacksDatagrams } = this.#situation.health(id)
     const silentMs = this.#silentMs(id)
     if (silentMs >= SILENT_MS)
       return { code: 'cutOff', text: `learner, silent ${seconds(silentMs)}` }
+    if (isCaughtUp && lacksDatagrams)
+      return { code: 'catchingUp', text: 'learner, has not answered by UDP' }
     if (isCaughtUp) return { code: 'standby', text: 'learner, stands by' }
     return { code: 'catchingUp', text: `learner, ${lag.toLocaleString('en-US')} entries behind` }
   }

@@ -17,6 +17,7 @@ import { hasVerb } from '../../protocol/commands/table.ts'
 import { anyBuffer } from '../../protocol/mapped-memory.ts'
 import { BinaryDecoder, type BinaryLimits } from '../../protocol/memcached/binary.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
+import { OPCODE } from '../../protocol/memcached/binary-replies.ts'
 import {
   clientConfirmsLine,
   SERVER_CONFIRMS,
@@ -130,7 +131,8 @@ export class Connection extends ClientSocket implements Context {
       return this.takeRequests()
     }
     this.#arrivedMs = arrivedMs
-    if (this.#hasAllKeys() && (this.#takeSets(chunk) || this.#takeGet(chunk))) return
+    const hasFastPath = this.#hasAllKeys() && !this.store.resetsConnections
+    if (hasFastPath && (this.#takeSets(chunk) || this.#takeGet(chunk))) return
     this.replies.isBuffering = true
     this.decoder.push(chunk)
     this.takeRequests()
@@ -211,6 +213,7 @@ export class Connection extends ClientSocket implements Context {
         isAllTaken = true
         break
       }
+      if (this.store.resetsConnections && showsAvailability(request)) return this.#reset()
       budget.awaitedBytes = 0
       let verdict = deadlines.verdict(request, this.#arrivedMs)
       if (verdict === 'start' && this.#mustWait(request)) verdict = 'wait'
@@ -242,6 +245,14 @@ export class Connection extends ClientSocket implements Context {
       deadlines.pausedMs = shouldPause ? deadlines.inputMs : null
       this.setPaused(shouldPause)
     }
+  }
+
+  /** Some libraries take neither an error reply nor an orderly close for a dead server. */
+  #reset(): void {
+    this.store.countTimeout()
+    this.replies.isClosed = true
+    if (this.stream.reset) this.stream.reset()
+    else this.destroy()
   }
 
   get #isInLine(): boolean {
@@ -751,6 +762,22 @@ function isLocalRead(request: Request): boolean {
   if (request.kind !== 'stats') return request.kind === 'getLocal'
   const [word] = request.words
   return word === 'cachedump' || word === DUMPS.metadump || word === DUMPS.mgdump
+}
+
+/** Whether a client concludes from a reply to this request that the server works. */
+function showsAvailability(request: Request): boolean {
+  if (request.kind === 'answer')
+    return request.line.startsWith('VERSION ') || request.bytes?.charCodeAt(1) === OPCODE.version
+  return [
+    'write',
+    'sets',
+    'get',
+    'gat',
+    'metaGet',
+    'metaDebug',
+    'packetGet',
+    'packetTouch',
+  ].includes(request.kind)
 }
 
 function commandOf({ command, once }: WriteRequest): Buffer {

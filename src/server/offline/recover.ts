@@ -12,18 +12,24 @@ import { MIB } from '../../protocol/bytes.ts'
 import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
 import { migrationStateOf } from '../../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
+import { PROTOCOL } from '../../protocol/cluster/versions.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
-import { GROUP } from '../log/group-directory.ts'
+import { GROUP, groupDirectory } from '../log/group-directory.ts'
 import { loadIdentity, saveIdentity } from '../log/identity.ts'
+import { LogCorruptError } from '../log/stored-entries.ts'
 import { VoteCorruptError, VoteFile } from '../log/vote-file.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { deleteFingerprint } from '../relocation/fingerprint.ts'
 import { readShardFile, writeShardFile } from '../shards/topology/shard-file.ts'
-import { type Restored, restore } from '../snapshots/restore.ts'
+import { type Restored, type RestoreOptions, restore } from '../snapshots/restore.ts'
 import { beginGroup } from './begin-group.ts'
+import { type Losses, salvage } from './salvage.ts'
 
 const REPLAY_BYTES = 4 * MIB
+/** Placeholders, replaced by the addresses with which the server is started. */
+export const FIRST_ADDRESS = { cip: '127.0.0.1', cport: 7001, sip: '127.0.0.1', sport: 6001 }
 
 export interface Recovery {
   readonly serverId: string
@@ -37,6 +43,22 @@ export interface Recovery {
   readonly lastTerm: number
   readonly lastIndex: number
   readonly lastTimeMs: number
+  /** Whether the server was the only member. */
+  readonly wasAlone: boolean
+  /** What damage has cost such a server; null if there is none. */
+  readonly losses: Losses | null
+  /** For any other server: how many entries after `lastIndex` are lost to damage. */
+  readonly cutCount: number
+}
+
+interface Survivor
+  extends Pick<
+    Recovery,
+    'commitIndex' | 'lastTerm' | 'lastIndex' | 'lastTimeMs' | 'losses' | 'cutCount'
+  > {
+  /** It has applied the whole log. */
+  readonly machine: StateMachine
+  readonly configs: readonly Config[]
 }
 
 /**
@@ -59,16 +81,15 @@ export async function recover(
     const { serverId, clusterId } = await loadIdentity(disk, directory, io.random)
     if (clusterId === null) throw new Error(`${directory}: the server has joined no cluster yet`)
     const options = { io, logger, directory, group: GROUP, clusterId }
-    const restored = await restore({ ...options, readOnly: true })
-    const { commitIndex, lastIndex, lastTimeMs, configs } = restored.raftLog
-    const own = configs.findLast((each) => memberOf(each.config, serverId))?.config
+    const { machine, configs, ...survivor } = await readSurvivor(options, serverId)
+    const { lastTerm, lastIndex, lastTimeMs } = survivor
+    const own = configs.findLast((each) => memberOf(each, serverId))
     const member = own && memberOf(own, serverId)
     // Settings come from the newest configuration, which may not include this server.
-    const config = configs.at(-1)?.config
+    const config = configs.at(-1)
     if (!member || !config)
       throw new Error(`${directory}: no configuration in its log includes this server`)
     const newClusterId = nextEpoch(clusterId, serverId)
-    const lastTerm = restored.raftLog.termRuns.at(-1)?.term ?? restored.raftLog.base?.term ?? 0
     if (isForced) {
       const members = [{ ...member, voter: true }]
       const { shard } = config
@@ -78,8 +99,7 @@ export async function recover(
         : {}
       const { lost: _lost, growth: _growth, ...settings } = config
       const alone: Config = { ...settings, ...unsure, members, floor: 2 }
-      await applyAll(restored)
-      const { cache } = restored.machine
+      const { cache } = machine
       const beginning = {
         directory,
         clusterId: newClusterId,
@@ -88,11 +108,11 @@ export async function recover(
         last: { term: lastTerm, index: lastIndex + cache.skippedIndexes },
         timeMs: lastTimeMs,
         nowMs: Math.max(lastTimeMs, logTimeAt(await readClock(disk, directory), readingOf(io))),
-        flushAtMs: restored.machine.flushAtMs,
-        flushes: restored.machine.flushes,
+        flushAtMs: machine.flushAtMs,
+        flushes: machine.flushes,
         cache: config.cacheMode || cache.flushAtMs ? { ...cache, skippedIndexes: 0 } : undefined,
       }
-      const { term } = await beginGroup(io, beginning, restored.machine.items)
+      const { term } = await beginGroup(io, beginning, machine.items)
       const shards = await readShardFile(io, directory, clusterId)
       await saveIdentity(disk, directory, { serverId, clusterId: newClusterId })
       // Rewrite the shard file, because its checksum includes the group ID.
@@ -102,12 +122,56 @@ export async function recover(
       // other servers no longer matters.
       await deleteFingerprint(disk, directory)
     }
-    await restored.store.close()
-    const shard = config.shard ?? null
-    const last = { lastTerm, lastIndex, lastTimeMs }
-    return { serverId, clusterId, newClusterId, shard, commitIndex, ...last }
+    const wasAlone = config.members.length === 1 && !config.shard
+    return { serverId, clusterId, newClusterId, shard: config.shard ?? null, wasAlone, ...survivor }
   } finally {
     await lock.release()
+  }
+}
+
+async function readSurvivor(options: RestoreOptions, serverId: string): Promise<Survivor> {
+  const { io, directory, clusterId } = options
+  const restored = await restore({ ...options, readOnly: true }).catch((error) => {
+    if (error instanceof LogCorruptError) return error
+    throw error
+  })
+  if (restored instanceof Error || restored.summary.repairTarget.index > 0) {
+    const members = [{ ...FIRST_ADDRESS, id: serverId, voter: true }]
+    const isSharded = (await readShardFile(io, directory, clusterId)) !== null
+    const fallback = isSharded ? null : { members, floor: 2, protocol: PROTOCOL }
+    const saved = await salvage(
+      io.disk,
+      groupDirectory(directory, GROUP, clusterId),
+      clusterId,
+      fallback,
+    )
+    if (saved) {
+      const {
+        machine,
+        losses,
+        last: { term: lastTerm, index: lastIndex },
+      } = saved
+      const end = { commitIndex: lastIndex, lastTerm, lastIndex, lastTimeMs: machine.timeMs }
+      return { machine, configs: [machine.config], losses, cutCount: 0, ...end }
+    }
+  }
+  if (restored instanceof Error) throw restored
+  await applyAll(restored)
+  await restored.store.close()
+  const { commitIndex, lastIndex, lastTimeMs, configs, termRuns, base } = restored.raftLog
+  const end = {
+    commitIndex,
+    lastTerm: termRuns.at(-1)?.term ?? base?.term ?? 0,
+    lastIndex,
+    lastTimeMs,
+  }
+  const cutCount = Math.max(0, restored.summary.repairTarget.index - lastIndex)
+  return {
+    machine: restored.machine,
+    configs: configs.map(({ config }) => config),
+    losses: null,
+    cutCount,
+    ...end,
   }
 }
 

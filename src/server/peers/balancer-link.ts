@@ -79,6 +79,8 @@ interface Balancer {
   /** Whether the last registration was a brief one. */
   isBrief?: boolean
   refused: string | undefined
+  /** That refusal, if it is because the load balancer has another cluster. */
+  foreign?: string | undefined
   /** Why this server, which has no cluster, cannot join the load balancer's cluster yet. */
   waits: string | undefined
   /** When the wait started, and whether it was logged. */
@@ -93,7 +95,7 @@ interface Balancer {
 }
 
 /** What a server knows of one of its load balancers. */
-export type HeardBalancer = Readonly<Pick<Balancer, 'address' | 'isSilent' | 'said'>>
+export type HeardBalancer = Readonly<Pick<Balancer, 'address' | 'isSilent' | 'said' | 'foreign'>>
 
 export class BalancerLink {
   readonly #options: BalancerLinkOptions
@@ -211,7 +213,7 @@ export class BalancerLink {
       : ''
     this.#options.logger.warn(
       {},
-      `load balancer ${nameOf(balancer)} does not answer: retrying${rest}`,
+      `load balancer ${nameOf(balancer)} does not answer: retrying${rest}; if it runs, allow UDP between that port and --sport, in both directions`,
     )
   }
 
@@ -273,6 +275,8 @@ export class BalancerLink {
     }
     balancer.refused = refused
     const { cluster: own, life } = this.#options.report()
+    const isForeign = own !== null && cluster !== own && !isSuccessor(own, cluster ?? '')
+    balancer.foreign = isForeign && message.copy === undefined ? refused : undefined
     balancer.others = message.others ?? []
     if (refused !== undefined && message.copy !== undefined) {
       // The refusal must refer to this incarnation, not to an earlier process at this address.

@@ -21,6 +21,7 @@ import {
 } from '../../protocol/cluster/shape.ts'
 import { SHARD_STATE, SHARDS_MAX } from '../../protocol/cluster/shard-state.ts'
 import { SERVER_ADDRESS } from '../../protocol/cluster/status.ts'
+import { HISTORY } from '../keystore/history.ts'
 import { DISK_HEALTH } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import { ENVELOPE, type Message, RAFT_DATAGRAMS, RAFT_FRAMES } from '../raft/messages.ts'
@@ -71,8 +72,22 @@ export function needsShards({ type }: PeerMessage): boolean {
 export const ADMITS = ['users', 'anybody', 'nobody'] as const
 export type Admits = (typeof ADMITS)[number]
 
+const HISTORY_REPORT = {
+  ...HISTORY,
+  group: isName,
+  /** The term of the last applied entry; 0 if it is not known. */
+  term: isCount,
+  isLeader: isBoolean,
+  /** The receiver's checksum, if the sender has found that it differs. */
+  disputes: optional(isCount),
+}
+/** What a server has applied; see history-checks.ts. Since version 14. */
+export type HistoryReport = Shaped<typeof HISTORY_REPORT>
+const WITH_HISTORY = { history: optional(shaped(HISTORY_REPORT)) }
+
 const HELLO = {
   ...ENVELOPE,
+  ...WITH_HISTORY,
   protocol: isCount,
   sip: isName,
   sport: isPort,
@@ -408,6 +423,7 @@ export type ConditionReport = MessageOf<PeerShapes, 'condition'>
 
 const CHECKED_STREAM = {
   ...ENVELOPE,
+  ...WITH_HISTORY,
   /** The incarnation that has opened the stream, and the stream's number. */
   life: isName,
   stream: isCount,

@@ -47,12 +47,14 @@ import { RecordReader } from '../log/record.ts'
 import { configProtocol, memberOf } from '../raft/config.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import type { Duplicates } from './duplicates.ts'
+import type { HistoryChecks } from './history-checks.ts'
 import { LinkChecks, type Reach } from './link-checks.ts'
 import { isDatagram, isNotice, PeerCodec, settledMsOf } from './peer-codec.ts'
 import type { StreamEnds } from './peer-lines.ts'
 import {
   type Admits,
   type Hello,
+  type HistoryReport,
   isBetweenShards,
   type LinkCheck,
   type Notice,
@@ -82,6 +84,7 @@ const RECEIVING_MS = 100
 const ANY_LIFE = '*'
 
 export interface PeersHandler {
+  readonly histories?: HistoryChecks | undefined
   /** @param protocol The sender's version. @returns null to accept the message. */
   refusalOf(message: PeerMessage, protocol: number | null): MessageRefusal | null
   /** The message's bytes are valid only during the call. */
@@ -192,7 +195,8 @@ export class Peers {
       streams: this.#outgoing,
       addressToCheck: (id) => (this.#answersChecks(id) ? this.#addresses.get(id) : undefined),
       send: (message) => {
-        this.send(message)
+        const isCheck = message.type === 'linkCheck' || message.type === 'linkCheckResp'
+        this.send(isCheck ? { ...message, history: this.#historyFor(message.to) } : message)
         this.flush()
       },
       replaceStream: (id) => this.#outgoing.get(id)?.stream.destroy(),
@@ -280,6 +284,10 @@ export class Peers {
       this.#io.timers.soon(this.#flushDue)
     }
     return outgoing.number
+  }
+
+  #historyFor(id: ServerId): HistoryReport | undefined {
+    return this.#neighbours.has(id) ? undefined : this.#handler.histories?.reportFor(id)
   }
 
   /** Before its hello, only a member of another shard is known to support sharding. */
@@ -436,6 +444,7 @@ export class Peers {
       life: this.#life,
       stream: number,
       admits: this.#advertised.admits?.(),
+      history: this.#historyFor(id),
     }
     const buffers = this.#codec?.encodeFrame(hello) ?? []
     stream.writeAll(buffers)
@@ -454,6 +463,10 @@ export class Peers {
     }
     if (message && this.#isForMe(message)) {
       if (this.#isQuarantined || !this.#isFromCurrent(message, text, from)) return
+      const { histories } = this.#handler
+      if (message.type === 'linkCheck' || message.type === 'linkCheckResp')
+        histories?.receive(message.from, message.history)
+      else if (histories?.differs(message.from)) return
       if (this.#refusalOf(message, from)) return
       // A server that lost its data knows no addresses. The source address lets it respond.
       if (!this.#introduced.has(message.from)) this.#introduce(message.from, from)
@@ -600,7 +613,7 @@ export class Peers {
             knowsShards = message.protocol >= SINCE.shards
             decoder.headerBytesMax = FRAME_HEADER_BYTES_MAX
             decoder.payloadBytesMax = FRAME_PAYLOAD_BYTES_MAX
-          } else if (message.type !== 'probe') {
+          } else if (message.type !== 'probe' && !this.#handler.histories?.differs(message.from)) {
             const refusal = this.#refusalOf(message, stream.remote)
             if (refusal?.reason === 'senseless') return stream.destroy()
             if (!refusal) this.#handler.onMessage(message)
@@ -645,6 +658,7 @@ export class Peers {
       stream.destroy()
       return false
     }
+    this.#handler.histories?.receive(from, hello.history)
     const before = this.#incoming.get(from)
     this.#incoming.set(from, incoming)
     before?.stream.destroy()

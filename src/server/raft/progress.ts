@@ -40,6 +40,8 @@ export class Progress {
   contactMs: number
   /** When the peer last reported that it is still receiving or writing entries. */
   busyMs = Number.NEGATIVE_INFINITY
+  /** When the peer last answered a heartbeat, which shows that datagrams pass in both directions. */
+  heartbeatAnsweredMs = Number.NEGATIVE_INFINITY
   /** Since when the peer has had unacknowledged entries without reporting that it is busy. */
   idleSinceMs: number | null = null
   /** Whether the outstanding probe is large enough to take a while on a slow link. */

@@ -1311,6 +1311,7 @@ export class Raft<E extends Entry> {
     progress.round = Math.max(progress.round, message.round)
     this.#renewLease()
     if (message.busy === 'receiving') progress.contactMs = this.#nowMs
+    else if (message.type === 'heartbeatResp') progress.heartbeatAnsweredMs = this.#nowMs
     if (message.busy !== undefined) {
       progress.busyMs = this.#nowMs
       progress.idleSinceMs = null

@@ -39,7 +39,7 @@ export class Maintenance {
   /** @param writtenIndex The last entry that was passed to the log. */
   runDue(nowMs: number, writtenIndex: number): void {
     const { raft, conditions, catchingUp, logDistance, members } = this.#parts
-    if (this.#parts.files.loss !== null) return
+    if (this.#parts.files.loss !== null) return this.#parts.detached.expire(raft.logTimeMs)
     conditions.watch(nowMs, writtenIndex)
     this.#memoryReturn.runDue(nowMs)
     if (nowMs >= this.#clocksAtMs) {

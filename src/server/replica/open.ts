@@ -27,6 +27,7 @@ import type { RaftTiming } from '../raft/raft.ts'
 import type { RaftLogState } from '../raft/raft-log.ts'
 import type { Config, HardState, ServerId } from '../raft/types.ts'
 import type { RequestMetrics } from '../requests/metrics.ts'
+import { corruptionError } from '../snapshots/only-copy.ts'
 import { type Restored, restore } from '../snapshots/restore.ts'
 import type { SheddingRules } from '../snapshots/shedding.ts'
 
@@ -140,6 +141,8 @@ export async function recoverReplica(
 ): Promise<Recovered> {
   const { io, logger, directory, self } = options
   if (!(await LogStore.exists(io.disk, `${directoryOf(options)}/log`))) {
+    if (options.isStandalone)
+      throw corruptionError(directory, `${directoryOf(options)}/log is missing`)
     throw new Error(
       `${directoryOf(options)}/log is missing, although ${directory} belongs to a cluster member: restore it, or ${adviceOnStartingOver(directory)}`,
     )

@@ -9,6 +9,7 @@ import { FileWatch, filesLost, type NeededFile, whyMemberStops } from '../log/fi
 import { BUFFER_BYTES, LogMemory } from '../log/log-memory.ts'
 import { type LogStore, SEGMENT_BYTES } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
+import { markStale } from '../log/stale-mark.ts'
 import type { VoteFile } from '../log/vote-file.ts'
 import { CatchingUp } from '../members/catching-up.ts'
 import { DiskConditions } from '../members/disk-conditions.ts'
@@ -27,6 +28,7 @@ import { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { SCRUB_INTERVAL_MS, Scrubber } from '../snapshots/scrub.ts'
 import { SNAPSHOT_CHUNK_BYTES } from '../snapshots/snapshot-chunks.ts'
 import { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
+import { DetachedItems } from './detached-items.ts'
 import { directoryOf, type Recovered, type ReplicaOptions } from './open.ts'
 import { UnappliedKeys } from './unapplied.ts'
 
@@ -36,6 +38,8 @@ export interface Loop {
   readonly wake: () => void
   readonly fail: (error: Error) => void
   readonly receive: (message: PeerMessage) => void
+  /** Logs a command that no client waits for. */
+  readonly propose: (command: Buffer) => void
 }
 
 export class Parts {
@@ -63,6 +67,9 @@ export class Parts {
   readonly snapshots: SnapshotExchange
   readonly scrubber: Scrubber
   readonly files: FileWatch
+  readonly detached = new DetachedItems(() => this.machine)
+  /** What has failed since the data directory was lost. */
+  #failure: Error | null = null
 
   constructor(options: ReplicaOptions, recovered: Recovered, loop: Loop) {
     const { io, logger, clusterId, self, timing, send } = options
@@ -71,6 +78,7 @@ export class Parts {
     const onFailure = (error: unknown): void => {
       if (!options.isStandalone) return loop.fail(asError(error))
       // If the directory is gone, this process has the only copy of the data.
+      this.#failure ??= asError(error)
       void this.files.check().then(() => this.files.loss === null && loop.fail(asError(error)))
     }
     const directory = directoryOf(options)
@@ -210,6 +218,7 @@ export class Parts {
     this.files = new FileWatch({
       io,
       files: () => this.#neededFiles,
+      onBack: () => this.#resume(loop),
       onLost: (what) => {
         if (options.isStandalone) this.#keepServing(what)
         else loop.fail(new Error(whyMemberStops(what)))
@@ -228,13 +237,34 @@ export class Parts {
     ]
   }
 
-  /** Stops all writing to the data directory, which may be another's by now. */
+  /** Begins no further write to the data directory, which may be another's by now. */
   #keepServing(what: string): void {
-    this.store.abandon(new Error(what))
     this.keystore.abandon()
     this.disk.stop()
     void this.scrubber.stop()
     this.options.logger.error({}, filesLost(what).text)
+  }
+
+  #resume(loop: Loop): boolean {
+    const { io, directory, logger } = this.options
+    if (this.isStopped || this.keystore.isBusy) return false
+    const commands = this.detached.takeCommands()
+    if (this.#failure) {
+      const error = new Error(
+        `the data directory is back, but a write has failed meanwhile (${this.#failure.message}): start the server again`,
+      )
+      const fail = (): void => loop.fail(error)
+      this.files.stop()
+      if (commands.length === 0) fail()
+      else markStale(io.disk, directory, true).then(fail, fail)
+      return false
+    }
+    for (const command of commands) loop.propose(command)
+    this.keystore.resume()
+    this.disk.resume()
+    this.scrubber.resume()
+    logger.warn({}, 'the data directory is back: accepting writes again')
+    return true
   }
 
   get stores(): readonly ItemStore[] {

@@ -164,7 +164,10 @@ export class Proposer {
     isForwarded: boolean,
     epoch = Number.POSITIVE_INFINITY,
   ): Buffer | WriteOutcome | Refusal {
-    if (this.#parts.files.loss !== null) return { kind: 'notStored', why: WHY_NO_FILES }
+    if (this.#parts.files.loss !== null) {
+      this.#parts.detached.refused(command)
+      return { kind: 'notStored', why: WHY_NO_FILES }
+    }
     const spoken = configProtocol(this.#raft.config)
     if (spoken < PROTOCOL && spoken < protocolFor(command)) {
       return { kind: 'notStored', why: WHY_OLDER }

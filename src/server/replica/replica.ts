@@ -128,6 +128,7 @@ export class Replica {
       wake,
       fail: (error) => this.#fail(error),
       receive: (message) => this.receive(message),
+      propose: (command) => this.proposeInternal(command, 1),
     })
     const { raft } = parts
     const machine = (): StateMachine => parts.machine

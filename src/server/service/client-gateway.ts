@@ -32,11 +32,14 @@ export interface ClientGatewayOptions {
   readonly io: Io
   readonly requestTimeoutMs: number
   readonly admission: Admission
+  readonly closesWhenIsolated?: boolean | undefined
   readonly whyNoReplica: () => string
 }
 
 /** How long requests may wait while this server changes shards. */
 const SHARD_CHANGE_MS = 10_000
+/** Longer than an election, even with leases and a split vote. */
+const ISOLATED_MS = 4_000
 export const LOADING = 'this server is loading a snapshot: try again, or ask another server'
 
 export class ClientGateway implements ClientStore {
@@ -50,12 +53,15 @@ export class ClientGateway implements ClientStore {
   shards: ShardRouter | null = null
   readonly #options: ClientGatewayOptions
   #overlapView: ReplicaView | null = null
+  /** null while a leader is known, and without `closesWhenIsolated`. */
+  #leaderlessSinceMs: number | null = null
   /** Requests that are waiting for a replica. */
   readonly #waiting = new Set<() => void>()
 
   constructor(options: ClientGatewayOptions) {
     const { io } = options
     this.#options = options
+    this.noteLeader(false)
     this.watches = new Watches({ io, replica: () => this.replica ?? options.whyNoReplica() })
     this.cacheFlushes = new CacheFlushes({
       io,
@@ -80,6 +86,17 @@ export class ClientGateway implements ClientStore {
   /** Why this server refuses clients; null if it serves them or may soon. */
   get whyRefused(): string | null {
     return this.#options.admission.whyRefused
+  }
+
+  noteLeader(isKnown: boolean): void {
+    const { io, closesWhenIsolated } = this.#options
+    if (isKnown || !closesWhenIsolated) this.#leaderlessSinceMs = null
+    else this.#leaderlessSinceMs ??= io.clock.monotonicMs()
+  }
+
+  get resetsConnections(): boolean {
+    const sinceMs = this.#leaderlessSinceMs
+    return sinceMs !== null && this.#options.io.clock.monotonicMs() - sinceMs >= ISOLATED_MS
   }
 
   /** Why `replica` is null. */

@@ -50,6 +50,8 @@ export interface ClientStore {
   readonly requestTimeoutMs: number
   /** Why a request would have to wait for a leader; null if not. @param hash null without a key. */
   whyUnavailable(hash: number | null): string | null
+  /** Whether data commands and `version` reset their connections; see `closesWhenIsolated`. */
+  readonly resetsConnections?: boolean
   /** Counts a request that timed out before it was submitted. */
   countTimeout(): void
   /** Whether other shards own some keys. */

@@ -27,7 +27,15 @@ export function ownConditions(
   balancers: readonly HeardBalancer[],
   isEvicting: boolean,
 ): HealthCondition[] {
-  const unreachable = balancers.flatMap(({ address, isSilent }): HealthCondition[] => {
+  const unreachable = balancers.flatMap(({ address, isSilent, foreign }): HealthCondition[] => {
+    if (foreign !== undefined && !isSilent) {
+      return [
+        {
+          code: 'foreignData',
+          text: `load balancer ${addressText(address)} belongs to another cluster, and refuses this server: ${foreign}`,
+        },
+      ]
+    }
     const text = `load balancer ${addressText(address)} does not answer servers`
     return isSilent ? [{ code: 'balancerUnreachable', text }] : []
   })

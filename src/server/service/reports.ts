@@ -62,6 +62,8 @@ export interface ReportsOptions {
 }
 
 export class Reports {
+  /** See `ClusterStatus`. */
+  openPorts: readonly string[] = []
   /** Provides `stats recent`; null if no history is recorded. */
   recent: ((isAll: boolean, withAudit: boolean) => Recent) | null = null
   readonly #options: ReportsOptions
@@ -197,13 +199,16 @@ export class Reports {
     const own = ownConditions(refusals, heardBalancers(), evicts)
     const conditions = [...(status.conditions ?? []), ...own, ...this.#options.linkConditions()]
     conditions.push(...(this.replica?.info.conditions ?? []))
-    if (this.replica?.raft.config.growth) conditions.push(NOT_REPLICATED)
+    // More servers would join the other cluster.
+    const isRefused = own.some(({ code }) => code === 'foreignData')
+    if (this.replica?.raft.config.growth && !isRefused) conditions.push(NOT_REPLICATED)
     return {
       ...status,
       server: serverId(),
       conditions,
       gate: this.transport.status,
       access: this.access,
+      ...(this.openPorts.length > 0 && { openPorts: this.openPorts }),
     }
   }
 

@@ -12,8 +12,10 @@
 import { type Io, isOutOfSpace, sleep } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
+import { replaceFile } from '../../io/replace-file.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { APART_MS } from '../../protocol/commands/absolute-times.ts'
+import { BLOCK_SUMS, BlockSums } from '../keystore/block-sums.ts'
 import { NO_CACHE_STATE } from '../keystore/cache-state.ts'
 import type { ItemsView } from '../keystore/items-view.ts'
 import {
@@ -86,7 +88,7 @@ export class KeystoreFiles {
   #count = 0
   /** The size of the log that the file in flight will replace. */
   #coveredBytes = 0
-  readonly #abandoned = new AbortController()
+  #abandoned = new AbortController()
   #inFlight: Promise<void> | null = null
   /** The view that is being written, and the size of its items. */
   #open: { readonly view: ItemsView; readonly itemBytes: number } | null = null
@@ -225,6 +227,16 @@ export class KeystoreFiles {
     this.#abandoned.abort()
   }
 
+  /** Whether a file or a backup is being encoded. */
+  get isBusy(): boolean {
+    return this.#isBackingUp || this.#inFlight !== null
+  }
+
+  /** Ends the effect of `abandon`. It must not be busy. */
+  resume(): void {
+    this.#abandoned = new AbortController()
+  }
+
   /** Resolves once no file is being written. */
   async settled(): Promise<void> {
     await this.#inFlight
@@ -271,14 +283,13 @@ export class KeystoreFiles {
     }
   }
 
-  /** No entry is applied any more once the files are abandoned. */
   async #backupFromMemory(): Promise<Backup> {
     await this.#inFlight
     if (this.#isBackingUp) throw new Error('busy: another backup is in progress')
     this.#isBackingUp = true
     const machine = this.#options.machine()
     const header = this.#headerOf(machine)
-    const backup = await memoryBackup(this.#options.io.timers, () => {
+    const backup = await memoryBackup(() => {
       const view = machine.items.view()
       return {
         chunks: encodeKeystore(header, view, machine.sessions.encoded()),
@@ -359,6 +370,7 @@ export class KeystoreFiles {
       flushAtMs: machine.flushAtMs,
       flushes: machine.flushes.done + machine.flushes.next > 0 ? machine.flushes : undefined,
       cache: machine.cache === NO_CACHE_STATE ? undefined : machine.cache,
+      history: machine.history.isEmpty ? undefined : machine.history.summary,
       config,
     }
   }
@@ -400,17 +412,29 @@ export class KeystoreFiles {
     const rename: ReplacingDisk['rename'] = async (...paths) => {
       closeView()
       await this.#awaitLog(header.index)
+      // The checksums of the previous file would vouch for its items.
+      if (await io.disk.fileId(`${directory}/${BLOCK_SUMS}`))
+        await io.disk.remove(`${directory}/${BLOCK_SUMS}`)
       await to.rename(...paths)
     }
     const files = { ...to, rename }
-    this.bytes = await writeKeystore(files, directory, header, view, sessions, signal).finally(
-      closeView,
-    )
+    const sums = this.#options.raft.isSingleCopy && !isTight ? new BlockSums() : undefined
+    this.bytes = await writeKeystore(
+      files,
+      directory,
+      header,
+      view,
+      sessions,
+      signal,
+      sums,
+    ).finally(closeView)
     this.#index = header.index
     this.#count++
     disk.isSnapshotPending = false
     this.compactLog()
     await store.removed()
+    // Only a recovery needs them.
+    if (sums) await replaceFile(io.disk, directory, BLOCK_SUMS, [sums.file]).catch(() => {})
   }
 }
 

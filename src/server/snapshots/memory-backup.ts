@@ -1,5 +1,5 @@
 /** A backup that is encoded while it is sent, for a server that has no data directory any more. */
-import type { DiskFile, Timers } from '../../io/io.ts'
+import type { DiskFile } from '../../io/io.ts'
 
 /** A complete snapshot, open for reading. The caller must `close` it. */
 export interface Backup {
@@ -15,14 +15,13 @@ export interface Encoding {
   close(): void
 }
 
-/** @param encode Is called twice, first to find the size, so the items must not change. */
-export async function memoryBackup(timers: Timers, encode: () => Encoding): Promise<Backup> {
+/** @param encode Is called twice, first to find the size. Nothing runs in between, because items may be removed. */
+export async function memoryBackup(encode: () => Encoding): Promise<Backup> {
   const measured = encode()
   let bytes = 0
   try {
     for (let next = measured.chunks.next(); !next.done; next = measured.chunks.next()) {
       bytes += next.value.length
-      await new Promise<void>((resolve) => timers.soon(resolve))
     }
   } finally {
     measured.close()

@@ -32,10 +32,12 @@ import {
   type LogSummary,
 } from '../log/log-store.ts'
 import type { LogEntry } from '../log/record.ts'
+import type { LogCorruption } from '../log/scan.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
 import type { RaftLogState } from '../raft/raft-log.ts'
 import { NO_ENTRY } from '../raft/term-runs.ts'
 import type { Config } from '../raft/types.ts'
+import { corruptionError, isOnlyCopy } from './only-copy.ts'
 import { Shedder, type SheddingRules, Survey } from './shedding.ts'
 
 /** A complete snapshot that has not yet replaced the keystore file. */
@@ -58,6 +60,7 @@ export interface RestoreOptions {
   readonly reserve?: LogReserve
   /** Modifies no file; appending to the log is not allowed. */
   readonly readOnly?: boolean
+  readonly isStandalone?: boolean
   /** Only for a server that no other server has to agree with. */
   readonly shedding?: SheddingRules | undefined
 }
@@ -147,6 +150,12 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
     isCoveredBySnapshot: isSnapshot,
     readOnly,
     reserve: options.reserve,
+    beforeWrite: async (loss) => {
+      if (loss && (options.isStandalone || (await isOnlyCopy(io.disk, at, clusterId)))) {
+        throw corruptionError(directory, describeLoss(loss, at, header))
+      }
+      await removeUnfinished(io.disk, at)
+    },
     onScanned: (entry) => {
       replay.add(entry)
       scannedBytes += entry.bytes
@@ -156,7 +165,11 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
     onCommitted: (index) => replay.applyTo(index),
     ...(segmentBytes ? { segmentBytes } : {}),
   }
-  const { log: store, summary } = await LogStore.open(logOptions)
+  const { log: store, summary } = await LogStore.open(logOptions).catch((error) => {
+    throw options.isStandalone && error instanceof LogCorruptError
+      ? corruptionError(directory, error.message)
+      : error
+  })
   const configs = configsOf(header, summary)
   report(options, summary)
   if (isSnapshot && !readOnly) await adoptSnapshot(io.disk, at)
@@ -197,10 +210,23 @@ export async function adoptSnapshot(disk: Disk, at: string): Promise<void> {
   await disk.syncDirectory(at)
 }
 
-/** Syncs the keystore file's name, on which compaction relies, and deletes unfinished files. */
+/** Syncs the keystore file's name, on which compaction relies. */
 async function prepare(disk: Disk, at: string): Promise<void> {
   await disk.makeDirectory(at)
   await disk.syncDirectory(at)
+}
+
+function describeLoss(
+  { path, offset, index }: LogCorruption,
+  at: string,
+  header: KeystoreHeader | null,
+): string {
+  if (offset > 0) return `${path} is damaged at byte ${offset}, entry ${index}`
+  const keystore = `${at}/${KEYSTORE} is ${header ? 'outdated' : 'damaged or missing'}`
+  return `entry ${index} is lost: ${keystore}, or the log is damaged where ${path} begins`
+}
+
+async function removeUnfinished(disk: Disk, at: string): Promise<void> {
   for (const name of await disk.list(at)) {
     if (name === SNAPSHOT_PART || name.endsWith('.tmp')) await disk.remove(`${at}/${name}`)
   }
@@ -243,7 +269,7 @@ interface Loaded {
 }
 
 async function loadFile(
-  { io, logger, clusterId, shedding }: RestoreOptions,
+  { io, logger, clusterId, shedding, isStandalone, readOnly }: RestoreOptions,
   path: string,
   { items, onLoaded }: Target,
   progress: Progress,
@@ -260,7 +286,9 @@ async function loadFile(
     if (!(error instanceof KeystoreCorruptError)) throw error
     logger.warn(
       {},
-      `${error.message}; its items will be recovered from the log or from another server`,
+      isStandalone || readOnly
+        ? error.message
+        : `${error.message}; its items will be recovered from the log or from another server`,
     )
     items.clear()
     return { machine: new StateMachine(items), header: null, bytes: 0 }
@@ -326,7 +354,7 @@ function configsOf(header: KeystoreHeader | null, { configs, base }: LogSummary)
 }
 
 function report(
-  { logger }: RestoreOptions,
+  { logger, readOnly }: RestoreOptions,
   { corruption, repairTarget, lastIndex }: LogSummary,
 ): void {
   const needsRepair = repairTarget.index > 0
@@ -337,7 +365,7 @@ function report(
   const what = needsRepair
     ? `entries up to ${repairTarget.index} (term ${repairTarget.term}) must be replicated from another server`
     : 'no required entries are missing'
-  logger.warn({}, `${where}; ${what}`)
+  logger.warn({}, readOnly ? where : `${where}; ${what}`)
 }
 
 /** Applies entries once they are known to be committed. */

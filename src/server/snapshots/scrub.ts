@@ -45,6 +45,12 @@ export class Scrubber {
     await this.#work
   }
 
+  /** Ends the effect of `stop`. */
+  resume(): void {
+    this.#isStopped = false
+    this.#arm()
+  }
+
   #arm(): void {
     if (this.#isStopped) return
     this.#timer = this.#options.timers.after(this.#options.intervalMs, () => {

@@ -1,3 +1,5 @@
+/** Which keys a copy covers. Pure. */
+
 import {
   ALL_KEYS,
   coversPrefix,

@@ -52,7 +52,7 @@ test.each([
 ])('an open file is known by its inode, whatever its creation time: %s', async (file, loss) => {
   const io = { disk: { fileId: async () => ({ file, device: '1' }) } } as unknown as Io
   const files = () => [{ path: 'vote', id: { file: '7.100', device: '1' } }]
-  const watch = new FileWatch({ io, files, onLost: () => {} })
+  const watch = new FileWatch({ onBack: () => true, io, files, onLost: () => {} })
   await watch.check()
   expect(watch.loss).toBe(loss)
 })

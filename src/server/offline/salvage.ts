@@ -1,0 +1,202 @@
+/**
+ * Rebuilds the state of a damaged only copy from the intact blocks of its keystore file and the intact
+ * entries of its log. It changes no file.
+ *
+ * A lost item can decide the outcome of a later conditional write, such as `add` or `incr`. Such a key
+ * is dropped, unless it is set again. A lost entry may have changed any key: the keys that its bytes
+ * still name are dropped, as is the cache of a store in cache mode. The caller must report the rest.
+ */
+import { crc32 } from 'node:zlib'
+import type { Disk } from '../../io/io.ts'
+import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
+import { NO_BYTES } from '../../protocol/bytes.ts'
+import { crcHex } from '../../protocol/checked-line.ts'
+import { hasKey } from '../../protocol/commands/command-shard.ts'
+import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
+import { isOnceAt, readOnce, VOID, withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
+import { BLOCK_SUMS, parseBlockSums } from '../keystore/block-sums.ts'
+import { ItemStore } from '../keystore/item-store.ts'
+import {
+  KeystoreCorruptError,
+  type KeystoreHeader,
+  keyOfRecord,
+  parseFirstLine,
+  scanBlock,
+} from '../keystore/keystore-file.ts'
+import { StateMachine } from '../keystore/state-machine.ts'
+import { findIntactEntries, type IntactLog } from '../log/intact-entries.ts'
+import type { LogEntry } from '../log/record.ts'
+import { furthest, NO_ENTRY } from '../raft/term-runs.ts'
+import type { Config, EntryId } from '../raft/types.ts'
+import { intactHeader, newestConfig } from '../snapshots/only-copy.ts'
+import { KEYSTORE, loadKeystore } from '../snapshots/restore.ts'
+
+export interface Losses {
+  /** The items of the keystore file that failed their checksums; null if it has none for its blocks. */
+  readonly itemCount: number | null
+  /** The lost entries after intact state, and when the entry before the first of them was written. */
+  readonly entryCount: number
+  readonly afterMs: number
+  readonly droppedCount: number
+  readonly hasLostSettings: boolean
+  readonly savedCount: number
+}
+
+export interface Salvaged {
+  readonly machine: StateMachine
+  readonly last: EntryId
+  readonly losses: Losses
+}
+
+/**
+ * @param fallback The configuration if none is intact; null to give up then.
+ * @returns null if the group has other members, which may have the data.
+ */
+export async function salvage(
+  disk: Disk,
+  at: string,
+  clusterId: string,
+  fallback: Config | null,
+): Promise<Salvaged | null> {
+  const header = await intactHeader(disk, at)
+  const log = await findIntactEntries(disk, `${at}/log`, clusterId)
+  const found = newestConfig(header, log)
+  const config = found ?? fallback
+  if (config?.members.length !== 1) return null
+  const { machine, lostCount } = await salvageKeystore(disk, at, clusterId, header)
+  const hasNoStart = !header && log.entries[0]?.index !== 1
+  if (hasNoStart)
+    machine.restore({ index: (log.entries[0]?.index ?? 1) - 1, timeMs: 0, flushAtMs: 0, config })
+  const replay = new CautiousReplay(machine, log, lostCount === 0 && !hasNoStart)
+  for (const entry of log.entries) if (entry.index > machine.appliedIndex) replay.apply(entry)
+  replay.skipTo(log.last.index)
+  const losses = {
+    ...replay.finish(),
+    itemCount: hasNoStart ? null : lostCount,
+    hasLostSettings: !found,
+    savedCount: machine.items.count,
+  }
+  return { machine, last: furthest(log.last, header ?? NO_ENTRY), losses }
+}
+
+async function salvageKeystore(
+  disk: Disk,
+  at: string,
+  clusterId: string,
+  header: KeystoreHeader | null,
+): Promise<{ machine: StateMachine; lostCount: number | null }> {
+  const path = `${at}/${KEYSTORE}`
+  const items = new ItemStore()
+  try {
+    const loaded = await loadKeystore(disk, path, clusterId, items)
+    if (loaded.header) return { machine: loaded.machine, lostCount: 0 }
+  } catch (error) {
+    if (!(error instanceof KeystoreCorruptError)) throw error
+    items.clear()
+  }
+  const machine = new StateMachine(items)
+  if (!header) return { machine, lostCount: 0 }
+  machine.restore(header)
+  const { firstLine, blocks } = parseBlockSums(
+    (await disk.readFile(`${at}/${BLOCK_SUMS}`)) ?? NO_BYTES,
+  )
+  if (parseFirstLine(firstLine)?.header.index !== header.index || !(await disk.fileId(path)))
+    return { machine, lostCount: null }
+  const file = await disk.open(path, { create: false, readOnly: true })
+  let lostCount = 0
+  for (const { offset, bytes, itemCount, crc } of blocks) {
+    const block = await file.read(offset, bytes).catch(() => NO_BYTES)
+    if (crcHex(crc32(block)) !== crc) lostCount += itemCount
+    else
+      scanBlock(file, block, header, (record) => {
+        items.set(keyOfRecord(record), {
+          ...record,
+          value: block.subarray(record.valueStart, record.valueEnd),
+        })
+      })
+  }
+  await file.close()
+  return { machine, lostCount }
+}
+
+class CautiousReplay {
+  readonly #machine: StateMachine
+  readonly #log: IntactLog
+  readonly #hasAllItems: boolean
+  /** The keys that were set or deleted since the last loss, and those whose values are in doubt. */
+  readonly #certain = new Set<string>()
+  readonly #doubtful = new Set<string>()
+  /** The numbered writes so far. Their sessions may be lost, so the state machine cannot judge them. */
+  readonly #numbers = new Set<string>()
+  #entryCount = 0
+  #afterMs = 0
+  #droppedCount = 0
+
+  constructor(machine: StateMachine, log: IntactLog, hasAllItems: boolean) {
+    this.#hasAllItems = hasAllItems
+    this.#machine = machine
+    this.#log = log
+  }
+
+  apply(entry: LogEntry): void {
+    const { index, timeMs, body, config } = entry
+    this.skipTo(index - 1)
+    if (config) return void this.#machine.apply(entry)
+    const lines = commandsIn(body).filter((line) => !hasVerb(line, 'by'))
+    const memory = Buffer.concat(lines.map((line) => this.#admit(line)))
+    this.#machine.apply({ index, timeMs, memory, bodyStart: 0, end: memory.length })
+  }
+
+  /** Passes over the lost entries up to this index. */
+  skipTo(index: number): void {
+    const { appliedIndex, timeMs, flushAtMs, flushes, cache, config, items } = this.#machine
+    if (index <= appliedIndex) return
+    const countBefore = items.count
+    for (const { afterIndex, bytes } of this.#log.damage) {
+      if (afterIndex > appliedIndex) break
+      for (const word of bytes.toString('latin1').split(/[ \r\n]/)) {
+        if (word.length <= KEY_BYTES_MAX && items.find(word)) this.#doubtful.add(word)
+      }
+    }
+    if (this.#machine.isCacheMode) items.evictAll()
+    this.#droppedCount += countBefore - items.count
+    this.#entryCount += index - appliedIndex
+    this.#afterMs ||= timeMs
+    this.#certain.clear()
+    this.#machine.restore({ index, timeMs, flushAtMs, flushes, cache, config })
+  }
+
+  finish(): Pick<Losses, 'entryCount' | 'afterMs' | 'droppedCount'> {
+    for (const key of this.#doubtful) if (this.#machine.items.delete(key)) this.#droppedCount++
+    return {
+      entryCount: this.#entryCount,
+      afterMs: this.#afterMs,
+      droppedCount: this.#droppedCount,
+    }
+  }
+
+  /** @returns the line without its number. */
+  #admit(line: Buffer): Buffer {
+    const once = isOnceAt(line, 0) ? readOnce(line, 0) : null
+    const command = withoutNumber(line)
+    if (once) {
+      const name = `${once.session} ${once.number}`
+      if (this.#numbers.has(name) || this.#machine.sessions.isApplied(once)) return VOID
+      this.#numbers.add(name)
+    }
+    if (!hasKey(command, 0)) return command
+    const { verb, key, options } = parseCommand(command)
+    if (verb === 'set' || (verb === 'delete' && options.size === 0)) {
+      this.#certain.add(key)
+      this.#doubtful.delete(key)
+    } else if (verb !== 'touch' && verb !== 'get') {
+      const isKnown =
+        this.#certain.has(key) ||
+        (this.#entryCount === 0 && (this.#hasAllItems || this.#machine.items.find(key)))
+      // A write that has to follow another may have been refused.
+      if (!isKnown || once?.after) this.#doubtful.add(key)
+    }
+    return command
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Keeps a standalone server from serving outdated items while its data directory is gone.
+ *
+ * Nothing can be logged then, so items are removed from memory alone: those that expire, and the evictable
+ * items that a refused write would have changed. If the directory returns, the log catches up.
+ */
+
+import { hasKey } from '../../protocol/commands/command-shard.ts'
+import { parseCommand } from '../../protocol/commands/commands.ts'
+import { EVICT_ALL, refusedSet } from '../../protocol/commands/refused-sets.ts'
+import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
+import { isExpired } from '../keystore/expiry.ts'
+import { BUCKETS } from '../keystore/expiry-bounds.ts'
+import { rejectionOf } from '../keystore/rejections.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
+
+/** Beyond this many keys, the log removes all evictable items instead. */
+const KEYS_MAX = 100_000
+
+export class DetachedItems {
+  readonly #machine: () => StateMachine
+  /** The removals that the log lacks. */
+  #keys: string[] | 'all' = []
+
+  constructor(machine: () => StateMachine) {
+    this.#machine = machine
+  }
+
+  refused(bytes: Buffer): void {
+    const machine = this.#machine()
+    const line = withoutNumber(bytes)
+    if (hasVerb(line, 'flush_all') || line.equals(EVICT_ALL)) return this.#removeAll()
+    if (!hasKey(line, 0)) return
+    const command = parseCommand(line)
+    const { key, verb } = command
+    const item = machine.look(key)
+    if (!item || verb === 'touch' || verb === 'get' || rejectionOf(command, item)) return
+    if (!machine.items.evictable?.rule.allowsKey(key, item.marks)) return
+    machine.items.delete(key)
+    if (this.#keys !== 'all' && this.#keys.push(key) > KEYS_MAX) this.#keys = 'all'
+  }
+
+  expire(timeMs: number): void {
+    const { items, flushAtMs, cache } = this.#machine()
+    if (isExpired(flushAtMs, timeMs) || isExpired(cache.flushAtMs, timeMs)) items.evictAll()
+    items.sweepBuckets(0, BUCKETS, timeMs)
+  }
+
+  /** Returns the commands that repeat the removals in the log. */
+  takeCommands(): Buffer[] {
+    const keys = this.#keys
+    this.#keys = []
+    return keys === 'all' ? [EVICT_ALL] : keys.map((key) => refusedSet(key, 'no_disk'))
+  }
+
+  #removeAll(): void {
+    this.#machine().items.evictAll()
+    this.#keys = 'all'
+  }
+}

@@ -1,0 +1,44 @@
+/** Recognizes the only copy of the data. No peer can repair that, so a start must leave its damage alone. */
+import type { Disk } from '../../io/io.ts'
+import { BLOCK_SUMS, parseBlockSums } from '../keystore/block-sums.ts'
+import {
+  KeystoreCorruptError,
+  type KeystoreHeader,
+  parseFirstLine,
+  readKeystoreHeader,
+} from '../keystore/keystore-file.ts'
+import { findIntactEntries, type IntactLog } from '../log/intact-entries.ts'
+import type { Config } from '../raft/types.ts'
+import { SettingError } from '../setting-error.ts'
+
+export function corruptionError(directory: string, what: string): Error {
+  return new SettingError(
+    `${what}; no other server has this data, so nothing was repaired: put a good copy of the file back, run store recover --data ${directory} to see what can be saved, or restore a backup`,
+  )
+}
+
+/** Whether the server's group accepts writes without a second member. */
+export async function isOnlyCopy(disk: Disk, groupAt: string, clusterId: string): Promise<boolean> {
+  const header = await intactHeader(disk, groupAt)
+  const config = newestConfig(header, await findIntactEntries(disk, `${groupAt}/log`, clusterId))
+  return config?.members.length === 1 && (config.floor === 1 || config.growth === 'on')
+}
+
+export function newestConfig(
+  header: KeystoreHeader | null,
+  { entries }: IntactLog,
+): Config | undefined {
+  const logged = entries.findLast(({ config, index }) => config && index > (header?.index ?? 0))
+  return logged?.config ?? header?.config
+}
+
+/** The header of the keystore file, or else its copy beside the block checksums. */
+export async function intactHeader(disk: Disk, groupAt: string): Promise<KeystoreHeader | null> {
+  const header = await readKeystoreHeader(disk, `${groupAt}/keystore`).catch((error) => {
+    if (error instanceof KeystoreCorruptError) return null
+    throw error
+  })
+  if (header) return header
+  const sums = await disk.readFile(`${groupAt}/${BLOCK_SUMS}`)
+  return (sums && parseFirstLine(parseBlockSums(sums).firstLine)?.header) ?? null
+}
