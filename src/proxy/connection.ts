@@ -436,6 +436,9 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     const waitedMs = wasBehindFailure ? io.clock.monotonicMs() - this.#arrivedMs : 0
     const packet = request.kind === 'stats' ? request.packet : undefined
     const encoder = encoderOf({ packet })
+    // The binary protocol cannot carry this listing, which has no bound.
+    if (packet && 'cachedump'.startsWith(line.split(' ')[1] || '-'))
+      return replies.add(encoder.stats({ packet }, 'END\r\n'))
     if (metrics.relayCount >= RELAYS_MAX) {
       return replies.add(failureOf(request, 'too many requests have a connection of their own'))
     }

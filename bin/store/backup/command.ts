@@ -168,6 +168,7 @@ async function backUpToDirectory(
 function backUpOnSchedule(to: string, everyMs: number, command: Command): Promise<never> {
   // `takeBackupWithProgress` handles signals itself, to remove its unfinished files.
   let isTaking = false
+  let hasSucceeded = false
   onStopSignal(() => isTaking || exit(0))
   const take: typeof takeBackupWithProgress = (cluster, path) => {
     isTaking = true
@@ -185,9 +186,11 @@ function backUpOnSchedule(to: string, everyMs: number, command: Command): Promis
         .catch(() => null),
     async backUp() {
       try {
-        await defaultToStandalone(command) // the local server may have started or moved since
+        // The local server may have started or moved since. It must not take the place of a cluster.
+        if (!hasSucceeded || command.opts().server) await defaultToStandalone(command)
         const flags = command.opts<BackupFlags>()
         await backUpToDirectory(await connect(flags), to, flags, take)
+        hasSucceeded = true
         return true
       } catch (error) {
         printError(`store backup: ${explain(error)}\n`)

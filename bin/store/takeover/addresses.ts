@@ -4,7 +4,7 @@ import { PORT_STEP } from '../../../src/http/app.ts'
 import { findIps } from '../../../src/io/find-ips.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
 import { type Address, addressText } from '../../../src/io/io.ts'
-import { besideInherited } from '../../lib/endpoints.ts'
+import { besideInherited, openBeyond } from '../../lib/endpoints.ts'
 import { io } from '../../lib/io.ts'
 import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
 import { STANDALONE } from '../../lib/standalone.ts'
@@ -135,11 +135,12 @@ export async function assertMayListen(
   const addresses = listeners.filter((each) => typeof each !== 'string')
   const inherited = { addresses, path: listeners.find((each) => typeof each === 'string') }
   const configured = { addresses: tcpAddresses(flags), path: flags.unixSocket }
-  const all = await besideInherited(inherited, configured, true).catch(() => {
+  const all = await besideInherited(inherited, configured, true).catch(() => null)
+  if (!all || (flags.listen && (await openBeyond(inherited, configured)).length > 0)) {
     throw new Error(
-      `memcached listens at ${listeners.map(listenerText).join(', ')}, but raftcached would not: correct the addresses in ${CONFIG_FILE} or ${ENVIRONMENT_FILE}`,
+      `memcached listens at ${listeners.map(listenerText).join(', ')}, but the options have changed since: restore the addresses in ${CONFIG_FILE} or ${ENVIRONMENT_FILE}, and change them after the takeover`,
     )
-  })
+  }
   await assertFree(all.addresses.slice(addresses.length))
 }
 

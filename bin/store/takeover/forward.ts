@@ -55,8 +55,8 @@ export interface ForwardFlags extends PrefixLists {
 interface Plan {
   readonly memcached: MemcachedPeer
   readonly listeners: readonly ListenPoint[]
-  /** The new text of serve.env. */
-  readonly environment: string
+  /** Returns the new text of serve.env, which may have been edited at the prompt. */
+  readonly environment: () => string
 }
 
 export async function takeOver(takeover: Takeover, flags: ForwardFlags): Promise<void> {
@@ -138,9 +138,10 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
   const configured = prefixesOf(LIST_NAMES.flatMap((name) => chosen[name] ?? []))
   const found = await retrying(io, [memcached], () => survey(io, [memcached], configured))
   const recommendation = recommend(found, chosen)
-  const environment = withSettings(before, config, recommendation)
+  const environment = (): string =>
+    withSettings(readText(ENVIRONMENT_FILE) ?? '', config, recommendation)
   for (const line of surveyReport(found, recommendation)) say(line)
-  for (const line of describeModes(environment)) say(line)
+  for (const line of describeModes(environment())) say(line)
   const http = httpAddressOf(listeners, { ...config, ...overrides })
   if (http)
     say(
@@ -166,7 +167,7 @@ async function configure(
 ): Promise<void> {
   const path = plan.listeners.find((each) => typeof each === 'string')
   const files = {
-    [ENVIRONMENT_FILE]: plan.environment,
+    [ENVIRONMENT_FILE]: plan.environment(),
     [APPLIED_CONFIG]: readText(CONFIG_FILE),
     [SOCKET_DROP_IN]: socketDropIn(plan.listeners, path === undefined ? null : statSync(path)),
   }

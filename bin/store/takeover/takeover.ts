@@ -9,6 +9,7 @@ import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { onStopSignal, terminateIfHungUp } from '../../lib/signals.ts'
 import {
+  isActive,
   isTakenOver,
   MEMCACHED,
   reload,
@@ -36,6 +37,8 @@ export function say(text: string): void {
 }
 
 export class Takeover {
+  /** Whether the previous command was an undo that was killed. */
+  readonly wasUndoing = existsSync(UNDOING_FILE)
   readonly #controller = new AbortController()
   readonly #cleanups: (() => unknown)[] = []
   readonly #isConfirmed: boolean
@@ -149,7 +152,9 @@ export class Takeover {
     await stopTemporary(STAGED_MEMCACHED)
     rmSync(`${RUNTIME_UNITS}/${STAGED}`, { force: true })
     this.removeOverride(SERVICE)
-    const staysHeld = this.isUndoing && !(await isTakenOver())
+    const mayStartEmpty = this.isUndoing && !(await isTakenOver())
+    if (mayStartEmpty && (await isActive(MEMCACHED))) this.isUndoing = false
+    const staysHeld = mayStartEmpty && this.isUndoing
     this.holdMemcached(staysHeld)
     if (staysHeld) this.override(MEMCACHED)
     else this.removeOverride(MEMCACHED)

@@ -41,8 +41,7 @@ export async function undoTakeover(takeover: Takeover): Promise<void> {
   const isServing = await isActive(SERVICE)
   const hasName = await isTakenOver()
   const isBack = !hasName && (await isActive(MEMCACHED))
-  if (isBack && takeover.isUndoing) {
-    takeover.isUndoing = false
+  if (isBack && takeover.wasUndoing) {
     return say('The interrupted undo has already put memcached back in service.')
   }
   // A killed command may have left neither server running.
@@ -103,12 +102,16 @@ async function copyAndSwitch(
     await systemctl('start', MEMCACHED)
     await awaitMemcached(memcached)
   })
-  const keyCount = await transfer.countAt(memcached)
-  // If memcached has loaded the keys, the application has flushed them, and going back would undo that.
+  // memcached accepts writes by now, so only the proof that it is empty is a reason to go back.
+  const keyCount = await transfer.countAt(memcached).catch(() => undefined)
   if (keyCount === null && (await askStats(memcached, '')).get('cmd_flush') === '0') {
     throw new Error('memcached has not loaded the copied keys')
   }
-  say(`memcached is back in service, with ${counted(keyCount ?? 0, 'key')}.`)
+  const keys =
+    keyCount === undefined
+      ? 'but its keys cannot be listed now'
+      : `with ${counted(keyCount ?? 0, 'key')}`
+  say(`memcached is back in service, ${keys}.`)
   reportSwitch(times)
 }
 

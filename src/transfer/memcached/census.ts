@@ -17,7 +17,9 @@ import type { CopyState } from './state.ts'
 export const KEYS_AT_ONCE = 1_000
 const PROBED_KEYS = 100
 /** The application may have deleted fewer copies than this, even if they are all. */
-const DELETED_MAX = 10
+export const DELETED_MAX = 10
+/** Some copies may be newer than a flush. */
+const LOST_SHARE = 3 / 4
 
 export function listSelected(
   peer: Peer,
@@ -65,21 +67,11 @@ export async function missingAmong(target: Peer, keys: readonly string[]): Promi
   return missing
 }
 
-/**
- * Whether the target has lost all of these copies, judged by a sample.
- * @param isResumed Whether an empty target is suspect although the copies are few.
- */
-export async function hasLostAll(
-  target: Peer,
-  keys: readonly string[],
-  isResumed: boolean,
-): Promise<boolean> {
-  const isSuspect =
-    keys.length >= DELETED_MAX || (isResumed && (await target.facts()).itemCount === 0)
-  if (!isSuspect || keys.length === 0) return false
+/** Whether the target has lost nearly all of these copies, judged by a sample. */
+export async function hasLostMost(target: Peer, keys: readonly string[]): Promise<boolean> {
   const stride = Math.ceil(keys.length / PROBED_KEYS)
   const sample = keys.filter((_, at) => at % stride === 0)
-  return (await missingAmong(target, sample)).length === sample.length
+  return (await missingAmong(target, sample)).length > LOST_SHARE * sample.length
 }
 
 async function inspectAll(

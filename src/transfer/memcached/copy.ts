@@ -9,14 +9,15 @@ import { counted } from '../../protocol/words.ts'
 import { InterruptedError } from '../errors.ts'
 import {
   copiedKeys,
-  hasLostAll,
+  DELETED_MAX,
+  hasLostMost,
   KEYS_AT_ONCE,
   listSelected,
   missingAmong,
   planExport,
 } from './census.ts'
 import { PassingError } from './link.ts'
-import { COPY_UNIQUES, CopyPass, type PassResult } from './pass.ts'
+import { COPY_UNIQUES, CopyPass, type PassResult, SLACK_S } from './pass.ts'
 import type { Peer, PeerFacts } from './peer.ts'
 import type { Selection } from './selection.ts'
 import { listsIn, selectKept } from './selection.ts'
@@ -104,9 +105,10 @@ export class Copy {
   #sparedCount = 0
   #isResumed = false
   #plan: SlabPlan | null = null
+  #plannedS = 0
   /** What each peer said when this copy first asked, when the last complete pass began, and last. */
   readonly #firstFacts = new Map<Peer, PeerFacts>()
-  #passFacts = new Map<Peer, PeerFacts>()
+  #passFacts = this.#firstFacts
   readonly #lastFacts = new Map<Peer, PeerFacts>()
 
   constructor(task: CopyTask) {
@@ -126,8 +128,10 @@ export class Copy {
     if (this.#isResumed) await this.#assertCopiesExist()
     let { result: last, startMs } = await this.pass()
     // The operator switches on the first report. After that, a missing copy may be a logout.
-    if (follows && !this.#isResumed && this.#evictionsOf(this.#task.target) > 0)
+    if (follows && state.header?.isUnchecked) {
       this.#assertRoom(await this.count())
+      await state.rewrite({ ...state.header, isUnchecked: false })
+    }
     // The second pass finds the items that the first listing has missed.
     for (let isLast = false; ; ) {
       await this.#assertCopiesExist()
@@ -141,7 +145,7 @@ export class Copy {
     const copied = { ...(await this.count()), last, asOfMs: startMs }
     if (last.refusedCount > 0) return copied
     await (follows ? state.finish() : state.remove())
-    if (!follows && !this.#isResumed) this.#assertRoom(copied)
+    if (state.header?.isUnchecked) this.#assertRoom(copied)
     return copied
   }
 
@@ -151,7 +155,14 @@ export class Copy {
     const all = copiedKeys(state, io.clock.wallMs())
     const kept = all.filter((key) => !selection.isOptional?.(key))
     const keys = kept.length > 0 ? kept : all
-    if (!(await this.#retrying(() => hasLostAll(target, keys, this.#passCount === 0)))) return
+    // The application deletes copies too, but then it stores other keys, and does not flush.
+    const { itemCount = 0, flushCount } = this.#lastFacts.get(target) ?? {}
+    const isUnwatched = this.#passCount === 0
+    const isEmptied =
+      itemCount < keys.length / 2 || flushCount !== this.#firstFacts.get(target)?.flushCount
+    const isSuspect =
+      keys.length < DELETED_MAX ? isUnwatched && itemCount === 0 : isUnwatched || isEmptied
+    if (!isSuspect || !(await this.#retrying(() => hasLostMost(target, keys)))) return
     const advice = `unless the application already uses it, delete ${state.path} and copy again`
     throw new StoreError(
       'noRoom',
@@ -161,14 +172,14 @@ export class Copy {
   }
 
   #assertRoom({ missingCount, mayBeEvicted }: Pick<Copied, 'missingCount' | 'mayBeEvicted'>): void {
-    if (missingCount === 0 || !mayBeEvicted) return
+    if (missingCount <= (mayBeEvicted ? 0 : DELETED_MAX)) return
     const { target, state, follows } = this.#task
-    const what = `the copy is incomplete: ${target.name} evicts items, and lacks ${counted(missingCount, 'copied key')}`
+    const what = `the copy is incomplete: ${target.name} ${mayBeEvicted ? 'evicts items' : 'was flushed or is in use'}, and lacks ${counted(missingCount, 'copied key')}`
     const memory = `give it more memory${this.#plan ? ` (the keys alone need -m ${this.#plan.neededMib})` : ''}`
     const again = `${follows ? `delete ${state.path} and ` : ''}copy again with --replace`
     throw new StoreError(
       'noRoom',
-      `${what}: ${memory}; then, unless the application already uses it, ${again}`,
+      `${what}: ${mayBeEvicted ? `${memory}; then, ` : ''}unless the application already uses it, ${again}`,
       false,
     )
   }
@@ -181,6 +192,7 @@ export class Copy {
       selection,
     } = this.#task
     await this.#retrying(() => this.#begin())
+    this.#plannedS = this.#task.io.clock.wallMs() / 1000 + SLACK_S
     if (source && slabs)
       this.#plan = await this.#retrying(() => planExport(source, selection, slabs))
   }
@@ -214,13 +226,16 @@ export class Copy {
       targetCount,
       releasedCount,
       sparedCount: this.#sparedCount,
-      evictionCount: sources.reduce((sum, source) => sum + this.#evictionsOf(source), 0),
+      evictionCount: sources.reduce(
+        (sum, source) => sum + this.#evictionsOf(source, 'keptEvictionCount'),
+        0,
+      ),
       missingCount: missing.length,
       mayBeEvicted: this.#evictionsOf(target, areKept ? 'keptEvictionCount' : 'evictionCount') > 0,
     }
   }
 
-  #evictionsOf(peer: Peer, name: 'evictionCount' | 'keptEvictionCount' = 'evictionCount'): number {
+  #evictionsOf(peer: Peer, name: 'evictionCount' | 'keptEvictionCount'): number {
     return Math.max(
       0,
       (this.#lastFacts.get(peer)?.[name] ?? 0) - (this.#firstFacts.get(peer)?.[name] ?? 0),
@@ -255,6 +270,12 @@ export class Copy {
       onNote(
         `resuming the copy that is recorded in ${path}${replaces ? '; nothing is removed' : ''}`,
       )
+      for (const [at, [peer, facts]] of [...this.#firstFacts].entries()) {
+        this.#firstFacts.set(peer, {
+          ...facts,
+          keptEvictionCount: header.evictions[at] ?? facts.keptEvictionCount,
+        })
+      }
       this.#isResumed = true
       return state.rewrite(header)
     }
@@ -262,7 +283,15 @@ export class Copy {
     const copy = Math.floor(io.random.float() * UNIQUES.copyCount)
     state.records.clear()
     const firstUnique = UNIQUES.first + copy * COPY_UNIQUES
-    await state.rewrite({ peers, prefixes: selection.prefixes, firstUnique, hasReplaced: replaces })
+    const evictions = [...this.#firstFacts.values()].map((facts) => facts.keptEvictionCount)
+    await state.rewrite({
+      peers,
+      prefixes: selection.prefixes,
+      firstUnique,
+      hasReplaced: replaces,
+      evictions,
+      isUnchecked: true,
+    })
   }
 
   async #emptyTarget(): Promise<void> {
@@ -350,10 +379,14 @@ export class Copy {
       const options = {
         ...this.#task,
         batchKeys: this.#batchKeys,
-        omittedKeys: this.#plan?.omittedKeys ?? new Set<string>(),
-        hasEvicted: (source: Peer) =>
-          this.#lastFacts.get(source)?.evictionCount !==
-          (this.#passFacts.get(source)?.evictionCount ?? 0),
+        isOmitted: (key: string, accessedS: number) =>
+          accessedS <= this.#plannedS && this.#plan?.omittedKeys.has(key) === true,
+        hasEvicted: (source: Peer, key: string) => {
+          const name = this.#task.selection.isOptional?.(key)
+            ? 'evictionCount'
+            : 'keptEvictionCount'
+          return this.#lastFacts.get(source)?.[name] !== this.#passFacts.get(source)?.[name]
+        },
         assertSamePeers,
         onProgress: (...counts: [number, number]) => {
           onBatch()

@@ -28,10 +28,10 @@ export interface PassOptions {
   readonly target: Peer
   readonly selection: Selection
   readonly state: CopyState
-  /** The selected keys for which the target has no room. */
-  readonly omittedKeys: ReadonlySet<string>
-  /** Whether a source has evicted items since the last complete pass began. */
-  readonly hasEvicted: (source: Peer) => boolean
+  /** Whether the target has no room for a selected key. */
+  readonly isOmitted: (key: string, accessedS: number) => boolean
+  /** Whether a source has evicted items of this key's class since the last complete pass began. */
+  readonly hasEvicted: (source: Peer, key: string) => boolean
   /** The most keys in one batch. */
   readonly batchKeys: number
   /** Rejects if a source has lost its items, or the target its copies. */
@@ -106,7 +106,7 @@ export class CopyPass {
     let record = records.get(item.key)
     if (!record) {
       if (!this.#options.selection.includes(item.key)) return
-      if (this.#options.omittedKeys.has(item.key)) return void this.result.omittedCount++
+      if (this.#options.isOmitted(item.key, accessedS)) return void this.result.omittedCount++
       record = new KeyRecord()
       record.source = source
       records.set(Buffer.from(item.key, 'latin1').toString('latin1'), record) // a flat string
@@ -268,7 +268,8 @@ export class CopyPass {
       if (!copy?.casUnique) return null
       if (!this.#hasExpired(record)) {
         const isSpared =
-          this.#touchedSeconds(record, copy) !== 0 && hasEvicted(sources[record.source] as Peer)
+          this.#touchedSeconds(record, copy) !== 0 &&
+          hasEvicted(sources[record.source] as Peer, key)
         if (!isSpared) return { kind: 'delete', key, casUnique: copy.casUnique }
         this.result.sparedCount++
       }

@@ -41,6 +41,7 @@ export interface PeerFacts {
   readonly evictionCount: number
   /** The kept items among those evictions. memcached spares none. */
   readonly keptEvictionCount: number
+  readonly flushCount: number
 }
 
 type LinkUse = 'text' | 'packets'
@@ -80,7 +81,13 @@ export abstract class Peer {
     const keptEvictionCount = stats.has('store_version')
       ? Number(stats.get('kept_evictions') ?? 0)
       : evictionCount
-    return { identity: this.identityOf(stats), itemCount, evictionCount, keptEvictionCount }
+    return {
+      identity: this.identityOf(stats),
+      itemCount,
+      evictionCount,
+      keptEvictionCount,
+      flushCount: Number(stats.get('cmd_flush')),
+    }
   }
 
   /** Call it often between listings, which keep memcached from freeing its expired items. */

@@ -50,6 +50,10 @@ export interface StateHeader {
   readonly firstUnique: number
   /** Whether it was told to remove the target's keys first. */
   readonly hasReplaced: boolean
+  /** Each peer's count of evicted kept items when the copy began. */
+  readonly evictions: readonly number[]
+  /** Whether the target has yet to show that it has room for all copies. */
+  readonly isUnchecked: boolean
 }
 
 const FORMAT = 'raftcached copy 1'
@@ -94,7 +98,7 @@ export class CopyState {
   #parse(bytes: Buffer): void {
     const damaged = new FileError(`${this.path} is not the state of a copy: choose another --state`)
     let start = bytes.indexOf(LF) + 1
-    const { format, peers, prefixes, firstUnique, hasReplaced } =
+    const { format, peers, prefixes, firstUnique, hasReplaced, evictions, isUnchecked } =
       parseObject(bytes.toString('utf8', 0, start)) ?? {}
     const areTexts = listOf(isText, Number.POSITIVE_INFINITY)
     if (format !== FORMAT || !areTexts(peers) || !areTexts(prefixes)) throw damaged
@@ -103,6 +107,8 @@ export class CopyState {
       prefixes,
       firstUnique: Number(firstUnique),
       hasReplaced: hasReplaced === true,
+      evictions: Array.isArray(evictions) ? evictions.map(Number) : [],
+      isUnchecked: isUnchecked === true,
     }
     for (let end = bytes.indexOf(LF, start); end !== -1; end = bytes.indexOf(LF, start)) {
       const line = bytes.toString('latin1', start, end)

@@ -48,7 +48,7 @@ test('a copy stops if the store is emptied, and is not resumed', async () => {
   await fill(old, keys('s:', 20))
   const following = copy('--follow')
   await following.caughtUp()
-  await fresh.flush()
+  await Promise.all([fresh.flush(), old.set('s:new', 'x')])
   expect((await following.ended).last?.message).toContain('has lost the copied keys')
   const resumed = copy('--follow')
   await resumed.ended
@@ -120,6 +120,36 @@ test('an export names the -m that suffices, and lets no possible session evict a
   const [, needed = ''] = /need -m (\d+)/.exec(`${(await exportTo('3')).last?.message}`) ?? []
   expect(needed).toBe('8')
   expect((await exportTo(needed)).code).toBe(0)
+})
+
+test('an export that lacks room fails again when it is repeated', async () => {
+  const { memcached, store, fresh } = await prepare(['-m', '2'])
+  await fill(fresh, keys('s:', 300), 10_000)
+  for (let attempt = 0; attempt < 2; attempt++) {
+    const { ended, lines } = startCopy(
+      store,
+      'export',
+      '--to-memcached',
+      memcached.address,
+      '--follow',
+    )
+    await ended
+    expect(lines).toMatchObject([{ error: 'noRoom' }])
+  }
+})
+
+test('an export passes on the logout of a touched copy, although the store evicts pages', async () => {
+  const [memcached, store] = await Promise.all([
+    startRealMemcached(),
+    startStore('-m', '2', '--keep', 's:'),
+  ])
+  const [old, fresh] = [binaryClient(memcached.port), binaryClient(store.port)]
+  await fill(fresh, ['s:a'])
+  const following = startCopy(store, 'export', '--to-memcached', memcached.address, '--follow')
+  await following.caughtUp()
+  await old.touch('s:a', 900)
+  await Promise.all([fill(fresh, keys('page', 200), 20_000), fresh.delete('s:a')])
+  expect((await following.stop()).last).toMatchObject({ spared: 0, targetKeys: 0 })
 })
 
 test('stats cachedump lists every key', async () => {
