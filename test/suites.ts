@@ -15,6 +15,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   storage: [
     'integration/server/power-cut',
     'integration/server/bit-rot',
+    'simulation/only-copy',
     'integration/server/log/no-space',
     'integration/server/keystore/keystore-file',
     'integration/server/inspect/verify',
@@ -22,6 +23,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   ],
   replication: [
     'simulation/deposed',
+    'simulation/rollback/rollback',
     'simulation/forming',
     'simulation/half-open-network',
     'simulation/missing-servers',

@@ -540,7 +540,8 @@ const NOT_ADVICE: Readonly<Record<string, readonly string[]>> = {
   'lb/advice.ts': ['store log'],
   'lb/lb.ts': ['store shards'],
   'protocol/cluster/settings.ts': ['store config', 'store serve', 'store moved', 'store serve'],
-  'protocol/cluster/start-options.ts': ['store config'],
+  'protocol/cluster/start-options.ts': ['store config', 'store config'],
+  'protocol/cluster/eviction-settings.ts': ['store config'],
   'server/log/file-watch.ts': ['store status'],
   'server/log/identity.ts': ['store restore'],
   'server/log/start-over.ts': ['store status'],
@@ -549,7 +550,10 @@ const NOT_ADVICE: Readonly<Record<string, readonly string[]>> = {
   'server/replica/admin.ts': ['store config'],
   'server/shards/migration/memory-check.ts': ['store config'],
   'server/shards/migration/reshard.ts': ['store shards'],
-  'server/standalone.ts': ['store config', 'store addsrv', 'store recover'],
+  'server/standalone.ts': ['store config', 'store addsrv'],
+  'server/snapshots/only-copy.ts': ['store recover'],
+  // Only for servers of version 0.4.
+  'protocol/cluster/unprotected-keys.ts': ['store serve'],
 }
 
 test('every command that a problem recommends is run by a test', () => {

@@ -8,6 +8,7 @@ import { Operator } from './diagnosis.ts'
 import { PORT_FAULTS, type PortFault } from './network.ts'
 import { Scenario } from './proxy/scenario.ts'
 import { SmallCluster } from './small-cluster.ts'
+import { startVolatile } from './volatile/server.ts'
 
 const SET = 'set k 0 0 1\r\nx\r\n'
 
@@ -202,5 +203,81 @@ test.each([13, 12])(
     await cluster.pass(2_000)
     expect(followers).toContain(cluster.leader)
     await expect(within(cluster, 1_000, library.set('k', 'y'))).resolves.toBeUndefined()
+  },
+)
+
+test.each(['from', 'to'])(
+  'a server gets no vote while datagrams %s it are lost',
+  async (direction) => {
+    const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
+    const late = cluster.servers[3] as ServerProcess
+    late.startAfter(10_000)
+    await cluster.settle()
+    cluster.network.onDatagram = (from, bytes) => {
+      const text = Buffer.from(bytes).toString()
+      const isOfPeers = !/"type":"(register|status|lb)/.test(text) && from.name !== 'lb'
+      return (
+        isOfPeers &&
+        (direction === 'from'
+          ? from === late.host
+          : from !== late.host && text.includes(`${late.id}`))
+      )
+    }
+    const member = () =>
+      cluster.leader?.replica?.raft.config.members.find(({ id }) => id === late.id)
+    for (let count = 0; count < 100; count++) {
+      await cluster.ask(SET)
+      await cluster.pass(200)
+    }
+    expect(member()?.voter).toBe(false)
+    expect((await linkProblems(cluster)).join()).toContain('by UDP')
+    cluster.network.onDatagram = () => false
+    await cluster.pass(5_000)
+    expect(member()?.voter).toBe(true)
+  },
+)
+
+test('an isolated server closes connections at data commands, but an election closes none', async () => {
+  const cluster = new SmallCluster(({ servers }) => {
+    for (const server of servers) server.overrides = { closesWhenIsolated: true }
+  })
+  await cluster.settle()
+  const leader = cluster.leader as ServerProcess
+  const [server, other] = cluster.servers.filter((each) => each !== leader) as [
+    ServerProcess,
+    ServerProcess,
+  ]
+  const repliesTo = async (request: string) => {
+    const talk = cluster.connect(server)
+    talk.send(request)
+    await cluster.pass(200)
+    return talk.replies
+  }
+  await cluster.ask(SET)
+  leader.losePower(CRASH_POLICIES[0] as CrashPolicy, 100_000)
+  for (let count = 0; count < 30; count++)
+    expect(await repliesTo('version\r\n')).toContain('VERSION')
+  other.kill(15_000)
+  await cluster.pass(8_000)
+  const talks = ['version\r\n', 'get k\r\n', SET].map((request) => {
+    const talk = cluster.connect(server)
+    talk.send(request)
+    return talk
+  })
+  expect(await repliesTo('get-local k\r\nstatus\r\n')).toMatch(/^VALUE.*"leader":null/s)
+  await cluster.pass(12_000)
+  expect(talks.map(({ replies }) => replies)).toEqual(['', '', ''])
+  expect(await repliesTo(SET)).toBe('STORED\r\n')
+})
+
+test.each([2_000, 400_000])(
+  "the library's write succeeds once after %d ms, although its only connection is forgotten",
+  async (idleMs) => {
+    const { cluster, library } = await startVolatile()
+    const client = await library('program')
+    await within(cluster, 5_000, client.set('session:n', '1'))
+    await cluster.pass(idleMs)
+    for (const stream of cluster.network.streams) stream.forget()
+    expect(Number(await within(cluster, 5_000, client.incr('session:n', 1)))).toBe(2)
   },
 )

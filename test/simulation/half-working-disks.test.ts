@@ -314,3 +314,30 @@ test.each(['idle', 'rotating its log', 'replaced', 'without its identity'])(
     expect(machine.get('session:1')?.value.toString()).toBe('alice')
   },
 )
+
+test('a standalone server without its directory serves nothing outdated, and resumes when it is back', async () => {
+  const { cluster, ask, get } = await started(1)
+  const [server] = cluster.servers as [ServerProcess]
+  for (const request of ['set session:2 0 3 1\r\nx\r\n', set('a', 'old'), set('b', 'old')])
+    await ask(request)
+  const putBack = server.host.disk.detachFiles(false)
+  await cluster.pass(5_000)
+  for (const key of ['a', 'session:1'])
+    expect(await ask(`delete ${key}\r\n`)).toContain('not stored')
+  const expectItems = async () => {
+    expect([await get('a'), await get('session:2'), await get('session:1')]).toEqual([
+      MISS,
+      MISS,
+      SESSION,
+    ])
+    expect(await get('b')).toContain('old')
+  }
+  await expectItems()
+  putBack()
+  await cluster.pass(1_000)
+  expect(await ask(set('session:3', 'new'))).toBe('STORED\r\n')
+  server.kill(10)
+  await cluster.pass(2_000)
+  await expectItems()
+  expect(await get('session:3')).toContain('new')
+})

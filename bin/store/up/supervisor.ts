@@ -1,6 +1,7 @@
 /** Starts the processes of a local cluster, restarts those that crash or hang, and stops them. */
 import type { ChildProcess } from 'node:child_process'
 import type { Io } from '../../../src/io/io.ts'
+import { EXIT_CONFIG } from '../../lib/launch.ts'
 import { watchForHang } from '../../lib/watchdog.ts'
 
 /** A member sends this to its parent once it has bound its ports and loaded its data. */
@@ -92,8 +93,8 @@ export class Supervisor {
     if (this.isStopping) return
     const { io, fork, say } = this.#options
     const startedMs = io.clock.monotonicMs()
-    const onEnd = (how: string, isGraceful = false) => {
-      this.#handleEnd(member, how, startedMs, isGraceful)
+    const onEnd = (how: string, isFinal = false) => {
+      this.#handleEnd(member, how, startedMs, isFinal)
     }
     // If spawning fails, Node throws some errors and emits others as an event.
     const onRefused = ({ message }: Error) => onEnd(`could not be spawned (${message})`)
@@ -110,7 +111,10 @@ export class Supervisor {
         this.#startThoseAfter(member.name)
       })
       child.on('exit', (code, signal) => {
-        onEnd(signal ? `was ended by ${signal}` : `ended with exit status ${code}`, code === 0)
+        onEnd(
+          signal ? `was ended by ${signal}` : `ended with exit status ${code}`,
+          code === 0 || code === EXIT_CONFIG,
+        )
       })
       if (member.isWatched && child.pid) {
         watchForHang(child, io.timers, () => this.#handleHang(member))
@@ -127,8 +131,8 @@ export class Supervisor {
     if (restart) member.process?.kill('SIGKILL')
   }
 
-  /** @param isGraceful Whether it exited with status 0: it was removed or shut down. */
-  #handleEnd(member: Member, how: string, startedMs: number, isGraceful: boolean): void {
+  /** @param isFinal Whether it was removed or shut down, or would fail in the same way again. */
+  #handleEnd(member: Member, how: string, startedMs: number, isFinal: boolean): void {
     const { io, say, restart, onFailure } = this.#options
     member.process = null
     if (this.isStopping) return
@@ -139,7 +143,7 @@ export class Supervisor {
       const what = member.hasStarted ? 'the cluster was ready' : 'it had started'
       say(`${member.name} ${how} before ${what}`)
       onFailure()
-    } else if (!restart || isGraceful) {
+    } else if (!restart || isFinal) {
       say(`${member.name} ${how}`)
     } else {
       const isSteady = io.clock.monotonicMs() - startedMs > STEADY_MS

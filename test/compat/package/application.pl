@@ -66,7 +66,11 @@ if ($command eq 'write') {
   }
 } elsif ($command eq 'pages') {
   my $server = server or die;
+  # A full memcached would otherwise evict old sessions for new ones.
+  my @spare = map { key(2**31 + $_) } 1 .. 800;
+  print $server request($_) and scalar <$server> for @spare;
   syswrite $server, "set page$_ 0 0 20000\r\n" . 'x' x 20000 . "\r\n" and scalar <$server> for 1 .. $count;
+  print $server "delete $_\r\n" and scalar <$server> for @spare;
 } else {
   replay;
   my %before = %last;

@@ -57,7 +57,7 @@ export class RollbackRun {
     await world.runFor(1_000)
     for (let round = world.integer(1, 4); round > 0; round--) {
       for (const server of servers) {
-        const image = server.host.disk.copied(server.host.diskOptions, true)
+        const image = server.host.disk.image(server.host.diskOptions)
         this.#images.set(server, [...(this.#images.get(server) ?? []), image])
         await this.#write(world.integer(0, 4))
       }

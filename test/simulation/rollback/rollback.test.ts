@@ -15,7 +15,7 @@ async function diverged(segmentBytes: number, newCount: number) {
   await cluster.settle()
   await cluster.pass(1_000)
   const images = [first, second].map(
-    (server) => [server, server.host.disk.copied(server.host.diskOptions, true)] as const,
+    (server) => [server, server.host.disk.image(server.host.diskOptions)] as const,
   )
   cluster.leader?.kill(100)
   await cluster.pass(5_000)

@@ -188,9 +188,20 @@ export class MemoryDisk implements Disk {
     return disk
   }
 
-  /** Deletes everything, or replaces each file with a copy. Open files remain usable. */
-  detachFiles(isCopied: boolean): void {
+  /** A clone that takes the place of this device, as when a machine is restored. */
+  image(options: MemoryDiskOptions): MemoryDisk {
+    const disk = this.copied(options, true)
+    disk.#device = this.#device
+    return disk
+  }
+
+  /** Deletes everything, or replaces each file with a copy. Open files remain usable. @returns the reverse. */
+  detachFiles(isCopied: boolean): () => void {
+    const before = this.#directories
     this.#directories = isCopied ? this.copied({}, false).#directories : new Map()
+    return () => {
+      this.#directories = before
+    }
   }
 
   /** Blocks changes of this kind until the returned function is called. */

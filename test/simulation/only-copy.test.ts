@@ -1,0 +1,125 @@
+/** Damage to the files of a server that has the only copy of the data. */
+import { expect, test } from 'vitest'
+import { recover } from '../../src/server/offline/recover.ts'
+import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
+import { within } from './calls/in-sim.ts'
+import { DATA, type ServerProcess } from './cluster.ts'
+import { set } from './proxy/scenario.ts'
+import { SmallCluster } from './small-cluster.ts'
+
+const KEYSTORE = `${DATA}/groups/0/keystore`
+const DOWN_MS = 1e9
+const SILENT = { info() {}, warn() {}, error() {} }
+
+/** A killed server with items in its snapshot, and later writes in several segments. */
+async function stopped(seed = 1, isStandalone = true) {
+  const prepare = ({ servers }: SmallCluster) => {
+    const standalone = { standalone: { evicts: false }, balancers: [], timing: STANDALONE_TIMING }
+    for (const server of isStandalone ? servers : []) server.overrides = standalone
+  }
+  const cluster = new SmallCluster(prepare, { segmentBytes: 1_000 }, seed, 1, 1, { isSingle: true })
+  const [server] = cluster.servers as [ServerProcess]
+  const { host } = server
+  server.onFailure = () => server.startAfter(DOWN_MS)
+  const items = new Map<string, string>()
+  const store = async (key: string, value: string) => {
+    expect(await cluster.ask(set(key, value))).toBe('STORED\r\n')
+    items.set(key, value)
+  }
+  for (let at = 0; at < 50; at++) await store(`k${at}`, `old${at}`.padEnd(200, '.'))
+  server.stopCleanly(10)
+  await cluster.pass(3_000)
+  for (let at = 0; at < 20; at++) await store(`k${at}`, `new${at}`)
+  await cluster.ask('delete k20\r\n')
+  items.delete('k20')
+  await store('last', 'x')
+  await cluster.pass(100)
+  server.kill(DOWN_MS)
+
+  const contents = () =>
+    new Map(host.disk.files().map((path) => [path, host.disk.bytes(path).toString('latin1')]))
+  /** @returns the items; null if the start has failed. */
+  const start = async () => {
+    server.lastFailure = ''
+    server.startAfter(0)
+    const leads = () => server.replica?.raft.knowsCommitIndex === true
+    await cluster.world.runFor(10_000, () => leads() || server.lastFailure !== '')
+    const found = leads()
+      ? new Map(
+          [...(server.replica?.machine.items ?? [])].map(([key, { value }]) => [key, `${value}`]),
+        )
+      : null
+    server.kill(DOWN_MS)
+    return found
+  }
+  const recoverNow = async () => {
+    const { losses } = await within(cluster, 10_000, recover(host.boot(), SILENT, DATA, true))
+    host.kill()
+    return losses
+  }
+  const damage = (text: string, offset = 0) => {
+    const [path = '', bytes = ''] = [...contents()].find(([, each]) => each.includes(text)) ?? []
+    host.disk.flipBit(path, bytes.indexOf(text) + offset)
+  }
+  return { cluster, server, items, contents, start, recoverNow, damage }
+}
+
+test.each([1, 2])('no damaged file loses anything once it is put back: seed %d', async (seed) => {
+  const { cluster, server, items, contents, start } = await stopped(seed)
+  const { host } = server
+  const intact = host.disk.image(host.diskOptions)
+  let failureCount = 0
+  for (const [path, text] of [...contents()].filter(([, text]) => text !== '')) {
+    for (let round = 0; round < 12; round++) {
+      host.disk = intact.image(host.diskOptions)
+      const offset = round === 0 ? 0 : cluster.world.integer(0, text.trimEnd().length - 1)
+      host.disk.flipBit(path, offset, cluster.world.integer(0, 7))
+      const damaged = contents()
+      const found = await start()
+      if (found) expect(found, `${path} ${offset}`).toEqual(items)
+      else {
+        failureCount++
+        expect(server.lastFailure).toContain('store recover')
+        expect(contents()).toEqual(damaged)
+      }
+      host.disk.put(path, Buffer.from(text, 'latin1'))
+      expect(await start(), `${path} ${offset}`).toEqual(items)
+    }
+  }
+  expect(failureCount).toBeGreaterThan(20)
+})
+
+test('the only member of a cluster leaves its damaged files alone too', async () => {
+  const { server, contents, start, damage } = await stopped(1, false)
+  damage('new5')
+  const damaged = contents()
+  expect(await start()).toBeNull()
+  expect(server.lastFailure).toContain('no other server has this data')
+  expect(contents()).toEqual(damaged)
+})
+
+test.each([
+  ['an item of the snapshot', 'old30', ['k30'], { itemCount: 1, entryCount: 0 }],
+  ['the header of the snapshot', 'keystore 3', [], { itemCount: 0, entryCount: 0 }],
+  ['an overwrite', 'new5', ['k5'], { entryCount: 1, droppedCount: 1 }],
+  ['a delete', 'delete k20', [], { entryCount: 1, droppedCount: 1 }],
+])(
+  'a recovery from damage to %s saves the rest, and revives nothing',
+  async (_, text, lost, losses) => {
+    const { items, start, recoverNow, damage } = await stopped()
+    damage(text)
+    expect(await start()).toBeNull()
+    expect(await recoverNow()).toMatchObject(losses)
+    for (const key of lost) items.delete(key)
+    expect(await start()).toEqual(items)
+  },
+)
+
+test('a recovery without a readable snapshot saves the log, and says so', async () => {
+  const { server, items, start, recoverNow } = await stopped()
+  for (const path of [KEYSTORE, `${KEYSTORE}.sums`]) server.host.disk.put(path, Buffer.from('?'))
+  expect(await recoverNow()).toMatchObject({ itemCount: null, hasLostSettings: true })
+  const found = await start()
+  expect(found?.get('k19')).toBe('new19')
+  expect([...items]).toEqual(expect.arrayContaining([...(found ?? [])]))
+})
