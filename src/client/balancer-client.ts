@@ -106,7 +106,8 @@ export function query(
           return end(Object.assign(named, { cause: error }))
         }
         const code = error && 'code' in error ? String(error.code) : 'closed'
-        fail(`can't be reached (${code})`, `: ${startHint}`)
+        const hint = code === 'EACCES' ? "use sudo, or join the socket's group" : startHint
+        fail(`can't be reached (${code})`, `: ${hint}`)
       },
     })
   })

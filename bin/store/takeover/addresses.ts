@@ -1,9 +1,11 @@
 /** Keeps the socket unit at the addresses of memcached.conf, as raftcached-addresses.service. */
 import { chmodSync, existsSync, readFileSync } from 'node:fs'
+import { networkInterfaces } from 'node:os'
 import { PORT_STEP } from '../../../src/http/app.ts'
 import { findIps } from '../../../src/io/find-ips.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
-import { type Address, addressText } from '../../../src/io/io.ts'
+import { type Address, addressText, isLoopback } from '../../../src/io/io.ts'
+import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { besideInherited, openBeyond } from '../../lib/endpoints.ts'
 import { io } from '../../lib/io.ts'
 import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
@@ -64,6 +66,20 @@ async function moveSocket(config: MemcachedConfig, file: Buffer): Promise<void> 
   await writeText(APPLIED_CONFIG, file)
   if (wasActive) await systemctl('start', '--job-mode=ignore-dependencies', SOCKET)
   say(`The addresses have changed to ${listeners.map(listenerText).join(', ')}`)
+  // systemd binds an address that the machine lacks, because the network may come up later.
+  for (const listener of listeners) {
+    if (typeof listener === 'string' || isOwnAddress(listener.host)) continue
+    printWarning(`this machine has no address ${listener.host} now: check -l in ${CONFIG_FILE}`)
+  }
+}
+
+function isOwnAddress(ip: string): boolean {
+  const interfaces = Object.values(networkInterfaces()).flat()
+  return (
+    ['0.0.0.0', '::'].includes(ip) ||
+    isLoopback(ip) ||
+    interfaces.some((each) => each?.address === ip)
+  )
 }
 
 function areSameAddresses(a: MemcachedConfig, b: MemcachedConfig): boolean {

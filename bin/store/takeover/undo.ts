@@ -52,6 +52,9 @@ export async function undoTakeover(takeover: Takeover): Promise<void> {
     )
   }
   if (!existsSync(WRAPPER)) throw new Error('memcached is not installed: install it first')
+  if ((await propertyOf(MEMCACHED, 'LoadState')) === 'masked') {
+    throw new Error(`${MEMCACHED} is masked: run systemctl unmask memcached first. ${WITHOUT_KEYS}`)
+  }
   await takeover.confirm('Put memcached back? It loses all items at its next restart.')
   takeover.defer(await rememberBoundUnits())
   try {

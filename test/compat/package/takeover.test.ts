@@ -135,6 +135,17 @@ function defineTests() {
     },
   )
 
+  test(
+    'a masked memcached stops an undo and a removal before they change anything',
+    SLOW,
+    async () => {
+      await guest.run('systemctl disable memcached; systemctl mask memcached')
+      expect((await guest.try('dpkg -r raftcached')).output).toContain('systemctl unmask memcached')
+      await guest.run('systemctl unmask memcached; systemctl enable memcached')
+      await expectSessionsIn('raftcached')
+    },
+  )
+
   test('an undo names the -m that the sessions need', SLOW, async () => {
     await guest.run("echo '-m 8' >> /etc/memcached.conf")
     await expectRefusal('--undo', /set -m \d\d in .*nothing is undone/)
