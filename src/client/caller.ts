@@ -343,8 +343,9 @@ export class Caller implements RouteOwner, AttemptOwner {
       ({ call }) => call.isWrite && mayRepeat(call),
     )
     const isDue = again.length > 0 || attemptsIn(connection.sent).length === 0
-    if (isRepeatable && isDue && this.#route.servers.addresses.length === 1)
-      return connection.reset('does not answer')
+    const isOnlyServer =
+      this.#route.position.count === 1 && this.#route.servers.addresses.length === 1
+    if (isRepeatable && isDue && isOnlyServer) return connection.reset('does not answer')
     const unknown: Failure = { code: 'unknown', why: `${why}: ${ADVICE}` }
     for (const call of again) call.lastFailure = call.isWrite ? unknown : { code: 'notRead', why }
     this.#route.why = why

@@ -54,6 +54,7 @@ export class Operator {
     // Once it is removed, it is reported as lost.
     const isTrue = ({ code, server }: Problem) =>
       LASTING.includes(code) ||
+      (code === 'twoVoters' && servers.some(hasTwoVoters)) ||
       (['serverUnreachable', 'serverLost'].includes(code) &&
         servers.every(({ id }) => id !== server)) ||
       (code === 'duplicateServer' && servers.some(({ copy }) => copy !== null))
@@ -67,6 +68,10 @@ export class Operator {
       await world.runFor(1_000)
     }
   }
+}
+
+function hasTwoVoters({ replica }: ServerProcess): boolean {
+  return replica?.raft.config.members.filter(({ voter }) => voter).length === 2
 }
 
 /** Sends nothing and draws no random number, so it does not change the course of a seed. */

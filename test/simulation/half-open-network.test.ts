@@ -213,16 +213,8 @@ test.each(['from', 'to'])(
     const late = cluster.servers[3] as ServerProcess
     late.startAfter(10_000)
     await cluster.settle()
-    cluster.network.onDatagram = (from, bytes) => {
-      const text = Buffer.from(bytes).toString()
-      const isOfPeers = !/"type":"(register|status|lb)/.test(text) && from.name !== 'lb'
-      return (
-        isOfPeers &&
-        (direction === 'from'
-          ? from === late.host
-          : from !== late.host && text.includes(`${late.id}`))
-      )
-    }
+    for (const name of ['s1', 's2', 's3'])
+      cluster.network.datagramCuts.add(direction === 'from' ? `s4>${name}` : `${name}>s4`)
     const member = () =>
       cluster.leader?.replica?.raft.config.members.find(({ id }) => id === late.id)
     for (let count = 0; count < 100; count++) {
@@ -231,7 +223,7 @@ test.each(['from', 'to'])(
     }
     expect(member()?.voter).toBe(false)
     expect((await linkProblems(cluster)).join()).toContain('by UDP')
-    cluster.network.onDatagram = () => false
+    cluster.network.datagramCuts.clear()
     await cluster.pass(5_000)
     expect(member()?.voter).toBe(true)
   },

@@ -85,6 +85,8 @@ export class SimNetwork {
   readonly cuts = new Set<string>()
   /** Hosts that receive no datagrams, while their streams are unaffected. */
   readonly datagramsLostTo = new Set<string>()
+  /** Like `cuts`, for datagrams alone. */
+  readonly datagramCuts = new Set<string>()
   /** Faults that affect only streams, by `from>to:port`. */
   readonly portFaults = new Map<string, PortFault>()
   /** Extra delay of datagrams to these hosts. */
@@ -244,7 +246,10 @@ export class SimNetwork {
       const lateMs = isVote ? world.between(0, weather.voteDelayMs) : 0
       const slowMs = this.slowTo.get(to.host) ?? 0
       world.after(this.delayMs() + lateMs + slowMs, () => {
-        const isLost = this.isCut(from.name, to.host) || this.datagramsLostTo.has(to.host)
+        const isLost =
+          this.isCut(from.name, to.host) ||
+          this.datagramsLostTo.has(to.host) ||
+          this.datagramCuts.has(`${from.name}>${to.host}`)
         if (!isLost) this.inject(arrived, local, to)
       })
     }

@@ -7,12 +7,15 @@ import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { CANARIES, withBug } from './canaries.ts'
 import { cleanResults } from './clean-results.ts'
+import { isKeepRun } from './keep/keep-run.ts'
 import { isProxyRun } from './proxy/proxy-run.ts'
+import { isRollbackRun } from './rollback/rollback-run.ts'
 import { isMovingRun, simulate } from './simulation.ts'
 
 test('fixed seeds are clean, and each is a minute of faults and operations', async () => {
   const results = await cleanResults(1, process.env.LONG ? 48 : 5)
-  const general = results.filter(({ seed }) => !isMovingRun(seed) && !isProxyRun(seed))
+  const special = [isMovingRun, isProxyRun, isKeepRun, isRollbackRun]
+  const general = results.filter(({ seed }) => !special.some((isOfKind) => isOfKind(seed)))
   for (const { faults, stats, simulatedMs } of general) {
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)
     expect(stats.operationCount).toBeGreaterThanOrEqual(200)

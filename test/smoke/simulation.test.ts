@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { cleanResults } from '../simulation/clean-results.ts'
 
 test('a cluster under simulated faults keeps every invariant', async () => {
-  for (const { stats } of await cleanResults(101, 3)) expect(stats.storedCount).toBeGreaterThan(0)
+  for (const { stats } of await cleanResults(99, 3)) expect(stats.storedCount).toBeGreaterThan(0)
 })
 
 test('so does a cluster that migrates keys between shards', async () => {

@@ -27,7 +27,7 @@ export const HISTORY = {
 }
 export type HistorySummary = Shaped<typeof HISTORY>
 
-export class History {
+export class AppliedHistory {
   #index: number
   #checksum: number
   #starts: HistorySummary['starts']

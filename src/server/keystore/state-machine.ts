@@ -73,7 +73,7 @@ import {
 import { getItem } from './changing-get.ts'
 import { expiryOf, isExpired, secondsLeft } from './expiry.ts'
 import { BUCKETS } from './expiry-bounds.ts'
-import { History, type HistorySummary } from './history.ts'
+import { AppliedHistory, type HistorySummary } from './history.ts'
 import { type FoundItem, type KeystoreItem, PINNED, STALE, type StoredItem } from './item.ts'
 import { ItemStore, PREFETCH_MAX, SLICES } from './item-store.ts'
 import { END, NOT_FOUND, NOT_STORED_REPLY, rejectionOf } from './rejections.ts'
@@ -159,7 +159,7 @@ export class StateMachine {
   /** Invariant: its count and size are both zero or both positive. */
   readonly #items: ItemStore
   readonly sessions = new Sessions()
-  history = new History()
+  history = new AppliedHistory()
   /** Whether a command applied here has marked an item as stale. Not replicated. */
   hasInvalidated = false
   /** Called when a `load` has been applied. */
@@ -299,7 +299,7 @@ export class StateMachine {
 
   /** Restores the state from a keystore file, except for the items: see `restoreItem`. */
   restore({ index, timeMs, flushAtMs, flushes, cache, history, config }: MachineState): void {
-    this.history = new History(index, history)
+    this.history = new AppliedHistory(index, history)
     this.#appliedIndex = index
     this.#timeMs = timeMs
     this.#timeS = Math.floor(timeMs / 1000)

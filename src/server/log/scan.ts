@@ -179,6 +179,8 @@ class Walk {
   lastTimeMs = 0
   commitIndex = 0
   unsealedFirst: number | null = null
+  /** The terms before the current segment superseded committed entries; null unless it did. */
+  #superseded: TermRuns | null = null
 
   constructor(first: SegmentHeader | null) {
     const index = (first?.firstIndex ?? 1) - 1
@@ -195,13 +197,19 @@ class Walk {
 
   /** A new segment supersedes all entries from its first index on, even if it has no records. */
   begin(header: SegmentHeader): void {
+    const { base, runs } = this.terms
+    this.#superseded = header.firstIndex <= this.commitIndex ? new TermRuns(base, runs) : null
     this.#truncateFrom(header.firstIndex)
     this.unsealedFirst = null
   }
 
   /** @returns false if the entry leaves a gap, lowers the term, or replaces a committed entry. */
   add(entry: LogEntry): boolean {
-    if (entry.index > this.lastIndex + 1 || entry.index <= this.commitIndex) return false
+    if (entry.index > this.lastIndex + 1) return false
+    // A start rewrites the entries before a damaged seal, which a good copy of that segment has.
+    const isRewritten =
+      this.#superseded?.termAt(entry.index) === entry.term && entry.index > this.lastIndex
+    if (entry.index <= this.commitIndex && !isRewritten) return false
     if (entry.index <= this.terms.base.index) return false
     if (entry.index <= this.lastIndex) this.#truncateFrom(entry.index)
     if (entry.term < this.terms.lastTerm) return false

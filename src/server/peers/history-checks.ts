@@ -10,7 +10,7 @@ import { addressText, type Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { listed } from '../../protocol/words.ts'
-import type { History } from '../keystore/history.ts'
+import type { AppliedHistory } from '../keystore/history.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -25,7 +25,7 @@ export class HistoryError extends Error {}
 
 export interface ComparedReplica {
   readonly raft: Pick<Raft<LogEntry>, 'id' | 'role' | 'leaderId' | 'log' | 'config'>
-  readonly machine: { readonly history: History }
+  readonly machine: { readonly history: AppliedHistory }
 }
 
 export interface HistoryChecksOptions {

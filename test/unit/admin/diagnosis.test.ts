@@ -60,9 +60,9 @@ test('a lost server is a problem, but does not hold up a restart', () => {
 test('a restart waits for a third voter only while that server may still join', () => {
   const waiting = (unjoinedMs: number) =>
     withThird({ voter: false, unjoinedMs, ...noted([{ code: 'notMember', text: 'no member' }]) })
-  expect(codes(waiting(1_000))).toEqual([])
+  expect(codes(waiting(1_000))).toEqual(['twoVoters'])
   expect(whyNoneMayStop(waiting(1_000))).toMatch(/about to become the third voter/)
-  expect(codes(waiting(5_000))).toEqual(['serverNotJoined'])
+  expect(codes(waiting(5_000))).toEqual(['serverNotJoined', 'twoVoters'])
   expect(whyNoneMayStop(waiting(5_000))).toBe(null)
 })
 

@@ -143,7 +143,9 @@ describe('problems', () => {
   const kinds = (given = observation()) =>
     overviewOf(given).problems.map(({ kind, server }) => [kind, server])
   const one = (differs: Parameters<typeof member>[1]) =>
-    observation({ status: status({ members: [member(1), member(2, differs), member(3)] }) })
+    observation({
+      status: status({ members: [member(1), member(2, differs), member(3), member(4)] }),
+    })
 
   test('a healthy cluster has none', () => {
     expect(kinds()).toEqual([])

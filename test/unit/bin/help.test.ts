@@ -59,6 +59,7 @@ test('every flag names its variable, except command-line-only flags', () => {
       '--add',
       '--remove',
       '--undo',
+      '--apply-addresses',
       '--yes',
       '--keep',
       '--except',

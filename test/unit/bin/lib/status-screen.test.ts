@@ -188,7 +188,12 @@ test('redrawing in place never scrolls: lines that do not fit are omitted', () =
 
 test('the commands that protect keys are not wrapped', () => {
   const prefix = `${'shop'.repeat(20)}:_session_id:`
-  const told = { ...figures, unprotected_keys: `Rails/session/${prefix}`, keep_prefixes: 'a,b' }
+  const told = {
+    ...figures,
+    kept_evictions: 0,
+    unprotected_keys: `Rails/session/${prefix}`,
+    keep_prefixes: 'a,b',
+  }
   const drawn = screen({ samples: new Map(ids.map((id) => [id, sample(1, told)])) })
   expect(drawn).toContain(`\n    store config keep --add ${prefix}\n`)
 })

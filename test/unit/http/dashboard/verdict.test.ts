@@ -58,7 +58,7 @@ const UNFIT = 'Stop no server now: not every voter is healthy enough to take ove
 test.each([
   [`well: The cluster is healthy; ${GO_ON} ${ONE}`, seen()],
   [
-    `well: The cluster is healthy; ${GO_ON} No server may fail now.`,
+    `warn: The two voters tolerate no failure; ${GO_ON} No server may fail now.`,
     seen({ members: [member(1), member(2)] }),
   ],
   [`warn: Server 00000003 does not answer; ${GO_ON} ${NONE}`, third(DEAD)],

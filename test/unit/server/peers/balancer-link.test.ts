@@ -107,9 +107,10 @@ test('logs once which one is unreachable, and once that all are', () => {
   hear(1)
   after(2_000)
   after(2_000)
+  const advice = 'if it runs, allow UDP between that port and --sport, in both directions'
   expect(said).toEqual([
-    'load balancer first:5001 does not answer: retrying',
-    'load balancer second:5001 does not answer: retrying; the servers elect a leader themselves',
+    `load balancer first:5001 does not answer: retrying; ${advice}`,
+    `load balancer second:5001 does not answer: retrying; the servers elect a leader themselves; ${advice}`,
   ])
   hear(1)
   expect(said.at(-1)).toBe('load balancer second:5001 answers again')
