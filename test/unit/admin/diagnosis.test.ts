@@ -149,3 +149,19 @@ test('docs/reference/status.md lists every code with its severity', () => {
   const defined = Object.entries(PROBLEMS).map(([code, { severity }]) => `${code} ${severity}`)
   expect(rows.map(([, code, severity]) => `${code} ${severity}`).sort()).toEqual(defined.sort())
 })
+
+test('open ports are one advisory warning, which names each port once', () => {
+  const open = reporting({ openPorts: ['0.0.0.0:7001', '0.0.0.0:8001'] })
+  const text = expect.stringContaining('reaches 0.0.0.0:7001 or 0.0.0.0:8001 can list')
+  expect(diagnose(open)).toMatchObject([{ code: 'portOpen', severity: 'warning', text }])
+  expect(PROBLEMS.portOpen.isAdvisory).toBe(true)
+  expect(whyNoneMayStop(open)).toBe(null)
+  expect(codes(reporting({ openPorts: [] }))).toEqual([])
+})
+
+test('a server that its load balancer refuses is named', () => {
+  const conditions = [{ code: 'foreignData', text: 'refused' }] as const
+  const given = reporting({})
+  const told = new Map(given.told).set(IDS[2], status({ server: IDS[2], conditions }))
+  expect(diagnose({ ...given, told })).toMatchObject([{ code: 'foreignData', server: IDS[2] }])
+})

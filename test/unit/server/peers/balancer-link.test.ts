@@ -8,6 +8,7 @@ import type {
   ToBalancer,
 } from '../../../../src/protocol/cluster/balancer.ts'
 import { BalancerLink } from '../../../../src/server/peers/balancer-link.ts'
+import { ownConditions } from '../../../../src/server/service/own-conditions.ts'
 
 const REPORT: Report = {
   id: 'me',
@@ -60,6 +61,7 @@ function start(report = REPORT) {
     sent,
     said,
     servers,
+    conditions: () => ownConditions([], link.balancers, false),
     after: (ms: number) => {
       nowMs += ms
       link.register()
@@ -166,4 +168,16 @@ test('a report that needs parts is brief until the load balancer has said its ve
   after(4_000)
   after(1_000)
   expect(areBrief()).toEqual([false, true, true, true])
+})
+
+test("a refusal by another cluster's load balancer is a condition while it lasts", () => {
+  const { refuse, refuseCopy, hear, conditions } = start()
+  refuse('d')
+  const text = expect.stringContaining('first:5001 belongs to another cluster')
+  expect(conditions()).toEqual([{ code: 'foreignData', text }])
+  hear(0)
+  expect(conditions()).toEqual([])
+  refuse('c')
+  refuseCopy(1, 'earlier')
+  expect(conditions()).toEqual([])
 })
