@@ -94,8 +94,8 @@ function printSalvage(losses: Losses, directory: string, isForced: boolean): voi
       'Lost: all items of the snapshot, which cannot be verified, unless the log writes them again.',
     itemCount &&
       `Lost: ${counted(itemCount, 'item')} in damaged parts of the snapshot, unless the log writes them again.`,
-    entryCount &&
-      `Lost: the writes in ${entryCount} of the log's entries, from after ${new Date(afterMs).toISOString()}. OLD VALUES AND DELETED KEYS MAY RETURN, so a logout may be undone. To rule that out, run client flush --all after the start.`,
+    entryCount !== 0 &&
+      `Lost: the writes in ${entryCount ?? 'all'} of the log's entries, from after ${new Date(afterMs).toISOString()}. OLD VALUES AND DELETED KEYS MAY RETURN, so a logout may be undone. To rule that out, run client flush --all after the start.`,
     droppedCount && `Dropped: ${counted(droppedCount, 'item')} that may be outdated.`,
     hasLostSettings && 'Lost: the settings. Apply those of store config again.',
   ]

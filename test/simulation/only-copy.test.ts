@@ -1,6 +1,7 @@
 /** Damage to the files of a server that has the only copy of the data. */
 import { expect, test } from 'vitest'
 import { recover } from '../../src/server/offline/recover.ts'
+import { adoptSnapshot } from '../../src/server/snapshots/restore.ts'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
 import { within } from './calls/in-sim.ts'
 import { DATA, type ServerProcess } from './cluster.ts'
@@ -122,4 +123,71 @@ test('a recovery without a readable snapshot saves the log, and says so', async 
   const found = await start()
   expect(found?.get('k19')).toBe('new19')
   expect([...items]).toEqual(expect.arrayContaining([...(found ?? [])]))
+})
+
+test('a damaged entry revives nothing at the end of a segment either', async () => {
+  const { contents, start, recoverNow, damage } = await stopped()
+  const ends = [...contents().values()].flatMap((text) => /new(\d+)\s*$/.exec(text)?.[1] ?? [])
+  expect(ends).not.toEqual([])
+  damage(`new${ends[0]}\r`)
+  expect(await recoverNow()).toMatchObject({ entryCount: 1, droppedCount: 1 })
+  expect((await start())?.has(`k${ends[0]}`)).toBe(false)
+})
+
+test('a recovery without the log says that later writes are lost', async () => {
+  const { cluster, server, start, recoverNow } = await stopped()
+  const { disk } = server.host.boot()
+  for (const path of server.host.disk.files().filter((each) => each.endsWith('.log')))
+    await within(cluster, 1_000, disk.remove(path))
+  server.host.kill()
+  expect(await start()).toBeNull()
+  expect(await recoverNow()).toMatchObject({ entryCount: null, savedCount: 50 })
+})
+
+test('damage to the snapshot that a recovery wrote loses only one block', async () => {
+  const { server, items, contents, recoverNow } = await stopped()
+  await recoverNow()
+  const [path = '', text = ''] =
+    [...contents()].find(([each]) => each.endsWith('/keystore') && each !== KEYSTORE) ?? []
+  server.host.disk.flipBit(path, text.indexOf('old30'))
+  expect(await recoverNow()).toMatchObject({ itemCount: 1, savedCount: items.size - 1 })
+})
+
+test("a leader's snapshot does not inherit the checksums of the former only copy", async () => {
+  const { cluster, server } = await stopped()
+  const { host } = server
+  const { disk } = host.boot()
+  await within(cluster, 1_000, disk.rename(KEYSTORE, `${DATA}/groups/0/snapshot`))
+  await within(cluster, 1_000, adoptSnapshot(disk, `${DATA}/groups/0`))
+  expect(host.disk.files()).not.toContain(`${KEYSTORE}.sums`)
+})
+
+test.each([
+  ['the snapshot', 'old30', 'second'],
+  ['an earlier entry', 'earlier', undefined],
+  ['a later entry', 'later', 'second'],
+])('resent writes revive nothing after damage to %s', async (_, text, reordered) => {
+  const { cluster, server, start, recoverNow, damage } = await stopped()
+  server.startAfter(0)
+  await cluster.pass(3_000)
+  const session = /\d+/.exec(await cluster.ask('session\r\n'))?.[0]
+  const once = (numbers: string, key: string, value: string) =>
+    cluster.ask(`once ${session} ${numbers}\r\n${set(key, value)}`)
+  expect(await once('1 0', 'resent', 'first')).toBe('STORED\r\n')
+  await once('2 1', 'resent', 'second')
+  await cluster.ask(set('large', '.'.repeat(30_000)))
+  server.stopCleanly(10)
+  await cluster.pass(3_000)
+  await cluster.ask(set('other', 'earlier'))
+  await once('1 0', 'resent', 'first')
+  await once('4 2 after 3', 'reordered', 'second')
+  await once('3 2', 'reordered', 'first')
+  await once('4 2 after 3', 'reordered', 'second')
+  await cluster.ask(set('other', 'later'))
+  await cluster.pass(100)
+  server.kill(DOWN_MS)
+  damage(text)
+  expect(await recoverNow()).not.toBeNull()
+  const found = await start()
+  expect([found?.get('resent'), found?.get('reordered')]).toEqual(['second', reordered])
 })

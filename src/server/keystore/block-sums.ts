@@ -4,6 +4,8 @@
  *
  *     <the first line of the keystore file>
  *     <offset> <bytes> <items> <crc32>\n      for each block
+ *
+ * The last block has the sessions, and is the only one without items.
  */
 import { crc32 } from 'node:zlib'
 import { crcHex } from '../../protocol/checked-line.ts'
@@ -45,6 +47,10 @@ export class BlockSums {
     this.#start = 0
   }
 
+  end(sessions: Buffer): void {
+    this.#endBlock(sessions, sessions.length)
+  }
+
   #endBlock(chunk: Buffer, end: number): void {
     const block = chunk.subarray(this.#start, end)
     this.#lines.push(`${this.#offset} ${block.length} ${this.#itemCount} ${crcHex(crc32(block))}\n`)
@@ -56,7 +62,7 @@ export class BlockSums {
 
 export function parseBlockSums(file: Buffer): { firstLine: string; blocks: KeystoreBlock[] } {
   const text = file.toString()
-  const blocks = [...text.matchAll(/^(\d+) (\d{1,8}) (\d+) (\w{8})$/gm)].map(
+  const blocks = [...text.matchAll(/^(\d+) (\d{1,9}) (\d+) (\w{8})$/gm)].map(
     ([, offset, bytes, itemCount, crc = '']) => {
       return { offset: Number(offset), bytes: Number(bytes), itemCount: Number(itemCount), crc }
     },

@@ -211,6 +211,7 @@ function* encode(
   })
   let last = chunk.subarray(0, length)
   if (sessions.length > 0) last = Buffer.concat([last, Buffer.from(ofSessions.join(''), 'latin1')])
+  sums?.end(last.subarray(length))
   yield last
   yield Buffer.from(lastLine(updateCrc(last, crc)))
   loan.release()
@@ -369,8 +370,9 @@ export function scanBlock(
   block: Buffer,
   header: KeystoreHeader,
   onRecord: (record: ItemRecord) => void,
+  onSession: (id: string, text: string) => void,
 ): void {
-  new Reader(file, 'a block', block.length).takeAll(block, header, onRecord)
+  new Reader(file, 'a block', block.length).takeAll(block, header, onRecord, onSession)
 }
 
 async function withReader<T>(
@@ -465,10 +467,15 @@ class Reader {
     await this.#assertEnd()
   }
 
-  takeAll(block: Buffer, header: KeystoreHeader, onRecord: (record: ItemRecord) => void): void {
+  takeAll(
+    block: Buffer,
+    header: KeystoreHeader,
+    onRecord: (record: ItemRecord) => void,
+    onSession: (id: string, text: string) => void,
+  ): void {
     this.#chunk = block
     this.#offset = block.length
-    while (this.#at < block.length && this.#takeItem(header, onRecord, () => {}));
+    while (this.#at < block.length && this.#takeItem(header, onRecord, onSession));
   }
 
   #assertUnwrapped(): void {

@@ -9,7 +9,7 @@ import { readSegmentHeader, segmentSequence } from './segment.ts'
 export interface IntactLog {
   /** In order, without those that were superseded. There may be gaps. */
   readonly entries: readonly LogEntry[]
-  /** The bytes between the records, each with the index of the entry before them. */
+  /** The bytes outside the records, each with the index of the entry before them. */
   readonly damage: readonly { readonly afterIndex: number; readonly bytes: Buffer }[]
   /** The furthest entry that a record, a seal or a header names. */
   readonly last: EntryId
@@ -23,6 +23,9 @@ export async function findIntactEntries(
   const reader = new RecordReader(clusterId)
   const entries: LogEntry[] = []
   const damage: IntactLog['damage'][number][] = []
+  const noteDamage = (bytes: Buffer): void => {
+    if (bytes.length > 0) damage.push({ afterIndex: entries.at(-1)?.index ?? 0, bytes })
+  }
   let last = NO_ENTRY
   const names = (await disk.list(directory)).filter((name) => segmentSequence(name) !== null)
   for (const path of names.sort().map((name) => `${directory}/${name}`)) {
@@ -40,11 +43,7 @@ export async function findIntactEntries(
         at++
         continue
       }
-      if (at > intactEnd)
-        damage.push({
-          afterIndex: entries.at(-1)?.index ?? 0,
-          bytes: bytes.subarray(intactEnd, at),
-        })
+      noteDamage(bytes.subarray(intactEnd, at))
       at = intactEnd = read.end
       const { term, index } = read.kind === 'seal' ? read.seal : read.entry
       last = furthest(last, { term, index })
@@ -52,6 +51,7 @@ export async function findIntactEntries(
       while ((entries.at(-1)?.index ?? 0) >= index) entries.pop()
       entries.push(read.entry)
     }
+    noteDamage(bytes.subarray(intactEnd))
   }
   return { entries, damage, last }
 }

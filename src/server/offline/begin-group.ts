@@ -4,7 +4,9 @@
  * only when the identity file names the cluster.
  */
 import type { Disk, Io } from '../../io/io.ts'
+import { replaceFile } from '../../io/replace-file.ts'
 import { indexGap } from '../../protocol/index-gap.ts'
+import { BLOCK_SUMS, BlockSums } from '../keystore/block-sums.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
 import {
   formatFor,
@@ -52,7 +54,9 @@ export async function beginGroup(
   const base: EntryId = { term: last.term, index: last.index + gap }
   const header = { ...state, ...base }
   const view = items.view()
-  await writeKeystore(disk, at, header, view).finally(() => view.close())
+  const sums = new BlockSums()
+  await writeKeystore(disk, at, header, view, [], undefined, sums).finally(() => view.close())
+  await replaceFile(disk, at, BLOCK_SUMS, [sums.file])
   const logOptions = { disk, timers, directory: `${at}/log`, clusterId, group, covered: base }
   const { log } = await LogStore.open(logOptions)
   const id: EntryId = { index: base.index + 1, term: base.term + 1 }

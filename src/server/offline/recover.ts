@@ -17,6 +17,7 @@ import type { StateMachine } from '../keystore/state-machine.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
 import { GROUP, groupDirectory } from '../log/group-directory.ts'
 import { loadIdentity, saveIdentity } from '../log/identity.ts'
+import { LogStore } from '../log/log-store.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
 import { VoteCorruptError, VoteFile } from '../log/vote-file.ts'
 import { memberOf } from '../raft/config.ts'
@@ -135,16 +136,16 @@ async function readSurvivor(options: RestoreOptions, serverId: string): Promise<
     if (error instanceof LogCorruptError) return error
     throw error
   })
-  if (restored instanceof Error || restored.summary.repairTarget.index > 0) {
+  const at = groupDirectory(directory, GROUP, clusterId)
+  if (
+    restored instanceof Error ||
+    restored.summary.repairTarget.index > 0 ||
+    (restored.keystoreIndex > 0 && !(await LogStore.exists(io.disk, `${at}/log`)))
+  ) {
     const members = [{ ...FIRST_ADDRESS, id: serverId, voter: true }]
     const isSharded = (await readShardFile(io, directory, clusterId)) !== null
     const fallback = isSharded ? null : { members, floor: 2, protocol: PROTOCOL }
-    const saved = await salvage(
-      io.disk,
-      groupDirectory(directory, GROUP, clusterId),
-      clusterId,
-      fallback,
-    )
+    const saved = await salvage(io.disk, at, clusterId, fallback)
     if (saved) {
       const {
         machine,

@@ -35,8 +35,9 @@ import { KEYSTORE, loadKeystore } from '../snapshots/restore.ts'
 export interface Losses {
   /** The items of the keystore file that failed their checksums; null if it has none for its blocks. */
   readonly itemCount: number | null
-  /** The lost entries after intact state, and when the entry before the first of them was written. */
-  readonly entryCount: number
+  /** The lost entries after intact state; null if the log is gone, so that their number is unknown. */
+  readonly entryCount: number | null
+  /** When the entry before the first of them was written. */
   readonly afterMs: number
   readonly droppedCount: number
   readonly hasLostSettings: boolean
@@ -64,15 +65,22 @@ export async function salvage(
   const found = newestConfig(header, log)
   const config = found ?? fallback
   if (config?.members.length !== 1) return null
-  const { machine, lostCount } = await salvageKeystore(disk, at, clusterId, header)
+  const { machine, lostCount, hasSessions } = await salvageKeystore(disk, at, clusterId, header)
   const hasNoStart = !header && log.entries[0]?.index !== 1
   if (hasNoStart)
     machine.restore({ index: (log.entries[0]?.index ?? 1) - 1, timeMs: 0, flushAtMs: 0, config })
-  const replay = new CautiousReplay(machine, log, lostCount === 0 && !hasNoStart)
+  const replay = new CautiousReplay(
+    machine,
+    log,
+    lostCount === 0 && !hasNoStart,
+    hasSessions && !hasNoStart,
+  )
   for (const entry of log.entries) if (entry.index > machine.appliedIndex) replay.apply(entry)
-  replay.skipTo(log.last.index)
+  const hasNoLog = log.last.index < machine.appliedIndex
+  replay.skipTo(hasNoLog ? machine.appliedIndex + 1 : log.last.index)
   const losses = {
     ...replay.finish(),
+    ...(hasNoLog && { entryCount: null }),
     itemCount: hasNoStart ? null : lostCount,
     hasLostSettings: !found,
     savedCount: machine.items.count,
@@ -85,55 +93,68 @@ async function salvageKeystore(
   at: string,
   clusterId: string,
   header: KeystoreHeader | null,
-): Promise<{ machine: StateMachine; lostCount: number | null }> {
+): Promise<{ machine: StateMachine; lostCount: number | null; hasSessions: boolean }> {
   const path = `${at}/${KEYSTORE}`
   const items = new ItemStore()
   try {
     const loaded = await loadKeystore(disk, path, clusterId, items)
-    if (loaded.header) return { machine: loaded.machine, lostCount: 0 }
+    if (loaded.header) return { machine: loaded.machine, lostCount: 0, hasSessions: true }
   } catch (error) {
     if (!(error instanceof KeystoreCorruptError)) throw error
     items.clear()
   }
   const machine = new StateMachine(items)
-  if (!header) return { machine, lostCount: 0 }
+  if (!header) return { machine, lostCount: 0, hasSessions: true }
   machine.restore(header)
   const { firstLine, blocks } = parseBlockSums(
     (await disk.readFile(`${at}/${BLOCK_SUMS}`)) ?? NO_BYTES,
   )
   if (parseFirstLine(firstLine)?.header.index !== header.index || !(await disk.fileId(path)))
-    return { machine, lostCount: null }
+    return { machine, lostCount: null, hasSessions: false }
   const file = await disk.open(path, { create: false, readOnly: true })
   let lostCount = 0
+  let hasSessions = false
   for (const { offset, bytes, itemCount, crc } of blocks) {
     const block = await file.read(offset, bytes).catch(() => NO_BYTES)
-    if (crcHex(crc32(block)) !== crc) lostCount += itemCount
-    else
-      scanBlock(file, block, header, (record) => {
+    if (crcHex(crc32(block)) !== crc) {
+      lostCount += itemCount
+      continue
+    }
+    hasSessions = itemCount === 0
+    scanBlock(
+      file,
+      block,
+      header,
+      (record) => {
         items.set(keyOfRecord(record), {
           ...record,
           value: block.subarray(record.valueStart, record.valueEnd),
         })
-      })
+      },
+      (id, text) => machine.sessions.restore(id, text),
+    )
   }
   await file.close()
-  return { machine, lostCount }
+  return { machine, lostCount, hasSessions }
 }
 
 class CautiousReplay {
   readonly #machine: StateMachine
   readonly #log: IntactLog
   readonly #hasAllItems: boolean
+  /** While the sessions are intact, the state machine skips the same writes as it did originally. */
+  #hasSessions: boolean
   /** The keys that were set or deleted since the last loss, and those whose values are in doubt. */
   readonly #certain = new Set<string>()
   readonly #doubtful = new Set<string>()
-  /** The numbered writes so far. Their sessions may be lost, so the state machine cannot judge them. */
+  /** The numbered writes so far, which stand in for lost sessions. */
   readonly #numbers = new Set<string>()
   #entryCount = 0
   #afterMs = 0
   #droppedCount = 0
 
-  constructor(machine: StateMachine, log: IntactLog, hasAllItems: boolean) {
+  constructor(machine: StateMachine, log: IntactLog, hasAllItems: boolean, hasSessions: boolean) {
+    this.#hasSessions = hasSessions
     this.#hasAllItems = hasAllItems
     this.#machine = machine
     this.#log = log
@@ -145,7 +166,8 @@ class CautiousReplay {
     if (config) return void this.#machine.apply(entry)
     const lines = commandsIn(body).filter((line) => !hasVerb(line, 'by'))
     const memory = Buffer.concat(lines.map((line) => this.#admit(line)))
-    this.#machine.apply({ index, timeMs, memory, bodyStart: 0, end: memory.length })
+    if (this.#hasSessions) this.#machine.apply(entry)
+    else this.#machine.apply({ index, timeMs, memory, bodyStart: 0, end: memory.length })
   }
 
   /** Passes over the lost entries up to this index. */
@@ -155,7 +177,7 @@ class CautiousReplay {
     const countBefore = items.count
     for (const { afterIndex, bytes } of this.#log.damage) {
       if (afterIndex > appliedIndex) break
-      for (const word of bytes.toString('latin1').split(/[ \r\n]/)) {
+      for (const word of bytes.toString('latin1').split(/[ \r\n]+/)) {
         if (word.length <= KEY_BYTES_MAX && items.find(word)) this.#doubtful.add(word)
       }
     }
@@ -164,6 +186,7 @@ class CautiousReplay {
     this.#entryCount += index - appliedIndex
     this.#afterMs ||= timeMs
     this.#certain.clear()
+    this.#hasSessions = false
     this.#machine.restore({ index, timeMs, flushAtMs, flushes, cache, config })
   }
 
@@ -182,7 +205,12 @@ class CautiousReplay {
     const command = withoutNumber(line)
     if (once) {
       const name = `${once.session} ${once.number}`
-      if (this.#numbers.has(name) || this.#machine.sessions.isApplied(once)) return VOID
+      if (this.#machine.sessions.hasSeen(once)) return VOID
+      if (!this.#hasSessions && this.#numbers.has(name)) {
+        // The first copy may have been refused, because it came before the write that it follows.
+        if (once.after && hasKey(command, 0)) this.#doubtful.add(parseCommand(command).key)
+        return VOID
+      }
       this.#numbers.add(name)
     }
     if (!hasKey(command, 0)) return command
@@ -195,7 +223,7 @@ class CautiousReplay {
         this.#certain.has(key) ||
         (this.#entryCount === 0 && (this.#hasAllItems || this.#machine.items.find(key)))
       // A write that has to follow another may have been refused.
-      if (!isKnown || once?.after) this.#doubtful.add(key)
+      if (!isKnown || (once?.after && !this.#hasSessions)) this.#doubtful.add(key)
     }
     return command
   }

@@ -30,6 +30,7 @@ import type { LogStore } from '../log/log-store.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
 import { type Backup, memoryBackup } from './memory-backup.ts'
+import { removeBlockSums } from './only-copy.ts'
 import { KEYSTORE, type Restored } from './restore.ts'
 
 const LOW_DISK_SPACE = 'this server is running out of disk space'
@@ -412,9 +413,7 @@ export class KeystoreFiles {
     const rename: ReplacingDisk['rename'] = async (...paths) => {
       closeView()
       await this.#awaitLog(header.index)
-      // The checksums of the previous file would vouch for its items.
-      if (await io.disk.fileId(`${directory}/${BLOCK_SUMS}`))
-        await io.disk.remove(`${directory}/${BLOCK_SUMS}`)
+      await removeBlockSums(io.disk, directory)
       await to.rename(...paths)
     }
     const files = { ...to, rename }

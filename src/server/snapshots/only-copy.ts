@@ -32,6 +32,11 @@ export function newestConfig(
   return logged?.config ?? header?.config
 }
 
+/** Must precede the replacement of the keystore file, or the checksums would vouch for the new one. */
+export async function removeBlockSums(disk: Disk, groupAt: string): Promise<void> {
+  if (await disk.fileId(`${groupAt}/${BLOCK_SUMS}`)) await disk.remove(`${groupAt}/${BLOCK_SUMS}`)
+}
+
 /** The header of the keystore file, or else its copy beside the block checksums. */
 export async function intactHeader(disk: Disk, groupAt: string): Promise<KeystoreHeader | null> {
   const header = await readKeystoreHeader(disk, `${groupAt}/keystore`).catch((error) => {

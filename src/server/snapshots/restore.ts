@@ -37,7 +37,7 @@ import { LogCorruptError } from '../log/stored-entries.ts'
 import type { RaftLogState } from '../raft/raft-log.ts'
 import { NO_ENTRY } from '../raft/term-runs.ts'
 import type { Config } from '../raft/types.ts'
-import { corruptionError, isOnlyCopy } from './only-copy.ts'
+import { corruptionError, isOnlyCopy, removeBlockSums } from './only-copy.ts'
 import { Shedder, type SheddingRules, Survey } from './shedding.ts'
 
 /** A complete snapshot that has not yet replaced the keystore file. */
@@ -206,6 +206,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
 
 /** Replaces the keystore file with the received snapshot. */
 export async function adoptSnapshot(disk: Disk, at: string): Promise<void> {
+  await removeBlockSums(disk, at)
   await disk.rename(`${at}/${SNAPSHOT}`, `${at}/${KEYSTORE}`)
   await disk.syncDirectory(at)
 }
