@@ -106,21 +106,17 @@ export class Proposer {
     return 'refused' in id ? null : id
   }
 
-  /**
-   * @param onReady Receives the command that is about to be logged, which may be another, and
-   *   returns whether it is a fill.
-   */
-  propose(
-    command: Buffer,
-    epoch?: number,
-    onReady?: (ready: Buffer) => boolean,
-  ): EntryId | Refusal | WriteOutcome {
+  /** @returns the command to log now, which may be another; otherwise why none is logged. */
+  admit(command: Buffer, epoch?: number): Buffer | Refusal | WriteOutcome {
     const ready = this.#prepare(command, false, epoch)
     if (!Buffer.isBuffer(ready)) return ready
     if (ready === MOVED) return MOVED_OUTCOME
-    if (this.#isThrottled()) return BUSY
-    const pace = onReady?.(ready) ? 'hold' : undefined
-    return this.#raft.propose({ kind: 'command', command: ready, pace })
+    return this.#isThrottled() ? BUSY : ready
+  }
+
+  propose(command: Buffer): EntryId | Refusal | WriteOutcome {
+    const ready = this.admit(command)
+    return Buffer.isBuffer(ready) ? this.#raft.propose({ kind: 'command', command: ready }) : ready
   }
 
   /** Proposes a forwarded batch as one entry. A refused command is replaced by `void`. */

@@ -3,8 +3,6 @@ import { asError } from '../../io/io.ts'
 import { ownsHash } from '../../protocol/cluster/shard-map.ts'
 import type { Role } from '../../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
-import { MOVED } from '../../protocol/commands/migration-lines.ts'
-import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { NOT_A_VOTER, termLine, voterName } from '../../protocol/memcached/client-confirmation.ts'
 import type { AllItems } from '../keystore/merged-items.ts'
@@ -39,7 +37,7 @@ import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { adoptSnapshot } from '../snapshots/restore.ts'
 import { AccessHints } from './access-hints.ts'
 import { Admin } from './admin.ts'
-import { type Fill, Fills } from './fills.ts'
+import { Fills } from './fills.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recoverReplica } from './open.ts'
@@ -50,6 +48,7 @@ import { Timekeeper } from './timekeeper.ts'
 import { UnchangedWrites } from './unchanged-writes.ts'
 import { restoreUses, UseFile } from './use-file.ts'
 import { VolatileCache } from './volatile-cache.ts'
+import { WritePath } from './write-path.ts'
 
 /** Holds the requests of this server's clients for other shards. */
 export interface CrossShardRouter {
@@ -105,7 +104,7 @@ export class Replica {
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
   readonly #reads: Reads
-  readonly #unchangedWrites: UnchangedWrites
+  readonly #writePath: WritePath
   readonly #lag = new Lag()
   readonly #leaderReads: LeaderReads
   #isPumping = false
@@ -161,22 +160,7 @@ export class Replica {
       local: {
         raft,
         machine,
-        propose: (command, waiter, epoch) => {
-          if (this.volatileCache?.release(command) === false) return { refused: 'busy' }
-          let fill = null as Fill | null
-          let isMoved = false
-          const id = proposer.propose(command, epoch, (ready) => {
-            if (!this.volatileCache) fill = this.fills.recognize(ready, waiter, epoch)
-            isMoved = ready !== command && withoutNumber(ready).equals(MOVED)
-            return fill !== null
-          })
-          if ('refused' in id || 'kind' in id) return id
-          proposals.trackOwn(id, waiter)
-          if (isMoved) proposals.noteMoved(waiter)
-          if (fill) this.fills.proposed(fill, id)
-          else waiter.client.loggedIndex = id.index
-          return null
-        },
+        propose: (command, waiter, epoch) => this.#writePath.propose(command, waiter, epoch),
         receive: (message) => this.#forwardServer.receive(message),
         onFinished: (pace) => this.batching.clientAnswered(pace),
       },
@@ -243,8 +227,17 @@ export class Replica {
         options.onAnswered?.()
       },
     })
-    const { policy } = this
-    this.#unchangedWrites = new UnchangedWrites({ parts, policy, reads: this.#reads, forwarder })
+    const { policy, fills, batching } = this
+    const unchangedWrites = new UnchangedWrites({ parts, policy, reads: this.#reads, forwarder })
+    this.#writePath = new WritePath({
+      parts,
+      batching,
+      forwarder,
+      proposer,
+      proposals,
+      fills,
+      unchangedWrites,
+    })
     this.#leaderReads = new LeaderReads({
       self: raft.id,
       firstId,
@@ -298,10 +291,11 @@ export class Replica {
       parts: this.#parts,
       metrics: this.metrics,
       proposer: this.proposer,
-      write: (command, waiter) => this.#log(command, waiter),
+      write: (command, waiter) => this.#writePath.log(command, waiter),
       propose: (line) => this.proposeInternal(line, 1),
     })
     this.volatileCache = cache
+    this.#writePath.volatileCache = cache
     this.#parts.volatileItems = cache.machine.items
     this.admin.listChange = cache.listChange
   }
@@ -321,15 +315,7 @@ export class Replica {
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
   write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
-    const logged = this.volatileCache ? this.volatileCache.take(command, waiter) : command
-    if (logged) this.#log(logged, waiter, deadlineMs)
-  }
-
-  #log(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
-    this.#accountForPause()
-    const nowMs = this.batching.requestArrived(waiter.client)
-    if (this.#unchangedWrites.take(command, waiter, nowMs, deadlineMs)) return
-    this.#forwarder.write(command, waiter, nowMs, deadlineMs)
+    this.#writePath.write(command, waiter, false, deadlineMs)
   }
 
   /**
@@ -338,22 +324,7 @@ export class Replica {
    * @returns false if this server can't propose them at once; then nothing has happened.
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean {
-    const { client, count } = waiter
-    if (client.unchanged !== null || this.volatileCache) return false
-    if (this.raft.role !== 'leader' || this.#forwarder.mustFollow(client)) return false
-    this.#accountForPause()
-    const fill = this.fills.recognize(commands, waiter)
-    const id = this.proposer.proposeSets(commands, count, fill !== null)
-    if (id === null) return false
-    this.#forwarder.accept(waiter, this.batching.requestArrived(client))
-    this.#proposals.trackOwn(id, waiter)
-    if (fill) this.fills.proposed(fill, id)
-    else client.loggedIndex = id.index
-    return true
-  }
-
-  #accountForPause(): void {
-    if (this.raft.role === 'leader') this.raft.accountForPause(this.#io.clock.passedMs())
+    return this.#writePath.write(commands, waiter, true)
   }
 
   /** Call it before asking the read policy about new requests, which may arrive after a pause. */
@@ -494,7 +465,7 @@ export class Replica {
           message.from,
           this.#forwardServer.hasAnyOf(message.from),
         )
-        this.#accountForPause()
+        this.#writePath.accountForPause()
         this.#forwardServer.receive(message)
         break
       case 'readIndex':

@@ -46,40 +46,43 @@ export class UnchangedWrites {
   }
 
   /**
-   * Call it for each write, in order.
-   * @param bytes A canonical command, which may be numbered. Valid only during the call.
-   * @returns false if the caller has to log the write.
+   * @param bytes A canonical command, which may be numbered.
+   * @returns null unless the write certainly changes nothing, and need not be logged.
    */
-  take(bytes: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): boolean {
-    const { client } = waiter
+  replyTo(bytes: Buffer, { client, mayBeUnlogged }: Waiter): string | null {
+    if (!mayBeUnlogged) return null
     const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
     const command = once ? bytes.subarray(once.end) : bytes
-    const predecessor = once && predecessorOf(once, client)
-    const mayTry = waiter.mayBeUnlogged && predecessor !== 'refused' && !hasVerb(command, 'set')
-    const reply = mayTry ? this.#replyTo(command, once, predecessor !== null, client) : null
-    // The log would refuse it too, but only after a sync: its predecessor has left no record.
-    const isOrphan = reply === null && predecessor !== null && client.unchanged === null
-    if (reply === null && !isOrphan) {
-      this.#logAll(client)
-      return false
-    }
+    if (hasVerb(command, 'set')) return null
+    const predecessor = predecessorOf(bytes, client)
+    return predecessor === 'refused'
+      ? null
+      : this.#evaluate(command, once, predecessor !== null, client)
+  }
+
+  /** Sends the reply once it is confirmed. @param bytes Valid only during the call. */
+  confirm(bytes: Buffer, waiter: Waiter, reply: string, nowMs: number, deadlineMs?: number): void {
     const { forwarder, parts, reads } = this.#options
+    const { client } = waiter
     forwarder.accept(waiter, nowMs, deadlineMs)
-    if (once) client.lastUnlogged = { once, fate: reply === null ? 'refused' : 'unchanged' }
-    if (reply === null) {
-      forwarder.tell(waiter, { kind: 'applied', reply: OUT_OF_ORDER, index: 0 })
-      return true
-    }
+    if (isOnceAt(bytes, 0)) client.lastUnlogged = { once: readOnce(bytes, 0), fate: 'unchanged' }
     const write = { command: Buffer.from(bytes), waiter, reply, term: parts.raft.term, nowMs }
     client.unchanged ??= []
     client.unchanged.push(write)
     const reader = readerOf((failure) => this.#settle(write, failure), client, NO_KEYS)
     reads.add({ ...reader, deadlineMs: waiter.deadlineMs, isWrite: true })
-    return true
+  }
+
+  /** Answers a numbered write whose predecessor has left no record. */
+  refuse(bytes: Buffer, waiter: Waiter, nowMs: number): void {
+    const { forwarder } = this.#options
+    forwarder.accept(waiter, nowMs)
+    waiter.client.lastUnlogged = { once: readOnce(bytes, 0), fate: 'refused' }
+    forwarder.tell(waiter, { kind: 'applied', reply: OUT_OF_ORDER, index: 0 })
   }
 
   /** Logs the connection's writes that still wait for their confirmation. */
-  #logAll(client: ClientState): void {
+  logAll(client: ClientState): void {
     if (client.unchanged === null) return
     for (const { command, waiter, nowMs } of takeAll(client)) {
       this.#options.forwarder.write(command, waiter, nowMs, waiter.deadlineMs)
@@ -87,7 +90,7 @@ export class UnchangedWrites {
   }
 
   /** @returns null unless the write certainly changes nothing. */
-  #replyTo(
+  #evaluate(
     bytes: Buffer,
     once: Once | null,
     isChained: boolean,
@@ -140,7 +143,7 @@ export class UnchangedWrites {
     // A later leader's confirmation says nothing about what this server's log lacked.
     const isLeading = parts.raft.role === 'leader' && parts.raft.term === unchanged[0]?.term
     if (!isLeading) {
-      this.#logAll(client)
+      this.logAll(client)
       return parts.wake()
     }
     const confirmed = unchanged.splice(0, unchanged.indexOf(write) + 1)
@@ -159,8 +162,13 @@ function takeAll(client: ClientState): readonly UnchangedWrite[] {
 }
 
 /** What became of the write that this one must follow; null unless that is known to be unlogged. */
-function predecessorOf({ session, after }: Once, { lastUnlogged }: ClientState) {
-  const isSame = lastUnlogged?.once.session === session && lastUnlogged.once.number === after
+export function predecessorOf(
+  bytes: Buffer,
+  { lastUnlogged }: ClientState,
+): 'unchanged' | 'refused' | null {
+  if (!lastUnlogged || !isOnceAt(bytes, 0)) return null
+  const { session, after } = readOnce(bytes, 0)
+  const isSame = lastUnlogged.once.session === session && lastUnlogged.once.number === after
   return isSame ? lastUnlogged.fate : null
 }
 

@@ -139,7 +139,7 @@ export class VolatileCache {
 
   // ---------------------------------------------------------------- writes
 
-  /** Whether `take` would answer this write at once. @param bytes A command, which may be numbered. */
+  /** Whether this write belongs to the cache. @param bytes A command, which may be numbered. */
   accepts(bytes: Buffer): boolean {
     this.#follow()
     const { machine: logged, unapplied } = this.#parts
@@ -162,21 +162,18 @@ export class VolatileCache {
     return rejectionOf(command, this.machine.look(command.key)) === null
   }
 
-  /**
-   * Call it for each write. If it `accepts` the write, the connection must have none in flight.
-   * @param bytes Valid only during the call.
-   * @returns what the caller has to log; null if nothing.
-   */
-  take(bytes: Buffer, waiter: Waiter): Buffer | null {
-    this.refreshTime()
+  /** Applies and answers a write that the cache `accepts`. @param bytes Valid only during the call. */
+  write(bytes: Buffer, waiter: Waiter): void {
     const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
-    if (!this.accepts(bytes)) return afterChecked(bytes, once, this.machine)
-    const { metrics } = this.#options
-    waiter.arrivedUs = metrics.at(this.#tickedMs)
+    waiter.arrivedUs = this.#options.metrics.at(this.#tickedMs)
     const line = once ? bytes.subarray(once.end) : bytes
     if (hasVerb(line, 'open')) this.#answer(waiter, this.#openSession(line))
     else this.#write(afterChecked(bytes, once, this.#parts.machine), line, waiter)
-    return null
+  }
+
+  /** What to log for any other write, so that its replay does not depend on the cache. */
+  forLog(bytes: Buffer): Buffer {
+    return isOnceAt(bytes, 0) ? afterChecked(bytes, readOnce(bytes, 0), this.machine) : bytes
   }
 
   /**

@@ -33,6 +33,7 @@ import type { ClientPace } from './batch-delay.ts'
 import { LegacyForwarder } from './legacy-forwarder.ts'
 import type { RequestMetrics } from './metrics.ts'
 import { type Leadership, Outbox } from './outbox.ts'
+import { type DeliveryFacts, deliveryOf, type Reused } from './write-policy.ts'
 import type { ClientState, Waiter, Write } from './writes.ts'
 
 /** Refused writes are sent again after this time. */
@@ -83,6 +84,14 @@ export class Forwarder {
   readonly #local: LocalGroup | undefined
   readonly #outbox: Outbox<Write>
   readonly #legacy: LegacyForwarder | undefined
+  readonly #facts: Reused<DeliveryFacts> = {
+    mustFollow: false,
+    leader: null,
+    isTooNew: false,
+    lacksDisk: false,
+    hasSessions: false,
+    isOutboxFull: false,
+  }
   #count = 0
   /** All writes that were not proposed here and have no outcome yet, by their number. */
   readonly #writes = new IndexRing<Write>()
@@ -173,28 +182,40 @@ export class Forwarder {
   }
 
   #dispatch(write: Write): void {
-    const { leaderId } = this.#leadership
     const { command, waiter } = write
-    const { client } = waiter
-    if (this.mustFollow(client)) {
-      this.#wait(write, 'earlier writes on this connection are waiting for a leader')
-    } else if (this.#isLeader()) {
-      const why = this.#propose(command, waiter, write.number, write.epoch)
-      if (why === null) this.#release(write)
-      else this.#wait(write, why)
-    } else if (leaderId === null) {
-      this.#wait(write, 'no leader is known')
-    } else if (this.#isTooNew(command)) {
-      this.#finish(write, { kind: 'notStored', why: WHY_OLDER })
-    } else if (this.#diskLack && this.#lacksDiskFor(withoutNumber(command))) {
-      this.#finish(write, this.#diskLack.outcome)
-    } else if (this.#hasSessions() && this.#outbox.isFull) {
-      this.#wait(write, 'the leader does not answer')
-    } else if (this.#hasSessions()) {
-      client.numberedCount++
-      write.isNumbered = true
-      this.#outbox.add(write)
-    } else this.#legacy?.add(write, leaderId)
+    switch (deliveryOf(this.#factsOf(write))) {
+      case 'propose': {
+        const why = this.#propose(command, waiter, write.number, write.epoch)
+        return why === null ? this.#release(write) : this.#wait(write, why)
+      }
+      case 'forward':
+        waiter.client.numberedCount++
+        write.isNumbered = true
+        return this.#outbox.add(write)
+      case 'forwardOnce':
+        return this.#legacy?.add(write, this.#leadership.leaderId as ServerId)
+      case 'awaitEarlier':
+        return this.#wait(write, 'earlier writes on this connection are waiting for a leader')
+      case 'awaitLeader':
+        return this.#wait(write, 'no leader is known')
+      case 'awaitOutbox':
+        return this.#wait(write, 'the leader does not answer')
+      case 'refuseTooNew':
+        return this.#finish(write, { kind: 'notStored', why: WHY_OLDER })
+      case 'refuseNoDisk':
+        return this.#finish(write, this.#diskLack?.outcome as WriteOutcome)
+    }
+  }
+
+  #factsOf({ command, waiter }: Write): DeliveryFacts {
+    const facts = this.#facts
+    facts.mustFollow = this.mustFollow(waiter.client)
+    facts.leader = this.#isLeader() ? 'self' : this.#knowsLeader ? 'other' : null
+    facts.isTooNew = this.#isTooNew(command)
+    facts.lacksDisk = this.#diskLack !== null && this.#lacksDiskFor(withoutNumber(command))
+    facts.hasSessions = this.#hasSessions()
+    facts.isOutboxFull = this.#outbox.isFull
+    return facts
   }
 
   /** An older leader would log a refused `set` unchecked, and its `store verify` would reject it. */
