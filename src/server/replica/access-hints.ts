@@ -4,16 +4,18 @@
  */
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<Parts, 'clocks' | 'machine' | 'options' | 'raft'>
+
 /** With the longest group ID and with encryption, this many fit in a datagram. */
 const MESSAGE_HASHES = 80
 /** Hints that do not fill a message are sent at most this often. */
 const INTERVAL_MS = 5
 
 export class AccessHints {
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   #dueMs = 0
 
-  constructor(parts: Parts) {
+  constructor(parts: UsedParts) {
     this.#parts = parts
   }
 

@@ -24,6 +24,21 @@ import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<
+  Parts,
+  | 'clocks'
+  | 'conditions'
+  | 'files'
+  | 'isStopped'
+  | 'machine'
+  | 'members'
+  | 'options'
+  | 'raft'
+  | 'tick'
+  | 'voteTransfer'
+  | 'wake'
+>
+
 /** How far a backup's time may be ahead of the leader's clock, as after a failover. */
 const BACKUP_AHEAD_MS_MAX = 60_000
 
@@ -50,10 +65,10 @@ export class Admin {
     conflictsWith(lists: EvictionLists): boolean
     prepare(lists: EvictionLists, commit: () => Changed): Changed | null
   } | null = null
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   #onDeposed = (): void => {}
 
-  constructor(parts: Parts) {
+  constructor(parts: UsedParts) {
     this.#parts = parts
   }
 

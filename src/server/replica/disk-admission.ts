@@ -21,14 +21,16 @@ import type { Parts } from './parts.ts'
 import { evictableItem } from './reclaimer.ts'
 import type { StaleCache } from './stale-cache.ts'
 
+type UsedParts = Pick<Parts, 'conditions' | 'disk' | 'keystore' | 'machine' | 'raft' | 'unapplied'>
+
 const REFUSED = lackOutcome('disk')
 const REFUSED_WITH_CACHE: WriteOutcome = { ...REFUSED, hasCache: true }
 
 export class DiskAdmission {
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   readonly #staleCache: StaleCache
 
-  constructor(parts: Parts, staleCache: StaleCache) {
+  constructor(parts: UsedParts, staleCache: StaleCache) {
     this.#staleCache = staleCache
     this.#parts = parts
   }

@@ -32,6 +32,8 @@ import type { Waiter } from '../requests/writes.ts'
 import type { Parts } from './parts.ts'
 import { ByEntry } from './unapplied.ts'
 
+type UsedParts = Pick<Parts, 'clocks' | 'machine' | 'raft' | 'unapplied'>
+
 /** While the unapplied entries are larger or older than this, fills wait like other writes. */
 const UNAPPLIED_BYTES_MAX = 4 * MIB
 const UNAPPLIED_MS_MAX = 500
@@ -50,7 +52,7 @@ interface ProposedFill extends Fill {
 }
 
 export class Fills implements PendingFills {
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   readonly #proposals: Proposals
   /** The term to which the fields below belong. */
   #term = 0
@@ -69,7 +71,7 @@ export class Fills implements PendingFills {
   /** The pending fills that were read, and their entries. Their items count as read once applied. */
   readonly #read = new Map<string, number>()
 
-  constructor(parts: Parts, proposals: Proposals) {
+  constructor(parts: UsedParts, proposals: Proposals) {
     this.#parts = parts
     this.#proposals = proposals
   }

@@ -16,6 +16,22 @@ import { lostServerStatuses } from '../members/losses.ts'
 import { SILENT_MS } from '../members/membership.ts'
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<
+  Parts,
+  | 'clocks'
+  | 'conditions'
+  | 'disk'
+  | 'files'
+  | 'keystore'
+  | 'logMemory'
+  | 'machine'
+  | 'members'
+  | 'options'
+  | 'raft'
+  | 'store'
+  | 'stores'
+>
+
 /** The parts of the process's resident memory, in bytes. The names appear in `stats` and metrics. */
 export type MemoryUse = Readonly<
   Record<'items' | 'dead' | 'snapshot' | 'buffers' | 'other', number>
@@ -26,9 +42,9 @@ export class ReplicaInfo {
   /** How many terms with a known leader this process has seen. */
   leaderCount = 0
   #countedTerm = 0
-  readonly #parts: Parts
+  readonly #parts: UsedParts
 
-  constructor(parts: Parts) {
+  constructor(parts: UsedParts) {
     this.#parts = parts
   }
 
@@ -141,7 +157,7 @@ export class ReplicaInfo {
 
 type Standing = Omit<MemberStatus, 'id' | 'cip' | 'cport' | 'sip' | 'sport' | 'voter' | 'cluster'>
 
-function ownStatus({ raft, machine, members, conditions }: Parts): Standing {
+function ownStatus({ raft, machine, members, conditions }: UsedParts): Standing {
   const isLeader = raft.role === 'leader'
   return {
     role: raft.role,
@@ -157,7 +173,7 @@ function ownStatus({ raft, machine, members, conditions }: Parts): Standing {
 }
 
 /** Only a leader knows more about the other servers than their addresses. */
-function peerStatus({ raft, members, options }: Parts, id: string): Standing {
+function peerStatus({ raft, members, options }: UsedParts, id: string): Standing {
   const progress = raft.progressOf(id)
   const silentMs = progress ? options.io.clock.monotonicMs() - progress.contactMs : null
   return {

@@ -6,6 +6,25 @@ import { MemoryReturn } from './memory-return.ts'
 import type { Parts } from './parts.ts'
 import type { Timekeeper } from './timekeeper.ts'
 
+type UsedParts = Pick<
+  Parts,
+  | 'catchingUp'
+  | 'clocks'
+  | 'conditions'
+  | 'detached'
+  | 'disk'
+  | 'files'
+  | 'keystore'
+  | 'logDistance'
+  | 'machine'
+  | 'members'
+  | 'options'
+  | 'raft'
+  | 'snapshots'
+  | 'stores'
+  | 'wake'
+>
+
 /** How often a leader checks whether the members should change. */
 const MEMBERSHIP_MS = 100
 /** How often log time is compared with the wall clocks. */
@@ -18,7 +37,7 @@ const WARNING_MS = 600_000
 const UNPROTECTED_MS = 5_000
 
 export class Maintenance {
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   readonly #memoryReturn: MemoryReturn
   readonly #timekeeper: Timekeeper
   #membershipAtMs = 0
@@ -30,7 +49,7 @@ export class Maintenance {
   /** The warning about unprotected keys that was logged last, while it applies. */
   #unprotectedWarning: string | null = null
 
-  constructor(parts: Parts, timekeeper: Timekeeper) {
+  constructor(parts: UsedParts, timekeeper: Timekeeper) {
     this.#parts = parts
     this.#timekeeper = timekeeper
     this.#memoryReturn = new MemoryReturn(parts)

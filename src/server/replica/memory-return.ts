@@ -3,6 +3,8 @@
 import { MIB } from '../../protocol/bytes.ts'
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<Parts, 'options' | 'stores' | 'wake'>
+
 const CHECK_MS = 250
 /** A collection is forced once the garbage exceeds this share of the items plus this amount. */
 const GARBAGE_SHARE = 1 / 16
@@ -12,11 +14,11 @@ const GARBAGE_MS = 10_000
 const GARBAGE_BYTES_MIN = 4 * MIB
 
 export class MemoryReturn {
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   #checkAtMs = 0
   #collectedAtMs = 0
 
-  constructor(parts: Parts) {
+  constructor(parts: UsedParts) {
     this.#parts = parts
   }
 

@@ -7,6 +7,8 @@ import { hashOf } from '../../protocol/key-hash.ts'
 import { MemoryProjection } from '../limits/memory-projection.ts'
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<Parts, 'machine' | 'raft'>
+
 /** A projection, and the part of the log that it covers. */
 interface Progress {
   readonly projection: MemoryProjection
@@ -21,12 +23,12 @@ interface Progress {
 }
 
 export class PendingWrites {
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   readonly #isChosen: (hash: number) => boolean
   #progress: Progress | null = null
 
   /** @param isChosen Whether an item's eviction is in flight, so that its memory counts as free. */
-  constructor(parts: Parts, isChosen: (hash: number) => boolean) {
+  constructor(parts: UsedParts, isChosen: (hash: number) => boolean) {
     this.#isChosen = isChosen
     this.#parts = parts
   }

@@ -42,6 +42,23 @@ import { PendingWrites } from './pending-writes.ts'
 import { evictableItem, type Fit, Reclaimer } from './reclaimer.ts'
 import type { StaleCache } from './stale-cache.ts'
 
+type UsedParts = Pick<
+  Parts,
+  | 'catchingUp'
+  | 'clocks'
+  | 'conditions'
+  | 'detached'
+  | 'disk'
+  | 'files'
+  | 'keystore'
+  | 'machine'
+  | 'options'
+  | 'raft'
+  | 'unapplied'
+  | 'volatileItems'
+  | 'wake'
+>
+
 /** The write has to wait, and is sent again. */
 const BUSY: Refusal = { refused: 'busy' }
 
@@ -53,7 +70,7 @@ export class Proposer {
   readonly reclaimer: Reclaimer
   readonly lastResort: LastResort
   readonly disk: DiskAdmission
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   readonly #proposals: () => Proposals
   readonly #raft: Raft<LogEntry>
   readonly #staleCache: StaleCache
@@ -62,7 +79,7 @@ export class Proposer {
   #runCommands: Buffer[] = []
   #runBytes = 0
 
-  constructor(parts: Parts, staleCache: StaleCache, proposals: () => Proposals) {
+  constructor(parts: UsedParts, staleCache: StaleCache, proposals: () => Proposals) {
     this.memoryLimitBytes = (parts.options.limits ?? DEFAULT_LIMITS).memoryBytes
     this.#proposals = proposals
     this.#parts = parts

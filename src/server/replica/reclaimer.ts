@@ -24,6 +24,8 @@ import { configProtocol } from '../raft/config.ts'
 import type { EntryId } from '../raft/types.ts'
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<Parts, 'machine' | 'raft'>
+
 /** Whether a write fits: now, once the entries in flight have been applied, or not at all. */
 export type Fit = 'now' | 'soon' | 'never'
 
@@ -61,7 +63,7 @@ interface Pending {
 export class Reclaimer {
   /** Called with the evictable items whose eviction is proposed. */
   onEvicting: (victims: readonly ChosenVictim[]) => void = () => {}
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   readonly #propose: (line: Buffer) => EntryId | null
   readonly #pending: Pending[] = []
   #pendingBytes = 0
@@ -73,7 +75,7 @@ export class Reclaimer {
   #examined = { timeMs: 0, count: 0 }
 
   /** @param propose Proposes one command; returns null if Raft refuses it. */
-  constructor(parts: Parts, propose: (line: Buffer) => EntryId | null) {
+  constructor(parts: UsedParts, propose: (line: Buffer) => EntryId | null) {
     this.#parts = parts
     this.#propose = propose
   }

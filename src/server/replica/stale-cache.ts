@@ -12,8 +12,10 @@ import { markStale } from '../log/stale-mark.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<Parts, 'disk' | 'machine' | 'options' | 'raft'>
+
 export class StaleCache {
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   /** The entries up to this index may invalidate any evictable item. */
   #untilIndex = 0
   /** Whether the entry that is being proposed evicts all items. */
@@ -27,7 +29,7 @@ export class StaleCache {
   #isMarked: boolean
   #marking: Promise<void> | null = null
 
-  constructor(parts: Parts, isMarked: boolean) {
+  constructor(parts: UsedParts, isMarked: boolean) {
     this.#parts = parts
     this.#isMarked = isMarked
     this.#lostAfterIndex = isMarked ? parts.raft.log.lastIndex : null

@@ -7,17 +7,19 @@ import type { ConditionReport } from '../peers/peer-messages.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<Parts, 'conditions' | 'files' | 'machine' | 'raft' | 'snapshots' | 'tick'>
+
 /** How often the leader logs the time while any item is due, and while items can merely expire. */
 const DUE_MS = 1_000
 const IDLE_MS = 600_000
 
 export class Timekeeper {
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   readonly #emptyCache: () => void
   /** What a leader has reported last. */
   #isLeaderStopped = false
 
-  constructor(parts: Parts, emptyCache: () => void) {
+  constructor(parts: UsedParts, emptyCache: () => void) {
     this.#emptyCache = emptyCache
     this.#parts = parts
   }

@@ -29,10 +29,12 @@ import { type Reads, readerOf } from '../requests/reads.ts'
 import type { ClientState, UnchangedWrite, Waiter } from '../requests/writes.ts'
 import type { Parts } from './parts.ts'
 
+type UsedParts = Pick<Parts, 'machine' | 'raft' | 'unapplied' | 'wake'>
+
 const NO_KEYS = () => []
 
 export interface UnchangedWritesOptions {
-  readonly parts: Parts
+  readonly parts: UsedParts
   readonly policy: ReadPolicy
   readonly reads: Reads
   readonly forwarder: Forwarder

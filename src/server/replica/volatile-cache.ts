@@ -39,6 +39,11 @@ import type { Proposer } from './proposer.ts'
 import { Transit } from './transit.ts'
 import { VolatileMemory } from './volatile-memory.ts'
 
+type UsedParts = Pick<
+  Parts,
+  'clocks' | 'conditions' | 'files' | 'machine' | 'options' | 'raft' | 'tick' | 'unapplied' | 'wake'
+>
+
 /** CAS uniques lie above those of the log, in a range for each term. */
 const FIRST_UNIQUE = 2 ** 52
 const UNIQUES_PER_TERM = 2 ** 36
@@ -46,7 +51,7 @@ const TERMS = 2 ** 16
 const FLUSH = Buffer.from('flush_all\r\n')
 
 export interface VolatileCacheOptions {
-  readonly parts: Parts
+  readonly parts: UsedParts
   readonly metrics: RequestMetrics
   readonly proposer: Proposer
   /** Logs a client's write. */
@@ -63,7 +68,7 @@ export class VolatileCache {
   readonly listChange: ListChange
   readonly #memory: VolatileMemory
   readonly #options: VolatileCacheOptions
-  readonly #parts: Parts
+  readonly #parts: UsedParts
   /** What this cache has last seen of the logged state machine. */
   #config: Config | null = null
   #loggedClearCount: number
