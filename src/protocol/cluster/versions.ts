@@ -80,4 +80,6 @@ export const SINCE = {
   whenFull: 14,
   /** Snapshots, hellos and link checks carry the checksums of the applied entries (history.ts). */
   history: 14,
+  /** A read index names the pending fills, and forwarded fills and unchanged writes need no sync. */
+  followerFills: 14,
 } as const

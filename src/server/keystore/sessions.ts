@@ -290,6 +290,10 @@ export class Sessions {
     return session !== undefined && (number <= session.heard || session.outcomes.has(number))
   }
 
+  has(id: number): boolean {
+    return this.#sessions.has(id)
+  }
+
   /** The last applied run; 0 if there is none. */
   runOf(id: number): number {
     return this.#sessions.get(id)?.run ?? 0

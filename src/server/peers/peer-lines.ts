@@ -6,10 +6,11 @@
  *     heartbeat <term> <commit index> <round>                                       or confirm
  *     heartbeatResp <term> <round>                                              or confirmResp
  *     readIndex <term> <id>
- *     readIndexResp <term> <id> <index>
+ *     readIndexResp <term> <id> <index> [<last index> <hash>…]                  with pending fills
  *     forward <term> [<id> <bytes>]…                                  the commands are the payload
  *     runsAt <term> <session> <heard> <how> <epoch> [<id> <bytes>]…         likewise, in a session
- *         `how` is a bit mask: 1 (retransmission), 2 (outcomes must include values)
+ *         `how` is a bit mask: 1 (retransmission), 2 (outcomes must include values),
+ *         4 (fills may be acknowledged early)
  *     forwardResp, and a line for each: <id> <index> <reply>, or <id> <JSON of another outcome>
  *     runsResp <session>, and the same lines
  *     reads <id> [<key's bytes>]…                                         the keys are the payload
@@ -26,6 +27,7 @@
 import { BRACE, DASH, NINE, PLUS, SPACE, ZERO } from '../../protocol/bytes.ts'
 import { parseCas } from '../../protocol/cas-unique.ts'
 import { isName, parseObject } from '../../protocol/cluster/shape.ts'
+import { PENDING_KEYS_MAX } from '../raft/messages.ts'
 import type { ServerId } from '../raft/types.ts'
 import type {
   Forward,
@@ -54,6 +56,7 @@ const RUNS_RESP = 'runsResp '
 const NOT_READ = 'notRead '
 const AGAIN = 1
 const NEEDS_VALUES = 2
+const ACCEPTS_FILLS = 4
 
 /** @returns null for a message that has no line. */
 export function lineOf(message: PeerMessage): string | null {
@@ -82,14 +85,20 @@ export function lineOf(message: PeerMessage): string | null {
     }
     case 'readIndex':
       return `readIndex ${message.term} ${message.id}`
-    case 'readIndexResp':
-      return `readIndexResp ${message.term} ${message.id} ${message.index}`
+    case 'readIndexResp': {
+      const { term, id, index, pending } = message
+      const line = `readIndexResp ${term} ${id} ${index}`
+      return pending ? `${line} ${pending.last.index} ${pending.hashes.join(' ')}` : line
+    }
     case 'forward': {
       const { term, session } = message
       let line = `forward ${term}`
       if (session) {
-        const { id, heard, isAgain, needsValues, epoch } = session
-        const how = (isAgain ? AGAIN : 0) + (needsValues ? NEEDS_VALUES : 0)
+        const { id, heard, isAgain, needsValues, acceptsFills, epoch } = session
+        const how =
+          (isAgain ? AGAIN : 0) +
+          (needsValues ? NEEDS_VALUES : 0) +
+          (acceptsFills ? ACCEPTS_FILLS : 0)
         line = `runsAt ${term} ${id} ${heard} ${how} ${epoch}`
       }
       for (const { id, command } of message.requests) line += ` ${id} ${command.length}`
@@ -98,7 +107,8 @@ export function lineOf(message: PeerMessage): string | null {
     case 'forwardResp': {
       let lines = message.session ? RUNS_RESP + message.session : FORWARD_RESP
       for (const { id, outcome } of message.results) {
-        const isPlain = outcome.kind === 'applied' && outcome.item === undefined
+        const isPlain =
+          outcome.kind === 'applied' && outcome.item === undefined && !outcome.isProvisional
         const rest = isPlain
           ? `${outcome.index} ${outcome.reply}`
           : JSON.stringify(encodeOutcome(outcome))
@@ -191,14 +201,28 @@ function read(words: Words, route: StreamEnds, payload: Buffer): PeerMessage | n
     }
     case 'readIndex':
       return { type, from, to, term, id: words.count() }
-    case 'readIndexResp':
-      return { type, from, to, term, id: words.count(), index: words.count() }
+    case 'readIndexResp': {
+      const [id, index] = [words.count(), words.count()]
+      if (words.isAtEnd) return { type, from, to, term, id, index }
+      const last = { term, index: words.count() }
+      const hashes = [words.count()]
+      while (!words.isAtEnd && hashes.length < PENDING_KEYS_MAX) hashes.push(words.count())
+      return { type, from, to, term, id, index, pending: { last, hashes } }
+    }
     case 'forward':
       return readForward(words, { type, from, to, term }, payload)
     case 'runsAt': {
       const [id, heard, how, epoch] = [words.count(), words.count(), words.count(), words.count()]
       const isAgain = (how & AGAIN) !== 0
-      const session = { id, heard, isAgain, needsValues: (how & NEEDS_VALUES) !== 0, epoch }
+      const acceptsFills = (how & ACCEPTS_FILLS) !== 0 || undefined
+      const session = {
+        id,
+        heard,
+        isAgain,
+        needsValues: (how & NEEDS_VALUES) !== 0,
+        acceptsFills,
+        epoch,
+      }
       return readForward(words, { type: 'forward', from, to, term, session }, payload)
     }
     case 'reads':

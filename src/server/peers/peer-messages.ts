@@ -111,6 +111,8 @@ export interface SenderSession {
   readonly isAgain: boolean
   /** Whether outcomes must include the values read. A member with the group's data needs none. */
   readonly needsValues: boolean
+  /** Whether the fills in these batches may be acknowledged before they are durable. */
+  readonly acceptsFills?: boolean | undefined
   /** The receiver's range epoch, as the sender knew it when the writes arrived (shard-map.ts). */
   readonly epoch: number
 }

@@ -38,6 +38,8 @@ const APPLIED = {
   reply: isText,
   /** The command's sequence number, which is also the CAS unique that it assigns. */
   index: isCount,
+  /** A fill that is not durable yet, or a write that was not logged. */
+  isProvisional: optional(isBoolean),
 }
 
 /** The write will never be applied. If `lacks` is set, `why` is memcached's own error text. */
@@ -63,8 +65,6 @@ type EncodedOutcome = Checked<typeof isEncodedOutcome>
 export type WriteOutcome =
   | (Shaped<typeof APPLIED> & {
       readonly item?: ItemReply | undefined
-      /** A fill that is not durable yet, or a write that was not logged. Not sent to servers. */
-      readonly isProvisional?: true
     })
   | (Shaped<typeof NOT_STORED> & {
       /** The key has migrated: retry on its new shard. Never sent between servers. */
@@ -76,7 +76,8 @@ export type WriteOutcome =
 /** Encodes everything except the item's value. */
 export function encodeOutcome(outcome: WriteOutcome): EncodedOutcome {
   if (outcome.kind !== 'applied') return outcome
-  const { kind, reply, index, item } = outcome
+  const { kind, reply, index, item, isProvisional } = outcome
+  if (isProvisional) return { kind, reply, index, isProvisional }
   if (!item) return { kind, reply, index }
   const { value, casUnique, ...rest } = item
   const mark = value ? { hasValue: true as const } : {}

@@ -4,12 +4,16 @@ import {
   isBoolean,
   isCount,
   isName,
+  listOf,
   type MessageOf,
   oneOf,
   optional,
   shaped,
 } from '../../protocol/cluster/shape.ts'
 import { ENTRY_ID, type Entry } from './types.ts'
+
+export const PENDING_KEYS_MAX = 256
+const isPendingKeys = shaped({ last: shaped(ENTRY_ID), hashes: listOf(isCount, PENDING_KEYS_MAX) })
 
 /** The fields of every message between servers, apart from `type`. */
 export const ENVELOPE = { from: isName, to: isName }
@@ -72,8 +76,9 @@ export const RAFT_FRAMES = {
    */
   confirm: HEARTBEAT,
   confirmResp: HEARTBEAT_RESP,
-  readIndex: { ...IN_TERM, id: isCount },
-  readIndexResp: { ...IN_TERM, id: isCount, index: isCount },
+  /** The leader's driver adds `pending`, which the response repeats. */
+  readIndex: { ...IN_TERM, id: isCount, pending: optional(isPendingKeys) },
+  readIndexResp: { ...IN_TERM, id: isCount, index: isCount, pending: optional(isPendingKeys) },
 }
 
 type RaftShapes = typeof RAFT_DATAGRAMS & typeof RAFT_FRAMES

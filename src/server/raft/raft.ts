@@ -43,7 +43,6 @@ import type {
   HeartbeatResp,
   Message,
   PreVote,
-  ReadIndex,
   Vote,
 } from './messages.ts'
 import { PROBE_BYTES_MAX, Progress } from './progress.ts'
@@ -537,12 +536,14 @@ export class Raft<E extends Entry> {
   /**
    * Requests the index at which a read is linearizable. The result appears in `Ready.readStates`
    * with this `id`, or never if the leader changes meanwhile.
+   * @param witness A follower that has been in this leader's term since the request began.
    * @returns false if no leader is known.
    */
-  readIndex(id: number): boolean {
+  readIndex(id: number, witness?: ServerId): boolean {
     const from = this.id
     const to = this.#leaderId
-    if (this.#role === 'leader') this.#reads.add({ from, id })
+    if (this.#role === 'leader' && witness) this.#confirmRead({ from, id }, witness)
+    else if (this.#role === 'leader') this.#reads.add({ from, id })
     else if (to === null) return false
     else this.#send({ type: 'readIndex', from, to, term: this.#term, id })
     return true
@@ -718,11 +719,11 @@ export class Raft<E extends Entry> {
       case 'confirmResp':
         return this.#handleHeartbeatResp(message)
       case 'readIndex':
-        if (this.#role === 'leader') this.#handleReadIndex(message)
+        if (this.#role === 'leader') this.#confirmRead(message, message.from)
         return
       case 'readIndexResp':
         this.#commitTo(Math.min(message.index, this.#matchedIndex))
-        this.#readStates.push({ id: message.id, index: message.index })
+        this.#readStates.push({ id: message.id, index: message.index, pending: message.pending })
         return
     }
   }
@@ -1426,8 +1427,7 @@ export class Raft<E extends Entry> {
    * The request shows that the follower still followed this leader after its reads arrived. If the
    * two servers form a quorum, as with three voters, no heartbeat round is needed.
    */
-  #handleReadIndex({ from, id }: ReadIndex): void {
-    const read = { from, id }
+  #confirmRead(read: PendingRead, from: ServerId): void {
     const isConfirmed = isQuorum(this.config, (voter) => voter === this.id || voter === from)
     if (isConfirmed && this.#hasCommittedOwn) this.#answerReads([read], this.log.commitIndex)
     else this.#reads.add(read)
@@ -1439,9 +1439,18 @@ export class Raft<E extends Entry> {
   }
 
   #answerReads(reads: readonly PendingRead[], index: number): void {
-    for (const { from: to, id } of reads) {
+    for (const { from: to, id, pending } of reads) {
       if (to === this.id) this.#readStates.push({ id, index })
-      else this.#send({ type: 'readIndexResp', from: this.id, to, term: this.#term, id, index })
+      else
+        this.#send({
+          type: 'readIndexResp',
+          from: this.id,
+          to,
+          term: this.#term,
+          id,
+          index,
+          ...(pending && { pending }),
+        })
     }
   }
 

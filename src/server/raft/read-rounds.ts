@@ -6,11 +6,12 @@
  * round is in flight at a time, covering only the reads that arrived before it started. Reads under
  * a lease need no round.
  */
-import type { ServerId } from './types.ts'
+import type { PendingKeys, ServerId } from './types.ts'
 
 export interface PendingRead {
   readonly from: ServerId
   readonly id: number
+  readonly pending?: PendingKeys | undefined
 }
 
 export class ReadRounds {

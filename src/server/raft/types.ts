@@ -95,10 +95,17 @@ export interface HardState {
   readonly vote: ServerId
 }
 
+/** Keys that a read index does not cover: they have acknowledged writes up to the entry `last`. */
+export interface PendingKeys {
+  readonly last: EntryId
+  readonly hashes: readonly number[]
+}
+
 /** A read may be served once this server has applied up to `index`. */
 export interface ReadState {
   readonly id: number
   readonly index: number
+  readonly pending?: PendingKeys | undefined
 }
 
 /** Asks the driver for entries that a peer needs and that are no longer in memory. */

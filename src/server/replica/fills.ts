@@ -4,6 +4,7 @@
  *
  * The reply waits only for a confirmation of this leader's term. From then on the fill is pending:
  * until it is applied or certain to be lost, read-policy.ts decides how its key is read.
+ * A follower learns of the pending fills with each read index.
  * No client waits for that entry, so it may be held back to share its sync with the next fills.
  */
 
@@ -23,12 +24,14 @@ import { FILL_ENTRIES_MAX } from '../keystore/cache-state.ts'
 import { expiryOf, isExpired } from '../keystore/expiry.ts'
 import { itemStoredBy } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { EntryId } from '../raft/types.ts'
+import { PENDING_KEYS_MAX } from '../raft/messages.ts'
+import type { EntryId, PendingKeys, ServerId } from '../raft/types.ts'
 import { FetchedItems } from '../requests/fetched-items.ts'
-import type { Proposals } from '../requests/proposals.ts'
+import { AWAITING_FILLS } from '../requests/follower-reads.ts'
+import type { Proposals, RemoteWrite } from '../requests/proposals.ts'
 import type { PendingFills } from '../requests/read-policy.ts'
 import type { Items } from '../requests/read-view.ts'
-import type { Waiter } from '../requests/writes.ts'
+import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { Parts } from './parts.ts'
 import { ByEntry } from './unapplied.ts'
 
@@ -40,7 +43,7 @@ const UNAPPLIED_MS_MAX = 500
 
 /** A write that consists of fills. */
 export interface Fill {
-  readonly waiter: Waiter
+  readonly waiter: Waiter | RemoteWrite
   readonly hashes: readonly number[]
   readonly once: Once | null
 }
@@ -64,7 +67,9 @@ export class Fills implements PendingFills {
   /** The key hashes of the pending fills, and the last entry with any of them. */
   readonly #pending = new ByEntry<number>()
   #lastIndex = 0
-  /** The key hashes of the pending fills that are numbered. */
+  /** The value of `#lastIndex` when this follower last asked the leader to end its hold. */
+  #urgedIndex = 0
+  /** The key hashes of the pending fills that are numbered or forwarded. */
   readonly #numbered = new ByEntry<number>()
   /** The pending fill that was read last, because a read looks up its key several times. */
   #lastRead: FetchedItems | null = null
@@ -101,6 +106,23 @@ export class Fills implements PendingFills {
     return this.#parts.unapplied.hasAny(hashes) ? null : { waiter, hashes, once }
   }
 
+  /**
+   * The same for a forwarded batch that is certain to be applied with its entry.
+   * @returns for each command the hash of its key, or null unless the command is a fill.
+   */
+  recognizeRun(commands: readonly Buffer[], epoch: number): (number | null)[] {
+    if (!this.#parts.machine.isCacheMode || !this.#isLogSettled) return []
+    this.#forgetSettled()
+    const hashes = commands.map((command) => hashOfCommand(withoutNumber(command)))
+    return commands.map((command, at) => {
+      const hash = hashes[at] ?? null
+      if (hash === null || specAt(command)?.effect !== 'creates') return null
+      if (hashes.indexOf(hash) < at || !this.#isFill(parseCommand(command), hash, epoch))
+        return null
+      return this.#parts.unapplied.hasAny([hash]) ? null : hash
+    })
+  }
+
   /** Whether the applied state has this term and the latest configuration, and is not far behind. */
   get #isLogSettled(): boolean {
     const { raft, machine, unapplied } = this.#parts
@@ -130,15 +152,16 @@ export class Fills implements PendingFills {
   /** Call it once the write is proposed and tracked. Asks for the confirmation of the term. */
   proposed(fill: Fill, id: EntryId): void {
     const { raft, machine } = this.#parts
+    const { waiter } = fill
     if (id.index > machine.appliedIndex + FILL_ENTRIES_MAX) {
-      fill.waiter.client.loggedIndex = id.index
+      if ('client' in waiter) waiter.client.loggedIndex = id.index
       return
     }
     this.#term = id.term
     const sequence = machine.sequenceOf(id.index, this.#proposals.commandCountOf(id) - 1)
     if (fill.once) this.#numbers.add(`${fill.once.session} ${fill.once.number}`, id.index)
     this.#unconfirmed.set(--this.#lastId, { ...fill, id, sequence })
-    raft.readIndex(this.#lastId)
+    raft.readIndex(this.#lastId, 'from' in waiter ? waiter.from : undefined)
   }
 
   /**
@@ -151,13 +174,13 @@ export class Fills implements PendingFills {
     // This confirmation also holds for the earlier fills of the connection, which must appear first.
     for (const [earlierId, { waiter }] of this.#unconfirmed) {
       if (earlierId === readId) break
-      if (waiter.client === fill.waiter.client) this.confirmed(earlierId)
+      if (senderOf(waiter) === senderOf(fill.waiter)) this.confirmed(earlierId)
     }
     this.#unconfirmed.delete(readId)
     const { id, waiter, hashes, sequence: index } = fill
     if (!this.isLeading || !this.#proposals.isAwaiting(id, waiter)) return
     for (const hash of hashes) this.#pending.add(hash, id.index)
-    if (fill.once) for (const hash of hashes) this.#numbered.add(hash, id.index)
+    if (fill.once || 'from' in waiter) for (const hash of hashes) this.#numbered.add(hash, id.index)
     this.#lastRead = null
     this.#lastIndex = Math.max(this.#lastIndex, id.index)
     this.#proposals.answerEarly(id, waiter, {
@@ -173,6 +196,30 @@ export class Fills implements PendingFills {
   get lastIndex(): number {
     if (!this.#pending.isEmpty) this.#forgetSettled()
     return this.#pending.isEmpty ? 0 : this.#lastIndex
+  }
+
+  get keys(): PendingKeys | null {
+    const index = this.lastIndex
+    if (index === 0 || this.#pending.size > PENDING_KEYS_MAX) return null
+    return { last: { term: this.#term, index }, hashes: this.#pending.values }
+  }
+
+  /** At a follower that has applied the read index with which the leader has named these fills. */
+  learn({ last, hashes }: PendingKeys): void {
+    const { raft, machine } = this.#parts
+    if (raft.log.termAt(machine.appliedIndex) > last.term) return
+    this.#forgetSettled()
+    this.#term = last.term
+    for (const hash of hashes) this.#pending.add(hash, last.index)
+    this.#lastIndex = Math.max(this.#lastIndex, last.index)
+  }
+
+  /** Tells the leader that a read waits here, so that it ends its hold. @returns whether it did. */
+  urgeLeader(): boolean {
+    const { lastIndex } = this
+    if (lastIndex === 0 || lastIndex === this.#urgedIndex || this.isLeading) return false
+    this.#urgedIndex = lastIndex
+    return this.#parts.raft.readIndex(AWAITING_FILLS)
   }
 
   get isLeading(): boolean {
@@ -228,4 +275,8 @@ export class Fills implements PendingFills {
     this.#unconfirmed.clear()
     this.#lastIndex = 0
   }
+}
+
+function senderOf(waiter: Fill['waiter']): ClientState | ServerId {
+  return 'from' in waiter ? waiter.from : waiter.client
 }

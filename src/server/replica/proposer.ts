@@ -33,7 +33,7 @@ import {
 import { configProtocol, mayGroup } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, Pace } from '../raft/types.ts'
-import type { ProposedRun } from '../requests/forward-server.ts'
+import type { AdmittedRun } from '../requests/forward-server.ts'
 import type { Proposals } from '../requests/proposals.ts'
 import { DiskAdmission } from './disk-admission.ts'
 import { LastResort } from './last-resort.ts'
@@ -75,7 +75,7 @@ export class Proposer {
   readonly #raft: Raft<LogEntry>
   readonly #staleCache: StaleCache
   readonly #pendingWrites: PendingWrites
-  /** The commands accepted so far by `proposeRun`, and the most memory that they can take. */
+  /** The commands accepted so far by `admitRun`, and the most memory that they can take. */
   #runCommands: Buffer[] = []
   #runBytes = 0
 
@@ -136,16 +136,16 @@ export class Proposer {
     return Buffer.isBuffer(ready) ? this.#raft.propose({ kind: 'command', command: ready }) : ready
   }
 
-  /** Proposes a forwarded batch as one entry. A refused command is replaced by `void`. */
-  proposeRun(run: Run, commands: readonly Buffer[], epoch: number): ProposedRun {
-    if (this.#isThrottled()) return { id: BUSY, refusals: [] }
-    const parts: Buffer[] = [Buffer.from(runLine(run))]
+  /** Like `admit`, for a forwarded batch. @returns null if the batch has to wait. */
+  admitRun(commands: readonly Buffer[], epoch: number): AdmittedRun | null {
+    if (this.#isThrottled()) return null
+    const admitted: Buffer[] = []
     const refusals: (WriteOutcome | null)[] = []
     for (const command of commands) {
       const ready = this.#prepare(command, true, epoch)
       if ('refused' in ready) break
       const isRefused = 'kind' in ready
-      parts.push(isRefused ? VOID : ready)
+      admitted.push(isRefused ? VOID : ready)
       refusals.push(isRefused ? ready : null)
       if (isRefused) continue
       this.#runCommands.push(ready)
@@ -154,12 +154,16 @@ export class Proposer {
     this.#pendingWrites.endBatch()
     this.#runCommands = []
     this.#runBytes = 0
-    if (refusals.length < commands.length) return { id: BUSY, refusals: [] }
-    const joined = Loan.join(parts)
+    return refusals.length < commands.length ? null : { commands: admitted, refusals }
+  }
+
+  /** Proposes an admitted batch as one entry. */
+  proposeRun(run: Run, commands: readonly Buffer[], pace?: Pace): EntryId | Refusal {
+    const joined = Loan.join([Buffer.from(runLine(run)), ...commands])
     const count = Math.max(1, commands.length)
-    const id = this.#raft.propose({ kind: 'command', command: joined.bytes, count })
+    const id = this.#raft.propose({ kind: 'command', command: joined.bytes, count, pace })
     joined.release() // the entry has a copy
-    return { id, refusals }
+    return id
   }
 
   /** Whether writes must wait so that a returning follower can catch up. */

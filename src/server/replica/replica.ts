@@ -190,6 +190,7 @@ export class Replica {
       machine,
       proposer,
       proposals,
+      fills: this.fills,
       onOwnOutcomes: (message) => {
         forwarder.receiveOutcomes(message)
         this.router?.receive(message)
@@ -214,12 +215,13 @@ export class Replica {
       isTimeStopped: () => this.#timekeeper.isStopped,
       isCacheSuspected: () => this.#staleCache.isSuspected,
     })
-    this.#followerReads = new FollowerReads(this.policy)
+    this.#followerReads = new FollowerReads(this.policy, (request) => raft.step(request))
     this.#reads = new Reads({
       firstId,
       policy: this.policy,
       ask: (id) => raft.readIndex(id),
       onDelayed: () => this.#endHold(),
+      onPending: (pending) => this.fills.learn(pending),
       onRefused: () => this.metrics.refuse('disk', 1),
       onServed: ({ pace, arrivedUs = 0 }) => {
         this.metrics.read(arrivedUs)
@@ -228,7 +230,13 @@ export class Replica {
       },
     })
     const { policy, fills, batching } = this
-    const unchangedWrites = new UnchangedWrites({ parts, policy, reads: this.#reads, forwarder })
+    const unchangedWrites = new UnchangedWrites({
+      parts,
+      policy,
+      reads: this.#reads,
+      forwarder,
+      proposals,
+    })
     this.#writePath = new WritePath({
       parts,
       batching,
@@ -334,7 +342,7 @@ export class Replica {
   }
 
   #endHold(): void {
-    if (this.raft.endHold()) this.#wake()
+    if (this.raft.endHold() || this.fills.urgeLeader()) this.#wake()
   }
 
   /** As the leader: proposes lines that no client waits for. Returns false, with no effect, if refused. */
@@ -471,7 +479,7 @@ export class Replica {
       case 'readIndex':
         this.batching.followerRequestArrived(message.from, true)
         this.#parts.tick()
-        if (this.#followerReads.add(() => this.raft.step(message))) this.#endHold()
+        if (this.#followerReads.add(message)) this.#endHold()
         break
       case 'forwardResp':
         this.#forwarder.receiveOutcomes(message)
@@ -623,8 +631,8 @@ export class Replica {
           this.#sendAll(ready.messages)
         }
         this.#apply(ready.committed)
-        for (const { id, index } of ready.readStates) {
-          this.#reads.indexKnown(id, index)
+        for (const { id, index, pending } of ready.readStates) {
+          this.#reads.indexKnown(id, index, pending)
           this.fills.confirmed(id)
           if (this.raft.role !== 'leader') this.#noteCommitted(index)
         }

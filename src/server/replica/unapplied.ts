@@ -22,6 +22,14 @@ export class ByEntry<T> {
     return this.#indexes.size === 0
   }
 
+  get size(): number {
+    return this.#indexes.size
+  }
+
+  get values(): T[] {
+    return [...this.#indexes.keys()]
+  }
+
   add(value: T, index: number): void {
     if (index <= this.indexOf(value)) return
     this.#indexes.set(value, index)

@@ -1,12 +1,14 @@
 /**
- * The leader answers a write that would change nothing like a read, and logs nothing.
+ * Answers a write that would change nothing like a read, and logs nothing.
  *
- * The write is evaluated on arrival, while the log holds nothing that could alter its reply. The
- * reply then waits for a confirmation of the same term. Until then the write can still be logged
+ * The leader evaluates the write on arrival, while its log holds nothing that could alter the reply,
+ * and then waits for a confirmation of the same term. A follower's first evaluation is only a guess:
+ * it gets a read index, and evaluates the write again. Until then the write can still be logged
  * instead, which keeps it ahead of its connection's next logged write.
  */
 
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hasKey } from '../../protocol/commands/command-shard.ts'
 import { type Command, parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
 import { refusalIn } from '../../protocol/commands/refused-sets.ts'
@@ -24,6 +26,8 @@ import type { KeystoreItem } from '../keystore/item.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Forwarder } from '../requests/forwarder.ts'
+import { WHY_OBSOLETE } from '../requests/leader-reads.ts'
+import type { Proposals } from '../requests/proposals.ts'
 import type { ReadPolicy } from '../requests/read-policy.ts'
 import { type Reads, readerOf } from '../requests/reads.ts'
 import type { ClientState, UnchangedWrite, Waiter } from '../requests/writes.ts'
@@ -32,12 +36,15 @@ import type { Parts } from './parts.ts'
 type UsedParts = Pick<Parts, 'machine' | 'raft' | 'unapplied' | 'wake'>
 
 const NO_KEYS = () => []
+/** A follower that falls behind gives the confirmation up; see leader-reads.ts. */
+const NOT_FETCHED = () => 'obsolete' as const
 
 export interface UnchangedWritesOptions {
   readonly parts: UsedParts
   readonly policy: ReadPolicy
   readonly reads: Reads
   readonly forwarder: Forwarder
+  readonly proposals: Proposals
 }
 
 export class UnchangedWrites {
@@ -68,10 +75,17 @@ export class UnchangedWrites {
     const { client } = waiter
     forwarder.accept(waiter, nowMs, deadlineMs)
     if (isOnceAt(bytes, 0)) client.lastUnlogged = { once: readOnce(bytes, 0), fate: 'unchanged' }
-    const write = { command: Buffer.from(bytes), waiter, reply, term: parts.raft.term, nowMs }
+    const term = parts.raft.role === 'leader' ? parts.raft.term : null
+    const write = { command: Buffer.from(bytes), waiter, reply, term, nowMs }
     client.unchanged ??= []
     client.unchanged.push(write)
-    const reader = readerOf((failure) => this.#settle(write, failure), client, NO_KEYS)
+    const reader = readerOf(
+      (failure) => this.#settle(write, failure),
+      client,
+      NO_KEYS,
+      0,
+      NOT_FETCHED,
+    )
     reads.add({ ...reader, deadlineMs: waiter.deadlineMs, isWrite: true })
   }
 
@@ -99,8 +113,8 @@ export class UnchangedWrites {
     client: ClientState,
   ): string | null {
     const { parts, policy, forwarder } = this.#options
-    const { raft, machine } = parts
-    if (!parts.unapplied.isSettled || raft.isTransferringLeadership) return null
+    const { machine } = parts
+    if (!this.#mayEvaluate(once)) return null
     if (!hasKey(bytes, 0) || forwarder.mustFollow(client)) return null
     const command = parseCommand(bytes)
     if (policy.itemsFor(command.key) !== machine) return null
@@ -115,20 +129,31 @@ export class UnchangedWrites {
     return reply
   }
 
+  #mayEvaluate(once: Once | null): boolean {
+    const { parts, policy, proposals } = this.#options
+    const { raft, machine, unapplied } = parts
+    if (raft.role === 'leader') return unapplied.isSettled && !raft.isTransferringLeadership
+    // Only the leader knows whether a copy of a numbered write is in the log.
+    if (once || !policy.mayPin || !proposals.isIdle) return false
+    return configProtocol(machine.config) >= SINCE.followerFills
+  }
+
   /** Whether the command would find the same item, or none, if it were appended to the log now. */
   #isFinal(key: string, item: KeystoreItem | undefined): boolean {
     const { raft, machine, unapplied } = this.#options.parts
     const { shard } = machine.config
     const hash = hashOf(key)
     if (shard && !acceptsHash(shard, hash, Number.POSITIVE_INFINITY)) return false
-    if (unapplied.hasAny([hash])) return false
+    const isLeader = raft.role === 'leader'
+    if (isLeader && unapplied.hasAny([hash])) return false
+    if (!isLeader && this.#options.forwarder.mayWrite(hash)) return false
     if (!item) return true
     const { logTimeMs, log } = raft
     if (isExpired(item.expiresAtMs, logTimeMs) || isExpired(machine.flushAtMs, logTimeMs)) {
       return false
     }
     // A follower may have applied a flush or an eviction that is committed.
-    return machine.appliedIndex >= log.commitIndex || !unapplied.hasAnyRemoval
+    return !isLeader || machine.appliedIndex >= log.commitIndex || !unapplied.hasAnyRemoval
   }
 
   #settle(write: UnchangedWrite, failure: string | null): void {
@@ -136,23 +161,30 @@ export class UnchangedWrites {
     const { client } = write.waiter
     const { unchanged } = client
     if (!unchanged?.includes(write)) return
-    if (failure !== null) {
+    if (failure !== null && failure !== WHY_OBSOLETE) {
       for (const { waiter } of takeAll(client)) {
         forwarder.tell(waiter, { kind: 'notStored', why: failure })
       }
       return
     }
-    // A later leader's confirmation says nothing about what this server's log lacked.
-    const isLeading = parts.raft.role === 'leader' && parts.raft.term === unchanged[0]?.term
-    if (!isLeading) {
+    const confirmed = unchanged.slice(0, unchanged.indexOf(write) + 1)
+    if (failure !== null || !confirmed.every((each) => this.#holds(each))) {
       this.logAll(client)
       return parts.wake()
     }
-    const confirmed = unchanged.splice(0, unchanged.indexOf(write) + 1)
+    unchanged.splice(0, confirmed.length)
     if (unchanged.length === 0) client.unchanged = null
     for (const { waiter, reply } of confirmed) {
       forwarder.tell(waiter, { kind: 'applied', reply, index: 0, isProvisional: true })
     }
+  }
+
+  /** Whether the reply is right, now that its confirmation has arrived. */
+  #holds({ command, waiter, reply, term }: UnchangedWrite): boolean {
+    const { raft } = this.#options.parts
+    // A later leader's confirmation says nothing about what this server's log lacked.
+    if (term !== null || raft.role === 'leader') return raft.role === 'leader' && raft.term === term
+    return this.#evaluate(command, null, false, waiter.client) === reply
   }
 }
 

@@ -8,15 +8,16 @@ import type { Forward, ForwardResp, PeerMessage, SenderSession } from '../peers/
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { refusalText } from '../peers/refusals.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
-import type { EntryId, ServerId } from '../raft/types.ts'
+import type { EntryId, Pace, ServerId } from '../raft/types.ts'
 import { inFrames, RUN_COMMANDS_MAX } from './outbox.ts'
 import type { Proposals, RemoteWrite } from './proposals.ts'
 
 const NOT_LEADER = 'the server asked is no longer the leader'
 
-/** The result of proposing a forwarded batch (`Run`) as one log entry. */
-export interface ProposedRun {
-  readonly id: EntryId | Refusal
+/** A forwarded batch (`Run`), as it may be logged. */
+export interface AdmittedRun {
+  /** A refused command is replaced by `void`. */
+  readonly commands: readonly Buffer[]
   /** For each command: null, or why it was left out. */
   readonly refusals: readonly (WriteOutcome | null)[]
 }
@@ -26,7 +27,12 @@ export interface ForwardServerOptions {
   readonly machine: () => StateMachine
   readonly proposer: {
     propose(command: Buffer): EntryId | Refusal | WriteOutcome
-    proposeRun(run: Run, commands: readonly Buffer[], epoch: number): ProposedRun
+    admitRun(commands: readonly Buffer[], epoch: number): AdmittedRun | null
+    proposeRun(run: Run, commands: readonly Buffer[], pace?: Pace): EntryId | Refusal
+  }
+  readonly fills: {
+    recognizeRun(commands: readonly Buffer[], epoch: number): readonly (number | null)[]
+    proposed(fill: { waiter: RemoteWrite; hashes: number[]; once: null }, id: EntryId): void
   }
   readonly proposals: Proposals
   /** Receives the outcomes of writes that this server forwarded before it became the leader. */
@@ -42,6 +48,8 @@ export class ForwardServer {
   readonly #remoteCounts = new Map<ServerId, number>()
   /** By session, the newest batch that was proposed here in this term. */
   readonly #lastRuns = new Map<number, number>()
+  /** The same, of the batches that follow no gap. */
+  readonly #certainRuns = new Map<number, number>()
   #lastRunsTerm = 0
   /** Unsent outcomes, by server and session (0 for none). */
   readonly #results = new Map<ServerId, Map<number, { id: number; outcome: WriteOutcome }[]>>()
@@ -82,17 +90,15 @@ export class ForwardServer {
 
   /** Proposes batches unchanged. After a refusal, later ones are refused too, to avoid a gap. */
   #receiveRuns({ from, requests }: Forward, session: SenderSession, isLeader: boolean): void {
-    const { id: sessionId, heard, isAgain, needsValues, epoch } = session
+    const { id: sessionId, heard, epoch } = session
+    const { proposer } = this.#options
     const refuse = (why: string, refused: Forward['requests']) => {
       for (const { id } of refused) this.#answer(from, id, { kind: 'refused', why }, sessionId)
     }
     if (!isLeader) return refuse(NOT_LEADER, requests)
     if (requests.length === 0) {
-      this.#options.proposer.proposeRun(
-        { session: sessionId, run: heard, heard, count: 0 },
-        [],
-        epoch,
-      )
+      if (proposer.admitRun([], epoch))
+        proposer.proposeRun({ session: sessionId, run: heard, heard, count: 0 }, [])
       return
     }
     for (let start = 0; start < requests.length; ) {
@@ -103,27 +109,70 @@ export class ForwardServer {
       if (lastRun !== null && run > lastRun + 1) {
         return refuse('an earlier write was refused', requests.slice(start))
       }
-      const commands = requests.slice(start, end).map(({ command }) => command)
-      const line = { session: sessionId, run, heard, count: commands.length }
-      const { id: entry, refusals } = this.#options.proposer.proposeRun(line, commands, epoch)
-      if ('refused' in entry) return refuse(refusalText(entry.refused), requests.slice(start))
+      const refusal = this.#proposeRun(from, session, run, requests.slice(start, end))
+      if (refusal) return refuse(refusalText(refusal.refused), requests.slice(start))
       this.#lastRuns.set(sessionId, Math.max(run, lastRun ?? 0))
-      for (const [at, refusal] of refusals.entries()) {
-        const id = requests[start + at]?.id ?? 0
-        const write = { from, id, count: 1, session: sessionId, needsValue: needsValues } as const
-        this.#trackRemote(entry, { ...write, refusal: isAgain ? refusal : null })
-        // No other leader received it, so the refusal is final.
-        if (refusal && !isAgain) this.#answer(from, id, refusal, sessionId)
-      }
       start = end
     }
+  }
+
+  #proposeRun(
+    from: ServerId,
+    sender: SenderSession,
+    run: number,
+    requests: Forward['requests'],
+  ): Refusal | null {
+    const { id: session, heard, isAgain, needsValues, acceptsFills, epoch } = sender
+    const { proposer, fills } = this.#options
+    const admitted = proposer.admitRun(
+      requests.map(({ command }) => command),
+      epoch,
+    )
+    if (!admitted) return { refused: 'busy' }
+    const { commands, refusals } = admitted
+    const isNext = this.#isCertainlyNext(sender, run)
+    const hashes = acceptsFills && isNext ? fills.recognizeRun(commands, epoch) : []
+    const pace = hashes.length > 0 && !hashes.includes(null) ? 'hold' : undefined
+    const entry = proposer.proposeRun(
+      { session, run, heard, count: commands.length },
+      commands,
+      pace,
+    )
+    if ('refused' in entry) return entry
+    if (isNext) this.#certainRuns.set(session, run)
+    for (const [at, { id }] of requests.entries()) {
+      const [refusal = null, hash = null] = [refusals[at], hashes[at]]
+      const waiter: RemoteWrite = {
+        from,
+        id,
+        count: 1,
+        session,
+        needsValue: needsValues,
+        refusal: isAgain ? refusal : null,
+      }
+      this.#trackRemote(entry, waiter)
+      if (hash !== null) fills.proposed({ waiter, hashes: [hash], once: null }, entry)
+      // No other leader received it, so the refusal is final.
+      if (refusal && !isAgain) this.#answer(from, id, refusal, session)
+    }
+    return null
+  }
+
+  /** Whether the session exists, and the log has all of its earlier batches in order. */
+  #isCertainlyNext({ id, heard }: SenderSession, run: number): boolean {
+    const { sessions } = this.#options.machine()
+    const lastRun = Math.max(heard, sessions.runOf(id), this.#certainRuns.get(id) ?? 0)
+    return sessions.has(id) && run === lastRun + 1
   }
 
   /** Returns the session's newest batch in the log; null if this leader has proposed none. */
   #lastRunOf(session: number): number | null {
     const { term } = this.#options.raft
     const isFull = this.#lastRuns.size > SESSIONS_MAX.servers
-    if (this.#lastRunsTerm !== term || isFull) this.#lastRuns.clear()
+    if (this.#lastRunsTerm !== term || isFull) {
+      this.#lastRuns.clear()
+      this.#certainRuns.clear()
+    }
     this.#lastRunsTerm = term
     const lastRun = this.#lastRuns.get(session)
     return lastRun === undefined
@@ -136,8 +185,8 @@ export class ForwardServer {
     return this.#remoteCounts.has(id)
   }
   settle(write: RemoteWrite, outcome: WriteOutcome): void {
-    const left = (this.#remoteCounts.get(write.from) ?? 1) - 1
-    if (left === 0) this.#remoteCounts.delete(write.from)
+    const left = (this.#remoteCounts.get(write.from) ?? 0) - (write.isAnswered ? 0 : 1)
+    if (left <= 0) this.#remoteCounts.delete(write.from)
     else this.#remoteCounts.set(write.from, left)
     const { from, id, session, refusal } = write
     const isVoid = outcome.kind === 'applied' && outcome.reply === VOIDED

@@ -7,7 +7,7 @@
 import type { Clock } from '../../io/io.ts'
 import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
-import { routeOfCommand } from '../../protocol/commands/command-shard.ts'
+import { hashOfCommand, routeOfCommand } from '../../protocol/commands/command-shard.ts'
 import { protocolFor } from '../../protocol/commands/commands.ts'
 import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
@@ -32,7 +32,7 @@ import type { ServerId } from '../raft/types.ts'
 import type { ClientPace } from './batch-delay.ts'
 import { LegacyForwarder } from './legacy-forwarder.ts'
 import type { RequestMetrics } from './metrics.ts'
-import { type Leadership, Outbox } from './outbox.ts'
+import { type Leadership, Outbox, SEARCHED_MAX } from './outbox.ts'
 import { type DeliveryFacts, deliveryOf, type Reused } from './write-policy.ts'
 import type { ClientState, Waiter, Write } from './writes.ts'
 
@@ -122,6 +122,12 @@ export class Forwarder {
         return true
       },
       finish,
+      onFilled: (write, outcome) => {
+        // An earlier write of the connection could still be resent, and would then follow the fill.
+        if (write.isDone || (write.previous && !write.previous.isFilled)) return
+        write.isFilled = true
+        finish(write, outcome)
+      },
     })
   }
 
@@ -160,6 +166,7 @@ export class Forwarder {
   }
 
   #keep(command: Buffer, waiter: Waiter): Write {
+    const plain = withoutNumber(command)
     const write: Write = {
       number: this.#count++,
       epoch: this.#options.epoch(),
@@ -173,12 +180,28 @@ export class Forwarder {
       whyNotTaken: 'no leader is known',
       sentTo: null,
       stream: 0,
-      isGet: hasVerb(withoutNumber(command), 'get'),
+      isGet: hasVerb(plain, 'get'),
+      hash: this.#local ? hashOfCommand(plain) : null,
+      mayBeFill: this.#mayBeFill(waiter),
+      previous: null,
+      isFilled: false,
       answer: null,
       isDone: false,
     }
     this.#writes.set(write.number, write)
     return write
+  }
+
+  #mayBeFill({ mayBeProvisional, hasPinnedReads }: Waiter): boolean {
+    if (!this.#local?.machine().isCacheMode || !mayBeProvisional || hasPinnedReads) return false
+    return this.#options.groupProtocol() >= SINCE.followerFills
+  }
+
+  /** Whether a write of this key that has passed through this server may still be applied. */
+  mayWrite(hash: number): boolean {
+    const matches = (write: Write): boolean => write.hash === hash || write.hash === null
+    if (this.#writes.count > SEARCHED_MAX || this.#outbox.mayHave(matches)) return true
+    return [...this.#writes].some(matches)
   }
 
   #dispatch(write: Write): void {
@@ -189,7 +212,8 @@ export class Forwarder {
         return why === null ? this.#release(write) : this.#wait(write, why)
       }
       case 'forward':
-        waiter.client.numberedCount++
+        write.previous = waiter.client.numberedCount++ > 0 ? waiter.client.lastNumbered : null
+        waiter.client.lastNumbered = write
         write.isNumbered = true
         return this.#outbox.add(write)
       case 'forwardOnce':
@@ -271,6 +295,7 @@ export class Forwarder {
   /** Forgets a write that was proposed here after all, or has its outcome. */
   #release(write: Write): void {
     write.isDone = true
+    write.previous = null
     this.#writes.delete(write.number)
     this.#leaveLane(write)
     write.command = NO_BYTES // the outbox may keep the write for longer

@@ -21,6 +21,8 @@ const TIMEOUT_MS = 1_000
 /** How often waiting reads are examined, and the pause after a request that served none. */
 const POLL_MS = 20
 
+export const WHY_OBSOLETE = 'the read is obsolete'
+
 export interface LeaderReadsOptions {
   readonly self: ServerId
   readonly firstId: number
@@ -97,7 +99,7 @@ export class LeaderReads {
       for (const reader of [...group.reads]) {
         const position = reader.position?.() ?? 'first'
         // In a sharded cluster it would hold up the reader that has replaced it.
-        if (position === 'obsolete') reads.serveOne(group, reader, 'the read is obsolete')
+        if (position === 'obsolete') reads.serveOne(group, reader, WHY_OBSOLETE)
         if (position !== 'first' || keyCount === KEYS_MAX) continue
         const all = keysOfReader(reader) ?? []
         const keys = all.slice(0, KEYS_MAX - keyCount)

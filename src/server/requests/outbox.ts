@@ -36,6 +36,8 @@ const RUNS_MAX = 20_000
 const IDLE_MS = 20_000
 /** Delay before the last outcomes are acknowledged, which lets the cluster discard them. */
 const CONFIRM_MS = 1_000
+/** The most writes in flight that are searched for a key. */
+export const SEARCHED_MAX = 256
 
 /** An in-flight write. */
 export interface Outgoing {
@@ -43,6 +45,8 @@ export interface Outgoing {
   /** The version of the group's hash ranges when the write arrived. */
   readonly epoch: number
   readonly isGet: boolean
+  /** Whether its client may get a reply before the write is durable, if it is a fill. */
+  readonly mayBeFill: boolean
   /** See `Waiter`. */
   readonly waiter: { readonly hasPinnedReads?: boolean; beforeApply?(): void }
   /** The leader's answer, while a write with pinned reads waits to be applied here. */
@@ -79,6 +83,8 @@ export interface OutboxOptions<T> {
   /** Returns false if the message certainly was not sent. */
   readonly send: (message: Forward) => boolean
   readonly finish: (write: T, outcome: WriteOutcome) => void
+  /** Offers the early reply to a fill. The write stays in its batch, and `finish` follows. */
+  readonly onFilled: (write: T, outcome: WriteOutcome) => void
 }
 
 export class Outbox<T extends Outgoing> {
@@ -125,6 +131,16 @@ export class Outbox<T extends Outgoing> {
   get #heardRun(): number {
     const [oldest] = this.#runs.keys()
     return (oldest ?? this.#lastRun + 1) - 1
+  }
+
+  /** Whether any sent write matches, even if its client has an answer. With many, it is assumed. */
+  mayHave(matches: (write: T) => boolean): boolean {
+    let count = 0
+    for (const { writes } of this.#runs.values()) {
+      count += writes.length
+      if (count > SEARCHED_MAX || writes.some((write) => write && matches(write))) return true
+    }
+    return false
   }
 
   get isFull(): boolean {
@@ -280,7 +296,17 @@ export class Outbox<T extends Outgoing> {
     const { id: from, leaderId, term } = this.#options.raft
     const epoch = runs.reduce((lowest, run) => Math.min(lowest, run.epoch), Number.MAX_SAFE_INTEGER)
     const about = { id: this.#session as number, heard: this.#heardRun }
-    const session = { ...about, isAgain, needsValues: this.#options.bringsValues, epoch }
+    const acceptsFills =
+      !isAgain &&
+      runs.length > 0 &&
+      runs.every(({ writes }) => writes.every((write) => write?.mayBeFill))
+    const session = {
+      ...about,
+      isAgain,
+      needsValues: this.#options.bringsValues,
+      acceptsFills,
+      epoch,
+    }
     // Count before sending: if this server is now the leader, it answers synchronously.
     for (const write of this.#writesOf(runs)) write.openCount++
     for (const run of runs) run.isSent = run.isOut = true
@@ -333,7 +359,10 @@ export class Outbox<T extends Outgoing> {
     const at = id % RUN_COMMANDS_MAX
     const write = run?.writes[at]
     if (session !== this.#session || !run || !write) return
-    if (outcome.kind === 'applied') {
+    if (outcome.kind === 'applied' && outcome.isProvisional) {
+      // Another attempt could store the value after the client's next write.
+      if (write.openCount === 1) this.#options.onFilled(write, outcome)
+    } else if (outcome.kind === 'applied') {
       if (outcome.reply === NO_SESSION) this.#endSession(run.number)
       else if (outcome.reply === GAP) this.#sendAgain(run, nowMs)
       // A get's value is known only once the get is applied here.

@@ -18,6 +18,8 @@ export interface RemoteWrite {
   readonly needsValue: boolean
   /** Why the command was replaced by `void`, if that has not been reported yet. */
   readonly refusal: WriteOutcome | null
+  /** Set once it is acknowledged as a fill. Its logged outcome is still reported. */
+  isAnswered?: true
 }
 
 /** Commands that no client waits for: a write that was answered already, or internal lines. */
@@ -101,13 +103,18 @@ export class Proposals {
   }
 
   /** Whether this write is in the entry, and has no outcome yet. */
-  isAwaiting({ index, term }: EntryId, waiter: Waiter): boolean {
+  isAwaiting({ index, term }: EntryId, waiter: Waiter | RemoteWrite): boolean {
     const proposed = this.#proposals.get(index)
     return proposed?.term === term && proposed.writes.includes(waiter)
   }
 
   /** Reports the outcome of a write that `isAwaiting`, without waiting for its entry. */
-  answerEarly({ index }: EntryId, waiter: Waiter, outcome: WriteOutcome): void {
+  answerEarly({ index }: EntryId, waiter: Waiter | RemoteWrite, outcome: WriteOutcome): void {
+    if ('from' in waiter) {
+      this.#settle(waiter, outcome)
+      waiter.isAnswered = true
+      return
+    }
     const { writes } = this.#proposals.get(index) as Proposed
     writes[writes.indexOf(waiter)] = { count: waiter.count }
     this.#settle(waiter, outcome)
@@ -179,7 +186,7 @@ export class Proposals {
 
   #settle(write: Waiter | RemoteWrite | Unawaited, outcome: WriteOutcome): void {
     if (!('done' in write || 'from' in write)) return
-    this.#awaitedCount--
+    if (!('isAnswered' in write)) this.#awaitedCount--
     if ('done' in write) this.#options.forwarder.tell(write, outcome)
     else this.#options.onRemoteOutcome(write, outcome)
   }

@@ -17,7 +17,7 @@ import { isExpired } from '../keystore/expiry.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { Entry } from '../raft/types.ts'
+import type { Entry, PendingKeys } from '../raft/types.ts'
 import type { ClientPace } from './batch-delay.ts'
 import type { Items } from './read-view.ts'
 
@@ -46,6 +46,8 @@ export interface PendingFills {
   readonly lastIndex: number
   /** Whether this server still leads in their term. */
   readonly isLeading: boolean
+  /** null if there are none, or too many to name. */
+  readonly keys: PendingKeys | null
   /** The entry with this key's fill; 0 if there is none. */
   indexOf(key: string): number
   /** Whether the sender of this key's fill sends the fill again if the reply is lost. */
@@ -128,7 +130,7 @@ export class ReadPolicy {
     if (volatile) return volatile
     if (this.isClear) return this.#facts.machine()
     if (this.#isSuspected(key)) return null
-    const items = this.#inTransit(key) ?? this.#withFill(key)
+    const items = this.#inTransit(key) ?? this.#withFill(key, isLocal)
     if (isLocal || !items) return items
     return this.#isOverdueIn(items, key) ? null : items
   }
@@ -185,13 +187,13 @@ export class ReadPolicy {
   }
 
   /**
-   * A former leader does not know whether its pending fills have survived. A fill that is read,
+   * Only their leader knows that the pending fills are still in the log. A fill that is read,
    * lost and resent would take effect twice, so a fill that may be resent must be applied first.
    */
-  #withFill(key: string): Items | null {
+  #withFill(key: string, isLocal: boolean): Items | null {
     const { fills } = this.#facts
     const machine = this.#facts.machine()
-    if (fills.indexOf(key) === 0) return machine
+    if (fills.indexOf(key) === 0 || (isLocal && !fills.isLeading)) return machine
     if (!fills.isLeading || fills.mayBeResent(key)) return null
     return fills.itemsFor(key) ?? machine
   }
@@ -242,9 +244,17 @@ export class ReadPolicy {
     return keys.some((key) => !this.mayPinKey(key))
   }
 
+  /** The fills that a follower's read index can name, instead of waiting for their commit; or null. */
+  get pendingKeys(): PendingKeys | null {
+    const { fills } = this.#facts
+    const isKnown = configProtocol(this.#facts.machine().config) >= SINCE.followerFills
+    return isKnown && fills.isLeading ? fills.keys : null
+  }
+
   /**
-   * Whether the leader may give a follower a read index. The follower treats the index as committed,
-   * so the pending fills must be. Followers before protocol 13 do not check expiry themselves.
+   * Whether the leader may give a follower a read index without `pendingKeys`. The follower treats
+   * the index as committed, so the pending fills must be.
+   * Followers before protocol 13 do not check expiry themselves.
    */
   admitsFollower({ fillIndex, timeMs }: Horizon): boolean {
     const { raft, fills } = this.#facts

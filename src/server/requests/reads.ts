@@ -6,6 +6,7 @@
  */
 
 import { PendingRequests } from '../peers/pending-requests.ts'
+import type { PendingKeys } from '../raft/types.ts'
 import { ClientPace } from './batch-delay.ts'
 import { type Horizon, type ReadPolicy, type Verdict, WHY_STALLED } from './read-policy.ts'
 import type { ReadView } from './read-view.ts'
@@ -69,6 +70,7 @@ export interface UnappliedReads {
   reads: Reader[]
   /** Set if the reads are confirmed, and the read policy makes them wait for an obstacle. */
   readonly isDelayed: boolean
+  readonly pending?: PendingKeys | undefined
 }
 
 export interface ReadsOptions {
@@ -78,6 +80,8 @@ export interface ReadsOptions {
   readonly policy: ReadPolicy
   /** Called when a read begins to wait for an entry that may be held back or not proposed yet. */
   readonly onDelayed: () => void
+  /** Must make these keys obstacles. Called just before the reads of their index are served. */
+  readonly onPending: (pending: PendingKeys) => void
   readonly onRefused: () => void
   readonly onServed: (read: Reader) => void
 }
@@ -142,9 +146,9 @@ export class Reads {
     return reads
   }
 
-  indexKnown(id: number, index: number): void {
+  indexKnown(id: number, index: number, pending?: PendingKeys): void {
     const asked = this.#asked.take(id)
-    if (asked) this.#unapplied.push({ index, reads: asked.reads, isDelayed: false })
+    if (asked) this.#unapplied.push({ index, reads: asked.reads, isDelayed: false, pending })
   }
 
   serve(appliedIndex: number): void {
@@ -152,7 +156,14 @@ export class Reads {
     const served = this.#unapplied.filter(({ index }) => index <= appliedIndex)
     if (served.length === 0) return
     this.#unapplied = this.#unapplied.filter(({ index }) => index > appliedIndex)
-    for (const { reads } of served) for (const read of reads) this.#serve(read)
+    // Delayed reads go first, so that the next fill of their key does not delay them again.
+    for (const group of served) if (group.isDelayed) this.#serveAll(group)
+    for (const group of served) if (!group.isDelayed) this.#serveAll(group)
+  }
+
+  #serveAll({ reads, pending }: UnappliedReads): void {
+    if (pending) this.#options.onPending(pending)
+    for (const read of reads) this.#serve(read)
   }
 
   #serve(read: Reader): void {
@@ -191,7 +202,7 @@ export class Reads {
     if (group.reads.length === 0) this.#unapplied.splice(this.#unapplied.indexOf(group), 1)
     if (view) read.pace.fetchCount++
     read.done(failure, view)
-    this.#options.onServed(read)
+    if (!read.isWrite) this.#options.onServed(read)
   }
 
   /** Repeats requests that seem lost. Fails timed-out reads with `why`; returns their number. */

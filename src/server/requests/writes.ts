@@ -13,6 +13,8 @@ export class ClientState extends ClientPace {
   /** How many writes were forwarded in a session, which keeps their order across leaders. */
   numberedCount = 0
   forwardedCount = 0
+  /** The last write that was forwarded in a session. */
+  lastNumbered: Write | null = null
   /** The term in which they were forwarded. */
   term = 0
   #elsewhere: ClientState[] | null = null
@@ -78,8 +80,8 @@ export interface UnchangedWrite {
   readonly command: Buffer
   readonly waiter: Waiter
   readonly reply: string
-  /** When it was evaluated. */
-  readonly term: number
+  /** The term in which this server evaluated it as the leader; null as a follower. */
+  readonly term: number | null
   readonly nowMs: number
 }
 
@@ -88,7 +90,13 @@ export interface Write extends Outgoing {
   /** Its position in the order of arrival. */
   readonly number: number
   command: Buffer
+  /** The hash of its key; null if it has none. */
+  readonly hash: number | null
   readonly waiter: Waiter
+  /** The connection's previous write, if any was in flight when this write was forwarded. */
+  previous: Write | null
+  /** Whether it was acknowledged as a fill. */
+  isFilled: boolean
   /** Why it waits; null if it does not. */
   waitsFor: string | null
   /** Whether the `Outbox` has it. */

@@ -12,6 +12,7 @@ const write = (): Outgoing => ({
   command: Buffer.alloc(20_000),
   epoch: 0,
   isGet: false,
+  mayBeFill: false,
   waiter: { hasPinnedReads: true },
   answer: null,
   isDone: false,
@@ -25,6 +26,7 @@ test('a write that the leader has applied is not sent again in a new session', (
   const outbox = new Outbox<Outgoing>({
     raft: { id: 'follower', term: 1, leaderId: 'leader' },
     bringsValues: false,
+    onFilled: () => {},
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
     finish: (each) => void finished.push(each),
@@ -52,6 +54,7 @@ test.each([
   const outbox = new Outbox<Outgoing>({
     raft,
     bringsValues: false,
+    onFilled: () => {},
     nextId: () => 1,
     send: () => true,
     finish: (each) => void finished.push(each),
@@ -76,6 +79,7 @@ test.each([
   const outbox = new Outbox<Outgoing>({
     raft: { id: 'server', term: 1, leaderId: 'leader' },
     bringsValues: true,
+    onFilled: () => {},
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
     finish: () => {},
@@ -103,6 +107,7 @@ test('no batch is resent while the oldest batches keep completing', () => {
   const outbox = new Outbox<Outgoing>({
     raft: { id: 'follower', term: 1, leaderId: 'leader' },
     bringsValues: false,
+    onFilled: () => {},
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
     finish: () => {},
@@ -126,6 +131,7 @@ function openOutbox() {
   const outbox = new Outbox<Outgoing>({
     raft,
     bringsValues: true,
+    onFilled: () => {},
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
     finish: () => {},

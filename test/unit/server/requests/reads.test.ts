@@ -20,6 +20,7 @@ function setUp() {
     },
     policy: { isClear: true } as ReadPolicy,
     onDelayed: () => {},
+    onPending: () => {},
     onRefused: () => {},
     onServed: () => {},
   })
