@@ -27,6 +27,7 @@ import {
 } from '../server/memcached/client-socket.ts'
 import { answerDiscovery } from '../server/memcached/discovery.ts'
 import { Keys } from '../server/memcached/keys.ts'
+import { isUnanswered, type NoreplyWrite } from '../server/memcached/noreply-writes.ts'
 import { encoderOf } from '../server/memcached/reply-encoders.ts'
 import { Slot } from '../server/memcached/slots.ts'
 import { errorOfLine, packetRead, packetWrite } from './binary-operations.ts'
@@ -76,6 +77,10 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   /** Starts a request that has to wait until all earlier replies are written. */
   #held: (() => void) | null = null
   #relay: Relay | null = null
+  /** A read that waits for another client's `noreply` write. */
+  #delayed: Request | null = null
+  /** This client's writes of that kind. */
+  #unanswered: Map<Operation, NoreplyWrite> | null = null
   #user: string | null = null
   readonly #arrivals: Arrivals
   /** When the input that is being decoded arrived. */
@@ -140,7 +145,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     this.#arrivedMs = this.#arrivals.arrivalOf(nowMs)
     this.#upstream.metrics.stats.bytesRead += chunk.length
     if (chunk[0] === LOWER_G && !this.replies.first && !this.isPaused && this.#hasRoom()) {
-      const key = this.#text.singleGetKey(chunk)
+      const key = this.#upstream.noreplyWrites.isEmpty ? this.#text.singleGetKey(chunk) : null
       if (key !== null) return this.#add(new SingleGet('get', key), nowMs)
     }
     if (chunk[0] === LOWER_S && !this.isPaused && this.#hasRoom()) {
@@ -163,7 +168,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   }
 
   /** Writes that were received are still carried out: with `noreply`, a client need not wait. */
-  onClose(): void {
+  protected close(): void {
     this.replies.isClosed = true
     this.#cancelWait?.()
     this.#endRelay()
@@ -175,6 +180,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   #finishIfDone(): void {
     if (!this.replies.isClosed || this.#isFinished || this.#pipeline?.isIdle === false) return
     this.#isFinished = true
+    for (const write of this.#unanswered?.values() ?? []) this.#upstream.noreplyWrites.end(write)
     this.#pool?.users.delete(this.#onRevoked)
     this.release()
   }
@@ -200,7 +206,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   }
 
   protected get isRequestWaiting(): boolean {
-    return this.#held !== null || this.#parts !== null
+    return this.#held !== null || this.#parts !== null || this.#delayed !== null
   }
 
   override check(nowMs: number, idleMaxMs: number): void {
@@ -233,10 +239,16 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
         if (part.done) this.#parts = null
         else this.#add(part.value, nowMs)
       } else {
-        const request = this.isDraining ? null : this.decoder.next()
+        const request = this.isDraining ? null : (this.#delayed ?? this.decoder.next())
+        this.#delayed = null
         isAllTaken = request === null
         if (!request) break
         budget.awaitedBytes = 0
+        if (this.isSkipped(request)) continue
+        if (this.#upstream.noreplyWrites.delaysRead(request, this, this.#arrivedMs, this.retry)) {
+          this.#delayed = request
+          break
+        }
         this.#dispatch(request, nowMs)
       }
     }
@@ -290,7 +302,15 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
       case 'write':
         return this.#write(request, nowMs)
       case 'sets':
-        return this.#add(packetWrite(request.packets?.[0] as Packet, request.commands), nowMs)
+        return this.#write(
+          {
+            kind: 'write',
+            command: request.commands,
+            noreply: false,
+            packet: request.packets?.[0] as Packet,
+          },
+          nowMs,
+        )
       case 'binary':
         return this.#switchToBinary(request.rest)
       case 'auth':
@@ -354,14 +374,25 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     if (isOpen(command)) return this.replies.add('ERROR\r\n')
     if (request.refusal) {
       const reply = noreply ? '' : encoderOf(request).failure(request, request.refusal)
-      return this.#add(new RefusedSet(parseCommand(command).key, reply), nowMs)
+      return this.#addWrite(new RefusedSet(parseCommand(command).key, reply), request, nowMs)
     }
     if (meta && !packet) {
-      if (!this.#isLineTooLong()) this.#add(metaWrite(meta, command), nowMs)
+      if (!this.#isLineTooLong()) this.#addWrite(metaWrite(meta, command), request, nowMs)
       return
     }
     const operation = packet ? packetWrite(packet, command) : classicWrite(command, noreply)
     operation.audit = this.#audit(request)
+    this.#addWrite(operation, request, nowMs)
+  }
+
+  #addWrite(operation: Operation, request: RequestOf<'write'>, nowMs: number): void {
+    if (isUnanswered(request)) {
+      this.#unanswered ??= new Map()
+      this.#unanswered.set(
+        operation,
+        this.#upstream.noreplyWrites.begin([request.command], this, this.#arrivedMs),
+      )
+    }
     this.#add(operation, nowMs)
   }
 
@@ -376,6 +407,9 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     const { replies } = this
     this.#upstream.metrics.settled(operation.isWrite, line, nowMs - operation.arrivedMs)
     operation.audit?.(line)
+    const unanswered = this.#unanswered?.get(operation)
+    if (unanswered) this.#upstream.noreplyWrites.end(unanswered)
+    this.#unanswered?.delete(operation)
     if (replies.isClosed) return this.#finishIfDone()
     const reply = operation.encode(line)
     if (!operation.isInserted) return replies.fill(operation, reply)
@@ -464,7 +498,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
         this.#endRelay()
         if (failure !== null) this.onTimeout()
         // The client could mistake an error line for a part of the reply.
-        if (failure !== null && isAnyRelayed && !packet) return this.stream.destroy()
+        if (failure !== null && isAnyRelayed && !packet) return this.destroy()
         if (failure !== null) return replies.fill(slot, failureOf(request, failure))
         const error = errorOfLine(text.trimEnd())
         const isDenied = error?.code === 'denied'

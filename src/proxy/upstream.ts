@@ -9,6 +9,7 @@ import { type Login, withLogin } from '../client/login.ts'
 import type { Address, Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
+import { NoreplyWrites } from '../server/memcached/noreply-writes.ts'
 import { ProxyAudit } from './audit.ts'
 import { ProxyMetrics } from './metrics.ts'
 import { Operation } from './operation.ts'
@@ -47,6 +48,7 @@ export class Upstream implements PipelineContext, PoolOwner {
   readonly metrics = new ProxyMetrics()
   readonly directory: Directory
   readonly standby: Standby
+  readonly noreplyWrites: NoreplyWrites
   /** Changes only together with `mapVersion`, unlike the directory's, which follows every reply. */
   shards: PoolOwner['shards'] = []
   mapVersion = 0
@@ -91,6 +93,7 @@ export class Upstream implements PipelineContext, PoolOwner {
     this.directory.onRefreshed = () => this.#followDirectory()
     this.#refresher = this.directory.refresherOf(UNSHARDED)
     this.standby = new Standby(io.clock)
+    this.noreplyWrites = new NoreplyWrites(io)
   }
 
   start(): void {

@@ -121,10 +121,12 @@ export function ownerIn(bytes: Buffer): number | undefined {
   return owner === undefined ? undefined : Number(owner)
 }
 
-/** @param bytes A numbered command. */
-export function withoutAfter(bytes: Buffer): Buffer {
+/** Replaces the predecessor that a numbered write names. @param after 0 for none. */
+export function withAfter(bytes: Buffer, after: number): Buffer {
   const end = bytes.indexOf(CR)
-  const line = bytes.toString('latin1', 0, end).replace(/ after \d+/, '')
+  const line = bytes
+    .toString('latin1', 0, end)
+    .replace(/ after \d+/, after ? `${AFTER} ${after}` : '')
   return Buffer.concat([Buffer.from(line), bytes.subarray(end)])
 }
 

@@ -10,6 +10,7 @@ import type { RequestDecoder } from '../../protocol/memcached/text.ts'
 import type { Stats } from '../service/stats.ts'
 import type { ConnectionFacts } from '../service/stats-reply.ts'
 import { MemoryBudget } from './memory-budget.ts'
+import { nullStream } from './null-stream.ts'
 import { encoderOf } from './reply-encoders.ts'
 import { ReplyQueue } from './reply-queue.ts'
 import type { Shared } from './shared.ts'
@@ -18,6 +19,15 @@ import type { Shared } from './shared.ts'
 const REFUSALS_MAX = 5
 /** The size of one read. After a shorter read, the socket is empty. */
 const READ_BYTES = 64 * 1024
+const ONLY_REPLIES: readonly Request['kind'][] = [
+  'get',
+  'getLocal',
+  'packetGet',
+  'metaDebug',
+  'stats',
+  'backup',
+  'follow',
+]
 
 export type LoginRequest = Extract<Request, { readonly kind: 'auth' }>
 
@@ -31,7 +41,7 @@ export interface SocketHost {
 }
 
 export abstract class ClientSocket implements StreamHandler {
-  protected readonly stream: Stream
+  protected stream: Stream
   protected readonly clock: Clock
   readonly shared: Shared
   readonly replies: ReplyQueue
@@ -46,6 +56,8 @@ export abstract class ClientSocket implements StreamHandler {
   #recentBytes = 0
   /** Input is ignored, because the process is stopping. */
   protected isDraining = false
+  /** The client is gone, and the writes that it has sent are still being carried out. */
+  protected isAbandoned = false
   /** No request is decoded until the verdict on a login is known. */
   protected isLoginPending = false
   // Rarely used fields come last, for cache locality.
@@ -53,6 +65,12 @@ export abstract class ClientSocket implements StreamHandler {
   readonly #host: SocketHost
   #onDrained: (() => void) | null = null
   #refusalCount = 0
+  #isDestroyed = false
+  /** For a request that has had to wait. */
+  protected readonly retry = (): void => {
+    this.takeRequests()
+    this.replies.scheduleFlush()
+  }
 
   /** The subclass calls `stream.handle(this)` once its own fields are set. */
   constructor(stream: Stream, decoder: RequestDecoder, host: SocketHost) {
@@ -77,7 +95,8 @@ export abstract class ClientSocket implements StreamHandler {
   abstract onData(chunk: Buffer): void
   abstract onEnd(): void
   abstract onDrain(): void
-  abstract onClose(): void
+  /** Called once, when the stream has closed and no further request will start. */
+  protected abstract close(): void
   /** Writes the replies that are ready, and resumes work that was waiting for buffer space. */
   abstract flush(): void
   /** Updates the memory accounting. Needed only if usage is or was above `LITTLE_BYTES`. */
@@ -209,7 +228,30 @@ export abstract class ClientSocket implements StreamHandler {
   }
 
   destroy(): void {
+    if (this.isAbandoned && !this.#isDestroyed) this.timers.soon(() => this.close())
+    this.#isDestroyed = true
     this.stream.destroy()
+  }
+
+  /** A client need not wait for its replies, so the requests that were received still take effect. */
+  onClose(): void {
+    const isInputLeft = this.isRequestWaiting || (this.isPaused && this.decoder.heldBytes > 0)
+    const isOver =
+      this.#isDestroyed || this.isDraining || this.replies.isClosed || this.isTransferring
+    if (isOver || !isInputLeft) return this.close()
+    this.isAbandoned = true
+    this.stream = nullStream(this.stream)
+    this.replies.redirect(this.stream)
+    this.onEnd()
+    this.onDrain()
+  }
+
+  /** Whether the request is pointless, because it changes nothing and its client is gone. */
+  protected isSkipped(request: Request): boolean {
+    if (!this.isAbandoned) return false
+    return request.kind === 'metaGet'
+      ? request.get.options.size === 1
+      : ONLY_REPLIES.includes(request.kind)
   }
 
   /** Ends the stream after the last reply. */
@@ -220,6 +262,7 @@ export abstract class ClientSocket implements StreamHandler {
 
   /** Call it once `isEnded` is set and every request has been answered. */
   protected endStream(): void {
+    if (this.isAbandoned) return this.destroy()
     endStream(this.stream, this.timers)
     if (!this.isSending) this.#onDrained?.() // otherwise `release` calls it
   }

@@ -11,8 +11,8 @@
 
 import type { Stream } from '../../io/io.ts'
 import { LOWER_G, LOWER_S } from '../../protocol/bytes.ts'
-import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
-import { commandsIn } from '../../protocol/commands/commands.ts'
+import { hashOfCommand, hasKey } from '../../protocol/commands/command-shard.ts'
+import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { anyBuffer } from '../../protocol/mapped-memory.ts'
 import { BinaryDecoder, type BinaryLimits } from '../../protocol/memcached/binary.ts'
@@ -46,6 +46,7 @@ import { ConnectionWatches } from './connection-watches.ts'
 import type { Context } from './context.ts'
 import { Deadlines, keysToRead } from './deadlines.ts'
 import { answerDiscovery } from './discovery.ts'
+import { isUnanswered } from './noreply-writes.ts'
 import { pinningOf } from './pinned-reads.ts'
 import {
   answerGet,
@@ -112,7 +113,7 @@ export class Connection extends ClientSocket implements Context {
     this.services = services
     this.store = store
     this.#text = text
-    this.deadlines = new Deadlines(store, this.clock, this.timers, () => this.takeRequests())
+    this.deadlines = new Deadlines(store, this.clock, this.timers, this.retry)
     this.#access = users && new Access(users, () => this.#onUserKnown())
     stream.handle(this)
   }
@@ -155,7 +156,7 @@ export class Connection extends ClientSocket implements Context {
     this.takeRequests()
   }
 
-  onClose(): void {
+  protected close(): void {
     this.replies.isClosed = true
     this.#backup?.closed()
     this.#watches?.close()
@@ -215,6 +216,10 @@ export class Connection extends ClientSocket implements Context {
       }
       if (this.store.resetsConnections && showsAvailability(request)) return this.#reset()
       budget.awaitedBytes = 0
+      if (this.isSkipped(request)) {
+        this.#held = null
+        continue
+      }
       let verdict = deadlines.verdict(request, this.#arrivedMs)
       if (verdict === 'start' && this.#mustWait(request)) verdict = 'wait'
       if (verdict === 'refuse' && this.#isAnyInFlight()) verdict = 'wait'
@@ -251,7 +256,7 @@ export class Connection extends ClientSocket implements Context {
   #reset(): void {
     this.store.countTimeout()
     this.replies.isClosed = true
-    if (this.stream.reset) this.stream.reset()
+    if (this.stream.reset && !this.isAbandoned) this.stream.reset()
     else this.destroy()
   }
 
@@ -346,6 +351,7 @@ export class Connection extends ClientSocket implements Context {
 
   #mustWait(request: Request): boolean {
     if (this.writes.isFlushing) return true
+    if (this.store.noreplyWrites.delaysRead(request, this, this.#arrivedMs, this.retry)) return true
     if (isLocalRead(request) && this.#awaitsLocalBarrier(request)) return true
     switch (request.kind) {
       case 'get':
@@ -377,9 +383,16 @@ export class Connection extends ClientSocket implements Context {
   }
 
   #awaitsTurnAtCache(request: Extract<Request, { kind: 'write' | 'sets' }>): boolean {
-    const { volatileCache } = this.store
-    if (!volatileCache || !this.#isAnyInFlight()) return false
-    return volatileCache.accepts(request.kind === 'sets' ? request.commands : commandOf(request))
+    const { volatileCache, noreplyWrites } = this.store
+    if (!volatileCache || (noreplyWrites.isEmpty && !this.#isAnyInFlight())) return false
+    const plain = request.kind === 'sets' ? request.commands : request.command
+    const command = request.kind === 'sets' ? plain : commandOf(request)
+    if (!volatileCache.accepts(command)) return false
+    // Another connection's write of the key may be deferred.
+    const keys = hasKey(plain, 0) ? [parseCommand(plain).key] : []
+    if (noreplyWrites.delays(keys, this, this.#arrivedMs, this.retry)) return true
+    if (this.writes.inFlightCount === 0) return this.#isAnyReadWaiting()
+    return !volatileCache.mayDefer(command, this.client)
   }
 
   /**
@@ -545,6 +558,7 @@ export class Connection extends ClientSocket implements Context {
    */
   #takeGet(chunk: Buffer): boolean {
     if (chunk[0] !== LOWER_G || this.replies.first || this.#held || !this.#hasRoom()) return false
+    if (!this.store.noreplyWrites.isEmpty) return false
     const key = this.#text?.singleGetKey(chunk) ?? null
     if (key === null) return false
     const { store } = this
@@ -621,6 +635,7 @@ export class Connection extends ClientSocket implements Context {
     slot.refusal = request.refusal ?? null
     slot.hasPinnedReads = this.#isAnyReadWaiting()
     slot.mayBeUnlogged = this.#mayBeUnlogged(slot)
+    slot.followsWrites = this.writes.inFlightCount > 0
     slot.number = this.writes.begin(asked.length, kind.verb === 'append' || kind.verb === 'prepend')
     if (meta?.flags.includes('I')) this.writes.hasInvalidated = true
     stats.requestCount++
@@ -634,6 +649,9 @@ export class Connection extends ClientSocket implements Context {
     }
     if (isFlush) this.store.flush(command, slot)
     else this.store.write(command, slot)
+    if (this.writes.isInFlight(slot.number) && isUnanswered(request)) {
+      slot.unanswered = this.store.noreplyWrites.begin([asked], this, this.#arrivedMs)
+    }
   }
 
   #mayBeUnlogged({ hasPinnedReads, isNumbered, mayBeProvisional }: WriteSlot): boolean {
@@ -654,11 +672,15 @@ export class Connection extends ClientSocket implements Context {
     this.#reads?.beforeApply(number)
   }
 
-  #endWrite({ number }: WriteSlot | SetsSlot, outcome: WriteOutcome): void {
+  #endWrite(slot: WriteSlot | SetsSlot, outcome: WriteOutcome): void {
+    const { number, unanswered } = slot
+    if (unanswered) this.store.noreplyWrites.end(unanswered)
+    slot.unanswered = null
     this.writes.end(number)
     if (outcome.kind !== 'applied') this.deadlines.noteFailure()
     this.replies.scheduleFlush()
     this.#reads?.writeEnded(number, outcome)
+    this.writes.applyDeferred()
   }
 
   /** Called with the outcome of a write. */
@@ -705,7 +727,8 @@ export class Connection extends ClientSocket implements Context {
     if (chunk[0] !== LOWER_S || this.#held || this.writes.isFlushing) return false
     if (this.#isAnyReadWaiting() || !this.#hasRoom()) return false
     const { volatileCache } = this.store
-    if (volatileCache && this.writes.inFlightCount > 0) return false
+    if (volatileCache && (this.writes.inFlightCount > 0 || !this.store.noreplyWrites.isEmpty))
+      return false
     const count = this.#text?.countSets(chunk, volatileCache ? 1 : BATCH_MAX) ?? 0
     if (count > 0) this.#writeSets(chunk, count)
     return count > 0
@@ -735,6 +758,9 @@ export class Connection extends ClientSocket implements Context {
     if (!this.store.writeSets(commands, slot.begin(commands.length, count, packets))) return false
     this.replies.push(slot)
     slot.number = this.writes.begin(commands.length, false)
+    if (packets?.some(({ isQuiet }) => isQuiet)) {
+      slot.unanswered = this.store.noreplyWrites.begin(commandsIn(commands), this, this.#arrivedMs)
+    }
     stats.requestCount += count
     return true
   }

@@ -24,7 +24,7 @@ interface Owner {
 
 export class ReplyQueue {
   readonly #owner: Owner
-  readonly #stream: Stream
+  #stream: Stream
   readonly #flushes: FlushQueue
   readonly #stats: Stats
   /** The slots form a linked list. */
@@ -52,6 +52,10 @@ export class ReplyQueue {
     this.#stream = stream
     this.#flushes = flushes
     this.#stats = stats
+  }
+
+  redirect(stream: Stream): void {
+    this.#stream = stream
   }
 
   /** The memory that requests in flight use. */

@@ -10,10 +10,13 @@ import type { ReadView } from '../requests/read-view.ts'
 import type { Reader } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { WriteKind } from '../service/stats.ts'
+import type { NoreplyWrite } from './noreply-writes.ts'
 import type { Fragment } from './reply-buffer.ts'
+import type { WriteOrder } from './write-order.ts'
 
 /** The connection that the slots belong to. */
 interface SlotOwner {
+  readonly writes: WriteOrder
   beforeApply(slot: WriteSlot | SetsSlot): void
   settle(slot: WriteSlot, outcome: WriteOutcome): void
   settleSets(slot: SetsSlot, outcome: WriteOutcome): void
@@ -45,6 +48,9 @@ export class WriteSlot extends Slot implements Waiter {
   hasPinnedReads = false
   mayBeProvisional = true
   mayBeUnlogged = false
+  followsWrites = false
+  /** Set if its client does not wait for a reply. */
+  unanswered: NoreplyWrite | null = null
   /** Whether it has a `once` line. Its reply then says whether it is provisional. */
   isNumbered = false
   /** The error of the refused `set` that it stands for; null for any other write. */
@@ -79,6 +85,10 @@ export class WriteSlot extends Slot implements Waiter {
     this.#owner.beforeApply(this)
   }
 
+  defer(apply: () => void): void {
+    this.#owner.writes.defer(this.number, apply)
+  }
+
   done(outcome: WriteOutcome): void {
     this.#owner.settle(this, outcome)
   }
@@ -94,6 +104,8 @@ export class SetsSlot extends Slot implements Waiter {
   mayBeProvisional = true
   /** Present if the sets arrived in the binary protocol. */
   packets: readonly Packet[] | undefined
+  /** Set if its client does not wait for a reply. */
+  unanswered: NoreplyWrite | null = null
   readonly #owner: SlotOwner
 
   constructor(owner: SlotOwner, client: ClientState) {

@@ -22,6 +22,9 @@ export class WriteOrder {
   /** Of the writes since the connection last had none in flight. */
   #largestBytes = 0
   #appendedBytes = 0
+  /** By number, the writes to a volatile cache that wait for all earlier writes. */
+  #deferred: Map<number, () => void> | null = null
+  #isApplying = false
 
   /** @returns the write's number. */
   begin(bytes: number, isAppend: boolean): number {
@@ -40,6 +43,28 @@ export class WriteOrder {
       this.#doneEarly ??= new Set()
       this.#doneEarly.add(number)
     }
+  }
+
+  isInFlight(number: number): boolean {
+    return number > this.doneThrough && !this.#doneEarly?.has(number)
+  }
+
+  defer(number: number, apply: () => void): void {
+    this.#deferred ??= new Map()
+    this.#deferred.set(number, apply)
+  }
+
+  /** Applies the deferred writes whose turn has come. Each calls `end`. */
+  applyDeferred(): void {
+    const deferred = this.#deferred
+    if (!deferred || this.#isApplying) return
+    this.#isApplying = true
+    for (const [number, apply] of deferred) {
+      if (number !== this.doneThrough + 1) break
+      deferred.delete(number)
+      apply()
+    }
+    this.#isApplying = false
   }
 
   /** The largest size to which the writes in flight can bring a value of this size. */

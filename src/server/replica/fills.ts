@@ -19,6 +19,7 @@ import {
   withoutNumber,
 } from '../../protocol/commands/session-lines.ts'
 import { hasVerb, specAt } from '../../protocol/commands/table.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { FILL_ENTRIES_MAX } from '../keystore/cache-state.ts'
 import { expiryOf, isExpired } from '../keystore/expiry.ts'
@@ -179,6 +180,13 @@ export class Fills implements PendingFills {
     this.#unconfirmed.delete(readId)
     const { id, waiter, hashes, sequence: index } = fill
     if (!this.isLeading || !this.#proposals.isAwaiting(id, waiter)) return
+    const { appliedIndex } = this.#parts.machine
+    if (id.index <= appliedIndex || id.index > appliedIndex + FILL_ENTRIES_MAX) {
+      violated('a pending fill is outside the entries whose CAS uniques a new term skips', {
+        ...id,
+        appliedIndex,
+      })
+    }
     for (const hash of hashes) this.#pending.add(hash, id.index)
     if (fill.once || 'from' in waiter) for (const hash of hashes) this.#numbered.add(hash, id.index)
     this.#lastRead = null

@@ -59,6 +59,10 @@ export class ListChange {
     this.#options = options
   }
 
+  get isActive(): boolean {
+    return this.#change !== null
+  }
+
   /** Whether the writes of this key have to be logged, although it is still evictable. */
   claims(key: string): boolean {
     const change = this.#change

@@ -6,6 +6,7 @@
  */
 
 import { loadLine } from '../../protocol/commands/migration-lines.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { isExpired } from '../keystore/expiry.ts'
 import { StateMachine } from '../keystore/state-machine.ts'
@@ -62,6 +63,7 @@ export class Transit {
   #arrived(key: string): void {
     const { items } = this.machine
     const hash = hashOf(key)
+    if (this.#cache.find(key)) violated('a key is in two state machines', { hash })
     this.#parts.machine.items.uses.set(hash, items.uses.get(hash))
     items.delete(key)
   }

@@ -17,10 +17,11 @@ import {
   readOnce,
   SESSION_REPLY,
   shardToOpenIn,
-  withoutAfter,
+  withAfter,
   withoutNumber,
 } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { isExpired } from '../keystore/expiry.ts'
 import { MergedItems } from '../keystore/merged-items.ts'
@@ -32,7 +33,8 @@ import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { asRefusal, NOTHING_TO_EVICT } from '../peers/refusals.ts'
 import type { Config } from '../raft/types.ts'
 import type { RequestMetrics } from '../requests/metrics.ts'
-import { type Waiter, waiterOf } from '../requests/writes.ts'
+import { type ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
+import { DeferredWrites } from './deferred-writes.ts'
 import { ListChange } from './list-change.ts'
 import type { Parts } from './parts.ts'
 import type { Proposer } from './proposer.ts'
@@ -67,6 +69,7 @@ export class VolatileCache {
   readonly transit: Transit
   readonly listChange: ListChange
   readonly #memory: VolatileMemory
+  readonly #deferred = new DeferredWrites()
   readonly #options: VolatileCacheOptions
   readonly #parts: UsedParts
   /** What this cache has last seen of the logged state machine. */
@@ -103,8 +106,10 @@ export class VolatileCache {
   machineFor(key: string): StateMachine | null {
     this.#follow()
     const { machine: logged } = this.#parts
-    if (!logged.items.isEvictableKey(key) || logged.find(key)) return null
-    return this.transit.machineFor(key) ? null : this.machine
+    if (!logged.items.isEvictableKey(key)) return null
+    if (!logged.find(key) && !this.transit.machineFor(key)) return this.machine
+    if (this.machine.find(key)) violated('a key is in two state machines', { hash: hashOf(key) })
+    return null
   }
 
   /** Whether a delayed flush has yet to remove the evictable items of the log. */
@@ -176,9 +181,41 @@ export class VolatileCache {
     else this.#write(afterChecked(bytes, once, this.#parts.machine), line, waiter)
   }
 
+  /**
+   * Whether an accepted write may wait in `defer`. The earlier writes of its connection must be in the
+   * log already: they could otherwise wait for deferred writes in turn.
+   */
+  mayDefer(bytes: Buffer, client: ClientState): boolean {
+    const line = withoutNumber(bytes)
+    if (client.openCount > 0 || this.listChange.isActive || !hasKey(line, 0)) return false
+    return !parseCommand(line).options.has('pin')
+  }
+
+  /** Reserves the key for the cache. @returns a function that does what `write` would. */
+  defer(given: Buffer, waiter: Waiter): () => void {
+    const bytes = Buffer.from(given)
+    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
+    const { key } = parseCommand(withoutNumber(bytes))
+    this.#deferred.add(key, once)
+    return () => {
+      this.#deferred.delete(key, once)
+      this.#follow()
+      this.refreshTime()
+      waiter.beforeApply?.()
+      this.write(bytes, waiter)
+    }
+  }
+
   /** What to log for any other write, so that its replay does not depend on the cache. */
   forLog(bytes: Buffer): Buffer {
-    return isOnceAt(bytes, 0) ? afterChecked(bytes, readOnce(bytes, 0), this.machine) : bytes
+    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
+    if (!once?.after) return bytes
+    const number = this.#deferred.predecessorOf(once)
+    if (number === once.after) return afterChecked(bytes, once, this.machine)
+    const isApplied = [this.machine, this.#parts.machine].some(({ sessions }) =>
+      sessions.isApplied({ ...once, number }),
+    )
+    return withAfter(bytes, isApplied ? 0 : number)
   }
 
   /**
@@ -190,6 +227,7 @@ export class VolatileCache {
     const line = withoutNumber(bytes)
     if (!hasKey(line, 0)) return true
     const { key } = parseCommand(line)
+    if (this.#deferred.has(key)) return false
     if (this.#mayLog) return this.transit.move(key)
     this.machine.items.delete(key)
     return true
@@ -297,14 +335,14 @@ export class VolatileCache {
       this.#flushIndex = this.#parts.raft.log.lastIndex
     }
     this.#clearCount = items.clearCount
-    this.listChange.runDue()
+    if (this.#deferred.isEmpty) this.listChange.runDue()
   }
 }
 
 /** Removes `after` if it names a write that the other state machine has applied. */
 function afterChecked(bytes: Buffer, once: Once | null, other: StateMachine): Buffer {
   const isApplied = once?.after && other.sessions.isApplied({ ...once, number: once.after })
-  return isApplied ? withoutAfter(bytes) : bytes
+  return isApplied ? withAfter(bytes, 0) : bytes
 }
 
 function outcomeOf({ reply, sequence }: Outcome): WriteOutcome & { kind: 'applied' } {

@@ -33,6 +33,7 @@ export class WritePath {
     isBatch: false,
     hasVolatileCache: false,
     isVolatile: false,
+    followsWrites: false,
     mayPropose: false,
     changesNothing: false,
     namesUnlogged: false,
@@ -63,6 +64,7 @@ export class WritePath {
     facts.isBatch = isBatch
     facts.hasVolatileCache = this.volatileCache !== null
     facts.isVolatile = isVolatile
+    facts.followsWrites = waiter.followsWrites === true
     facts.mayPropose = parts.raft.role === 'leader' && !forwarder.mustFollow(client)
     facts.changesNothing = reply !== null
     facts.namesUnlogged = mayBeLogged && predecessorOf(command, client) !== null
@@ -75,6 +77,9 @@ export class WritePath {
         return false
       case 'volatile':
         cache?.write(command, waiter)
+        return true
+      case 'deferred':
+        waiter.defer?.((cache as VolatileCache).defer(command, waiter))
         return true
       case 'unchanged':
         unchangedWrites.confirm(

@@ -12,6 +12,8 @@ export interface WriteFacts {
   readonly hasVolatileCache: boolean
   /** Whether a volatile cache has its key, or would have. */
   readonly isVolatile: boolean
+  /** Whether its connection has other writes in flight. */
+  readonly followsWrites: boolean
   /** Whether this server leads, and no earlier write of the connection may have to be sent again. */
   readonly mayPropose: boolean
   /** Whether the applied state says that it changes nothing, and nothing in flight can alter that. */
@@ -22,14 +24,21 @@ export interface WriteFacts {
   readonly followsUnconfirmed: boolean
 }
 
-export type WriteWay = 'batch' | 'split' | 'volatile' | 'unchanged' | 'outOfOrder' | 'log'
+export type WriteWay =
+  | 'batch'
+  | 'split'
+  | 'volatile'
+  | 'deferred'
+  | 'unchanged'
+  | 'outOfOrder'
+  | 'log'
 
 export function wayOf(facts: WriteFacts): WriteWay {
   if (facts.isBatch) {
     const isWhole = facts.mayPropose && !facts.hasVolatileCache && !facts.followsUnconfirmed
     return isWhole ? 'batch' : 'split'
   }
-  if (facts.isVolatile) return 'volatile'
+  if (facts.isVolatile) return facts.followsWrites ? 'deferred' : 'volatile'
   if (facts.changesNothing) return 'unchanged'
   // The log would refuse it too, but only after a sync.
   if (facts.namesUnlogged && !facts.followsUnconfirmed) return 'outOfOrder'

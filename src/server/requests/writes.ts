@@ -64,6 +64,10 @@ export interface Waiter {
   readonly mayBeProvisional?: boolean
   /** Whether it may be answered like a read if it changes nothing. It follows no logged write. */
   readonly mayBeUnlogged?: boolean
+  /** Whether its connection has other writes in flight. It must then have `defer`. */
+  readonly followsWrites?: boolean
+  /** Must call `apply` as soon as those writes have ended, before any later write is applied. */
+  defer?(apply: () => void): void
   /**
    * Called when this server has applied everything before the write's position in the log. Not
    * called if the outcome arrives first, or if a snapshot covers that position.

@@ -10,6 +10,7 @@ import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
 import { previewGet } from '../keystore/changing-get.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
+import { NoreplyWrites } from '../memcached/noreply-writes.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
@@ -47,6 +48,7 @@ export class ClientGateway implements ClientStore {
   /** Shared with the replica, because requests also fail while there is none. */
   readonly metrics = new RequestMetrics()
   readonly watches: Watches
+  readonly noreplyWrites: NoreplyWrites
   readonly cacheFlushes: CacheFlushes
   replica: Replica | null = null
   /** Routes requests for other shards' keys; null in an unsharded cluster. */
@@ -62,6 +64,7 @@ export class ClientGateway implements ClientStore {
     const { io } = options
     this.#options = options
     this.noteLeader(false)
+    this.noreplyWrites = new NoreplyWrites(io)
     this.watches = new Watches({ io, replica: () => this.replica ?? options.whyNoReplica() })
     this.cacheFlushes = new CacheFlushes({
       io,

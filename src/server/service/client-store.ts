@@ -3,6 +3,7 @@
 import type { Options } from '../../protocol/commands/commands.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
+import type { NoreplyWrites } from '../memcached/noreply-writes.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
 import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
@@ -14,6 +15,7 @@ import type { Stats } from './stats.ts'
 export interface ClientStore {
   readonly stats: Stats
   readonly watches: Watches
+  readonly noreplyWrites: NoreplyWrites
   /** The maximum value size. */
   readonly itemSizeMax: number
   /** Whether every shard is known to have recorded this peer protocol version. */
@@ -26,8 +28,11 @@ export interface ClientStore {
    * @returns false, with no effect, if they cannot be written as one batch.
    */
   writeSets(commands: Buffer, waiter: Waiter): boolean
-  /** A write that it accepts takes effect at once, so it must follow its connection's requests. */
-  readonly volatileCache?: { accepts(command: Buffer): boolean } | null
+  /** A write that it accepts must wait for its connection's requests, unless it may be deferred. */
+  readonly volatileCache?: {
+    accepts(command: Buffer): boolean
+    mayDefer(command: Buffer, client: ClientState): boolean
+  } | null
   /** Like `write`, for a `flush_all`. Later requests of its connection must wait for the outcome. */
   flush(command: Buffer, waiter: Waiter): void
   /** This server's own items. May be stale unless confirmed by `canReadNow` or a barrier. */
@@ -75,14 +80,16 @@ export function whenReadable(
 ): void {
   const confirmed = (failure: string | null, view = store.localView) => {
     const result = failure ?? view.itemsFor(key)
-    if (result === null) whenReadable(store, key, pace, done)
+    if (result === null) confirm()
     else done(result)
   }
-  store.barrier(readerOf(confirmed, pace, () => [key]))
+  const confirm = (): void => store.barrier(readerOf(confirmed, pace, () => [key]))
+  store.noreplyWrites.whenClear(key, pace, confirm)
 }
 
 /** The items in which to look up the key at once; null if the read needs a barrier. */
 export function itemsNow(store: ClientStore, key: string, pace: ClientPace): Items | null {
+  if (!store.noreplyWrites.isEmpty) return null
   if (store.isSharded && !store.localView.itemsFor(key)) return null // not counted as a read here
   return store.canReadNow(pace) ? store.localView.itemsFor(key) : null
 }

@@ -14,6 +14,7 @@ import type { KeystoreItem } from '../../../../src/server/keystore/item-store.ts
 import { type ItemsPart, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import type { SocketHost } from '../../../../src/server/memcached/client-socket.ts'
 import { Connection } from '../../../../src/server/memcached/connection.ts'
+import { NoreplyWrites } from '../../../../src/server/memcached/noreply-writes.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import { configProtocol } from '../../../../src/server/raft/config.ts'
@@ -46,6 +47,7 @@ interface PendingWrite {
 export class ReplicaStore implements ClientStore {
   readonly stats = new Stats()
   readonly machine = new StateMachine()
+  readonly noreplyWrites = new NoreplyWrites(createNodeIo())
   watches = new Watches({
     io: createNodeIo(),
     replica: () => 'this store serves no watches',
