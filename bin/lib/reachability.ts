@@ -16,12 +16,21 @@ export async function reportOpenPorts(
 ): Promise<void> {
   const { login, tls } = reports.access
   if (login || tls === 'mutual') return
+  reports.openPorts = await warnOfOpenPorts(logger, addresses)
+}
+
+/** @param addresses Ports that need no login. @returns those that are open to the network. */
+export async function warnOfOpenPorts(
+  logger: Logger,
+  addresses: readonly Address[],
+): Promise<string[]> {
   const open: string[] = []
-  for (const address of addresses.filter(({ port }) => port !== 0)) {
-    if (!(await findIps(io, address.host)).every(isLoopback)) open.push(addressText(address))
+  for (const address of addresses.filter(({ host, port }) => port !== 0 && !isLoopback(host))) {
+    const ips = await findIps(io, address.host)
+    if (ips.length === 0 || !ips.every(isLoopback)) open.push(addressText(address))
   }
-  reports.openPorts = open
   if (open.length > 0) logger.warn({}, `${describeOpenPorts(open)}. ${PROBLEMS.portOpen.advice}`)
+  return open
 }
 
 /** Debian's /etc/hosts maps the machine's own name to 127.0.1.1. */

@@ -1,4 +1,5 @@
 import { type Command, Option } from 'commander'
+import { tlsStatusOf } from '../../src/auth/tls-mode.ts'
 import { withTls } from '../../src/client/tls.ts'
 import type { HttpFlags } from '../../src/http/app.ts'
 import { withProxyHttp } from '../../src/http/proxy.ts'
@@ -18,6 +19,7 @@ import {
   parseView,
 } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
+import { warnOfOpenPorts } from '../lib/reachability.ts'
 import { connectionsFor, loadLogger, runService, runUntilStopped } from '../lib/service.ts'
 import { addConnectionFlags, addHttpFlags, type ClientsFlags } from '../lib/service-flags.ts'
 import { addSysexitsFlag } from '../lib/service-manager.ts'
@@ -108,6 +110,8 @@ async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
       requestTimeoutMs: flags.requestTimeout,
       idleTimeoutMs: flags.idleTimeout * 1000,
       memoryBytes: flags.clientMemory,
+      onAnonymous: () =>
+        void warnOfOpenPorts(logger, tlsStatusOf(tls, io.clock).tls === 'mutual' ? [] : addresses),
     })
     return withProxyHttp(proxy, { io, tls, logger, client, flags, httpConnectionsMax })
   })

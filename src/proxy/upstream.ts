@@ -25,6 +25,8 @@ export interface UpstreamOptions {
   /** Servers to ask in addition to the load balancers. */
   readonly servers: readonly Address[]
   readonly requestTimeoutMs: number
+  /** Called when the servers turn out to need no login. */
+  readonly onAnonymous?: (() => void) | undefined
 }
 
 /** A pool whose login a server has accepted, `refused`, or the reason why none could be asked. */
@@ -60,6 +62,7 @@ export class Upstream implements PipelineContext, PoolOwner {
   onReplies: () => void = () => {}
   readonly audit: ProxyAudit
   readonly #logger: Logger
+  readonly #onAnonymous: UpstreamOptions['onAnonymous']
   readonly #alarm: Alarm
   /** By user and password; the anonymous pool has the empty key. */
   readonly #pools = new Map<string, Pool>()
@@ -77,7 +80,8 @@ export class Upstream implements PipelineContext, PoolOwner {
   #standbyAtMs = 0
   #isClosed = false
 
-  constructor({ io, logger, balancers, servers, requestTimeoutMs }: UpstreamOptions) {
+  constructor({ io, logger, balancers, servers, requestTimeoutMs, onAnonymous }: UpstreamOptions) {
+    this.#onAnonymous = onAnonymous
     this.io = io
     this.#logger = logger
     this.audit = new ProxyAudit(io, logger)
@@ -207,6 +211,7 @@ export class Upstream implements PipelineContext, PoolOwner {
       } else if (why === null && !wasReachable) this.#logger.info({}, 'the proxy reaches a server')
       this.#whyUnreachable = why
       this.isProbed = true
+      if (verdict instanceof Pool && this.needsAuth !== false) this.#onAnonymous?.()
       if (why === null) this.needsAuth = verdict === 'refused'
       const waiting = [...this.#awaitingProbe]
       this.#awaitingProbe.clear()
