@@ -34,18 +34,25 @@ export function addClusterFlags(
   serverHelp = 'query this server instead of a load balancer',
   onlyWith?: string,
 ): Command {
-  return addBalancersFlags(command, 5002, 'clients')
-    .option('--server <host:port>', serverHelp, parseServer)
+  addBalancersFlags(command, 5002, 'clients').option(
+    '--server <host:port>',
+    serverHelp,
+    parseServer,
+  )
+  return addCredentialFlags(command).hook('preAction', async () => {
+    if (onlyWith !== undefined && !command.getOptionValue(onlyWith)) return
+    warnAbout(command.opts().authFile)
+    await defaultToStandalone(command)
+  })
+}
+
+export function addCredentialFlags(command: Command): Command {
+  return command
     .option('--auth-file <path>', 'log in to servers as the first user in this file')
     .option('--tls', 'connect with TLS; implied by the other --tls flags')
     .option('--tls-ca <path>', "CA certificate that verifies the servers' certificates (PEM)")
     .option('--tls-cert <path>', 'client certificate, for servers that require one (PEM)')
     .option('--tls-key <path>', 'private key for --tls-cert')
-    .hook('preAction', async () => {
-      if (onlyWith !== undefined && !command.getOptionValue(onlyWith)) return
-      warnAbout(command.opts().authFile)
-      await defaultToStandalone(command)
-    })
 }
 
 /** The flags of `addClusterFlags` that were typed, for repeating them in another command line. */
@@ -64,7 +71,7 @@ export function typedClusterFlags(command: Command): string {
 }
 
 /** A path names the Unix socket of `store serve -s`. */
-function parseServer(text: string): Address {
+export function parseServer(text: string): Address {
   return text.includes('/') ? socketAddress(text.replace(/^unix:/, '')) : parseAddress(text)
 }
 
@@ -112,6 +119,6 @@ export function clusterWith(
 ): ClusterAccess {
   const io = withTls(throughSocket(plain, flags.server), tls && (() => tls))
   const servers = withLogin(io, login)
-  if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers }
+  if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers, login }
   return { asked: balancersOf(flags), whom: 'load balancer', io, servers }
 }

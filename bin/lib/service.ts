@@ -6,7 +6,7 @@ import { EventLog } from '../../src/http/events.ts'
 import { isWildcardAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { HistoryError } from '../../src/server/peers/history-checks.ts'
-import { SettingError } from '../../src/server/setting-error.ts'
+import { SettingError, SupersededError } from '../../src/server/setting-error.ts'
 import { STARTED } from '../store/up/supervisor.ts'
 import { type SecurityFlags, watchKeys, watchTls } from './credentials/security.ts'
 import { explainData } from './data-errors.ts'
@@ -19,7 +19,7 @@ import { printError, reportReady } from './service-manager.ts'
 import { exit, onStopSignal } from './signals.ts'
 
 /** The errors that can pass by themselves while the settings are read. */
-const TRANSIENT = ['EAI_AGAIN', 'EAI_FAIL', 'EIO', 'EMFILE', 'ENFILE', 'ENOSPC']
+const TRANSIENT = ['EAI_AGAIN', 'EAI_FAIL', 'EIO', 'EMFILE', 'ENETUNREACH', 'ENFILE', 'ENOSPC']
 /** These pass once the network is up, and otherwise mean a mistyped address. */
 const TRANSIENT_AT_BOOT = ['EADDRNOTAVAIL', 'ENOTFOUND']
 const BOOT_S = 300
@@ -103,7 +103,9 @@ export function throwOf(directory: string): (error: unknown) => never {
 export function failWith(log: Logger, directory: string): (error: Error) => never {
   return (error) => {
     log.error({ directory }, `stopping: ${explain(explainData(directory, error))}`)
-    process.exit(error instanceof HistoryError ? EXIT_CONFIG : 1)
+    process.exit(
+      error instanceof HistoryError || error instanceof SupersededError ? EXIT_CONFIG : 1,
+    )
   }
 }
 

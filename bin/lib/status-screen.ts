@@ -142,7 +142,9 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
       voters === 0 ? null : `voters: ${voters}, responding: ${alive}, quorum: ${majority}`,
       membership === null ? null : `membership: ${membership}`,
     ]),
-    overview.isSingle ? 'each key is on one server: there is no failover' : null,
+    overview.isSingle && !overview.hasToken
+      ? 'each key is on one server: there is no failover'
+      : null,
     reads === null ? null : `reads: ${readsOf(shards ?? []) ?? reads}`,
     ...describeModes(
       members.filter(({ id }) => (shards ?? [overview]).some(({ leader }) => leader === id)),
@@ -208,8 +210,11 @@ const SHARD_COLUMN: Column = {
   cell: ({ shard }) => String(shard ?? ''),
 }
 
-function membersTable({ members, shards }: Overview, look: ScreenOptions): string[] {
-  const columns = shards ? [SHARD_COLUMN, ...MEMBER_COLUMNS] : MEMBER_COLUMNS
+function membersTable({ members, shards, hasToken }: Overview, look: ScreenOptions): string[] {
+  const own = MEMBER_COLUMNS.map((column) =>
+    hasToken && column.title === 'clients' ? { ...column, title: 'address' } : column,
+  )
+  const columns = shards ? [SHARD_COLUMN, ...own] : own
   const rows = members.map((member) => cellsOf(columns, member))
   return table(columns, rows, look)
 }

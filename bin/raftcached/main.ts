@@ -10,6 +10,7 @@ A durable, replicated key-value store that any memcached client can use.
 
 Run it:
   takeover, serve, up     replace memcached; run one server; run a local cluster
+  invite, join, leave     survive a dead machine: add or take out this machine
   addlb, addsrv, proxy    run one load balancer, one server, or a failover proxy
   node                    run a load balancer and a server, with a JSON API
   status, usage, shards   show problems and members; what is stored; reshard
@@ -19,7 +20,6 @@ Run it:
   remove, recover, moved  remove a server; recover a quorum; confirm moved data
   log, keystore, verify   print or check a server's files
   completion              print a shell completion script
-
 Use it:
   client get, gets, read, set, write, add, replace, append, prepend, cas, incr,
          decr, delete, touch, flush, stats, status, watch, lock, import, export,

@@ -1,5 +1,7 @@
 /** `store recover`: explains the effects of recovering from quorum loss; `--force` performs it. */
 
+import { spawnSync } from 'node:child_process'
+import { statSync } from 'node:fs'
 import type { Command } from 'commander'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
@@ -13,6 +15,7 @@ import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-fl
 import { parseDirectory } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { loadLogger, throwOf } from '../lib/service.ts'
+import { isRoot } from './serve/process.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('recover'))
@@ -46,6 +49,7 @@ Examples:
 
 async function recoverServer(log: Logger, directory: string, isForced: boolean): Promise<void> {
   const recovery = await recover(io, log, directory, isForced)
+  if (isForced) keepOwner(directory)
   if (recovery.losses) return printSalvage(recovery.losses, directory, isForced)
   const { serverId, clusterId, newClusterId, shard, commitIndex } = recovery
   const { lastTerm, lastIndex, lastTimeMs } = recovery
@@ -64,7 +68,7 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
     `  - Entries after ${commitIndex} may never have been acknowledged; they become committed.`,
     `  - The ${shard ? 'shard' : 'cluster'} continues as ${newClusterId}, with only this server. Do not start other members of`,
     `    ${clusterId} until their data directories are moved away. A load balancer that knows of the`,
-    '    recovery stops them; without one, a majority of them would keep running the old cluster.',
+    '    recovery stops them, and with a token this server does; otherwise a majority of them would keep running the old cluster.',
     ...(shard
       ? [
           '  - Other shards keep their keys. This shard serves requests once all have reported their ranges.',
@@ -81,9 +85,22 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   lines.push(
     `Done. Start this server with the same --data, then another one with an empty directory:`,
     'writes are accepted again once there are two. The previous data is kept beside the new data.',
+    'With a token, it accepts writes at once: add machines with raftcached invite and join.',
     ...(recovery.wasAlone ? ['store serve needs no second server.'] : []),
   )
   process.stdout.write(`${lines.join('\n')}\n`)
+}
+
+/** Under sudo, the new files would belong to root, and the server could not open them. */
+function keepOwner(directory: string): void {
+  if (!isRoot() || statSync(directory).uid === 0) return
+  spawnSync('chown', [
+    '--recursive',
+    '--from=0',
+    `--reference=${directory}`,
+    '--',
+    `${directory}/.`,
+  ])
 }
 
 function printSalvage(losses: Losses, directory: string, isForced: boolean): void {

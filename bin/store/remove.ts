@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { changeShardOf } from '../../src/admin/ask-leader.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
+import { awaitSettled, describeTolerance } from '../../src/admin/machines.ts'
 import { lostServersOf } from '../../src/admin/missing-servers.ts'
 import { observe } from '../../src/admin/observe.ts'
 import { observedShards } from '../../src/admin/observed-shard.ts'
@@ -26,11 +27,15 @@ export function register(program: Command): void {
 
 /** @throws Error with the reason why the server is still a member. */
 async function removeServer(cluster: ClusterAccess, id: string, timeoutMs: number): Promise<void> {
-  const { members } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
+  const { members, hasToken, server } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
+  if (hasToken && id === server)
+    throw new Error(`server ${id} runs on this machine: run raftcached leave instead`)
   const isListed = members.some((member) => member.id === id)
   const formerShard = isListed ? undefined : await shardThatLost(cluster, id)
   await changeShardOf(cluster, id, `remove-server ${id}`, timeoutMs, printProgress, formerShard)
   process.stdout.write(`server ${id} is out of the cluster\n`)
+  if (hasToken)
+    process.stdout.write(`${describeTolerance(await awaitSettled(cluster, null, printProgress))}\n`)
 }
 
 /** @throws Error if no shard reports the server as lost. */

@@ -15,7 +15,7 @@ FROM ${NODE_IMAGE}
 COPY --from=build /package /usr/local
 COPY examples/deploy/image/ /usr/local/bin/
 # A numeric ID, so that Kubernetes can verify that it is not root. This is the image's node user.
-RUN install --directory --owner=1000 --group=1000 --mode=700 /data
+RUN install --directory --owner=1000 --group=1000 --mode=700 /data /cluster
 USER 1000:1000
 WORKDIR /data
 VOLUME /data

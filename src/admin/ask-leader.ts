@@ -5,9 +5,11 @@ import { ClusterIdentity, OtherClusterError } from '../client/cluster/identity.t
 import { LoginError } from '../client/login.ts'
 import { type Address, type Io, sleep } from '../io/io.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
+import { peerAddressOf } from '../protocol/cluster/token.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { printable } from '../protocol/printable.ts'
 import type { ClusterAccess } from './cluster.ts'
+import { ioForMembers } from './cluster.ts'
 import { fetchRoutedStatus } from './fetch-status.ts'
 import { withoutProgressCounters } from './legacy-status.ts'
 
@@ -44,7 +46,7 @@ export async function changeAllShards(
   const ask = async () => {
     const listed = await fetchShards(cluster)
     const why = await askAll(listed)
-    if (why !== null) return why
+    if (why !== null || listed.status.hasToken) return why
     // That list may be out of date. The log of shard 0 decides which shards exist.
     const asked = [leaderAddress(listed.status, listed.shards[0] ?? listed.status)]
     const io = serversOf(cluster, listed.status)
@@ -166,12 +168,12 @@ export async function fetchShards({ io, asked, whom }: ClusterAccess) {
 }
 
 function leaderAddress(
-  { members }: ClusterStatus,
+  { members, hasToken }: ClusterStatus,
   { leader, whyNoLeader }: Pick<Known, 'leader' | 'whyNoLeader'>,
 ): Address {
   const member = members.find(({ id }) => id === leader)
   if (!member) throw new Error(`no leader: ${whyNoLeader}`)
-  return { host: member.cip, port: member.cport }
+  return hasToken ? peerAddressOf(member) : { host: member.cip, port: member.cport }
 }
 
 async function askLeaderOf<T>(
@@ -188,10 +190,11 @@ async function askLeaderOf<T>(
 }
 
 /** An Io that reaches only servers of the cluster that has sent `status`. */
-function serversOf({ servers, asked }: ClusterAccess, status: ClusterStatus): Io {
+function serversOf(cluster: ClusterAccess, status: ClusterStatus): Io {
+  const { asked } = cluster
   const identity = new ClusterIdentity(asked)
   for (const address of asked) identity.admit(status, address)
-  return identity.check(servers)
+  return identity.check(ioForMembers(cluster, status))
 }
 
 /** Returns the message of a retryable error, and rethrows any other error. */

@@ -21,6 +21,7 @@ import { accessOf } from './differences.ts'
 import { describeAgo, describeLag, describeSpan, shortSizeText, uptimeText } from './format.ts'
 import { connectionsOf, isDiskFull, isDiskLow, mayBeStuck } from './gauges.ts'
 import { memberConditions, processConditions } from './legacy-status.ts'
+import { recoveryAdvice } from './machines.ts'
 import { memoryProblems, volatileSessions } from './memory-problems.ts'
 import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
 import { isUnresponsive, type Observation, ownStatusOf } from './observation.ts'
@@ -72,6 +73,7 @@ export function diagnose(observation: Observation): Problem[] {
     ...missingStats(observation, members),
     ...openPorts(observation),
     ...shards.flatMap(twoVoters),
+    ...shards.flatMap(oneDisk),
     ...volatileSessions(observation, shards),
   ].sort(bySeriousness)
 }
@@ -152,6 +154,19 @@ function twoVoters(observed: ObservedShard): Problem[] {
     return []
   const text = `${shard === null ? 'the cluster' : `shard ${shard}`} has two voters, and so tolerates no failure: it stops if either does`
   return [problem('twoVoters', text, { shard })]
+}
+
+function oneDisk(observed: ObservedShard): Problem[] {
+  const [voter, ...others] = quorumOf(observed).voters
+  if (!observed.observation.status.hasToken || !voter || others.length > 0) return []
+  const learner = observed.members.find(({ id }) => id !== voter.id)
+  const recovery = learner ? `; if that machine is lost, ${recoveryAdvice(learner.sip)}` : ''
+  return [
+    problem(
+      'oneDisk',
+      `writes rest on the disk of ${voter.sip} alone until there are three machines${recovery}`,
+    ),
+  ]
 }
 
 function lostQuorum(shard: ObservedShard): Details {

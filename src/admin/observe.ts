@@ -9,6 +9,7 @@ import { type Address, type Io, sleep, TlsError } from '../io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import type { ClusterAccess } from './cluster.ts'
+import { ioForMembers } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 import { isStatusOf } from './legacy-status.ts'
 import type { BalancerAnswer, Observation, QueryFailure, Sample } from './observation.ts'
@@ -26,6 +27,7 @@ type Samples = ReadonlyMap<string, Sample>
  */
 export async function observe(cluster: ClusterAccess, before?: Samples): Promise<Observation> {
   const { status, balancers } = await askAll(cluster)
+  const servers = ioForMembers(cluster, status)
   const replies: Replies = {
     answering: new Set(),
     told: new Map(),
@@ -33,15 +35,15 @@ export async function observe(cluster: ClusterAccess, before?: Samples): Promise
     silences: new Map(),
   }
   const isAsked = (member: MemberStatus) => member.alive !== false || isMember(member)
-  await askServers(cluster, status.members.filter(isAsked), replies)
-  await askServers(cluster, unknownTo(status, replies), replies)
+  await askServers(servers, status.members.filter(isAsked), replies)
+  await askServers(servers, unknownTo(status, replies), replies)
   if (before) return { status, balancers, ...replies, before }
   const first = new Map(replies.samples)
   await sleep(cluster.io.timers, SAMPLE_MS)
   const again = status.members.filter(({ id }) => first.has(id))
   await Promise.all(
     again.map(async (member) => {
-      const sample = await askStats(cluster.servers, member).catch(() => null)
+      const sample = await askStats(servers, member).catch(() => null)
       // Another process may have taken the address in the meantime.
       const isSame = sample?.stats.get('pid') === first.get(member.id)?.stats.get('pid')
       if (sample && isSame) replies.samples.set(member.id, sample)
@@ -88,7 +90,7 @@ async function askBalancer(
 }
 
 async function askServers(
-  { servers }: ClusterAccess,
+  servers: Io,
   members: readonly MemberStatus[],
   { answering, told, samples, silences }: Replies,
 ): Promise<void> {

@@ -64,6 +64,7 @@ export function overviewOf(observation: Observation): Overview {
     gates: peerTransportsOf(observation),
     ...(isSharded ? { shards: states.map(shardOverview) } : {}),
     ...(states.some(({ status }) => status.isSingle) ? { isSingle: true } : {}),
+    ...(status.hasToken && { hasToken: true }),
     ...(backup && { backup }),
   }
 }

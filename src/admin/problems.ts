@@ -136,7 +136,7 @@ const DEFINITIONS = {
     ...DEGRADED,
     summary: 'The data is not replicated yet',
     advice:
-      'Start a load balancer with store addlb, and restart store serve with --join. Once store status --lb shows it as the leader, start two more servers, and wait until they catch up.',
+      'After raftcached invite, restart the server with --cluster. Otherwise start a load balancer with store addlb, and restart store serve with --join. Once store status --lb shows it as the leader, start two more servers, and wait until they catch up.',
   },
   shardNotReady: {
     ...DEGRADED,
@@ -275,6 +275,12 @@ const DEFINITIONS = {
     summary: 'The items are open to the network without a login',
     advice:
       'A cluster key does not protect these ports. Add --auth-file, listen on 127.0.0.1, or restrict the ports with a firewall.',
+  },
+  oneDisk: {
+    ...ADVISORY,
+    summary: 'Writes rest on one disk',
+    advice:
+      'Run raftcached invite here, and raftcached join on other machines, until there are three.',
   },
   twoVoters: {
     ...ADVISORY,

@@ -46,6 +46,15 @@ export class Users {
     this.replace(accounts)
   }
 
+  /** Equal for two lists that give the same users the same permissions. */
+  get permissions(): string {
+    const accounts = [...this.#accounts.values()]
+    return accounts
+      .map(({ account: { name, right, prefix } }) => `${name} ${right} ${prefix}`)
+      .sort()
+      .join('\n')
+  }
+
   replace(accounts: readonly Account[]): void {
     const next = accounts.map((account) => {
       const before = this.#accounts.get(account.name)

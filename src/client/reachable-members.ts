@@ -13,9 +13,10 @@ import { ask, type QueryReply } from './balancer-client.ts'
 /** Short, because the asked address is a working fallback. */
 const IDENTIFY_MS = 500
 
-/** Corrects only the hosts, so that every member keeps an address of its own. */
+/** Corrects only the hosts, so that every member keeps an address of its own: in a token cluster, its peer address. */
 export function withResolvedHosts(status: ClusterStatus, reply: QueryReply): ClusterStatus {
   const members = status.members.map((member) => {
+    if (status.hasToken) return { ...member, cip: member.sip, cport: member.sport }
     return { ...member, cip: hostOf(member, member.id === status.server, reply) }
   })
   return { ...status, members }
@@ -32,6 +33,12 @@ export async function withReachableMembers(
   signal?: AbortSignal,
 ): Promise<ClusterStatus> {
   const { asked } = reply
+  if (status.hasToken) {
+    return {
+      ...status,
+      members: status.members.map((member) => ({ ...member, cip: asked.host, cport: asked.port })),
+    }
+  }
   const { members } = withResolvedHosts(status, reply)
   const sender = members.find(({ id }) => id === status.server)
   const advertised: Address = sender ? { host: sender.cip, port: sender.cport } : asked

@@ -139,7 +139,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
   /** A server may have only password hashes, so it queries its peers with the caller's login. */
   const clusterFor = ({ login }: HttpCall): ClusterAccess => {
     const servers = withLogin(io, login)
-    return { asked: [reachable(client)], whom: 'server', io: servers, servers }
+    return { asked: [reachable(client)], whom: 'server', io: servers, servers, login }
   }
   const { observed, status } = sharedStatus(io, clusterFor)
   logProblems(io.timers, events, () => (server.isStopped ? null : diagnoseSelf(reports)))

@@ -24,6 +24,10 @@ const TOKEN_LENGTH_MIN = 20
 const NODE_SUFFIX = /([-.][a-z]{1,8}\d{1,3}){1,2}$/
 const UUID_AT_END = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
+export function isKnownCache(key: string): boolean {
+  return KNOWN_CACHE.test(key)
+}
+
 export function mayBeSession(key: string): boolean {
   const hasToken = endsInToken(key) || endsInToken(key.replace(NODE_SUFFIX, ''))
   if (!hasToken && !SESSION_NAME.test(key)) return false

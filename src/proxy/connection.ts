@@ -328,6 +328,8 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
         return replies.add('OK\r\n')
       case 'confirmReads':
         return replies.add(`${SERVER_CONFIRMS}\r\n`)
+      case 'relay':
+        return replies.add('SERVER_ERROR this is a proxy: run the command on a member\r\n')
       case 'term':
         return replies.add(`${NOT_A_VOTER}\r\n`)
       case 'shutdown':

@@ -44,7 +44,9 @@ export async function identify(
   } catch (error) {
     if (!(error instanceof VoteCorruptError)) throw error
     const { clusterId } = identity
-    if (await isOnlyCopy(io.disk, groupDirectory(directory, GROUP, clusterId), clusterId))
+    if (
+      await isOnlyCopy(io.disk, directory, groupDirectory(directory, GROUP, clusterId), clusterId)
+    )
       throw corruptionError(directory, error.message)
     return renewed(
       `${error.message}: server ${identity.serverId} may have cast a vote that is now lost`,

@@ -4,7 +4,7 @@
  */
 
 import type { PeerTransport } from '../auth/peer-transport.ts'
-import { asError, type Timer } from '../io/io.ts'
+import { asError, sleep, type Timer } from '../io/io.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
@@ -13,6 +13,7 @@ import { clusterOfGroup, shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import { describeOverridden } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
+import { peerAddressOf } from '../protocol/cluster/token.ts'
 import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import { renew } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
@@ -20,7 +21,7 @@ import { clientMemoryFor } from './limits/client-memory.ts'
 import { GROUP } from './log/group-directory.ts'
 import { type Identity, saveIdentity } from './log/identity.ts'
 import { VoteFile } from './log/vote-file.ts'
-import { isSameAddress } from './members/membership.ts'
+import { DEFAULT_RULES, isSameAddress } from './members/membership.ts'
 import type { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
 import {
@@ -34,7 +35,7 @@ import { HistoryChecks } from './peers/history-checks.ts'
 import type { PeerMessage, ReadsRequest, Release, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
 import { MessageValidator } from './peers/validate.ts'
-import { memberOf } from './raft/config.ts'
+import { configProtocol, EMPTY_CONFIG, memberOf, voterCount } from './raft/config.ts'
 import { DEFAULT_TIMING } from './raft/raft.ts'
 import { furthest, isUpToDate, NO_ENTRY } from './raft/term-runs.ts'
 import type { Config, EntryId } from './raft/types.ts'
@@ -47,12 +48,16 @@ import type { Administration } from './service/administration.ts'
 import type { Admission } from './service/admission.ts'
 import type { ClientGateway } from './service/client-gateway.ts'
 import type { Reports } from './service/reports.ts'
+import { SupersededError } from './setting-error.ts'
 import { newestPlan } from './shards/migration/planner.ts'
 import type { BalancersNow } from './shards/migration/reshard.ts'
 import { ReadsForOthers } from './shards/routing/reads-for-others.ts'
 import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
 import { assertStandalone, lead, sheddingOf } from './standalone.ts'
+import { markRemoved } from './token/directory.ts'
+import { TokenLink, type TokenLinkOptions } from './token/token-link.ts'
+import { Tunnels } from './token/tunnels.ts'
 
 /** The fraction of client memory available to writes that wait for a leaderless shard. */
 const HELD_PART = 1 / 8
@@ -63,6 +68,9 @@ const DOUBT_MS = 1_000
 /** How long new requests are held while the server drains for a reassignment that may not come. */
 const HOLD_MS = 1_000
 const DRAIN_POLL_MS = 5
+/** The limits of `awaitLeader`. */
+const LEADER_WAIT_MS = 5_000
+const ANSWER_WAIT_MS = 300
 const LOADING = 'is starting: it is loading its data'
 
 /** The state read from the data directory. */
@@ -101,6 +109,9 @@ export class Member {
   readonly #peers: Peers
   readonly #link: BalancerLink
   readonly #presence: Presence
+  /** Both are undefined unless the cluster has a token. */
+  readonly #tokenLink: TokenLink | undefined
+  readonly tunnels: Tunnels | undefined
   readonly #duplicates: Duplicates
   readonly #histories: HistoryChecks
   #validator = new MessageValidator()
@@ -154,10 +165,18 @@ export class Member {
       replica: () => this.#replica,
       onFailure: options.onFailure,
     })
+    this.#tokenLink = options.token && this.#createTokenLink(options.token)
+    const tunnels = options.token && this.#createTunnels()
+    this.tunnels = tunnels
     const speaker = { ...this.#self, protocol, admits: () => options.admission.admits }
     this.#peers = new Peers(options, options.peer, speaker, duplicates, {
       histories: protocol >= SINCE.history ? this.#histories : undefined,
-      onHello: ({ from, admits }) => options.admission.onHello(from, admits),
+      onHello: (hello) => {
+        this.#heardAt(hello)
+        options.admission.onHello(hello.from, hello.admits)
+      },
+      onOther: (text, from) => this.#tokenLink?.receive(text, from) ?? false,
+      onTunnel: tunnels && ((stream, kind) => tunnels.accept(stream, kind)),
       refusalOf: (message, spoken) =>
         this.#replica && this.#validator.refusalOf(message, this.#replica.raft, spoken),
       onMessage: (message) => this.#receive(message),
@@ -197,7 +216,10 @@ export class Member {
       onReplaced: (id, address) => this.#peers.replaced(id, address),
       onDuplicate: (id, life, address) => this.#peers.stopDuplicate(id, life, address),
       remember: async () => this.#confirmedMoves?.save(),
-      onAnnounced: () => this.#updateReplica(),
+      onAnnounced: (notice) => {
+        this.#heardAt(notice)
+        this.#updateReplica()
+      },
       onSuperseded: (why) => this.#exitAsCopy(why),
     })
     this.#link = new BalancerLink({
@@ -219,6 +241,56 @@ export class Member {
       onSuperseded: (why) => options.onFailure(new Error(why)),
       onCopy: (why) => this.#exitAsCopy(why),
     })
+  }
+
+  #createTokenLink(token: TokenLinkOptions['token']): TokenLink {
+    const { io, logger, onFailure } = this.#options
+    return new TokenLink({
+      io,
+      logger,
+      token,
+      self: this.#self,
+      clusterId: () => this.group,
+      replica: () => this.#replica,
+      send: (bytes, to) => this.#peers.sendDatagram(bytes, to),
+      onLeader: (cluster, leader) => {
+        this.#join(cluster, null)
+        if (this.#replica && cluster === this.group) this.#presence.announce([leader])
+      },
+      onMoved: () => this.#setRegistered([{ ...this.#self, silentMs: 0 }]),
+      onSuperseded: (why) => onFailure(new SupersededError(why)),
+    })
+  }
+
+  #createTunnels(): Tunnels {
+    const { io, transport, users, admin } = this.#options
+    return new Tunnels({
+      io,
+      transport,
+      hasUsers: users !== undefined,
+      serve: (stream, isTrusted) => this.#clients.acceptTunnel(stream, isTrusted),
+      sendDatagram: (bytes, to) => this.#peers.sendDatagram(bytes, to),
+      facts: () => {
+        const { config = EMPTY_CONFIG, leaderId = null } = this.#replica?.raft ?? {}
+        return {
+          server: this.id,
+          cluster: this.group,
+          leader: leaderId,
+          members: config.members,
+          running: config.members
+            .map(({ id }) => id)
+            .filter((id) => this.#replica?.members.isLive(id)),
+          protocol: configProtocol(config),
+          memoryBytes: Number.isFinite(admin.memoryLimitBytes) ? admin.memoryLimitBytes : null,
+          users: users?.permissions ?? null,
+        }
+      },
+    })
+  }
+
+  #heardAt(sender: { readonly from: string; readonly sip: string; readonly sport: number }): void {
+    this.#tokenLink?.heard(sender.from, peerAddressOf(sender))
+    if (this.#tokenLink && this.#replica) this.#setAddresses(this.#replica)
   }
 
   get id(): string {
@@ -292,6 +364,7 @@ export class Member {
   get whyNoReplica(): string {
     if (this.#identity.clusterId === null) {
       return (
+        this.#tokenLink?.whyWaiting ??
         this.#link.waits ??
         'this server has not joined a cluster yet: a new cluster needs a load balancer and two servers'
       )
@@ -373,6 +446,7 @@ export class Member {
         metrics: this.#options.gateway.metrics,
         ...(timing ? { timing } : {}),
         ...(membership ? { membership } : {}),
+        ...(this.#tokenLink && { membership: { ...DEFAULT_RULES, ...membership, hasToken: true } }),
         ...(segmentBytes ? { segmentBytes } : {}),
         ...(snapshotChunkBytes ? { snapshotChunkBytes } : {}),
         ...(scrubIntervalMs ? { scrubIntervalMs } : {}),
@@ -393,7 +467,7 @@ export class Member {
         send: (message) => this.#peers.send(message),
         flush: () => this.#peers.flush(),
         isDrained: () => this.#peers.isDrained,
-        onLeave,
+        onLeave: this.#tokenLink ? () => this.#leaveForGood() : onLeave,
         onRelease: (message) => this.#onRelease(message),
         onAnswered: () => this.#clients.flushes.runIfMany(),
         onSettled: () => {
@@ -423,6 +497,7 @@ export class Member {
     this.#updateReplica()
     replica.start()
     if (!this.#options.standalone) this.#announce()
+    this.#tokenLink?.seek()
     this.#options.admission.join({
       replica,
       shards: () => this.#shards,
@@ -430,6 +505,13 @@ export class Member {
     })
     this.#gateway.resumeWaiting()
     this.#link.register()
+  }
+
+  #leaveForGood(): void {
+    const { io, directory, onLeave } = this.#options
+    this.#tokenLink?.stop()
+    this.#announceTimer?.cancel()
+    markRemoved(io.disk, directory).then(onLeave, onLeave)
   }
 
   /** The number of members of other shards. */
@@ -581,7 +663,11 @@ export class Member {
   }
 
   #setAddresses(replica: Replica): void {
-    this.#peers.setAddresses(replica.members.addresses(), this.#shards?.addresses())
+    const addresses = new Map([
+      ...replica.members.addresses(),
+      ...(this.#tokenLink?.addresses ?? []),
+    ])
+    this.#peers.setAddresses(addresses, this.#shards?.addresses())
   }
 
   /**
@@ -710,7 +796,7 @@ export class Member {
     // could let empty servers bootstrap a new one.
     this.#link.register()
     const { clusterId } = this.#identity
-    if (clusterId === null) return
+    if (clusterId === null) return this.#tokenLink?.seek()
     // A directory that may be a copy needs confirmation from peers, which may never arrive.
     if (this.#arrival.why !== null) return this.#join(clusterId, null)
     this.#joining = this.#open(clusterId, null).finally(() => {
@@ -723,9 +809,34 @@ export class Member {
     if (standalone && this.#replica)
       await lead(io, this.#replica, this.#self, standalone, this.#options.logger)
     // A growing server is the only voter, so its clients need not wait for an election timeout.
-    else if (this.#replica?.raft.config.growth && this.#replica.raft.isVoter)
+    else if (this.#replica?.raft.isVoter && this.#isSoleVoter(this.#replica.raft.config))
       this.#replica.admin.campaign()
     if (this.#replica) this.#logSettings(this.#replica.raft.config)
+  }
+
+  #isSoleVoter(config: Config): boolean {
+    return this.#tokenLink ? voterCount(config) === 1 : config.growth === 'on'
+  }
+
+  /**
+   * In a token cluster, clients know no other server, so they wait in the backlog while there is no
+   * leader. A sole voter waits briefly for news of a recovery, before it serves what may be outdated.
+   */
+  async awaitLeader(): Promise<void> {
+    const { io, admission } = this.#options
+    const link = this.#tokenLink
+    if (!link) return
+    const startMs = io.clock.monotonicMs()
+    for (
+      let waitedMs = 0;
+      waitedMs < LEADER_WAIT_MS && !this.#isStopped;
+      waitedMs = io.clock.monotonicMs() - startMs
+    ) {
+      const isInformed = link.isAnswered || !link.hasAsked || waitedMs >= ANSWER_WAIT_MS
+      if (isInformed && this.#replica?.raft.leaderId && admission.isServing) break
+      await sleep(io.timers, DRAIN_POLL_MS)
+    }
+    link.isStarting = false
   }
 
   /** These settings persist, so the flags of a start do not show them. */
@@ -739,6 +850,7 @@ export class Member {
   async retire(): Promise<void> {
     this.#isStopped = true
     this.#link.stop()
+    this.#tokenLink?.stop()
     this.#presence.stop()
     this.#announceTimer?.cancel()
     await this.#joining?.catch(() => {})

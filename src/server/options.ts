@@ -3,6 +3,7 @@ import type { Users } from '../auth/users.ts'
 import type { Address, Io, ServerTls, SocketFile } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { StartOptions } from '../protocol/cluster/start-options.ts'
+import type { Token } from '../protocol/cluster/token.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
 import type { MembershipRules } from './members/membership.ts'
 import type { RaftTiming } from './raft/raft.ts'
@@ -30,6 +31,8 @@ export interface ServerOptions {
   readonly zone?: string
   /** Load balancers; the first one bootstraps the cluster. */
   readonly balancers: readonly Address[]
+  /** If present, the members find each other, and relay administrative commands. It needs `keys`. */
+  readonly token?: Pick<Token, 'cluster' | 'members'> | undefined
   /** If present, the server runs alone and opens no peer port; see standalone.ts. */
   readonly standalone?: StartOptions
   /** The settings of a cluster that this server bootstraps. Any other cluster keeps its own. */

@@ -12,6 +12,7 @@ import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
 import { clientBudgetOf } from './limits/client-memory.ts'
 import { advertisedAddress, type Found, Member, type MemberOptions } from './member.ts'
 import { Clients } from './memcached/listener.ts'
+import type { OpenTunnel } from './memcached/relayed-client.ts'
 import type { ServerOptions } from './options.ts'
 import type { HeardBalancer } from './peers/balancer-link.ts'
 import { UNSETTLED } from './relocation/fingerprint.ts'
@@ -26,6 +27,7 @@ import { Reports } from './service/reports.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
 import { identifyStandalone } from './standalone.ts'
+import { prepareDirectory } from './token/directory.ts'
 
 export type { ServerOptions } from './options.ts'
 
@@ -70,6 +72,7 @@ export class Server {
       requestTimeoutMs: options.requestTimeoutMs,
       admission,
       closesWhenIsolated: options.closesWhenIsolated,
+      hasToken: options.token !== undefined,
       whyNoReplica: () => this.#member.whyNoReplica,
     })
     this.gateway = gateway
@@ -92,6 +95,7 @@ export class Server {
       socket,
       zone: options.zone,
       balancers: options.balancers,
+      hasToken: options.token !== undefined,
       connectionsMax,
       idleTimeoutMs,
       needsAuth: this.users !== null,
@@ -118,6 +122,7 @@ export class Server {
       ...clientBudgetOf(options.clientMemoryBytes, memoryLimitBytes),
     }
     const whyRefused = () => admission.whyRefused
+    const openTunnel: OpenTunnel = (to, handler) => this.#member.tunnels?.open(to, handler) ?? null
     this.#clients = new Clients(
       {
         io,
@@ -130,7 +135,7 @@ export class Server {
         whyRefused,
         ...limits,
       },
-      { store: gateway, admin, reports, backups, users, audit },
+      { store: gateway, admin, reports, backups, users, audit, openTunnel },
     )
     admission.onChange = () =>
       admission.isServing ? this.gateway.resumeWaiting() : this.#clients.destroy()
@@ -147,6 +152,7 @@ export class Server {
     if (!lock) throw new Error(`${directory} is in use by another process`)
     const open = async () => {
       await options.beforeOpen?.()
+      if (options.token) await prepareDirectory(io.disk, directory, options.token.cluster)
       return options.standalone
         ? identifyStandalone(io, directory, advertisedAddress(options))
         : identify(options)
@@ -168,6 +174,7 @@ export class Server {
 
   async #listen(): Promise<void> {
     if (this.#isOnlyAddress) await this.#member.begin()
+    await this.#member.awaitLeader()
     await this.#clients.listen()
     if (!this.#isOnlyAddress) await this.#member.begin()
   }

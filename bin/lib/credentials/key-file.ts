@@ -1,9 +1,20 @@
-/** The cluster key file, as `store keygen` writes it: one key per line, and `#` comments. */
+/**
+ * The cluster key file, as `store keygen` writes it: one key per line, and `#` comments.
+ * The file of `--cluster` also has a token, whose key counts only if there is no other line.
+ */
+
+import { explain } from '../../../src/admin/explain.ts'
 import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import type { Disk, Io } from '../../../src/io/io.ts'
+import {
+  encodeToken,
+  looksLikeToken,
+  parseToken,
+  type Token,
+} from '../../../src/protocol/cluster/token.ts'
 import { changeSecretFile, isBlankOrComment, linesOf, readSecretFile } from './secret-file.ts'
 
-const KEY_BYTES = 32
+export const KEY_BYTES = 32
 /** Keys must be long, because one recorded datagram allows an offline brute-force attack. */
 const KEY = /^[!-~]{32,1024}$/
 /** Fewer than one in a million random keys of 32 hexadecimal digits has fewer distinct characters. */
@@ -21,11 +32,13 @@ export async function readKeyFile(disk: Disk, path: string): Promise<string[]> {
 
 export function parseKeyFile(bytes: Buffer, path: string): string[] {
   const keys = linesOf(bytes, path).flatMap((line, at) => {
-    if (isBlankOrComment(line)) return []
+    if (isBlankOrComment(line) || looksLikeToken(line)) return []
     const why = whyInvalid(line.trim())
     if (why === null) return line.trim()
     throw new Error(`${path}: line ${at + 1} is not a key: ${why}; create one with store keygen`)
   })
+  if (keys.length === 0 && linesOf(bytes, path).some(looksLikeToken))
+    return [parseTokenFile(bytes, path).key]
   if (keys.length === 0) throw new Error(`${path} has no key: store keygen adds one`)
   if (keys.length <= KEYS_MAX) return keys
   throw new Error(`${path} has more than ${KEYS_MAX} keys: remove those that are no longer used`)
@@ -44,8 +57,35 @@ function whyInvalid(text: string): string | null {
 export async function addKey({ disk, random }: Io, path: string): Promise<string> {
   const key = random.hex(KEY_BYTES)
   const { id } = keyOf(key)
-  const { length } = await changeSecretFile(disk, path, parseKeyFile, (lines) => [...lines, key])
+  const { length } = await changeSecretFile(disk, path, parseKeyFile, (lines) => {
+    const [only = '', ...others] = lines.filter((line) => !isBlankOrComment(line))
+    return looksLikeToken(only) && others.length === 0
+      ? [...lines, parseToken(only).key, key]
+      : [...lines, key]
+  })
   return length === 1
     ? `key ${id} is in ${path}: give that file to all servers and load balancers, as --cluster-key`
     : `key ${id} is the last line of ${path}: once store status says that all accept it, make it the first`
+}
+
+function parseTokenFile(bytes: Buffer, path: string): Token {
+  try {
+    return parseToken(linesOf(bytes, path).find(looksLikeToken) ?? '')
+  } catch (error) {
+    throw new Error(`${path}: ${explain(error)}`)
+  }
+}
+
+/** @returns the token, with the key that the members send with now. */
+export async function readTokenFile(disk: Disk, path: string): Promise<Token> {
+  const bytes = await readSecretFile(disk, path, '--cluster')
+  return { ...parseTokenFile(bytes, path), key: parseKeyFile(bytes, path)[0] as string }
+}
+
+/** Keeps the file's other lines. */
+export async function writeTokenFile(disk: Disk, path: string, token: Token): Promise<void> {
+  await changeSecretFile(disk, path, parseTokenFile, (lines) => [
+    encodeToken(token),
+    ...lines.filter((line) => !looksLikeToken(line)),
+  ])
 }

@@ -43,7 +43,7 @@ import {
   startInBackground,
   writePidFile,
 } from './process.ts'
-import { serveModeOf } from './role.ts'
+import { awaitJoinable, serveModeOf } from './role.ts'
 
 const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
@@ -67,12 +67,12 @@ override the options in --config. A -d in that file is ignored, as in Debian's s
 
 -I, -M, --keep, --except, --evict, --cache-mode and --when-full change the settings of store config,
 which persist. Each takes effect when it is new or has changed, so a restart undoes no store config.
-With --join, they apply only to a cluster that this server bootstraps. If eviction was off, it is
+In a cluster, they apply only to a cluster that this server bootstraps. If eviction was off, it is
 turned on only by --evict, if the store is empty, or if -m is given and the items fit.
 --volatile-cache holds only for this start, and removes the evictable items that are on disk.
 
-It also accepts clients on the sockets that systemd passes to it. To grow into a cluster, run
-store config growth on, and restart it with --join.
+It also accepts clients on the sockets that systemd passes to it. To add machines, see
+raftcached invite --help.
 
 Examples:
   store serve -p 11211 -m 64 --keep _session_id: --cache-mode --when-full evict
@@ -100,6 +100,10 @@ async function withConfigFile(command: Command): Promise<ServeFlags> {
     ...flags,
     ...Object.fromEntries(added),
     hasOwnLimit: isChosen('memoryLimit'),
+    givenPeer: {
+      sip: isGiven('sip') ? flags.sip : inFile.sip,
+      sport: isGiven('sport') ? flags.sport : inFile.sport,
+    },
     hasOwnAddress: isChosen('listen') || isChosen('port'),
     overridesAddress: ['listen', 'port', 'unixSocket'].some(isGiven),
   }
@@ -150,7 +154,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
   if (!flags.join && flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
-  if (flags.join && flags.volatileCache) logger.warn({}, VOLATILE_CACHE_ENDED)
+  if ((flags.join || flags.cluster) && flags.volatileCache) logger.warn({}, VOLATILE_CACHE_ENDED)
   const warning = cgroupWarning('-m', flags)
   if (warning) logger.warn({}, warning)
   const { hport = path === null ? undefined : 0, httpHost = [] } = flags
@@ -159,7 +163,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
   const { tls, io: tcpIo } = await watchTls(io, logger, flags)
   const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
-  const role = await serveModeOf(flags, listen, client, logger)
+  const role = await serveModeOf(flags, listen, client, logger, directory)
   const stop = () => void process.kill(process.pid, 'SIGTERM')
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stop)
@@ -167,6 +171,7 @@ async function serve(flags: ServeFlags): Promise<string> {
   const { clientMemory: clientMemoryBytes } = flags
   limitHeap(slabBytes)
   const { server, httpPort: port } = await runUntilStopped(directory, async () => {
+    await awaitJoinable(role, flags, users, logger, directory)
     const server = await Server.start({
       io,
       logger,
@@ -195,7 +200,7 @@ async function serve(flags: ServeFlags): Promise<string> {
       idleTimeoutMs: 1_000 * idleTimeoutS(flags),
       ...(flags.enableShutdown ? { onShutdown: stop } : {}),
       onLeave: () => {
-        logger.info({ directory }, REMOVED)
+        logger.info({ directory }, role.token ? 'removed from the cluster: stopping' : REMOVED)
         stop()
       },
       onFailure: failWith(logger, directory),

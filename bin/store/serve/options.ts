@@ -21,6 +21,7 @@ import {
   parseSeconds,
   parseSocketPath,
 } from '../../lib/flags.ts'
+import type { GivenAddress } from '../../lib/peer-address.ts'
 import {
   ALLOW_ANONYMOUS,
   CLOSE_WHEN_ISOLATED,
@@ -67,6 +68,9 @@ export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly data?: string
   readonly diskReserve?: number
   readonly join?: readonly Address[]
+  readonly cluster?: string
+  /** `--sip` and `--sport`, where they are not the defaults. */
+  readonly givenPeer?: GivenAddress
   readonly sip: string
   readonly sport: number
   readonly hip: string
@@ -223,12 +227,26 @@ export function addServeOptions(command: Command): Command {
     .option('--tls-ca <path>', 'require client certificates signed by this CA (PEM)')
     .addOption(new Option('-U, --udp-port <port>').argParser(parseUdpPort).hideHelp())
     .option(
+      '--cluster <path>',
+      'run as a member of the cluster whose token is in this file; see raftcached invite',
+    )
+    .option(
       '--join <list>',
       'run as a member of a cluster with these load balancers, as host:port with their ports for servers',
       parseAddresses,
     )
-    .option('--sip <host>', 'with --join, address for peers (TCP and UDP)', parseHost, '127.0.0.1')
-    .option('--sport <port>', 'with --join, port for peers (TCP and UDP)', parsePort, 6001)
+    .option(
+      '--sip <host>',
+      'address for peers (TCP and UDP); --cluster chooses one itself',
+      parseHost,
+      '127.0.0.1',
+    )
+    .option(
+      '--sport <port>',
+      'with --cluster or --join, port for peers (TCP and UDP)',
+      parsePort,
+      6001,
+    )
   addKeyFlags(command)
   for (const flags of IGNORED) command.addOption(new Option(flags).hideHelp())
   for (const [flags, advice] of Object.entries(REFUSED)) {

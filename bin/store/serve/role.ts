@@ -1,16 +1,25 @@
 /** Whether `store serve` runs alone, or as a member of the cluster that it grows into. */
-import { type Address, isWildcardAddress } from '../../../src/io/io.ts'
+
+import { explain } from '../../../src/admin/explain.ts'
+import type { Users } from '../../../src/auth/users.ts'
+import { type Address, isWildcardAddress, sleep } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import type { StartOptions } from '../../../src/protocol/cluster/start-options.ts'
+import { identityIn } from '../../../src/server/log/identity.ts'
 import type { ServerOptions } from '../../../src/server/options.ts'
+import { SettingError } from '../../../src/server/setting-error.ts'
 import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
+import { checkJoin } from '../../../src/server/token/join-checks.ts'
+import { readTokenFile } from '../../lib/credentials/key-file.ts'
 import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
+import { addressToBind, memberAddress } from '../../lib/peer-address.ts'
 import { warnOfLoopbackName } from '../../lib/reachability.ts'
 import type { ServeFlags } from './options.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
+const JOIN_RETRY_MS = 500
 /** Recorded in the configuration but never opened: the default of `store addsrv`. */
 const UNUSED_PEER: Address = { host: '127.0.0.1', port: 6001 }
 
@@ -25,6 +34,7 @@ export type ServeMode = Pick<
   | 'advertiseSip'
   | 'balancers'
   | 'keys'
+  | 'token'
   | 'requestTimeoutMs'
 >
 
@@ -46,7 +56,9 @@ export async function serveModeOf(
   listen: readonly Address[],
   client: Address,
   logger: Logger,
+  directory?: string,
 ): Promise<ServeMode> {
+  if (flags.cluster !== undefined) return tokenMode(flags.cluster, flags, client, logger, directory)
   const { join: balancers, sip, sport } = flags
   if (!balancers) return standaloneMode(client, startOptionsOf(flags))
   if (isWildcardAddress(sip)) {
@@ -70,6 +82,62 @@ export async function serveModeOf(
     balancers,
     keys: await watchKeys(io, logger, flags),
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  }
+}
+
+async function tokenMode(
+  path: string,
+  flags: ServeFlags,
+  client: Address,
+  logger: Logger,
+  directory?: string,
+): Promise<ServeMode> {
+  if (flags.join || flags.clusterKey !== undefined || flags.acceptPlain) {
+    throw new Error(
+      'the token of --cluster names the members and the key: remove --join, --cluster-key and --accept-plain',
+    )
+  }
+  const token = await readTokenFile(io.disk, path)
+  const identity = directory === undefined ? null : await identityIn(io.disk, directory)
+  const address = await memberAddress(flags.givenPeer ?? {}, token, identity?.serverId)
+  return {
+    token,
+    isOnlyAddress: true,
+    startOptions: startOptionsOf(flags),
+    peer: await addressToBind(address),
+    advertiseCip: client.host,
+    advertiseSip: address.host,
+    balancers: [],
+    keys: await watchKeys(io, logger, { clusterKey: path }),
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  }
+}
+
+/**
+ * A new member of a token cluster waits until the cluster is reachable, because it could serve nothing.
+ * @throws SettingError if its settings do not fit.
+ */
+export async function awaitJoinable(
+  mode: ServeMode,
+  flags: ServeFlags,
+  users: Users | undefined,
+  logger: Logger,
+  directory: string,
+): Promise<void> {
+  const { token, keys, peer, advertiseSip: sip } = mode
+  if (!token || !keys || (await identityIn(io.disk, directory))?.clusterId) return
+  const memorySource =
+    flags.config?.replace('raftcached/memcached.conf.copy', 'memcached.conf') ?? 'its options'
+  const joiner = { io, token, keys, peer, sip, users, memoryBytes: flags.memoryLimit, memorySource }
+  for (let lastWhy = ''; ; await sleep(io.timers, JOIN_RETRY_MS)) {
+    try {
+      return void (await checkJoin(joiner))
+    } catch (error) {
+      if (error instanceof SettingError || 'syscall' in (error as Error)) throw error
+      if (explain(error) !== lastWhy)
+        logger.warn({}, `this server has no data, and waits to join: ${explain(error)}`)
+      lastWhy = explain(error)
+    }
   }
 }
 

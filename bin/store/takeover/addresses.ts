@@ -1,10 +1,11 @@
 /** Keeps the socket unit at the addresses of memcached.conf, as raftcached-addresses.service. */
 import { chmodSync, existsSync, readFileSync } from 'node:fs'
-import { networkInterfaces } from 'node:os'
 import { PORT_STEP } from '../../../src/http/app.ts'
 import { findIps } from '../../../src/io/find-ips.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
-import { type Address, addressText, isLoopback } from '../../../src/io/io.ts'
+import { type Address, addressText } from '../../../src/io/io.ts'
+import { isOwnAddress } from '../../../src/io/own-addresses.ts'
+import type { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { besideInherited, openBeyond } from '../../lib/endpoints.ts'
 import { io } from '../../lib/io.ts'
@@ -14,24 +15,37 @@ import { createParser, optionsSetIn, parseConfigFile } from '../serve/config-fil
 import { type ServeFlags, tcpAddresses } from '../serve/options.ts'
 import { idOf } from '../serve/process.ts'
 import { APPLIED_CONFIG, ENVIRONMENT_FILE, readText, SOCKET_DROP_IN, writeText } from './files.ts'
-import { CONFIG_FILE, type MemcachedConfig } from './memcached.ts'
+import {
+  assertIsService,
+  CONFIG_FILE,
+  firstListener,
+  type MemcachedConfig,
+  memcachedAt,
+} from './memcached.ts'
 import { variableIn } from './settings.ts'
+import { askStats } from './store.ts'
 import { isActive, propertyOf, reload, SERVICE, SOCKET, stopAlone, systemctl } from './systemd.ts'
-import { say } from './takeover.ts'
-import { socketDropIn } from './units.ts'
+import { say, type Takeover } from './takeover.ts'
+import { listenersOf, socketDropIn } from './units.ts'
 
 /** What the service reads; see its unit for when the copy is refreshed. */
 const CONFIG_COPY = '/etc/raftcached/memcached.conf.copy'
 const REMOVED_MARK = '/etc/raftcached/memcached.removed'
 const DEFAULT_CONFIG = '/usr/share/memcached/memcached.conf.default'
 /** The flag that each variable stands for. */
-const ADDRESS_FLAGS = {
+const VARIABLE_FLAGS = {
   listen: '-l',
   cport: '-p',
   unix_socket: '-s',
   unix_mask: '-a',
   hip: '--hip',
   hport: '--hport',
+  memory_limit: '-m',
+  auth_file: '-Y',
+  sip: '--sip',
+  sport: '--sport',
+  cluster: '--cluster',
+  join: '--join',
 } as const
 
 /** Only a change counts, so an upgrade and a socket unit that was edited by hand move nothing. */
@@ -53,7 +67,7 @@ export async function applyAddresses(): Promise<void> {
   await writeText(APPLIED_CONFIG, bytes)
 }
 
-async function moveSocket(config: MemcachedConfig, file: Buffer): Promise<void> {
+export async function moveSocket(config: MemcachedConfig, file: Buffer): Promise<void> {
   const { unixSocket, unixMask: mode = 0o700, user = 'root' } = config
   const listeners = await listenersFor(config)
   const access = unixSocket ? { mode, uid: idOf('-u', user), gid: idOf('-g', user) } : null
@@ -65,21 +79,12 @@ async function moveSocket(config: MemcachedConfig, file: Buffer): Promise<void> 
   await reload()
   await writeText(APPLIED_CONFIG, file)
   if (wasActive) await systemctl('start', '--job-mode=ignore-dependencies', SOCKET)
-  say(`The addresses have changed to ${listeners.map(listenerText).join(', ')}`)
+  say(`The server listens at ${listeners.map(listenerText).join(', ')}`)
   // systemd binds an address that the machine lacks, because the network may come up later.
   for (const listener of listeners) {
     if (typeof listener === 'string' || isOwnAddress(listener.host)) continue
     printWarning(`this machine has no address ${listener.host} now: check -l in ${CONFIG_FILE}`)
   }
-}
-
-function isOwnAddress(ip: string): boolean {
-  const interfaces = Object.values(networkInterfaces()).flat()
-  return (
-    ['0.0.0.0', '::'].includes(ip) ||
-    isLoopback(ip) ||
-    interfaces.some((each) => each?.address === ip)
-  )
 }
 
 function areSameAddresses(a: MemcachedConfig, b: MemcachedConfig): boolean {
@@ -120,14 +125,14 @@ async function listenersFor({
   })
 }
 
-/** The addresses that the variables and flags of the service set. */
+/** What the variables and flags of the service set, of the options that other commands need. */
 export async function serviceOverrides(): Promise<MemcachedConfig> {
   const files = (await propertyOf(SERVICE, 'EnvironmentFiles')).match(/^\/.*(?= \()/gm) ?? []
   const environment = [
     ...(await propertyOf(SERVICE, 'Environment')).split(' '),
     ...files.map(readText),
   ].join('\n')
-  const variables = Object.entries(ADDRESS_FLAGS).flatMap(([name, flag]) => {
+  const variables = Object.entries(VARIABLE_FLAGS).flatMap(([name, flag]) => {
     const value = variableIn(environment, name)
     return value ? [flag, value] : []
   })
@@ -166,4 +171,20 @@ export function httpAddressOf(
 ): Address | null {
   const port = hport ?? (typeof first === 'object' ? first.port + PORT_STEP : 0)
   return port === 0 ? null : { host, port }
+}
+
+/** @throws Error unless raftcached could take the running memcached's addresses. */
+export async function examineMemcached(
+  takeover: Takeover,
+  config: MemcachedConfig,
+): Promise<{ memcached: MemcachedPeer; listeners: ListenPoint[]; overrides: MemcachedConfig }> {
+  const memcached = memcachedAt(takeover, firstListener(config))
+  await assertIsService(memcached)
+  const listeners = listenersOf(
+    await askStats(memcached, 'settings'),
+    await askStats(memcached, 'conns'),
+  )
+  const overrides = await serviceOverrides()
+  await assertMayListen(listeners, config, overrides)
+  return { memcached, listeners, overrides }
 }

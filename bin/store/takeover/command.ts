@@ -1,15 +1,11 @@
 /** `store takeover`: replaces the machine's memcached service; see docs/internals/takeover.md. */
-import { existsSync } from 'node:fs'
+
 import { type Command, Option } from 'commander'
-import { io } from '../../lib/io.ts'
 import { parsePrefixes } from '../serve/options.ts'
-import { isRoot } from '../serve/process.ts'
 import { applyAddresses } from './addresses.ts'
 import { type ForwardFlags, takeOver } from './forward.ts'
-import { Takeover } from './takeover.ts'
+import { assertManagesServices, Takeover } from './takeover.ts'
 import { undoTakeover } from './undo.ts'
-
-const LOCK_FILE = '/run/raftcached-takeover.lock'
 
 interface TakeoverFlags extends ForwardFlags {
   readonly yes?: boolean
@@ -52,14 +48,9 @@ async function run(flags: TakeoverFlags): Promise<void> {
   if (flags.undo && (flags.keep || flags.except || flags.evict || flags.replace)) {
     throw new Error('--undo copies the keys that the server keeps: give no other flag than --yes')
   }
-  if (!existsSync('/run/systemd/system')) {
-    throw new Error('this machine does not run systemd: use client import --from-memcached instead')
-  }
-  if (!isRoot()) throw new Error('only root can change services: run the command with sudo')
+  assertManagesServices('use client import --from-memcached instead')
   if (flags.applyAddresses) return applyAddresses()
-  const lock = await io.disk.lock(LOCK_FILE)
-  if (!lock) throw new Error('another takeover is running: wait for it to end')
   await Takeover.run(flags.yes === true, (takeover) =>
     flags.undo ? undoTakeover(takeover) : takeOver(takeover, flags),
-  ).finally(() => lock.release())
+  )
 }

@@ -17,24 +17,17 @@ import { io } from '../../lib/io.ts'
 import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
 import { peakMemoryBytes } from '../../lib/memory-limit.ts'
 import { surveyReport } from '../../lib/survey-report.ts'
-import { assertMayListen, httpAddressOf, serviceOverrides } from './addresses.ts'
+import { examineMemcached, httpAddressOf, serviceOverrides } from './addresses.ts'
 import { APPLIED_CONFIG, ENVIRONMENT_FILE, readText, SOCKET_DROP_IN, writeText } from './files.ts'
-import {
-  assertIsService,
-  assertReplaceable,
-  CONFIG_FILE,
-  firstListener,
-  memcachedAt,
-  readConfig,
-} from './memcached.ts'
+import { assertReplaceable, CONFIG_FILE, readConfig } from './memcached.ts'
 import { chosenLists, describeModes, type PrefixLists, withSettings } from './settings.ts'
 import { askStats, DATA_DIRECTORY, startStaged, storeAt } from './store.ts'
 import {
+  assertInstalled,
   enableRaftcached,
   isActive,
   isTakenOver,
   MEMCACHED,
-  propertyOf,
   rememberBoundUnits,
   SERVICE,
   SOCKET,
@@ -46,7 +39,7 @@ import {
 import { say, type Takeover } from './takeover.ts'
 import { reportSwitch, Transfer } from './transfer.ts'
 import { restoreMemcached } from './undo.ts'
-import { listenersOf, socketDropIn } from './units.ts'
+import { socketDropIn } from './units.ts'
 
 export interface ForwardFlags extends PrefixLists {
   readonly replace?: boolean
@@ -93,14 +86,9 @@ export async function takeOver(takeover: Takeover, flags: ForwardFlags): Promise
 
 /** Checks the machine, and shows what would be kept. It changes nothing. */
 async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> {
-  if ((await propertyOf(SERVICE, 'LoadState')) !== 'loaded') {
-    throw new Error(`${SERVICE} is not installed: install the .deb, or copy the units by hand`)
-  }
-  if (!(await propertyOf(SERVICE, 'Type')).includes('notify')) {
-    throw new Error(
-      `${await propertyOf(SERVICE, 'FragmentPath')} is from an earlier version: replace or remove the file`,
-    )
-  }
+  await assertInstalled()
+  if ((await serviceOverrides()).cluster)
+    throw new Error('this machine belongs to a cluster: run raftcached join with a current token')
   for (const unit of [SERVICE, SOCKET]) {
     if (await isActive(unit)) throw new Error(`${unit} is in use beside memcached: stop it first`)
   }
@@ -117,14 +105,7 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
       `${DATA_DIRECTORY} has earlier data: add --replace to delete it, or move it away`,
     )
   }
-  const memcached = memcachedAt(takeover, firstListener(config))
-  await assertIsService(memcached)
-  const listeners = listenersOf(
-    await askStats(memcached, 'settings'),
-    await askStats(memcached, 'conns'),
-  )
-  const overrides = await serviceOverrides()
-  await assertMayListen(listeners, config, overrides)
+  const { memcached, listeners, overrides } = await examineMemcached(takeover, config)
   const neededBytes = peakMemoryBytes(config.memoryLimit ?? 64 * MIB)
   if (neededBytes > totalmem()) {
     printWarning(

@@ -99,7 +99,7 @@ export function variableIn(environment: string, name: string): string {
   return value.replace(/\\(.)/g, '$1')
 }
 
-function withVariable(environment: string, name: string, value: string): string {
+export function withVariable(environment: string, name: string, value: string): string {
   if (variableIn(environment, name) === value) return environment
   const word = /^[\w:.,/-]*$/.test(value) ? value : `"${value.replace(/[\\"$`]/g, '\\$&')}"`
   const line = `RAFTCACHED_${name.toUpperCase()}=${word}`

@@ -1,5 +1,6 @@
 /** The raftcached server of a takeover: on memcached's addresses, or staged on a private socket. */
 import { readFileSync, writeFileSync } from 'node:fs'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
 import { ClusterPeer, type Peer, type StatLines } from '../../../src/transfer/memcached/peer.ts'
 import {
@@ -7,7 +8,7 @@ import {
   type Selection,
   selectSurviving,
 } from '../../../src/transfer/memcached/selection.ts'
-import { clusterWith } from '../../lib/cluster-flags.ts'
+import { type ClientSecurity, clusterWith } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
 import { dialAddress, type ListenPoint } from '../../lib/local-service.ts'
 import { ADDRESSES, reload, SERVICE, SOCKET, STAGED, stopTemporary, systemctl } from './systemd.ts'
@@ -15,11 +16,21 @@ import { type Takeover, WORK_DIRECTORY } from './takeover.ts'
 import { withoutDependency } from './units.ts'
 
 export const DATA_DIRECTORY = '/var/lib/raftcached-serve'
-const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
+export const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
+
+export function localAccess(
+  listener: ListenPoint,
+  security: ClientSecurity = { login: null, tls: null },
+): ClusterAccess {
+  return clusterWith(io, { server: dialAddress(listener), lbip: '', lbport: 0 }, security)
+}
 
 export function storeAt(takeover: Takeover, listener: ListenPoint): ClusterPeer {
-  const flags = { server: dialAddress(listener), lbip: '', lbport: 0 }
-  const peer = new ClusterPeer(clusterWith(io, flags, { login: null, tls: null }))
+  return storeOf(takeover, localAccess(listener))
+}
+
+export function storeOf(takeover: Takeover, cluster: ClusterAccess): ClusterPeer {
+  const peer = new ClusterPeer(cluster)
   takeover.defer(() => peer.close())
   return peer
 }

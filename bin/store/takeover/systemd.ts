@@ -92,3 +92,19 @@ export async function enableRaftcached(): Promise<void> {
 export function syncUnits(): Promise<string> {
   return runProgram('sync', '--file-system', '/etc/systemd/system')
 }
+
+export async function assertInstalled(): Promise<void> {
+  if ((await propertyOf(SERVICE, 'LoadState')) !== 'loaded') {
+    throw new Error(`${SERVICE} is not installed: install the .deb, or copy the units by hand`)
+  }
+  if (!(await propertyOf(SERVICE, 'Type')).includes('notify')) {
+    throw new Error(
+      `${await propertyOf(SERVICE, 'FragmentPath')} is from an earlier version: replace or remove the file`,
+    )
+  }
+}
+
+/** The socket stays open, and the units that require the service keep running. */
+export function restartService(): Promise<string> {
+  return systemctl('restart', '--job-mode=ignore-requirements', SERVICE)
+}

@@ -1,4 +1,4 @@
-/** One takeover or undo: its dialogue, its temporary files, and the cleanup after any outcome. */
+/** One takeover, undo, invite, join or leave: its dialogue, its temporary files, and the cleanup after any outcome. */
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { createInterface } from 'node:readline/promises'
@@ -8,6 +8,7 @@ import { printableMessage } from '../../../src/protocol/printable.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { onStopSignal, terminateIfHungUp } from '../../lib/signals.ts'
+import { isRoot } from '../serve/process.ts'
 import {
   isActive,
   isTakenOver,
@@ -24,6 +25,7 @@ import {
 export const WORK_DIRECTORY = '/run/raftcached-takeover'
 export const MEMORY_DIRECTORY = `${WORK_DIRECTORY}/memory`
 const HOLD_FILE = `${WORK_DIRECTORY}/hold`
+const LOCK_FILE = `${WORK_DIRECTORY}.lock`
 /** Exists during the switch of an undo, and after a command that was killed there. */
 const UNDOING_FILE = `${WORK_DIRECTORY}.undoing`
 /** Long enough for the last step of a killed command to end. */
@@ -34,6 +36,16 @@ export const DROP_IN = 'zz-raftcached-takeover.conf'
 
 export function say(text: string): void {
   process.stdout.write(`${printableMessage(text)}\n`)
+}
+
+export function sayLines(text: string): void {
+  for (const line of text.split('\n')) say(line)
+}
+
+/** @param otherwise What to do without systemd. */
+export function assertManagesServices(otherwise: string): void {
+  if (!existsSync(RUNTIME_UNITS)) throw new Error(`this machine does not run systemd: ${otherwise}`)
+  if (!isRoot()) throw new Error('only root can change services: run the command with sudo')
 }
 
 export class Takeover {
@@ -52,6 +64,9 @@ export class Takeover {
     isConfirmed: boolean,
     work: (takeover: Takeover) => Promise<void>,
   ): Promise<void> {
+    const lock = await io.disk.lock(LOCK_FILE)
+    if (!lock)
+      throw new Error('another takeover, invite, join or leave is running: wait for it to end')
     const takeover = new Takeover(isConfirmed)
     const signals = onStopSignal(() => takeover.#controller.abort())
     // A suspended command could hang memcached, or leave the port closed.
@@ -76,6 +91,7 @@ export class Takeover {
         }
       }
       signals.cancel()
+      await lock.release()
     }
   }
 

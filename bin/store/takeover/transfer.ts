@@ -27,6 +27,8 @@ export interface Sides {
   readonly source: Peer
   readonly target: Peer
   readonly selection: Selection
+  /** Given if the copy's state has to outlast the command. */
+  readonly statePath?: string
 }
 
 export class Transfer {
@@ -45,10 +47,10 @@ export class Transfer {
   /** Copies all selected keys once. A key that the target already has is left alone. */
   static async start(
     takeover: Takeover,
-    { source, target, selection }: Sides,
+    { source, target, selection, statePath }: Sides,
     signal = takeover.signal,
   ): Promise<Transfer> {
-    const state = await CopyState.open(io.disk, `${takeover.makeDirectory()}/state`)
+    const state = await CopyState.open(io.disk, statePath ?? `${takeover.makeDirectory()}/state`)
     takeover.defer(() => state.close())
     let shownMs = io.clock.monotonicMs()
     const onProgress = (doneCount: number, totalCount: number): void => {
@@ -84,6 +86,17 @@ export class Transfer {
     if (missingCount === 0) return
     const what = `${this.#target.name} has no room for ${counted(missingCount, 'key')}`
     throw new Error(`${what}: ${this.#memoryAdvice}`)
+  }
+
+  /** Makes a last pass, from a source that accepts no more writes. It ignores signals. */
+  async finish(): Promise<void> {
+    this.#detach()
+    await this.#pass(true)
+  }
+
+  /** How many selected keys the source had in the last pass. */
+  get keyCount(): number {
+    return this.#keyCount
   }
 
   /** Makes passes until they get no shorter, and then moves the port at once. It ignores signals. */

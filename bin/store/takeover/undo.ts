@@ -4,7 +4,11 @@ import { existsSync } from 'node:fs'
 import { basename } from 'node:path'
 import { explain } from '../../../src/admin/explain.ts'
 import { counted } from '../../../src/protocol/words.ts'
+import { REMOVED_MARKER } from '../../../src/server/token/directory.ts'
 import { type ListenPoint, listenerText, parseListener } from '../../lib/local-service.ts'
+import { planDeparture } from '../machines/departure.ts'
+import { COPIED_FROM_FILE, forgetCluster, serviceToken } from '../machines/service.ts'
+import { writeText } from './files.ts'
 import {
   awaitMemcached,
   CONFIG_FILE,
@@ -14,7 +18,15 @@ import {
   WRAPPER,
 } from './memcached.ts'
 import { awaitMemoryFile, stageMemcached } from './staged-memcached.ts'
-import { askStats, DATA_DIRECTORY, startStaged, storeAt, survivingKeysOf } from './store.ts'
+import {
+  askStats,
+  DATA_DIRECTORY,
+  localAccess,
+  STAGED_SOCKET,
+  startStaged,
+  storeAt,
+  survivingKeysOf,
+} from './store.ts'
 import {
   enableRaftcached,
   isActive,
@@ -32,7 +44,7 @@ import {
   syncUnits,
   systemctl,
 } from './systemd.ts'
-import { say, type Takeover } from './takeover.ts'
+import { say, sayLines, type Takeover } from './takeover.ts'
 import { reportSwitch, Transfer } from './transfer.ts'
 
 const WITHOUT_KEYS = `To go back without the keys: systemctl disable --now ${SERVICE} ${SOCKET}; systemctl start memcached`
@@ -52,8 +64,11 @@ export async function undoTakeover(takeover: Takeover): Promise<void> {
     )
   }
   if (!existsSync(WRAPPER)) throw new Error('memcached is not installed: install it first')
+  // systemd loses track of a running service whose alias is unmasked.
   if ((await propertyOf(MEMCACHED, 'LoadState')) === 'masked') {
-    throw new Error(`${MEMCACHED} is masked: run systemctl unmask memcached first. ${WITHOUT_KEYS}`)
+    throw new Error(
+      `${MEMCACHED} is masked: run systemctl stop ${SOCKET} ${SERVICE}, then systemctl unmask memcached, and then this command again`,
+    )
   }
   await takeover.confirm('Put memcached back? It loses all items at its next restart.')
   takeover.defer(await rememberBoundUnits())
@@ -85,6 +100,10 @@ async function copyAndSwitch(
   assertSamePort(parseListener(listen), firstListener(config))
   if (!isServing) await stopRaftcached()
   const source = isServing ? storeAt(takeover, parseListener(listen)) : await startStaged(takeover)
+  const departure = await planDeparture(
+    localAccess(isServing ? parseListener(listen) : STAGED_SOCKET),
+    await serviceToken(),
+  )
   const selection = await survivingKeysOf(source)
   say(`Starting memcached with the options of ${CONFIG_FILE}`)
   const { peer: target, warmConfig } = await stageMemcached(takeover, config)
@@ -99,7 +118,14 @@ async function copyAndSwitch(
   takeover.override(MEMCACHED, 'ExecStart=', `ExecStart=${WRAPPER} ${warmConfig}`)
   await enableMemcached()
   const memcached = memcachedAt(takeover, firstListener(config))
-  const times = await transfer.switchOver(stopRaftcached, async () => {
+  let tolerance: string | null = null
+  const close = async (): Promise<void> => {
+    await stopAlone(SOCKET)
+    tolerance = (await departure?.leave()) ?? null
+    await stopAlone(SERVICE)
+  }
+  if (departure) await writeText(COPIED_FROM_FILE, departure.cluster)
+  const times = await transfer.switchOver(close, async () => {
     await awaitMemoryFile()
     takeover.holdMemcached(false)
     await systemctl('start', MEMCACHED)
@@ -116,6 +142,11 @@ async function copyAndSwitch(
       : `with ${counted(keyCount ?? 0, 'key')}`
   say(`memcached is back in service, ${keys}.`)
   reportSwitch(times)
+  if (departure) await forgetCluster()
+  if (tolerance)
+    sayLines(
+      `This machine has left its cluster, and shares no sessions with it any more.\n${tolerance}`,
+    )
 }
 
 /** A new installation of memcached has the default file, whatever the applications use. */
@@ -144,6 +175,7 @@ async function restoreRaftcached(takeover: Takeover): Promise<void> {
   await stopAlone(MEMCACHED)
   await stopRaftcached()
   for (const service of [MEMCACHED, SERVICE]) takeover.removeOverride(service)
+  await writeText(`${DATA_DIRECTORY}/${REMOVED_MARKER}`, null) // a member joins again
   try {
     await enableRaftcached()
     await syncUnits()

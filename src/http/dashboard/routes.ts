@@ -2,6 +2,7 @@
 
 import { withEndMarker } from '../../admin/ask-leader.ts'
 import type { ClusterAccess } from '../../admin/cluster.ts'
+import { ioForMembers } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { isLoginRequired } from '../../admin/observation.ts'
 import { overviewOf, shardsOf } from '../../admin/overview.ts'
@@ -106,7 +107,12 @@ export function pageRoutes(
       if (lacksVoters(observation) && pageHost.hasMoved?.()) {
         throw new Error('this server is changing shards and does not know all voters yet')
       }
-      const records = await askRecords(clusterFor(call).servers, observation, isAll, withAudit)
+      const records = await askRecords(
+        ioForMembers(clusterFor(call), observation.status),
+        observation,
+        isAll,
+        withAudit,
+      )
       const heard = {
         atMs: clock.wallMs(),
         observation,

@@ -151,6 +151,8 @@ const CLUSTER_STATUS = {
   shards: optional(listOf(shaped(SHARD_STATUS), LISTED_MAX)),
   /** Present if the replication factor is deliberately 1, so there is no failover. */
   isSingle: optional(isBoolean),
+  /** Present in a token cluster. Every member then has the client address of the responding server. */
+  hasToken: optional(isBoolean),
   /** Migration progress; absent if no migration is pending or the server does not know. */
   moving: optional(isText),
   /** With `moving`: how long the server has seen the migration make no progress. */

@@ -109,6 +109,8 @@ export type Request =
   /** See client-confirmation.ts. */
   | { readonly kind: 'confirmReads'; readonly confirmer: Confirmer }
   | { readonly kind: 'term' }
+  /** Leads the connection to the member with this peer address. */
+  | { readonly kind: 'relay'; readonly address: string }
   /** From here to `backup`: cluster commands, which extend memcached's protocol. */
   | { readonly kind: 'cluster'; readonly question: 'get-servers' | 'status' }
   | {
@@ -197,6 +199,8 @@ export function parseLine(words: readonly string[]): Request | null {
       return answer('MN')
     case 'term':
       return { kind: 'term' }
+    case 'relay':
+      return { kind: 'relay', address: words[1] ?? '' }
     case ACCEPT_PROVISIONAL:
       return { kind: 'acceptProvisional', scope: words[1] === 'all' ? 'all' : 'fills' }
     case 'confirm-reads': {

@@ -112,3 +112,9 @@ export async function saveIdentity(
   const line = checkedLine(`raftcached ${FORMAT} ${serverId} ${clusterId ?? '-'}`)
   await replaceFile(disk, directory, 'identity', [Buffer.from(line.repeat(COPY_COUNT))])
 }
+
+/** null if the directory has no intact identity. Changes nothing. */
+export async function identityIn(disk: Disk, directory: string): Promise<Identity | null> {
+  const bytes = await disk.readFile(`${directory}/identity`)
+  return bytes && decodeIdentity(bytes)
+}

@@ -14,6 +14,9 @@
  * 6. Demote voters beyond the target count.
  * 7. Add a live registered server as a learner, if it supports the members' protocol version.
  *
+ * A token cluster avoids two voters, which are less available than one. Its second member stays a
+ * learner until a third is ready, and a requested removal may go back to one voter.
+ *
  * Source: Consul's autopilot shows what goes wrong without a minimum voter count.
  */
 
@@ -42,6 +45,7 @@ export interface MembershipRules {
   readonly evictAfterMs: number
   /** The target voter count. It is odd, because one more voter would tolerate no more failures. */
   readonly votersMax: number
+  readonly hasToken?: boolean
 }
 
 export const DEFAULT_RULES: MembershipRules = { evictAfterMs: 30_000, votersMax: 5 }
@@ -112,6 +116,7 @@ class Membership {
       this.#upgraded() ??
       this.#moved() ??
       this.#gone() ??
+      this.#soleVoter() ??
       this.#stopping(learners) ??
       this.#caughtUp(learners) ??
       this.#tooMany() ??
@@ -136,7 +141,12 @@ class Membership {
   #gone(): MembershipDecision | null {
     const { leaving, rules } = this.#situation
     const dead = this.#config.members
-      .filter(({ id }) => !leaving.has(id) && this.#silentMs(id) >= rules.evictAfterMs)
+      .filter(
+        ({ id }) =>
+          !leaving.has(id) && (this.#silentMs(id) >= rules.evictAfterMs || this.#isReplaced(id)),
+      )
+      // Without its third member, the cluster would go back to one voter unasked.
+      .filter(() => !rules.hasToken || this.#voters.length !== 2)
       // Keep a learner that is still registered: it would rejoin immediately.
       .filter(({ id, voter }) => voter || !this.#isRegistered(id))
       .sort((a, b) => this.#silentMs(b.id) - this.#silentMs(a.id))
@@ -155,7 +165,7 @@ class Membership {
 
   #remove(leaver: ConfigMember): MembershipDecision | null {
     const { id, voter } = leaver
-    const { self, leaving, forced } = this.#situation
+    const { self, leaving, forced, rules } = this.#situation
     const cause = leaving.has(id) ? 'removal requested' : `dead ${seconds(this.#silentMs(id))}`
     const keep = (why: string): null => {
       if (!leaving.has(id)) this.#notes.set(id, { code: 'cutOff', text: `${cause}, kept: ${why}` })
@@ -170,12 +180,14 @@ class Membership {
     if (!voter) return remove(`server ${id}, a learner, is removed: ${cause}`)
 
     const rest = this.#voters.filter((other) => other !== id)
-    if (this.#liveCount(rest) < quorumSize(rest.length)) {
+    const mayShrink = rules.hasToken === true && leaving.has(id)
+    if (this.#liveCount(rest) < quorumSize(rest.length) && !(mayShrink && rest.length === 0)) {
       return keep('the other voters alone would have no live quorum')
     }
     const successor = this.#config.members.find((member) => this.#mayVote(member))
     const isForced = forced?.has(id) === true && !successor
-    if (rest.length >= (isForced ? VOTERS_MIN : this.#config.floor)) {
+    const floor = rules.hasToken ? FLOOR_MAX : this.#config.floor
+    if (rest.length >= (mayShrink && !successor ? 1 : isForced ? VOTERS_MIN : floor)) {
       if (id === self) {
         return {
           ...this.#nothing([]),
@@ -202,6 +214,7 @@ class Membership {
     const id = voters.find((other) => other !== self) ?? voters[0]
     const { floor } = this.#config
     if (id === undefined || floor === 1) return null
+    if (this.#situation.rules.hasToken && this.#voters.length < FLOOR_MAX) return null
     const rest = this.#voters.filter((other) => other !== id)
     if (rest.length % 2 === 0) {
       const standby = learners.find((member) => this.#mayVote(member))
@@ -219,11 +232,38 @@ class Membership {
     return this.#change(demoted, `server ${id} becomes a learner: it is stopping`)
   }
 
+  /** The leader is the voter that stays. Its log is whole, because two voters commit nothing without it. */
+  #soleVoter(): MembershipDecision | null {
+    const { self, rules } = this.#situation
+    const { members, growth } = this.#config
+    if (!rules.hasToken) return null
+    const [other] = this.#voters.filter((id) => id !== self)
+    if (other === undefined)
+      return growth ? null : this.#change(this.#config, 'the only voter accepts writes')
+    if (members.length > 2) return null
+    const demoted = this.#with(other, (member) => ({ ...member, voter: false }))
+    return this.#change(
+      demoted,
+      `server ${other} becomes a learner: two voters would tolerate no failure`,
+    )
+  }
+
+  /** Whether a member of a token cluster has lost its disk: another now answers at its address. */
+  #isReplaced(id: ServerId): boolean {
+    if (!this.#situation.rules.hasToken || this.#isLive(id)) return false
+    const { members } = this.#config
+    const [own, ...later] = members.slice(members.findIndex((member) => member.id === id))
+    return later.some(
+      (other) => other.sip === own?.sip && other.sport === own.sport && this.#isLive(other.id),
+    )
+  }
+
   #caughtUp(learners: readonly ConfigMember[]): MembershipDecision | null {
     if (this.#voters.length >= this.#votersMax) return null
     const isAnyMissing = this.#liveCount(this.#voters) < this.#voters.length
     if (isAnyMissing && this.#voters.length % 2 === 1) return null
-    const ready = learners.find((member) => this.#mayVote(member))
+    const [ready, next] = learners.filter((member) => this.#mayVote(member))
+    if (this.#situation.rules.hasToken && this.#voters.length === 1 && !next) return null
     const floor = Math.max(this.#config.floor, Math.min(this.#voters.length + 1, FLOOR_MAX))
     return ready ? this.#promote(ready.id, floor, 'has caught up') : null
   }
@@ -298,6 +338,10 @@ class Membership {
     const votersMax = this.#votersMax
     const silent = this.#voters.filter((id) => this.#silentMs(id) >= SILENT_MS)
     const old = this.#old()
+    const awaitsThird = this.#situation.rules.hasToken && this.#config.members.length === 2
+    const ofLearners = awaitsThird
+      ? 'the learner waits for a third machine'
+      : 'learners are catching up'
     const why =
       old.length > 0
         ? `${old.join(', ')}: older version, upgrade required`
@@ -306,7 +350,7 @@ class Membership {
           : this.#voters.length >= votersMax && learners.length > 0
             ? `${votersMax === 1 ? 'one voter is' : `${votersMax} voters are`} enough, ${learners.length} more stand by`
             : learners.length > 0
-              ? 'learners are catching up'
+              ? ofLearners
               : 'every server is a voter'
     return { change: null, why, transferLeadership: false, notes: this.#notes }
   }
@@ -327,7 +371,9 @@ class Membership {
     ]
   }
 
-  #change(change: Config, why: string): MembershipDecision {
+  #change(next: Config, why: string): MembershipDecision {
+    const isSole = this.#situation.rules.hasToken && voterIds(next).length === 1
+    const change: Config = isSole ? { ...next, growth: 'on' } : next
     return { change, why, transferLeadership: false, notes: this.#notes }
   }
 

@@ -57,6 +57,7 @@ import {
   valueReply,
 } from './read-commands.ts'
 import { ReadQueue } from './read-queue.ts'
+import { RelayedClient } from './relayed-client.ts'
 import { encoderOf, type Framing, setsReply } from './reply-encoders.ts'
 import { GetSlot, SetsSlot, WriteSlot } from './slots.ts'
 import { WriteOrder } from './write-order.ts'
@@ -98,6 +99,8 @@ export class Connection extends ClientSocket implements Context {
   #isEndDue = false
   /** The backup that is being sent. Meanwhile no request is accepted or answered. */
   #backup: BackupReply | null = null
+  /** Set once the connection leads to another member. */
+  #relayed: RelayedClient | null = null
   // Rarely used fields come last, for cache locality.
   readonly services: ClientServices
   /** Created by the first `follow`. */
@@ -122,6 +125,7 @@ export class Connection extends ClientSocket implements Context {
 
   onData(chunk: Buffer): void {
     if (this.isDraining) return
+    if (this.#relayed) return this.#relayed.write(chunk)
     this.countInput(chunk)
     this.activeMs = this.clock.monotonicMs()
     this.store.stats.bytesRead += chunk.length
@@ -145,13 +149,15 @@ export class Connection extends ClientSocket implements Context {
   }
 
   onEnd(): void {
-    if (this.#held || this.#backlog) this.#isEndDue = true
+    if (this.#relayed) this.#relayed.end()
+    else if (this.#held || this.#backlog) this.#isEndDue = true
     else this.end()
   }
 
   onDrain(): void {
     this.countMemory()
     this.#backup?.drained()
+    this.#relayed?.drained()
     this.#resumeReads()
     this.takeRequests()
   }
@@ -159,6 +165,7 @@ export class Connection extends ClientSocket implements Context {
   protected close(): void {
     this.replies.isClosed = true
     this.#backup?.closed()
+    this.#relayed?.close()
     this.#watches?.close()
     this.release()
   }
@@ -186,7 +193,7 @@ export class Connection extends ClientSocket implements Context {
   }
 
   protected override get isTransferring(): boolean {
-    return this.#backup !== null
+    return this.#backup !== null || this.#relayed !== null
   }
 
   override check(nowMs: number, idleMaxMs: number): void {
@@ -202,7 +209,7 @@ export class Connection extends ClientSocket implements Context {
   // ---------------------------------------------------------------- accepting requests
 
   protected takeRequests(): void {
-    if (this.isDraining) return
+    if (this.isDraining || this.#relayed) return
     const { replies, budget, writes, deadlines } = this
     deadlines.inputMs = replies.isBuffering ? this.activeMs : this.clock.monotonicMs()
     writes.countAtInput = writes.count
@@ -373,6 +380,7 @@ export class Connection extends ClientSocket implements Context {
       case 'stats':
         return this.replies.first !== null || !this.budget.hasRoomForReply(STATS_BYTES)
       case 'backup':
+      case 'relay':
       case 'shutdown':
         return this.replies.first !== null
       case 'confirmReads': // no earlier read may be executed under the new delegation
@@ -455,6 +463,16 @@ export class Connection extends ClientSocket implements Context {
         return this.#authenticate(request)
       case 'backup':
         return this.#sendBackup(request)
+      case 'relay':
+        this.decoder.close()
+        replies.writeBuffered()
+        this.#relayed = new RelayedClient(
+          this.stream,
+          this.timers,
+          request.address,
+          this.services.openTunnel,
+        )
+        return
       case 'follow':
         this.#watches ??= new ConnectionWatches(this, this.#access)
         return this.#watches.handle(request)

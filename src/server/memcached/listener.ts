@@ -97,7 +97,7 @@ export class ClientListener {
   async listen(): Promise<void> {
     const { addresses, socket, adminSocket, backlog, tls } = this.#options
     const { network } = this.#options.io
-    const onStream = (stream: Stream) => this.#accept(stream)
+    const onStream = (stream: Stream) => this.accept(stream)
     for (const address of addresses) {
       this.#listeners.push(await network.listen({ ...address, backlog }, onStream, true, tls))
     }
@@ -194,7 +194,7 @@ export class ClientListener {
     })
   }
 
-  #accept(stream: Stream): void {
+  protected accept(stream: Stream, createConnection = this.#createConnection): void {
     const { io, connectionsMax } = this.#options
     const stats = this.#stats
     this.#acceptedCount++
@@ -212,7 +212,7 @@ export class ClientListener {
       this.#connections.delete(connection)
       this.#unauthenticated.delete(connection)
     }
-    const connection = this.#createConnection(stream, { io, shared: this.#shared, stats, onClosed })
+    const connection = createConnection(stream, { io, shared: this.#shared, stats, onClosed })
     if (this.#connections.size === 0) this.#checkConnections()
     this.#connections.add(connection)
     if (this.#options.areSocketsKept) this.#acceptedMs.set(connection, io.clock.monotonicMs())
@@ -252,7 +252,17 @@ function pollNetwork(timers: Timers): Promise<void> {
 
 /** The clients of a server. */
 export class Clients extends ClientListener {
+  readonly #services: ClientServices
+
   constructor(options: ClientsOptions, services: ClientServices) {
     super(options, services.store.stats, (stream, host) => new Connection(stream, services, host))
+    this.#services = services
+  }
+
+  /** Serves a client that has come through the peer port. */
+  acceptTunnel(tunnel: Stream, isTrusted: boolean): void {
+    const users = isTrusted ? null : this.#services.users
+    const services = { ...this.#services, users, openTunnel: undefined }
+    this.accept(tunnel, (stream, host) => new Connection(stream, services, host))
   }
 }

@@ -21,6 +21,7 @@ import {
   type Io,
   type Listener,
   type Stream,
+  type StreamHandler,
   type Timer,
   TlsError,
 } from '../../io/io.ts'
@@ -90,6 +91,10 @@ export interface PeersHandler {
   /** The message's bytes are valid only during the call. */
   onMessage(message: PeerMessage): void
   onHello?(hello: Hello): void
+  /** Handles a datagram that is no peer message. @returns false if it is of no known kind. */
+  onOther?(text: string, from: Address): boolean
+  /** See `Tunnels.accept`. */
+  readonly onTunnel?: ((stream: Stream, kind: string) => StreamHandler) | undefined
   /** A slow message from this peer is still arriving. */
   onReceiving(from: ServerId): void
   onBalancer(message: ToServer, from: Address): void
@@ -362,6 +367,10 @@ export class Peers {
     }
   }
 
+  sendDatagram(bytes: Buffer, to: Address): void {
+    if (!this.#isStopped) this.#socket?.send(bytes, to)
+  }
+
   sendToBalancer(message: ToBalancer | Ack, to: Address, protocol = 0): void {
     const bytes = encodeDatagram(message)
     for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
@@ -475,6 +484,7 @@ export class Peers {
       if (message.type === 'linkCheckResp') return this.#links.answered(message)
       return this.#handler.onMessage(message)
     }
+    if (!message && this.#handler.onOther?.(text, from)) return
     const fromBalancer = message ? null : decodeToServer(parseObject(text))
     if (fromBalancer) this.#handler.onBalancer(fromBalancer, from)
     else if (this.#codec) this.#transport.dropped.add('foreign', from) // not counted during startup
@@ -553,6 +563,8 @@ export class Peers {
     /** Whether it supports migration. If not, it would flush each shard itself, and thus twice. */
     let knowsShards = false
     let receivedBytes = 0
+    /** Set if the stream carries no frames. */
+    let tunnel: StreamHandler | null = null
     const [oldest] = this.#unidentified
     if (oldest && this.#unidentified.size >= UNIDENTIFIED_MAX) oldest.destroy()
     this.#unidentified.add(stream)
@@ -597,6 +609,13 @@ export class Peers {
     stream.handle({
       onData: (chunk) => {
         if (!this.#transport.accepts(stream)) return void drop('unknownKey', stream.keyId)
+        if (tunnel) return tunnel.onData(chunk)
+        if (receivedBytes === 0 && chunk[0] !== 0 && stream.keyId && this.#handler.onTunnel) {
+          helloTimer.cancel()
+          this.#unidentified.delete(stream)
+          tunnel = this.#handler.onTunnel(stream, chunk.toString('latin1', 0, 1))
+          return chunk.length > 1 ? tunnel.onData(chunk.subarray(1)) : undefined
+        }
         decoder.push(chunk)
         receivedBytes += chunk.length
         if (route) this.#links.received(route.from)
@@ -623,8 +642,10 @@ export class Peers {
         decoder.settle()
         if (route && decoder.isPartial) receiving(route.from)
       },
-      onEnd: () => stream.destroy(),
+      onEnd: () => (tunnel ? tunnel.onEnd() : stream.destroy()),
+      onDrain: () => tunnel?.onDrain?.(),
       onClose: (error) => {
+        tunnel?.onClose(error)
         helloTimer.cancel()
         if (error instanceof TlsError) drop(error.isPlain ? 'plain' : 'unknownKey')
         this.#unidentified.delete(stream)

@@ -48,7 +48,7 @@ export interface PresenceOptions {
   /** Resolves once the confirmations in `duplicates` are durable. */
   readonly remember: () => Promise<void>
   /** A server has announced its address. */
-  readonly onAnnounced: () => void
+  readonly onAnnounced: (notice: Here | Inquiry) => void
   /** Another process owns this server ID, so this process must exit. */
   readonly onSuperseded: (why: string) => void
 }
@@ -268,14 +268,15 @@ export class Presence {
     }
   }
 
-  #recordAddress({ from: id, cip, cport, sip, sport, protocol }: Here | Inquiry): void {
+  #recordAddress(notice: Here | Inquiry): void {
+    const { from: id, cip, cport, sip, sport, protocol } = notice
     const [oldest] = this.#announced.keys()
     if (oldest !== undefined && this.#announced.size >= ANNOUNCED_MAX)
       this.#announced.delete(oldest)
     this.#announced.delete(id)
     const server = { id, cip, cport, sip, sport, protocol }
     this.#announced.set(id, { server, atMs: this.#nowMs })
-    this.#options.onAnnounced()
+    this.#options.onAnnounced(notice)
   }
 
   /** Merges announced addresses into the registrations; the most recent entry per server wins. */

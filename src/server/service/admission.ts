@@ -157,7 +157,9 @@ export class Admission {
     // Only a sole voter can serve without any response. A bootstrap server awaits a second member.
     if (members.some(({ id, voter }) => voter && id !== raft.id)) return false
     const isAlone = unheardCount === 0 && (shards()?.position.count ?? 1) === 1
-    return this.#wasAnonymous ? isAlone || isLate : isAlone && raft.isSingleCopy
+    return this.#wasAnonymous
+      ? isAlone || isLate || raft.config.growth === 'on'
+      : isAlone && raft.isSingleCopy
   }
 
   #tick(): void {

@@ -34,6 +34,8 @@ export interface ClientGatewayOptions {
   readonly requestTimeoutMs: number
   readonly admission: Admission
   readonly closesWhenIsolated?: boolean | undefined
+  /** Whether its clients reach no other member, and so cannot confirm reads. */
+  readonly hasToken?: boolean
   readonly whyNoReplica: () => string
 }
 
@@ -190,7 +192,7 @@ export class ClientGateway implements ClientStore {
   }
 
   delegate(): Delegation | null {
-    return this.#mustWait ? null : (this.replica?.delegate() ?? null)
+    return this.#mustWait || this.#options.hasToken ? null : (this.replica?.delegate() ?? null)
   }
 
   get termReply(): string {

@@ -1,5 +1,6 @@
 /** Everything that a client connection may use of its server. */
 import type { Users } from '../../auth/users.ts'
+import type { OpenTunnel } from '../memcached/relayed-client.ts'
 import type { Administration } from './administration.ts'
 import type { Audit } from './audit.ts'
 import type { Backups } from './backup.ts'
@@ -7,6 +8,8 @@ import type { ClientStore } from './client-store.ts'
 import type { Reports } from './reports.ts'
 
 export interface ClientServices {
+  /** Present in a token cluster. */
+  readonly openTunnel?: OpenTunnel | undefined
   readonly store: ClientStore
   readonly admin: Pick<Administration, 'run' | 'confirmTerm' | 'shutDown'>
   readonly reports: Pick<Reports, 'statsReply' | 'answer' | 'discover'>

@@ -47,6 +47,8 @@ export interface ReportsOptions {
   /** The failure domain (machine, rack or site); defaults to the host. */
   readonly zone: string | undefined
   readonly balancers: readonly Address[]
+  /** If so, clients reach no other member, so they are told that this server is every member. */
+  readonly hasToken: boolean
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
   readonly needsAuth: boolean
@@ -171,7 +173,9 @@ export class Reports {
     }
     const configs = gateway.shards?.gossip.views ?? [gateway.replica.raft.config]
     const loggedVersion = Math.max(...configs.map((each) => each?.membersVersion ?? 0))
-    const known = { members, self: this.#options.serverId(), loggedVersion, unixMs: gateway.unixMs }
+    const self = this.#options.serverId()
+    const listed = this.#options.hasToken ? members.filter(({ id }) => id === self) : members
+    const known = { members: listed, self, loggedVersion, unixMs: gateway.unixMs }
     return this.#memberList.report(known, end, this.#dialed(end))
   }
 
@@ -181,18 +185,20 @@ export class Reports {
     if (question === 'get-servers') return `${this.#leaderLine(dialed)}\r\nend\r\n`
     const status = this.status()
     const members = status.members.map((member) => {
-      return member.id === status.server ? { ...member, ...dialed } : member
+      return member.id === status.server || status.hasToken ? { ...member, ...dialed } : member
     })
     return `${JSON.stringify({ ...status, members })}\r\nend\r\n`
   }
 
   /** The address to report to a client in place of the advertised address, if any. */
   #dialed({ localHost: cip, localPort: cport }: LocalEnd): ClientAddress | undefined {
-    return this.#options.hasSeveralAddresses && cip && cport ? { cip, cport } : undefined
+    const { hasToken, hasSeveralAddresses, client } = this.#options
+    if (cip && cport) return hasToken || hasSeveralAddresses ? { cip, cport } : undefined
+    return hasToken ? { cip: client.host, cport: client.port } : undefined
   }
 
   status(): ClusterStatus {
-    const { io, serverId, heardBalancers } = this.#options
+    const { io, serverId, heardBalancers, hasToken } = this.#options
     const status = this.#clusterStatus()
     const refusals = this.#gateway.metrics.recentRefusals(io.clock.monotonicMs())
     const evicts = isEvicting(this.replica?.machine.config.eviction)
@@ -201,13 +207,14 @@ export class Reports {
     conditions.push(...(this.replica?.info.conditions ?? []))
     // More servers would join the other cluster.
     const isRefused = own.some(({ code }) => code === 'foreignData')
-    if (this.replica?.raft.config.growth && !isRefused) conditions.push(NOT_REPLICATED)
+    if (this.replica?.raft.config.growth && !isRefused && !hasToken) conditions.push(NOT_REPLICATED)
     return {
       ...status,
       server: serverId(),
       conditions,
       gate: this.transport.status,
       access: this.access,
+      ...(hasToken && { hasToken }),
       ...(this.openPorts.length > 0 && { openPorts: this.openPorts }),
     }
   }
@@ -217,7 +224,8 @@ export class Reports {
     const member =
       leader === null || !this.replica ? undefined : memberOf(this.replica.raft.config, leader)
     if (!member) return 'SERVER_ERROR no leader: none is known here'
-    const { cip, cport } = dialed && leader === this.#options.serverId() ? dialed : member
+    const { cip, cport } =
+      dialed && (this.#options.hasToken || leader === this.#options.serverId()) ? dialed : member
     return addressText({ host: cip, port: cport })
   }
 

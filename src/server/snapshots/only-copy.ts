@@ -7,7 +7,9 @@ import {
   parseFirstLine,
   readKeystoreHeader,
 } from '../keystore/keystore-file.ts'
+import { identityIn } from '../log/identity.ts'
 import { findIntactEntries, type IntactLog } from '../log/intact-entries.ts'
+import { voterIds } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { SettingError } from '../setting-error.ts'
 
@@ -17,11 +19,18 @@ export function corruptionError(directory: string, what: string): Error {
   )
 }
 
-/** Whether the server's group accepts writes without a second member. */
-export async function isOnlyCopy(disk: Disk, groupAt: string, clusterId: string): Promise<boolean> {
+/** Whether the server's group accepts writes that only this server has. */
+export async function isOnlyCopy(
+  disk: Disk,
+  directory: string,
+  groupAt: string,
+  clusterId: string,
+): Promise<boolean> {
   const header = await intactHeader(disk, groupAt)
   const config = newestConfig(header, await findIntactEntries(disk, `${groupAt}/log`, clusterId))
-  return config?.members.length === 1 && (config.floor === 1 || config.growth === 'on')
+  if (config?.growth !== 'on') return config?.members.length === 1 && config.floor === 1
+  // A learner cannot repair the only voter.
+  return voterIds(config)[0] === (await identityIn(disk, directory))?.serverId
 }
 
 export function newestConfig(

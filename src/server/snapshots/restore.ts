@@ -151,7 +151,10 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
     readOnly,
     reserve: options.reserve,
     beforeWrite: async (loss) => {
-      if (loss && (options.isStandalone || (await isOnlyCopy(io.disk, at, clusterId)))) {
+      if (
+        loss &&
+        (options.isStandalone || (await isOnlyCopy(io.disk, options.directory, at, clusterId)))
+      ) {
         throw corruptionError(directory, describeLoss(loss, at, header))
       }
       await removeUnfinished(io.disk, at)

@@ -10,7 +10,7 @@ import {
   prefixesOf,
   withoutPrefixes,
 } from '../../protocol/cluster/eviction-settings.ts'
-import { isSessionLock, mustSurvive } from '../../protocol/possible-sessions.ts'
+import { isKnownCache, isSessionLock, mustSurvive } from '../../protocol/possible-sessions.ts'
 import { EvictionRule } from '../../server/keystore/evictable.ts'
 import type { StatLines } from './peer.ts'
 
@@ -69,6 +69,22 @@ export function selectSurviving(lists: EvictionLists): Selection {
     includes,
     isOptional: (key) => !kept.includes(key),
   }
+}
+
+/**
+ * What a joining machine brings along. A page could be older than the cluster's last invalidation, so
+ * recognized cache stays behind, even if nothing is evictable, unless `keep` names it.
+ * @param own The lists of its own server, if it has one.
+ */
+export function selectForJoin(cluster: EvictionLists, own: EvictionLists | null): Selection {
+  const all = own ? [cluster, own] : [cluster]
+  const selections = all.map(selectSurviving)
+  const named = all.flatMap(({ keep }) => prefixesOf(keep))
+  const includes = (key: string): boolean =>
+    selections.some((selection) => selection.includes(key)) &&
+    (mustSurvive(key) || !isKnownCache(key) || named.some((prefix) => key.startsWith(prefix)))
+  // No prefixes, so that a rerun resumes the copy although the lists have changed.
+  return { ...selectSurviving(cluster), prefixes: [], includes }
 }
 
 /** The prefixes that an operator has declared to be evictable. */

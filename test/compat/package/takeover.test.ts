@@ -141,7 +141,10 @@ function defineTests() {
     async () => {
       await guest.run('systemctl disable memcached; systemctl mask memcached')
       expect((await guest.try('dpkg -r raftcached')).output).toContain('systemctl unmask memcached')
-      await guest.run('systemctl unmask memcached; systemctl enable memcached')
+      await guest.run(`systemctl stop raftcached-serve.socket raftcached-serve.service
+      systemctl unmask memcached`)
+      await switchWith('--undo')
+      await switchWith('--replace')
       await expectSessionsIn('raftcached')
     },
   )

@@ -1,0 +1,78 @@
+/** Takes the local server out of its token cluster, for `leave` and for an undo. */
+
+import { waitUntil } from '../../../src/admin/ask-leader.ts'
+import type { ClusterAccess } from '../../../src/admin/cluster.ts'
+import { fetchStatus } from '../../../src/admin/fetch-status.ts'
+import {
+  accessByKey,
+  describeTolerance,
+  leaderStatus,
+  recoveryAdvice,
+  removeMember,
+  tokenOf,
+  whyCannotLeave,
+} from '../../../src/admin/machines.ts'
+import { keyOf } from '../../../src/auth/cluster-keys.ts'
+import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
+import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
+import type { Token } from '../../../src/protocol/cluster/token.ts'
+import { io } from '../../lib/io.ts'
+import { printProgress } from '../../lib/output.ts'
+
+/** Long enough for an election. */
+const LEADER_MS = 4_000
+
+export interface Departure {
+  readonly cluster: string
+  readonly isLast: boolean
+  /** The server then stops, unless it is the last. @returns what the others tolerate; null if there are none. */
+  leave(): Promise<string | null>
+}
+
+/** Changes nothing. @returns null without a token. @throws Error if the server cannot leave now. */
+export async function planDeparture(
+  local: ClusterAccess,
+  token: Token | null,
+): Promise<Departure | null> {
+  if (!token) return null
+  const { server = '', members } = await memberStatus(local, token)
+  return planRemoval(server, { ...token, members })
+}
+
+/** The same for a server that need not run. */
+export async function planRemoval(id: string, token: Token): Promise<Departure> {
+  const key = keyOf(token.key)
+  const all = accessByKey(io, key, token.members)
+  const hasLeader = (): Promise<null> => leaderStatus(all).then(() => null)
+  await waitUntil(all, hasLeader, LEADER_MS, () => {}).catch(() => {
+    throw new Error(
+      `the cluster has no majority, so no machine can leave: start the other machines; if they are lost, ${recoveryAdvice('this machine')}`,
+    )
+  })
+  const status = await leaderStatus(all)
+  const why = whyCannotLeave(status, id)
+  if (why !== null) throw new Error(why)
+  const others = tokenOf(status, token.key).members.filter((member) => member.id !== id)
+  const isLast = others.length === 0
+  return {
+    cluster: token.cluster,
+    isLast,
+    leave: async () =>
+      isLast
+        ? null
+        : describeTolerance(await removeMember(accessByKey(io, key, others), id, printProgress)),
+  }
+}
+
+/** @throws Error unless the server runs with this token. */
+export async function memberStatus(local: ClusterAccess, token: Token): Promise<ClusterStatus> {
+  const status = await fetchStatus(local.io, local.asked, local.whom)
+  if (!status.hasToken)
+    throw new Error('the server does not run with --cluster: name a member with --server')
+  if (status.members.length === 0)
+    throw new Error(`the server has not joined yet: ${status.whyNoLeader}`)
+  if (originOf(status.cluster ?? '') === token.cluster) return status
+  throw new Error(
+    `the token is for cluster ${token.cluster}, but the server belongs to ${status.cluster}: check --cluster`,
+  )
+}

@@ -1,0 +1,58 @@
+/**
+ * Streams to the peer port of a token cluster that carry no frames. The first byte names the kind; that
+ * of a frame is 0. Only a holder of the cluster key can open one.
+ */
+import {
+  isBoolean,
+  isCount,
+  isName,
+  isPort,
+  isText,
+  listOf,
+  orNull,
+  type Shaped,
+  shaped,
+} from './shape.ts'
+import { MEMBERS_MAX, SERVER_ADDRESS } from './status.ts'
+
+export const TUNNEL = {
+  /** The client protocol follows, with all permissions. */
+  admin: 'A',
+  /** The same for a client that a member relays. It has to log in, if the receiver has users. */
+  anonymous: 'P',
+  /** The same, if the relaying member has users. A receiver without users would drop the client's role. */
+  loggedIn: 'L',
+  /** A `JoinCheck` follows, and is answered by `MemberFacts`, each as a line of JSON. */
+  check: 'C',
+} as const
+
+/** A member's reply to `relay`, after which the connection leads to the other member. */
+export const RELAYED = 'RELAYED'
+
+/** A member answers the first datagram with the second, and sends that to the address of a `JoinCheck`. */
+export const PING = 'raftcached ping'
+export const PONG = 'raftcached pong'
+/** How long a member tries to reach the address of a `JoinCheck`, and how often it sends a datagram. */
+export const CHECK_MS = 2_000
+export const PING_MS = 100
+
+/** The peer address of a machine that is about to join. */
+export const JOIN_CHECK = { host: isName, port: isPort }
+
+export const MEMBER_FACTS = {
+  server: isName,
+  cluster: orNull(isName),
+  leader: orNull(isName),
+  members: listOf(shaped(SERVER_ADDRESS), MEMBERS_MAX),
+  /** From the leader: the members that answer it. */
+  running: listOf(isName, MEMBERS_MAX),
+  /** The peer protocol version that every member needs. */
+  protocol: isCount,
+  /** null if there is no limit. */
+  memoryBytes: orNull(isCount),
+  /** The names, roles and prefixes of its users; null if it needs no login. */
+  users: orNull(isText),
+  /** Whether it could open a stream to the address of the check. */
+  hasConnected: isBoolean,
+}
+export type MemberFacts = Shaped<typeof MEMBER_FACTS>

@@ -1,0 +1,58 @@
+/** Joins a client's connection to a tunnel to another member, after the command `relay`. */
+
+import { endStream } from '../../io/end-stream.ts'
+import type { Stream, StreamHandler, Timers } from '../../io/io.ts'
+import { RELAYED } from '../../protocol/cluster/tunnel.ts'
+
+const OPEN_MS = 2_000
+
+export type OpenTunnel = (address: string, handler: StreamHandler) => Stream | null
+
+export class RelayedClient {
+  readonly #client: Stream
+  readonly #tunnel: Stream | null
+
+  /** After a failure, the client gets an error line, and its connection ends. */
+  constructor(client: Stream, timers: Timers, address: string, open: OpenTunnel | undefined) {
+    let isOpen = false
+    const late = timers.after(OPEN_MS, () => this.close())
+    const end = (why: string): void => {
+      late.cancel()
+      if (!isOpen) client.write(`SERVER_ERROR ${why}\r\n`)
+      client.resume()
+      endStream(client, timers)
+    }
+    const handler: StreamHandler = {
+      onOpen: () => {
+        late.cancel()
+        isOpen = true
+        client.write(`${RELAYED}\r\n`)
+      },
+      onData: (chunk) => client.write(chunk) || this.#tunnel?.pause(),
+      onDrain: () => client.resume(),
+      onEnd: () => this.close(),
+      onClose: (error) =>
+        end(error && 'code' in error ? String(error.code) : 'no connection with the cluster key'),
+    }
+    this.#client = client
+    this.#tunnel = open?.(address, handler) ?? null
+    if (!this.#tunnel) end('not a member of a token cluster')
+  }
+
+  /** @param chunk Valid only during the call. */
+  write(chunk: Buffer): void {
+    if (this.#tunnel?.write(Buffer.from(chunk)) === false) this.#client.pause()
+  }
+
+  drained(): void {
+    this.#tunnel?.resume()
+  }
+
+  end(): void {
+    this.#tunnel?.end()
+  }
+
+  close(): void {
+    this.#tunnel?.destroy()
+  }
+}

@@ -1,0 +1,56 @@
+/** The marker files by which a data directory enters and leaves a token cluster. */
+import type { Disk } from '../../io/io.ts'
+import { replaceFile } from '../../io/replace-file.ts'
+import { originOf } from '../../protocol/cluster/cluster-id.ts'
+import { identityIn } from '../log/identity.ts'
+import { SettingError } from '../setting-error.ts'
+
+/** The server was removed on request. A service manager must not bring it back. */
+export const REMOVED_MARKER = 'removed'
+/** The next start moves the data to the subdirectory that this file names. */
+export const SET_ASIDE_MARKER = 'set-aside'
+export const SET_ASIDE_PREFIX = 'before-join-'
+
+export async function markRemoved(disk: Disk, directory: string): Promise<void> {
+  await replaceFile(disk, directory, REMOVED_MARKER, [])
+}
+
+/**
+ * Call it once the directory is locked.
+ * @param cluster The ID in the token.
+ * @throws SettingError unless the data may be served.
+ */
+export async function prepareDirectory(
+  disk: Disk,
+  directory: string,
+  cluster: string,
+): Promise<void> {
+  await setAsideIfMarked(disk, directory)
+  const advice = 'run raftcached join with a current token, or start with an empty --data'
+  if ((await disk.list(directory)).includes(REMOVED_MARKER)) {
+    throw new SettingError(`this server was removed from its cluster: to add it again, ${advice}`)
+  }
+  const own = (await identityIn(disk, directory))?.clusterId
+  if (own && originOf(own) !== cluster) {
+    throw new SettingError(
+      `${directory} has the data of cluster ${originOf(own)}, but the token is for cluster ${cluster}: ${advice}`,
+    )
+  }
+}
+
+/** The marker goes last, so that the next start completes an interrupted move. */
+async function setAsideIfMarked(disk: Disk, directory: string): Promise<void> {
+  const name = await disk.readFile(`${directory}/${SET_ASIDE_MARKER}`)
+  if (!name) return
+  const aside = `${directory}/${name}`
+  await disk.makeDirectory(aside)
+  for (const file of await disk.list(directory)) {
+    const stays =
+      ['lock', 'lost+found', SET_ASIDE_MARKER].includes(file) || file.startsWith(SET_ASIDE_PREFIX)
+    if (!stays) await disk.rename(`${directory}/${file}`, `${aside}/${file}`)
+  }
+  await disk.syncDirectory(aside)
+  await disk.syncDirectory(directory)
+  await disk.remove(`${directory}/${SET_ASIDE_MARKER}`)
+  await disk.syncDirectory(directory)
+}
