@@ -51,6 +51,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/server/memcached',
     'src/server/limits/client-memory.ts',
     'src/server/service/audit.ts',
+    'src/server/service/noreply-writes.ts',
     'src/server/service/stats.ts',
     'src/protocol',
     'src/io',

@@ -395,3 +395,21 @@ function parseMemoryLimit(mebibytes: string | null, noreply: boolean): Request {
   }
   return { kind: 'memoryLimit', limitBytes: Number(mebibytes) * MIB, noreply }
 }
+
+/** The first keys of a read; none for other requests. */
+export function keysToRead(request: Request): readonly string[] {
+  switch (request.kind) {
+    case 'get':
+    case 'getLocal':
+    case 'gat':
+      return request.keys
+    case 'metaGet':
+      return [request.get.meta.key]
+    case 'metaDebug':
+      return [request.key]
+    case 'packetGet':
+    case 'packetTouch':
+      return [request.packet.key]
+  }
+  return []
+}

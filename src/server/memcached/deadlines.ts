@@ -10,7 +10,7 @@ import type { Clock, Timers } from '../../io/io.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
-import type { Request } from '../../protocol/memcached/requests.ts'
+import { keysToRead, type Request } from '../../protocol/memcached/requests.ts'
 import type { ClientStore } from '../service/client-store.ts'
 import { Arrivals } from './arrivals.ts'
 
@@ -70,22 +70,4 @@ function hashesOf(request: Request): readonly (number | null)[] {
       return []
   }
   return keysToRead(request).map((key) => hashOf(key))
-}
-
-/** The first keys of a read; none for other requests. */
-export function keysToRead(request: Request): readonly string[] {
-  switch (request.kind) {
-    case 'get':
-    case 'getLocal':
-    case 'gat':
-      return request.keys
-    case 'metaGet':
-      return [request.get.meta.key]
-    case 'metaDebug':
-      return [request.key]
-    case 'packetGet':
-    case 'packetTouch':
-      return [request.packet.key]
-  }
-  return []
 }

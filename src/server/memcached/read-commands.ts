@@ -1,11 +1,10 @@
 /** The lookup and the reply of each read command. `ReadQueue` decides when they run. */
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import { PEEK_FLAG } from '../../protocol/memcached/meta.ts'
-import type { Request } from '../../protocol/memcached/requests.ts'
+import { keysToRead, type Request } from '../../protocol/memcached/requests.ts'
 import type { FoundItem } from '../keystore/item.ts'
 import type { Items, ReadView } from '../requests/read-view.ts'
 import type { Context } from './context.ts'
-import { keysToRead } from './deadlines.ts'
 import { END_REPLY, isShort, PART_KEYS, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'
 import { pinnedBatchReply, pinningOf } from './pinned-reads.ts'

@@ -3,13 +3,13 @@
 import type { Options } from '../../protocol/commands/commands.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
-import type { NoreplyWrites } from '../memcached/noreply-writes.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
 import type { Items, OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
 import type { Watches } from '../watch/watches.ts'
+import type { NoreplyWrites } from './noreply-writes.ts'
 import type { Stats } from './stats.ts'
 
 export interface ClientStore {

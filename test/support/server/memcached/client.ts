@@ -14,7 +14,6 @@ import type { KeystoreItem } from '../../../../src/server/keystore/item-store.ts
 import { type ItemsPart, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import type { SocketHost } from '../../../../src/server/memcached/client-socket.ts'
 import { Connection } from '../../../../src/server/memcached/connection.ts'
-import { NoreplyWrites } from '../../../../src/server/memcached/noreply-writes.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import { configProtocol } from '../../../../src/server/raft/config.ts'
@@ -30,6 +29,7 @@ import {
   listsWithin,
   type PartsOfReply,
 } from '../../../../src/server/service/dump-reply.ts'
+import { NoreplyWrites } from '../../../../src/server/service/noreply-writes.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import type { Backup } from '../../../../src/server/snapshots/memory-backup.ts'
 import { Watches } from '../../../../src/server/watch/watches.ts'

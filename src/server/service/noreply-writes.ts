@@ -6,8 +6,7 @@
 import type { Io, Timer } from '../../io/io.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
-import type { Request } from '../../protocol/memcached/requests.ts'
-import { keysToRead } from './deadlines.ts'
+import { keysToRead, type Request } from '../../protocol/memcached/requests.ts'
 
 /** The write was never acknowledged, so a read that has waited this long may miss it. */
 const WAIT_MS_MAX = 2_000
