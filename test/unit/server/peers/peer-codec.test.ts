@@ -12,7 +12,7 @@ import type {
   PeerMessage,
 } from '../../../../src/server/peers/peer-messages.ts'
 import { encodeOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
-import type { Append } from '../../../../src/server/raft/messages.ts'
+import { type Append, PENDING_KEYS_MAX } from '../../../../src/server/raft/messages.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 
 const CLUSTER = 'c0ffee'
@@ -168,6 +168,48 @@ const FRAMES: readonly PeerMessage[] = [
     ],
   },
 ]
+
+describe('the lines for fills at a follower', () => {
+  const ends = { from: 'a', to: 'b' }
+  const decode = (line: string) => messageIn(line, ends, Buffer.alloc(0))
+  const index = { type: 'readIndexResp', ...route, id: 9, index: 41 } as const
+  const pending = { last: { term: 7, index: 43 }, hashes: [0, 2 ** 32 - 1] }
+  const forward = { type: 'forward', ...route, requests: [] } as const
+  const session = { id: 5, heard: 3, isAgain: false, needsValues: false, epoch: 2 }
+  const outcome = { kind: 'applied', reply: 'STORED', index: 42, isProvisional: true } as const
+
+  test.each<[string, PeerMessage]>([
+    ['readIndexResp 7 9 41', index],
+    ['readIndexResp 7 9 41 43 0 4294967295', { ...index, pending }],
+    ['runsAt 7 5 3 0 2', { ...forward, session }],
+    ['runsAt 7 5 3 4 2', { ...forward, session: { ...session, acceptsFills: true } }],
+    [
+      'runsAt 7 5 3 6 2',
+      { ...forward, session: { ...session, acceptsFills: true, needsValues: true } },
+    ],
+  ])('%s', (line, message) => {
+    expect(lineOf(message)).toBe(line)
+    expect(decode(line)).toEqual(message)
+  })
+
+  test('an early reply stays provisional', () => {
+    const message: PeerMessage = {
+      type: 'forwardResp',
+      ...ends,
+      session: 5,
+      results: [{ id: 1, outcome }],
+    }
+    expect(decode(lineOf(message) ?? '')).toEqual(message)
+  })
+
+  test('a list of pending keys that is empty, malformed or too long is rejected', () => {
+    const longest = ' 1'.repeat(PENDING_KEYS_MAX)
+    expect(decode(`readIndexResp 7 9 41 43${longest}`)).not.toBeNull()
+    for (const hashes of ['', ' x', ' -1', `${longest} 1`]) {
+      expect(decode(`readIndexResp 7 9 41 43${hashes}`), hashes).toBeNull()
+    }
+  })
+})
 
 test('batches of a session, and their replies', () => {
   const session = { id: 25_600, heard: 3, isAgain: true, needsValues: true, epoch: 7 }
