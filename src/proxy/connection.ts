@@ -222,6 +222,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   // ---------------------------------------------------------------- accepting requests
 
   #hasRoom(): boolean {
+    if (this.isSuspended) return false
     return !this.isLoginPending && !this.#relay && this.budget.hasRoomForRequest()
   }
 

@@ -59,6 +59,8 @@ export abstract class ClientSocket implements StreamHandler {
   protected isDraining = false
   /** The client is gone, and the writes that it has sent are still being carried out. */
   protected isAbandoned = false
+  /** No request starts, so that a stopping process can accept its backlog. */
+  protected isSuspended = false
   /** No request is decoded until the verdict on a login is known. */
   protected isLoginPending = false
   // Rarely used fields come last, for cache locality.
@@ -204,6 +206,12 @@ export abstract class ClientSocket implements StreamHandler {
   }
 
   // ---------------------------------------------------------------- shutdown
+
+  setSuspended(isSuspended: boolean): void {
+    if (isSuspended === this.isSuspended) return
+    this.isSuspended = isSuspended
+    this.retry()
+  }
 
   /** Whether more input may wait in the socket, judging by the reads since the last call. */
   takeIsStreaming(): boolean {

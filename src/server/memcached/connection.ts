@@ -346,7 +346,7 @@ export class Connection extends ClientSocket implements Context {
   }
 
   #hasRoom(): boolean {
-    const isBusy = this.#backup !== null || this.replies.isAnsweringPart
+    const isBusy = this.#backup !== null || this.replies.isAnsweringPart || this.isSuspended
     return !isBusy && this.#isUserKnown() && this.budget.hasRoomForRequest()
   }
 

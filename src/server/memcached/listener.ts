@@ -127,10 +127,17 @@ export class ClientListener {
     const countMax = areSocketsKept ? 0 : this.#acceptedCount + backlog
     for (let count = 0; count < Math.min(this.#acceptedCount, countMax); ) {
       if (clock.monotonicMs() >= endMs) break
+      // A long pipeline can make each iteration so slow that the backlog would be left behind.
+      if (clock.monotonicMs() >= endMs - PAGE_MS / 2) this.#setSuspended(true)
       count = this.#acceptedCount
       await pollNetwork(timers)
     }
+    this.#setSuspended(false)
     await Promise.all(this.#listeners.map((listener) => listener.close()))
+  }
+
+  #setSuspended(isSuspended: boolean): void {
+    for (const connection of this.#connections) connection.setSuspended(isSuspended)
   }
 
   destroy(): void {

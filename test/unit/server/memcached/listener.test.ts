@@ -36,6 +36,12 @@ async function serverWith(connectionsMax: number, users: ReadonlyMap<string, str
   await clients.listen()
   return {
     store,
+    clients,
+    timers,
+    /** Lets time pass as if the process were computing. */
+    work(ms: number) {
+      nowMs += ms
+    },
     pass(seconds: number) {
       for (; seconds > 0; seconds--) {
         nowMs += 1_000
@@ -47,6 +53,7 @@ async function serverWith(connectionsMax: number, users: ReadonlyMap<string, str
       const client = {
         text: '',
         isOpen: true,
+        isPaused: false,
         say(text: string) {
           client.text = ''
           handler?.onData(Buffer.from(text))
@@ -66,8 +73,12 @@ async function serverWith(connectionsMax: number, users: ReadonlyMap<string, str
         write,
         writeAll: (chunks) => write(Buffer.concat(chunks)),
         bufferedBytes: 0,
-        pause: () => {},
-        resume: () => {},
+        pause: () => {
+          client.isPaused = true
+        },
+        resume: () => {
+          client.isPaused = false
+        },
         end: () => {},
         destroy: () => {
           if (client.isOpen) timers.soon(() => handler?.onClose(null))
@@ -123,4 +134,23 @@ test('every connection of a burst beyond the limit gets the error, and few stay 
   const refused = Array.from({ length: 100 }, () => server.connect())
   expect(refused.filter(({ text }) => text !== REFUSED)).toEqual([])
   expect(refused.filter(({ isOpen }) => isOpen).length).toBeLessThan(50)
+})
+
+test('a shutdown accepts the whole backlog although another client keeps the server busy', async () => {
+  const server = await serverWith(100, null)
+  const busy = server.connect()
+  const accepted = []
+  let isClosed = false
+  void server.clients.close().then(() => {
+    isClosed = true
+  })
+  // Node accepts one connection in each turn of its loop.
+  while (!isClosed) {
+    if (accepted.length < 30) accepted.push(server.connect())
+    server.work(busy.isPaused ? 1 : 200)
+    server.timers.advance(0)
+    await new Promise(setImmediate)
+  }
+  expect(accepted).toHaveLength(30)
+  expect([busy, ...accepted].filter(({ isPaused }) => isPaused)).toEqual([])
 })
