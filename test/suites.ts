@@ -29,6 +29,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/missing-servers',
     'simulation/slow',
     'simulation/waiting',
+    'simulation/writes',
     'integration/server/replica/commands',
     'e2e/client-failover',
   ],

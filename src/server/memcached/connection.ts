@@ -398,7 +398,9 @@ export class Connection extends ClientSocket implements Context {
     if (!volatileCache.accepts(command)) return false
     // Another connection's write of the key may be deferred.
     const keys = hasKey(plain, 0) ? [parseCommand(plain).key] : []
-    if (noreplyWrites.delays(keys, this, this.#arrivedMs, this.retry)) return true
+    const awaitsAll = hasVerb(plain, 'flush_all') && volatileCache.isAnyDeferred
+    if (noreplyWrites.delays(awaitsAll ? null : keys, this, this.#arrivedMs, this.retry))
+      return true
     if (this.writes.inFlightCount === 0) return this.#isAnyReadWaiting()
     return !volatileCache.mayDefer(command, this.client)
   }

@@ -191,6 +191,10 @@ export class VolatileCache {
     return !parseCommand(line).options.has('pin')
   }
 
+  get isAnyDeferred(): boolean {
+    return !this.#deferred.isEmpty
+  }
+
   /** Reserves the key for the cache. @returns a function that does what `write` would. */
   defer(given: Buffer, waiter: Waiter): () => void {
     const bytes = Buffer.from(given)

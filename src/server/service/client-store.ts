@@ -30,6 +30,7 @@ export interface ClientStore {
   writeSets(commands: Buffer, waiter: Waiter): boolean
   /** A write that it accepts must wait for its connection's requests, unless it may be deferred. */
   readonly volatileCache?: {
+    readonly isAnyDeferred: boolean
     accepts(command: Buffer): boolean
     mayDefer(command: Buffer, client: ClientState): boolean
   } | null

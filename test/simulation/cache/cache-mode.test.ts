@@ -77,7 +77,7 @@ describe('a fill', () => {
     expect(client.tookMs).toBeGreaterThan(SYNC_MS)
   })
 
-  test('waits for the disk at a follower, and if it is numbered and its sender has not agreed', async () => {
+  test('waits for the disk until a follower has a session, and if it is numbered and its sender has not agreed', async () => {
     const scenario = await withSlowDisks()
     const forwarded = scenario.connect(followerOf(scenario))
     await forwarded.ask(set('a', 'v'))

@@ -1,0 +1,246 @@
+/** Writes at a follower, deferred writes, `noreply` writes, and the writes of a closed connection. */
+import { describe, expect, test } from 'vitest'
+import { CRASH_POLICIES, type CrashPolicy } from '../support/io/memory-disk.ts'
+import { followerOf, keys, leaderOf, started } from './cache/scenario.ts'
+import { within } from './calls/in-sim.ts'
+import { set } from './proxy/scenario.ts'
+import { startVolatile } from './volatile/server.ts'
+
+const SYNC_MS = 100
+const FAST_MS = SYNC_MS / 4
+const LAPSE_MS = 2_000
+const END = 'END\r\n'
+const STORED = 'STORED\r\n'
+
+const get = (key: string) => `get ${key}\r\n`
+const hit = (key: string, value: string) => `VALUE ${key} 0 ${value.length}\r\n${value}\r\n${END}`
+const noreply = (request: string) => request.replace('\r\n', ' noreply\r\n')
+const alternating = (count: number) =>
+  keys('', count).flatMap((at) => [`session:${at}`, `page:${at}`])
+
+/** A cluster in cache mode with slow disks, whose follower has opened its session. */
+async function slowCluster() {
+  const scenario = await started()
+  const { cluster } = scenario
+  const [leader, follower] = [leaderOf(scenario), followerOf(scenario)]
+  const client = scenario.connect(follower)
+  await client.ask(set('session:1', 'alice'))
+  await cluster.pass(2_000)
+  for (const host of cluster.hosts) host.syncDelayMs = [SYNC_MS, SYNC_MS]
+  return { scenario, cluster, leader, follower, client }
+}
+
+/** A server with a volatile cache and a slow disk. `connect` reaches it directly or through the proxy. */
+async function slowServer(where = 'server') {
+  const run = await startVolatile(1, { requestTimeoutMs: 5_000 })
+  const connect = () => run.scenario.connect(where === 'server' ? run.server : undefined)
+  await connect().ask(set('session:old', 'v'))
+  run.server.host.syncDelayMs = [SYNC_MS, SYNC_MS]
+  const hitCount = async (names: readonly string[]) =>
+    (await run.ask(get(names.join(' ')))).split('VALUE').length - 1
+  return { ...run, connect, hitCount }
+}
+
+describe('at a follower', () => {
+  test('misses and their fills wait for no sync', async () => {
+    const { client } = await slowCluster()
+    for (const key of keys('page:', 5)) {
+      expect(await client.ask(get(key))).toBe(END)
+      expect(client.tookMs).toBeLessThan(FAST_MS)
+      expect(await client.ask(set(key, 'v'))).toBe(STORED)
+      expect(client.tookMs).toBeLessThan(FAST_MS)
+    }
+  })
+
+  test('a fill is read at every server once it is acknowledged', async () => {
+    const { scenario, cluster, client } = await slowCluster()
+    await client.ask(set('page', 'v'))
+    const readers = cluster.servers.map((server) => scenario.connect(server))
+    for (const reader of readers) reader.send(get('page'))
+    for (const reader of readers) expect(await reader.reply(END)).toBe(hit('page', 'v'))
+  })
+
+  test('a fill that is lost with its leader is not resent, and causes no error', async () => {
+    const { cluster, leader, client } = await slowCluster()
+    expect(await client.ask(set('page', 'v'))).toBe(STORED)
+    leader.losePower(CRASH_POLICIES[0] as CrashPolicy, 60_000)
+    for (const host of cluster.hosts) host.syncDelayMs = [1, 1]
+    expect(await client.ask('append session:1 0 0 1\r\n!\r\n')).toBe(STORED)
+    expect(await client.ask(get('page session:1'), END)).toBe(hit('session:1', 'alice!'))
+  })
+
+  test('a read waits for no fill of another key', async () => {
+    const { scenario, leader, client } = await slowCluster()
+    await scenario.connect(leader).ask(set('page', 'v'))
+    expect(await client.ask(get('session:1'), END)).toBe(hit('session:1', 'alice'))
+    expect(client.tookMs).toBeLessThan(FAST_MS)
+  })
+
+  test.each([
+    ['a read', get('page'), hit('page', 'v')],
+    ['a read behind a fill', set('other', 'v') + get('page'), STORED + hit('page', 'v')],
+    ['a read before a fill', get('page') + set('other', 'v'), hit('page', 'v') + STORED],
+    [
+      'a read behind an unchanged write',
+      `md absent\r\n${get('page')}`,
+      `NF\r\n${hit('page', 'v')}`,
+    ],
+    ['a long read', get(`${keys('absent', 2_000).join(' ')} page`), hit('page', 'v')],
+    ['a gat', 'gat 100 page\r\n', hit('page', 'v')],
+    ['a delete', 'delete page\r\n', 'DELETED\r\n'],
+    ['an add', 'add page 0 0 1\r\nw\r\n', 'NOT_STORED\r\n'],
+  ])("%s sees the leader's pending fill", async (_, request, reply) => {
+    const { scenario, leader, client } = await slowCluster()
+    await scenario.connect(leader).ask(set('page', 'v'))
+    expect(await client.ask(`${request}mn\r\n`, 'MN\r\n')).toBe(`${reply}MN\r\n`)
+  })
+
+  test('a write that changes nothing is not logged', async () => {
+    const { leader, client } = await slowCluster()
+    const lastIndex = leader.replica?.raft.log.lastIndex
+    expect(await client.ask('delete absent\r\n')).toBe('NOT_FOUND\r\n')
+    expect(client.tookMs).toBeLessThan(FAST_MS)
+    expect(await client.ask('add session:1 0 0 1\r\nx\r\n')).toBe('NOT_STORED\r\n')
+    expect(leader.replica?.raft.log.lastIndex).toBe(lastIndex)
+  })
+
+  test("a delete follows another connection's set that is in flight", async () => {
+    const { scenario, cluster, follower, client } = await slowCluster()
+    scenario.connect(follower).send(noreply(set('session:2', 'bob')))
+    await cluster.pass(10)
+    expect(await client.ask('delete session:2\r\n')).toBe('DELETED\r\n')
+  })
+
+  test('a read sees a noreply write', async () => {
+    const { scenario, cluster, follower, client } = await slowCluster()
+    scenario.connect(follower).send(noreply(set('session:1', 'bob')))
+    await cluster.pass(10)
+    expect(await client.ask(get('session:1'), END)).toBe(hit('session:1', 'bob'))
+  })
+})
+
+describe.each(['server', 'proxy'])('at the %s', (where) => {
+  test('sessions share their syncs although pages lie between them', async () => {
+    const { connect, hitCount } = await slowServer(where)
+    const [client, names] = [connect(), alternating(50)]
+    const replies = STORED.repeat(names.length)
+    expect(await client.ask(names.map((key) => set(key, 'v')).join(''), replies)).toBe(replies)
+    expect(client.tookMs).toBeLessThan(5 * SYNC_MS)
+    expect(await hitCount(names)).toBe(names.length)
+  })
+
+  test('reads between deferred writes see their own positions', async () => {
+    const { connect } = await slowServer(where)
+    const steps = keys('', 5).flatMap((value) =>
+      ['session:1', 'page'].map((key) => ({ key, value })),
+    )
+    const requests = steps.map(({ key, value }) => set(key, value) + get(key)).join('')
+    const replies = steps.map(({ key, value }) => STORED + hit(key, value)).join('')
+    expect(await connect().ask(requests, replies)).toBe(replies)
+  })
+
+  test.each([
+    ['set', noreply(set('session:1', 'v')), 'session:1', hit('session:1', 'v')],
+    ['quiet meta set', 'ms session:1 1 q\r\nv\r\n', 'session:1', hit('session:1', 'v')],
+    ['delete', 'delete session:old noreply\r\n', 'session:old', END],
+    ['deferred set', set('session:1', 'v') + noreply(set('page', 'v')), 'page', hit('page', 'v')],
+  ])('a read sees an unanswered %s, whose client is gone', async (_, request, key, reply) => {
+    const { cluster, connect } = await slowServer(where)
+    const writer = connect()
+    writer.send(request)
+    await cluster.pass(10)
+    writer.stream.destroy()
+    expect(await connect().ask(get(key), END)).toBe(reply)
+  })
+
+  test('only a confirmed read of its key waits for a noreply write, and for 2 s', async () => {
+    const { cluster, connect, stall } = await slowServer(where)
+    const reader = connect()
+    const resume = stall()
+    connect().send(noreply(set('session:1', 'v')))
+    await cluster.pass(10)
+    for (const request of [get('session:2'), 'get-local session:1\r\n']) {
+      expect(await reader.ask(request)).toBe(END)
+      expect(reader.tookMs).toBeLessThan(FAST_MS)
+    }
+    expect(await reader.ask(get('session:1'))).toBe(END)
+    expect(Math.abs(reader.tookMs - LAPSE_MS)).toBeLessThan(SYNC_MS)
+    expect(await reader.ask(get('session:1'))).toBe(END)
+    expect(reader.tookMs).toBeLessThan(FAST_MS)
+    resume()
+    await cluster.pass(3 * SYNC_MS)
+    expect(await reader.ask(get('session:1'), END)).toBe(hit('session:1', 'v'))
+  })
+
+  test('a read of 500 other keys does not wait for a noreply write', async () => {
+    const { cluster, connect } = await slowServer(where)
+    const reader = connect()
+    connect().send(noreply(set('session:1', 'v')))
+    await cluster.pass(10)
+    const others = keys('page:', 500).join(' ')
+    expect(await reader.ask(get(others))).toBe(END)
+    expect(reader.tookMs).toBeLessThan(FAST_MS)
+    expect(await reader.ask(get(`${others} session:1`), END)).toBe(hit('session:1', 'v'))
+  })
+
+  test.each([
+    ['nothing', ''],
+    ['statistics', 'stats\r\n'],
+    ['a flush', 'flush_all\r\n'],
+    ['a read that waits', get('session:other')],
+    ['too many writes', 'incr session:none 1\r\n'.repeat(1_100)],
+  ])('the deletes of a closed connection take effect behind %s', async (_, obstacle) => {
+    const { cluster, scenario, connect, ask, hitCount } = await slowServer(where)
+    const [other, names] = [connect(), alternating(5)]
+    await ask(...names.map((key) => set(key, 'v')))
+    const connections = async () =>
+      where === 'proxy'
+        ? scenario.process.proxy?.connectionCount
+        : /curr_connections \d+/.exec(await other.ask('stats\r\n', END))?.[0]
+    const before = await connections()
+    other.send(noreply(set('session:other', 'v')))
+    await cluster.pass(10)
+    const client = connect()
+    const deletes = names.map((key) => `delete ${key}\r\n`).join('')
+    client.send(`${set('session:new', 'v')}${obstacle}${deletes}set incomplete 0 0 5\r\nv`)
+    await cluster.pass(20)
+    client.stream.destroy()
+    await cluster.pass(3_000)
+    expect(await connections()).toBe(before)
+    expect(await hitCount([...names, 'incomplete'])).toBe(0)
+  })
+
+  test('a shutdown completes 400 pipelined writes of sessions and pages', async () => {
+    const { cluster, scenario, server, connect, hitCount } = await slowServer(where)
+    const client = connect()
+    client.send(
+      alternating(200)
+        .map((key) => set(key, 'v'))
+        .join(''),
+    )
+    await cluster.pass(10)
+    if (where === 'server') server.stopCleanly(10)
+    else void scenario.process.proxy?.stop()
+    expect(await client.reply(null)).toBe(STORED.repeat(400))
+    expect(client.tookMs).toBeLessThan(2_000)
+    client.stream.destroy()
+    await cluster.pass(5_000)
+    expect(await hitCount(keys('session:', 200))).toBe(200)
+  })
+})
+
+test("the library's sessions share their syncs although pages lie between them", async () => {
+  const { cluster, library, hitCount } = await slowServer()
+  const [client, names] = [await library('program'), alternating(50)]
+  await within(cluster, 5 * SYNC_MS, Promise.all(names.map((key) => client.set(key, 'v'))))
+  expect(await hitCount(names)).toBe(names.length)
+})
+
+test.each(['delete page', 'flush_all'])('%s removes a deferred noreply set', async (request) => {
+  const { cluster, connect, hitCount } = await slowServer()
+  connect().send(noreply(set('session:1', 'v')) + noreply(set('page', 'old')))
+  await cluster.pass(10)
+  await connect().ask(`${request}\r\n`)
+  await cluster.pass(3 * SYNC_MS)
+  expect(await hitCount(['page'])).toBe(0)
+})
