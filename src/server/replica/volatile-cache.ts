@@ -161,15 +161,16 @@ export class VolatileCache {
     if (hasVerb(line, 'flush_all')) return !parseCommand(line).isOfAll
     if (!hasKey(line, 0)) return shardToOpenIn(bytes) === null
     const command = parseCommand(line)
-    if (!this.machineFor(command.key) || this.#takesLock(command)) return false
+    if (!this.machineFor(command.key) || this.#mayTakeLock(command, once)) return false
     if (this.listChange.claims(command.key)) return false
     const isAllApplied = logged.appliedIndex === this.#parts.raft.log.lastIndex
     return isAllApplied || !unapplied.hasAny([hashOf(command.key)])
   }
 
-  #takesLock(command: Command): boolean {
+  /** A copy of a numbered attempt could succeed after a crash, so even its failure is logged. */
+  #mayTakeLock(command: Command, once: Once | null): boolean {
     if (!command.options.has('pin')) return false
-    return rejectionOf(command, this.machine.look(command.key)) === null
+    return once !== null || rejectionOf(command, this.machine.look(command.key)) === null
   }
 
   /** Applies and answers a write that the cache `accepts`. @param bytes Valid only during the call. */

@@ -361,6 +361,13 @@ describe('a numbered write', () => {
     expect(await ask(incr(1), incr(2), once(3, lock('k')))).toBe('1 2 HD')
   })
 
+  test('that was refused a lock does not take it after a restart', async () => {
+    const { restart, ask, once } = await withSession()
+    expect(await ask(set('k', 'v'), once(1, lock('k')))).toBe('STORED NS')
+    await restart()
+    expect(await ask(once(1, lock('k')), get('k'))).toBe('NS EN')
+  })
+
   test('may follow one of the other kind', async () => {
     const { restart, ask, once } = await withSession()
     const chain = [
