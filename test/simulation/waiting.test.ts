@@ -156,6 +156,18 @@ describe('a write that changes nothing', () => {
     expect(await client.ask('delete k\r\n')).toMatch(/^SERVER_ERROR /)
   })
 
+  test("is not passed at a follower by another connection's later write of its key", async () => {
+    const scenario = await new Scenario().ready()
+    const { cluster } = scenario
+    const follower = otherThan(scenario, leaderOf(scenario))
+    const [first, second] = [scenario.connect(follower), scenario.connect(follower)]
+    cluster.network.slowLinks.set(`${follower.host.name}>${leaderOf(scenario).host.name}`, 30)
+    first.send('delete k noreply\r\n')
+    await cluster.pass(10)
+    expect(await second.ask(set('k', 'v'))).toBe('STORED\r\n')
+    expect(await second.ask('get k\r\n', MISS)).toBe(hit('k', 'v'))
+  })
+
   test('does not pass an unapplied write of its key', async () => {
     const scenario = await new Scenario().ready()
     slowDown(scenario)

@@ -9,7 +9,7 @@
 
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
-import { hasKey } from '../../protocol/commands/command-shard.ts'
+import { hashOfCommand, hasKey } from '../../protocol/commands/command-shard.ts'
 import { type Command, parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
 import { refusalIn } from '../../protocol/commands/refused-sets.ts'
 import {
@@ -17,6 +17,7 @@ import {
   type Once,
   OUT_OF_ORDER,
   readOnce,
+  withoutNumber,
 } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
@@ -49,6 +50,8 @@ export interface UnchangedWritesOptions {
 
 export class UnchangedWrites {
   readonly #options: UnchangedWritesOptions
+  /** By key hash, the writes that wait for a follower's second evaluation. */
+  readonly #guesses = new Map<number | null, Set<UnchangedWrite>>()
 
   constructor(options: UnchangedWritesOptions) {
     this.#options = options
@@ -79,6 +82,10 @@ export class UnchangedWrites {
     const write = { command: Buffer.from(bytes), waiter, reply, term, nowMs }
     client.unchanged ??= []
     client.unchanged.push(write)
+    if (term === null) {
+      const hash = hashOfCommand(bytes)
+      this.#guesses.set(hash, (this.#guesses.get(hash) ?? new Set<UnchangedWrite>()).add(write))
+    }
     const reader = readerOf(
       (failure) => this.#settle(write, failure),
       client,
@@ -103,6 +110,25 @@ export class UnchangedWrites {
     for (const { command, waiter, nowMs } of takeAll(client)) {
       this.#options.forwarder.write(command, waiter, nowMs, waiter.deadlineMs)
     }
+  }
+
+  /**
+   * Call it before a write is logged. It would make the waiting writes of its key fail their second
+   * evaluation, and follow it: an earlier `delete` with `noreply` would then remove its value.
+   */
+  logGuessesBefore(command: Buffer): void {
+    if (this.#guesses.size === 0) return
+    for (const write of this.#guesses.get(hashOfCommand(withoutNumber(command))) ?? []) {
+      const { client } = write.waiter
+      if (client.unchanged?.includes(write)) this.logAll(client)
+    }
+  }
+
+  #forgetGuess(write: UnchangedWrite): void {
+    const hash = hashOfCommand(write.command)
+    const guesses = this.#guesses.get(hash)
+    guesses?.delete(write)
+    if (guesses?.size === 0) this.#guesses.delete(hash)
   }
 
   /** @returns null unless the write certainly changes nothing. */
@@ -160,6 +186,7 @@ export class UnchangedWrites {
     const { parts, forwarder } = this.#options
     const { client } = write.waiter
     const { unchanged } = client
+    if (write.term === null) this.#forgetGuess(write)
     if (!unchanged?.includes(write)) return
     if (failure !== null && failure !== WHY_OBSOLETE) {
       for (const { waiter } of takeAll(client)) {

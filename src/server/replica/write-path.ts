@@ -102,6 +102,7 @@ export class WritePath {
   log(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
     const { forwarder, unchangedWrites, batching } = this.#options
     const nowMs = batching.requestArrived(waiter.client)
+    unchangedWrites.logGuessesBefore(command)
     unchangedWrites.logAll(waiter.client)
     forwarder.write(command, waiter, nowMs, deadlineMs)
   }
