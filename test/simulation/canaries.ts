@@ -30,10 +30,6 @@ function waiting(title: string): Scenario {
   return ['simulation/waiting.test.ts', title]
 }
 
-function volatile(title: string): Scenario {
-  return ['simulation/volatile/volatile-cache.test.ts', title]
-}
-
 function halfWorking(title: string): Scenario {
   return ['simulation/half-working-disks.test.ts', title]
 }
@@ -78,8 +74,8 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/replica/volatile-cache.js',
-        'this.transit.machineFor(key) ? null : this.machine',
-        'this.transit.machineFor(key) ?? this.machine',
+        'if (!logged.find(key) && !this.transit.machineFor(key))',
+        'if (!logged.find(key)) return this.transit.machineFor(key) ?? this.machine; if (false)',
       ],
       [
         'server/replica/volatile-cache.js',
@@ -252,7 +248,7 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/replica/fills.js',
-        'raft.readIndex(this.#lastId);',
+        "raft.readIndex(this.#lastId, 'from' in waiter ? waiter.from : undefined);",
         'const readId = this.#lastId; this.#parts.options.io.timers.soon(() => this.confirmed(readId));',
       ],
     ],
@@ -280,7 +276,6 @@ export const CANARIES: readonly Canary[] = [
     name: 'fill-read-resent',
     what: 'a numbered fill is read before it is applied, so a copy can bring its value back',
     edits: [['server/requests/read-policy.js', 'fills.mayBeResent(key)', 'false']],
-    scenario: waiting('are not read before they are applied if their sender may resend them'),
   },
   {
     name: 'unchanged-unconfirmed',
@@ -292,21 +287,22 @@ export const CANARIES: readonly Canary[] = [
         'reader.done(null); void ({',
       ],
     ],
-    scenario: waiting('is not answered by a deposed leader'),
   },
   {
     name: 'unchanged-overtakes',
     what: 'a write is answered as unchanged although an unapplied entry writes its key',
-    edits: [['server/replica/unchanged-writes.js', 'if (unapplied.hasAny([hash]))', 'if (false)']],
-    scenario: waiting('does not pass an unapplied write of its key'),
+    edits: [
+      [
+        'server/replica/unchanged-writes.js',
+        'if (isLeader && unapplied.hasAny([hash]))',
+        'if (false)',
+      ],
+    ],
   },
   {
     name: 'unchanged-resent',
     what: 'a numbered delete is answered without a record, and a copy is applied later',
     edits: [['server/memcached/connection.js', 'return !isNumbered ||', 'return true ||']],
-    scenario: waiting(
-      'is recorded if it is numbered, so that a copy removes no newer value (fills may be provisional: false)',
-    ),
   },
   {
     name: 'read-passes-removal',
@@ -314,8 +310,8 @@ export const CANARIES: readonly Canary[] = [
     edits: [
       [
         'server/replica/replica.js',
-        'this.#reads.indexKnown(id, index);',
-        "this.#reads.indexKnown(id, this.raft.role === 'leader' ? this.machine.appliedIndex : index);",
+        'this.#reads.indexKnown(id, index, pending);',
+        "this.#reads.indexKnown(id, this.raft.role === 'leader' ? this.machine.appliedIndex : index, pending);",
       ],
     ],
     scenario: waiting(
@@ -333,66 +329,192 @@ export const CANARIES: readonly Canary[] = [
     ),
   },
   {
+    name: 'follower-ignores-pending',
+    what: 'a follower ignores the pending fills that its read index names',
+    edits: [['server/replica/replica.js', 'this.fills.learn(pending)', '{}']],
+  },
+  {
+    name: 'follower-unchanged-in-flight',
+    what: 'a follower answers a write as unchanged while it forwards a write of the same key',
+    edits: [
+      ['server/replica/unchanged-writes.js', 'this.#options.forwarder.mayWrite(hash)', 'false'],
+    ],
+  },
+  {
+    name: 'follower-evaluates-once',
+    what: 'a follower does not evaluate an unchanged write again after its read index',
+    edits: [
+      [
+        'server/replica/unchanged-writes.js',
+        'this.#evaluate(command, null, false, waiter.client) === reply',
+        'true',
+      ],
+    ],
+  },
+  {
+    name: 'follower-unchanged-overtaken',
+    what: 'a forwarded write overtakes an unchanged write of its connection',
+    edits: [
+      [
+        'server/replica/write-path.js',
+        'unchangedWrites.logGuessesBefore(command);\n        unchangedWrites.logAll(waiter.client);',
+        "if (this.#options.parts.raft.role === 'leader') unchangedWrites.logAll(waiter.client);",
+      ],
+    ],
+  },
+  {
+    name: 'follower-fill-behind-gap',
+    what: 'a fill is acknowledged behind a batch that the log lacks',
+    edits: [['server/requests/forward-server.js', 'acceptsFills && isNext', 'acceptsFills']],
+  },
+  {
+    name: 'follower-fill-not-voided',
+    what: 'an acknowledged fill is resent with its value',
+    edits: [
+      [
+        'server/requests/outbox.js',
+        '!write || write.isDone ?',
+        '!write || (write.isDone && !write.isFilled) ?',
+      ],
+      [
+        'server/requests/forwarder.js',
+        'write.command = NO_BYTES;',
+        'if (!write.isFilled) write.command = NO_BYTES;',
+      ],
+    ],
+  },
+  {
+    name: 'follower-fill-sent-twice',
+    what: 'a follower accepts an early reply while another attempt may be applied',
+    edits: [
+      [
+        'server/requests/outbox.js',
+        'this.#options.onFilled(write, outcome);',
+        '; this.#options.onFilled(write, outcome);',
+      ],
+    ],
+  },
+  {
+    name: 'follower-fill-read-from-log',
+    what: 'a forwarded fill is read from its log entry',
+    edits: [['server/replica/fills.js', "fill.once || 'from' in waiter", 'fill.once']],
+  },
+  {
+    name: 'follower-older-reads',
+    what: 'a read index names pending fills although a member is too old for that',
+    edits: [['server/requests/read-policy.js', 'isKnown && fills.isLeading', 'fills.isLeading']],
+  },
+  {
+    name: 'follower-older-fills',
+    what: 'a follower asks for early replies although a member is too old for that',
+    edits: [
+      [
+        'server/requests/forwarder.js',
+        'this.#options.groupProtocol() >= SINCE.followerFills',
+        'true',
+      ],
+    ],
+  },
+  {
+    name: 'noreply-not-awaited',
+    what: "a server's read does not wait for a noreply write of its key",
+    edits: [
+      [
+        'server/memcached/connection.js',
+        'this.writes.isInFlight(slot.number) && isUnanswered(request)',
+        'false',
+      ],
+    ],
+  },
+  {
+    name: 'noreply-not-awaited-by-proxy',
+    what: "a proxy's read does not wait for a noreply write of its key",
+    edits: [['proxy/connection.js', 'if (isUnanswered(request))', 'if (false)']],
+  },
+  {
+    name: 'closed-drops-writes',
+    what: 'a connection that closes drops the writes that it has received',
+    edits: [['server/memcached/client-socket.js', 'isOver || !isInputLeft', 'true']],
+  },
+  {
+    name: 'volatile-deferred-overtaken',
+    what: 'later logged writes of its connection overtake a deferred write',
+    edits: [
+      [
+        'server/memcached/write-order.js',
+        '!deferred || this.#isApplying',
+        '!deferred || this.#isApplying || this.inFlightCount > deferred.size',
+      ],
+    ],
+  },
+  {
+    name: 'volatile-deferred-key-logged',
+    what: 'a logged write does not wait for a deferred write of its key',
+    edits: [['server/replica/volatile-cache.js', 'this.#deferred.has(key)', 'false']],
+  },
+  {
+    name: 'volatile-deferred-key-kept',
+    what: 'a change of the lists does not wait for deferred writes',
+    edits: [['server/replica/volatile-cache.js', 'this.#deferred.isEmpty', 'true']],
+  },
+  {
+    name: 'volatile-deferred-after',
+    what: 'a kept write is logged as following a deferred write',
+    edits: [
+      ['server/replica/volatile-cache.js', 'this.#deferred.predecessorOf(once)', 'once.after'],
+    ],
+  },
+  {
     name: 'volatile-entered-late',
     what: 'the evictable items on disk stay when a volatile cache starts',
     edits: [['server/standalone.js', 'if (!evictable?.bytes)', 'if (true)']],
-    scenario: volatile('finds no value from before the volatile cache'),
   },
   {
     name: 'volatile-outlives-keep',
     what: 'a volatile item stays while its key is kept',
     edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
-    scenario: volatile('makes items durable with their flags, expiry and CAS unique'),
   },
   {
     name: 'volatile-lock',
     what: 'a lock under an evictable key is not logged',
     edits: [['server/replica/volatile-cache.js', "if (!command.options.has('pin'))", 'if (true)']],
-    scenario: volatile('under an evictable key is durable, unless an item has refused it'),
   },
   {
     name: 'volatile-uncovered',
     what: 'a volatile item returns when the lock that replaced it is deleted',
     edits: [['server/replica/volatile-cache.js', 'return this.transit.move(key);', 'return true;']],
-    scenario: volatile('does not uncover the item that it has replaced'),
   },
   {
     name: 'volatile-unique',
     what: 'the CAS uniques of volatile items repeat after a restart',
     edits: [['server/replica/volatile-cache.js', '(term % TERMS) * UNIQUES_PER_TERM', '0']],
-    scenario: volatile('repeats no CAS unique'),
   },
   {
     name: 'volatile-overtakes',
     what: 'a volatile write overtakes a durable write of its connection',
-    edits: [['server/memcached/connection.js', '!volatileCache || !this.#isAnyInFlight()', 'true']],
-    scenario: volatile('follow the earlier writes of their connection'),
+    edits: [['server/requests/write-policy.js', 'facts.followsWrites', 'false']],
   },
   {
     name: 'volatile-resent',
     what: 'a copy of a volatile write is applied after a restart',
     edits: [['server/keystore/sessions.js', 'volatile?.isLost === true &&', 'false &&']],
-    scenario: volatile('brings back no replaced value after a start with no flag'),
   },
   {
     name: 'volatile-after',
     what: 'a kept write that names a volatile write in `after` is rejected',
     edits: [
-      ['server/replica/volatile-cache.js', 'isApplied ? withoutAfter(bytes) : bytes', 'bytes'],
+      ['server/replica/volatile-cache.js', 'isApplied ? withAfter(bytes, 0) : bytes', 'bytes'],
     ],
-    scenario: volatile('may follow one of the other kind'),
   },
   {
     name: 'volatile-session',
     what: 'volatile writes wait until their session is logged',
     edits: [['server/replica/volatile-cache.js', 'shardToOpenIn(bytes) === null', 'false']],
-    scenario: volatile('need no disk, also while it is stalled'),
   },
   {
     name: 'volatile-log-time',
     what: 'volatile items expire only by the time of applied entries',
     edits: [['server/replica/volatile-cache.js', 'Math.floor(raft.logTimeMs)', 'logged.timeMs']],
-    scenario: volatile('expire while the disk is stalled'),
   },
   {
     name: 'volatile-unwatched',
@@ -404,7 +526,6 @@ export const CANARIES: readonly Canary[] = [
         'for (const store of stores.slice(0, 1))',
       ],
     ],
-    scenario: volatile('is seen by a watch'),
   },
   {
     name: 'volatile-in-snapshot',
@@ -416,7 +537,6 @@ export const CANARIES: readonly Canary[] = [
         'this.#parts.machine.applyAlone(ready, 1); const command = ready === line ?',
       ],
     ],
-    scenario: volatile('for growth leaves the members with the same items'),
   },
   {
     name: 'cache-flush-migrating',
@@ -852,7 +972,13 @@ export const CANARIES: readonly Canary[] = [
       'unit/server/requests/outbox.test.ts',
       'a refusal for lack of space is not final if a newer leader may have applied the write',
     ],
-    edits: [['server/requests/outbox.js', 'if (write.openCount === 1)', 'if (true)']],
+    edits: [
+      [
+        'server/requests/outbox.js',
+        'if (write.openCount === 1)\n                this.#options.finish(',
+        'this.#options.finish(',
+      ],
+    ],
   },
   {
     name: 'ack-before-sync',
@@ -949,9 +1075,9 @@ export const CANARIES: readonly Canary[] = [
     what: 'batched sets are answered when they are proposed',
     edits: [
       [
-        'server/replica/replica.js',
-        'this.#proposals.trackOwn(id, waiter);',
-        "this.#forwarder.tell(waiter, { kind: 'applied', reply: 'STORED', index: id.index });",
+        'server/replica/write-path.js',
+        'this.#track(id, waiter, fill);\n        return true;',
+        "forwarder.tell(waiter, { kind: 'applied', reply: 'STORED', index: id.index }); return true;",
       ],
     ],
   },

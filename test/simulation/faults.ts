@@ -37,6 +37,9 @@ export type FaultKind =
   | 'change of when-full'
   | 'crash of a full store'
   | 'restore from images'
+  | 'late leader'
+  | 'refused batches'
+  | 'stalled disk'
 
 type DrawnKind =
   | 'kill'

@@ -11,6 +11,8 @@ import { READER_SEEDS } from './readers.ts'
 import { ROLLBACK_SEEDS } from './rollback/rollback-run.ts'
 import { COMPILED, runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY } from './simulation.ts'
+import { FOLLOWER_SEEDS } from './writes/follower-run.ts'
+import { VOLATILE_SEEDS } from './writes/volatile-run.ts'
 
 /** A bug without a scenario must be found within this many seeds. */
 const BUG_SEEDS_MAX = 2_000
@@ -131,6 +133,9 @@ function isClean(seed: number): Promise<boolean> {
 
 function seedsToFind({ name }: Canary): Omit<Seeds, 'count'> {
   if (name.startsWith('reads-')) return READER_SEEDS
+  if (/^(follower-|unchanged-|fill-(read-resent|passed-by-follower))/.test(name))
+    return FOLLOWER_SEEDS
+  if (/^(volatile|noreply|closed)-/.test(name)) return VOLATILE_SEEDS
   if (name.startsWith('fill-')) return CACHE_SEEDS
   if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
   if (name.startsWith('rollback-')) return ROLLBACK_SEEDS

@@ -23,6 +23,8 @@ import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { ROLLBACK_SEEDS } from './rollback/rollback-run.ts'
 import { runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY, simulate } from './simulation.ts'
+import { FOLLOWER_SEEDS } from './writes/follower-run.ts'
+import { VOLATILE_SEEDS } from './writes/volatile-run.ts'
 
 const LAST_EVENTS = 80
 
@@ -32,6 +34,8 @@ interface Flags {
   readonly proxy?: boolean
   readonly keep?: boolean
   readonly rollback?: boolean
+  readonly followers?: boolean
+  readonly volatile?: boolean
   readonly minutes?: number
   readonly seed?: number
   readonly trace?: boolean
@@ -52,7 +56,9 @@ async function main(): Promise<number> {
     .option('--shards', 'only sharded seeds (every fourth); with --bugs, only sharding bugs')
     .option('--proxy', 'only seeds with a proxy (every sixteenth)')
     .option('--keep', 'only seeds with a store full of kept items (every eighth)')
-    .option('--rollback', 'only seeds that restore servers from images (every sixteenth)')
+    .option('--rollback', 'only seeds that restore servers from images (every 48th)')
+    .option('--followers', 'only seeds with clients at followers in cache mode (every 48th)')
+    .option('--volatile', 'only seeds with a volatile cache (every 48th)')
     .option('--minutes <number>', 'start no new seed after this time', Number)
     .option('--seed <number>', 'one seed', Number)
     .option('--trace', 'print every event of that seed')
@@ -90,7 +96,16 @@ async function main(): Promise<number> {
   return checkSeeds({ first, count, step }, minutes)
 }
 
-function seedsFor({ shards, proxy, keep, rollback }: Flags): Omit<Seeds, 'count'> {
+function seedsFor({
+  shards,
+  proxy,
+  keep,
+  rollback,
+  followers,
+  volatile,
+}: Flags): Omit<Seeds, 'count'> {
+  if (followers) return FOLLOWER_SEEDS
+  if (volatile) return VOLATILE_SEEDS
   if (rollback) return ROLLBACK_SEEDS
   if (keep) return KEEP_SEEDS
   const step = shards ? SHARDS_EVERY : 1

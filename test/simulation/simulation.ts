@@ -51,6 +51,8 @@ import { Turns } from './turns.ts'
 import { hasWatchers, WATCHERS_HOST, Watchers } from './watchers.ts'
 import type { Mix } from './workload.ts'
 import { World } from './world.ts'
+import { FollowerRun, isFollowerRun } from './writes/follower-run.ts'
+import { isVolatileRun, VolatileRun } from './writes/volatile-run.ts'
 
 const FAULTS_MS = 60_000
 /** Mostly three, as in production; larger clusters cost more time and find few more bugs. */
@@ -102,6 +104,8 @@ export async function simulate(
 ): Promise<SimulationResult> {
   if (isKeepRun(seed)) return new KeepRun(seed, onTrace).run()
   if (isRollbackRun(seed)) return new RollbackRun(seed, onTrace).run()
+  if (isFollowerRun(seed)) return new FollowerRun(seed, onTrace).run()
+  if (isVolatileRun(seed)) return VolatileRun.run(seed, onTrace)
   if (isProxyRun(seed)) return new ProxyRun(seed, onTrace).run()
   return (isMovingRun(seed) ? new MovingRun(seed, onTrace) : new Simulation(seed, onTrace)).run()
 }

@@ -3,23 +3,9 @@ import { expect } from 'vitest'
 import type { ServerProcess, Settings } from '../cluster.ts'
 import { Scenario, set } from '../proxy/scenario.ts'
 import { SmallCluster } from '../small-cluster.ts'
+import { configure } from './configure.ts'
 
-export async function configure(
-  cluster: SmallCluster,
-  request: string,
-  shard = 0,
-): Promise<string> {
-  for (let tries = 0; tries < 100; tries++) {
-    const reply = await cluster.ask(
-      `${request}\r\n`,
-      cluster.leaderOf(shard) ?? undefined,
-      'end\r\n',
-    )
-    if (!reply.startsWith('waiting')) return reply.split('\r\n')[0] ?? ''
-    await cluster.pass(20)
-  }
-  throw new Error(`${request} is still pending`)
-}
+export { configure }
 
 export async function started(
   shards = 1,

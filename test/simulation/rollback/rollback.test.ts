@@ -67,6 +67,9 @@ test('without a majority nobody exits or leads, until the missing voter decides'
   expect(await cluster.ask('get k0\r\n')).toContain('new')
 })
 
-test.each([6, 22, 38])('all serving members agree after random restores: seed %d', async (seed) => {
-  expect((await new RollbackRun(seed, null).run()).violation).toBeNull()
-})
+test.each([6, 54, 102])(
+  'all serving members agree after random restores: seed %d',
+  async (seed) => {
+    expect((await new RollbackRun(seed, null).run()).violation).toBeNull()
+  },
+)

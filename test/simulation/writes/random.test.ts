@@ -1,0 +1,20 @@
+/** The first seeds of each kind. SEEDS=1-500 runs more. */
+import { describe, expect, test } from 'vitest'
+import { chosenSeeds } from '../calls/in-sim.ts'
+import { cleanResults } from '../clean-results.ts'
+import { FOLLOWER_SEEDS } from './follower-run.ts'
+import { VOLATILE_SEEDS } from './volatile-run.ts'
+
+describe.each([
+  ['at followers', FOLLOWER_SEEDS],
+  ['with a volatile cache', VOLATILE_SEEDS],
+])('writes %s', (_, { first, step }) => {
+  test.each(chosenSeeds(3).map((number) => first + (number - 1) * step))(
+    'lose no kept key, and bring back no old value: seed %d',
+    async (seed) => {
+      const [result] = await cleanResults(seed, 1)
+      expect(result?.isUndecided).toBe(false)
+      expect(result?.stats.storedCount).toBeGreaterThan(100)
+    },
+  )
+})
