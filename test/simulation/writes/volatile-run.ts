@@ -20,6 +20,7 @@ export function isVolatileRun(seed: number): boolean {
 }
 
 const STEP_COUNT = 15
+const LIST_CHANGE_COUNT = 40
 const KEEP_LISTS = [['session:'], ['session:', 'either:']]
 const EXCEPT = ['session:except:']
 const WATCHED_KEY = 'page:watched'
@@ -87,6 +88,10 @@ export class VolatileRun {
       await writer.check(server)
       await world.pick(steps)()
     }
+    // Few changes meet a deferred write of a key that they affect.
+    while (!this.#isVolatile) await this.#restart()
+    server.host.syncDelayMs = [10, 30]
+    for (let count = 0; count < LIST_CHANGE_COUNT; count++) await this.#changeLists()
     await this.#grow()
     traffic.isStopped = true
     await world.runFor(3_000)
@@ -113,9 +118,13 @@ export class VolatileRun {
   }
 
   async #changeLists(): Promise<void> {
-    const { cluster } = this.#standalone
+    const { cluster, server } = this.#standalone
     this.#driver.countFault('change of the lists')
     await configure(cluster, `eviction keep ${cluster.world.pick(KEEP_LISTS).join(' ')}`)
+    const { machine, volatileCache } = server.replica ?? {}
+    for (const [key] of volatileCache?.machine.items ?? []) {
+      if (!machine?.items.isEvictableKey(key)) fail('no kept item is volatile', key)
+    }
   }
 
   /** The proxy or the library then sends its writes again. */
