@@ -473,6 +473,10 @@ export const CANARIES: readonly Canary[] = [
     name: 'volatile-outlives-keep',
     what: 'a volatile item stays while its key is kept',
     edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
+    scenario: [
+      'simulation/volatile/volatile-cache.test.ts',
+      'makes items durable with their flags, expiry and CAS unique',
+    ],
   },
   {
     name: 'volatile-lock',
