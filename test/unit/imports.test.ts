@@ -180,6 +180,7 @@ const SERVER_PARTS = [
   'identify.ts',
   'standalone.ts',
   'offline',
+  'token',
   'memcached',
   'service',
   'watch',
