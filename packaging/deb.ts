@@ -5,6 +5,7 @@ import { dirname, join, relative } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { VERSION } from '../bin/lib/environment.ts'
 import { LICENSES, NODE, pathsIn, run, writeFile } from './installation.ts'
+import type { Runtime } from './runtime.ts'
 
 const MAINTAINER = process.env.DEB_MAINTAINER ?? 'The raftcached authors <raftcached@example.org>'
 const DESCRIPTION = `\
@@ -19,9 +20,14 @@ durable, replicated key-value store for memcached clients
  * @param root An unused path, for the package's file system.
  * @returns the path of the package.
  */
-export function buildDeb(installation: string, root: string, out: string): string {
+export function buildDeb(
+  installation: string,
+  root: string,
+  out: string,
+  runtime: Runtime,
+): string {
   const architecture = run('dpkg', '--print-architecture').trim()
-  const depends = `adduser, libc6 (>= ${glibcVersion(installation)}), libgcc-s1, libstdc++6`
+  const depends = ['adduser', `libc6 (>= ${glibcVersion(installation)})`, ...runtime.dependencies]
   layOut(installation, root)
 
   const files = pathsIn(root).filter((path) => fs.lstatSync(path).isFile())
@@ -37,7 +43,7 @@ export function buildDeb(installation: string, root: string, out: string): strin
       (sum, path) => sum + Math.ceil(fs.statSync(path).size / 1024),
       0,
     ),
-    Depends: depends,
+    Depends: depends.join(', '),
     Section: 'database',
     Priority: 'optional',
     Description: DESCRIPTION,

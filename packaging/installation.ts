@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { manualPage } from './manual-page.ts'
+import type { Runtime } from './runtime.ts'
 
 export const NODE = 'libexec/node'
 export const LICENSES = 'THIRD-PARTY-LICENSES'
@@ -28,14 +29,14 @@ export function pathsIn(root: string): string[] {
   return names.sort().map((name) => join(root, name))
 }
 
-export async function assemble(root: string): Promise<void> {
+export async function assemble(root: string, runtime: Runtime): Promise<void> {
   unpackNpmPackage(root)
-  const licenses = [[`Node.js ${process.versions.node}`, nodeLicense()], ...moduleLicenses(root)]
+  const licenses = [[`Node.js ${runtime.version}`, runtime.license], ...moduleLicenses(root)]
   writeFile(join(root, LICENSES), licenses.map(([name, text]) => `${name}\n\n${text}`).join('\n\n'))
 
   const command = join(root, 'bin', 'raftcached')
   for (const path of pathsIn(root)) fs.chmodSync(path, fs.statSync(path).isFile() ? 0o644 : 0o755)
-  fs.cpSync(fs.realpathSync(process.execPath), join(root, NODE))
+  fs.cpSync(runtime.path, join(root, NODE))
   fs.cpSync('packaging/raftcached', command)
   for (const path of [command, join(root, NODE)]) fs.chmodSync(path, 0o755)
 
@@ -61,19 +62,6 @@ function unpackNpmPackage(root: string): void {
     const isUnused = /^\.|\.bare$|^(tests?|benchmarks?|examples?|docs|coverage)$/.test(name)
     if (isForeign || isUnused) fs.rmSync(path, { recursive: true, force: true })
   }
-}
-
-/** @throws Error unless this is an official build, which needs only the C and C++ libraries. */
-function nodeLicense(): string {
-  const node = fs.realpathSync(process.execPath)
-  const advice = 'run the command with a build of Node.js from nodejs.org'
-  if (/\blib(node|uv|ssl|icu)/.test(run('ldd', node))) {
-    throw new Error(`${node} depends on this machine's libraries: ${advice}`)
-  }
-  const places = ['LICENSE', 'share/doc/nodejs/LICENSE', 'share/doc/node/LICENSE']
-  const path = places.map((place) => join(node, '..', '..', place)).find(fs.existsSync)
-  if (path === undefined) throw new Error(`${node} comes without its LICENSE file: ${advice}`)
-  return fs.readFileSync(path, 'utf8')
 }
 
 function moduleLicenses(root: string): [name: string, text: string][] {

@@ -1,4 +1,4 @@
-/** `npm run package` builds a tarball and a .deb that contain the Node.js that runs it. */
+/** `npm run package` builds a tarball and a .deb that contain Node.js. */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -6,21 +6,27 @@ import { Command } from 'commander'
 import { VERSION } from '../bin/lib/environment.ts'
 import { buildDeb } from './deb.ts'
 import { assemble, run } from './installation.ts'
+import { examineRuntime, supportWarning } from './runtime.ts'
 
 const program = new Command('npm run package --')
-  .description('Builds a tarball and a .deb for this architecture, with this Node.js.')
+  .description('Builds a tarball and a .deb for this architecture, with their own Node.js.')
   .option('--out <dir>', 'where to put the files', 'packages')
+  .option('--node <path>', 'the Node.js to include', process.execPath)
   .parse()
-const out = resolve(program.opts<{ out: string }>().out)
+const flags = program.opts<{ out: string; node: string }>()
+const out = resolve(flags.out)
 if (process.platform !== 'linux') program.error('packages are for Linux, and must be built there')
 
 process.umask(0o022)
 const directory = mkdtempSync(join(tmpdir(), 'raftcached-package-'))
 try {
+  const runtime = examineRuntime(flags.node)
+  const warning = supportWarning(runtime.version, new Date())
+  if (warning) console.error(`warning: ${warning}`)
   mkdirSync(out, { recursive: true })
   const name = `raftcached-${VERSION}-linux-${process.arch}`
-  console.error(`collecting raftcached ${VERSION} and Node.js ${process.versions.node}`)
-  await assemble(join(directory, name))
+  console.error(`collecting raftcached ${VERSION} and Node.js ${runtime.version}`)
+  await assemble(join(directory, name), runtime)
 
   console.error('compressing the tarball')
   const tarball = join(out, `${name}.tar.gz`)
@@ -28,7 +34,7 @@ try {
   console.log(tarball)
 
   console.error('compressing the .deb')
-  console.log(buildDeb(join(directory, name), join(directory, 'deb'), out))
+  console.log(buildDeb(join(directory, name), join(directory, 'deb'), out, runtime))
 } catch (error) {
   console.error(`npm run package: ${(error as Error).message}`)
   process.exitCode = 1

@@ -31,7 +31,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/waiting',
     'simulation/writes',
     'integration/server/replica/commands',
-    'e2e/client-failover',
+    'smoke/processes',
   ],
   time: ['simulation/paused-expiry', 'simulation/calls/expiry-and-listing'],
   limits: [

@@ -18,7 +18,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version-file: .node-version
       # Some tests need root, for namespaces and mounts.
       - run: |
           sudo chown -R root: .
@@ -47,7 +47,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version-file: .node-version
           cache: npm
       - run: npm ci
       # A skipped test fails the run if CI is set, but tests that read /proc run only on Linux.

@@ -153,10 +153,16 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
     ...byVersion(members).map(([version, those]) => {
       return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, uptimeText)}`).join(', ')}`
     }),
+    describeRuntimes(members),
     balancers.length === 0 ? null : `load balancer: ${balancers.map(describeBalancer).join(', ')}`,
     ...describePeerTransports(overview.gates),
   ]
   return facts.filter((fact) => fact !== null).flatMap((fact) => wrapped(fact, look.columns))
+}
+
+function describeRuntimes(members: readonly MemberOverview[]): string | null {
+  const versions = new Set(members.flatMap(({ nodeVersion }) => nodeVersion ?? []))
+  return versions.size === 0 ? null : `runtime: Node.js ${[...versions].join(', ')}`
 }
 
 const CACHE_TEXTS = {

@@ -7,6 +7,7 @@ import type { Observation, Sample } from './observation.ts'
 export interface MemberStats {
   /** The raftcached version; null if the server is too old to report it. */
   readonly version: string | null
+  readonly nodeVersion: string | null
   readonly uptimeS: number | null
   readonly items: number | null
   readonly itemBytes: number | null
@@ -44,6 +45,7 @@ export function statsOf({ samples, before }: Observation, id: string): MemberSta
   const stat = (name: string) => (sample ? countOf(sample, name) : null)
   return {
     version: sample?.stats.get('store_version') ?? null,
+    nodeVersion: sample?.stats.get('node_version') ?? null,
     uptimeS: stat('uptime'),
     items: stat('curr_items'),
     itemBytes: stat('bytes'),

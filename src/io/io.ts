@@ -22,6 +22,8 @@ export interface Io {
 /** What the operating system knows about this process and its machine. */
 export interface ProcessFacts {
   readonly pid: number
+  /** Absent in a simulation. */
+  readonly nodeVersion?: string
   /** The machine's boot ID, which changes at each boot; empty if the system has none. */
   readonly boot: string
   /** The ID of the installed system; empty if it has none, as in many containers. */

@@ -62,6 +62,7 @@ export function createNodeIo(): Io {
     network: nodeNetwork,
     process: {
       pid: process.pid,
+      nodeVersion: process.versions.node,
       boot: systemFile('/proc/sys/kernel/random/boot_id'),
       machine: systemFile('/etc/machine-id'),
       cpuMs() {

@@ -127,6 +127,7 @@ export class Reports {
     return {
       shard: shards?.position.index,
       pid: io.process.pid,
+      nodeVersion: io.process.nodeVersion,
       userCpuMs: user,
       systemCpuMs: system,
       uptimeS: Math.floor((nowMs - this.#startedMs) / 1000),

@@ -36,6 +36,7 @@ export interface ServerFacts extends ItemLists {
   /** This server's shard; absent in an unsharded cluster. */
   readonly shard?: number | undefined
   readonly pid: number
+  readonly nodeVersion?: string | undefined
   readonly uptimeS: number
   readonly wallMs: number
   readonly userCpuMs: number
@@ -219,6 +220,7 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
     ['moves_within_lru', 0],
     ['direct_reclaims', 0],
     ...(facts.version === null ? [] : ([['store_version', facts.version]] as const)),
+    ...(facts.nodeVersion ? ([['node_version', facts.nodeVersion]] as const) : []),
     ...(facts.shard === undefined ? [] : ([['shard', facts.shard]] as const)),
     ['load_balancers', facts.balancers.map(addressText).join() || '-'],
     ...(facts.isAuthNeeded ? ([['access_denied', stats.deniedCount]] as const) : []),

@@ -1,7 +1,10 @@
+/** A package needs a self-contained Node.js, which conda-forge's build is not. */
+const NODE = process.env.PACKAGE_NODE ?? process.execPath
+
 /** Builds the packages with little compression, from the `dist` that the tests use. */
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { ROOT } from '../../support/root.ts'
 
@@ -15,7 +18,9 @@ export async function buildPackages(
     DPKG_DEB_COMPRESSOR_LEVEL: '1',
   }
   const program = join(ROOT, 'dist-test', 'packaging', 'main.js')
-  await promisify(execFile)(process.execPath, [program, '--out', out], { cwd: ROOT, env })
+  const args = [program, '--out', out, '--node', NODE]
+  const { stderr } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env })
+  process.stdout.write(`the package contains ${/Node\.js \d+\.\S+/.exec(stderr)}, from ${NODE}\n`)
   const named = (suffix: string) =>
     join(out, `${readdirSync(out).find((name) => name.endsWith(suffix))}`)
   return { deb: named('.deb'), tarball: named('.tar.gz') }
@@ -25,6 +30,7 @@ export async function buildPackages(
 export async function buildReleasedDeb(commit: string, out: string): Promise<string> {
   const script = `mkdir source; git -C "$1" archive $0 | tar -x -C source; cp -a "$1/node_modules" source
     (cd source; npm run build; DPKG_DEB_COMPRESSOR_TYPE=none npm run package); mv source/packages/*.deb $0.deb; rm -r source`
-  await promisify(execFile)('bash', ['-ec', script, commit, ROOT], { cwd: out })
+  const env = { ...process.env, PATH: `${dirname(NODE)}:${process.env.PATH}` }
+  await promisify(execFile)('bash', ['-ec', script, commit, ROOT], { cwd: out, env })
   return join(out, `${commit}.deb`)
 }
