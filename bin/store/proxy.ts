@@ -18,7 +18,7 @@ import {
   parsePort,
   parseView,
 } from '../lib/flags.ts'
-import { io } from '../lib/io.ts'
+import { io, limitHeap } from '../lib/io.ts'
 import { warnOfOpenPorts } from '../lib/reachability.ts'
 import { connectionsFor, loadLogger, runService, runUntilStopped } from '../lib/service.ts'
 import { addConnectionFlags, addHttpFlags, type ClientsFlags } from '../lib/service-flags.ts'
@@ -95,6 +95,7 @@ async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
   const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
   const { tls, io: memberIo } = await watchTls(io, logger, flags)
   const upstream = flags.memberTls ? memberIo : await upstreamIo(flags)
+  limitHeap(() => 0)
   await runUntilStopped('.', async () => {
     const proxy = await ProxyServer.start({
       io: upstream,

@@ -6,6 +6,7 @@ import { type HttpRequest, type HttpResponse, REQUEST_STALLED_MS } from '../io/h
 import { textOf } from '../protocol/latin1.ts'
 import type { ClientState } from '../server/requests/writes.ts'
 import type { Actor } from '../server/service/audit.ts'
+import { type BodyTurns, TURN_BYTES_MIN } from './body-turns.ts'
 import { type Budget, Reservation } from './budget.ts'
 import { type HttpFailure, statusOf } from './failures.ts'
 
@@ -16,6 +17,7 @@ export type Headers = readonly string[]
 export interface Budgets {
   readonly bodies: Budget
   readonly replies: Budget
+  readonly turns: BodyTurns
 }
 
 /** While memory is scarce, a client that holds memory is disconnected after this idle time. */
@@ -207,6 +209,7 @@ export class HttpCall {
       request.off('data', take)
       request.socket.setTimeout(REQUEST_STALLED_MS)
       next()
+      chunks.length = 0
       share.end()
     }
     const take = (chunk: Buffer) => {
@@ -220,9 +223,17 @@ export class HttpCall {
         joinedCount++
       }
     }
-    if (this.#isAwaitingContinue) response.writeContinue()
-    this.#isAwaitingContinue = false
-    request.on('data', take)
+    const read = () => {
+      if (this.#isAwaitingContinue) response.writeContinue()
+      this.#isAwaitingContinue = false
+      request.on('data', take)
+    }
+    if (announcedBytes < TURN_BYTES_MIN) read()
+    else {
+      const turn = this.#budgets.turns.take(announcedBytes, read)
+      request.once('end', turn.received)
+      response.once('close', turn.end)
+    }
     request.once('end', () => end(() => done(Buffer.concat(chunks, bytes))))
     request.once('close', () => end(() => {}))
   }

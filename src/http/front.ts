@@ -21,6 +21,7 @@ import {
 import type { Address, ServerTls, Timers } from '../io/io.ts'
 import { ClientState } from '../server/requests/writes.ts'
 import { admit, type HttpLogin } from './admit.ts'
+import { BodyTurns } from './body-turns.ts'
 import { Budget } from './budget.ts'
 import { type Budgets, type Headers, HttpCall, hostOf } from './call.ts'
 import { type HttpFailure, statusOf } from './failures.ts'
@@ -113,7 +114,11 @@ export class HttpFront {
   private constructor(options: FrontOptions) {
     this.#options = options
     const half = options.memoryBytes / 2
-    this.#budgets = { bodies: new Budget(half), replies: new Budget(half) }
+    this.#budgets = {
+      bodies: new Budget(half),
+      replies: new Budget(half),
+      turns: new BodyTurns(options.timers),
+    }
   }
 
   /** @throws Error if the port is in use. */

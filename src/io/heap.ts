@@ -13,7 +13,19 @@ const YOUNG_BYTES = 6 * MIB
 const OLD_GROWTH_PERCENT = 30
 /** How much the buffers may grow before the young generation, or the whole heap, is collected. */
 const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 24 * MIB } as const
-const CHECK_MS = 50
+const CHECK_MS = { busy: 50, idle: 2_000 } as const
+/** The process counts as idle after this many checks without a need to collect. */
+const IDLE_CHECKS = 20
+
+let quietChecks = 0
+let checkSoon = (): void => {}
+
+/** Call it when large values are transferred, so that an idle process watches its buffers again. */
+export function expectGarbage(): void {
+  const wasIdle = quietChecks >= IDLE_CHECKS
+  quietChecks = 0
+  if (wasIdle) checkSoon()
+}
 
 let gc: ((options?: { readonly type: 'minor' }) => void) | undefined
 
@@ -36,15 +48,27 @@ export function limitHeap(liveBytes: () => number): void {
   if (!/heap.growing/.test(nodeFlags)) {
     v8.setFlagsFromString(`--heap-growing-percent=${OLD_GROWTH_PERCENT}`)
   }
-  if (!/semi.space/.test(nodeFlags)) limitYoungGeneration()
-  limitUnusedBuffers(liveBytes)
+  const checkYoung = /semi.space/.test(nodeFlags) ? null : limitYoungGeneration()
+  const collectBuffers = limitUnusedBuffers(liveBytes)
+  let timer: NodeJS.Timeout | undefined
+  function check(): void {
+    checkYoung?.()
+    quietChecks = collectBuffers() ? 0 : quietChecks + 1
+    checkSoon()
+  }
+  checkSoon = () => {
+    clearTimeout(timer)
+    timer = setTimeout(check, quietChecks < IDLE_CHECKS ? CHECK_MS.busy : CHECK_MS.idle).unref()
+  }
+  check()
 }
 
 /**
  * The maximum size is fixed at startup, so this stops the growth instead. An idle process shrinks the
  * young generation, which then has to grow again. It grows only during a collection.
+ * @returns a function to call periodically.
  */
-function limitYoungGeneration(): void {
+function limitYoungGeneration(): () => void {
   let mayGrow: boolean | null = null
   const collections = new PerformanceObserver(check)
   function check(): void {
@@ -56,22 +80,25 @@ function limitYoungGeneration(): void {
     if (mayGrow) collections.observe({ entryTypes: ['gc'] })
     else collections.disconnect()
   }
-  check()
-  setInterval(check, 1_000).unref()
+  return check
 }
 
-/** Long values need few JavaScript objects, so V8 would rarely collect their copies. */
-function limitUnusedBuffers(liveBytes: () => number): void {
+/**
+ * Long values need few JavaScript objects, so V8 would rarely collect their copies.
+ * @returns a function to call periodically, which says whether it has collected.
+ */
+function limitUnusedBuffers(liveBytes: () => number): () => boolean {
   /** The least memory of all buffers since the last collection of each type. */
   const lowestBytes = { minor: Infinity, major: Infinity }
-  setInterval(() => {
+  return () => {
     const bytes = v8.getHeapStatistics().external_memory - liveBytes()
     for (const type of ['major', 'minor'] as const) {
       lowestBytes[type] = Math.min(lowestBytes[type], bytes)
       if (bytes - lowestBytes[type] < BUFFER_GROWTH_BYTES[type]) continue
       collectGarbage(type)
       lowestBytes[type] = bytes
-      return
+      return true
     }
-  }, CHECK_MS).unref()
+    return false
+  }
 }

@@ -1,13 +1,17 @@
 /** An HTTP/1.1 listener built on `node:http`. */
 
-import http from 'node:http'
+import type http from 'node:http'
 import { isIP, Server, Socket } from 'node:net'
 import { listenOnEachFamily } from './addresses.ts'
 import { LINGER_MS } from './end-stream.ts'
+import { expectGarbage } from './heap.ts'
 import type { Address, Listener, ServerTls, Timer } from './io.ts'
 import { RefusedStreams } from './refused-streams.ts'
 import { NodeStream } from './socket-stream.ts'
 import { TlsAcceptor } from './tls.ts'
+
+// An import would evaluate the module's lazy exports, which loads a WebSocket client of 4 MiB.
+const { createServer, STATUS_CODES } = process.getBuiltinModule('node:http')
 
 export type HttpRequest = http.IncomingMessage
 export type HttpResponse = http.ServerResponse<HttpRequest>
@@ -78,7 +82,7 @@ export async function listenHttp(
   handler: HttpHandler,
   tls?: ServerTls,
 ): Promise<HttpListener> {
-  const server = http.createServer({
+  const server = createServer({
     keepAliveTimeout: KEEP_ALIVE_MS,
     headersTimeout: HEADERS_MS,
     requestTimeout: 0, // a large body on a slow link may take long; `timeout` catches stalls
@@ -109,6 +113,7 @@ export async function listenHttp(
       count(-1)
       handler.onAnswered(request, response)
     })
+    expectGarbage()
     handler.onRequest(request, response)
   }
   server.on('request', onRequest)
@@ -280,7 +285,7 @@ export function httpDate(ms: number): string {
 
 /** The head of a reply that is written directly to a socket, which is then closed. */
 export function closingHead(status: number, fields: readonly string[]): string {
-  const first = [`HTTP/1.1 ${status} ${http.STATUS_CODES[status]}`, `Date: ${httpDate(Date.now())}`]
+  const first = [`HTTP/1.1 ${status} ${STATUS_CODES[status]}`, `Date: ${httpDate(Date.now())}`]
   return `${[...first, ...fields, 'Connection: close'].join('\r\n')}\r\n\r\n`
 }
 

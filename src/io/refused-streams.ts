@@ -22,10 +22,13 @@ export class RefusedStreams {
       oldest.destroy()
     }
     this.#open.add(stream)
-    const onClose = () => void this.#open.delete(stream)
+    const onClose = () => {
+      this.#open.delete(stream)
+      linger.cancel()
+    }
     stream.handle({ onData: () => {}, onEnd: () => {}, onClose })
     stream.write(reply)
-    endStream(stream, this.#timers)
+    const linger = endStream(stream, this.#timers)
   }
 
   destroy(): void {

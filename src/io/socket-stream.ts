@@ -1,11 +1,14 @@
 /** A `Stream` over one of Node's sockets. */
 import fs from 'node:fs'
 import net from 'node:net'
+import { expectGarbage } from './heap.ts'
 import { type Address, isOnThisMachine, type Stream, type StreamHandler } from './io.ts'
 import { firstSlice } from './sliced-writes.ts'
 
 /** At most this much is read from a client's socket at once. */
 const READ_BYTES = 64 * 1024
+/** Transfers of this size leave buffers behind faster than V8 collects them. */
+const LARGE_BYTES = 4 * 1024
 
 /**
  * Bytes of the write in flight that the kernel has already accepted.
@@ -67,11 +70,15 @@ export class NodeStream implements Stream {
 
   /** Starts to read. @returns the socket to use from now on. */
   protected listenTo(socket: net.Socket, handler: StreamHandler): net.Socket {
-    return socket.on('data', (chunk) => handler.onData(chunk))
+    return socket.on('data', (chunk) => {
+      if (chunk.length >= LARGE_BYTES) expectGarbage()
+      handler.onData(chunk)
+    })
   }
 
   write(chunk: Uint8Array | string): boolean {
     if (!this.#socket.writable) return true
+    if (chunk.length >= LARGE_BYTES) expectGarbage()
     return typeof chunk === 'string'
       ? this.#socket.write(chunk, 'latin1')
       : this.#socket.write(chunk)
@@ -81,7 +88,7 @@ export class NodeStream implements Stream {
     if (!this.#socket.writable) return true
     this.#socket.cork()
     let acceptsMore = true
-    for (const chunk of chunks) acceptsMore = this.#socket.write(chunk)
+    for (const chunk of chunks) acceptsMore = this.write(chunk)
     this.#socket.uncork()
     return acceptsMore
   }
@@ -152,6 +159,7 @@ export class SharedReadStream extends NodeStream {
     const onread: net.OnReadOpts = {
       buffer: readBuffer,
       callback: (length) => {
+        if (length >= LARGE_BYTES) expectGarbage()
         handler.onData(startOfReadBuffer(length))
         return true
       },

@@ -169,6 +169,7 @@ class Client implements StreamHandler {
   #input = NO_BYTES
   #at = 0
   #isPaused = false
+  #linger: Timer | null = null
   #isEnded = false
   /** Set after a line that is too long. Input is then discarded: left unread, it causes a reset. */
   #isRejected = false
@@ -223,6 +224,7 @@ class Client implements StreamHandler {
   }
 
   onClose(): void {
+    this.#linger?.cancel()
     this.#events.onClosed()
   }
 
@@ -265,7 +267,7 @@ class Client implements StreamHandler {
     this.#at = 0
     if (this.#isPaused) this.#stream.resume()
     this.#isPaused = false
-    if (this.#isEnded) endStream(this.#stream, this.#io.timers)
+    if (this.#isEnded) this.#linger ??= endStream(this.#stream, this.#io.timers)
   }
 
   #rejectLine(): void {

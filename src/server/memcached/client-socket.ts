@@ -3,7 +3,7 @@
  * the idle timeout, the reply to a login, and shutdown. A subclass executes the requests.
  */
 import { endStream } from '../../io/end-stream.ts'
-import type { Clock, Stream, StreamHandler, Timers } from '../../io/io.ts'
+import type { Clock, Stream, StreamHandler, Timer, Timers } from '../../io/io.ts'
 import type { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { RequestDecoder } from '../../protocol/memcached/text.ts'
@@ -67,6 +67,7 @@ export abstract class ClientSocket implements StreamHandler {
   protected readonly timers: Timers
   readonly #host: SocketHost
   #onDrained: (() => void) | null = null
+  #linger: Timer | null = null
   #refusalCount = 0
   #isDestroyed = false
   /** For a request that has had to wait. */
@@ -272,12 +273,13 @@ export abstract class ClientSocket implements StreamHandler {
   /** Call it once `isEnded` is set and every request has been answered. */
   protected endStream(): void {
     if (this.isAbandoned) return this.destroy()
-    endStream(this.stream, this.timers)
+    this.#linger ??= endStream(this.stream, this.timers)
     if (!this.isSending) this.#onDrained?.() // otherwise `release` calls it
   }
 
   /** Call it once the stream has closed and no request is left. */
   protected release(): void {
+    this.#linger?.cancel()
     this.budget.close()
     this.#onDrained?.()
     this.#host.onClosed()

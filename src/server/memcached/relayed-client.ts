@@ -1,7 +1,7 @@
 /** Joins a client's connection to a tunnel to another member, after the command `relay`. */
 
 import { endStream } from '../../io/end-stream.ts'
-import type { Stream, StreamHandler, Timers } from '../../io/io.ts'
+import type { Stream, StreamHandler, Timer, Timers } from '../../io/io.ts'
 import { RELAYED } from '../../protocol/cluster/tunnel.ts'
 
 const OPEN_MS = 2_000
@@ -11,16 +11,19 @@ export type OpenTunnel = (address: string, handler: StreamHandler) => Stream | n
 export class RelayedClient {
   readonly #client: Stream
   readonly #tunnel: Stream | null
+  #linger: Timer | null = null
+  #isClosed = false
 
   /** After a failure, the client gets an error line, and its connection ends. */
   constructor(client: Stream, timers: Timers, address: string, open: OpenTunnel | undefined) {
     let isOpen = false
-    const late = timers.after(OPEN_MS, () => this.close())
+    const late = timers.after(OPEN_MS, () => this.#tunnel?.destroy())
     const end = (why: string): void => {
       late.cancel()
+      if (this.#isClosed) return
       if (!isOpen) client.write(`SERVER_ERROR ${why}\r\n`)
       client.resume()
-      endStream(client, timers)
+      this.#linger = endStream(client, timers)
     }
     const handler: StreamHandler = {
       onOpen: () => {
@@ -30,7 +33,7 @@ export class RelayedClient {
       },
       onData: (chunk) => client.write(chunk) || this.#tunnel?.pause(),
       onDrain: () => client.resume(),
-      onEnd: () => this.close(),
+      onEnd: () => this.#tunnel?.destroy(),
       onClose: (error) =>
         end(error && 'code' in error ? String(error.code) : 'no connection with the cluster key'),
     }
@@ -52,7 +55,10 @@ export class RelayedClient {
     this.#tunnel?.end()
   }
 
+  /** Call it when the client's connection has closed. */
   close(): void {
+    this.#isClosed = true
+    this.#linger?.cancel()
     this.#tunnel?.destroy()
   }
 }
