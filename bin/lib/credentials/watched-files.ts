@@ -9,7 +9,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 
-const POLL_MS = 200
+const POLL_MS = 700
+/** The interval after a change. */
+const SETTLE_MS = 200
 
 export interface Watched<T> {
   readonly paths: readonly string[]
@@ -33,7 +35,7 @@ export async function watchFiles<T>(logger: Logger, watched: Watched<T>): Promis
 async function follow<T>(logger: Logger, { paths, read, onChange }: Watched<T>, first: string) {
   let [loaded, last, reported] = [first, first, '']
   for (;;) {
-    await delay(POLL_MS, null, { ref: false })
+    await delay(last === loaded ? POLL_MS : SETTLE_MS, null, { ref: false })
     const before = last
     last = await stampOf(paths)
     if (last !== before || last === loaded) continue

@@ -32,6 +32,8 @@ import { ReserveFile } from './reserve-file.ts'
 
 /** Polling interval; short, because another process may fill the disk quickly. */
 const INTERVAL_MS = 250
+/** The interval while nothing is written and this much space is spare. */
+const IDLE = { intervalMs: 2_000, spareBytes: 2 ** 30 } as const
 /** Delay before writing the reserve file, after startup or the previous attempt. */
 const ALLOCATE_MS = 5_000
 /** How long snapshots are suspended after a snapshot ran out of space. */
@@ -93,6 +95,8 @@ export class DiskWatch implements LogReserve {
   #lackedBytes = 0
   #lacksUntilMs = 0
   #timer: Timer | null = null
+  /** Whether the timer runs with the idle interval. */
+  #isIdle = false
   #isStopped = false
 
   private constructor(options: DiskWatchOptions, reserveBytes: number) {
@@ -164,7 +168,15 @@ export class DiskWatch implements LogReserve {
 
   start(): void {
     if (this.#isStopped || this.#reserveBytes === 0) return
-    this.#timer = this.#options.io.timers.after(INTERVAL_MS, () => {
+    const isUnused = this.#newBytes + this.#recentBytes === 0 && this.#file.isAllocated
+    this.#isIdle = isUnused && this.#room === 'enough' && spareBytes(this.#space) > IDLE.spareBytes
+    this.#pollAfter(this.#isIdle ? IDLE.intervalMs : INTERVAL_MS)
+  }
+
+  #pollAfter(delayMs: number): void {
+    this.#timer?.cancel()
+    this.#timer = this.#options.io.timers.after(delayMs, () => {
+      this.#isIdle = false
       void this.poll().then(() => this.start())
       this.#maybeAllocateFile()
     })
@@ -184,6 +196,8 @@ export class DiskWatch implements LogReserve {
   }
 
   wrote(bytes: number): void {
+    if (this.#isIdle && !this.#isStopped) this.#pollAfter(0)
+    this.#isIdle = false
     if (!this.acceptsWrites) this.#scarceBytes += bytes
     this.#newBytes += bytes
     if (this.#leftBytes !== null) this.#leftBytes = Math.max(0, this.#leftBytes - bytes)

@@ -7,6 +7,8 @@ import { codeOf, type FileId, type Io, type Timer } from '../../io/io.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 
 const INTERVAL_MS = 500
+/** The open files show what has happened to the directory, so the others are checked less often. */
+const ROUNDS_PER_FULL_CHECK = 4
 
 /** A file that a restart needs. */
 export interface NeededFile {
@@ -28,6 +30,7 @@ export class FileWatch {
   readonly #options: FileWatchOptions
   #timer: Timer | null = null
   #isStopped = false
+  #round = 0
   #what: string | null = null
 
   constructor(options: FileWatchOptions) {
@@ -42,7 +45,8 @@ export class FileWatch {
   start(): void {
     if (this.#isStopped) return
     this.#timer = this.#options.io.timers.after(INTERVAL_MS, () => {
-      void this.check().then(() => this.start())
+      const isFull = ++this.#round % ROUNDS_PER_FULL_CHECK === 0
+      void this.check(isFull).then(() => this.start())
     })
   }
 
@@ -51,10 +55,11 @@ export class FileWatch {
     this.#timer?.cancel()
   }
 
-  async check(): Promise<void> {
+  async check(isFull = true): Promise<void> {
     const { files, onLost, onBack } = this.#options
     const wasLost = this.#what !== null
     for (const file of files()) {
+      if (!isFull && !wasLost && !file.id) continue
       const what = await this.#changeOf(file)
       if (this.#isStopped) return
       // The server itself may have deleted the file meanwhile.
