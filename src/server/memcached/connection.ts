@@ -750,8 +750,13 @@ export class Connection extends ClientSocket implements Context {
     if (volatileCache && (this.writes.inFlightCount > 0 || !this.store.noreplyWrites.isEmpty))
       return false
     const count = this.#text?.countSets(chunk, volatileCache ? 1 : BATCH_MAX) ?? 0
-    if (count > 0) this.#writeSets(chunk, count)
-    return count > 0
+    if (count === 0) return false
+    // The volatile cache answers during the call, and its reply need not wait for the next turn.
+    this.replies.isBuffering = true
+    this.#writeSets(chunk, count)
+    this.replies.isBuffering = false
+    this.flush()
+    return true
   }
 
   #writeSets(commands: Buffer, count: number, packets?: readonly Packet[]): void {

@@ -217,7 +217,7 @@ export class ReplyQueue {
     if (fragments !== null) {
       if (text !== '') fragments.push(text)
       bytes = this.#flushes.scratch.writeFragments(this.#stream, fragments)
-    } else if (bytes > 0) this.#stream.write(text)
+    } else if (bytes > 0) this.#flushes.scratch.writeFragments(this.#stream, [text])
     this.#wrote(bytes)
   }
 
