@@ -1,16 +1,14 @@
 /** Whether `store serve` runs alone, or as a member of the cluster that it grows into. */
 
-import { explain } from '../../../src/admin/explain.ts'
 import type { Users } from '../../../src/auth/users.ts'
-import { type Address, isWildcardAddress, sleep } from '../../../src/io/io.ts'
+import { type Address, isWildcardAddress } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import type { StartOptions } from '../../../src/protocol/cluster/start-options.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
 import type { ServerOptions } from '../../../src/server/options.ts'
-import { SettingError } from '../../../src/server/setting-error.ts'
 import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
-import { checkJoin } from '../../../src/server/token/join-checks.ts'
+import { retryJoinCheck } from '../../../src/server/token/join-checks.ts'
 import { readTokenFile } from '../../lib/credentials/key-file.ts'
 import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
@@ -19,7 +17,6 @@ import { warnOfLoopbackName } from '../../lib/reachability.ts'
 import type { ServeFlags } from './options.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
-const JOIN_RETRY_MS = 500
 /** Recorded in the configuration but never opened: the default of `store addsrv`. */
 const UNUSED_PEER: Address = { host: '127.0.0.1', port: 6001 }
 
@@ -129,16 +126,7 @@ export async function awaitJoinable(
   const memorySource =
     flags.config?.replace('raftcached/memcached.conf.copy', 'memcached.conf') ?? 'its options'
   const joiner = { io, token, keys, peer, sip, users, memoryBytes: flags.memoryLimit, memorySource }
-  for (let lastWhy = ''; ; await sleep(io.timers, JOIN_RETRY_MS)) {
-    try {
-      return void (await checkJoin(joiner))
-    } catch (error) {
-      if (error instanceof SettingError || 'syscall' in (error as Error)) throw error
-      if (explain(error) !== lastWhy)
-        logger.warn({}, `this server has no data, and waits to join: ${explain(error)}`)
-      lastWhy = explain(error)
-    }
-  }
+  await retryJoinCheck(joiner, logger)
 }
 
 function startOptionsOf(flags: ServeFlags): StartOptions {

@@ -30,8 +30,8 @@ export const TUNNEL = {
 export const RELAYED = 'RELAYED'
 
 /** A member answers the first datagram with the second, and sends that to the address of a `JoinCheck`. */
-export const PING = 'raftcached ping'
-export const PONG = 'raftcached pong'
+export const PEER_PING = 'raftcached ping'
+export const PEER_PONG = 'raftcached pong'
 /** How long a member tries to reach the address of a `JoinCheck`, and how often it sends a datagram. */
 export const CHECK_MS = 2_000
 export const PING_MS = 100

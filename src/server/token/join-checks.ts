@@ -6,6 +6,7 @@ import type { Users } from '../../auth/users.ts'
 import {
   type Address,
   addressText,
+  asError,
   type DatagramSocket,
   type Io,
   type Stream,
@@ -22,16 +23,18 @@ import {
   CHECK_MS,
   MEMBER_FACTS,
   type MemberFacts,
-  PING,
+  PEER_PING,
+  PEER_PONG,
   PING_MS,
-  PONG,
   TUNNEL,
 } from '../../protocol/cluster/tunnel.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { SettingError } from '../setting-error.ts'
+import { leaderInSeek } from './token-link.ts'
 
 const FACTS_BYTES_MAX = 1024 * 1024
 const POLL_MS = 10
+const RETRY_MS = 500
 const SILENT: Logger = { info: () => {}, warn: () => {}, error: () => {} }
 
 export interface Joiner {
@@ -51,39 +54,67 @@ export interface Joiner {
 /** A running member's answer, or why there was none. */
 type Answer = MemberFacts | Error
 
+/** Waits until the cluster is reachable. @throws Error if the settings do not fit, or the port is taken. */
+export async function retryJoinCheck(joiner: Joiner, logger: Logger): Promise<void> {
+  for (let lastWhy = ''; ; await sleep(joiner.io.timers, RETRY_MS)) {
+    const error = await checkJoin(joiner).then(() => null, asError)
+    if (!error) return
+    if (error instanceof SettingError || 'syscall' in error) throw error
+    if (error.message !== lastWhy)
+      logger.warn({}, `this server has no data, and waits to join: ${error.message}`)
+    lastWhy = error.message
+  }
+}
+
 /**
  * @returns the leader's answer.
  * @throws SettingError if this machine's settings do not fit; Error if it cannot reach the cluster.
  */
 export async function checkJoin(joiner: Joiner): Promise<MemberFacts> {
-  const { io, token, keys, peer, sip } = joiner
+  const { io, token, keys, peer } = joiner
   const transport = new PeerTransport(io, SILENT, keys)
   const received = { count: 0 }
+  let seekers: Token['members'] = []
   const listener = await transport.listen(peer, (stream) => {
     stream.handle({ onData: () => {}, onEnd: () => stream.destroy(), onClose: () => {} })
-    stream.write(PONG)
+    stream.write(PEER_PONG)
     stream.end()
   })
   let socket: DatagramSocket | undefined
   try {
     socket = await transport.bindDatagrams(peer, (bytes) => {
-      if (bytes.toString() === PONG) received.count++
+      if (bytes.toString() === PEER_PONG) received.count++
+      const leader = leaderInSeek(bytes.toString(), token.cluster)
+      if (leader) seekers = [leader]
     })
     const answers = new Map<string, Answer>()
-    const waiting = token.members.map(peerAddressOf)
-    const own = addressText({ host: sip, port: peer.port })
-    for (let to = waiting.shift(); to; to = waiting.shift()) {
-      if (answers.has(addressText(to)) || addressText(to) === own) continue
-      const answer = await checkMember(joiner, to, received)
-      answers.set(addressText(to), answer)
-      // The token may name machines that are gone, and lack others.
-      if (!(answer instanceof Error) && answer.leader)
-        waiting.splice(0, waiting.length, ...answer.members.map(peerAddressOf))
-    }
+    await checkMembers(joiner, token.members, answers, received)
+    // After a lost disk, the token may name no other member. But the leader still looks for this machine.
+    if (answers.size === 0) await happens(io, () => seekers.length > 0)
+    await checkMembers(joiner, seekers, answers, received)
     return judge(joiner, answers)
   } finally {
     await listener.close()
     await socket?.close()
+  }
+}
+
+/** Adds the answers of these members, and of those that they name, by address. */
+async function checkMembers(
+  joiner: Joiner,
+  members: Token['members'],
+  answers: Map<string, Answer>,
+  received: { readonly count: number },
+): Promise<void> {
+  const waiting = members.map(peerAddressOf)
+  const own = addressText({ host: joiner.sip, port: joiner.peer.port })
+  for (let to = waiting.shift(); to; to = waiting.shift()) {
+    if (answers.has(addressText(to)) || addressText(to) === own) continue
+    const answer = await checkMember(joiner, to, received)
+    answers.set(addressText(to), answer)
+    // The token may name machines that are gone, and lack others.
+    if (!(answer instanceof Error) && answer.leader)
+      waiting.splice(0, waiting.length, ...answer.members.map(peerAddressOf))
   }
 }
 
@@ -157,7 +188,7 @@ async function isEchoed({ io, keys, peer }: Joiner, to: Address): Promise<boolea
     },
   )
   for (let left = CHECK_MS / PING_MS; left > 0 && !hasEcho; left--) {
-    socket.send(Buffer.from(PING), to)
+    socket.send(Buffer.from(PEER_PING), to)
     await happens(io, () => hasEcho, PING_MS)
   }
   await socket.close()

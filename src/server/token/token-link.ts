@@ -21,7 +21,7 @@ import {
 } from '../../protocol/cluster/shape.ts'
 import { SERVER_ADDRESS, type ServerAddress } from '../../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../../protocol/cluster/token.ts'
-import { PING, PONG } from '../../protocol/cluster/tunnel.ts'
+import { PEER_PING, PEER_PONG } from '../../protocol/cluster/tunnel.ts'
 import { isSameAddress } from '../members/membership.ts'
 import { memberOf } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -43,6 +43,12 @@ const SEEK = {
   isStarting: isBoolean,
 }
 type Seek = Shaped<typeof SEEK>
+
+/** @returns the leader that a datagram of this cluster names; null for any other datagram. */
+export function leaderInSeek(text: string, origin: string): ServerAddress | null {
+  const seek = parseObject(text)
+  return hasShape(seek, SEEK) && seek.origin === origin ? seek.leader : null
+}
 
 export interface TokenLinkOptions {
   readonly io: Io
@@ -153,9 +159,10 @@ export class TokenLink {
 
   /** @returns false if the datagram is of another kind. */
   receive(text: string, from: Address): boolean {
-    if (text === PING) this.#options.send(Buffer.from(PONG), from)
+    if (text === PEER_PING) this.#options.send(Buffer.from(PEER_PONG), from)
     const seek = parseObject(text)
-    if (!hasShape(seek, SEEK) || seek.origin !== this.#options.token.cluster) return text === PING
+    if (!hasShape(seek, SEEK) || seek.origin !== this.#options.token.cluster)
+      return text === PEER_PING
     if (this.#isStopped) return true
     if (seek.type === 'seek') this.#send('seekResp', from)
     else this.isAnswered = true

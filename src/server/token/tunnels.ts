@@ -17,8 +17,8 @@ import {
   CHECK_MS,
   JOIN_CHECK,
   type MemberFacts,
+  PEER_PONG,
   PING_MS,
-  PONG,
   TUNNEL,
 } from '../../protocol/cluster/tunnel.ts'
 
@@ -80,7 +80,7 @@ export class Tunnels {
     let pings: Timer | null = null
     let line = ''
     const ping = (to: Address): void => {
-      sendDatagram(Buffer.from(PONG), to)
+      sendDatagram(Buffer.from(PEER_PONG), to)
       pings = io.timers.after(PING_MS, () => ping(to))
     }
     return {
