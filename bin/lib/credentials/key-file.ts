@@ -31,7 +31,7 @@ export async function readKeyFile(disk: Disk, path: string): Promise<string[]> {
 }
 
 export function parseKeyFile(bytes: Buffer, path: string): string[] {
-  const keys = linesOf(bytes, path).flatMap((line, at) => {
+  const keys = unwrapped(linesOf(bytes, path)).flatMap((line, at) => {
     if (isBlankOrComment(line) || looksLikeToken(line)) return []
     const why = whyInvalid(line.trim())
     if (why === null) return line.trim()
@@ -58,7 +58,7 @@ export async function addKey({ disk, random }: Io, path: string): Promise<string
   const key = random.hex(KEY_BYTES)
   const { id } = keyOf(key)
   const { length } = await changeSecretFile(disk, path, parseKeyFile, (lines) => {
-    const [only = '', ...others] = lines.filter((line) => !isBlankOrComment(line))
+    const [only = '', ...others] = unwrapped(lines).filter((line) => !isBlankOrComment(line))
     return looksLikeToken(only) && others.length === 0
       ? [...lines, parseToken(only).key, key]
       : [...lines, key]
@@ -68,9 +68,28 @@ export async function addKey({ disk, random }: Io, path: string): Promise<string
     : `key ${id} is the last line of ${path}: once store status says that all accept it, make it the first`
 }
 
+/** Joins a token that a terminal has wrapped, whose other lines would pass for keys. Those become blank. */
+function unwrapped(lines: readonly string[]): readonly string[] {
+  const start = lines.findIndex(looksLikeToken)
+  for (let end = start + 1; start >= 0 && end <= lines.length; end++) {
+    const joined = lines.slice(start, end).join('')
+    if (isToken(joined)) return lines.with(start, joined).fill('', start + 1, end)
+  }
+  return lines
+}
+
+function isToken(text: string): boolean {
+  try {
+    parseToken(text)
+    return true
+  } catch {
+    return false
+  }
+}
+
 function parseTokenFile(bytes: Buffer, path: string): Token {
   try {
-    return parseToken(linesOf(bytes, path).find(looksLikeToken) ?? '')
+    return parseToken(unwrapped(linesOf(bytes, path)).find(looksLikeToken) ?? '')
   } catch (error) {
     throw new Error(`${path}: ${explain(error)}`)
   }
@@ -78,6 +97,9 @@ function parseTokenFile(bytes: Buffer, path: string): Token {
 
 /** @returns the token, with the key that the members send with now. */
 export async function readTokenFile(disk: Disk, path: string): Promise<Token> {
+  // Any other error would quote the path, and so put the token in a log.
+  if (looksLikeToken(path) && path.length > 2 * KEY_BYTES)
+    throw new Error('--cluster takes a path, not the token itself: save the token in a file')
   const bytes = await readSecretFile(disk, path, '--cluster')
   return { ...parseTokenFile(bytes, path), key: parseKeyFile(bytes, path)[0] as string }
 }
@@ -86,6 +108,6 @@ export async function readTokenFile(disk: Disk, path: string): Promise<Token> {
 export async function writeTokenFile(disk: Disk, path: string, token: Token): Promise<void> {
   await changeSecretFile(disk, path, parseTokenFile, (lines) => [
     encodeToken(token),
-    ...lines.filter((line) => !looksLikeToken(line)),
+    ...unwrapped(lines).filter((line) => !looksLikeToken(line)),
   ])
 }

@@ -23,7 +23,7 @@ export function encodeToken({ cluster, key, members }: Token): string {
 }
 
 export function looksLikeToken(text: string): boolean {
-  return /^\s*raftcached\d+_/.test(text)
+  return /^[\s"']*raftcached\d+_/.test(text)
 }
 
 /**

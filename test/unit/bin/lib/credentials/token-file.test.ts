@@ -1,0 +1,66 @@
+import { rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import {
+  addKey,
+  readKeyFile,
+  readTokenFile,
+  writeTokenFile,
+} from '../../../../../bin/lib/credentials/key-file.ts'
+import { encodeToken } from '../../../../../src/protocol/cluster/token.ts'
+import { io, makeDirectory } from '../../../../support/processes.ts'
+
+const KEY = '5f0c9e1d7b3a48c2a6e4d8f1903b7c25'.repeat(2)
+const TOKEN = { cluster: '52601f00', key: KEY, members: [{ id: 'a', sip: 'web1', sport: 6001 }] }
+const RENEWED = { ...TOKEN, members: [{ id: 'b', sip: 'web2', sport: 6001 }] }
+const TEXT = encodeToken(TOKEN)
+
+function fileWith(contents?: string | Buffer): string {
+  const directory = makeDirectory()
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const path = join(directory, 'token')
+  if (contents !== undefined) writeFileSync(path, contents)
+  return path
+}
+
+test.each([
+  ['without a line break', TEXT],
+  ['by Notepad, with a comment', `\ufeff# production\r\n\r\n ${TEXT} \r\n`],
+  ['by PowerShell', Buffer.from(`\ufeff${TEXT}\r\n`, 'utf16le')],
+  ['in quotes', `"${TEXT}"\n`],
+  ['wrapped by a terminal', TEXT.replace(/.{50}/g, '$&\n')],
+])('a token that was saved %s can be read, rotated and renewed', async (_, contents) => {
+  const path = fileWith(contents)
+  expect(await readTokenFile(io.disk, path)).toEqual(TOKEN)
+  expect(await readKeyFile(io.disk, path)).toEqual([KEY])
+  await addKey(io, path)
+  const keys = await readKeyFile(io.disk, path)
+  expect(keys).toEqual([KEY, expect.any(String)])
+  await writeTokenFile(io.disk, path, RENEWED)
+  expect(await readTokenFile(io.disk, path)).toEqual(RENEWED)
+  expect(await readKeyFile(io.disk, path)).toEqual(keys)
+})
+
+test("after a rotation, the token's own key is void", async () => {
+  const key = `${KEY}2`
+  const path = fileWith(`${TEXT}\n${key}\n`)
+  expect(await readKeyFile(io.disk, path)).toEqual([key])
+  expect(await readTokenFile(io.disk, path)).toEqual({ ...TOKEN, key })
+})
+
+test('only its owner can read a new file', async () => {
+  const path = fileWith()
+  await writeTokenFile(io.disk, path, TOKEN)
+  expect(statSync(path).mode & 0o777).toBe(0o600)
+})
+
+test('no error quotes the token, even if it is given in place of a path', async () => {
+  for (const [path, why] of [
+    [fileWith(TEXT.slice(0, -1)), 'incomplete'],
+    [TEXT, 'save the token in a file'],
+  ] as const) {
+    const message = await readTokenFile(io.disk, path).catch(String)
+    expect(message).toContain(why)
+    expect(message).not.toContain(TEXT.slice(20, 40))
+  }
+})
