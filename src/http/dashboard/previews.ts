@@ -76,13 +76,17 @@ function removing(id: string, observation: Observation): Effects {
   const membership = membershipOf(id, observation)
   if (typeof membership === 'string') return membership
   const { self, leader, others } = membership
+  const { hasToken, server } = observation.status
+  // This server relays the request, so it could not see its own removal through.
+  if (hasToken && (id === server || !others.some(({ voter }) => voter)))
+    return 'Run raftcached leave on that machine instead.'
   if (self.voter && overviewOf(observation).isSingle) {
     return `Server ${id} is the only voter for its keys, and a single-copy cluster cannot replace it.`
   }
   const able = others.filter((one) => one.alive && !mayBeStuck(one))
   const successor = self.voter ? able.find(({ voter }) => !voter) : undefined
   const before = votesOf(others)
-  if (self.voter && !successor && before.voters < 3) {
+  if (self.voter && !successor && before.voters < 3 && !hasToken) {
     return `Removing it would leave ${counted(before.voters, 'voter')}. Start another server first, which then takes its place.`
   }
   if (before.alive < before.majority) return 'The other voters alone would have no live majority.'
@@ -99,16 +103,21 @@ function removing(id: string, observation: Observation): Effects {
     ...(leader === id ? [`Server ${id} is the leader, so it transfers leadership first.`] : []),
     `Server ${id}, ${addressText({ host: self.cip, port: self.cport })}, leaves the cluster${self.alive ? ' and stops; its clients lose their connections' : ''}.`,
     ...(successor ? ['A standby server is promoted to voter in its place.'] : []),
-    `Afterwards: ${describeVotes({ voters, votersAlive: alive, mayFail })}.`,
+    hasToken && others.length < 3
+      ? 'Afterwards, writes rest on the disk of the leader alone.'
+      : `Afterwards: ${describeVotes({ voters, votersAlive: alive, mayFail })}.`,
     ...full.map((one) => `Server ${one.id} is out of disk space, so it does not count for writes.`),
     ...(alive - full.length < majority
       ? ['Writes will be refused until more voters have disk space.']
       : []),
-    'Its data stays on its disk. If it is started again, it joins again.',
+    hasToken
+      ? 'Its data stays on its disk. To add it again, run raftcached join there.'
+      : 'Its data stays on its disk. If it is started again, it joins again.',
   ]
 }
 
 function resharding(count: number, observation: Observation): Effects {
+  if (observation.status.hasToken) return 'A token cluster has one shard.'
   const { isSingle } = overviewOf(observation)
   const shards = shardsOf(observation)
   const unled = shards.find(({ leader, ranges }) => leader === null && ranges.length > 0)

@@ -106,6 +106,11 @@ function changeSetting(request: RequestOf<'setting'>, { gateway }: AdminTarget):
   const word = canonical(request.word)
   if (word === null) return failure(rule)
   if (!gateway.replica) return failure(gateway.whyNoReplica)
+  if (request.name === 'growth' && gateway.hasToken) {
+    const why =
+      'a token cluster sets growth itself: add or take out machines with raftcached join and leave'
+    return progress({ isDone: false, isRefused: true, why })
+  }
   const isNew = since > OLDEST_PEER_PROTOCOL && word !== defaultWord
   const views = isNew ? (gateway.shards?.gossip.views ?? []) : []
   // Any server of any shard may receive a request that the setting affects.
@@ -171,6 +176,11 @@ function changeShardCount(
 ): string {
   const isCount = /^[1-9]\d{0,3}$/.test(wanted)
   if (!isCount && wanted !== 'stop') return failure('the argument must be a shard count or "stop"')
+  if (Number(wanted) > 1 && target.gateway.hasToken) {
+    const why =
+      'a token cluster has one shard: for more, restore a backup into a cluster with a load balancer'
+    return progress({ isDone: false, isRefused: true, why })
+  }
   const result = target.reshard(isCount ? Number(wanted) : null, Number(plan) || 0)
   const hasPlan = plan !== undefined && result.number !== undefined
   return progress(result, hasPlan ? `plan ${result.number} ${target.runningCount}\r\n` : '')

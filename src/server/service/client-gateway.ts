@@ -191,8 +191,12 @@ export class ClientGateway implements ClientStore {
     return !this.#mustWait && (this.replica?.canReadNow('keys', client) ?? false)
   }
 
+  get hasToken(): boolean {
+    return this.#options.hasToken === true
+  }
+
   delegate(): Delegation | null {
-    return this.#mustWait || this.#options.hasToken ? null : (this.replica?.delegate() ?? null)
+    return this.#mustWait || this.hasToken ? null : (this.replica?.delegate() ?? null)
   }
 
   get termReply(): string {

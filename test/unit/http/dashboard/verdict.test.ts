@@ -262,3 +262,13 @@ test('a removal that would stop writes says so', () => {
   const { effects } = previewOf(REMOVE, seen({ members }, { samples }))
   expect(effects.join(' ')).toContain('Writes will be refused')
 })
+
+test('in a token cluster, the page removes a dead machine of three, but not its own', () => {
+  const members = [member(1), member(2), member(3, DEAD)]
+  const heard = seen({ hasToken: true, server: id(2), members })
+  const removal = (at: number) => previewOf({ name: 'remove', server: id(at) }, heard)
+  expect(removal(3).effects).toContain('Afterwards, writes rest on the disk of the leader alone.')
+  expect(removal(2).obstacle).toContain('raftcached leave')
+  expect(removal(1).obstacle).toContain('no live majority')
+  expect(previewOf({ name: 'reshard', count: 2 }, heard).obstacle).toContain('one shard')
+})
