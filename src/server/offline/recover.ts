@@ -145,7 +145,7 @@ async function readSurvivor(options: RestoreOptions, serverId: string): Promise<
     const members = [{ ...FIRST_ADDRESS, id: serverId, voter: true }]
     const isSharded = (await readShardFile(io, directory, clusterId)) !== null
     const fallback = isSharded ? null : { members, floor: 2, protocol: PROTOCOL }
-    const saved = await salvage(io.disk, at, clusterId, fallback)
+    const saved = await salvage(io.disk, at, clusterId, serverId, fallback)
     if (saved) {
       const {
         machine,

@@ -6,6 +6,7 @@
  * is dropped, unless it is set again. A lost entry may have changed any key: the keys that its bytes
  * still name are dropped, as is the cache of a store in cache mode. The caller must report the rest.
  */
+
 import { crc32 } from 'node:zlib'
 import type { Disk } from '../../io/io.ts'
 import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
@@ -27,6 +28,7 @@ import {
 import { StateMachine } from '../keystore/state-machine.ts'
 import { findIntactEntries, type IntactLog } from '../log/intact-entries.ts'
 import type { LogEntry } from '../log/record.ts'
+import { voterIds } from '../raft/config.ts'
 import { furthest, NO_ENTRY } from '../raft/term-runs.ts'
 import type { Config, EntryId } from '../raft/types.ts'
 import { intactHeader, newestConfig } from '../snapshots/only-copy.ts'
@@ -52,19 +54,21 @@ export interface Salvaged {
 
 /**
  * @param fallback The configuration if none is intact; null to give up then.
- * @returns null if the group has other members, which may have the data.
+ * @returns null if the group has other members that must store every write.
  */
 export async function salvage(
   disk: Disk,
   at: string,
   clusterId: string,
+  serverId: string,
   fallback: Config | null,
 ): Promise<Salvaged | null> {
   const header = await intactHeader(disk, at)
   const log = await findIntactEntries(disk, `${at}/log`, clusterId)
   const found = newestConfig(header, log)
   const config = found ?? fallback
-  if (config?.members.length !== 1) return null
+  const isSoleVoter = config?.growth === 'on' && voterIds(config)[0] === serverId
+  if (!config || (config.members.length !== 1 && !isSoleVoter)) return null
   const { machine, lostCount, hasSessions } = await salvageKeystore(disk, at, clusterId, header)
   const hasNoStart = !header && log.entries[0]?.index !== 1
   if (hasNoStart)
