@@ -25,6 +25,8 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/deposed',
     'simulation/rollback/rollback',
     'simulation/forming',
+    'simulation/token/token',
+    'e2e/token-cluster',
     'simulation/half-open-network',
     'simulation/missing-servers',
     'simulation/slow',

@@ -179,6 +179,7 @@ const SERVER_PARTS = [
   'options.ts',
   'identify.ts',
   'standalone.ts',
+  'token',
   'offline',
   'token',
   'memcached',

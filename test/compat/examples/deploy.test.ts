@@ -218,6 +218,21 @@ test('each Compose server is published at its advertised address', () => {
   }
 })
 
+test('each member of the Compose cluster has its own name and data, and the shared token', async () => {
+  const services: Record<string, { environment: Record<string, string>; volumes: string[] }> =
+    parseAllDocuments(read('compose-cluster.yaml'), { merge: true })[0]?.toJS().services
+  const help = await outputOf(process.execPath, commandPath('store'), 'serve', '--help')
+  expect(Object.keys(services)).toHaveLength(3)
+  for (const [name, { environment, volumes }] of Object.entries(services)) {
+    expect(volumes).toEqual([`${name}:/data`, 'cluster:/cluster'])
+    expect(environment.RAFTCACHED_SIP).toBe(name)
+    expect(environment.RAFTCACHED_CLUSTER).toContain('/cluster/token')
+    for (const variable of Object.keys(environment))
+      expect(help).toMatch(new RegExp(`${variable}\\b`))
+  }
+  expect(read('Dockerfile')).toMatch(/--owner=1000 .* \/cluster$/m)
+})
+
 test('each flag and variable exists', async () => {
   const commands = [
     ...Object.values(composeServices).flatMap(({ command }) => command ?? []),
@@ -262,7 +277,7 @@ test.skipIf(!has('systemd-analyze'))('systemd verifies the units without warning
 })
 
 test.skipIf(!has('docker-compose'))('Compose accepts its files', async () => {
-  for (const file of ['compose.yaml', 'compose-serve.yaml']) {
+  for (const file of ['compose.yaml', 'compose-serve.yaml', 'compose-cluster.yaml']) {
     expect(await outputOf('docker-compose', '--file', file, 'config', '--quiet')).toBe('')
   }
 })

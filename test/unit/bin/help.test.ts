@@ -39,7 +39,10 @@ describe.each(commands)('%s', (name, command) => {
 
   test('has an example of itself', () => {
     const [, examples = ''] = /\nExamples?:\n((?: {2}.*\n)+)/.exec(help) ?? []
-    expect(examples).toContain(name === DEFAULT ? 'client' : name)
+    // The package runs every command of store as raftcached too.
+    expect(examples.replaceAll('sudo raftcached ', 'store ')).toContain(
+      name === DEFAULT ? 'client' : name,
+    )
   })
 
   test('says what it is for', () => {

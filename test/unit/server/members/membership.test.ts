@@ -9,7 +9,7 @@ import {
   nextConfig,
   type Situation,
 } from '../../../../src/server/members/membership.ts'
-import { isSingleChange } from '../../../../src/server/raft/config.ts'
+import { isSingleChange, voterCount } from '../../../../src/server/raft/config.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 
 interface Row {
@@ -507,6 +507,56 @@ test.each(ROWS.filter(({ next }) => next !== null))(
     expect(change).toMatchObject(lasting)
   },
 )
+
+describe('a token cluster', () => {
+  /** Applies changes until none is due. Each member has its own address, but z has that of c. */
+  function stepsOf(members: string, row: Partial<Row>): string[] {
+    const situation = situationOf({ caughtUp: 'a b c d z', config: `${members} floor 2`, ...row })
+    const placed = situation.config.members.map((each) => ({
+      ...each,
+      sport: each.id.replace('z', 'c').charCodeAt(0),
+    }))
+    let config: Config = { ...situation.config, members: placed }
+    if (voterCount(config) === 1) config = { ...config, growth: 'on' }
+    const rules = { ...DEFAULT_RULES, hasToken: true }
+    const steps: string[] = []
+    while (steps.length < 10) {
+      const { change, transferLeadership } = nextConfig({ ...situation, config, rules })
+      if (transferLeadership) steps.push('transfer')
+      if (!change) break
+      expect(isSingleChange(config, change)).toBe(true)
+      expect(change.growth === 'on').toBe(voterCount(change) === 1)
+      steps.push(describeConfig(change).replace(/ floor.*/, ''))
+      config = change
+    }
+    return steps
+  }
+
+  test.each<[string, string, Partial<Row>, string[]]>([
+    ['the second machine stays a learner', 'a -b', {}, []],
+    ['also while the third catches up', 'a -b -c', { caughtUp: 'a b' }, []],
+    ['also while the first stops', 'a -b', { stopping: 'a' }, []],
+    ['two ready learners become voters', 'a -b -c', {}, ['a b -c', 'a b c']],
+    ['a dead voter of three is kept', 'a b c', { silent: 'c:99' }, []],
+    ['a dead learner does not lead back to one voter', 'a b -c', { silent: 'c:99' }, []],
+    ['a removal does', 'a b c', { leaving: 'c' }, ['a b', 'a -b']],
+    ['also that of a dead voter', 'a b c', { leaving: 'c', silent: 'c:9' }, ['a b', 'a -b']],
+    ['no voter leaves while another is dead', 'a b c', { leaving: 'c', silent: 'b:9' }, []],
+    ['a learner replaces a voter that leaves', 'a b c -d', { leaving: 'c' }, ['a b c d', 'a b d']],
+    ['the sole voter hands over to its learner', 'a -b', { leaving: 'a' }, ['a b', 'transfer']],
+    ['but not to one that lags', 'a -b', { leaving: 'a', caughtUp: 'a' }, []],
+    ['the last machine stays', 'a', { leaving: 'a' }, []],
+    ['a lost disk is replaced at once', 'a b c -z', { silent: 'c:1' }, ['a b c z', 'a b z']],
+    ['another machine waits for the eviction', 'a b c -d', { silent: 'c:1' }, []],
+  ])('%s', (_, members, row, steps) => {
+    expect(stepsOf(members, row)).toEqual(steps)
+  })
+
+  test('a recovered server accepts writes alone', () => {
+    const rules = { ...DEFAULT_RULES, hasToken: true }
+    expect(nextConfig({ ...situationOf({}), rules }).change?.growth).toBe('on')
+  })
+})
 
 describe('the common protocol version', () => {
   /** @param spoken `a:3 b:2 c:? d:3!`: members, and what they said, where they did; ! is down. @param others Servers that registered. */

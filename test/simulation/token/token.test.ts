@@ -1,0 +1,74 @@
+/** Token clusters: scripted scenarios, and fixed seeds. */
+import { expect, test } from 'vitest'
+import { voterCount } from '../../../src/server/raft/config.ts'
+import { DATA } from '../cluster.ts'
+import { set } from '../proxy/scenario.ts'
+import { SETTINGS, SmallCluster } from '../small-cluster.ts'
+import { Machine } from './machine.ts'
+import { TokenRun } from './token-run.ts'
+
+/** All machines have the first token, which names only the first of them. */
+async function grown(count: number) {
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
+  const { world, network } = cluster
+  const machines = Array.from(
+    { length: count },
+    (_, at) => new Machine(world, network, `m${at + 1}`, [], SETTINGS, () => {}),
+  )
+  const [first, second] = machines as [Machine, Machine]
+  first.startAfter(0)
+  await cluster.pass(500)
+  await cluster.ask('growth on\r\n', first)
+  await cluster.pass(100)
+  const token = { cluster: first.group ?? '', key: 'key 1', members: [first.address] }
+  for (const machine of machines) {
+    machine.token = token
+    machine.kill(machine === first ? 0 : 200)
+  }
+  await cluster.pass(3_000)
+  expect(first.replica?.raft.config.members).toHaveLength(count)
+  return { cluster, first, second }
+}
+
+test('the first machine joins again after a lost disk, although its token names no other', async () => {
+  const { cluster, first } = await grown(3)
+  first.swapDisk(100)
+  await cluster.pass(10_000)
+  const raft = first.replica?.raft
+  expect(raft && [raft.isVoter, voterCount(raft.config)]).toEqual([true, 3])
+})
+
+test.each(['growth off', 'shard-count 2'])('%s is refused', async (request) => {
+  const { cluster, first } = await grown(2)
+  expect(await cluster.ask(`${request}\r\n`, first)).toMatch(/^refused a token cluster/)
+})
+
+test('recover saves the writes after the damage of a sole voter that has a learner', async () => {
+  const { cluster, first } = await grown(2)
+  for (const key of ['damaged', 'later', 'last']) await cluster.ask(set(key, 'v'), first)
+  first.kill(100)
+  const { disk } = first.host
+  const path = disk.files().find((each) => disk.bytes(each).includes('damaged')) ?? DATA
+  disk.flipBit(path, disk.bytes(path).indexOf('damaged'))
+  await cluster.pass(1_000)
+  expect(first.lastFailure).toContain('run store recover')
+  first.needsRecovery = true
+  await cluster.pass(5_000)
+  expect(await cluster.ask('get later\r\n', first, 'END\r\n')).toContain('VALUE later')
+})
+
+test('a mistaken recovery stops the recovered server, and not the cluster', async () => {
+  const { cluster, first, second } = await grown(3)
+  second.needsRecovery = true
+  second.kill(100)
+  await cluster.pass(5_000)
+  expect(second.lastFailure).toContain('is serving the cluster')
+  expect(await cluster.ask(set('k', 'v'), first)).toBe('STORED\r\n')
+})
+
+test.each([22, 54])('seed %d is clean', async (seed) => {
+  expect(await new TokenRun(seed, null).run()).toMatchObject({
+    violation: null,
+    isUndecided: false,
+  })
+})
