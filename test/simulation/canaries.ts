@@ -36,6 +36,31 @@ function halfWorking(title: string): Scenario {
 
 export const CANARIES: readonly Canary[] = [
   {
+    name: 'token-two-voters',
+    what: 'a removal leaves a token cluster with two voters',
+    edits: [['server/members/membership.js', 'if (members.length > 2)', 'if (true)']],
+  },
+  {
+    name: 'token-recovery-ignored',
+    what: 'old members go on serving after a recovery',
+    edits: [['server/token/token-link.js', 'if (isSuccessor(cluster, own))', 'if (false)']],
+  },
+  {
+    name: 'token-removed-returns',
+    what: 'a restart revives a removed member',
+    edits: [['server/token/directory.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
+  },
+  {
+    name: 'token-outdated',
+    what: 'a machine with a lost disk asks only the members in its token',
+    edits: [['server/token/join-checks.js', 'seekers = [leader]', 'seekers = []']],
+  },
+  {
+    name: 'token-restart-waits',
+    what: 'a sole voter with a learner waits for an election timeout',
+    edits: [['server/member.js', 'voterCount(config) === 1', 'config.members.length === 1']],
+  },
+  {
     name: 'rollback-terms-only',
     what: 'servers compare only the terms of their histories',
     edits: [['server/peers/history-checks.js', 'if (history.differsFrom(report))', 'if (false)']],

@@ -11,6 +11,7 @@ import { READER_SEEDS } from './readers.ts'
 import { ROLLBACK_SEEDS } from './rollback/rollback-run.ts'
 import { COMPILED, runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY } from './simulation.ts'
+import { TOKEN_SEEDS } from './token/token-run.ts'
 import { FOLLOWER_SEEDS } from './writes/follower-run.ts'
 import { VOLATILE_SEEDS } from './writes/volatile-run.ts'
 
@@ -139,6 +140,7 @@ function seedsToFind({ name }: Canary): Omit<Seeds, 'count'> {
   if (name.startsWith('fill-')) return CACHE_SEEDS
   if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
   if (name.startsWith('rollback-')) return ROLLBACK_SEEDS
+  if (name.startsWith('token-')) return TOKEN_SEEDS
   if (name.startsWith('keep-')) return KEEP_SEEDS
   if (name.startsWith('proxy-')) return PROXY_SEEDS
   if (name.startsWith('move-')) return MOVING_SEEDS

@@ -23,6 +23,7 @@ import { PROXY_SEEDS } from './proxy/proxy-run.ts'
 import { ROLLBACK_SEEDS } from './rollback/rollback-run.ts'
 import { runSeeds, type Seeds } from './run-seeds.ts'
 import { SHARDS_EVERY, simulate } from './simulation.ts'
+import { TOKEN_SEEDS } from './token/token-run.ts'
 import { FOLLOWER_SEEDS } from './writes/follower-run.ts'
 import { VOLATILE_SEEDS } from './writes/volatile-run.ts'
 
@@ -34,6 +35,7 @@ interface Flags {
   readonly proxy?: boolean
   readonly keep?: boolean
   readonly rollback?: boolean
+  readonly token?: boolean
   readonly followers?: boolean
   readonly volatile?: boolean
   readonly minutes?: number
@@ -56,7 +58,8 @@ async function main(): Promise<number> {
     .option('--shards', 'only sharded seeds (every fourth); with --bugs, only sharding bugs')
     .option('--proxy', 'only seeds with a proxy (every sixteenth)')
     .option('--keep', 'only seeds with a store full of kept items (every eighth)')
-    .option('--rollback', 'only seeds that restore servers from images (every 48th)')
+    .option('--rollback', 'only seeds that restore servers from images (every 96th)')
+    .option('--token', 'only seeds with a token cluster (every 96th)')
     .option('--followers', 'only seeds with clients at followers in cache mode (every 48th)')
     .option('--volatile', 'only seeds with a volatile cache (every 48th)')
     .option('--minutes <number>', 'start no new seed after this time', Number)
@@ -101,12 +104,14 @@ function seedsFor({
   proxy,
   keep,
   rollback,
+  token,
   followers,
   volatile,
 }: Flags): Omit<Seeds, 'count'> {
   if (followers) return FOLLOWER_SEEDS
   if (volatile) return VOLATILE_SEEDS
   if (rollback) return ROLLBACK_SEEDS
+  if (token) return TOKEN_SEEDS
   if (keep) return KEEP_SEEDS
   const step = shards ? SHARDS_EVERY : 1
   return proxy ? PROXY_SEEDS : { first: step, step }

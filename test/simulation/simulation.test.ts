@@ -11,12 +11,21 @@ import { isKeepRun } from './keep/keep-run.ts'
 import { isProxyRun } from './proxy/proxy-run.ts'
 import { isRollbackRun } from './rollback/rollback-run.ts'
 import { isMovingRun, simulate } from './simulation.ts'
+import { isTokenRun } from './token/token-run.ts'
 import { isFollowerRun } from './writes/follower-run.ts'
 import { isVolatileRun } from './writes/volatile-run.ts'
 
 test('fixed seeds are clean, and each is a minute of faults and operations', async () => {
   const results = await cleanResults(1, process.env.LONG ? 48 : 5)
-  const special = [isMovingRun, isProxyRun, isKeepRun, isRollbackRun, isFollowerRun, isVolatileRun]
+  const special = [
+    isMovingRun,
+    isProxyRun,
+    isKeepRun,
+    isRollbackRun,
+    isFollowerRun,
+    isVolatileRun,
+    isTokenRun,
+  ]
   const general = results.filter(({ seed }) => !special.some((isOfKind) => isOfKind(seed)))
   for (const { faults, stats, simulatedMs } of general) {
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)

@@ -47,6 +47,7 @@ import { hasReaders, READER_HOSTS, Readers } from './readers.ts'
 import { isRollbackRun, RollbackRun } from './rollback/rollback-run.ts'
 import { KnownKeys } from './shards/known-keys.ts'
 import { MovingRun } from './shards/moving-run.ts'
+import { isTokenRun, TokenRun } from './token/token-run.ts'
 import { Turns } from './turns.ts'
 import { hasWatchers, WATCHERS_HOST, Watchers } from './watchers.ts'
 import type { Mix } from './workload.ts'
@@ -104,6 +105,7 @@ export async function simulate(
 ): Promise<SimulationResult> {
   if (isKeepRun(seed)) return new KeepRun(seed, onTrace).run()
   if (isRollbackRun(seed)) return new RollbackRun(seed, onTrace).run()
+  if (isTokenRun(seed)) return new TokenRun(seed, onTrace).run()
   if (isFollowerRun(seed)) return new FollowerRun(seed, onTrace).run()
   if (isVolatileRun(seed)) return VolatileRun.run(seed, onTrace)
   if (isProxyRun(seed)) return new ProxyRun(seed, onTrace).run()

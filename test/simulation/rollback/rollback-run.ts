@@ -12,7 +12,7 @@ import type { ServerProcess } from '../cluster.ts'
 import { Driver, type SimulationResult, waitUntil } from '../driver.ts'
 import { SmallCluster } from '../small-cluster.ts'
 
-export const ROLLBACK_SEEDS = { first: 6, step: 48 } as const
+export const ROLLBACK_SEEDS = { first: 6, step: 96 } as const
 
 export function isRollbackRun(seed: number): boolean {
   return seed % ROLLBACK_SEEDS.step === ROLLBACK_SEEDS.first

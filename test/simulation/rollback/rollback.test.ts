@@ -67,7 +67,7 @@ test('without a majority nobody exits or leads, until the missing voter decides'
   expect(await cluster.ask('get k0\r\n')).toContain('new')
 })
 
-test.each([6, 54, 102])(
+test.each([6, 102, 198])(
   'all serving members agree after random restores: seed %d',
   async (seed) => {
     expect((await new RollbackRun(seed, null).run()).violation).toBeNull()

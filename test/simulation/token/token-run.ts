@@ -24,7 +24,7 @@ import { SETTINGS } from '../small-cluster.ts'
 import { World } from '../world.ts'
 import { Machine } from './machine.ts'
 
-export const TOKEN_SEEDS = { first: 22, step: 32 } as const
+export const TOKEN_SEEDS = { first: 54, step: 96 } as const
 
 export function isTokenRun(seed: number): boolean {
   return seed % TOKEN_SEEDS.step === TOKEN_SEEDS.first

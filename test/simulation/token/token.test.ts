@@ -66,7 +66,7 @@ test('a mistaken recovery stops the recovered server, and not the cluster', asyn
   expect(await cluster.ask(set('k', 'v'), first)).toBe('STORED\r\n')
 })
 
-test.each([22, 54])('seed %d is clean', async (seed) => {
+test.each([54, 150])('seed %d is clean', async (seed) => {
   expect(await new TokenRun(seed, null).run()).toMatchObject({
     violation: null,
     isUndecided: false,
