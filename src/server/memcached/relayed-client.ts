@@ -3,10 +3,9 @@
 import { endStream } from '../../io/end-stream.ts'
 import type { Stream, StreamHandler, Timer, Timers } from '../../io/io.ts'
 import { RELAYED } from '../../protocol/cluster/tunnel.ts'
+import type { OpenTunnel } from '../service/client-services.ts'
 
 const OPEN_MS = 2_000
-
-export type OpenTunnel = (address: string, handler: StreamHandler) => Stream | null
 
 export class RelayedClient {
   readonly #client: Stream

@@ -1,11 +1,13 @@
 /** Everything that a client connection may use of its server. */
 import type { Users } from '../../auth/users.ts'
-import type { OpenTunnel } from '../memcached/relayed-client.ts'
+import type { Stream, StreamHandler } from '../../io/io.ts'
 import type { Administration } from './administration.ts'
 import type { Audit } from './audit.ts'
 import type { Backups } from './backup.ts'
 import type { ClientStore } from './client-store.ts'
 import type { Reports } from './reports.ts'
+
+export type OpenTunnel = (address: string, handler: StreamHandler) => Stream | null
 
 export interface ClientServices {
   /** Present in a token cluster. */
