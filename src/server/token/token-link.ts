@@ -8,7 +8,7 @@
 
 import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import { isSuccessor } from '../../protocol/cluster/cluster-id.ts'
+import { epochOf, isSuccessor } from '../../protocol/cluster/cluster-id.ts'
 import {
   hasShape,
   isBoolean,
@@ -116,7 +116,7 @@ export class TokenLink {
     logger.warn({}, this.whyWaiting)
   }
 
-  /** A leader asks only the servers that it has lost, because they may have been recovered without it. */
+  /** A leader asks the servers that it has lost, because they may have been recovered without it. */
   get #targets(): Address[] {
     const replica = this.#options.replica()
     const { members = [], lost = [] } = replica?.raft.config ?? {}
@@ -128,7 +128,12 @@ export class TokenLink {
       ]
     }
     if (replica?.raft.role !== 'leader') return []
-    return [...members.filter(({ id }) => !replica.members.isLive(id)), ...lost].map(peerAddressOf)
+    const { token, clusterId } = this.#options
+    // The members from before a recovery may have forgotten this server, and then never ask it.
+    const former = epochOf(clusterId() ?? '') > 0 ? token.members : []
+    return [...members.filter(({ id }) => !replica.members.isLive(id)), ...lost, ...former].map(
+      peerAddressOf,
+    )
   }
 
   get #isSettled(): boolean {

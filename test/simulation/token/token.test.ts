@@ -66,6 +66,18 @@ test('a mistaken recovery stops the recovered server, and not the cluster', asyn
   expect(await cluster.ask(set('k', 'v'), first)).toBe('STORED\r\n')
 })
 
+test('a recovered learner stops the old voter, although that has forgotten it', async () => {
+  const { cluster, first, second } = await grown(2)
+  second.needsRecovery = true
+  second.stopCleanly(40_000)
+  await cluster.pass(35_000)
+  cluster.network.cuts.add('m1>m2').add('m2>m1')
+  await cluster.pass(10_000)
+  cluster.network.cuts.clear()
+  await cluster.pass(5_000)
+  expect(first.lastFailure).toContain('has been recovered at m2')
+})
+
 test.each([54, 150])('seed %d is clean', async (seed) => {
   expect(await new TokenRun(seed, null).run()).toMatchObject({
     violation: null,
