@@ -6,9 +6,10 @@
  *
  * and `npm run SCRIPT -- --help` lists the names. The remaining arguments go to the task.
  */
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
+import { delimiter, join } from 'node:path'
 
 /**
  * @typedef {object} Command
@@ -52,6 +53,7 @@ const SCRIPTS = {
     profile: compiled('CPU profile of one workload', 'bench/profile'),
     cache: compiled('eviction, memory use and cache mode', 'bench/cache'),
     watch: compiled('cost and latency of watches', 'bench/watch'),
+    runtime: compiled('peak memory, pages from a cold start, and idle CPU', 'bench/runtime'),
   },
   package: {
     linux: compiled('a .deb and a tarball that contain Node.js', 'packaging/main'),
@@ -93,7 +95,28 @@ async function main([script = '', ...args]) {
 
   for (const command of task.setup) await run(command)
   const taskArgs = isNamed ? args.slice(1) : args
-  await run({ ...task.command, args: [...task.command.args, ...taskArgs] })
+  const command = { ...task.command, args: [...task.command.args, ...taskArgs] }
+  await run(script === 'bench' || name === 'all' ? onShippedNode(command) : command)
+}
+
+/**
+ * Uses the major version of Node.js in .node-version, or in $NODE_MAJOR.
+ * @param {Command} command Its program is Node.js.
+ * @returns {Command}
+ */
+function onShippedNode(command) {
+  const { NODE_MAJOR = '', PACKAGE_NODE = process.execPath, PATH } = process.env
+  try {
+    const directory = execFileSync('test/install-node.sh', [NODE_MAJOR], {
+      encoding: 'utf8',
+    }).trim()
+    const env = { ...command.env, PACKAGE_NODE, PATH: `${directory}${delimiter}${PATH}` }
+    return { ...command, program: join(directory, 'node'), env }
+  } catch {
+    return fail(
+      `to use this Node.js instead, set NODE_MAJOR=${process.versions.node.split('.')[0]}`,
+    )
+  }
 }
 
 /**

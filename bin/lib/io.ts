@@ -3,6 +3,7 @@ import { createNodeIo } from '../../src/io/node-js.ts'
 
 export const io = createNodeIo()
 
+export { compileSooner } from '../../src/io/compiler.ts'
 export { assertFree, assertLocal, freePort } from '../../src/io/free-addresses.ts'
 export { limitHeap } from '../../src/io/heap.ts'
 export { inheritSockets } from '../../src/io/inherited-sockets.ts'

@@ -10,7 +10,7 @@ import { SettingError, SupersededError } from '../../src/server/setting-error.ts
 import { STARTED } from '../store/up/supervisor.ts'
 import { type SecurityFlags, watchKeys, watchTls } from './credentials/security.ts'
 import { explainData } from './data-errors.ts'
-import { io, openFilesMax } from './io.ts'
+import { compileSooner, io, openFilesMax } from './io.ts'
 import { EXIT_CONFIG, settingsExitStatus } from './launch.ts'
 import { readPageFiles } from './page-files.ts'
 import { warnOfLoopbackName } from './reachability.ts'
@@ -167,6 +167,7 @@ export async function runUntilStopped<T extends Stoppable>(
   try {
     running = await start()
     reportReady()
+    compileSooner()
     // If sending fails the parent process is gone; then `disconnect` stops the service.
     if (process.connected) process.send?.(STARTED, undefined, undefined, () => {})
     return running

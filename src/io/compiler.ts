@@ -1,0 +1,18 @@
+/** Makes V8 optimize code sooner: with its defaults, a small site would run unoptimized code for hours. */
+import v8 from 'node:v8'
+
+/** By the major version of V8. Other versions keep their defaults, because V8 complains of unknown flags. */
+const MAGLEV = ['--invocation-count-for-maglev=40', '--minimum-invocations-after-ic-update=40']
+const FLAGS: Readonly<Record<number, readonly string[]>> = {
+  11: ['--interrupt-budget=8000'],
+  13: MAGLEV,
+  14: MAGLEV,
+}
+
+/** Call it after startup, whose code runs only once. Flags that were given to Node.js take precedence. */
+export function compileSooner(): void {
+  const given = process.execArgv.join().replaceAll('_', '-')
+  for (const flag of FLAGS[Number.parseInt(process.versions.v8, 10)] ?? []) {
+    if (!given.includes(flag.replace(/^--(no-)?|=.*/g, ''))) v8.setFlagsFromString(flag)
+  }
+}
