@@ -104,21 +104,15 @@ export const CANARIES: readonly Canary[] = [
       ],
       [
         'server/replica/volatile-cache.js',
-        'if (this.listChange.claims(command.key))',
-        'if (this.transit.machineFor(command.key)) return true;\nif (this.listChange.claims(command.key))',
+        'if (this.listChange.claims(key))',
+        'if (this.transit.machineFor(key)) return true;\nif (this.listChange.claims(key))',
       ],
     ],
   },
   {
     name: 'keep-write-unlogged',
     what: 'a key that is about to become kept is written to the volatile cache',
-    edits: [
-      [
-        'server/replica/volatile-cache.js',
-        'if (this.listChange.claims(command.key))',
-        'if (false)',
-      ],
-    ],
+    edits: [['server/replica/volatile-cache.js', 'if (this.listChange.claims(key))', 'if (false)']],
   },
   {
     name: 'keep-flush-spares-logged',

@@ -8,6 +8,7 @@
  */
 import { hasKey } from '../../protocol/commands/command-shard.ts'
 import { type Command, parseCommand } from '../../protocol/commands/commands.ts'
+import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
 import { EVICT_ALL, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import {
   isOnceAt,
@@ -70,6 +71,7 @@ export class VolatileCache {
   readonly listChange: ListChange
   readonly #memory: VolatileMemory
   readonly #deferred = new DeferredWrites()
+  readonly #plain = new PlainCommand()
   readonly #options: VolatileCacheOptions
   readonly #parts: UsedParts
   /** What this cache has last seen of the logged state machine. */
@@ -160,11 +162,13 @@ export class VolatileCache {
     const line = once ? bytes.subarray(once.end) : bytes
     if (hasVerb(line, 'flush_all')) return !parseCommand(line).isOfAll
     if (!hasKey(line, 0)) return shardToOpenIn(bytes) === null
-    const command = parseCommand(line)
-    if (!this.machineFor(command.key) || this.#mayTakeLock(command, once)) return false
-    if (this.listChange.claims(command.key)) return false
+    const plain = this.#plain
+    const command = plain.read(line, 0, line.length) ? null : parseCommand(line)
+    const key = command?.key ?? line.toString('latin1', plain.keyStart, plain.keyEnd)
+    if (!this.machineFor(key) || (command && this.#mayTakeLock(command, once))) return false
+    if (this.listChange.claims(key)) return false
     const isAllApplied = logged.appliedIndex === this.#parts.raft.log.lastIndex
-    return isAllApplied || !unapplied.hasAny([hashOf(command.key)])
+    return isAllApplied || !unapplied.hasAny([hashOf(key)])
   }
 
   /** A copy of a numbered attempt could succeed after a crash, so even its failure is logged. */

@@ -5,9 +5,7 @@
  * by use. Their evictions are logged, and are credited at once, so that no write waits for the disk.
  */
 
-import { hasKey } from '../../protocol/commands/command-shard.ts'
-import { parseCommand } from '../../protocol/commands/commands.ts'
-import { hashOf } from '../../protocol/key-hash.ts'
+import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { SMALL_BYTES_MAX } from '../keystore/arena.ts'
 import { idleScoreOf } from '../keystore/item-use.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
@@ -88,7 +86,8 @@ export class VolatileMemory {
     const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, spared)
     if (bucket !== null) items.sweepBuckets(bucket, 1, timeMs)
     this.#nextBucket = bucket ?? 0
-    if (line && hasKey(line, 0)) spared.add(hashOf(parseCommand(line).key) | 0)
+    const hash = line && hashOfCommand(line)
+    if (hash !== null) spared.add(hash | 0)
     for (let freedBytes = 0; this.#excessBytes > 0; ) {
       if (freedBytes >= bytesMax) return true
       const victim = nextVictimIn(this.#cache, spared)
