@@ -37,15 +37,19 @@ export function shared<T, Asker = void>({
   }
 }
 
-/** Like `shared`, but not between users with different key prefixes, to whom `stats` names different keys. */
-export function sharedPerPrefix<T, Asker extends { readonly user?: { prefix: string } | null }>(
-  options: SharedOptions<T, Asker>,
-): (asker: Asker) => Promise<T> {
-  const byPrefix = new Map<string, (asker: Asker) => Promise<T>>()
+/**
+ * Like `shared`, but not between users with different key prefixes, to whom `stats` names different
+ * keys, nor between administrators and other users, to whom it does not name the data directory.
+ */
+export function sharedPerPrefix<
+  T,
+  Asker extends { readonly user?: { prefix: string; right?: string } | null },
+>(options: SharedOptions<T, Asker>): (asker: Asker) => Promise<T> {
+  const byAudience = new Map<string, (asker: Asker) => Promise<T>>()
   return (asker) => {
-    const prefix = asker.user?.prefix ?? ''
-    const own = byPrefix.get(prefix) ?? shared(options)
-    byPrefix.set(prefix, own)
+    const audience = `${asker.user?.right === 'admin'} ${asker.user?.prefix ?? ''}`
+    const own = byAudience.get(audience) ?? shared(options)
+    byAudience.set(audience, own)
     return own(asker)
   }
 }

@@ -96,6 +96,8 @@ export class Server {
       zone: options.zone,
       balancers: options.balancers,
       hasToken: options.token !== undefined,
+      isStandalone: options.standalone !== undefined,
+      directory: options.directory,
       connectionsMax,
       idleTimeoutMs,
       needsAuth: this.users !== null,

@@ -153,6 +153,8 @@ const CLUSTER_STATUS = {
   isSingle: optional(isBoolean),
   /** Present in a token cluster. Every member then has the client address of the responding server. */
   hasToken: optional(isBoolean),
+  /** Present if the responding server has no peer port; absent before version 0.5. */
+  isStandalone: optional(isBoolean),
   /** Migration progress; absent if no migration is pending or the server does not know. */
   moving: optional(isText),
   /** With `moving`: how long the server has seen the migration make no progress. */

@@ -92,6 +92,8 @@ export type Request =
       readonly words: readonly string[]
       /** Restricts key listings to this prefix. */
       readonly prefix?: string
+      /** Set for a user who is not an administrator. */
+      readonly hidesDirectory?: boolean
       readonly packet?: Packet
     }
   | { readonly kind: 'verbosity'; readonly level: number; readonly noreply: boolean }

@@ -200,7 +200,7 @@ function nextValues(
 export function answerStats(queue: ReadQueue, request: RequestOf<'stats'>): void {
   const { services, replies } = queue.context
   const encoder = encoderOf(request)
-  const parts = services.reports.statsReply(request.words, request.prefix)
+  const parts = services.reports.statsReply(request.words, request.prefix, !request.hidesDirectory)
   if (typeof parts === 'string') return replies.add(encoder.stats(request, parts))
   const { prepare = (done) => done() } = parts
   const buildPart = (reply: StreamedReply) =>

@@ -65,7 +65,8 @@ export function confined(user: User, owner: number, request: Request): Request {
   if (request.kind === 'metaGet' && user.right === 'read') {
     return { ...request, get: { ...request.get, options: NO_OPTIONS } }
   }
-  if (request.kind === 'stats') return { ...request, prefix: user.prefix }
+  if (request.kind === 'stats')
+    return { ...request, prefix: user.prefix, hidesDirectory: user.right !== 'admin' }
   if (request.kind !== 'write') return request
   // Using another user's sequence numbers would make that user's writes look like duplicates.
   if (request.once && user.prefix !== '')

@@ -49,6 +49,8 @@ export interface ReportsOptions {
   readonly balancers: readonly Address[]
   /** If so, clients reach no other member, so they are told that this server is every member. */
   readonly hasToken: boolean
+  readonly isStandalone: boolean
+  readonly directory: string
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
   readonly needsAuth: boolean
@@ -104,11 +106,11 @@ export class Reports {
   }
 
   /** The reply to `stats <words>`, in parts if it is long. `prefix` restricts key listings. */
-  statsReply(words: readonly string[], prefix = ''): string | PartsOfReply {
+  statsReply(words: readonly string[], prefix = '', showsDirectory = false): string | PartsOfReply {
     if (words[0] === 'recent' && this.recent)
       return recentReply(this.recent(words[1] === 'all', words.includes('audit')))
     if (words[0] === 'usage') return this.#usageReply()
-    return statsReply(words, this.#gateway.stats, this.#facts(prefix))
+    return statsReply(words, this.#gateway.stats, this.#facts(prefix, showsDirectory))
   }
 
   #usageReply(): string {
@@ -118,7 +120,7 @@ export class Reports {
     return `SERVER_ERROR ${replica ? LOADING : this.#gateway.whyNoReplica}\r\n`
   }
 
-  #facts(prefix: string): ServerFacts {
+  #facts(prefix: string, showsDirectory: boolean): ServerFacts {
     const { io, admin, client, socket, connectionsMax, idleTimeoutMs } = this.#options
     const { replica, shards, lists, itemSizeMax } = this.#gateway
     const nowMs = io.clock.monotonicMs()
@@ -153,6 +155,8 @@ export class Reports {
       verbosity: admin.verbosity,
       client,
       socket,
+      directory: showsDirectory ? this.#options.directory : undefined,
+      userPrefix: prefix,
       isAuthNeeded: this.#options.needsAuth,
       mayShutDown: admin.shutDown !== null,
       version: this.version,
@@ -216,6 +220,7 @@ export class Reports {
       gate: this.transport.status,
       access: this.access,
       ...(hasToken && { hasToken }),
+      ...(this.#options.isStandalone && { isStandalone: true }),
       ...(this.openPorts.length > 0 && { openPorts: this.openPorts }),
     }
   }

@@ -19,6 +19,7 @@ import {
 } from '../../protocol/cluster/eviction-settings.ts'
 import { SETTINGS, type SettingValues, wordOf } from '../../protocol/cluster/settings.ts'
 import { statsOfUnprotected, type Unprotected } from '../../protocol/cluster/unprotected-keys.ts'
+import { escapeKey } from '../../protocol/escaped-key.ts'
 import { bytesOf } from '../../protocol/latin1.ts'
 import { DUMPS, PROTOCOL_VERSION } from '../../protocol/memcached/requests.ts'
 import type { Removals } from '../keystore/item-store.ts'
@@ -67,6 +68,10 @@ export interface ServerFacts extends ItemLists {
   readonly verbosity: number
   readonly client: Address
   readonly socket?: SocketFile | undefined
+  /** The data directory; absent if the user may not see it. */
+  readonly directory?: string | undefined
+  /** The key prefix that the user is limited to. */
+  readonly userPrefix?: string
   readonly isAuthNeeded: boolean
   readonly mayShutDown: boolean
   readonly connectionCount: number
@@ -291,6 +296,10 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ...SETTINGS.map((setting): Line => [setting.stat, wordOf(setting, facts.settings)]),
     ...evictionLists(facts),
     ...(facts.hasVolatileCache ? ([['volatile_cache', 'on']] as const) : []),
+    ...(facts.directory
+      ? ([['data_directory', escapeKey(bytesOf(facts.directory))]] as const)
+      : []),
+    ...(facts.userPrefix ? ([['user_prefix', escapeKey(facts.userPrefix)]] as const) : []),
     ['maxconns_fast', 'yes'],
     ['flush_enabled', 'yes'],
     ['dump_enabled', 'yes'],
