@@ -75,6 +75,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   applications: [
     'compat/clients/proxy',
     'compat/page/browser',
+    'compat/page/single-server',
     'compat/copy/commands',
     'compat/copy/side-effects',
   ],

@@ -25,12 +25,14 @@ import { type Overview, overviewOf, type ShardOverview } from '../../src/admin/o
 import { describePeerTransports } from '../../src/admin/peer-security.ts'
 import { isAdvisory, type Problem } from '../../src/admin/problems.ts'
 import { describeVotes, roleOf } from '../../src/admin/roles.ts'
+import { singleServerView, withFlags } from '../../src/admin/single-server-view.ts'
 import { addressText } from '../../src/io/io.ts'
 import { settingNamed } from '../../src/protocol/cluster/settings.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable, printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
 import { withCommandName } from './command-name.ts'
+import { topicBlocks } from './single-server-screen.ts'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
 
@@ -66,16 +68,24 @@ const COLUMNS_MIN = 20
 export function drawScreen(overview: Overview, given: ScreenOptions = PLAIN): string {
   const look = { ...given, columns: Math.max(COLUMNS_MIN, given.columns) }
   const { members, problems, differences } = overview
+  const single = singleServerView(overview, look.clusterFlags)
   const parts = [
-    headline(overview, look),
+    single ? headlineOfOne(single.name, overview, look) : headline(overview, look),
     problems.flatMap((each) => problemLines(each, look)),
     besides(problems, differences).flatMap(({ text, commands }) => [
       ...wrapped(text, look.columns, '- ').map((line) => look.paint('yellow', line)),
       ...commandLines(commands, look),
     ]),
-    members.length === 0 ? [] : membersTable(overview, look),
-    hasStatistics(overview) ? statistics(overview, look) : [],
-    summary(overview, look),
+    ...(single
+      ? [
+          ...topicBlocks(single, look),
+          describePeerTransports(overview.gates).flatMap((text) => wrapped(text, look.columns)),
+        ]
+      : [
+          members.length === 0 ? [] : membersTable(overview, look),
+          hasStatistics(overview) ? statistics(overview, look) : [],
+          summary(overview, look),
+        ]),
   ]
   const blocks = parts.filter((lines) => lines.length > 0)
   return blocks.map((lines) => lines.map((line) => `${line}\n`).join('')).join('\n')
@@ -93,12 +103,7 @@ function problemLines(problem: Problem, look: ScreenOptions): string[] {
 
 /** They are not wrapped, because a pasted part of such a line would be another command. */
 function commandLines(commands: readonly string[] = [], { clusterFlags }: ScreenOptions): string[] {
-  return commands.map((command) => {
-    const line = clusterFlags
-      ? command.replace(/ -- |$/, (end) => ` ${clusterFlags}${end}`)
-      : command
-    return `    ${printableMessage(line)}`
-  })
+  return commands.map((command) => `    ${printableMessage(withFlags(command, clusterFlags))}`)
 }
 
 function headline(overview: Overview, look: ScreenOptions): string[] {
@@ -114,6 +119,15 @@ function headline(overview: Overview, look: ScreenOptions): string[] {
   const term = member?.term ? `, term ${member.term}` : ''
   const lines = wrapped(`cluster ${cluster ?? '(none yet)'}: ${who}${term}`, columns)
   return lines.map((line) => paint(leader === null ? 'red' : 'bold', line))
+}
+
+function headlineOfOne(name: string, overview: Overview, look: ScreenOptions): string[] {
+  const [worst] = overview.problems
+  // Without statistics, problems such as full memory go unseen.
+  const well = hasStatistics(overview) ? 'healthy' : 'running'
+  const state = worst ? (worst.impact ?? 'reads and writes continue') : well
+  const style = worst?.severity === 'critical' ? 'red' : 'bold'
+  return wrapped(`${name}: ${state}`, look.columns).map((line) => look.paint(style, line))
 }
 
 function headlineOfShards(

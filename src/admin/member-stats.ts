@@ -74,7 +74,7 @@ function cacheOf({ stats }: Sample): MemberStats['cache'] {
       : 'durable'
 }
 
-function countOf({ stats }: Sample, name: string): number | null {
+export function countOf({ stats }: Sample, name: string): number | null {
   const text = stats.get(name)
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : null
 }

@@ -17,6 +17,8 @@ export interface Observation {
   readonly before: ReadonlyMap<string, Sample>
   /** Why a queried member has no sample, by server ID. */
   readonly silences: ReadonlyMap<string, QueryFailure>
+  /** The reply to `stats settings`, for which only a single server is asked. */
+  readonly settings?: ReadonlyMap<string, string> | undefined
 }
 
 export type QueryFailure = Omit<HealthCondition, 'code'> & {

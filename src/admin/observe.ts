@@ -14,6 +14,7 @@ import { fetchStatus } from './fetch-status.ts'
 import { isStatusOf } from './legacy-status.ts'
 import type { BalancerAnswer, Observation, QueryFailure, Sample } from './observation.ts'
 import { isMember } from './observed-shard.ts'
+import { isSingleServer } from './single-server.ts'
 
 const TIMEOUT_MS = 1_000
 /** The interval between two samples. A shorter interval would make the rates too noisy. */
@@ -37,7 +38,8 @@ export async function observe(cluster: ClusterAccess, before?: Samples): Promise
   const isAsked = (member: MemberStatus) => member.alive !== false || isMember(member)
   await askServers(servers, status.members.filter(isAsked), replies)
   await askServers(servers, unknownTo(status, replies), replies)
-  if (before) return { status, balancers, ...replies, before }
+  const settings = await askSettings(servers, status, replies)
+  if (before) return { status, balancers, settings, ...replies, before }
   const first = new Map(replies.samples)
   await sleep(cluster.io.timers, SAMPLE_MS)
   const again = status.members.filter(({ id }) => first.has(id))
@@ -49,7 +51,7 @@ export async function observe(cluster: ClusterAccess, before?: Samples): Promise
       if (sample && isSame) replies.samples.set(member.id, sample)
     }),
   )
-  return { status, balancers, ...replies, before: first }
+  return { status, balancers, settings, ...replies, before: first }
 }
 
 /** The part of an `Observation` that is filled in as servers reply. */
@@ -124,8 +126,18 @@ function silenceOf(error: unknown): QueryFailure {
   return { code: kind === 'connectionsFull' ? 'connectionsFull' : 'statsUnavailable', text }
 }
 
-async function askStats(io: Io, member: MemberStatus): Promise<Sample> {
-  const lines = await ask(io, addressOf(member), 'stats', 'server', TIMEOUT_MS)
+async function askSettings(
+  io: Io,
+  status: ClusterStatus,
+  { samples }: Replies,
+): Promise<Observation['settings']> {
+  const [member] = status.members
+  if (!member || !samples.has(member.id) || !isSingleServer({ status, samples })) return undefined
+  return (await askStats(io, member, 'stats settings').catch(() => null))?.stats
+}
+
+async function askStats(io: Io, member: MemberStatus, request = 'stats'): Promise<Sample> {
+  const lines = await ask(io, addressOf(member), request, 'server', TIMEOUT_MS)
   return { atMs: io.clock.monotonicMs(), stats: readStats(lines) }
 }
 

@@ -16,8 +16,10 @@ import {
 } from './observed-shard.ts'
 import { type NamedPeerTransport, peerTransportsOf } from './peer-security.ts'
 import type { Problem } from './problems.ts'
+import { forSingleServer, type SingleServer, singleServerOf } from './single-server.ts'
 
-export interface Overview extends Omit<ClusterStatus, 'members' | 'shards' | 'gate' | 'access'> {
+export interface Overview
+  extends Omit<ClusterStatus, 'members' | 'shards' | 'gate' | 'access' | 'isStandalone'> {
   /** Each process's cluster keys and dropped peer traffic; `gates` is the JSON field name. */
   readonly gates: readonly NamedPeerTransport[]
   readonly problems: readonly Problem[]
@@ -30,6 +32,8 @@ export interface Overview extends Omit<ClusterStatus, 'members' | 'shards' | 'ga
   readonly members: readonly MemberOverview[]
   /** Absent in an unsharded cluster. When present, `leader` and `membership` describe shard 0. */
   readonly shards?: readonly ShardOverview[]
+  /** Present for a `serve` that has no other member. */
+  readonly singleServer?: SingleServer
 }
 
 export interface ShardOverview extends Omit<ShardStatus, 'group'> {
@@ -49,13 +53,15 @@ export function overviewOf(observation: Observation): Overview {
   const members = states.flatMap(shownMembers)
   const isSharded = states.some(({ shard }) => shard !== null)
   const backup = backupOf(observation, states)
+  const singleServer = singleServerOf(observation)
+  const problems = diagnose(observation)
   return {
     cluster: first.cluster ?? status.cluster,
     leader: first.leader,
     whyNoLeader: whyNotAllLead(states),
     membership: first.membership,
     reads: first.reads ?? status.reads ?? null, // older versions have only one mode
-    problems: diagnose(observation),
+    problems: singleServer ? problems.map(forSingleServer) : problems,
     differences: differencesOf(observation, states),
     balancers: balancers.map(({ host, port, failure }) => ({ host, port, failure })),
     readsPerSecond: sum(members.map((member) => member.readsPerSecond)),
@@ -66,6 +72,7 @@ export function overviewOf(observation: Observation): Overview {
     ...(states.some(({ status }) => status.isSingle) ? { isSingle: true } : {}),
     ...(status.hasToken && { hasToken: true }),
     ...(backup && { backup }),
+    ...(singleServer && { singleServer }),
   }
 }
 

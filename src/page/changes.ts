@@ -1,4 +1,5 @@
 /** The dialog that previews a cluster change and applies it on confirmation. */
+import { commandLine } from './commands.ts'
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
 import { effectOf, jsonOf, messageOf } from './replies.ts'
 import type { Preview } from './snapshot.ts'
@@ -53,7 +54,7 @@ export function setUpChanges(sources: Sources, watch: ClusterPoller): void {
         {},
         result.effects.map((effect) => tag('li', {}, effect)),
       ),
-      tag('p', { class: 'dim' }, 'At a terminal: ', tag('code', {}, result.command)),
+      tag('p', { class: 'dim' }, 'At a terminal: ', commandLine(result.command)),
     )
     confirm.disabled = false
   }

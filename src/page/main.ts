@@ -1,6 +1,7 @@
 /** Starts the page and redraws it after each poll. */
 import { cacheFigures } from './cache.ts'
 import { setUpChanges } from './changes.ts'
+import { commandLine, setUpCopying } from './commands.ts'
 import { byId, draw, keepFocus, show } from './dom.ts'
 import { eventList } from './events.ts'
 import { periodOf } from './history.ts'
@@ -11,6 +12,7 @@ import { requestsChart } from './requests.ts'
 import { basePathAt, send } from './send.ts'
 import { serversTable } from './servers.ts'
 import { shardsMap } from './shards.ts'
+import { singleServerCards } from './single-server.ts'
 import type { PageSnapshot } from './snapshot.ts'
 import { Sources } from './sources.ts'
 import { type Tree, tag } from './tree.ts'
@@ -45,7 +47,7 @@ function drawAll(): void {
 
 function drawVerdict(): void {
   const { snapshot, state } = watch
-  if (state === 'login') return say('unknown', 'Log in to see the cluster status.')
+  if (state === 'login') return say('unknown', 'Log in to see the status.')
   if (state === 'lost' || !snapshot) {
     const addresses = [...new Set([...sources.addresses, ...(snapshot?.addresses ?? [])])]
     const refusals = [...sources.refusals].map(([address, why]) => `${address} says: ${why}`)
@@ -65,19 +67,22 @@ function drawVerdict(): void {
       listOf(refusals),
     )
   }
-  const { tone, sentence, margin, advice, details } = snapshot.verdict
+  const { tone, sentence, margin, advice, details, commands } = snapshot.verdict
   const [first, second] = snapshot.shards
   say(
     tone,
     sentence,
     advice !== null && tag('p', {}, tag('strong', {}, advice)),
-    tag('p', {}, margin, !second && !!first?.leader && ` Server ${first.leader} leads.`),
-    listOf(details),
+    !snapshot.singleServer &&
+      tag('p', {}, margin, !second && !!first?.leader && ` Server ${first.leader} leads.`),
+    listOf(details, commands),
   )
 }
 
-function listOf(lines: readonly string[]): Tree {
-  const items = lines.map((line) => tag('li', {}, line))
+function listOf(lines: readonly string[], commands: readonly string[] = []): Tree {
+  const items = lines.map((line) =>
+    tag('li', {}, commands.includes(line) ? commandLine(line) : line),
+  )
   return items.length > 0 && tag('ul', {}, items)
 }
 
@@ -95,16 +100,24 @@ function link(address: string, text: string): Tree {
 }
 
 function drawCluster(snapshot: PageSnapshot): void {
-  const { cluster, from, atMs, access, addresses, move } = snapshot
+  const { cluster, from, atMs, access, addresses, move, singleServer } = snapshot
   const period = periodOf(snapshot)
   const sourceName = from === null ? 'the load balancer' : `server ${from}`
   const hasNew = addresses.some((address) => !sources.addresses.includes(address))
   draw(
     'source',
-    `cluster ${cluster ?? '(none yet)'} · ${timeText(atMs)} from `,
-    sources.current === location.host ? sourceName : link(sources.current, sourceName),
+    singleServer
+      ? `${singleServer.name} · ${timeText(atMs)}`
+      : [
+          `cluster ${cluster ?? '(none yet)'} · ${timeText(atMs)} from `,
+          sources.current === location.host ? sourceName : link(sources.current, sourceName),
+        ],
     hasNew && [' · ', link(sources.current, 'reload'), ' to let this page use new servers'],
   )
+  byId('cluster').classList.toggle('single', !!singleServer)
+  show('single-server', !!singleServer)
+  for (const id of ['server-card', 'shard-card']) show(id, !singleServer)
+  draw('single-server', !!singleServer && singleServerCards(singleServer))
   draw('servers', serversTable(snapshot, period))
   draw('requests', requestsChart(snapshot.requests, period))
   draw('cache', cacheFigures(snapshot.cache))
@@ -122,6 +135,7 @@ function drawEvents(): void {
 }
 
 keepFocus()
+setUpCopying()
 setUpChanges(sources, watch)
 search.addEventListener('input', drawEvents)
 document.addEventListener('visibilitychange', () => document.hidden || watch.wake())

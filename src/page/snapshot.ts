@@ -19,7 +19,29 @@ export interface PageSnapshot {
   /** null if no server reported them; absent from older servers. */
   readonly cache?: CacheFigures | null
   readonly events: readonly ClusterEvent[]
+  /** Shown in place of the servers and shards, for a `serve` that has no other member. */
+  readonly singleServer?: SingleServerView
 }
+
+export interface SingleServerView {
+  readonly name: string
+  readonly groups: readonly { readonly title: string; readonly topics: readonly Topic[] }[]
+}
+
+export interface Topic {
+  readonly title: string
+  readonly value: string
+  readonly notes: readonly Phrase[]
+  readonly command?: string
+  readonly isAlarming?: boolean
+  /** The parts of the memory limit, from 0 to 1. */
+  readonly shares?: { readonly kept: number; readonly cache: number }
+  /** The part of `shares` that this topic explains. */
+  readonly legend?: 'kept' | 'cache'
+}
+
+/** Parts to be joined by spaces. A literal is exact text, such as a key prefix or a path. */
+export type Phrase = readonly (string | { readonly literal: string })[]
 
 /** Means over the last ten seconds; null if there were no such requests. */
 export interface CacheFigures {
@@ -47,11 +69,13 @@ export interface HealthSummary {
   readonly tone: Tone
   /** The main problem, and whether reads and writes are served. */
   readonly sentence: string
-  /** How many more server failures the cluster tolerates. */
+  /** How many more server failures the cluster tolerates; empty for a single server. */
   readonly margin: string
   readonly advice: string | null
   /** All problems, the most serious first. */
   readonly details: readonly string[]
+  /** The `details` that are command lines; absent if there are none. */
+  readonly commands?: readonly string[]
 }
 
 export interface Shard {

@@ -15,6 +15,7 @@ import { describeOverridden } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { peerAddressOf } from '../protocol/cluster/token.ts'
 import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
+import { LEADS } from '../protocol/words.ts'
 import { renew } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
 import { clientMemoryFor } from './limits/client-memory.ts'
@@ -770,7 +771,7 @@ export class Member {
     this.#link.register()
     this.#compareOptions(replica)
     const following = leaderId === null ? 'has no leader' : `follows ${leaderId}`
-    const state = role === 'leader' ? 'this server leads' : following
+    const state = role === 'leader' ? LEADS : following
     if (state === this.#lastState) return
     this.#lastState = state
     const shard = this.#shards ? { shard: this.#shards.position.index } : {}

@@ -167,22 +167,19 @@ longTest(
 )
 
 test.each([
-  ['-M', [], []],
-  ['--keep session:', [], ['evictable items: on disk', 'when-full: refuse']],
+  ['-M', [], ['never evicted']],
+  ['--keep session:', [], ['never evicted', 'on disk']],
   [
     '--cache-mode --when-full evict',
     ['cache-mode: on', 'when-full: evict'],
-    ['evictable items: cache mode', 'when-full: evict'],
+    ['evicted only as a last resort', 'cache mode'],
   ],
-  [
-    '--volatile-cache',
-    ['volatile-cache: on'],
-    ['evictable items: volatile cache', 'when-full: refuse'],
-  ],
+  ['--volatile-cache', ['volatile-cache: on'], ['never evicted', 'volatile cache']],
 ])('config and status show the modes of %s', async (flags, inConfig, inStatus) => {
   const served = await prepare()
   await served.start(...flags.split(' '))
-  const modes = /^(cache-mode|when-full|volatile-cache|evictable items): [\w ]+/gm
+  const modes =
+    /^(cache-mode|when-full|volatile-cache): [\w ]+|(?<=^ +)(never evicted|evicted only|on disk|cache mode|volatile cache)[\w ]*/gm
   const shownBy = async (line: string) => (await store(served.port, line)).stdout.match(modes) ?? []
   expect(await Promise.all(['config', 'status'].map(shownBy))).toEqual([inConfig, inStatus])
 })

@@ -12,6 +12,7 @@ import {
 } from '../../admin/observed-shard.ts'
 import { overviewOf, type ShardOverview, shardsOf } from '../../admin/overview.ts'
 import { describeVotes, roleOf } from '../../admin/roles.ts'
+import { singleServerView } from '../../admin/single-server-view.ts'
 import { addressText } from '../../io/io.ts'
 import type {
   ClusterEvent,
@@ -23,8 +24,10 @@ import type {
 } from '../../page/snapshot.ts'
 import { movesOf } from '../../protocol/cluster/layout.ts'
 import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
+import { LEADS } from '../../protocol/words.ts'
 import { cacheFiguresOf } from './cache.ts'
 import { mergeLeaderHistories } from './leader-history.ts'
+import { serverFlagOf } from './server-flag.ts'
 import { verdictOf } from './verdict.ts'
 
 /** The limit for all servers combined. */
@@ -51,16 +54,21 @@ export function snapshotOf(
   heard: SnapshotInput,
 ): Omit<PageSnapshot, 'from' | 'access' | 'addresses'> {
   const { atMs, observation, records, ownEvents } = heard
-  const { cluster, members } = overviewOf(observation)
+  const overview = overviewOf(observation)
+  const { cluster, members } = overview
+  const singleServer = singleServerView(overview, serverFlagOf(overview))
   const shards = shardsOf(observation)
   const events = records.flatMap(({ id: server, address, events, audit = [] }) => {
     const all = [...events, ...audit.map((event) => ({ ...event, isAudit: true }))]
-    return all.map((event) => ({ ...event, server, address }))
+    return all
+      .filter(({ text }) => !singleServer || text !== LEADS)
+      .map((event) => ({ ...event, server, address }))
   })
   return {
     atMs,
     cluster,
     verdict: verdictOf(observation),
+    ...(singleServer && { singleServer }),
     shards: shards.map((shard) => shardOf(shard, members, heard)),
     move: moveOf(shards, heard),
     requests: requestsOf(heard),

@@ -12,26 +12,35 @@ import {
 } from '../../admin/observed-shard.ts'
 import { overviewOf } from '../../admin/overview.ts'
 import type { Problem } from '../../admin/problems.ts'
+import { isSingleServer } from '../../admin/single-server.ts'
+import { withFlags } from '../../admin/single-server-view.ts'
 import type { HealthSummary } from '../../page/snapshot.ts'
 import { listed } from '../../protocol/words.ts'
+import { serverFlagOf } from './server-flag.ts'
 
 export function verdictOf(observation: Observation): HealthSummary {
-  const { problems: all, differences, backup } = overviewOf(observation)
+  const overview = overviewOf(observation)
+  const { problems: all, differences, backup, singleServer } = overview
   // The page asks for a login itself.
   const problems = all.filter(({ severity }) => severity !== 'info')
   const [worst] = problems
+  const findings = [...problems, ...besides(problems, differences)].map(
+    ({ text, commands = [] }) => ({
+      text,
+      commands: commands.map((command) => withFlags(command, serverFlagOf(overview))),
+    }),
+  )
+  const commands = findings.flatMap((finding) => finding.commands)
   return {
     tone: !worst ? 'well' : worst.severity === 'critical' ? 'down' : 'warn',
     sentence: sentenceOf(problems, observation),
-    margin: marginOf(observation),
+    margin: singleServer ? '' : marginOf(observation),
     advice: worst?.advice ?? null,
     details: [
-      ...[...problems, ...besides(problems, differences)].flatMap(({ text, commands = [] }) => [
-        text,
-        ...commands,
-      ]),
-      ...(backup ? [describeBackup(backup)] : []),
+      ...findings.flatMap(({ text, commands }) => [text, ...commands]),
+      ...(backup && !singleServer ? [describeBackup(backup)] : []),
     ],
+    ...(commands.length > 0 && { commands }),
   }
 }
 
@@ -49,6 +58,7 @@ function sentenceOf(problems: readonly Problem[], observation: Observation): str
   if (isLoginRequired(observation)) {
     return `${worst?.summary ?? 'All servers answer'}; log in to see whether all requests are served.`
   }
+  if (!worst && isSingleServer(observation)) return 'The server is healthy.'
   const well =
     migrationProgress(observation) === null
       ? 'The cluster is healthy'

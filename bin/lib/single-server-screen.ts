@@ -1,0 +1,39 @@
+/** Lays out the view of a single server for `status`. Pure. */
+import type { Phrase, SingleServerView, Topic } from '../../src/admin/single-server-view.ts'
+import { printableMessage } from '../../src/protocol/printable.ts'
+
+const TITLE_COLUMNS = 13
+
+interface Look {
+  readonly columns: number
+  readonly paint: (style: 'bold' | 'yellow', text: string) => string
+}
+
+/** @returns the lines of each group. */
+export function topicBlocks({ groups }: SingleServerView, look: Look): string[][] {
+  return groups.map(({ topics }) => topics.flatMap((topic) => topicLines(topic, look)))
+}
+
+function topicLines({ title, value, notes, command, isAlarming }: Topic, look: Look): string[] {
+  const columns = look.columns - TITLE_COLUMNS
+  const lines = [
+    ...filled([value], columns).map((line) => look.paint(isAlarming ? 'yellow' : 'bold', line)),
+    ...notes.flatMap((note) => filled(note, columns)),
+    ...(command ? [`  ${printableMessage(command)}`] : []),
+  ]
+  return lines.map((line, at) => (at === 0 ? title.toLowerCase() : '').padEnd(TITLE_COLUMNS) + line)
+}
+
+/** Wraps between words. A literal is quoted, since a prefix may look like a word, and stays whole. */
+function filled(phrase: Phrase, columns: number): string[] {
+  const words = phrase.flatMap((part) =>
+    typeof part === 'string' ? part.split(' ') : `"${part.literal.replaceAll('"', '\\"')}"`,
+  )
+  const lines: string[] = []
+  for (const word of words.map(printableMessage)) {
+    const last = lines.at(-1)
+    const fits = last !== undefined && last.length + 1 + word.length <= columns
+    lines.push(fits ? `${lines.pop()} ${word}` : word)
+  }
+  return lines
+}

@@ -1,0 +1,225 @@
+/**
+ * Describes a single server in topics, which the status screen and the web page only lay out. Pure.
+ * A fact that the server did not report is omitted, never guessed.
+ */
+import type { Phrase, SingleServerView, Topic } from '../page/snapshot.ts'
+import {
+  ALL_KEYS,
+  coversPrefix,
+  type PrefixList,
+  prefixesOf,
+} from '../protocol/cluster/eviction-settings.ts'
+import { unescapeKey } from '../protocol/escaped-key.ts'
+import { bytesOf } from '../protocol/latin1.ts'
+import { printableKey } from '../protocol/printable.ts'
+import { describeAgo, describeSpan, shortCountText, shortSizeText, uptimeText } from './format.ts'
+import type { MemberStats } from './member-stats.ts'
+import type { Overview } from './overview.ts'
+import type { SingleServer } from './single-server.ts'
+
+export type { Phrase, SingleServerView, Topic }
+
+/** @param flags The flags with which a command reaches this server. */
+export function singleServerView(overview: Overview, flags = ''): SingleServerView | null {
+  const { singleServer: server, members } = overview
+  const [member] = members
+  if (!server || !member) return null
+  const groups = [
+    { title: 'Items', topics: [memory(server, member), ...keptAndCache(server, member)] },
+    {
+      title: 'Durability',
+      topics: [restart(server, overview), data(server, member), backup(overview, flags)],
+    },
+    { title: 'Activity', topics: [hitRate(server), evictions(server, member), clients(member)] },
+    { title: 'Server', topics: [version(member), machines(server)] },
+  ]
+  return {
+    name: `server ${member.id}${server.address === null ? '' : ` at ${server.address}`}`,
+    groups: groups
+      .map(({ title, topics }) => ({ title, topics: topics.filter((each) => each !== null) }))
+      .filter(({ topics }) => topics.length > 0),
+  }
+}
+
+/** Adds flags to a command line, before any `--`. */
+export function withFlags(command: string, flags = ''): string {
+  return flags ? command.replace(/ -- |$/, (end) => ` ${flags}${end}`) : command
+}
+
+function topic(title: string, value: string, ...notes: (Phrase | string | false | null)[]): Topic {
+  const phrases = notes.flatMap((note) => (note ? [typeof note === 'string' ? [note] : note] : []))
+  return { title, value, notes: phrases }
+}
+
+function countedShort(count: number, noun: string): string {
+  return `${shortCountText(count)} ${noun}${count === 1 ? '' : 's'}`
+}
+
+/** @param bytes A latin1 string. */
+function literal(bytes: string): Phrase[number] {
+  return { literal: printableKey(bytes) }
+}
+
+// ---------------------------------------------------------------- items
+
+function memory({ keptBytes, cacheBytes }: SingleServer, member: MemberStats): Topic | null {
+  const { items, itemBytes, memoryLimitBytes: limit } = member
+  if (items === null || itemBytes === null) return null
+  const used = `${shortSizeText(itemBytes)}${limit ? ` of ${shortSizeText(limit)}` : ', no limit'}`
+  const whole = Math.max(1, limit ?? 0, itemBytes)
+  return {
+    ...topic('Memory', `${used}, ${countedShort(items, 'item')}`),
+    shares: { kept: (keptBytes ?? 0) / whole, cache: (cacheBytes ?? 0) / whole },
+  }
+}
+
+const STORAGE = {
+  none: null,
+  durable: 'on disk; a flush removes the kept items too',
+  cacheMode: 'cache mode, on disk; a flush spares the kept items',
+  volatile: 'volatile cache, in memory only; a flush spares the kept items',
+} as const
+
+const WHEN_FULL = {
+  refuse: 'never evicted: writes fail once kept items fill the memory',
+  evict: 'evicted only as a last resort, the least used first',
+} as const
+
+function keptAndCache(server: SingleServer, { whenFull }: MemberStats): Topic[] {
+  const { keptBytes, cacheBytes, prefixes, userPrefix, cache } = server
+  if (keptBytes === null || cacheBytes === null) return []
+  const keys = prefixes && describeKeys(prefixes)
+  const scope = userPrefix ? ['within', literal(unescapeKey(userPrefix)), 'only:'] : []
+  const kept = [keys && [...scope, ...keys.kept], whenFull && WHEN_FULL[whenFull]]
+  const cached = [keys && [...scope, ...keys.cache], cache && STORAGE[cache]]
+  return [
+    { ...topic('Kept', shortSizeText(keptBytes), ...kept), legend: 'kept' },
+    { ...topic('Cache', shortSizeText(cacheBytes), ...cached), legend: 'cache' },
+  ]
+}
+
+/** A key is cache if it matches `evict`, unless it matches `keep` and not `except`. */
+function describeKeys(lists: NonNullable<SingleServer['prefixes']>): {
+  kept: Phrase
+  cache: Phrase
+} {
+  const keepsAll = lists.keep.includes(ALL_KEYS)
+  const evict = keepsAll ? intersection(lists.evict, lists.except) : lists.evict
+  const overruled = coveredBy(lists.except, lists.keep)
+  const effective = keepsAll ? [] : lists.keep.filter((word) => !overruled.includes(word))
+  const keep = intersection(effective, evict)
+  const except = intersection(keep, lists.except)
+  const literals = (list: PrefixList) => prefixesOf(list).map(literal)
+  const keysOf = (list: PrefixList) => ['keys that begin with', ...literals(list)]
+  const kept = [...keysOf(keep), ...(except.length > 0 ? ['except', ...literals(except)] : [])]
+  if (evict.length === 0) return { kept: ['all keys'], cache: ['no keys'] }
+  if (evict.includes(ALL_KEYS)) {
+    return keep.length === 0
+      ? { kept: ['no prefix is kept'], cache: ['all keys'] }
+      : { kept, cache: ['all other keys'] }
+  }
+  const others = ['keys that do not begin with', ...literals(evict)]
+  return keep.length === 0
+    ? { kept: others, cache: keysOf(evict) }
+    : { kept: [...others, 'and', ...kept], cache: ['all other keys'] }
+}
+
+/** The prefixes of the keys that match both lists. */
+function intersection(a: PrefixList, b: PrefixList): PrefixList {
+  return [...new Set([...coveredBy(b, a), ...coveredBy(a, b)])]
+}
+
+function coveredBy(cover: PrefixList, list: PrefixList): PrefixList {
+  return list.filter((word) => prefixesOf([word]).every((prefix) => coversPrefix(cover, prefix)))
+}
+
+// ---------------------------------------------------------------- durability
+
+function restart({ cache, cacheBytes }: SingleServer, { problems }: Overview): Topic | null {
+  const has = (wanted: string) => problems.some(({ code }) => code === wanted)
+  const loses = (what: string, note: string) => topic('Restart', `loses ${what}`, note)
+  if (has('filesLost'))
+    return { ...loses('everything', 'the data directory is gone'), isAlarming: true }
+  if (cache === null) return null
+  if (cache === 'cacheMode')
+    return loses('nothing', 'a crash may lose the items cached just before it')
+  if (cache !== 'volatile') return loses('nothing', 'all items also survive a crash')
+  const isAlarming = has('sessionsVolatile')
+  const size = cacheBytes === null ? '' : ` (${shortSizeText(cacheBytes)})`
+  const what = `the cache${size}${isAlarming ? ', with the sessions that are not kept' : ''}`
+  return { ...loses(what, 'kept items survive a restart and a crash'), isAlarming }
+}
+
+function data({ dataDirectory }: SingleServer, member: MemberStats): Topic | null {
+  const { logBytes, keystoreBytes, diskFreeBytes } = member
+  if (logBytes === null || keystoreBytes === null) return null
+  const free = diskFreeBytes === null ? '' : `, ${shortSizeText(diskFreeBytes)} free`
+  const where = dataDirectory !== null && ['in', literal(bytesOf(dataDirectory))]
+  return topic('Data', `${shortSizeText(logBytes + keystoreBytes)} on disk${free}`, where)
+}
+
+function backup({ backup = {} }: Overview, flags: string): Topic {
+  const { ageMs, everyMs, failure } = backup
+  const isDue = ageMs === undefined && everyMs === undefined
+  return {
+    ...topic(
+      'Last backup',
+      ageMs === undefined ? 'none recorded' : describeAgo(ageMs),
+      everyMs !== undefined && `scheduled every ${describeSpan(everyMs)}`,
+      failure !== undefined && 'the latest attempt failed',
+    ),
+    isAlarming: failure !== undefined,
+    ...(isDue && { command: withFlags('raftcached backup --to backups', flags) }),
+  }
+}
+
+// ---------------------------------------------------------------- activity
+
+function hitRate({ hits, misses }: SingleServer): Topic | null {
+  if (hits === null || misses === null) return null
+  const reads = hits + misses
+  if (reads === 0) return topic('Hit rate', 'no reads yet')
+  // Rounded down, so that 100 % means no miss.
+  const percent = (Math.floor((1_000 * hits) / reads) / 10).toFixed(1)
+  return topic('Hit rate', `${percent} % of ${countedShort(reads, 'read')} so far`)
+}
+
+function evictions({ evictions }: SingleServer, { keptEvictions }: MemberStats): Topic | null {
+  if (evictions === null) return null
+  const kept = keptEvictions ? `, including ${countedShort(keptEvictions, 'kept item')}` : ''
+  return topic('Evictions', `${evictions === 0 ? 'none' : shortCountText(evictions)} so far${kept}`)
+}
+
+function clients({ connections, readsPerSecond, writesPerSecond }: MemberStats): Topic | null {
+  if (connections === null) return null
+  const rates =
+    readsPerSecond === null || writesPerSecond === null
+      ? ''
+      : `, ${shortCountText(readsPerSecond)} reads/s, ${shortCountText(writesPerSecond)} writes/s`
+  return topic('Clients', `${countedShort(connections, 'connection')}${rates}`)
+}
+
+// ---------------------------------------------------------------- server
+
+function version({ version, nodeVersion, uptimeS }: MemberStats): Topic | null {
+  if (version === null) return null
+  const runtime = nodeVersion === null ? '' : ` on Node.js ${nodeVersion}`
+  const uptime = uptimeS === null ? '' : `, up ${uptimeText(uptimeS)}`
+  return topic('Version', `${version}${runtime}${uptime}`)
+}
+
+function machines({ canInvite }: SingleServer): Topic {
+  const advising = (...note: Phrase) => topic('Machines', 'one, so there is no failover', note)
+  if (!canInvite)
+    return advising('to add machines, upgrade this server, then run raftcached invite')
+  return {
+    ...advising(
+      'to add two more, run this on its machine; add',
+      { literal: '--cluster FILE' },
+      'and',
+      { literal: '--server' },
+      'if you started the server yourself',
+    ),
+    command: 'sudo raftcached invite',
+  }
+}
