@@ -357,7 +357,7 @@ describe('with users', () => {
 
   test('the server that served the page can be removed, but no further server', async () => {
     await press(page, 'Reshard…')
-    await expectText(page, '#effects').toMatch(/^1 to 2 shards on 4 servers.*store shards 2$/)
+    await expectText(page, '#effects').toMatch(/^1 to 2 shards on 4 servers.*store shards 2Copy$/)
     await page.getByLabel('Number of shards').fill('3')
     await expectText(page, '#effects').toContain('3 shards need 6 servers')
     await page.keyboard.press('Escape')
