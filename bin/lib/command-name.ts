@@ -4,7 +4,7 @@
  */
 
 const STORE_WORDS =
-  '--help|up|serve|takeover|addlb|addsrv|proxy|node|status|usage|shards|remove|transfer-leadership|hand-over|config|keygen|passwd|moved|recover|backup|restore|log|keystore|verify|completion'
+  '--help|up|serve|takeover|invite|join|leave|addlb|addsrv|proxy|node|status|usage|shards|remove|transfer-leadership|hand-over|config|keygen|passwd|moved|recover|backup|restore|log|keystore|verify|completion'
 /** The overview of commands has the list `client get, gets`, which stays as it is. */
 const CLIENT_WORDS = '--help|get(?!,)|read|set|delete|flush|stats|watch|lock|import|export'
 /** Excludes a path, a name that is already replaced, and the nouns of a sentence. */
