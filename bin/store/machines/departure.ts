@@ -43,13 +43,11 @@ export async function planDeparture(
 export async function planRemoval(id: string, token: Token): Promise<Departure> {
   const key = keyOf(token.key)
   const all = accessByKey(io, key, token.members)
-  const hasLeader = (): Promise<null> => leaderStatus(all).then(() => null)
-  await waitUntil(all, hasLeader, LEADER_MS, () => {}).catch(() => {
+  const status = await awaitLeader(all).catch(() => {
     throw new Error(
       `the cluster has no majority, so no machine can leave: start the other machines; if they are lost, ${recoveryAdvice('this machine')}`,
     )
   })
-  const status = await leaderStatus(all)
   const why = whyCannotLeave(status, id)
   if (why !== null) throw new Error(why)
   const others = tokenOf(status, token.key).members.filter((member) => member.id !== id)
@@ -62,6 +60,13 @@ export async function planRemoval(id: string, token: Token): Promise<Departure> 
         ? null
         : describeTolerance(await removeMember(accessByKey(io, key, others), id, printProgress)),
   }
+}
+
+/** Outlasts an election. @returns the leader's status. */
+export async function awaitLeader(cluster: ClusterAccess): Promise<ClusterStatus> {
+  const hasLeader = (): Promise<null> => leaderStatus(cluster).then(() => null)
+  await waitUntil(cluster, hasLeader, LEADER_MS, () => {})
+  return leaderStatus(cluster)
 }
 
 /** @throws Error unless the server runs with this token. */

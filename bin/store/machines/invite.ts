@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { changeAllShards } from '../../../src/admin/ask-leader.ts'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
-import { describeTolerance, leaderStatus, tokenOf } from '../../../src/admin/machines.ts'
+import { describeTolerance, tokenOf } from '../../../src/admin/machines.ts'
 import { readStats } from '../../../src/admin/observe.ts'
 import { askBalancers } from '../../../src/client/balancer-client.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
@@ -30,7 +30,7 @@ import { ENVIRONMENT_FILE, readText, writeText } from '../takeover/files.ts'
 import { localAccess } from '../takeover/store.ts'
 import { isActive, restartService, SERVICE, SOCKET, systemctl } from '../takeover/systemd.ts'
 import { assertManagesServices, Takeover } from '../takeover/takeover.ts'
-import { memberStatus } from './departure.ts'
+import { awaitLeader, memberStatus } from './departure.ts'
 import {
   enterCluster,
   saveToken,
@@ -168,7 +168,7 @@ async function printCurrent(
   save: (token: Token) => Promise<void>,
 ): Promise<void> {
   const own = await memberStatus(local, known)
-  const status = await leaderStatus(local).catch(() => null)
+  const status = await awaitLeader(local).catch(() => null)
   const token = tokenOf(status ?? own, known.key)
   // The file may be mounted read-only, and the old token still works.
   await save(token).catch(() => {})
