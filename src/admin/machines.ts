@@ -92,8 +92,10 @@ function whyUnsettled(
   const [own, leading] = [joiner, leader].map((each) => members.find(({ id }) => id === each))
   if (!own) return 'the leader has not added this server yet'
   const lag = (leading?.lastIndex ?? 0) - (own.lastIndex ?? 0)
-  if (!own.lastIndex || lag > LAG_MAX || !isAnswering(own))
-    return `copying the cluster's data: ${lag} log entries to go`
+  // Its lag grows with every write, which must not count as progress.
+  if (!isAnswering(own)) return 'this server does not answer the leader'
+  if (!own.lastIndex) return `copying the cluster's data, up to log entry ${leading?.lastIndex}`
+  if (lag > LAG_MAX) return `copying the cluster's data: ${lag} log entries to go`
   const liveCount = members.filter(isAnswering).length
   if (liveCount < 3 || voters.filter(isAnswering).length >= 5) return null
   const dead = voters.find((member) => !isAnswering(member))
