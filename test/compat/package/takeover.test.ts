@@ -281,7 +281,7 @@ function defineTests() {
       await restartWith('-s /var/run/private/socket -m 8')
       await guest.run('until [ -S /run/private/socket ]; do sleep 0.1; done')
       await switchWith('--replace --keep s:')
-      await guest.run('raftcached set s:1 a; raftcached set s:2 b')
+      await guest.run('raftcached client set s:1 a; raftcached client set s:2 b')
       await expectBackup()
       expect(await switchWith('--undo')).toContain('with 2 keys')
     },
