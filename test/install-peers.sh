@@ -12,6 +12,7 @@ packages="
   fish
   libcache-memcached-fast-perl
   libcache-memcached-perl
+  iproute2
   libmemcached-tools
   libspymemcached-java
   memcached

@@ -1,6 +1,8 @@
 #!/bin/bash
 # Boots the system in $1, and returns when it has ended. Run it in a mount namespace of its own.
+# $2 may name its network namespace.
 set -eu
+network=${2:+--network-namespace-path=$2}
 mount -t tmpfs tmpfs /run
 
 # The host may have no systemd, so the container's control groups are made here.
@@ -19,6 +21,6 @@ chmod 755 "${groups[@]}"
 (
   for group in "${groups[@]}"; do echo 0 >"$group/cgroup.procs"; done
   export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1
-  exec systemd-nspawn --quiet --boot --directory="$1" --private-network --register=no --keep-unit \
-    --link-journal=no --resolv-conf=off --console=passive
+  exec systemd-nspawn --quiet --boot --directory="$1" "${network:---private-network}" \
+    --register=no --keep-unit --link-journal=no --resolv-conf=off --console=passive
 )

@@ -1,30 +1,39 @@
-/** A machine that runs at native speed, under systemd-nspawn. Its only network is loopback. */
+/** A machine that runs at native speed, under systemd-nspawn. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DebianMachine, execute, installDebian } from './debian.ts'
 
 export class Container extends DebianMachine {
-  readonly #root: string
+  readonly root: string
+  readonly #network: string
   /** The container's first process, by the host's numbering; 0 while there is none. */
   #init = 0
   #ended: Promise<unknown> = Promise.resolve()
 
-  constructor(directory: string) {
+  /** @param network The path of a network namespace. Without one, the machine has only loopback. */
+  constructor(directory: string, network = '') {
     super()
-    this.#root = join(directory, 'root')
+    this.#network = network
+    this.root = join(directory, 'root')
   }
 
-  async build(files: readonly string[]): Promise<void> {
-    await installDebian(this.#root, files)
-    await execute('chroot', [this.#root, 'systemctl', 'mask', 'console-getty'])
+  async build(files: readonly string[], packages: readonly string[] = []): Promise<void> {
+    await installDebian(this.root, files, packages)
+    await execute('chroot', [this.root, 'systemctl', 'mask', 'console-getty'])
+  }
+
+  /** Much faster than a build. The original must not be running. */
+  async copyFrom(original: Container): Promise<void> {
+    mkdirSync(this.root, { recursive: true })
+    await execute('cp', ['--archive', `${original.root}/.`, this.root])
   }
 
   async start(): Promise<void> {
     const script = join(import.meta.dirname, 'boot-container.sh')
-    const child = spawn('unshare', ['--mount', '--net', 'bash', script, this.#root], {
+    const child = spawn('unshare', ['--mount', '--net', 'bash', script, this.root, this.#network], {
       stdio: ['ignore', 'ignore', 'pipe'],
     })
     const errors = child.stderr.toArray()
@@ -38,8 +47,8 @@ export class Container extends DebianMachine {
   }
 
   async try(script: string): Promise<{ status: number; output: string }> {
-    const output = join(this.#root, 'root/output')
-    writeFileSync(join(this.#root, 'root/script'), `exec >/root/output 2>&1\n${script}`)
+    const output = join(this.root, 'root/output')
+    writeFileSync(join(this.root, 'root/script'), `exec >/root/output 2>&1\n${script}`)
     writeFileSync(output, '')
     const enter = `--target ${this.#init} --mount --uts --ipc --net --pid --cgroup --root --wd`
     const run =
@@ -53,9 +62,14 @@ export class Container extends DebianMachine {
     return { status, output: readFileSync(output, 'utf8').trim() }
   }
 
-  async reboot(): Promise<void> {
+  async powerOff(): Promise<void> {
     await this.try('systemctl poweroff')
     await this.#ended
+    this.#init = 0
+  }
+
+  async reboot(): Promise<void> {
+    await this.powerOff()
     await this.start()
   }
 

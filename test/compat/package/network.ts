@@ -1,0 +1,44 @@
+/** A bridge between network namespaces. None of them has a route to the host or beyond. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { execute } from './debian.ts'
+
+export class Namespace {
+  /** It ends with its input, and so cannot outlast the test. */
+  readonly #holder = spawn('unshare', ['--net', 'sh', '-c', 'echo; exec cat'])
+  readonly #created = once(this.#holder.stdout, 'data')
+  readonly pid = this.#holder.pid
+  readonly path = `/proc/${this.pid}/ns/net`
+
+  /** Runs commands of ip(8). */
+  async ip(...commands: string[]): Promise<void> {
+    await this.#created
+    for (const command of commands)
+      await execute('nsenter', [`--net=${this.path}`, 'ip', ...command.split(' ')])
+  }
+
+  close(): void {
+    this.#holder.stdin.end()
+  }
+}
+
+export class Bridge extends Namespace {
+  create(): Promise<void> {
+    return this.ip('link add name br0 up type bridge')
+  }
+
+  /** The cable starts unplugged. */
+  async addCable(name: string, host: Namespace, address: string): Promise<void> {
+    await host.ip('link set lo up')
+    await this.ip(`link add name ${name} up type veth peer name eth0 netns ${host.pid}`)
+    await host.ip(`address add ${address}/24 dev eth0`, 'link set eth0 up')
+  }
+
+  plug(name: string): Promise<void> {
+    return this.ip(`link set ${name} master br0`)
+  }
+
+  unplug(name: string): Promise<void> {
+    return this.ip(`link set ${name} nomaster`)
+  }
+}
