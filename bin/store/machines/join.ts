@@ -65,6 +65,7 @@ import {
 const OWN_SETTINGS = ['keep', 'except', 'evict', 'cache_mode', 'when_full']
 /** How long the server may take to find its cluster. */
 const START_MS = 60_000
+const PROGRESS_MS = 2_000
 const TOKEN_LENGTH_MAX = 16 * 1024
 
 interface JoinFlags extends ClusterFlags {
@@ -127,7 +128,7 @@ async function join(takeover: Takeover, token: Token, flags: JoinFlags): Promise
   const dataCluster = (await identityIn(io.disk, DATA_DIRECTORY))?.clusterId ?? null
   const isOurs = dataCluster !== null && originOf(dataCluster) === token.cluster
   if (known && isOurs && (await isActive(SERVICE))) {
-    return finish({ ...token, key: known.key }, 'This machine is already a member.')
+    return finish(takeover, { ...token, key: known.key }, 'This machine is already a member.')
   }
   // A server that waits for its cluster holds the peer port.
   if (known) for (const unit of [SOCKET, SERVICE]) await stopAlone(unit)
@@ -162,7 +163,7 @@ async function join(takeover: Takeover, token: Token, flags: JoinFlags): Promise
     await arriveFromServer(arrival, await readCredentials(io.disk, flags))
   else await arriveEmpty(arrival)
   await awaitStart(takeover)
-  await finish(current, 'This machine has joined the cluster.')
+  await finish(takeover, current, 'This machine has joined the cluster.')
 }
 
 async function check(
@@ -231,11 +232,17 @@ async function awaitStart(takeover: Takeover): Promise<void> {
   }
 }
 
-async function finish(token: Token, outcome: string): Promise<void> {
+async function finish(takeover: Takeover, token: Token, outcome: string): Promise<void> {
   const id = (await identityIn(io.disk, DATA_DIRECTORY))?.serverId ?? ''
-  const status = await awaitSettled(accessByKey(io, keyOf(token.key), token.members), id, (line) =>
-    say(`  ${line}`),
-  )
+  let nextMs = 0
+  const show = (line: string): void => {
+    if (takeover.signal.aborted)
+      throw new Error('interrupted, but the server goes on joining: run the same command to resume')
+    if (line.startsWith('copying') && io.clock.monotonicMs() < nextMs) return
+    nextMs = io.clock.monotonicMs() + PROGRESS_MS
+    say(`  ${line}`)
+  }
+  const status = await awaitSettled(accessByKey(io, keyOf(token.key), token.members), id, show)
   await saveToken(tokenOf(status, token.key))
   await writeText(COPIED_FROM_FILE, null)
   forgetCopy()
