@@ -63,6 +63,10 @@ const SCRIPTS = {
       'test/unit/reference.test.ts',
       '--update',
     ]),
+    output: compiled(
+      'recapture the output of the commands in the manual',
+      'test/support/docs/capture',
+    ),
     status: compiled('recapture the screens of `store status`', 'bench/status-screens'),
     page: compiled('recapture the screenshots of the web page', 'bench/page-pictures'),
   },

@@ -17,7 +17,14 @@ function filesIn(directories: readonly string[], pattern: RegExp): string[] {
 }
 
 const MANUAL = filesIn(['docs'], /\.md$/)
-const PAGES = ['README.md', 'CONTRIBUTING.md', ...MANUAL, ...filesIn(['examples', 'test'], /\.md$/)]
+const PAGES = [
+  'README.md',
+  'CHANGELOG.md',
+  'CONTRIBUTING.md',
+  'SECURITY.md',
+  ...MANUAL,
+  ...filesIn(['examples', 'test'], /\.md$/),
+]
 const SOURCES = filesIn(
   ['src', 'bin', 'bench', 'examples', 'test'],
   /(\.(ts|mjs|json|html|ya?ml|service|env)|Dockerfile)$/,

@@ -3,10 +3,11 @@
  * CONTRIBUTING.md describes how a block states its expected output.
  */
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
+import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import type { ServerProcess, TestCluster } from '../../support/cluster.ts'
+import type { TestCluster } from '../../support/cluster.ts'
+import { PAGES } from '../../support/docs/transcripts.ts'
 import { HttpCluster } from '../../support/http/cluster.ts'
 import { commandPath, kill, makeDirectory } from '../../support/processes.ts'
 import { type ProxyProcess, startProxy } from '../../support/proxy.ts'
@@ -14,21 +15,8 @@ import { ROOT } from '../../support/root.ts'
 import { PYTHON } from '../clients/libraries.ts'
 import { blocksOf, commandsOf, type Ports, readPage, withPorts } from './pages.ts'
 import { Script } from './script.ts'
-import { Shell } from './shell.ts'
 
-const PHOTO = join(ROOT, 'test', 'testdata', 'images', 'photo.jpg')
 const guide = (name: string): string => `docs/guides/${name}`
-const PAGES = [
-  'README.md',
-  'docs/tutorial.md',
-  ...readdirSync(join(ROOT, 'docs', 'guides')).map(guide),
-]
-/** Each sequence of pages starts its own cluster. All other pages share one. */
-const SEQUENCES = [
-  ['docs/tutorial.md', guide('reshard.md')],
-  [guide('enable-tls.md')],
-  [guide('manage-users.md')],
-]
 const PROGRAMS = PAGES.flatMap((page) => blocksOf('js', page).map((code) => [page, code]))
 /** Commands after `$ `, each with its output; an … matches anything. */
 const DIALOGUE = blocksOf('console', 'docs/reference/http.md')
@@ -120,26 +108,6 @@ function startExample(name: string, ...args: string[]): Script {
   return start(process.execPath, [path, `127.0.0.1:${cluster.lbcport}`, ...args])
 }
 
-/** Defines a test for each shell command of the pages. Later commands depend on earlier ones. */
-function testCommands(pages: readonly string[], openShell: () => Promise<Shell>): void {
-  const commands = pages.flatMap((page) => commandsOf('sh', page))
-  const isRunnable = commands.every(({ line }) => {
-    const [tool] = /\b(nc|curl|openssl)(?= )/.exec(line) ?? []
-    return tool === undefined || succeeds('sh', '-c', `command -v ${tool}`)
-  })
-  describe.skipIf(!isRunnable)(`the commands of ${pages[0]} and following pages`, () => {
-    let shell: Shell
-    beforeAll(async () => {
-      shell = await openShell()
-    })
-    afterAll(() => shell.close())
-
-    for (const { line, prints } of commands) {
-      test(line, () => expect(shell.run(line)).resolves.toContain(prints))
-    }
-  })
-}
-
 describe('examples', () => {
   test('lock: excludes others, and fences a holder whose lock expired', async () => {
     expect(await startExample('lock').end()).toBe(
@@ -188,10 +156,7 @@ describe('examples', () => {
 })
 
 describe('docs', () => {
-  test('the pages have commands, programs and expected output', () => {
-    const commands = PAGES.flatMap((page) => commandsOf('sh', page))
-    expect(commands.length).toBeGreaterThanOrEqual(50)
-    expect(commands.filter(({ prints }) => prints !== '').length).toBeGreaterThanOrEqual(25)
+  test('the pages have programs', () => {
     expect(PROGRAMS.length).toBeGreaterThanOrEqual(4)
   })
 
@@ -225,41 +190,34 @@ describe('docs', () => {
 
   test('the subcommands and flags in manual blocks and in the text exist', async () => {
     const lines = PAGES.flatMap((page) => [
-      ...commandsOf('sh manual', page).map(({ line }) => line),
-      ...[...readPage(page).matchAll(/`(store [^`\n]+)`/g)].map(([, span = '']) => span),
+      ...commandsOf('sh manual', page),
+      ...blocksOf('console manual', page).flatMap((block) => block.match(/^\$ .*/gm) ?? []),
+      ...[...readPage(page).matchAll(/`(raftcached [^`\n]+)`/g)].map(([, span = '']) => span),
     ])
     const help = new Map<string, string>()
     for (const line of lines) {
-      const [, name, rest = ''] = /\bstore ([a-z][a-z-]*)([^|&]*)/.exec(line) ?? []
+      const [, name, rest = ''] =
+        /(?:^|(?:sudo|npx|lb|--|[$|&;]) )raftcached ((?:client )?[a-z][a-z-]*)([^|&]*)/.exec(
+          line.trim(),
+        ) ?? []
       if (name === undefined) continue
       if (!help.has(name)) {
-        help.set(name, await start(process.execPath, [commandPath('store'), name, '--help']).end())
+        help.set(
+          name,
+          await start(process.execPath, [
+            commandPath('raftcached'),
+            ...name.split(' '),
+            '--help',
+          ]).end(),
+        )
       }
-      expect(help.get(name), line).toMatch(new RegExp(`^Usage: store (\\S+\\|)?${name}\\b`))
+      expect(help.get(name), line).toMatch(new RegExp(`^Usage: raftcached (\\S+\\|)?${name}\\b`))
       for (const flag of rest.match(/--[a-z-]+/g) ?? []) {
         expect(help.get(name), line).toMatch(new RegExp(`${flag}(?![a-z-])`))
       }
     }
     expect(help.size).toBeGreaterThanOrEqual(10)
   })
-
-  testCommands(
-    PAGES.filter((page) => !SEQUENCES.flat().includes(page)),
-    async () => {
-      const [server] = cluster.servers as [ServerProcess]
-      const shell = new Shell(ports)
-      mkdirSync(join(shell.directory, 'data'))
-      symlinkSync(server.directory, join(shell.directory, 'data', `srv-${server.cport}`))
-      copyFileSync(PHOTO, join(shell.directory, 'photo.jpg'))
-      // A graceful stop writes the snapshot that `store keystore` reads.
-      await cluster.killServer(server, 'SIGTERM')
-      served.startServer(server)
-      await cluster.ready()
-      return shell
-    },
-  )
-
-  for (const pages of SEQUENCES) testCommands(pages, () => Shell.withFreePorts())
 
   test.skipIf(!succeeds('curl', '-V'))('the HTTP reference shows what curl prints', async () => {
     expect(DIALOGUE.length).toBeGreaterThanOrEqual(20)

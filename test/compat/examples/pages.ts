@@ -10,12 +10,6 @@ export interface Ports {
   readonly http: readonly number[]
 }
 
-export interface Command {
-  readonly line: string
-  /** Text that the output must contain, from a trailing `# prints TEXT`. */
-  readonly prints: string
-}
-
 export function readPage(page: string): string {
   return readFileSync(join(ROOT, page), 'utf8')
 }
@@ -26,15 +20,12 @@ export function blocksOf(info: string, page: string): string[] {
   return [...readPage(page).matchAll(fenced)].map(([, code = '']) => code)
 }
 
-/** Omits aliases, because the test shell defines those names itself. */
-export function commandsOf(info: string, page: string): Command[] {
+/** The lines of those blocks, without comments. */
+export function commandsOf(info: string, page: string): string[] {
   return blocksOf(info, page)
     .flatMap((block) => block.replaceAll('\\\n', '').trim().split('\n'))
-    .filter((line) => !/^(alias |#)/.test(line))
-    .map((line) => ({
-      line: line.replace(/ +# .*/, ''),
-      prints: / # prints (.*)/.exec(line)?.[1] ?? '',
-    }))
+    .filter((line) => !line.startsWith('#'))
+    .map((line) => line.replace(/ +# .*/, ''))
 }
 
 export function withPorts(text: string, { balancer, clients, http }: Ports): string {

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { longDescribe } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
 import { makeDirectory } from '../../support/processes.ts'
-import { ROOT } from '../../support/root.ts'
+import { blocksOf } from '../examples/pages.ts'
 import { buildPackages } from './build.ts'
 
 const SLOW = { timeout: 600_000 }
@@ -39,11 +39,9 @@ longDescribe('the packages', () => {
   )
 
   test("the README's first example works with an empty environment", async () => {
-    const [, block = ''] =
-      /```sh manual\n(raftcached serve.*?)```/s.exec(
-        readFileSync(join(ROOT, 'README.md'), 'utf8'),
-      ) ?? []
-    const script = block
+    const [block = ''] = blocksOf('console', 'README.md')
+    const script = (block.match(/(?<=^\$ ).*/gm) ?? [])
+      .join('\n')
       .replaceAll('11311', `${await freePorts(1)}`)
       .replaceAll('raftcached serve', 'raftcached serve --hport 0')
       .replaceAll('raftcached ', `${bin}/raftcached `)

@@ -1,0 +1,36 @@
+/** The conventions of the manual that CONTRIBUTING.md states. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { PAGES } from '../support/docs/transcripts.ts'
+import { ROOT } from '../support/root.ts'
+
+/** It has tables and formulas instead of steps. */
+const LOOKUP_GUIDE = 'docs/guides/size.md'
+
+const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
+
+test('no guide shows a command that the packages lack', () => {
+  const shortName = /(^ *|[`(]|(sudo|npx|--|[$|&;]) )(store|client) [a-z-]+/gm
+  const found = PAGES.filter((page) => page !== 'README.md').flatMap((page) =>
+    (read(page).match(/```[\s\S]*?```|`[^`]+`/g) ?? [])
+      .flatMap((code) => code.match(shortName) ?? [])
+      .map((command) => `${page}: ${command}`),
+  )
+  expect(found).toEqual([])
+})
+
+test('every guide begins with what the reader will have', () => {
+  const guides = PAGES.filter((page) => page.startsWith('docs/guides/') && page !== LOOKUP_GUIDE)
+  expect(guides.length).toBeGreaterThan(10)
+  expect(guides.filter((page) => !/^# .*\n\nAt the end of this guide/.test(read(page)))).toEqual([])
+})
+
+test('no page has a plain shell block, which no test would check', () => {
+  expect(PAGES.filter((page) => /^```(sh|bash)$/m.test(read(page)))).toEqual([])
+})
+
+test('the changelog has the current version', () => {
+  const { version } = JSON.parse(read('package.json'))
+  expect(read('CHANGELOG.md')).toContain(`\n## ${version}\n`)
+})
