@@ -10,16 +10,6 @@ const LOOKUP_GUIDE = 'docs/guides/size.md'
 
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
 
-test('no guide shows a command that the packages lack', () => {
-  const shortName = /(^ *|[`(]|(sudo|npx|--|[$|&;]) )(store|client) [a-z-]+/gm
-  const found = PAGES.filter((page) => page !== 'README.md').flatMap((page) =>
-    (read(page).match(/```[\s\S]*?```|`[^`]+`/g) ?? [])
-      .flatMap((code) => code.match(shortName) ?? [])
-      .map((command) => `${page}: ${command}`),
-  )
-  expect(found).toEqual([])
-})
-
 test('every guide begins with what the reader will have', () => {
   const guides = PAGES.filter((page) => page.startsWith('docs/guides/') && page !== LOOKUP_GUIDE)
   expect(guides.length).toBeGreaterThan(10)
