@@ -64,6 +64,9 @@ export async function undoTakeover(takeover: Takeover): Promise<void> {
     )
   }
   if (!existsSync(WRAPPER)) throw new Error('memcached is not installed: install it first')
+  if (!isServing && existsSync(`${DATA_DIRECTORY}/${REMOVED_MARKER}`)) {
+    throw new Error(`this machine has left its cluster, which has the keys. ${WITHOUT_KEYS}`)
+  }
   // systemd loses track of a running service whose alias is unmasked.
   if ((await propertyOf(MEMCACHED, 'LoadState')) === 'masked') {
     throw new Error(
