@@ -139,7 +139,7 @@ async function compareVolatile(): Promise<void> {
     const peer = theirs === undefined ? ['', ''] : [countText(theirs), (ours / theirs).toFixed(2)]
     return [what, '', countText(ours), ...peer]
   })
-  say(alignRight([['', '', 'store serve', 'peer', 'ratio'], ...rows]))
+  say(alignRight([['', '', 'raftcached serve', 'peer', 'ratio'], ...rows]))
 }
 
 async function compareWrites(): Promise<void> {

@@ -4,7 +4,7 @@
  *     npm run docs -- status           all screens
  *     npm run docs -- status three     one screen
  *
- * The output of `store status` is inserted below the page's `<!-- screen: NAME -->` line.
+ * The output of `raftcached status` is inserted below the page's `<!-- screen: NAME -->` line.
  */
 import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'

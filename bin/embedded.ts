@@ -41,7 +41,7 @@ const OPTIONS = ['host', 'port', 'data', 'memoryLimit', 'keep', 'cacheMode']
 const PORT_ATTEMPTS = 5
 const SILENT: Logger = { info: () => {}, warn: () => {}, error: () => {} }
 
-/** Starts a server like `store serve`, without HTTP, a log or signal handlers. */
+/** Starts a server like `raftcached serve`, without HTTP, a log or signal handlers. */
 export async function serve(options: ServeOptions = {}): Promise<RunningServer> {
   assertValid(options)
   const { host = '127.0.0.1', port: wanted = 0, data } = options

@@ -1,7 +1,6 @@
 /** Writes raftcached(1) from the commands' own help. */
 import type { Command } from 'commander'
 import { clientProgram } from '../bin/client/program.ts'
-import { useCombinedCommand, withCommandName } from '../bin/lib/command-name.ts'
 import { VERSION } from '../bin/lib/environment.ts'
 import { storeProgram } from '../bin/store/program.ts'
 
@@ -13,7 +12,6 @@ const FILES = {
 }
 
 export async function manualPage(): Promise<string> {
-  useCombinedCommand()
   const client = clientProgram()
   const lines = [
     `.TH RAFTCACHED 1 "" "raftcached ${VERSION}"`,
@@ -27,10 +25,10 @@ export async function manualPage(): Promise<string> {
     'raftcached speaks the memcached protocol, and keeps its items through restarts and failures.',
     'Each command prints its defaults, variables and examples with \\fB\\-\\-help\\fR.',
     '.SH COMMANDS',
-    ...commandsOf(await storeProgram(), 'raftcached'),
+    ...commandsOf(await storeProgram()),
     '.SH CLIENT COMMANDS',
     ...optionsOf(client),
-    ...commandsOf(client, 'raftcached client'),
+    ...commandsOf(client),
     '.SH FILES',
     ...Object.entries(FILES).flatMap(([path, about]) => entry(path, about)),
     '.SH SEE ALSO',
@@ -39,14 +37,14 @@ export async function manualPage(): Promise<string> {
   return `${lines.join('\n')}\n`
 }
 
-function commandsOf(program: Command, name: string): string[] {
+function commandsOf(program: Command): string[] {
   return program
     .createHelp()
     .visibleCommands(program)
     .filter((command) => command.name() !== 'help')
     .flatMap((command) => [
-      `.SS ${escaped(`${name} ${command.name()} ${command.usage()}`)}`,
-      escaped(withCommandName(command.description())),
+      `.SS ${escaped(`${program.name()} ${command.name()} ${command.usage()}`)}`,
+      escaped(command.description()),
       ...optionsOf(command),
     ])
 }
@@ -58,7 +56,7 @@ function optionsOf({ options }: Command): string[] {
 }
 
 function entry(term: string, about: string): string[] {
-  return ['.TP', `\\fB${escaped(term)}\\fR`, escaped(withCommandName(about))]
+  return ['.TP', `\\fB${escaped(term)}\\fR`, escaped(about)]
 }
 
 function escaped(text: string): string {

@@ -67,14 +67,14 @@ async function startSubjects(defer: Defer): Promise<Subject[]> {
   for (const [state, mib] of Object.entries(LIMITS_MIB)) {
     const served = await startServe(defer, '-m', `${mib}`, '--cache-mode')
     const port = await startCluster(defer, mib)
-    subjects.push({ name: `store serve, ${state}`, port: served })
+    subjects.push({ name: `raftcached serve, ${state}`, port: served })
     subjects.push({ name: `proxy, ${state}`, port })
     if (state === 'full') continue
     const name = `proxy, beside ${SESSION_WRITERS} session writers`
     subjects.push({ name, port, writerCount: SESSION_WRITERS })
   }
   const port = await startServe(defer, '-m', '1024')
-  return [...subjects, { name: 'store serve without cache mode', port }]
+  return [...subjects, { name: 'raftcached serve without cache mode', port }]
 }
 
 async function startServe(defer: Defer, ...flags: string[]): Promise<number> {

@@ -1,4 +1,4 @@
-/** `store serve --volatile-cache` beside memcached, and restarts with 1 GiB beside Redis. */
+/** `raftcached serve --volatile-cache` beside memcached, and restarts with 1 GiB beside Redis. */
 import { execFileSync, spawn } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -81,7 +81,7 @@ export async function readUnderLease({ lbcport }: TestCluster): Promise<void> {
     await run(process.execPath, [commandPath('store'), ...args])
   } catch (error) {
     const said = (error as { stderr?: string }).stderr?.trim().split('\n')[0]
-    throw new UnavailableError(`store config reads lease: ${said || error}`)
+    throw new UnavailableError(`raftcached config reads lease: ${said || error}`)
   }
 }
 

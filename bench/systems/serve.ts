@@ -1,4 +1,4 @@
-/** `store serve` with default settings, except for enough memory for every row. */
+/** `raftcached serve` with default settings, except for enough memory for every row. */
 import { freePorts } from '../../test/support/ports.ts'
 import { commandPath } from '../../test/support/processes.ts'
 import { FixedSystem } from './fixed-system.ts'
@@ -20,7 +20,7 @@ export async function startServe(memoryMib = 1024, ...flags: string[]): Promise<
     programs.start('serve', process.execPath, (directory) => {
       return [commandPath('store'), 'serve', ...options, '--data', directory]
     })
-    await programs.ready('store serve answers', () => ask(endpoint, 'get k\r\n', /END\r\n$/))
+    await programs.ready('raftcached serve answers', () => ask(endpoint, 'get k\r\n', /END\r\n$/))
     return new ServeSystem({
       name: 'serve',
       protocol: 'memcached',

@@ -10,7 +10,7 @@ export type SubjectName = SystemName | 'leader' | 'text' | 'sets'
 
 /**
  * Variants of raftcached: another `build`, two `shards`, a cluster `key`, key plus `tls`, `lease`
- * reads, and `store serve`. `redis` has two replicas.
+ * reads, and `raftcached serve`. `redis` has two replicas.
  */
 export type SystemName =
   | 'raftcached'

@@ -1,4 +1,6 @@
-/** Runs `client delete --prefix`, which lists the keys with a prefix and deletes each. */
+/**
+ * Runs `raftcached client delete --prefix`, which lists the keys with a prefix and deletes each.
+ */
 import { InvalidArgumentError } from 'commander'
 import { StoreError } from '../../src/client/errors.ts'
 import { keyBytes } from '../../src/client/key-strings.ts'
@@ -21,7 +23,7 @@ With --prefix, every key that begins with it is deleted, including kept keys and
 atomic: a key that is written meanwhile may remain. If it fails, run it again. The exit status
 is 1 if no key has the prefix. The keys are listed with a watch, which needs read access.
 
-  client delete --prefix page: --dry-run`
+  raftcached client delete --prefix page: --dry-run`
 
 /** Deletes in flight. */
 const BATCH_KEYS = 500
@@ -35,11 +37,13 @@ export function onlyPrefix(prefix: string, previous: string | undefined): string
 /** @throws UsageError unless there is either a key or a prefix. */
 export function checkDeleteTarget(key: string | undefined, { prefix, dryRun }: DeleteFlags): void {
   if ((key === undefined) === (prefix === undefined)) {
-    throw new UsageError('delete takes either a key or --prefix; see client delete --help')
+    throw new UsageError(
+      'delete takes either a key or --prefix; see raftcached client delete --help',
+    )
   }
   if (prefix === undefined && dryRun) throw new UsageError('--dry-run is for --prefix')
   if (prefix === '')
-    throw new UsageError('the prefix is empty: client flush --all removes all items')
+    throw new UsageError('the prefix is empty: raftcached client flush --all removes all items')
   if (prefix?.endsWith('*')) throw new UsageError('a prefix is not a pattern: remove the *')
   assertIntact(prefix ?? '')
 }

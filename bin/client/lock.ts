@@ -1,4 +1,4 @@
-/** Runs `client lock`, which holds a lock for as long as a command runs. */
+/** Runs `raftcached client lock`, which holds a lock for as long as a command runs. */
 import { constants } from 'node:os'
 import type { Client, Lock } from '../../src/client/api.ts'
 import { StoreError } from '../../src/client/errors.ts'
@@ -42,8 +42,8 @@ of --expires, and the exit status is 4. A normal exit kills nothing. If only thi
 killed with SIGKILL, the command keeps running without the lock.
 
 Examples:
-  client lock migrate -- ./manage.py migrate
-  client lock nightly --wait 0 -- sh -c 'exec ./report "$RAFTCACHED_LOCK_TOKEN"'`
+  raftcached client lock migrate -- ./manage.py migrate
+  raftcached client lock nightly --wait 0 -- sh -c 'exec ./report "$RAFTCACHED_LOCK_TOKEN"'`
 
 /** @returns the exit status. */
 export async function runLock(
@@ -119,6 +119,6 @@ async function endJob(job: Job, graceMs: number, lock: Lock): Promise<void> {
 function ignore(): void {}
 
 function warn(message: string): null {
-  process.stderr.write(`client: ${printableMessage(message)}\n`)
+  process.stderr.write(`raftcached client: ${printableMessage(message)}\n`)
   return null
 }

@@ -1,4 +1,4 @@
 /** Runs `client`. */
 import { clientProgram } from './program.ts'
 
-await clientProgram().parseAsync()
+await clientProgram().name('client').parseAsync()

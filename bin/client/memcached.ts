@@ -1,4 +1,6 @@
-/** Runs `client import --from-memcached` and `client export --to-memcached`. */
+/**
+ * Runs `raftcached client import --from-memcached` and `raftcached client export --to-memcached`.
+ */
 
 import { resolve } from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
@@ -19,7 +21,6 @@ import {
 } from '../../src/transfer/memcached/selection.ts'
 import { CopyState } from '../../src/transfer/memcached/state.ts'
 import { type MemcachedSurvey, survey } from '../../src/transfer/memcached/survey.ts'
-import { withCommandName } from '../lib/command-name.ts'
 import { parseAddresses, parseSocketPath } from '../lib/flags.ts'
 import { beforeSuspension } from '../lib/signals.ts'
 import { defaultDirectory, serverName, socketAddress, throughSocket } from '../lib/standalone.ts'
@@ -42,7 +43,8 @@ const COPY_FLAGS = ['prefix', 'replace', 'resume', 'follow', 'dryRun', 'state'] 
 /** How often progress is printed. */
 const PROGRESS_MS = 2_000
 
-const note = (text: string) => process.stderr.write(`client: ${printableMessage(text)}\n`)
+const note = (text: string) =>
+  process.stderr.write(`raftcached client: ${printableMessage(text)}\n`)
 const print = (text: string) => process.stdout.write(`${printableMessage(text)}\n`)
 const printJson = (value: object) => process.stdout.write(`${printableJson(value)}\n`)
 
@@ -115,7 +117,7 @@ async function copy(
     ? selectPrefixes(chosenPrefixes(flags.prefix))
     : selectByDefault(await retrying(io, [store], () => store.stats('settings')))
   if (!flags.prefix && listedPrefixesOf(selection).length === 0) {
-    const advice = 'set the prefixes of your sessions with store config keep, or give --prefix'
+    const advice = 'set the prefixes of your sessions with raftcached config keep, or give --prefix'
     throw new StoreError(
       'invalid',
       `the store keeps no keys, so there is nothing to copy: ${advice}`,
@@ -249,7 +251,7 @@ function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
   )
   // The default depends on the port, which changes during a move.
   const data = ['--data', shellWord(defaultDirectory(serverName(textOf(found.flags[1] ?? ''))))]
-  const command = [withCommandName('store serve'), ...flags, ...data].join(' ')
+  const command = ['raftcached serve', ...flags, ...data].join(' ')
   if (json) {
     const { items, bytes, limitBytes, evictionCount: evictions } = found
     const prefixes = rows.map(({ known, ...row }) => {

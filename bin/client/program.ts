@@ -35,22 +35,23 @@ import { checkWatchTarget, runWatch, WATCH_HELP, type WatchFlags } from './watch
 const HAS_RAW = ['get', 'read', 'iget']
 
 export function clientProgram(): Command {
-  const program = createProgram('client')
+  const program = createProgram('raftcached client')
     .showHelpAfterError(HELP_HINT)
     .description('Reads and writes keys of a raftcached cluster, found through its load balancer.')
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? EXIT.done : EXIT.usage))
     .addHelpText(
       'after',
       `
-Without a command it opens a prompt, or runs the lines of standard input: client prompt --help.
+Without a command it opens a prompt, or runs the lines of standard input. See
+raftcached client prompt --help.
 
 ${PUT_GET_HELP}
 
 ${EXIT_HELP}
 
 Examples:
-  client set greeting "hello world"
-  client`,
+  raftcached client set greeting "hello world"
+  raftcached client`,
     )
 
   addFlags(program.command('prompt', { isDefault: true }))
@@ -73,9 +74,9 @@ severe failure, or 0 if there was none.
 ${PUT_GET_HELP}
 
 Examples:
-  client
-  client prompt --lb lb1.example:5002
-  printf 'write k "two words"\\nread k\\n' | client`,
+  raftcached client
+  raftcached client prompt --lb lb1.example:5002
+  printf 'write k "two words"\\nread k\\n' | raftcached client`,
     )
     .action((flags: ClientFlags & PutGetFlags, command: Command) =>
       run(flags, async () => {
@@ -84,8 +85,8 @@ Examples:
           const isCommand = command.parent?.commands.some((each) => each.name() === unknown)
           throw new UsageError(
             isCommand
-              ? `put flags after the command, as in: client ${unknown} --server HOST:PORT`
-              : `no such command: ${unknown}; see client --help`,
+              ? `put flags after the command, as in: raftcached client ${unknown} --server HOST:PORT`
+              : `no such command: ${unknown}; see raftcached client --help`,
           )
         }
         const isJson = flags.json === true
@@ -98,7 +99,7 @@ Examples:
             return runScript(session, { input: openInput(), output, errors }, isJson)
           }
           const history = new History(historyPath(process.env), (text) =>
-            process.stderr.write(`client: ${printableMessage(text)}\n`),
+            process.stderr.write(`raftcached client: ${printableMessage(text)}\n`),
           )
           await runPrompt(session, history, isJson)
           return EXIT.done
@@ -151,10 +152,10 @@ Examples:
       'copy from running memcached servers',
       parseMemcached,
     )
-    .option('--dry-run', 'only report what they hold, and which options of store serve fit')
+    .option('--dry-run', 'only report what they hold, and which options of raftcached serve fit')
   addFlags(addCopyFlags(importing))
     .description(
-      'import items from a JSON Lines file, as written by client export, or from memcached',
+      'import items from a JSON Lines file, as written by raftcached client export, or from memcached',
     )
     .addHelpText(
       'after',
@@ -177,9 +178,9 @@ has such keys. It never overwrites or revives a key that the application has cha
 Run the same command in the same directory to resume.
 
 Examples:
-  client import ./items.jsonl
-  client import --from-memcached 127.0.0.1:11211 --dry-run
-  client import --from-memcached 127.0.0.1:11211 --follow --server 127.0.0.1:11311`,
+  raftcached client import ./items.jsonl
+  raftcached client import --from-memcached 127.0.0.1:11211 --dry-run
+  raftcached client import --from-memcached 127.0.0.1:11211 --follow --server 127.0.0.1:11311`,
     )
     .action((given: string | undefined, flags: CopyFlags) =>
       run(flags, () => {
@@ -200,7 +201,7 @@ Examples:
     .addHelpText(
       'after',
       `
-Saves a backup to <file>.backup, as store backup does, converts it, and removes it. If the
+Saves a backup to <file>.backup, as raftcached backup does, converts it, and removes it. If the
 export is interrupted after the backup is complete, the same command resumes from that backup;
 otherwise it starts over. CAS uniques are not exported.
 
@@ -208,9 +209,9 @@ When exporting to standard output, the backup is kept in the temporary directory
 and the summary is printed to standard error.
 
 Examples:
-  client export ./items.jsonl
-  client export - | gzip > items.jsonl.gz
-  client export --to-memcached 127.0.0.1:11211 --replace --follow`,
+  raftcached client export ./items.jsonl
+  raftcached client export - | gzip > items.jsonl.gz
+  raftcached client export --to-memcached 127.0.0.1:11211 --replace --follow`,
     )
     .action((given: string | undefined, flags: CopyFlags & { force?: boolean }) =>
       run(flags, () => {
@@ -246,7 +247,10 @@ function addCommand(program: Command, word: ClientCommand): void {
   }
   command
     .description(word.help)
-    .addHelpText('after', ['', ...notes, `Example:\n  client ${word.example}`].join('\n'))
+    .addHelpText(
+      'after',
+      ['', ...notes, `Example:\n  raftcached client ${word.example}`].join('\n'),
+    )
     .action((...given: unknown[]) => {
       const flags = given.at(-2) as ClientFlags & SingleFlags
       const words = given.slice(0, -2).flat() as (string | undefined)[]
@@ -263,7 +267,7 @@ function addDelete(program: Command, word: ClientCommand): void {
     .description('remove a key, or all keys with a prefix')
     .option('--prefix <prefix>', 'remove all keys with this prefix', onlyPrefix)
     .option('--dry-run', 'with --prefix: print the keys instead of removing them')
-    .addHelpText('after', `${DELETE_PREFIX_HELP}\n\nExample:\n  client ${word.example}`)
+    .addHelpText('after', `${DELETE_PREFIX_HELP}\n\nExample:\n  raftcached client ${word.example}`)
     .action((key: string | undefined, flags: ClientFlags & DeleteFlags) =>
       run(flags, () => {
         checkDeleteTarget(key, flags)
@@ -280,7 +284,7 @@ function addDelete(program: Command, word: ClientCommand): void {
 function exitOnOutputError(): void {
   process.stdout.on('error', ({ code }: NodeJS.ErrnoException) => {
     if (code === 'EPIPE') process.exit() // the reader is done, as with `| head`
-    process.stderr.write(`client: standard output can't be written (${code})\n`)
+    process.stderr.write(`raftcached client: standard output can't be written (${code})\n`)
     // This says nothing about the request, so it has its own exit status, unless the request's is
     // more severe.
     process.exit(moreSevere(Number(process.exitCode ?? EXIT.done), EXIT.file))
@@ -296,7 +300,7 @@ async function run(flags: ClientFlags, command: () => Promise<number>): Promise<
   } catch (error) {
     const message = explain(error)
     if (flags.json) process.stdout.write(`${printableJson(errorJson(error, message))}\n`)
-    else process.stderr.write(`client: ${message}\n`)
+    else process.stderr.write(`raftcached client: ${message}\n`)
     process.exitCode = exitStatusOf(error)
   }
 }

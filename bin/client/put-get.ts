@@ -1,6 +1,7 @@
 /**
- * `client --put KEY --val VALUE` and `client --get KEY`, for compatibility with stores that have a
- * manager and storage nodes. Replies name the leader of the key's shard, such as `server3`.
+ * `raftcached client --put KEY --val VALUE` and `raftcached client --get KEY`, for compatibility
+ * with stores that have a manager and storage nodes. Replies name the leader of the key's shard,
+ * such as `server3`.
  */
 import { shardOf } from '../../src/client/placing.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
@@ -17,8 +18,8 @@ export interface PutGetFlags {
 
 export const PUT_GET_HELP = `\
 With --put or --get it stores or reads one key, and names a server:
-  client --put key1 --val value1    prints OK, server3
-  client --get key1                 prints key1, value1, server3
+  raftcached client --put key1 --val value1    prints OK, server3
+  raftcached client --get key1                 prints key1, value1, server3
 The server is the leader of the key's shard; server3 is the third cluster member in port
 order. If no leader is known at that moment, the name is omitted.`
 

@@ -52,7 +52,7 @@ export async function runScript(
       const warning = warnings < WARNINGS_MAX && invisibleWarning(line)
       if (warning) {
         const end = ++warnings === WARNINGS_MAX ? '; further such lines are not reported' : ''
-        errors.write(`client: line ${number}: ${warning}${end}\n`)
+        errors.write(`raftcached client: line ${number}: ${warning}${end}\n`)
       }
       const replies = await session.run(line)
       if (replies === null) break
@@ -73,7 +73,7 @@ export async function runScript(
   if (failures > 0) {
     const what = failures === 1 ? '1 command failed' : `${failures} commands failed, the first`
     const end = isStopped ? '; what follows was not run' : ''
-    errors.write(`client: ${what} on ${firstFailure}${end}\n`)
+    errors.write(`raftcached client: ${what} on ${firstFailure}${end}\n`)
   }
   return status
 }

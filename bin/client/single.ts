@@ -31,7 +31,7 @@ export async function runSingle(
   for (const reply of replies) {
     if (flags.json) process.stdout.write(`${printableJson(reply.json)}\n`)
     else if (reply.isDone) process.stdout.write(outputOf(reply, flags.raw === true))
-    else process.stderr.write(`client: ${reply.text}\n`)
+    else process.stderr.write(`raftcached client: ${reply.text}\n`)
   }
   return replies.every(({ isDone }) => isDone) ? EXIT.done : EXIT.no
 }

@@ -1,4 +1,7 @@
-/** Runs `client import` and `client export`, and shows their progress and results. */
+/**
+ * Runs `raftcached client import` and `raftcached client export`, and shows their progress and
+ * results.
+ */
 
 import { join } from 'node:path'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
@@ -23,7 +26,8 @@ import { withTemporaryDirectory } from '../lib/temporary-directory.ts'
 import type { CliContext } from './commands.ts'
 import { EXIT, UsageError } from './outcome.ts'
 
-const note = (text: string) => process.stderr.write(`client: ${printableMessage(text)}\n`)
+const note = (text: string) =>
+  process.stderr.write(`raftcached client: ${printableMessage(text)}\n`)
 
 /** @returns the exit status. */
 export async function runImport(

@@ -1,4 +1,6 @@
-/** Runs `client watch`, which prints one line for each change until it is interrupted. */
+/**
+ * Runs `raftcached client watch`, which prints one line for each change until it is interrupted.
+ */
 import type { Client, WatchEvent, WatchOptions } from '../../src/client/api.ts'
 import { keyBytes } from '../../src/client/key-strings.ts'
 import { decodeUtf8 } from '../../src/protocol/latin1.ts'
@@ -25,13 +27,13 @@ If the watch has been out of sync for --timeout (default: 5000 ms), it prints "s
 keeps trying. It prints "synced" when it has caught up.
 
 Examples:
-  client watch greeting
-  client watch --prefix services/ --json`
+  raftcached client watch greeting
+  raftcached client watch --prefix services/ --json`
 
 /** @throws UsageError unless there is either a key or a prefix. */
 export function checkWatchTarget(key: string | undefined, { prefix }: WatchFlags): void {
   if ((key === undefined) === (prefix === undefined)) {
-    throw new UsageError('watch takes either a key or --prefix; see client watch --help')
+    throw new UsageError('watch takes either a key or --prefix; see raftcached client watch --help')
   }
   assertIntact(key ?? prefix ?? '')
 }

@@ -70,12 +70,12 @@ export function typedClusterFlags(command: Command): string {
   return words.join(' ')
 }
 
-/** A path names the Unix socket of `store serve -s`. */
+/** A path names the Unix socket of `raftcached serve -s`. */
 export function parseServer(text: string): Address {
   return text.includes('/') ? socketAddress(text.replace(/^unix:/, '')) : parseAddress(text)
 }
 
-/** If no address is given and no local load balancer runs, uses a local `store serve`. */
+/** If no address is given and no local load balancer runs, uses a local `raftcached serve`. */
 export async function defaultToStandalone(command: Command): Promise<void> {
   const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
   if (['server', 'lb', 'lbip', 'lbport'].some(isGiven)) return

@@ -1,13 +1,12 @@
 /**
  * Builds command lines for hints that users can copy. They work in any directory, unlike
- * `npx client`, which would fetch a different package outside this project.
+ * `npx raftcached`, which would fetch a package outside this project.
  */
 
 import { realpathSync } from 'node:fs'
 import { delimiter, dirname, extname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { shellWord } from '../../src/protocol/words.ts'
-import { isCombinedCommand } from './command-name.ts'
 
 /** How this process was started. */
 export interface Start {
@@ -20,6 +19,7 @@ export interface Start {
   readonly node: string
 }
 
+const NAME = 'raftcached'
 const OWN_PATH = fileURLToPath(import.meta.url)
 
 function thisStart(): Start {
@@ -31,28 +31,19 @@ function thisStart(): Start {
   }
 }
 
-/** The file that runs `store` commands in a child process, under the name that the user typed. */
-export function storePath(): string {
-  return programPath(isCombinedCommand() ? 'raftcached' : 'store', thisStart())
+/** The file that runs `raftcached`, for example in a child process. */
+export function programPath({ directory }: Start = thisStart()): string {
+  return join(directory, NAME + extname(OWN_PATH))
 }
 
-function programPath(name: string, { directory }: Start): string {
-  return join(directory, name + extname(OWN_PATH))
-}
-
-/** The shortest command line that runs the program from a shell. */
-export function commandLineOf(name: 'store' | 'client', start: Start = thisStart()): string {
+/** The shortest command line that runs `raftcached` from a shell. */
+export function programCommand(start: Start = thisStart()): string {
   const path = start.path.filter(isOfUser)
   const launcher = launcherOf(start)
-  if (launcher !== null) {
-    const command = isSame(firstIn(path, 'raftcached'), launcher)
-      ? 'raftcached'
-      : shellWord(launcher)
-    return name === 'store' ? command : `${command} client`
-  }
-  const program = programPath(name, start)
-  if (isSame(firstIn(path, name), program)) return name
-  const beside = join(dirname(start.argv1), name)
+  const program = launcher ?? programPath(start)
+  if (isSame(firstIn(path, NAME), program)) return NAME
+  if (launcher !== null) return shellWord(launcher)
+  const beside = join(dirname(start.argv1), NAME)
   if (isSame(beside, program)) return shellWord(beside)
   const node = isSame(firstIn(path, 'node'), start.node) ? 'node' : shellWord(start.node)
   return `${node} ${shellWord(program)}`
@@ -61,7 +52,7 @@ export function commandLineOf(name: 'store' | 'client', start: Start = thisStart
 /** The only command of the .deb and the tarball; null in other installations. */
 function launcherOf({ directory, node }: Start): string | null {
   const root = dirname(dirname(directory))
-  return isSame(join(root, 'libexec', 'node'), node) ? join(root, 'bin', 'raftcached') : null
+  return isSame(join(root, 'libexec', 'node'), node) ? join(root, 'bin', NAME) : null
 }
 
 /** Whether a directory is in the user's own PATH, and was not added by npm or npx. */
@@ -87,7 +78,9 @@ function realPath(file: string): string | null {
   }
 }
 
-/** The `store moved` command line for a data directory. It works from any working directory. */
+/**
+ * The `raftcached moved` command line for a data directory. It works from any working directory.
+ */
 export function moveCommandFor(directory: string): string {
-  return `${commandLineOf('store')} moved ${shellWord(resolve(directory))}`
+  return `${programCommand()} moved ${shellWord(resolve(directory))}`
 }

@@ -1,4 +1,4 @@
-/** Starts `store` commands as child processes, which stop when their parent exits. */
+/** Starts `raftcached` commands as child processes, which stop when their parent exits. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { environmentWithout } from './environment.ts'
 

@@ -1,4 +1,4 @@
-/** The output format that `store log` and `store keystore` share. */
+/** The output format that `raftcached log` and `raftcached keystore` share. */
 
 /** The part of the help that explains how keys and values are printed. */
 export const ESCAPES = `Keys and values are escaped so that each entry stays on one line: a backslash is \\\\, and

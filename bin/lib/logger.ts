@@ -1,6 +1,5 @@
 /** Creates the logger of a process that runs in the foreground. */
 import { type Logger, levels, pino } from 'pino'
-import { withCommandName } from './command-name.ts'
 import { LossyOutput } from './lossy-output.ts'
 import { createReadable } from './readable-log.ts'
 import { type LogLevel, withPriority } from './service-manager.ts'
@@ -13,9 +12,6 @@ export function createLogger(name: string, isVerbose = false): Logger {
     name,
     base: { name },
     timestamp: () => `,"time":"${new Date().toISOString()}"`,
-    serializers: {
-      msg: (text: unknown) => (typeof text === 'string' ? withCommandName(text) : text),
-    },
   }
   const output = new LossyOutput(2, (lost) => {
     log.warn({ lost }, `log lines dropped because the output was blocked: ${lost}`)

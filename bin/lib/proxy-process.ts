@@ -1,11 +1,11 @@
 /**
- * Runs `store proxy` beside a load balancer. It has a process of its own, so that its load cannot
- * delay the load balancer's failure detector.
+ * Runs `raftcached proxy` beside a load balancer. It has a process of its own, so that its load
+ * cannot delay the load balancer's failure detector.
  */
 import { addressText, isWildcardAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
 import { STARTED, Supervisor } from '../store/up/supervisor.ts'
-import { storePath } from './command-line.ts'
+import { programPath } from './command-line.ts'
 import type { SecurityFlags } from './credentials/security.ts'
 import { argumentsOf, forkMember } from './fork-member.ts'
 import { io } from './io.ts'
@@ -47,7 +47,7 @@ export function withProxy(
     const supervisor = new Supervisor([proxy], {
       io,
       fork: (args) =>
-        forkMember(storePath(), args, false).on('message', (message) => {
+        forkMember(programPath(), args, false).on('message', (message) => {
           if (message !== STARTED) return
           supervisor.becomeReady()
           resolve({ stop })

@@ -82,7 +82,7 @@ export function addClientsFlags(command: Command, socketHelp: string): Command {
   return addConnectionFlags(command, socketHelp)
     .option(
       '--auth-file <path>',
-      'require clients to log in: a file of user:password lines, or one written by store passwd',
+      'require clients to log in: a file of user:password lines, or one written by raftcached passwd',
     )
     .option(...ALLOW_ANONYMOUS)
     .option(...CLOSE_WHEN_ISOLATED)

@@ -2,7 +2,6 @@
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
 import { type Command, Option } from 'commander'
-import { withCommandName } from './command-name.ts'
 import { settingsExitStatus } from './launch.ts'
 import { LossyOutput } from './lossy-output.ts'
 
@@ -29,7 +28,7 @@ export function withPriority(level: LogLevel, lines: string): string {
 
 /** Reports an error without blocking on standard error. */
 export function printError(text: string): void {
-  new LossyOutput(2).write(withPriority('error', withCommandName(text)))
+  new LossyOutput(2).write(withPriority('error', text))
 }
 
 /** Adds `--sysexits`, and applies it to errors in the command's flags and variables. */

@@ -138,7 +138,7 @@ interface Stoppable {
 }
 
 /**
- * Starts a service, and stops it gracefully on a signal or when its parent (`store up`) exits.
+ * Starts a service, and stops it gracefully on a signal or when its parent (`raftcached up`) exits.
  * A signal during startup exits immediately, which is safe because startup tolerates crashes.
  */
 export async function runUntilStopped<T extends Stoppable>(

@@ -1,4 +1,4 @@
-/** How commands reach a standalone server (`store serve`), which has no load balancer. */
+/** How commands reach a standalone server (`raftcached serve`), which has no load balancer. */
 import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { ask } from '../../src/client/balancer-client.ts'

@@ -1,5 +1,5 @@
 /**
- * Renders the output of `store status`, as shown in docs/reference/status.md. Pure.
+ * Renders the output of `raftcached status`, as shown in docs/reference/status.md. Pure.
  *
  * No line is wider than the screen: text wraps, and long addresses are truncated on the left. Text
  * from the network is escaped, so that it can neither end a line nor control the terminal.
@@ -31,7 +31,6 @@ import { settingNamed } from '../../src/protocol/cluster/settings.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable, printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
-import { withCommandName } from './command-name.ts'
 import { topicBlocks } from './single-server-screen.ts'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
@@ -375,7 +374,7 @@ function asCell(cell: Cell | string): Cell {
  * @param mark The prefix of the first line.
  */
 export function wrapped(given: string, columns: number, mark = ''): string[] {
-  const text = printable(Buffer.from(withCommandName(given)))
+  const text = printable(Buffer.from(given))
   const lines: string[] = []
   let line = mark
   let isBegun = false

@@ -1,6 +1,4 @@
 /** Runs `raftcached`: `store`, or `client` if that is the first argument. */
-import type { Command } from 'commander'
-import { renameCommandsIn, useCombinedCommand, withCommandName } from '../lib/command-name.ts'
 
 /** The combined help of both programs. It must fit on a screen of 80 by 24 characters. */
 const OVERVIEW = `\
@@ -29,40 +27,16 @@ Use it:
   -h, --help              print help; for one command: raftcached up --help
 `
 
-/** Replaces the program's name in its help and error messages with the name that was typed. */
-function renameTo(name: string, program: Command): void {
-  const words = program.commands.flatMap((each) => [each.name(), ...each.aliases()]).join('|')
-  const own = new RegExp(
-    `\\b${program.name()}(?= (?:${words})\\b| \\[| --)|(?<=^ {2}|\\| )${program.name()}$`,
-    'gm',
-  )
-  const rename = (text: string) => withCommandName(text.replace(own, name))
-  for (const command of [program, ...program.commands]) {
-    command.configureOutput({
-      writeOut: (text) => process.stdout.write(rename(text)),
-      writeErr: (text) => process.stderr.write(rename(text)),
-    })
-  }
-}
-
-/** The commands whose standard output has advice, and no stored keys or values. */
-const ADVISING = ['serve', 'takeover', 'status', 'shards', 'keygen', 'moved', 'recover', 'verify']
-
 const typed = process.argv.slice(2)
-useCombinedCommand()
-renameCommandsIn(process.stderr)
-if (ADVISING.includes(typed[0] ?? '')) renameCommandsIn(process.stdout)
 const clientAt = typed[0] === 'help' ? 1 : 0
 if (typed[clientAt] === 'client') {
   const program = (await import('../client/program.ts')).clientProgram()
-  renameTo('raftcached client', program)
   await program.parseAsync(typed.toSpliced(clientAt, 1), { from: 'user' })
 } else {
   const { ignoreOutputErrors } = await import('../lib/output.ts')
   const { runStore, storeProgram } = await import('../store/program.ts')
   ignoreOutputErrors()
   const program = await storeProgram(typed[0])
-  renameTo('raftcached', program)
   program.helpInformation = () => OVERVIEW
   await runStore(program)
 }

@@ -38,7 +38,7 @@ export function register(program: Command): void {
     .option('--shards <count>', 'number of shards in a new cluster (default: 1)', parseShards)
     .option(
       '--proxy <port>',
-      'also run store proxy on this port, in a child process; 0 for none',
+      'also run raftcached proxy on this port, in a child process; 0 for none',
       parseHttpPort,
     )
     .option('--single-copy', 'create the cluster with a replication factor of 1: no failover')
@@ -54,13 +54,13 @@ export function register(program: Command): void {
       BALANCER_CONNECTIONS_MAX,
     )
     .addOption(
-      new Option('--unused-data-ports <ports>', 'set by store up')
+      new Option('--unused-data-ports <ports>', 'set by raftcached up')
         .argParser((ports) => ports.split(',').map((port) => parsePort(port)))
         .hideHelp(),
     )
-    .addHelpText('after', '\nExample:\n  store addlb --cip 0.0.0.0 --sip 0.0.0.0')
+    .addHelpText('after', '\nExample:\n  raftcached addlb --cip 0.0.0.0 --sip 0.0.0.0')
     .action((flags: AddlbFlags) =>
-      runService('store addlb', async () => {
+      runService('raftcached addlb', async () => {
         const { options, http } = await prepareService(`lb-${flags.cport}`, flags)
         const { logger, directory, client } = options
         const server = { host: flags.sip, port: flags.sport }

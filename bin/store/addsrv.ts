@@ -102,10 +102,10 @@ export function register(program: Command): void {
     )
     .addHelpText(
       'after',
-      '\nExample:\n  store addsrv --cport 7002 --sport 6002 --lb lb1.example:5001,lb2.example:5001',
+      '\nExample:\n  raftcached addsrv --cport 7002 --sport 6002 --lb lb1.example:5001,lb2.example:5001',
     )
     .action((flags: ServerFlags) =>
-      runService('store addsrv', async () => {
+      runService('raftcached addsrv', async () => {
         const { cip, sip, authFile, socket, socketMode } = flags
         const { options, http } = await prepareService(`srv-${flags.cport}`, flags)
         const { logger, directory, client } = options

@@ -1,4 +1,6 @@
-/** `store config`: shows and changes cluster-wide settings, which each shard stores in its log. */
+/**
+ * `raftcached config`: shows and changes cluster-wide settings, which each shard stores in its log.
+ */
 
 import { Argument, type Command, Option } from 'commander'
 import { askAllLeaders, changeAllShards, withEndMarker } from '../../src/admin/ask-leader.ts'
@@ -61,19 +63,19 @@ ${SETTINGS.flatMap(helpOf).join('\n')}
 Without --add or --remove, the prefixes replace the whole list. Changing a list deletes no item.
 
 Examples:
-  store config item-size 4m
-  store config reads lease
-  store config keep session: lock:
-  store config keep --add cart:
-  store config evict all
-  store config cache-mode on
-  store config when-full evict`,
+  raftcached config item-size 4m
+  raftcached config reads lease
+  raftcached config keep session: lock:
+  raftcached config keep --add cart:
+  raftcached config evict all
+  raftcached config cache-mode on
+  raftcached config when-full evict`,
     )
     .action(async (setting: string | undefined, values: string[], flags: ConfigFlags) => {
       const isListChange = LIST_NAMES.some((name) => name === setting) && values.length > 0
       if ((flags.add || flags.remove) && !isListChange) {
         throw new Error(
-          '--add and --remove need a list and prefixes, as in store config keep --add session:',
+          '--add and --remove need a list and prefixes, as in raftcached config keep --add session:',
         )
       }
       const cluster = await clusterOf(io, flags)

@@ -12,10 +12,10 @@ export function register(program: Command): void {
       `
 Members send with the first key in the file, accept all of its keys, and reload it on change.
 To rotate keys, complete each step on all machines: add the new key, move it to the first line,
-and remove the old key. store status shows when all members have completed a step.
+and remove the old key. raftcached status shows when all members have completed a step.
 
 Example:
-  store keygen /etc/raftcached/cluster.key`,
+  raftcached keygen /etc/raftcached/cluster.key`,
     )
     .action(async (path: string) => {
       process.stdout.write(`${printableMessage(await addKey(io, path))}\n`)

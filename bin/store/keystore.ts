@@ -1,4 +1,4 @@
-/** `store keystore`: prints a snapshot or a backup, one line for each item. */
+/** `raftcached keystore`: prints a snapshot or a backup, one line for each item. */
 import type { Command } from 'commander'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
 import { printable, printableKey, printableMessage } from '../../src/protocol/printable.ts'
@@ -26,15 +26,15 @@ export function register(program: Command): void {
       'after',
       `
 Items are printed in file order, which differs between servers: sort them before comparing.
-A snapshot (the keystore file) reflects the log up to one entry, which store verify prints.
+A snapshot (the keystore file) reflects the log up to one entry, which raftcached verify prints.
 
 ${ESCAPES}
 
 This command is read-only. It works on a running server's directory, and on a copy.
 
 Examples:
-  store keystore ./data/srv-7001 | grep '^user:'
-  diff <(store keystore ./data/srv-7001 | sort) <(store keystore ./data/srv-7002 | sort)`,
+  raftcached keystore ./data/srv-7001 | grep '^user:'
+  diff <(raftcached keystore ./data/srv-7001 | sort) <(raftcached keystore ./data/srv-7002 | sort)`,
     )
     .action((path: string, flags: { full?: boolean }) => printKeystore(path, flags.full === true))
 }
@@ -60,13 +60,13 @@ function printKeystore(named: string, isFull: boolean): Promise<void> {
       (await readKeystore(disk, `${groupDirectory}/${KEYSTORE}`, onItem)) === null
     ) {
       throw new Error(
-        `${path} holds no keystore file; a server writes one periodically: use store log to see the writes`,
+        `${path} holds no keystore file; a server writes one periodically: use raftcached log to see the writes`,
       )
     }
     if ((await disk.list(groupDirectory)).includes(SNAPSHOT)) {
       const what = 'it may be newer, and a start uses the newer one'
       const where = printableMessage(`${groupDirectory}/${SNAPSHOT}`)
-      process.stderr.write(`store keystore: ${where} is there too: ${what}\n`)
+      process.stderr.write(`raftcached keystore: ${where} is there too: ${what}\n`)
     }
   })
 }

@@ -1,4 +1,4 @@
-/** `store log`: prints a server's log, one line for each write. */
+/** `raftcached log`: prints a server's log, one line for each write. */
 import type { Command } from 'commander'
 import { type Disk, sleep } from '../../src/io/io.ts'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
@@ -35,9 +35,9 @@ ${ESCAPES}
 This command is read-only. It works on a running server's directory, and on a copy.
 
 Examples:
-  store log ./data/srv-7001 | tail
-  store log --follow ./data/srv-7001 | grep greeting
-  diff <(store log ./data/srv-7001) <(store log ./data/srv-7002)`,
+  raftcached log ./data/srv-7001 | tail
+  raftcached log --follow ./data/srv-7001 | grep greeting
+  diff <(raftcached log ./data/srv-7001) <(raftcached log ./data/srv-7002)`,
     )
     .action((directory: string, flags: LogFlags) => printLog(directory, flags))
 }
@@ -79,11 +79,11 @@ function printLog(directory: string, flags: LogFlags): Promise<void> {
       await log.close()
     }
     const [damage] = log.findings.filter(({ kind }) => kind === 'damage')
-    if (damage) throw new Error(`${describeFinding(damage)}; run store verify for details`)
+    if (damage) throw new Error(`${describeFinding(damage)}; run raftcached verify for details`)
     if (log.beginning) {
       const { index } = log.beginning.base
       process.stderr.write(
-        `store log: the log starts at entry ${index + 1}; for earlier writes, print the snapshot with store keystore\n`,
+        `raftcached log: the log starts at entry ${index + 1}; for earlier writes, print the snapshot with raftcached keystore\n`,
       )
     }
     if (flags.follow) await followLog(disk, logDirectory, log, out, flags)
@@ -98,7 +98,7 @@ async function followLog(
   out: Output,
   flags: LogFlags,
 ): Promise<void> {
-  const say = (what: string) => process.stderr.write(`store log: ${what}\n`)
+  const say = (what: string) => process.stderr.write(`raftcached log: ${what}\n`)
   const follower = new LogFollower(disk, logDirectory, clusterId ?? '', position, {
     onEntry(entry) {
       for (const line of entryLines(entry, flags)) out.line(line)

@@ -3,4 +3,5 @@ import { ignoreOutputErrors } from '../lib/output.ts'
 import { runStore, storeProgram } from './program.ts'
 
 ignoreOutputErrors()
-await runStore(await storeProgram(process.argv[2]))
+const program = await storeProgram(process.argv[2])
+await runStore(program.name('store'))

@@ -1,4 +1,4 @@
-/** `store moved`: confirms that a relocated data directory is its server's only one in use. */
+/** `raftcached moved`: confirms that a relocated data directory is its server's only one in use. */
 import type { Command } from 'commander'
 import { confirmMoved } from '../../src/server/relocation/moved.ts'
 import { io } from '../lib/io.ts'
@@ -17,7 +17,7 @@ Warning: do not confirm an out-of-date copy. Writes that the original acknowledg
 copy was made can be lost. If in doubt, start the server with an empty data directory instead.
 
 Example:
-  store moved ./data/srv-7001`,
+  raftcached moved ./data/srv-7001`,
     )
     .action((directory: string) => confirmMove(directory))
 }

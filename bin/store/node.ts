@@ -60,11 +60,11 @@ other ports derive from its HTTP port. With 8080, memcached clients use 7080, pe
 the load balancer uses 5080 and 4080.
 
 Examples:
-  store node --socket-address 10.10.0.2:8080 --view 10.10.0.2:8080,10.10.0.3:8080 --shard-count 1
-  SOCKET_ADDRESS=10.10.0.2:8080 VIEW=10.10.0.2:8080,10.10.0.3:8080 SHARD_COUNT=1 store node`,
+  raftcached node --socket-address 10.10.0.2:8080 --view 10.10.0.2:8080,10.10.0.3:8080 --shard-count 1
+  SOCKET_ADDRESS=10.10.0.2:8080 VIEW=10.10.0.2:8080,10.10.0.3:8080 SHARD_COUNT=1 raftcached node`,
     )
     .action((flags: NodeFlags) =>
-      runService('store node', async () => {
+      runService('raftcached node', async () => {
         const plan = nodePlanOf(flags.socketAddress, flags.view, flags.shardCount)
         const address = addressText(flags.socketAddress)
         const name = `node-${address.replace(/[^\w.-]+/g, '-')}`

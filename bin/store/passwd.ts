@@ -1,4 +1,4 @@
-/** `store passwd`: creates a user's line for the auth file, with a hashed password. */
+/** `raftcached passwd`: creates a user's line for the auth file, with a hashed password. */
 
 import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
@@ -34,8 +34,8 @@ user:password lines is converted to the format with roles, and its users become 
 reload the file automatically. --right is an alias for --role.
 
 Examples:
-  store passwd ops /etc/raftcached/users --role admin
-  store passwd shop /etc/raftcached/users --prefix sessions/ < password.txt`,
+  raftcached passwd ops /etc/raftcached/users --role admin
+  raftcached passwd shop /etc/raftcached/users --prefix sessions/ < password.txt`,
     )
     .action(async (user: string, path: string | undefined, flags: PasswdFlags) => {
       const text = await passwd(user, path, flags)

@@ -1,4 +1,4 @@
-/** Builds the `store` program. Subcommands are loaded on demand, so that each starts quickly. */
+/** Builds every command but `client`. They are loaded on demand, so that each starts quickly. */
 import type { Command } from 'commander'
 import { createProgram, HELP_HINT } from '../lib/environment.ts'
 import { reportFailure } from '../lib/errors.ts'
@@ -35,7 +35,7 @@ const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): 
 
 /** @param word The first command-line argument. Without it, the program has every subcommand. */
 export async function storeProgram(word = ''): Promise<Command> {
-  const program = createProgram('store')
+  const program = createProgram('raftcached')
     .showHelpAfterError(HELP_HINT)
     .description('A durable, replicated key-value store that any memcached client can use.')
   if (word === '--version' || word === '-V') return program
@@ -47,5 +47,5 @@ export async function storeProgram(word = ''): Promise<Command> {
 }
 
 export async function runStore(program: Command): Promise<void> {
-  await program.parseAsync().catch((error) => reportFailure(`store ${program.args[0]}`, error))
+  await program.parseAsync().catch((error) => reportFailure(`raftcached ${program.args[0]}`, error))
 }

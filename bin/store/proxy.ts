@@ -66,7 +66,7 @@ export function register(program: Command): void {
     .option('--upstream-tls-cert <path>', 'client certificate, if the cluster requires one')
     .option('--upstream-tls-key <path>', 'private key for --upstream-tls-cert')
     .option('--verbose', 'log debug messages')
-    .addOption(new Option('--member-tls', 'set by store addlb and store up').hideHelp())
+    .addOption(new Option('--member-tls', 'set by raftcached addlb and raftcached up').hideHelp())
     .addHelpText(
       'after',
       `
@@ -75,12 +75,12 @@ When a server fails, they notice only a pause: each write is applied once, and i
 It also accepts clients on the sockets that systemd passes to it.
 
 Examples:
-  store proxy --lb lb1.example:5002,lb2.example:5002
-  store proxy --lb lb1.example:5002 --socket /run/raftcached/proxy.sock --socket-mode 770`,
+  raftcached proxy --lb lb1.example:5002,lb2.example:5002
+  raftcached proxy --lb lb1.example:5002 --socket /run/raftcached/proxy.sock --socket-mode 770`,
     )
     .action((flags: ProxyFlags) => {
       const isGiven = (name: string) => command.getOptionValueSource(name) !== 'default'
-      return runService('store proxy', () => run(flags, isGiven('cip') || isGiven('cport')))
+      return runService('raftcached proxy', () => run(flags, isGiven('cip') || isGiven('cport')))
     })
 }
 

@@ -1,4 +1,6 @@
-/** `store recover`: explains the effects of recovering from quorum loss; `--force` performs it. */
+/**
+ * `raftcached recover`: explains the effects of recovering from quorum loss; `--force` performs it.
+ */
 
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
@@ -34,8 +36,8 @@ export function register(program: Command): void {
       'after',
       `
 Examples:
-  store recover --data ./data/srv-7001 --force
-  store recover --lost 1 --data ./data/srv-7004 --force`,
+  raftcached recover --data ./data/srv-7001 --force
+  raftcached recover --lost 1 --data ./data/srv-7004 --force`,
     )
     .action(async (flags: ClusterFlags & { data: string; lost?: string; force?: boolean }) => {
       const { data, lost, force = false } = flags
@@ -86,7 +88,7 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
     `Done. Start this server with the same --data, then another one with an empty directory:`,
     'writes are accepted again once there are two. The previous data is kept beside the new data.',
     'With a token, it accepts writes at once: add machines with raftcached invite and join.',
-    ...(recovery.wasAlone ? ['store serve needs no second server.'] : []),
+    ...(recovery.wasAlone ? ['raftcached serve needs no second server.'] : []),
   )
   process.stdout.write(`${lines.join('\n')}\n`)
 }
@@ -112,9 +114,9 @@ function printSalvage(losses: Losses, directory: string, isForced: boolean): voi
     itemCount &&
       `Lost: ${counted(itemCount, 'item')} in damaged parts of the snapshot, unless the log writes them again.`,
     entryCount !== 0 &&
-      `Lost: the writes in ${entryCount ?? 'all'} of the log's entries, from after ${new Date(afterMs).toISOString()}. OLD VALUES AND DELETED KEYS MAY RETURN, so a logout may be undone. To rule that out, run client flush --all after the start.`,
+      `Lost: the writes in ${entryCount ?? 'all'} of the log's entries, from after ${new Date(afterMs).toISOString()}. OLD VALUES AND DELETED KEYS MAY RETURN, so a logout may be undone. To rule that out, run raftcached client flush --all after the start.`,
     droppedCount && `Dropped: ${counted(droppedCount, 'item')} that may be outdated.`,
-    hasLostSettings && 'Lost: the settings. Apply those of store config again.',
+    hasLostSettings && 'Lost: the settings. Apply those of raftcached config again.',
   ]
   const lines = effects.filter(Boolean).map((effect) => `  - ${effect}\n`)
   process.stdout.write(
@@ -125,7 +127,7 @@ function printSalvage(losses: Losses, directory: string, isForced: boolean): voi
       'nothing was changed; put a good copy of the damaged file back, or add --force to do it',
     )
   process.stdout.write(
-    'Done. Start store serve with the same --data; store addsrv needs a second server.\nThe previous data is kept beside the new data.\n',
+    'Done. Start raftcached serve with the same --data; raftcached addsrv needs a second server.\nThe previous data is kept beside the new data.\n',
   )
 }
 
@@ -152,6 +154,6 @@ async function recoverShard(
   const more = isSingle ? '' : ', then others with empty directories'
   const settings = lost.settings
     ? 'The shard has the settings of the other shards.'
-    : 'No server has reported its settings: apply those of store config again, before any flush.'
+    : 'No server has reported its settings: apply those of raftcached config again, before any flush.'
   process.stdout.write(`Done. Start a server with the same --data${more}.\n${settings}\n`)
 }

@@ -1,4 +1,6 @@
-/** `store remove`: asks the shard's leader to remove a server, and retries until the timeout. */
+/**
+ * `raftcached remove`: asks the shard's leader to remove a server, and retries until the timeout.
+ */
 import type { Command } from 'commander'
 import { changeShardOf } from '../../src/admin/ask-leader.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
@@ -18,7 +20,7 @@ export function register(program: Command): void {
     .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
     .addHelpText(
       'after',
-      '\nFor a server that failed and was removed automatically, it clears the problem serverLost.\n\nExample:\n  store remove 4e1b20c7',
+      '\nFor a server that failed and was removed automatically, it clears the problem serverLost.\n\nExample:\n  raftcached remove 4e1b20c7',
     )
     .action(async (id: string, flags: ClusterFlags & { timeout: number }) =>
       removeServer(await clusterOf(io, flags), id, flags.timeout),
@@ -44,6 +46,6 @@ async function shardThatLost(cluster: ClusterAccess, id: string): Promise<number
   const found = observedShards(observation).find((shard) => {
     return lostServersOf(shard, observation).some((server) => server.id === id)
   })
-  if (!found) throw new Error(`no server ${id} is known: see store status for the ids`)
+  if (!found) throw new Error(`no server ${id} is known: see raftcached status for the ids`)
   return found.shard ?? 0
 }

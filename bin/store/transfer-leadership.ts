@@ -13,7 +13,7 @@ export function register(program: Command): void {
     .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
     .addHelpText(
       'after',
-      '\nExamples:\n  store transfer-leadership\n  store transfer-leadership 4e1b20c7',
+      '\nExamples:\n  raftcached transfer-leadership\n  raftcached transfer-leadership 4e1b20c7',
     )
     .action(async (id: string | undefined, flags: ClusterFlags & { timeout: number }) => {
       const cluster = await clusterOf(io, flags)

@@ -1,4 +1,4 @@
-/** `store usage`: shows what is stored, by key prefix. */
+/** `raftcached usage`: shows what is stored, by key prefix. */
 import type { Command } from 'commander'
 import { shortSizeText } from '../../src/admin/format.ts'
 import { type ClusterUsage, fetchUsage } from '../../src/admin/usage.ts'
@@ -18,13 +18,13 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
-A prefix is the part of a key before its first ID, or a longer prefix of store config keep or
+A prefix is the part of a key before its first ID, or a longer prefix of raftcached config keep or
 evict. Items that are never evicted are "kept". A shard with more than 10,000 items is sampled,
 its long items by their sizes.
 
 Examples:
-  store usage
-  store usage --json | jq '.prefixes[] | select(.isKept | not) | .prefix'`,
+  raftcached usage
+  raftcached usage --json | jq '.prefixes[] | select(.isKept | not) | .prefix'`,
     )
     .action(async (flags: ClusterFlags & { json?: boolean }) => {
       const usage = await fetchUsage(await clusterOf(io, flags))

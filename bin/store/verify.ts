@@ -1,4 +1,6 @@
-/** `store verify`: checks a server's files, and prints a line for each file and each problem. */
+/**
+ * `raftcached verify`: checks a server's files, and prints a line for each file and each problem.
+ */
 import type { Command } from 'commander'
 import type { Disk } from '../../src/io/io.ts'
 import { readOnlyDisk } from '../../src/io/read-only-disk.ts'
@@ -30,8 +32,8 @@ the command again or make a new copy.
 With - as the path, it verifies a backup on standard input.
 
 Examples:
-  store verify ./data/srv-7001
-  gunzip < backup.gz | store verify -`,
+  raftcached verify ./data/srv-7001
+  gunzip < backup.gz | raftcached verify -`,
     )
     .action((path: string) => verifyPath(path))
 }

@@ -51,7 +51,7 @@ tests:
           - exp_labels: { severity: critical, cluster: main }
             exp_annotations:
               summary: 'Cluster main has no leader: all requests fail'
-              description: '`store status` shows which servers to start.'
+              description: '`raftcached status` shows which servers to start.'
       - { alertname: RaftcachedNoServer, eval_time: 55m }
       - alertname: RaftcachedFewVoters
         eval_time: 20m
@@ -79,7 +79,7 @@ tests:
           - exp_labels: { severity: critical, cluster: main, shard: 1 }
             exp_annotations:
               summary: 'No load balancer can reach a leader of shard 1 of cluster main'
-              description: 'Requests for its keys fail, unless the servers can reach a leader. `store shards` shows why.'
+              description: 'Requests for its keys fail, unless the servers can reach a leader. `raftcached shards` shows why.'
 
   - name: a problem that the diagnosis names
     interval: 1m
@@ -94,7 +94,7 @@ tests:
           - exp_labels: { severity: warning, cluster: main, code: certificateExpiring }
             exp_annotations:
               summary: 'Cluster main has the problem certificateExpiring'
-              description: '`store status` has the details; docs/reference/status.md lists the codes.'
+              description: '`raftcached status` has the details; docs/reference/status.md lists the codes.'
 
   - name: what runs out
     interval: 1m
@@ -126,7 +126,7 @@ tests:
           - exp_labels: { severity: warning, cluster: main, instance: a }
             exp_annotations:
               summary: 'Kept items use 100% of the memory limit of server a'
-              description: 'At the limit, writes are rejected or kept items are evicted, as `store config when-full` says. Raise --memory-limit on all servers.'
+              description: 'At the limit, writes are rejected or kept items are evicted, as `raftcached config when-full` says. Raise --memory-limit on all servers.'
       - alertname: RaftcachedDiskLow
         eval_time: 10m
         exp_alerts:
@@ -148,7 +148,7 @@ tests:
           - exp_labels: { severity: warning, cluster: main, reason: no_leader }
             exp_annotations:
               summary: 'Cluster main rejects 1 requests per second: no_leader'
-              description: 'The error replies give the reason, and `store status` shows the problem.'
+              description: 'The error replies give the reason, and `raftcached status` shows the problem.'
       - alertname: RaftcachedConnections
         eval_time: 10m
         exp_alerts:
@@ -233,7 +233,7 @@ tests:
           - exp_labels: { severity: warning, cluster: main }
             exp_annotations:
               summary: 'The last good backup of cluster main is 1d 2h 10m 0s old'
-              description: 'Check the job that runs `store backup`, and read its log.'
+              description: 'Check the job that runs `raftcached backup`, and read its log.'
 
   - name: a server that cannot join, and proxies that fail
     interval: 1m
@@ -260,7 +260,7 @@ tests:
           - exp_labels: { severity: warning, cluster: main }
             exp_annotations:
               summary: 'A running server cannot join cluster main'
-              description: '`store status` names the server and the reason.'
+              description: '`raftcached status` names the server and the reason.'
       - alertname: RaftcachedProxyDown
         eval_time: 15m
         exp_alerts:

@@ -10,7 +10,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Cluster {{ $labels.cluster }} has no leader: all requests fail'
-          description: '`store status` shows which servers to start.'
+          description: '`raftcached status` shows which servers to start.'
 
       - alert: RaftcachedShardNoLeader
         expr: max by (cluster, shard) (raftcached_balancer_shard_has_leader) == 0
@@ -18,7 +18,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'No load balancer can reach a leader of shard {{ $labels.shard }} of cluster {{ $labels.cluster }}'
-          description: 'Requests for its keys fail, unless the servers can reach a leader. `store shards` shows why.'
+          description: 'Requests for its keys fail, unless the servers can reach a leader. `raftcached shards` shows why.'
 
       # Covers what the other rules do not: lost servers, certificates, migrations, and shards
       # that cannot reach each other.
@@ -27,7 +27,7 @@ groups:
         for: 5m
         annotations:
           summary: 'Cluster {{ $labels.cluster }} has the problem {{ $labels.code }}'
-          description: '`store status` has the details; docs/reference/status.md lists the codes.'
+          description: '`raftcached status` has the details; docs/reference/status.md lists the codes.'
 
       - alert: RaftcachedNoServer
         expr: max by (cluster) (up{job="raftcached"}) == 0
@@ -60,7 +60,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'A running server cannot join cluster {{ $labels.cluster }}'
-          description: '`store status` names the server and the reason.'
+          description: '`raftcached status` names the server and the reason.'
 
       - alert: RaftcachedMemberSilent
         expr: raftcached_member_up == 0
@@ -100,7 +100,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Kept items use {{ $value | humanizePercentage }} of the memory limit of server {{ $labels.instance }}'
-          description: 'At the limit, writes are rejected or kept items are evicted, as `store config when-full` says. Raise --memory-limit on all servers.'
+          description: 'At the limit, writes are rejected or kept items are evicted, as `raftcached config when-full` says. Raise --memory-limit on all servers.'
 
       - alert: RaftcachedKeptEvictions
         expr: max by (cluster) (increase(raftcached_kept_evictions_total[1h])) > 0
@@ -134,7 +134,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Cluster {{ $labels.cluster }} rejects {{ $value | humanize }} requests per second: {{ $labels.reason }}'
-          description: 'The error replies give the reason, and `store status` shows the problem.'
+          description: 'The error replies give the reason, and `raftcached status` shows the problem.'
 
       - alert: RaftcachedSlowDisk
         expr: >-
@@ -161,7 +161,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The last good backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old'
-          description: 'Check the job that runs `store backup`, and read its log.'
+          description: 'Check the job that runs `raftcached backup`, and read its log.'
 
       - alert: RaftcachedVersions
         expr: count by (cluster) (count by (cluster, version) (raftcached_build_info{job="raftcached"})) > 1

@@ -1,7 +1,7 @@
 # Three servers, a load balancer and a proxy on one machine. In this folder:
 #
 #     docker compose up --detach --build
-#     docker compose exec lb store status
+#     docker compose exec lb raftcached status
 #
 # Memcached clients connect to the proxy, at port 11211 (HTTP: 12211).
 # The load balancer has the ports 5002 and 8000 (HTTP), the servers 7001 to 7003 and 8001 to 8003
@@ -13,7 +13,7 @@
 x-container: &container
   image: raftcached
   # Also restarts after a reboot. To remove a server, stop its container first, and
-  # then use `store remove`: otherwise it rejoins.
+  # then use `raftcached remove`: otherwise it rejoins.
   restart: unless-stopped
   # A server writes a snapshot on shutdown.
   stop_grace_period: 5m

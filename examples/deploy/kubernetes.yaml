@@ -5,7 +5,7 @@
 #
 # The pods wait for the Secret with the cluster key:
 #
-#     store keygen cluster.key
+#     raftcached keygen cluster.key
 #     kubectl create secret generic raftcached-cluster-key --from-file=cluster.key
 #
 # If your cluster's DNS domain is not cluster.local, replace it in each --http-host flag.

@@ -18,7 +18,7 @@ scrape_configs:
       - targets: ['10.0.0.9:8000']
         labels: { cluster: main }
 
-  # Every proxy: those of store proxy, store addlb --proxy and store up. Remove the job if there is none.
+  # Every proxy: those of raftcached proxy, raftcached addlb --proxy and raftcached up. Remove the job if there is none.
   - job_name: raftcached-proxy
     static_configs:
       - targets: ['10.0.0.9:12211']

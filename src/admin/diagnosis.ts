@@ -1,7 +1,7 @@
 /**
  * The one place that decides what is wrong with a cluster: an observation in, problems out. Pure.
  *
- * `store status`, `/v1/status`, the web page, the log and the metrics only present the result.
+ * `raftcached status`, `/v1/status`, the web page, the log and the metrics only present the result.
  * To add a problem, define it in problems.ts. If a server reports a condition with the same code
  * (protocol/cluster/conditions.ts), nothing else is needed; otherwise add a rule here.
  */

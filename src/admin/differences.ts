@@ -88,7 +88,7 @@ function unmatchedKeep({ samples }: Observation, shards: readonly ObservedShard[
     .filter((prefix) => others.every((list) => list.includes(prefix)))
     .map(
       (prefix) =>
-        `the keep prefix ${describeList([prefix])} matches no key, while items are being evicted: compare it with store usage`,
+        `the keep prefix ${describeList([prefix])} matches no key, while items are being evicted: compare it with raftcached usage`,
     )
 }
 

@@ -1,5 +1,5 @@
 /**
- * Finds out what `store recover --lost` needs to know about a shard that has no server left.
+ * Finds out what `raftcached recover --lost` needs to know about a shard that has no server left.
  *
  * The surviving servers are the source: a load balancer that was replaced may know nothing of that
  * shard, or only its group from before an earlier recovery.
@@ -108,12 +108,12 @@ function whyUnknown(
   if (failure !== null)
     return `shard ${name} is not known, and a server was not reached: ${failure}`
   if (statuses.some(({ shards = [] }) => shards.length > 1)) {
-    return `no shard ${name} is known: start the servers of the other shards; store shards lists the shards`
+    return `no shard ${name} is known: start the servers of the other shards; raftcached shards lists the shards`
   }
   if (statuses.some(({ cluster }) => cluster !== null)) {
-    return 'the cluster has one shard: if no server is left, use store restore'
+    return 'the cluster has one shard: if no server is left, use raftcached restore'
   }
-  return 'no server with data has registered: start the servers of the other shards, or use store restore if none is left'
+  return 'no server with data has registered: start the servers of the other shards, or use raftcached restore if none is left'
 }
 
 /** The id of a running server that has data of the group, or of a recovery of it. */

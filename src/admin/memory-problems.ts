@@ -15,7 +15,7 @@ const KEPT_WARNING_SHARE = 0.7
 
 const EVICT_KEPT: Details = {
   advice: 'Raise --memory-limit (-m), or let the least used kept items be evicted.',
-  commands: ['store config when-full evict'],
+  commands: ['raftcached config when-full evict'],
 }
 
 export function memoryProblems(

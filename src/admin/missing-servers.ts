@@ -28,7 +28,7 @@ export function lostServersOf(
 export function lostServerProblems(observed: ObservedShard, observation: Observation): Problem[] {
   return lostServersOf(observed, observation).map(({ id, cip, cport, removedMsAgo }) => {
     const name = `server ${id}, ${addressText({ host: cip, port: cport })},`
-    const text = `${name} failed and was removed ${describeAgo(removedMsAgo)}: start it again, replace it, or confirm with "store remove ${id}"`
+    const text = `${name} failed and was removed ${describeAgo(removedMsAgo)}: start it again, replace it, or confirm with "raftcached remove ${id}"`
     return problem('serverLost', text, { server: id, shard: observed.shard })
   })
 }

@@ -1,4 +1,4 @@
-/** Assembles `store status --json` and `/v1/status`; see docs/reference/status.md. Pure. */
+/** Assembles `raftcached status --json` and `/v1/status`; see docs/reference/status.md. Pure. */
 import type { HashRange } from '../protocol/cluster/hash-ranges.ts'
 import { rangeOf, withoutShard } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ReadMode, ShardStatus } from '../protocol/cluster/status.ts'

@@ -1,4 +1,4 @@
-/** Describes cluster keys and dropped peer traffic for `store status`. Pure. */
+/** Describes cluster keys and dropped peer traffic for `raftcached status`. Pure. */
 
 import { addressText } from '../io/io.ts'
 import {

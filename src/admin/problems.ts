@@ -27,9 +27,9 @@ export interface Problem {
 /** `summary` and `impact` may contain the placeholders `{server}`, `{shard}` and `{keys}`. */
 interface Definition extends Pick<Problem, 'kind' | 'severity' | 'summary' | 'advice'> {
   readonly impact?: string
-  /** Whether `store status --wait` waits until the problem clears. */
+  /** Whether `raftcached status --wait` waits until the problem clears. */
   readonly blocksRestart?: boolean
-  /** Whether it leaves the exit status of `store status --check` alone. */
+  /** Whether it leaves the exit status of `raftcached status --check` alone. */
   readonly isAdvisory?: boolean
 }
 
@@ -57,12 +57,12 @@ const DEFINITIONS = {
   noCluster: {
     ...LEADERLESS,
     summary: 'There is no cluster yet',
-    advice: 'Start its servers with store addsrv.',
+    advice: 'Start its servers with raftcached addsrv.',
   },
   dataMissing: {
     ...LEADERLESS,
     summary: 'No running server{shard} has the data',
-    advice: 'Start the servers that have it, including every one that store restore created.',
+    advice: 'Start the servers that have it, including every one that raftcached restore created.',
   },
   noQuorum: { ...LEADERLESS, summary: 'Too few voters{shard} answer', advice: START_SERVERS },
   noLeader: { ...LEADERLESS, summary: 'No server{shard} leads', advice: AWAIT_ELECTION },
@@ -77,7 +77,7 @@ const DEFINITIONS = {
     summary: 'The data directory is gone, and the only copy of the data is in memory',
     impact: 'reads and backups continue, writes are refused',
     advice:
-      'Put the directory back. Otherwise, do not stop the server yet. Run store backup, then store restore into a new directory, and restart store serve with that directory as --data.',
+      'Put the directory back. Otherwise, do not stop the server yet. Run raftcached backup, then raftcached restore into a new directory, and restart raftcached serve with that directory as --data.',
   },
   singleVoter: {
     ...OUTAGE,
@@ -118,7 +118,7 @@ const DEFINITIONS = {
   unusedData: {
     ...WARNING,
     summary: 'There is server data under another port',
-    advice: 'Restart store up with its previous --cport and --servers.',
+    advice: 'Restart raftcached up with its previous --cport and --servers.',
   },
   historyDiffers: {
     ...DEGRADED,
@@ -136,12 +136,12 @@ const DEFINITIONS = {
     ...DEGRADED,
     summary: 'The data is not replicated yet',
     advice:
-      'After raftcached invite, restart the server with --cluster. Otherwise start a load balancer with store addlb, and restart store serve with --join. Once store status --lb shows it as the leader, start two more servers, and wait until they catch up.',
+      'After raftcached invite, restart the server with --cluster. Otherwise start a load balancer with raftcached addlb, and restart raftcached serve with --join. Once raftcached status --lb shows it as the leader, start two more servers, and wait until they catch up.',
   },
   shardNotReady: {
     ...DEGRADED,
     summary: 'A shard has no keys, and is not ready for any',
-    advice: 'If it is new, start its servers; store shards shows what it waits for.',
+    advice: 'If it is new, start its servers; raftcached shards shows what it waits for.',
   },
   cutOff: {
     ...DEGRADED,
@@ -199,7 +199,7 @@ const DEFINITIONS = {
     ...WARNING,
     kind: 'silent',
     summary: '{server} failed and was removed',
-    advice: 'Start it again, replace it, or confirm its removal with store remove.',
+    advice: 'Start it again, replace it, or confirm its removal with raftcached remove.',
   },
   serverNotJoined: {
     ...WARNING,
@@ -226,7 +226,7 @@ const DEFINITIONS = {
   migrationStalled: {
     ...WARNING,
     summary: 'A migration is making no progress',
-    advice: 'store shards shows what it is waiting for.',
+    advice: 'raftcached shards shows what it is waiting for.',
   },
   backupFailed: {
     ...WARNING,
@@ -237,7 +237,7 @@ const DEFINITIONS = {
     ...WARNING,
     summary: 'A scheduled backup is overdue',
     advice:
-      'Check that store backup --every is running, and read its log. To retire the schedule, take one backup without --every.',
+      'Check that raftcached backup --every is running, and read its log. To retire the schedule, take one backup without --every.',
   },
   certificateExpiring: { ...WARNING, summary: 'A TLS certificate expires soon', advice: RENEW },
   balancerUnreachable: {

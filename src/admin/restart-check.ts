@@ -1,4 +1,4 @@
-/** Decides when `store status --wait` lets a rolling restart continue. Pure. */
+/** Decides when `raftcached status --wait` lets a rolling restart continue. Pure. */
 
 import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { diagnose } from './diagnosis.ts'

@@ -16,10 +16,10 @@ export async function transferLeadership(
 ): Promise<string> {
   const { shards } = await fetchShards(cluster)
   if (id === undefined && shards.length > 1) {
-    throw new RefusedError('each shard has a leader: name one, see store status for the ids')
+    throw new RefusedError('each shard has a leader: name one, see raftcached status for the ids')
   }
   const known = shards.find(({ members }) => id === undefined || members.includes(id))
-  if (!known) throw new RefusedError(`no server ${id} is known: see store status for the ids`)
+  if (!known) throw new RefusedError(`no server ${id} is known: see raftcached status for the ids`)
   const { shard, leader, whyNoLeader } = known
   if (leader === null) throw new RefusedError(`no leader: ${whyNoLeader}`)
   if (id !== undefined && id !== leader)

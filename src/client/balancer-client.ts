@@ -10,7 +10,7 @@ import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 /** The kind of process to query. Servers answer the same queries on their client port. */
 export type ProcessKind = 'load balancer' | 'server'
 
-/** The default port of `store serve`. */
+/** The default port of `raftcached serve`. */
 const SERVE_PORT = 11_211
 const TIMEOUT_MS = 3_000
 /** The last line of a reply; or, without waiting for one, the start of the request for TLS. */
@@ -47,8 +47,8 @@ export function query(
   const where = `${whom} ${addressText(address)}`
   const [start, port] =
     whom === 'server'
-      ? ['store addsrv', 7001]
-      : ['store addlb, or a local store with store up or store serve', 5002]
+      ? ['raftcached addsrv', 7001]
+      : ['raftcached addlb, or a local store with raftcached up or raftcached serve', 5002]
   /**
    * Load balancers and servers also have a peer port, which is easily confused with the client
    * port.
@@ -56,7 +56,7 @@ export function query(
   const portHint = `is that its port for clients (${port} by default)?`
   const startHint =
     whom === 'server' && address.port === SERVE_PORT
-      ? 'is it running? start one with: store serve'
+      ? 'is it running? start one with: raftcached serve'
       : `is it running, and ${portHint} start one with: ${start}`
   return new Promise((resolve, reject) => {
     const fail = (why: string, advice = '') =>

@@ -20,9 +20,12 @@ const INVALID: Meaning = ['invalid', 'change the call']
 const MEANINGS: Partial<Record<ErrorKind, Meaning>> = {
   sessionOver: UNKNOWN,
   unknown: UNKNOWN,
-  noMemory: ['noRoom', 'delete items, or raise --memory-limit on the leader (see store status)'],
+  noMemory: [
+    'noRoom',
+    'delete items, or raise --memory-limit on the leader (see raftcached status)',
+  ],
   noDisk: ['noRoom', 'free disk space on the servers'],
-  tooLarge: ['tooLarge', 'store less, or raise the limit: store config item-size'],
+  tooLarge: ['tooLarge', 'store less, or raise the limit: raftcached config item-size'],
   replyTooLarge: ['tooLarge', 'ask for fewer keys at once'],
   notNumber: ['notNumber', 'store a decimal number below 2^64 first'],
   unauthenticated: ['login', 'give a login'],

@@ -58,7 +58,8 @@ export async function withReachableMembers(
 
 function hostOf({ cip, sip }: MemberStatus, isSender: boolean, reply: QueryReply): string {
   const { asked, isLocal, localHost } = reply
-  // A server that advertises all addresses shares a machine with the sender, as under `store up`.
+  // A server that advertises all addresses shares a machine with the sender, as under
+  // `raftcached up`.
   if (isWildcardAddress(cip)) return asked.host
   if (!isLoopback(cip) || isLocal || (localHost && sip === localHost)) return cip
   // The peer address tells which machine the loopback address belongs to.

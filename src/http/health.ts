@@ -40,7 +40,7 @@ export function answerReady(call: HttpCall, why: string | null): void {
   else call.fail('notRead', why)
 }
 
-/** @param observe Returns what `store status --json` prints. */
+/** @param observe Returns what `raftcached status --json` prints. */
 export function statusRoute(observe: (call: HttpCall) => Promise<unknown>): HttpRoute {
   return {
     method: 'GET',

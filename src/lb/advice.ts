@@ -12,7 +12,7 @@ import type { Incarnation } from './duplicate-servers.ts'
 
 /** How to compare two clusters' data. A mistake may have bootstrapped or recovered the wrong one. */
 const COMPARE =
-  '"store status --server HOST:PORT" shows the cluster and the item count of a running server, and "store log DIR" the latest writes in a data directory'
+  '"raftcached status --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory'
 
 interface Facts {
   readonly cluster: string
@@ -49,12 +49,12 @@ export function adviceOnData(facts: Facts, isSharded: boolean): string {
 
 /** What to do when no server has a shard's data, while other shards have theirs. */
 export function adviceOnShard(shard: number): string {
-  return `no server with its data has registered: start its servers; only if all of their data is lost, give up its items with "store recover --lost ${shard}"`
+  return `no server with its data has registered: start its servers; only if all of their data is lost, give up its items with "raftcached recover --lost ${shard}"`
 }
 
 /** What to do when some servers have the cluster's data, but have had no leader for a while. */
 export function adviceOnLeader(facts: Facts): string {
-  return `${describeForeignServers(facts)}; start the servers that are missing, and if the data of most voters is lost see "store recover --help"`
+  return `${describeForeignServers(facts)}; start the servers that are missing, and if the data of most voters is lost see "raftcached recover --help"`
 }
 
 /** A message suffix that lists servers of other clusters; empty if there are none. */
@@ -90,7 +90,7 @@ export function refusalOfForeign({ cluster, directory }: Report, ours: string): 
 }
 
 export function refusalOfDuplicate({ report, copyOf }: Incarnation): string {
-  return `server ${report.id} is already running at ${copyOf ? locationOf(copyOf) : '?'}: what is in ${report.directory ?? 'the data directory'} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory; keep the copy unless "store log DIR" shows that the running server has its latest writes`
+  return `server ${report.id} is already running at ${copyOf ? locationOf(copyOf) : '?'}: what is in ${report.directory ?? 'the data directory'} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory; keep the copy unless "raftcached log DIR" shows that the running server has its latest writes`
 }
 
 /** A process's address and data directory. */

@@ -299,7 +299,7 @@ export class Balancer {
     const has = count === 1 ? 'one shard' : `${count} shards`
     this.#options.logger.warn(
       {},
-      `--shards ${wanted} has no effect: this cluster has ${has}; store shards ${wanted} changes that`,
+      `--shards ${wanted} has no effect: this cluster has ${has}; raftcached shards ${wanted} changes that`,
     )
   }
 

@@ -280,7 +280,8 @@ export class ShardCoordinators {
       !leader &&
       bootstrap.claimedCluster === null &&
       nowMs - detector.leaderlessSinceMs > LEADERLESS_MS
-    // New servers wait for a shard that has lost all its servers: `store recover --lost` needs one.
+    // New servers wait for a shard that has lost all its servers: `raftcached recover --lost` needs
+    // one.
     return { servers, sizeMax: isDown && (hasMembers || joiner.was !== undefined) ? 0 : undefined }
   }
 

@@ -163,6 +163,6 @@ export interface Preview {
   readonly effects: readonly string[]
   /** Why the change is not possible now. */
   readonly obstacle: string | null
-  /** The equivalent `store` command. */
+  /** The equivalent `raftcached` command. */
   readonly command: string
 }

@@ -200,7 +200,7 @@ export class Member {
       io: options.io,
       logger: options.logger,
       directory: options.directory,
-      moveCommand: options.moveCommand ?? `store moved ${options.directory}`,
+      moveCommand: options.moveCommand ?? `raftcached moved ${options.directory}`,
       self: this.#self,
       life: this.#peers.life,
       protocol,

@@ -74,7 +74,9 @@ export interface ServerOptions {
   readonly tls?: ServerTls | undefined
   /** If absent, peer traffic is neither encrypted nor authenticated. */
   readonly keys?: ClusterKeys | undefined
-  /** The command with which an operator confirms a relocation. Defaults to `store moved DIR`. */
+  /**
+   * The command with which an operator confirms a relocation. Defaults to `raftcached moved DIR`.
+   */
   readonly moveCommand?: string
   /** Called when a client requests a shutdown. If absent, such requests are refused. */
   readonly onShutdown?: () => void

@@ -1,6 +1,6 @@
 /**
- * A standalone server (`store serve`): the only member of its cluster, with no peer port and no
- * load balancer. It acknowledges writes that are durable on its own disk.
+ * A standalone server (`raftcached serve`): the only member of its cluster, with no peer port and
+ * no load balancer. It acknowledges writes that are durable on its own disk.
  *
  * Being standalone is a mode of the process, and is not recorded. The directory is that of a new or
  * restored cluster with one member, so an ordinary server can start from it and accept more
@@ -51,7 +51,7 @@ import type { SheddingRules } from './snapshots/shedding.ts'
 const NOTHING_KEPT =
   'no key is kept, so every restart empties the store: name the prefixes of your sessions in --keep'
 const NOTHING_VOLATILE =
-  '--volatile-cache has no effect, because eviction is off: run store config evict all, and restart'
+  '--volatile-cache has no effect, because eviction is off: run raftcached config evict all, and restart'
 /** How many items one line of the log may remove at startup. */
 const REMOVED_AT_ONCE = 128
 const POLL_MS = 1
@@ -123,7 +123,7 @@ export function assertStandalone(
   }
   if (isAlone) return
   throw new SettingError(
-    `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: add --join, start it with store addsrv, or choose another --data`,
+    `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: add --join, start it with raftcached addsrv, or choose another --data`,
   )
 }
 

@@ -1,5 +1,5 @@
 /**
- * `client export`: writes all items of a cluster, as of one log index, as JSON Lines.
+ * `raftcached client export`: writes all items of a cluster, as of one log index, as JSON Lines.
  *
  * It takes a backup from a server and converts it. The backup stays next to the output until all
  * lines are written, so an interrupted export resumes with the same items; if the backup was

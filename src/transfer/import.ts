@@ -1,6 +1,6 @@
 /**
- * `client import`: stores the items of a file concurrently. The file has one item per line
- * (item-line.ts), or multi-line objects, or one array; "line" below then means an object.
+ * `raftcached client import`: stores the items of a file concurrently. The file has one item per
+ * line (item-line.ts), or multi-line objects, or one array; "line" below then means an object.
  *
  * Lines with the same key take effect in file order (sender.ts). A held lock is left alone.
  *

@@ -1,5 +1,6 @@
 /**
- * Converts items to lines of JSON and back, for `client export` and `client import`. Pure.
+ * Converts items to lines of JSON and back, for `raftcached client export` and
+ * `raftcached client import`. Pure.
  *
  *     {"key":"greeting","value":"hello","flags":0,"expiresAt":"2026-12-31T23:59:59.000Z"}
  *

@@ -64,7 +64,10 @@ function bomLength(start: Buffer): number {
 
 function tooLong(number: number): LineError {
   const why = `it has more than ${IMPORT_LINE_BYTES_MAX} bytes, and no value needs that many`
-  return new LineError(number, `${why}: check that the file was written by client export`)
+  return new LineError(
+    number,
+    `${why}: check that the file was written by raftcached client export`,
+  )
 }
 
 /** @throws LineError if a line is too long. */

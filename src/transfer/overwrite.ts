@@ -1,5 +1,6 @@
 /**
- * Overwrites a key unless it is a held lock, for `client import` and `store restore --live`.
+ * Overwrites a key unless it is a held lock, for `raftcached client import` and
+ * `raftcached restore --live`.
  *
  * No command does that in one step. `add` and `cas` make the write depend on the item that was
  * inspected, so a lock that is acquired meanwhile survives too.
@@ -17,7 +18,7 @@ export type TransferClient = Pick<Client, 'add' | 'cas' | 'get' | 'replace' | 's
 /** After this many lost races, the key is taken for a busy value such as a counter, and replaced. */
 const CONFLICTS_MAX = 10
 const ATTEMPTS_MAX = 100
-/** The value of a lock of the library or of `client lock`. */
+/** The value of a lock of the library or of `raftcached client lock`. */
 const HOLDER = /^[0-9a-f]{24}$/
 
 export interface Occupant {

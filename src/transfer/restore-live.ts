@@ -1,5 +1,5 @@
 /**
- * Copies items from a backup into a running cluster (`store restore --live`).
+ * Copies items from a backup into a running cluster (`raftcached restore --live`).
  *
  * The file is read twice: its checksum is at the end, and nothing may be stored before that is
  * verified. An existing key is left alone by `add`, so a concurrent write always wins.
@@ -178,7 +178,7 @@ class Selection {
     ]
     if (missing.length === 0) return
     throw new Error(
-      `${path} has ${missing.join(' and ')}, so nothing was restored: store keystore lists its keys`,
+      `${path} has ${missing.join(' and ')}, so nothing was restored: raftcached keystore lists its keys`,
     )
   }
 }

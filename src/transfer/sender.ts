@@ -1,5 +1,6 @@
 /**
- * Sends one request per item concurrently, for `client import` and `store restore --live`.
+ * Sends one request per item concurrently, for `raftcached client import` and
+ * `raftcached restore --live`.
  *
  * Requests for the same key take effect in order. While the cluster has no leader, a request is
  * retried for RETRY_MS, so it must be idempotent. But an attempt with an unknown outcome may still
@@ -122,7 +123,8 @@ export class Sender {
         ? `${IN_DOUBT_MAX} lines were sent again`
         : `${where} has the same key and was sent again`
     const why = 'after an attempt with an unknown outcome, which may still take effect'
-    const advice = 'when store status shows no unresponsive server, run the same command to resume'
+    const advice =
+      'when raftcached status shows no unresponsive server, run the same command to resume'
     throw new StoreError('unknown', `not set: ${what} ${why}: ${advice}`)
   }
 

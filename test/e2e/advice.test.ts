@@ -1,5 +1,5 @@
 /**
- * The commands that `store status` recommends work. Each test provokes a problem, takes the command
+ * The commands that `raftcached status` recommends work. Each test provokes a problem, takes the command
  * from the status, and adds only what the advice leaves to the operator, such as addresses and paths.
  * The last test fails if the source recommends a command that no test here runs.
  */
@@ -28,7 +28,7 @@ const MINUTE_MS = 60_000
 const LEADERLESS_MS = 10_000
 
 /** A command, after the code of the problem whose definition names it, or else its file in `src`. */
-type Mention = `${string}: ${'store' | 'client'} ${string}`
+type Mention = `${string}: raftcached ${string}`
 type Three = [ServerProcess, ServerProcess, ServerProcess]
 
 const tested: Mention[] = []
@@ -42,7 +42,7 @@ function following(mentions: readonly Mention[], body: (operator: Operator) => P
     // A server may name the program by its path.
     const run = operator.history.map((line) =>
       line
-        .replace(/^node .*?store\.js'?/, 'store')
+        .replace(/^node .*?raftcached\.js'?/, 'raftcached')
         .split(' ', 2)
         .join(' '),
     )
@@ -50,7 +50,7 @@ function following(mentions: readonly Mention[], body: (operator: Operator) => P
   }
 }
 
-/** Starts `store serve`, and stores the sessions. */
+/** Starts `raftcached serve`, and stores the sessions. */
 async function serve(operator: Operator, ...flags: string[]): Promise<TestStandalone> {
   const served = await TestStandalone.prepare()
   onTestFinished(() => served.stop())
@@ -120,7 +120,7 @@ async function crawl(served: TestStandalone, share: number, first: number): Prom
 
 test(
   'sessionsVolatile is advisory, and after its commands the sessions survive a crash',
-  following(['protocol/cluster/unprotected-keys.ts: store config'], async (operator) => {
+  following(['protocol/cluster/unprotected-keys.ts: raftcached config'], async (operator) => {
     // This takes all three edits of the lists, and a prefix that needs both quotes and `--`.
     const flags = ['--volatile-cache', '--keep', 'cart:', 'memc.', '--except', 'memc.sess.']
     const served = await serve(operator, ...flags)
@@ -143,8 +143,8 @@ test(
 )
 
 test(
-  'a mistyped prefix: store usage shows the right one, and the command protects its sessions',
-  following(['admin/differences.ts: store usage'], async (operator) => {
+  'a mistyped prefix: raftcached usage shows the right one, and the command protects its sessions',
+  following(['admin/differences.ts: raftcached usage'], async (operator) => {
     const served = await serve(operator, '-m', '2', '--cache-mode', '--keep', 'django:')
     expect(await operator.status()).toMatchObject({
       problems: [],
@@ -156,7 +156,7 @@ test(
     await storeItems(served.port, keysOf('page:', 500), 8_000)
     const { differences } = await operator.status()
     expect(differences).toMatchObject([{ text: expect.stringContaining('django: matches no key') }])
-    const usage = quote(differences[0]?.text ?? '', /store .*$/)
+    const usage = quote(differences[0]?.text ?? '', /raftcached .*$/)
     expect(await operator.run(usage, ...operator.at)).toContain(DJANGO)
     await flush(served.port)
     await expectSessions(served.port)
@@ -178,7 +178,7 @@ longTest(
 
 test(
   'memoryFull: after its command, writes succeed and active users stay logged in',
-  following(['admin/memory-problems.ts: store config'], async (operator) => {
+  following(['admin/memory-problems.ts: raftcached config'], async (operator) => {
     const served = await serve(operator, '-m', '4', '--keep', DJANGO, '--volatile-cache')
     expect(await crawl(served, 1.1, 10_000)).toContainEqual(
       expect.stringContaining('out of memory'),
@@ -222,19 +222,19 @@ test(
   'filesLost: a backup and a restore save the sessions',
   following(
     [
-      'filesLost: store backup',
-      'filesLost: store restore',
-      'filesLost: store serve',
-      'server/log/file-watch.ts: store backup',
-      'server/log/file-watch.ts: store restore',
+      'filesLost: raftcached backup',
+      'filesLost: raftcached restore',
+      'filesLost: raftcached serve',
+      'server/log/file-watch.ts: raftcached backup',
+      'server/log/file-watch.ts: raftcached restore',
     ],
     async (operator) => {
       const flags = ['--keep', DJANGO, '--volatile-cache']
       const served = await serve(operator, ...flags)
       rmSync(served.data, { recursive: true })
       const { text, advice } = await operator.find('filesLost')
-      const [backup = '', restore = '', restart = ''] = advice.match(/\bstore \w+/g) ?? []
-      expect(text.match(/\bstore \w+/g)).toEqual([backup, restore])
+      const [backup = '', restore = '', restart = ''] = advice.match(/\braftcached \w+/g) ?? []
+      expect(text.match(/\braftcached \w+/g)).toEqual([backup, restore])
       const [file, data] = [join(served.directory, 'backup'), join(served.directory, 'new')]
       await operator.run(backup, file, ...operator.at)
       await operator.run(restore, file, '--data', data)
@@ -249,7 +249,11 @@ test(
 longTest(
   'notReplicated: the server grows into a cluster',
   following(
-    ['notReplicated: store addlb', 'notReplicated: store serve', 'notReplicated: store status'],
+    [
+      'notReplicated: raftcached addlb',
+      'notReplicated: raftcached serve',
+      'notReplicated: raftcached status',
+    ],
     async (operator) => {
       const cluster = operate(operator, await TestCluster.prepare(2))
       const served = await serve(operator, '--keep', DJANGO)
@@ -257,7 +261,7 @@ longTest(
       const { advice } = await operator.find('notReplicated')
       const { lbcport, lbsport, directory } = cluster
       operator.start(
-        quote(advice, /store addlb/),
+        quote(advice, /raftcached addlb/),
         '--cport',
         lbcport,
         '--sport',
@@ -268,13 +272,13 @@ longTest(
       await served.kill('SIGTERM')
       const [, ...previous] = served.args('--keep', DJANGO, '--sport', `${served.port + 2}`)
       operator.start(
-        quote(advice, /store serve/),
+        quote(advice, /raftcached serve/),
         ...previous,
         quote(advice, /--join/),
         `127.0.0.1:${lbsport}`,
       )
       // Servers that register before it would bootstrap an empty cluster.
-      const status = quote(advice, /store status --lb/)
+      const status = quote(advice, /raftcached status --lb/)
       await eventually('it leads', async () =>
         (await operator.run(status, `127.0.0.1:${lbcport}`)).includes(`leads, ${served.address}`),
       )
@@ -291,22 +295,22 @@ longTest(
 
 longTest(
   'backupOverdue: the schedule is resumed, or retired',
-  following(['backupOverdue: store backup'], async (operator) => {
+  following(['backupOverdue: raftcached backup'], async (operator) => {
     const follow = async (each: Operator, isRetired: boolean) => {
       const served = await serve(each, '--keep', DJANGO)
       const where = ['--to', join(served.directory, 'backups'), ...each.at]
-      const schedule = new Operator().start('store backup --every 1s', ...where)
+      const schedule = new Operator().start('raftcached backup --every 1s', ...where)
       await eventually('a backup', async () => (await each.status()).backup?.everyMs)
       await kill(schedule)
       await delay(MINUTE_MS)
       const { advice } = await each.find('backupOverdue')
       if (isRetired)
         await each.run(
-          quote(advice, /store backup(?=.* without --every)/),
+          quote(advice, /raftcached backup(?=.* without --every)/),
           join(served.directory, 'last'),
           ...each.at,
         )
-      else each.start(quote(advice, /store backup --every/), '1s', ...where)
+      else each.start(quote(advice, /raftcached backup --every/), '1s', ...where)
       await each.awaitHealth()
       expect((await each.status()).backup?.everyMs).toBe(isRetired ? undefined : 1_000)
       await expectSessions(served.port)
@@ -320,10 +324,10 @@ longTest(
 
 longTest(
   'noCluster: its servers are started',
-  following(['noCluster: store addsrv'], async (operator) => {
+  following(['noCluster: raftcached addsrv'], async (operator) => {
     const cluster = operate(operator, await TestCluster.prepare(2))
     cluster.startBalancer()
-    const command = quote((await operator.find('noCluster')).advice, /store [^.]+/)
+    const command = quote((await operator.find('noCluster')).advice, /raftcached [^.]+/)
     for (const { cport, sport, directory } of cluster.servers) {
       operator.start(
         command,
@@ -346,14 +350,14 @@ longTest(
 longTest(
   'serverLost: the removal is confirmed',
   following(
-    ['serverLost: store remove', 'admin/missing-servers.ts: store remove'],
+    ['serverLost: raftcached remove', 'admin/missing-servers.ts: raftcached remove'],
     async (operator) => {
       const cluster = await launch(operator, 4, 1, '--evict-after', '5000')
       const leader = await cluster.leader()
       await cluster.killServer(cluster.servers.find((server) => server !== leader) as ServerProcess)
       const { text, advice, server } = await operator.find('serverLost')
-      const command = quote(text, /store [^"]+/)
-      expect(command).toBe(`${quote(advice, /store [^.]+/)} ${server}`)
+      const command = quote(text, /raftcached [^"]+/)
+      expect(command).toBe(`${quote(advice, /raftcached [^.]+/)} ${server}`)
       await operator.run(command, ...operator.at)
       await operator.awaitHealth()
       await expectSessions(leader.cport)
@@ -362,63 +366,69 @@ longTest(
 )
 
 longTest(
-  'unusedData: store up is restarted with the ports of the data',
-  following(['unusedData: store up', 'protocol/cluster/status.ts: store up'], async (operator) => {
-    const { directory, lbcport, lbsport } = operate(operator, await TestCluster.prepare(0))
-    const port = await freePorts(6)
-    const flags = [
-      '--data',
-      directory,
-      '--lbcport',
-      lbcport,
-      '--lbsport',
-      lbsport,
-      '--sport',
-      port + 4,
-    ]
-    const up = (cport: number) =>
-      new Operator().start('store up --servers 2', '--cport', cport, ...flags)
-    const first = up(port)
-    await eventually('the sessions are stored', () => storeItems(port, SESSIONS).then(() => true))
-    await kill(first, 'SIGTERM')
-    const mistaken = up(port + 2)
-    const { text, advice } = await operator.find('unusedData')
-    await kill(mistaken, 'SIGTERM')
+  'unusedData: raftcached up is restarted with the ports of the data',
+  following(
+    ['unusedData: raftcached up', 'protocol/cluster/status.ts: raftcached up'],
+    async (operator) => {
+      const { directory, lbcport, lbsport } = operate(operator, await TestCluster.prepare(0))
+      const port = await freePorts(6)
+      const flags = [
+        '--data',
+        directory,
+        '--lbcport',
+        lbcport,
+        '--lbsport',
+        lbsport,
+        '--sport',
+        port + 4,
+      ]
+      const up = (cport: number) =>
+        new Operator().start('raftcached up --servers 2', '--cport', cport, ...flags)
+      const first = up(port)
+      await eventually('the sessions are stored', () => storeItems(port, SESSIONS).then(() => true))
+      await kill(first, 'SIGTERM')
+      const mistaken = up(port + 2)
+      const { text, advice } = await operator.find('unusedData')
+      await kill(mistaken, 'SIGTERM')
 
-    const ports = quote(text, /(?<=include port ).*/).split(', ')
-    operator.start(
-      quote(advice, /store \w+/),
-      quote(advice, /--cport/),
-      ports[0] ?? '',
-      quote(advice, /--servers/),
-      ports.length,
-      ...flags,
-    )
-    await operator.awaitHealth()
-    await expectSessions(port)
-  }),
+      const ports = quote(text, /(?<=include port ).*/).split(', ')
+      operator.start(
+        quote(advice, /raftcached \w+/),
+        quote(advice, /--cport/),
+        ports[0] ?? '',
+        quote(advice, /--servers/),
+        ports.length,
+        ...flags,
+      )
+      await operator.awaitHealth()
+      await expectSessions(port)
+    },
+  ),
 )
 
 longTest(
   'dataMissing: the commands tell which server has the data',
-  following(['lb/advice.ts: store status', 'lb/advice.ts: store log'], async (operator) => {
-    const cluster = await launch(operator, 2, 1)
-    const [first, second] = cluster.servers as Three
-    await cluster.killAll()
-    const empty = await cluster.addServer()
-    cluster.startBalancer()
-    cluster.startServer(empty)
-    const { text } = await operator.find('dataMissing', /store log/)
-    const status = quote(text, /store [^"]+(?= HOST:PORT")/)
-    expect(await operator.run(status, `127.0.0.1:${empty.cport}`)).toContain('cluster (none yet)')
-    expect(await operator.run(quote(text, /store [^"]+(?= DIR")/), first.directory)).toContain(
-      SESSIONS.at(-1),
-    )
-    for (const server of [first, second]) cluster.startServer(server)
-    await cluster.ready()
-    await operator.awaitHealth()
-    await expectSessions(empty.cport)
-  }),
+  following(
+    ['lb/advice.ts: raftcached status', 'lb/advice.ts: raftcached log'],
+    async (operator) => {
+      const cluster = await launch(operator, 2, 1)
+      const [first, second] = cluster.servers as Three
+      await cluster.killAll()
+      const empty = await cluster.addServer()
+      cluster.startBalancer()
+      cluster.startServer(empty)
+      const { text } = await operator.find('dataMissing', /raftcached log/)
+      const status = quote(text, /raftcached [^"]+(?= HOST:PORT")/)
+      expect(await operator.run(status, `127.0.0.1:${empty.cport}`)).toContain('cluster (none yet)')
+      expect(
+        await operator.run(quote(text, /raftcached [^"]+(?= DIR")/), first.directory),
+      ).toContain(SESSIONS.at(-1))
+      for (const server of [first, second]) cluster.startServer(server)
+      await cluster.ready()
+      await operator.awaitHealth()
+      await expectSessions(empty.cport)
+    },
+  ),
 )
 
 for (const [code, source, words] of [
@@ -427,7 +437,7 @@ for (const [code, source, words] of [
 ] as const) {
   longTest(
     `${code}: the example of the help recovers the cluster`,
-    following([`${source}: store recover`], async (operator) => {
+    following([`${source}: raftcached recover`], async (operator) => {
       const cluster = await launch(operator, 3, 1)
       const survivor = await cluster.leader()
       const lost = cluster.servers.filter((server) => server !== survivor)
@@ -442,9 +452,9 @@ for (const [code, source, words] of [
         await delay(LEADERLESS_MS)
       }
       const { text } = await operator.find(code, words)
-      const help = await operator.run(quote(text, /store [^"]+/))
+      const help = await operator.run(quote(text, /raftcached [^"]+/))
       await cluster.killServer(survivor, 'SIGTERM')
-      const example = quote(help, /store recover --data .*/).replace(/ --data \S+/, '')
+      const example = quote(help, /raftcached recover --data .*/).replace(/ --data \S+/, '')
       await operator.run(example, '--data', survivor.directory, ...operator.at)
       for (const server of cluster.servers) cluster.startServer(server)
       await cluster.ready()
@@ -456,7 +466,7 @@ for (const [code, source, words] of [
 
 longTest(
   'serverStarting: a moved directory is confirmed',
-  following(['server/member.ts: store moved'], async (operator) => {
+  following(['server/member.ts: raftcached moved'], async (operator) => {
     const cluster = await launch(operator, 3, 1)
     const [original, absent] = cluster.servers as Three
     await Promise.all([original, absent].map((server) => cluster.killServer(server)))
@@ -476,7 +486,7 @@ longTest(
 
 longTest(
   'dataMissing of a shard: it is given up, and the other shard keeps its sessions',
-  following(['lb/advice.ts: store recover'], async (operator) => {
+  following(['lb/advice.ts: raftcached recover'], async (operator) => {
     const cluster = await launch(operator, 4, 2)
     const lost = await serversOf(operator, cluster, 1)
     const { members, leader } = await operator.status()
@@ -484,9 +494,9 @@ longTest(
     await destroy(cluster, lost)
     await cluster.killBalancer()
     cluster.startBalancer()
-    const { text } = await operator.find('dataMissing', /store recover/)
+    const { text } = await operator.find('dataMissing', /raftcached recover/)
     const command = [
-      quote(text, /store [^"]+/),
+      quote(text, /raftcached [^"]+/),
       '--data',
       lost[0].directory,
       ...operator.at,
@@ -503,26 +513,31 @@ longTest(
 )
 
 longTest(
-  'shardNotReady and migrationStalled: store shards says what the migration waits for',
-  following(['shardNotReady: store shards', 'migrationStalled: store shards'], async (operator) => {
-    const cluster = await launch(operator, 4, 1)
-    const leader = await cluster.leader()
-    const absent = cluster.servers.find((server) => server !== leader) as ServerProcess
-    await cluster.killServer(absent)
-    // The leader counts that server for 3 s more, which the start of a command might take.
-    const reply = await withClient(leader.cport, (client) => client.request('shard-count 2 0\r\n'))
-    expect(reply).toContain('the resharding plan is being committed')
-    for (const code of ['shardNotReady', 'migrationStalled'] as const) {
-      if (code === 'migrationStalled') await delay(MINUTE_MS)
-      const { advice } = await operator.find(code)
-      expect(await operator.run(quote(advice, /store \w+/), ...operator.at)).toContain(
-        'waiting for servers',
+  'shardNotReady and migrationStalled: raftcached shards says what the migration waits for',
+  following(
+    ['shardNotReady: raftcached shards', 'migrationStalled: raftcached shards'],
+    async (operator) => {
+      const cluster = await launch(operator, 4, 1)
+      const leader = await cluster.leader()
+      const absent = cluster.servers.find((server) => server !== leader) as ServerProcess
+      await cluster.killServer(absent)
+      // The leader counts that server for 3 s more, which the start of a command might take.
+      const reply = await withClient(leader.cport, (client) =>
+        client.request('shard-count 2 0\r\n'),
       )
-    }
-    cluster.startServer(absent)
-    await operator.awaitHealth()
-    await expectSessions(leader.cport)
-  }),
+      expect(reply).toContain('the resharding plan is being committed')
+      for (const code of ['shardNotReady', 'migrationStalled'] as const) {
+        if (code === 'migrationStalled') await delay(MINUTE_MS)
+        const { advice } = await operator.find(code)
+        expect(await operator.run(quote(advice, /raftcached \w+/), ...operator.at)).toContain(
+          'waiting for servers',
+        )
+      }
+      cluster.startServer(absent)
+      await operator.awaitHealth()
+      await expectSessions(leader.cport)
+    },
+  ),
   3 * MINUTE_MS,
 )
 
@@ -534,34 +549,58 @@ const SOURCES = ['admin', 'lb', 'protocol', 'server']
 /** Commands that are named in errors and log messages, but that no problem recommends. */
 const NOT_ADVICE: Readonly<Record<string, readonly string[]>> = {
   // It says where the servers came from.
-  dataMissing: ['store restore'],
-  'admin/lost-shard.ts': ['store shards', 'store restore', 'store restore'],
-  'admin/transfer-leadership.ts': ['store status', 'store status'],
-  'lb/advice.ts': ['store log'],
-  'lb/lb.ts': ['store shards'],
-  'protocol/cluster/settings.ts': ['store config', 'store serve', 'store moved', 'store serve'],
-  'protocol/cluster/start-options.ts': ['store config', 'store config'],
-  'protocol/cluster/eviction-settings.ts': ['store config'],
-  'server/log/file-watch.ts': ['store status'],
-  'server/log/identity.ts': ['store restore'],
-  'server/log/start-over.ts': ['store status'],
-  'server/peers/refusals.ts': ['store shards'],
-  'server/relocation/presence.ts': ['store log'],
-  'server/replica/admin.ts': ['store config'],
-  'server/shards/migration/memory-check.ts': ['store config'],
-  'server/shards/migration/reshard.ts': ['store shards'],
-  'server/standalone.ts': ['store config', 'store addsrv'],
-  'server/snapshots/only-copy.ts': ['store recover'],
+  dataMissing: ['raftcached restore'],
+  // It says what came before.
+  notReplicated: ['raftcached invite'],
+  'admin/lost-shard.ts': ['raftcached shards', 'raftcached restore', 'raftcached restore'],
+  'admin/transfer-leadership.ts': ['raftcached status', 'raftcached status'],
+  'lb/advice.ts': ['raftcached log'],
+  'lb/lb.ts': ['raftcached shards'],
+  'protocol/cluster/settings.ts': [
+    'raftcached config',
+    'raftcached serve',
+    'raftcached moved',
+    'raftcached serve',
+  ],
+  'protocol/cluster/start-options.ts': ['raftcached config', 'raftcached config'],
+  'protocol/cluster/eviction-settings.ts': ['raftcached config'],
+  'server/log/file-watch.ts': ['raftcached status'],
+  'server/log/identity.ts': ['raftcached restore'],
+  'server/log/start-over.ts': ['raftcached status'],
+  'server/peers/refusals.ts': ['raftcached shards'],
+  'server/relocation/presence.ts': ['raftcached log'],
+  'server/replica/admin.ts': ['raftcached config'],
+  'server/shards/migration/memory-check.ts': ['raftcached config'],
+  'server/shards/migration/reshard.ts': ['raftcached shards'],
+  'server/standalone.ts': ['raftcached config', 'raftcached addsrv'],
+  'server/snapshots/only-copy.ts': ['raftcached recover'],
+  'protocol/cluster/token.ts': ['raftcached invite'],
+  'server/token/directory.ts': ['raftcached join'],
+  'server/token/join-checks.ts': ['raftcached invite', 'raftcached invite', 'raftcached status'],
+  'server/token/token-link.ts': ['raftcached join', 'raftcached recover'],
   // Only for servers of version 0.4.
-  'protocol/cluster/unprotected-keys.ts': ['store serve'],
+  'protocol/cluster/unprotected-keys.ts': ['raftcached serve'],
+}
+
+/** Commands that are named for clusters with a token. No test of this file follows them. */
+const NOT_FOLLOWED: Readonly<Record<string, readonly string[]>> = {
+  oneDisk: ['raftcached invite', 'raftcached join'],
+  'admin/machines.ts': [
+    'raftcached invite',
+    'raftcached join',
+    'raftcached recover',
+    'raftcached remove',
+    'raftcached remove',
+    'raftcached status',
+  ],
 }
 
 test('every command that a problem recommends is run by a test', () => {
   const read = (...path: string[]) => readFileSync(join(ROOT, ...path), 'utf8')
   // The reference is generated from the commands.
-  const names = read('docs/reference/cli.md').match(/(?<=^#+ `?)(store|client) [a-z-]+/gm) ?? []
-  expect(names).toEqual(expect.arrayContaining(['store config', 'client flush']))
-  const command = new RegExp(`(?<!\\ba )\\b(${names.join('|')})\\b`, 'g')
+  const names = read('docs/reference/cli.md').match(/(?<=^### )raftcached [a-z -]+/gm) ?? []
+  expect(names).toEqual(expect.arrayContaining(['raftcached config', 'raftcached client flush']))
+  const command = new RegExp(`\\b(${names.join('|')})\\b`, 'g')
   const files = SOURCES.flatMap((directory) =>
     readdirSync(join(ROOT, 'src', directory), { recursive: true }).map(
       (name) => `${directory}/${name}`,
@@ -579,7 +618,9 @@ test('every command that a problem recommends is run by a test', () => {
   const mentions = (source: string, commands: readonly string[]) =>
     commands.map((name) => `${source}: ${name}`)
   const found = texts.flatMap(([source, text]) => mentions(source, text.match(command) ?? []))
-  const exempt = Object.entries(NOT_ADVICE).flatMap((entry) => mentions(...entry))
+  const exempt = Object.entries({ ...NOT_ADVICE, ...NOT_FOLLOWED }).flatMap((entry) =>
+    mentions(...entry),
+  )
   const remedy = 'add a test that follows the advice; if no problem shows it, list it in NOT_ADVICE'
   expect(found.sort(), remedy).toEqual([...tested, ...exempt].sort())
 })

@@ -124,12 +124,12 @@ describe('the command-line tools', () => {
     })
   }
 
-  test('client set and get log in', async () => {
+  test('raftcached client set and get log in', async () => {
     await expectRefusals((...flags) => client('set', 'mine', 'value', ...flags), EXIT.unreachable)
     await expectRefusals((...flags) => client('get', 'mine', ...flags), EXIT.unreachable)
     const login = ['--auth-file', authFile]
     await expect(client('get', 'mine', ...login)).rejects.toMatchObject({
-      stderr: 'client: no such key: mine\n',
+      stderr: 'raftcached client: no such key: mine\n',
     })
     expect((await client('set', 'mine', 'value', ...login)).stdout).toBe('STORED\n')
     expect((await client('get', 'mine', ...login)).stdout).toBe('mine value\n')
@@ -138,11 +138,11 @@ describe('the command-line tools', () => {
   test('a missing credentials file is reported', async () => {
     await expect(client('get', 'mine', '--auth-file', `${authFile}.none`)).rejects.toMatchObject({
       code: EXIT.file,
-      stderr: `client: ${authFile}.none is not there: check --auth-file\n`,
+      stderr: `raftcached client: ${authFile}.none is not there: check --auth-file\n`,
     })
   })
 
-  test('store status needs a login at a server, but not at a load balancer', async () => {
+  test('raftcached status needs a login at a server, but not at a load balancer', async () => {
     const [leader, follower] = await leaderAndFollower()
     await expectRefusals((...flags) => store('status', ...atServer(follower), ...flags))
     const told = await store('status', ...atServer(follower), '--auth-file', authFile)
@@ -151,14 +151,14 @@ describe('the command-line tools', () => {
     expect(stdout).toContain(`leads, 127.0.0.1:${leader.cport}`)
   }, 30_000)
 
-  test('store config logs in', async () => {
+  test('raftcached config logs in', async () => {
     const config = (...args: string[]) => store('config', ...args, '--lbport', `${cluster.lbcport}`)
     await expectRefusals((...flags) => config('item-size', '2m', ...flags))
     const { stdout } = await config('item-size', '--auth-file', authFile)
     expect(stdout).toBe('item-size: values may have up to 1048576 bytes\n')
   }, 30_000)
 
-  test('store backup logs in', async () => {
+  test('raftcached backup logs in', async () => {
     const file = join(cluster.directory, 'backup')
     const balancer = ['--lbport', `${cluster.lbcport}`]
     await expectRefusals((...flags) => store('backup', file, ...balancer, ...flags))
@@ -169,7 +169,7 @@ describe('the command-line tools', () => {
     await store('verify', file)
   }, 30_000)
 
-  test('store remove logs in', async () => {
+  test('raftcached remove logs in', async () => {
     const [, follower] = await leaderAndFollower()
     const { members } = await cluster.status()
     const id = members.find(({ cport }) => cport === follower.cport)?.id ?? ''

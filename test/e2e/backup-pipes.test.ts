@@ -14,8 +14,7 @@ import { Terminal } from '../support/terminal.ts'
 vi.setConfig({ testTimeout: 120_000 })
 
 const MIB = 2 ** 20
-const STORE = `${process.execPath} ${commandPath('store')}`
-const CLIENT = `${process.execPath} ${commandPath('client')}`
+const RAFTCACHED = `${process.execPath} ${commandPath('raftcached')}`
 const UPLOAD = 'gzip --fast | rclone rcat remote:bucket/b.gz'
 const DOWNLOAD = 'rclone cat remote:bucket/b.gz | gunzip'
 
@@ -28,7 +27,7 @@ beforeEach(async () => {
 
 afterEach(() => server.stop())
 
-/** Runs a script in which `store` and `client` are defined. The rclone remote is a local directory. */
+/** Runs a script in which `raftcached` is defined. The rclone remote is a local directory. */
 function shell(script: string, address = server.address): Promise<Ended> {
   const { directory: cwd } = server
   const env = {
@@ -39,7 +38,7 @@ function shell(script: string, address = server.address): Promise<Ended> {
     RCLONE_CONFIG_REMOTE_TYPE: 'local',
     HOME: cwd,
   }
-  const text = `set -eo pipefail; store() { ${STORE} "$@"; }; client() { ${CLIENT} "$@"; }; ${script}`
+  const text = `set -eo pipefail; raftcached() { ${RAFTCACHED} "$@"; }; ${script}`
   return new Promise((resolve) => {
     execFile('bash', ['-c', text], { cwd, env }, (error, stdout, stderr) => {
       resolve({ code: error ? Number(error.code) : 0, stdout, stderr })
@@ -55,27 +54,27 @@ test('a backup through gzip and rclone restores the same items, and a partial on
   const items = { 'user:1': Buffer.from([0, 255, 13, 10]), large: Buffer.alloc(900_000, 'abc') }
   await client.set('user:1', items['user:1'], { flags: 7, expiresInS: 3_600 })
   await client.set('large', items.large)
-  expect(await shell(`store backup - | tee b | ${UPLOAD}`)).toMatchObject({
+  expect(await shell(`raftcached backup - | tee b | ${UPLOAD}`)).toMatchObject({
     code: 0,
     stdout: '',
     stderr: expect.stringMatching(/^server .*, 2 items, \d+ bytes\n$/),
   })
   await client.flushAll()
-  const terminal = new Terminal([STORE, 'backup', '-', '--server', server.address])
+  const terminal = new Terminal([RAFTCACHED, 'backup', '-', '--server', server.address])
   const [verified, restored, live, closed, cut] = await Promise.all([
-    shell(`${DOWNLOAD} | store verify -`),
-    shell(`${DOWNLOAD} | store restore - --data new
-      cmp <(store keystore --full b | sort) <(store keystore --full new | sort)`),
-    shell(`${DOWNLOAD} | store restore - --live`),
-    shell('store backup - > /dev/full'),
-    shell('head -c -1 b | store restore - --data cut'),
+    shell(`${DOWNLOAD} | raftcached verify -`),
+    shell(`${DOWNLOAD} | raftcached restore - --data new
+      cmp <(raftcached keystore --full b | sort) <(raftcached keystore --full new | sort)`),
+    shell(`${DOWNLOAD} | raftcached restore - --live`),
+    shell('raftcached backup - > /dev/full'),
+    shell('head -c -1 b | raftcached restore - --data cut'),
     terminal.until('standard output is a terminal'),
   ])
   expect(verified).toMatchObject({ code: 0, stdout: expect.stringMatching(/2 items.*is well\n$/s) })
   expect(restored).toMatchObject({ code: 0, stderr: '' })
   expect(live).toEqual({ code: 0, stdout: 'restored 2 items\n', stderr: '' })
   expect(closed).toMatchObject(failure("standard output can't be written (ENOSPC)"))
-  expect(cut).toMatchObject(failure('store restore: standard input: cut short'))
+  expect(cut).toMatchObject(failure('raftcached restore: standard input: cut short'))
   expect(await terminal.ended()).toBe(1)
   expect(Object.fromEntries(await client.get(Object.keys(items)))).toEqual(items)
   await client.close()
@@ -85,7 +84,7 @@ test('a backup through gzip and rclone restores the same items, and a partial on
 
   // The backup is remembered across a crash.
   await server.kill()
-  const failed = await shell('store backup - | store verify -')
+  const failed = await shell('raftcached backup - | raftcached verify -')
   expect(failed).toMatchObject({ ...failure('standard input is empty'), stdout: '' })
   await server.start()
   const metrics = await (await fetch(`http://127.0.0.1:${server.port + 1}/metrics`)).text()
@@ -100,10 +99,10 @@ test('a backup and an export write to pipes and through links, and replace neith
   await client.set('large', 'x'.repeat(900_000))
   await client.close()
   const { code, stderr } = await shell(`mkfifo pipe; ln -s pipe link; ln -s /proc/self/fd/1 stdout
-    cat pipe > piped & store backup link --force; wait
-    cat pipe > lines & client export pipe --force; wait
-    store backup stdout > redirected
-    ln -s target dangling; store backup dangling
+    cat pipe > piped & raftcached backup link --force; wait
+    cat pipe > lines & raftcached client export pipe --force; wait
+    raftcached backup stdout > redirected
+    ln -s target dangling; raftcached backup dangling
     test -p pipe -a -L link -a -L stdout -a -L dangling
     for file in piped redirected target; do test "$(tail -n 1 $file | cut -c -4)" = 'end '; done
     test "$(wc -c < lines)" -gt 900000`)
@@ -118,11 +117,13 @@ test('a live restore respects locks, state bits and the size limit', async () =>
   }
   await send('ms lock 2 ME T600 H\r\nme', 'mg placeholder N600', 'ms stale 1\r\nv', 'md stale I')
   await send('ms taken 1\r\nv', 'ms plain 1\r\nv', `ms large 5000\r\n${'x'.repeat(5_000)}`)
-  const exported = await shell('store backup b > /dev/null; client export -')
+  const exported = await shell('raftcached backup b > /dev/null; raftcached client export -')
   const keys = exported.stdout.match(/(?<="key":")\w+/g)?.sort()
   expect(keys).toEqual(['large', 'lock', 'placeholder', 'plain', 'stale', 'taken'])
   await send('flush_all', 'ms taken 2 ME T600 H\r\nme', 'ms plain 3\r\nnew')
-  const restored = await shell('store config item-size 2k; store restore b --live --overwrite')
+  const restored = await shell(
+    'raftcached config item-size 2k; raftcached restore b --live --overwrite',
+  )
   expect(restored).toMatchObject(failure('skipping the key large: its value is too large'))
   expect(restored.stdout).toContain(
     'restored 1 item, 1 held lock left alone, 3 locks, placeholders or invalidated items skipped, 1 too large',
@@ -162,7 +163,7 @@ longTest(
     await client.close()
     for (const name of ['backup', 'verify', 'restore']) {
       const mib = Number(readFileSync(join(server.directory, `${name}.kib`), 'utf8')) / 1024
-      console.log(`store ${name}: at most ${Math.round(mib)} MiB resident`)
+      console.log(`raftcached ${name}: at most ${Math.round(mib)} MiB resident`)
       expect(mib).toBeLessThan(256)
     }
   },

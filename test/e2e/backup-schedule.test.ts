@@ -1,4 +1,4 @@
-/** `store backup --every` on a cluster under load, through failures. */
+/** `raftcached backup --every` on a cluster under load, through failures. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -157,7 +157,7 @@ longTest(
       rmSync(filler)
     })
     await expectRestorable()
-    const failures = output.match(/^store backup: .*/gm) ?? []
+    const failures = output.match(/^raftcached backup: .*/gm) ?? []
     console.log(
       `${load.stored.size} writes, ${written().length} backups, and:\n${failures.join('\n')}`,
     )

@@ -1,4 +1,4 @@
-/** `store backup` of a cluster under load, `store restore`, and the cluster that begins with it. */
+/** `raftcached backup` of a cluster under load, `raftcached restore`, and the cluster that begins with it. */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
@@ -179,7 +179,7 @@ describe('a failure prints one clear line and leaves no partial result', () => {
     expect(await store(...args)).toEqual({
       code: 1,
       stdout: '',
-      stderr: 'store backup: b is there already: add --force to replace it\n',
+      stderr: 'raftcached backup: b is there already: add --force to replace it\n',
     })
     expect(readFileSync(join(directory, 'b'), 'utf8')).toBe('mine')
     expect((await store(...args, '--force')).code).toBe(0)
@@ -188,12 +188,12 @@ describe('a failure prints one clear line and leaves no partial result', () => {
     const bytes = readFileSync(join(directory, 'b'))
     writeFileSync(join(directory, 'bad'), bytes.subarray(0, -4))
     const bad = await store('restore', 'bad', '--data', 'srv')
-    expect(bad.stderr).toMatch(/^store restore: bad: .* byte \d+.*\n$/)
+    expect(bad.stderr).toMatch(/^raftcached restore: bad: .* byte \d+.*\n$/)
     expect([bad.code, existsSync(join(directory, 'srv'))]).toEqual([1, false])
     expect((await store('verify', 'bad')).stdout).toMatch(/^bad: DAMAGED: .*byte \d+/)
     expect(await store('restore', 'b', '--data', '.')).toMatchObject({
       code: 1,
-      stderr: 'store restore: . is not empty: specify an empty or new directory\n',
+      stderr: 'raftcached restore: . is not empty: specify an empty or new directory\n',
     })
 
     await cluster.killAll()
@@ -227,7 +227,7 @@ describe('a failure prints one clear line and leaves no partial result', () => {
     const server = await answering(text)
     const { code, stderr } = await store('backup', 'b', '--server', `127.0.0.1:${server.port}`)
     server.close()
-    expect(stderr).toMatch(/^store backup: .*\n$/)
+    expect(stderr).toMatch(/^raftcached backup: .*\n$/)
     expect(stderr).toContain(why)
     expect(code).toBe(1)
     expect(files()).toEqual([])

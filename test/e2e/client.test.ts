@@ -230,7 +230,8 @@ describe('through a pipe', () => {
     expect(bad).toMatchObject({
       code: 2,
       stdout: 'c\nerror: line 2: no such command: frobnicate; help lists them\nc\n',
-      stderr: 'client: 1 command failed on line 2: no such command: frobnicate; help lists them\n',
+      stderr:
+        'raftcached client: 1 command failed on line 2: no such command: frobnicate; help lists them\n',
     })
   })
 
@@ -259,7 +260,7 @@ describe('through a pipe', () => {
     expect((await client(['iget', image])).stdout).toBe('a cat asleep  on the keyboard\n')
     expect(await client(['iget', join(IMAGES, 'none.jpg')])).toMatchObject({
       code: 6,
-      stderr: `client: image ${join(IMAGES, 'none.jpg')} does not exist\n`,
+      stderr: `raftcached client: image ${join(IMAGES, 'none.jpg')} does not exist\n`,
     })
   })
 })
@@ -284,7 +285,7 @@ describe('the exit status', () => {
     for (const [args, code, stdout] of steps) {
       const { stderr, ...ended } = await client(args)
       expect({ args, ...ended }).toMatchObject({ args, code, stdout })
-      expect(stderr).toMatch(code === 0 ? /^$/ : /^client: \S.*\n$/)
+      expect(stderr).toMatch(code === 0 ? /^$/ : /^raftcached client: \S.*\n$/)
     }
   })
 
@@ -311,7 +312,7 @@ describe('the exit status', () => {
     }
     expect(await client(['--timeout', '900', 'get', 'k'])).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('client: put flags after the command'),
+      stderr: expect.stringContaining('raftcached client: put flags after the command'),
     })
   })
 
@@ -328,19 +329,22 @@ describe('the exit status', () => {
     const args = ['set', 'k', 'v', '--timeout', '500', '--server', `127.0.0.1:${member}`]
     const { code, stderr } = await start(args).ended
     server.close()
-    expect([code, stderr]).toEqual([4, expect.stringMatching(/^client: \S.*\n$/)])
+    expect([code, stderr]).toEqual([4, expect.stringMatching(/^raftcached client: \S.*\n$/)])
   })
 
   test('is 5 if the cluster is unreachable', async () => {
     const { code, stderr } = await start(['get', 'k', '--lbport', '1']).ended
-    expect([code, stderr]).toEqual([5, expect.stringMatching(/^client: .*can't be reached.*\n$/)])
+    expect([code, stderr]).toEqual([
+      5,
+      expect.stringMatching(/^raftcached client: .*can't be reached.*\n$/),
+    ])
     expect((await start(['--lbport', '1'], 'read k\n').ended).code).toBe(5)
   })
 
   test('is 6 for a file error', async () => {
     expect(await client(['import', 'none.jsonl'])).toMatchObject({
       code: 6,
-      stderr: 'client: none.jsonl does not exist\n',
+      stderr: 'raftcached client: none.jsonl does not exist\n',
     })
   })
 
@@ -416,11 +420,11 @@ describe('import and export', () => {
     const firstDone = linesDone()
     expect(interrupted).toMatchObject({ code: 130, signal: null })
     expect(interrupted.stderr).toBe(
-      `client: interrupted: ${firstDone} lines of items.jsonl stored; run the same command to resume\n`,
+      `raftcached client: interrupted: ${firstDone} lines of items.jsonl stored; run the same command to resume\n`,
     )
     expect(firstDone).toBeLessThan(COUNT)
 
-    const note = `client: resuming after line ${firstDone}, as recorded in items.jsonl.progress\n`
+    const note = `raftcached client: resuming after line ${firstDone}, as recorded in items.jsonl.progress\n`
     const second = begin()
     await new Promise((resolve) => second.child.stderr.once('data', resolve))
     second.child.kill('SIGKILL')
@@ -479,7 +483,9 @@ describe('import and export', () => {
     const resumed = await client(['export', 'out.jsonl', '--force'])
     expect(resumed).toMatchObject({
       code: 0,
-      stderr: expect.stringMatching(/^client: resuming from out.jsonl.backup, as of entry \d+; /),
+      stderr: expect.stringMatching(
+        /^raftcached client: resuming from out.jsonl.backup, as of entry \d+; /,
+      ),
     })
     expect(sortedLines('out.jsonl')).toEqual(['{"key":"then","value":"1"}'])
     expect(readdirSync(directory)).toEqual(['out.jsonl'])
@@ -491,7 +497,7 @@ describe('import and export', () => {
     expect(await client(['export', '-'])).toMatchObject({
       code: 0,
       stdout: '{"key":"k","value":"v"}\n',
-      stderr: expect.stringMatching(/^client: exported 1 item, as of entry \d+\n$/),
+      stderr: expect.stringMatching(/^raftcached client: exported 1 item, as of entry \d+\n$/),
     })
     expect(readdirSync(directory)).toEqual([])
   })

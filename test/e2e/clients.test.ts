@@ -223,14 +223,16 @@ describe('the client command', () => {
     expect(failure).toMatchObject({
       code: 1,
       stdout: 'there abc\n',
-      stderr: 'client: no such key: not-there\n',
+      stderr: 'raftcached client: no such key: not-there\n',
     })
   })
 
   test('an invalid key is refused in one line', async () => {
     const failure = await client('set', 'a b', 'x').catch((error) => error)
     expect(failure.code).toBe(EXIT.usage)
-    expect(failure.stderr).toMatch(/^client: set: a key must be 1 to 250 bytes of text.*: "a b"\n$/)
+    expect(failure.stderr).toMatch(
+      /^raftcached client: set: a key must be 1 to 250 bytes of text.*: "a b"\n$/,
+    )
   })
 })
 

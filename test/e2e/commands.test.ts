@@ -1,4 +1,4 @@
-/** The commands themselves: `store up`, clear refusals, clean ends. */
+/** The commands themselves: `raftcached up`, clear refusals, clean ends. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
@@ -113,13 +113,15 @@ async function memberPids(): Promise<number[]> {
   })
 }
 
-describe('store up', () => {
+describe('raftcached up', () => {
   test('prints the members, the leader and hints; Ctrl-C stops all members; data is kept', {
     timeout: 60_000,
   }, async () => {
     const first = await up()
     expect(first.output()).toMatch(/server [0-9a-f]{8} leads, 127\.0\.0\.1:\d+/)
-    expect(first.output()).toContain(`${commandPath('client')} set greeting hello`)
+    expect(first.output()).toContain(
+      `${commandPath('raftcached')} raftcached client set greeting hello`,
+    )
     const client = await TextClient.connect(firstPort)
     expect(await client?.set('kept', 'between runs')).toBe('STORED')
     client?.close()
@@ -185,7 +187,9 @@ describe('store up', () => {
     const flags = ['--max-connections', '50', '--idle-timeout', '600', '--enable-shutdown']
     const socket = ['--socket', 'clients', '--socket-mode', '770']
     const running = await up(...flags, ...socket, '--auth-file', 'users')
-    expect(running.output()).toMatch(/client.js get greeting .*--auth-file \/.*\/users\n/)
+    expect(running.output()).toMatch(
+      /raftcached.js raftcached client get greeting .*--auth-file \/.*\/users\n/,
+    )
     const client = await TextClient.connect(firstPort)
     if (!client) throw new Error('nobody listens')
     expect(await client.request('get k\r\n')).toBe('CLIENT_ERROR unauthenticated')
@@ -292,7 +296,7 @@ describe('store up', () => {
     )
     const code = await new Promise((resolve) => second.child.once('exit', resolve))
     expect(code).toBe(1)
-    expect(second.output()).toMatch(/^store \w+: port \d+ of 127\.0\.0\.1 is in use: /m)
+    expect(second.output()).toMatch(/^raftcached \w+: port \d+ of 127\.0\.0\.1 is in use: /m)
     expect(second.output()).not.toContain('Press Ctrl-C to stop the cluster')
     expect(await memberPids()).toEqual(pids)
   })
@@ -301,7 +305,7 @@ describe('store up', () => {
 describe('refusals are one clear line and exit status 1', () => {
   test('a port in use', async () => {
     const blocker = net.createServer().listen(firstPort, '127.0.0.1')
-    const line = new RegExp(`^store \\w+: port ${firstPort} of 127.0.0.1 is in use: .*\\n$`)
+    const line = new RegExp(`^raftcached \\w+: port ${firstPort} of 127.0.0.1 is in use: .*\\n$`)
     for (const command of ['addsrv', 'addlb']) {
       const { code, stderr } = await failure(
         command,
@@ -320,7 +324,7 @@ describe('refusals are one clear line and exit status 1', () => {
     writeFileSync(join(directory, 'file'), '')
     const { code, stderr } = await failure('addsrv', '--cport', firstPort, '--data', 'file/data')
     expect(code).toBe(1)
-    expect(stderr).toMatch(/^store addsrv: .*file.* choose another --data\n$/)
+    expect(stderr).toMatch(/^raftcached addsrv: .*file.* choose another --data\n$/)
   })
 
   test('a directory in use by another process', async () => {
@@ -330,7 +334,9 @@ describe('refusals are one clear line and exit status 1', () => {
     const others = ['--cport', firstPort + 2, '--sport', firstPort + 3]
     const { code, stderr } = await failure('addsrv', ...others, '--data', 'here')
     expect(code).toBe(1)
-    expect(stderr).toBe(`store addsrv: ${join(directory, 'here')} is in use by another process\n`)
+    expect(stderr).toBe(
+      `raftcached addsrv: ${join(directory, 'here')} is in use by another process\n`,
+    )
     // kill -9 leaves no lock behind.
     await kill(first.child)
     const second = start('addsrv', ...others, '--data', 'here')
@@ -340,19 +346,21 @@ describe('refusals are one clear line and exit status 1', () => {
   test('an unreachable load balancer', async () => {
     const { code, stderr } = await failure('status', '--lbport', firstPort)
     expect(code).toBe(1)
-    expect(stderr).toMatch(/^store status: load balancer .* can't be reached .*\n$/)
+    expect(stderr).toMatch(/^raftcached status: load balancer .* can't be reached .*\n$/)
     const client = await runCli('client', ['get', 'k', '--lbport', String(firstPort)]).catch(
       (error) => error,
     )
     expect(client.code).toBe(EXIT.unreachable)
-    expect(client.stderr).toMatch(/^client: connect: load balancer .* can't be reached .*\n$/)
+    expect(client.stderr).toMatch(
+      /^raftcached client: connect: load balancer .* can't be reached .*\n$/,
+    )
   })
 
   test('an address that others could not use', async () => {
     const { code, stderr } = await failure('addsrv', '--sip', '0.0.0.0', '--cport', firstPort)
     expect(code).toBe(1)
     expect(stderr).toBe(
-      "store addsrv: --sip 0.0.0.0 can't be advertised: add --advertise-sip <host>\n",
+      "raftcached addsrv: --sip 0.0.0.0 can't be advertised: add --advertise-sip <host>\n",
     )
   })
 
@@ -373,12 +381,14 @@ describe('refusals are one clear line and exit status 1', () => {
     const flags = ['--cport', firstPort, '--sport', firstPort + 1, '--auth-file']
     const malformed = await failure('addsrv', ...flags, 'users')
     expect(malformed.code).toBe(1)
-    expect(malformed.stderr).toMatch(/^store addsrv: users: line 2 is not user:password.*\n$/)
+    expect(malformed.stderr).toMatch(/^raftcached addsrv: users: line 2 is not user:password.*\n$/)
     const missing = await failure('addsrv', ...flags, 'none')
     expect(missing.code).toBe(1)
-    expect(missing.stderr).toBe('store addsrv: none is not there: check --auth-file\n')
+    expect(missing.stderr).toBe('raftcached addsrv: none is not there: check --auth-file\n')
     const unreadable = await failure('addsrv', ...flags, '.')
-    expect(unreadable.stderr).toBe("store addsrv: . can't be read (EISDIR): check --auth-file\n")
+    expect(unreadable.stderr).toBe(
+      "raftcached addsrv: . can't be read (EISDIR): check --auth-file\n",
+    )
     expect(readdirSync(directory)).toEqual(['users']) // nothing was begun
   })
 
@@ -390,7 +400,7 @@ describe('refusals are one clear line and exit status 1', () => {
     writeFileSync(join(directory, 'here', 'identity'), 'raftcached 1 00000000 - 00000000\n')
     const { code, stderr } = await failure('addsrv', ...ports, '--data', 'here')
     expect(code).toBe(1)
-    expect(stderr).toMatch(/^store addsrv: \/.*\/here\/identity: damaged; .*\n$/)
+    expect(stderr).toMatch(/^raftcached addsrv: \/.*\/here\/identity: damaged; .*\n$/)
   })
 })
 

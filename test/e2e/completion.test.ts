@@ -81,6 +81,7 @@ describe('bash', () => {
       'item-size',
       'reads',
       'cache-mode',
+      'when-full',
       'growth',
       'evict',
       'keep',

@@ -234,7 +234,7 @@ const STARTS: Record<string, (served: TestStandalone, options: Options) => Promi
 }
 
 test.each(Object.entries(STARTS))(
-  'unchanged options from %s undo no store config, and a changed one applies',
+  'unchanged options from %s undo no raftcached config, and a changed one applies',
   async (_, start) => {
     const served = await prepare()
     const options = { ...OPTIONS, 'volatile-cache': true } as const
@@ -275,7 +275,7 @@ test.each(Object.entries(STARTS))(
 test.each([
   ['-M', 'all', 'on'],
   ['-m64', 'none', 'off'],
-])('an unchanged %s does not undo store config evict %s', async (flag, list, evictions) => {
+])('an unchanged %s does not undo raftcached config evict %s', async (flag, list, evictions) => {
   const served = await prepare()
   await served.start(flag)
   await store(served.port, `config evict ${list}`)

@@ -125,7 +125,7 @@ longTest('a command that only prints fails on a full disk, but not on a closed p
     expect(await runInto('reader that is gone', ...args)).toEqual({ code: 0, stderr: '' })
     expect(await runInto('full disk', ...args)).toEqual({
       code: 1,
-      stderr: `store ${args[0]}: standard output can't be written (ENOSPC)\n`,
+      stderr: `raftcached ${args[0]}: standard output can't be written (ENOSPC)\n`,
     })
   }
 })

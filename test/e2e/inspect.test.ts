@@ -1,4 +1,4 @@
-/** `store log`, `store keystore` and `store verify` on real files. */
+/** `raftcached log`, `raftcached keystore` and `raftcached verify` on real files. */
 import { spawn } from 'node:child_process'
 import {
   chmodSync,
@@ -50,7 +50,7 @@ function damage(path: string, text: string): void {
   writeFileSync(path, bytes)
 }
 
-describe('store log', () => {
+describe('raftcached log', () => {
   test('prints index, key and value of the writes in effect', async () => {
     expect(await store('log', 'srv')).toEqual({
       code: 0,
@@ -127,7 +127,7 @@ describe('store log', () => {
     damage(segment(3), 'delete other')
     const { code, stdout, stderr } = await store('log', 'srv')
     expect(stdout).toMatch(/^5 greeting .*\n8 last x\n$/m)
-    expect(stderr).toMatch(/^store log: srv\/.*3\.log: DAMAGED at byte \d+, entry 6: .*\n$/)
+    expect(stderr).toMatch(/^raftcached log: srv\/.*3\.log: DAMAGED at byte \d+, entry 6: .*\n$/)
     expect(code).toBe(1)
   })
 
@@ -168,7 +168,7 @@ describe('store log', () => {
   })
 })
 
-describe('store keystore', () => {
+describe('raftcached keystore', () => {
   test('prints key and value of the items', async () => {
     const expected = { code: 0, stderr: '', stdout: 'greeting hello\nsoon a\\nb\n' }
     expect(await store('keystore', 'srv')).toEqual(expected)
@@ -182,16 +182,16 @@ describe('store keystore', () => {
   test('a missing or corrupt keystore gives one clear line and exit status 1', async () => {
     damage(join(data, 'groups/0/keystore'), 'hello')
     const damaged = await store('keystore', 'srv')
-    expect(damaged.stderr).toMatch(/^store keystore: srv\/groups\/0\/keystore: .*\n$/)
+    expect(damaged.stderr).toMatch(/^raftcached keystore: srv\/groups\/0\/keystore: .*\n$/)
     expect(damaged.code).toBe(1)
     rmSync(join(data, 'groups/0/keystore'))
     const missing = await store('keystore', 'srv')
-    expect(missing.stderr).toMatch(/^store keystore: srv holds no keystore file; .*\n$/)
+    expect(missing.stderr).toMatch(/^raftcached keystore: srv holds no keystore file; .*\n$/)
     expect(missing.code).toBe(1)
   })
 })
 
-describe('store verify', () => {
+describe('raftcached verify', () => {
   test('prints a line for each file and exits with 0 if all are intact', async () => {
     const { code, stdout, stderr } = await store('verify', 'srv')
     expect([code, stderr]).toEqual([0, ''])
@@ -209,7 +209,7 @@ describe('store verify', () => {
       expect.stringMatching(/^srv\/.*3\.log: DAMAGED at byte \d+, entry 6: invalid record/),
       'srv/vote: DAMAGED at byte 0: this copy is corrupt; the other copy is used',
     ])
-    expect([code, stderr]).toEqual([1, 'store verify: srv: 2 things are damaged\n'])
+    expect([code, stderr]).toEqual([1, 'raftcached verify: srv: 2 things are damaged\n'])
   })
 
   test('a torn tail is only a note', async () => {
@@ -236,14 +236,14 @@ test('a directory without server data gives one clear line that suggests the rig
   expect(await store('verify', '.')).toEqual({
     code: 1,
     stdout: '',
-    stderr: "store verify: . is no server's data: name a server's directory, such as ./srv\n",
+    stderr: "raftcached verify: . is no server's data: name a server's directory, such as ./srv\n",
   })
   for (const [name, why] of [
     ['nowhere', 'is empty or missing'],
     ['srv/identity', 'is a file'],
   ]) {
     const { code, stderr } = await store('log', `${name}`)
-    expect(stderr).toContain(`store log: ${name} ${why}: name `)
+    expect(stderr).toContain(`raftcached log: ${name} ${why}: name `)
     expect(code).toBe(1)
   }
 })

@@ -66,7 +66,7 @@ test('a paused leader serves no stale reads when it resumes', { timeout: 60_000 
   return checkPausedLeader(cluster)
 })
 
-test('store config and store status show the read mode, and store config changes it', {
+test('raftcached config and raftcached status show the read mode, and raftcached config changes it', {
   timeout: 60_000,
 }, async () => {
   const lease = 'reads: lease, the leader answers alone for as long as nobody else can be elected\n'
@@ -90,7 +90,7 @@ test('store config and store status show the read mode, and store config changes
 
   await expect(store('config', 'reads', 'local')).rejects.toMatchObject({
     code: 1,
-    stderr: 'store config: the read mode is one of quorum, lease\n',
+    stderr: 'raftcached config: the read mode is one of quorum, lease\n',
   })
   await expect(store('config', 'write', 'lease')).rejects.toMatchObject({
     code: 1,

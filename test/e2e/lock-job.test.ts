@@ -1,4 +1,4 @@
-/** What `client lock` does to the processes of its command, with real signals and terminals. */
+/** What `raftcached client lock` does to the processes of its command, with real signals and terminals. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

@@ -47,7 +47,7 @@ afterAll(async () => {
 const underLock = (name: string, flags: string[], ...command: string[]) =>
   tryCli('client', ['lock', name, '--lb', address, ...flags, '--', ...command])
 
-test('client lock passes the token and the exit status, and gives up after --wait', async () => {
+test('raftcached client lock passes the token and the exit status, and gives up after --wait', async () => {
   const held = await client.lock('held')
   const [ran, missing, late] = await Promise.all([
     underLock('a', [], 'sh', '-c', 'echo $RAFTCACHED_LOCK_TOKEN; exit 7'),
@@ -60,7 +60,7 @@ test('client lock passes the token and the exit status, and gives up after --wai
   expect(await client.get(['a', 'b'])).toEqual(new Map())
 })
 
-test('client lock stops its command when the lock is lost', async () => {
+test('raftcached client lock stops its command when the lock is lost', async () => {
   const running = underLock('lost', [], 'sleep', '50')
   await eventually('the lock is held', () => client.delete('lost'))
   expect(await running).toMatchObject({

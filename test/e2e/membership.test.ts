@@ -93,7 +93,7 @@ longTest(
   },
 )
 
-test('store remove removes a server, even the leader, but not below the minimum voter count', {
+test('raftcached remove removes a server, even the leader, but not below the minimum voter count', {
   timeout: 60_000,
 }, async () => {
   cluster = await TestCluster.start(4)

@@ -44,6 +44,14 @@ test.each([
   }
 })
 
+test.each([
+  ['store', 'status'],
+  ['client', 'get'],
+] as const)('the usage line of %s names it', async (name, command) => {
+  const { stdout } = await run(process.execPath, [commandPath(name), command, '--help'])
+  expect(stdout).toContain(`Usage: ${name} ${command} [options]`)
+})
+
 test('it runs the commands of both store and client', async () => {
   expect(await said('--version')).toBe(await said('client', '--version'))
   const failed = { code: 5, stderr: expect.stringContaining('127.0.0.1:1 ') }

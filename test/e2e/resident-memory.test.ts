@@ -25,7 +25,7 @@ test.each([
   { limitMib: 64, min: 1_000_000, max: 1_000_000 },
   { limitMib: 8, min: 100, max: 100 },
 ])(
-  'store serve -m $limitMib with values of $min to $max bytes stays within the formula, and a flush returns its memory',
+  'raftcached serve -m $limitMib with values of $min to $max bytes stays within the formula, and a flush returns its memory',
   async ({ limitMib, min, max }) => {
     const system = await startServe(limitMib)
     onTestFinished(() => system.stop())

@@ -1,4 +1,4 @@
-/** What clients see of a start, a stop and a restart of `store serve` and of the proxy. */
+/** What clients see of a start, a stop and a restart of `raftcached serve` and of the proxy. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -44,7 +44,7 @@ const ask = (place: number | string, requests: string, host?: string) => {
   return repliesOf(dial(place, host).end(requests))
 }
 
-describe.each(['serve', 'proxy'])('store %s with inherited sockets', (command) => {
+describe.each(['serve', 'proxy'])('raftcached %s with inherited sockets', (command) => {
   async function prepare() {
     const port = await freePorts(1)
     const path = join(served.directory, 'socket')
@@ -159,7 +159,7 @@ test('SIGTERM executes the requests that wait in sockets and in the backlog', as
   expect(await ask(served.port, 'incr count 0\r\n')).toBe('20300\r\n')
 })
 
-test('store serve answers the first connection that it accepts', async () => {
+test('raftcached serve answers the first connection that it accepts', async () => {
   for (let start = 0; start < 3; start++) {
     const started = served.start()
     let reply = 'ECONNREFUSED'
@@ -183,13 +183,13 @@ test.runIf(process.getuid?.() === 0)('-u needs only the capabilities of memcache
   expect(readdirSync(served.directory)).toEqual(['data'])
 })
 
-test('a copied directory can grow only after store moved', async () => {
+test('a copied directory can grow only after raftcached moved', async () => {
   await served.start()
   await served.kill('SIGTERM')
   const copy = join(served.directory, 'copy')
   cpSync(served.data, copy, { recursive: true })
   await served.start('--data', copy)
-  expect(await ask(served.port, 'growth on\r\n')).toMatch(/^refused .*store moved/)
+  expect(await ask(served.port, 'growth on\r\n')).toMatch(/^refused .*raftcached moved/)
   await served.kill('SIGTERM')
   await runCli('store', ['moved', copy])
   await served.start('--data', copy)
@@ -197,10 +197,10 @@ test('a copied directory can grow only after store moved', async () => {
   expect(stdout).toMatch(/^growth: on/)
 })
 
-test('the image runs store serve for the arguments of memcached, and store for others', async () => {
+test('the image runs raftcached serve for the arguments of memcached, and raftcached for others', async () => {
   const bin = join(served.directory, 'bin')
   mkdirSync(bin)
-  symlinkSync(commandPath('store'), join(bin, 'store'))
+  symlinkSync(commandPath('raftcached'), join(bin, 'raftcached'))
   const path = [join(ROOT, 'examples', 'deploy', 'image'), bin, process.env.PATH].join(delimiter)
   const run = (...args: string[]) => {
     const { data, port } = served
@@ -226,9 +226,9 @@ test('the image runs store serve for the arguments of memcached, and store for o
     expect(server.child.exitCode).toBe(0)
   }
   const others = {
-    '--help': /^Usage: store \[/,
+    '--help': /^Usage: raftcached </,
     '--version': /^\d+\.\d+/,
-    'status --help': /^Usage: store status/,
+    'status --help': /^Usage: raftcached status/,
   }
   for (const [args, output] of Object.entries(others)) {
     const command = run(...args.split(' '))

@@ -585,7 +585,11 @@ test('17. A key of several letters: the client asks for it, not for each letter'
     'a value of a\nabc value of abc\nc value of c\n',
   )
   const missing = await client('get', 'cba').catch((error) => error)
-  expect(missing).toMatchObject({ code: 1, stdout: '', stderr: 'client: no such key: cba\n' })
+  expect(missing).toMatchObject({
+    code: 1,
+    stdout: '',
+    stderr: 'raftcached client: no such key: cba\n',
+  })
 })
 
 test('18. Delayed, lost and fragmented messages: nothing is miscounted, unapplied, lost or mixed up', async () => {

@@ -1,4 +1,4 @@
-/** `store serve`, as real processes. */
+/** `raftcached serve`, as real processes. */
 
 import { execFileSync } from 'node:child_process'
 import {
@@ -43,7 +43,7 @@ async function get(key: string, port = served.port): Promise<string | undefined>
   return (await client?.get([key]).finally(() => client.close()))?.get(key)
 }
 
-test('kill -9 loses no acknowledged write, and options combine with store config', async () => {
+test('kill -9 loses no acknowledged write, and options combine with raftcached config', async () => {
   await served.start('-m8', '-I', '2m', '--keep', 'session:', '-t', '4', '-o', 'modern')
   expect(served.log).toContain('these options have no effect: -t, -o modern')
   expect(served.log).toContain(`data in ${served.data}`)
@@ -239,7 +239,9 @@ test('its directory grows into a replicated cluster, and then cannot be served a
   expect(await client?.set('after', 'replicated')).toBe('STORED')
 
   await cluster.killServer(first)
-  await expect(served.start()).rejects.toThrow(/status 1: .*belongs to a replicated.*store addsrv/s)
+  await expect(served.start()).rejects.toThrow(
+    /status 1: .*belongs to a replicated.*raftcached addsrv/s,
+  )
   const { cport } = await cluster.leader()
   await eventually(
     'the first item, elsewhere',
@@ -265,13 +267,15 @@ longTest('a copy is served at another address, and a corrupt directory is recove
   await served.kill()
 
   rmSync(join(copy, 'vote'))
-  await expect(served.start('--data', copy)).rejects.toThrow('vote is missing: run store recover')
+  await expect(served.start('--data', copy)).rejects.toThrow(
+    'vote is missing: run raftcached recover',
+  )
   writeFileSync(join(copy, 'vote'), 'garbage')
   const logs = join(served.data, 'groups', '0', 'log')
   const log = join(logs, readdirSync(logs).sort().at(-1) ?? '')
   writeFileSync(log, readFileSync(log, 'latin1').replace('corrupt me', 'corrupted!'), 'latin1')
   for (const data of [copy, served.data]) {
-    await expect(served.start('--data', data)).rejects.toThrow(`store recover --data ${data}`)
+    await expect(served.start('--data', data)).rejects.toThrow(`raftcached recover --data ${data}`)
     await runCli('store', ['recover', '--data', data, '--force', '--server', served.address])
     await served.start('--data', data)
     expect([await get('first'), await set('new', 'v')]).toEqual(['v', 'STORED'])

@@ -74,7 +74,7 @@ test('--put and --get name the leader of the shard that owns the key', async () 
   await expect(client('--get', 'none')).rejects.toMatchObject({
     code: 1,
     stdout: '',
-    stderr: 'client: no such key: none\n',
+    stderr: 'raftcached client: no such key: none\n',
   })
 })
 
@@ -126,7 +126,7 @@ test('a shard without a majority is reported, and the other keeps serving', {
   })
   await expect(store('config', 'reads', 'quorum', '--timeout', '500')).rejects.toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(/^store config: shard 1 is pending: /m),
+    stderr: expect.stringMatching(/^raftcached config: shard 1 is pending: /m),
   })
   expect(await store('shards')).toMatch(/\nshard 1: .* no leader\n! no leader: 1 of 3 /)
   for (const server of victims) cluster.startServer(server)

@@ -133,7 +133,7 @@ test.each(['addsrv', 'up'])(
   },
 )
 
-test('store up on a terminal prints what matters, and a stopped terminal does not block it', {
+test('raftcached up on a terminal prints what matters, and a stopped terminal does not block it', {
   timeout: 60_000,
 }, async () => {
   const screen = startOnTerminal('up', ...upFlags())

@@ -91,8 +91,8 @@ test('lines for the journal have a priority, unless the stream is redirected', (
     closeSync(fd)
     return readFileSync(at('journal'), 'utf8')
   }
-  expect(outputOf(true)).toMatch(/^<6>\{.*no effect.*\}\n<3>store serve: .*\n$/)
-  expect(outputOf(false)).toMatch(/^\{.*\}\nstore serve: .*\n$/)
+  expect(outputOf(true)).toMatch(/^<6>\{.*no effect.*\}\n<3>raftcached serve: .*\n$/)
+  expect(outputOf(false)).toMatch(/^\{.*\}\nraftcached serve: .*\n$/)
 })
 
 test('a Node.js that is too old gets one sentence', () => {
@@ -109,10 +109,13 @@ test('a Node.js that is too old gets one sentence', () => {
   }
 })
 
-test('the messages of raftcached name raftcached, and leave values alone', async () => {
+test('the messages of raftcached name raftcached, and leave file names and values alone', async () => {
   writeFileSync(at('conf'), '--unknown\n')
   const { stderr } = await tryCli('raftcached', served.args('--config', at('conf')))
   expect(stderr).toMatch(/^raftcached serve: .*see raftcached serve --help\n$/)
+  expect((await tryCli('raftcached', ['verify', at('my store backup')])).stderr).toContain(
+    'my store backup',
+  )
   await served.start()
   const client = (...args: string[]) =>
     tryCli('raftcached', ['client', ...args, '--server', served.address])
@@ -122,7 +125,8 @@ test('the messages of raftcached name raftcached, and leave values alone', async
 
 function runImage(variables: Record<string, string>, ...args: string[]) {
   mkdirSync(at('bin'), { recursive: true })
-  if (!existsSync(at('bin/store'))) symlinkSync(commandPath('store'), at('bin/store'))
+  if (!existsSync(at('bin/raftcached')))
+    symlinkSync(commandPath('raftcached'), at('bin/raftcached'))
   const env = {
     ...process.env,
     PATH: [IMAGE, at('bin'), process.env.PATH].join(delimiter),

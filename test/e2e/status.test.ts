@@ -1,4 +1,4 @@
-/** `store status` of a real cluster: its screen, its JSON, its watch. */
+/** `raftcached status` of a real cluster: its screen, its JSON, its watch. */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -205,7 +205,7 @@ describe('--watch into a pipe', () => {
   test('exits at once if there is no cluster', async () => {
     await expect(
       run(process.execPath, [store, 'status', '--watch', '--lbport', '1']),
-    ).rejects.toMatchObject({ code: 1, stderr: expect.stringMatching(/^store status: .*\n$/) })
+    ).rejects.toMatchObject({ code: 1, stderr: expect.stringMatching(/^raftcached status: .*\n$/) })
   })
 })
 
@@ -274,7 +274,9 @@ test('a dead member is reported first, with a warning not to stop another', {
   await expect(status('--wait', '--timeout', '1')).rejects.toMatchObject({
     code: 1,
     stdout: '',
-    stderr: expect.stringMatching(/^store status: server .* does not answer: .* \(given up\)\n$/),
+    stderr: expect.stringMatching(
+      /^raftcached status: server .* does not answer: .* \(given up\)\n$/,
+    ),
   })
   cluster.startServer(victim)
   expect(await status('--wait', '--check')).toMatch(/\nversion \S+: [0-9a-f]{8} up \d+s, /)

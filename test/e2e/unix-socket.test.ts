@@ -106,7 +106,7 @@ test('a second server on the same path is refused, and the first keeps running',
   ])
   expect(second.code).toBe(1)
   expect(second.stderr).toBe(
-    `store addsrv: another process listens at the Unix socket ${path}: stop it, or choose another path\n`,
+    `raftcached addsrv: another process listens at the Unix socket ${path}: stop it, or choose another path\n`,
   )
   const client = await admitted(path)
   expect(await client.set('k', 'still here')).toBe('STORED')

@@ -1,4 +1,4 @@
-/** `store usage` and `client delete --prefix`, against a real server. */
+/** `raftcached usage` and `raftcached client delete --prefix`, against a real server. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { tryCli } from '../support/run-cli.ts'
 import { TestStandalone } from '../support/standalone.ts'
@@ -23,7 +23,7 @@ beforeAll(async () => {
 })
 afterAll(() => served.stop())
 
-test('store usage shows each prefix, whether it is kept, and the largest item', async () => {
+test('raftcached usage shows each prefix, whether it is kept, and the largest item', async () => {
   const usage = JSON.parse((await store('usage', '--json')).stdout)
   expect(usage).toMatchObject({ items: 1_231, isSampled: false })
   expect(usage.prefixes).toMatchObject([
@@ -41,12 +41,12 @@ test.each([
   [['--prefix', '']],
   [['--prefix', 'page:*']],
   [['--prefix', 'x', '--prefix', 'page:']],
-])('client delete %j is a usage error', async (args) => {
+])('raftcached client delete %j is a usage error', async (args) => {
   expect((await client('delete', ...args)).code).toBe(2)
   expect((await served.stats()).curr_items).toBe('1231')
 })
 
-test('client delete --prefix removes only that prefix, and nothing in a dry run', async () => {
+test('raftcached client delete --prefix removes only that prefix, and nothing in a dry run', async () => {
   const dry = await client('delete', '--prefix', 'page:', '--dry-run')
   expect(dry.stdout.trimEnd().split('\n')).toHaveLength(1_200)
   expect((await served.stats()).curr_items).toBe('1231')
@@ -56,13 +56,13 @@ test('client delete --prefix removes only that prefix, and nothing in a dry run'
   expect((await client('delete', '--prefix', 'page:')).code).toBe(1)
 })
 
-test('client delete takes no prefix from the environment', async () => {
+test('raftcached client delete takes no prefix from the environment', async () => {
   const env = { ...process.env, RAFTCACHED_PREFIX: 'session:' }
   expect((await tryCli('client', ['delete', '--server', served.address], { env })).code).toBe(2)
   expect((await served.stats()).curr_items).toBe('31')
 })
 
-test('client delete --prefix removes keys with spaces and control characters too', async () => {
+test('raftcached client delete --prefix removes keys with spaces and control characters too', async () => {
   const connection = await served.connect()
   for (const key of ['z:a b', 'z:\n', 'z:\t']) {
     expect(await connection.request(`ms ${btoa(key)} 1 b\r\nv\r\n`)).toMatch(/^HD/)
@@ -72,7 +72,7 @@ test('client delete --prefix removes keys with spaces and control characters too
   expect(await client('delete', '--prefix', 'z:')).toMatchObject({ stdout: '4 keys deleted\n' })
 })
 
-test('store verify accepts a log with flushes in cache mode and with evictions', async () => {
+test('raftcached verify accepts a log with flushes in cache mode and with evictions', async () => {
   const other = await TestStandalone.prepare()
   onTestFinished(() => other.stop())
   await other.start('-m1', '--cache-mode')

@@ -76,7 +76,7 @@ test.each([
   expect(wire.statuses).toEqual(Array(1 + laterCount).fill(404))
 })
 
-test('server-sent events and client watch follow their keys through a failover', async () => {
+test('server-sent events and raftcached client watch follow their keys through a failover', async () => {
   const { etag } = (await put('p/a%20b', Buffer.from([0xff]))).headers
   const request = http.get({ host: '127.0.0.1', port, path: '/v1/watch?prefix=p/' })
   const [response] = (await once(request, 'response')) as [http.IncomingMessage]

@@ -17,7 +17,7 @@ const HEAL_MS = 60_000
 /** These outlast the faults: a server counts repairs until it restarts, and disks stay small. */
 const LASTING = ['diskCorrupt', 'diskLow']
 
-/** Runs `store status` over the simulated network. */
+/** Runs `raftcached status` over the simulated network. */
 export class Operator {
   readonly #world: World
   readonly #io: ReturnType<Host['boot']>
@@ -93,7 +93,7 @@ export class FailureWatch {
     const before = this.#running
     this.#running = servers.map(({ server }) => server)
     if (this.#failingS < FAILING_S) return
-    // A server that is down cannot be asked, which `store status` reports by itself. If it was down
+    // A server that is down cannot be asked, which `raftcached status` reports by itself. If it was down
     // during this second, its record of the refusals has ended with the process.
     if (this.#running.some((server) => !before.includes(server))) return
     if (servers.some(({ server }) => !server || diagnoseSelf(server.reports).length > 0)) return

@@ -27,7 +27,7 @@ async function start(settings: Partial<Settings> = {}, shards = 1, servers = 3 *
   return cluster
 }
 
-/** One server as under `store serve`. `restart` gives it another limit and other settings. */
+/** One server as under `raftcached serve`. `restart` gives it another limit and other settings. */
 async function startStandalone(memoryBytes: number, evicts: boolean) {
   const limits = { memoryBytes, diskReserveBytes: 0 }
   const standalone = {

@@ -80,7 +80,7 @@ test.each([1, 2])('no damaged file loses anything once it is put back: seed %d',
       if (found) expect(found, `${path} ${offset}`).toEqual(items)
       else {
         failureCount++
-        expect(server.lastFailure).toContain('store recover')
+        expect(server.lastFailure).toContain('raftcached recover')
         expect(contents()).toEqual(damaged)
       }
       host.disk.put(path, Buffer.from(text, 'latin1'))

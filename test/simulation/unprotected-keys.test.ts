@@ -42,7 +42,7 @@ test('reports the keys of all shards in one list, logs them once, and stops when
     keys(prefix, 10).find((key) => shardOfKey(key, 2) === shard) as string
   await store(scenario, [inShard(0, DJANGO + ID.slice(1)), inShard(1, 'rlflx:10.0.0.')])
   await cluster.pass(1_000) // a fill is acknowledged before it is applied
-  const command = `store config keep --add ${DJANGO} rlflx:`
+  const command = `raftcached config keep --add ${DJANGO} rlflx:`
   const { problems, differences, page } = await look()
   expect(problems).toEqual([])
   expect(differences.map(({ commands }) => commands?.[0])).toEqual([command])
@@ -50,7 +50,7 @@ test('reports the keys of all shards in one list, logs them once, and stops when
 
   await cluster.pass(11_000)
   expect(log).toHaveLength(cluster.servers.length)
-  expect(log.join()).toContain(`\`store config keep --add ${DJANGO}\``)
+  expect(log.join()).toContain(`\`raftcached config keep --add ${DJANGO}\``)
   await cluster.pass(30_000)
   expect(log).toHaveLength(cluster.servers.length)
   expect(JSON.stringify([log, page])).not.toContain(ID.slice(1))
@@ -70,7 +70,7 @@ test('reports sessions in a volatile cache, also after a flush, until a restart 
     {
       code: 'sessionsVolatile',
       text: expect.stringContaining('the next restart removes them'),
-      commands: [`store config keep --add ${DJANGO}`],
+      commands: [`raftcached config keep --add ${DJANGO}`],
     },
   ])
   expect(log).toHaveLength(1)

@@ -1,5 +1,5 @@
 /**
- * A test cluster of real processes, started as `store up` starts them, by default on loopback and
+ * A test cluster of real processes, started as `raftcached up` starts them, by default on loopback and
  * in a temporary directory. It kills only the processes that it started, by pid.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -24,7 +24,7 @@ export interface Place {
   /** Command prefix that runs a process there. */
   readonly command: readonly string[]
   readonly nodeFlags?: readonly string[]
-  /** Omits the Node.js flags of `store up`, as a user of `store addsrv` does. */
+  /** Omits the Node.js flags of `raftcached up`, as a user of `raftcached addsrv` does. */
   readonly isPlain?: boolean
 }
 
@@ -181,7 +181,7 @@ export class TestCluster {
     return fetchStatus(this.balancerIo, [{ host: this.#balancerPlace.cip, port: this.lbcport }])
   }
 
-  /** Equivalent to `store config reads`. */
+  /** Equivalent to `raftcached config reads`. */
   async setReads(mode: ReadMode, timeoutMs = 20_000): Promise<void> {
     const asked = [{ host: this.#balancerPlace.cip, port: this.lbcport }]
     const cluster = {

@@ -1,4 +1,4 @@
-/** An operator who reads `store status`, and pastes the commands that it recommends into a shell. */
+/** An operator who reads `raftcached status`, and pastes the commands that it recommends into a shell. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, onTestFinished } from 'vitest'
@@ -10,8 +10,8 @@ import { runCli, tryCli } from './run-cli.ts'
 
 type Words = readonly (string | number)[]
 
-/** Defines the commands as an installation would. */
-const PRELUDE = 'store() { exec "$NODE" "$STORE" "$@"; }; client() { exec "$NODE" "$CLIENT" "$@"; }'
+/** Defines the only command that every installation has. */
+const PRELUDE = 'raftcached() { exec "$NODE" "$PROGRAM" "$@"; }'
 
 /** The part of a text that matches. @throws Error if there is none. */
 export function quote(text: string, pattern: RegExp): string {
@@ -34,7 +34,7 @@ export class Operator {
     return (await runCli('store', ['status', ...this.at], { env })).stdout
   }
 
-  /** The exit statuses of `store status --check` and `--wait`. */
+  /** The exit statuses of `raftcached status --check` and `--wait`. */
   exitStatuses(): Promise<(number | null)[]> {
     const statusOf = async (flag: string) =>
       (await tryCli('store', ['status', flag, '--timeout', 15_000, ...this.at])).code
@@ -57,7 +57,7 @@ export class Operator {
 
   /** Runs the commands that have a line of their own on the screen, unchanged. */
   async followScreen(): Promise<void> {
-    const lines = (await this.screen()).match(/(?<=^ {4})(store|client) .*/gm) ?? []
+    const lines = (await this.screen()).match(/(?<=^ {4})raftcached .*/gm) ?? []
     expect(lines).not.toEqual([])
     for (const line of lines) {
       // Otherwise it would change whatever runs at the default ports.
@@ -78,8 +78,8 @@ export class Operator {
   start(line: string, ...operands: Words): ChildProcess {
     const { args, env } = this.#shell(line, operands)
     const child = spawn('sh', args, { env, stdio: 'ignore' })
-    // `store up` has children to stop.
-    onTestFinished(() => kill(child, line.startsWith('store up') ? 'SIGTERM' : 'SIGKILL'))
+    // `raftcached up` has children to stop.
+    onTestFinished(() => kill(child, line.startsWith('raftcached up') ? 'SIGTERM' : 'SIGKILL'))
     return child
   }
 
@@ -87,8 +87,7 @@ export class Operator {
     this.history.push(line)
     const paths = {
       NODE: process.execPath,
-      STORE: commandPath('store'),
-      CLIENT: commandPath('client'),
+      PROGRAM: commandPath('raftcached'),
     }
     const args = ['-c', `${PRELUDE}; ${line} "$@"`, 'sh', ...operands.map(String)]
     return { args, env: { ...process.env, ...paths } }

@@ -1,4 +1,4 @@
-/** A real `store proxy` in front of a test cluster. */
+/** A real `raftcached proxy` in front of a test cluster. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import type { TestCluster } from './cluster.ts'
 import { eventually } from './eventually.ts'

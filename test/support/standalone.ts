@@ -1,4 +1,4 @@
-/** A `store serve` process on free loopback ports, with its data in a temporary directory. */
+/** A `raftcached serve` process on free loopback ports, with its data in a temporary directory. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'

@@ -10,7 +10,7 @@ import fs from 'node:fs'
 import { io } from '../../lib/io.ts'
 import { listProcesses, type ProcessEntry, pathOfDescriptor } from './process-table.ts'
 
-/** A list, because a command may itself run `client lock`. */
+/** A list, because a command may itself run `raftcached client lock`. */
 const JOBS_VARIABLE = 'RAFTCACHED_LOCK_JOBS'
 const JOB_ID_BYTES = 12
 /** Above the descriptors that shell scripts use. */

@@ -1,4 +1,4 @@
-/** Relays the signals that `client lock` receives to its job. */
+/** Relays the signals that `raftcached client lock` receives to its job. */
 import { constants } from 'node:os'
 import { HAS_TERMINAL } from '../../lib/signals.ts'
 import { catchesHangup } from './hangup.ts'

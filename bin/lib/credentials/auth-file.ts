@@ -34,7 +34,7 @@ const SUSPECT_PASSWORDS: readonly (readonly [pattern: RegExp, warning: string])[
   [/^["'“‘].*["'”’]$/, 'includes its quotation marks: remove them unless they are intended'],
   [
     /^\$[\w-]+\$|^\{S?SHA\}/,
-    'looks like a hash, but is used as plain text: to store a hash, use store passwd',
+    'looks like a hash, but is used as plain text: to store a hash, use raftcached passwd',
   ],
 ]
 
@@ -65,7 +65,7 @@ export function parseAuthFile(bytes: Buffer, path: string, warn: Warn = () => {}
   })
   for (const warning of warnings) warn(warning)
   if (accounts.length > 0) return accounts
-  if (header !== -1) throw new Error(`${path} has no user: store passwd adds one`)
+  if (header !== -1) throw new Error(`${path} has no user: raftcached passwd adds one`)
   throw new Error(`${path} has no user: it needs a line user:password`)
 }
 
@@ -131,7 +131,7 @@ export function parseAccount(line: string, where: string): Account {
     throw new Error(`${where} has text after the hash: move a comment to a line of its own`)
   }
   if (isHashed && !isHash(secret)) {
-    throw new Error(`${where} has no valid ${HASH_START} hash: create one with store passwd`)
+    throw new Error(`${where} has no valid ${HASH_START} hash: create one with raftcached passwd`)
   }
   const prefix = bytesOf(keys.slice(0, -1))
   return { name: bytesOf(name), right, prefix, secret: bytesOf(secret), isHashed }

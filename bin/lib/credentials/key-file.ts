@@ -1,5 +1,5 @@
 /**
- * The cluster key file, as `store keygen` writes it: one key per line, and `#` comments.
+ * The cluster key file, as `raftcached keygen` writes it: one key per line, and `#` comments.
  * The file of `--cluster` also has a token, whose key counts only if there is no other line.
  */
 
@@ -35,11 +35,13 @@ export function parseKeyFile(bytes: Buffer, path: string): string[] {
     if (isBlankOrComment(line) || looksLikeToken(line)) return []
     const why = whyInvalid(line.trim())
     if (why === null) return line.trim()
-    throw new Error(`${path}: line ${at + 1} is not a key: ${why}; create one with store keygen`)
+    throw new Error(
+      `${path}: line ${at + 1} is not a key: ${why}; create one with raftcached keygen`,
+    )
   })
   if (keys.length === 0 && linesOf(bytes, path).some(looksLikeToken))
     return [parseTokenFile(bytes, path).key]
-  if (keys.length === 0) throw new Error(`${path} has no key: store keygen adds one`)
+  if (keys.length === 0) throw new Error(`${path} has no key: raftcached keygen adds one`)
   if (keys.length <= KEYS_MAX) return keys
   throw new Error(`${path} has more than ${KEYS_MAX} keys: remove those that are no longer used`)
 }
@@ -65,7 +67,7 @@ export async function addKey({ disk, random }: Io, path: string): Promise<string
   })
   return length === 1
     ? `key ${id} is in ${path}: give that file to all servers and load balancers, as --cluster-key`
-    : `key ${id} is the last line of ${path}: once store status says that all accept it, make it the first`
+    : `key ${id} is the last line of ${path}: once raftcached status says that all accept it, make it the first`
 }
 
 /** Joins a token that a terminal has wrapped, whose other lines would pass for keys. Those become blank. */

@@ -28,7 +28,7 @@ export function addKeyFlags(command: Command): Command {
   return command
     .option(
       '--cluster-key <path>',
-      'key file that authenticates and encrypts peer traffic; see store keygen',
+      'key file that authenticates and encrypts peer traffic; see raftcached keygen',
     )
     .option(
       '--accept-plain',
@@ -144,7 +144,7 @@ function warnIfInvalid({ clock }: Io, logger: Logger, path: string, pem: Buffer)
 }
 
 function warnIfOpen(logger: Logger, path: string, what: string): void {
-  // `store up` has already warned on behalf of its child processes.
+  // `raftcached up` has already warned on behalf of its child processes.
   const warning = process.send ? null : warningAbout(path, what)
   if (warning !== null) logger.warn({}, warning)
 }

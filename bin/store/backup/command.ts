@@ -1,4 +1,4 @@
-/** `store backup`: writes all items of a running cluster to a file, a pipe or a directory. */
+/** `raftcached backup`: writes all items of a running cluster to a file, a pipe or a directory. */
 
 import { join } from 'node:path'
 import { type Command, InvalidArgumentError, Option } from 'commander'
@@ -67,13 +67,13 @@ It is read from a follower if possible, and verified before the file gets its fi
 With - as the file, it is verified in $TMPDIR and then written to standard output; likewise for a
 named pipe or a device.
 
---keep deletes only this cluster's backups, and only after a new one is verified. store status
+--keep deletes only this cluster's backups, and only after a new one is verified. raftcached status
 shows the age of the last good backup, and whether one with --to has failed since.
 
 Examples:
-  store backup ./backup-$(date +%F)
-  store backup - | gzip > backup.gz
-  store backup --to /var/backups/raftcached --every 1h --keep 24`,
+  raftcached backup ./backup-$(date +%F)
+  raftcached backup - | gzip > backup.gz
+  raftcached backup --to /var/backups/raftcached --every 1h --keep 24`,
     )
     .action(async (path: string | undefined, flags: BackupFlags, command: Command) => {
       const typed = ['to', 'every', 'keep'].find((name) => {
@@ -193,7 +193,7 @@ function backUpOnSchedule(to: string, everyMs: number, command: Command): Promis
         hasSucceeded = true
         return true
       } catch (error) {
-        printError(`store backup: ${explain(error)}\n`)
+        printError(`raftcached backup: ${explain(error)}\n`)
         return false
       }
     },
@@ -205,7 +205,7 @@ function backUpOnSchedule(to: string, everyMs: number, command: Command): Promis
 function record(cluster: ClusterAccess, startMs: number, everyMs = 0): Promise<void> {
   return recordBackup(cluster, startMs, { everyMs, failure: '' }).catch((error) => {
     printProgress(
-      `store backup: the backup is good, but status will not show it: ${explain(error)}`,
+      `raftcached backup: the backup is good, but status will not show it: ${explain(error)}`,
     )
   })
 }

@@ -1,4 +1,4 @@
-/** Checks that `store backup FILE` will not replace anything by mistake. */
+/** Checks that `raftcached backup FILE` will not replace anything by mistake. */
 import { basename, dirname } from 'node:path'
 import type { Disk } from '../../../src/io/io.ts'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'

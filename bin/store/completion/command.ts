@@ -16,13 +16,15 @@ Source the script when the shell starts. It lists the commands and flags of this
 never runs a program or contacts a cluster.
 
 Examples:
-  source <(store completion bash)      in ~/.bashrc
-  source <(store completion zsh)       in ~/.zshrc, after compinit
-  store completion fish | source       in ~/.config/fish/config.fish`,
+  source <(raftcached completion bash)      in ~/.bashrc
+  source <(raftcached completion zsh)       in ~/.zshrc, after compinit
+  raftcached completion fish | source       in ~/.config/fish/config.fish`,
     )
     .action(async (shell: Shell) => {
-      const client = clientProgram()
-      const script = completionScript(shell, [wordsOf(program), wordsOf(client, 'prompt')])
+      const script = completionScript(shell, [
+        { ...wordsOf(program), name: 'store' },
+        { ...wordsOf(clientProgram(), 'prompt'), name: 'client' },
+      ])
       await printing(async (out) => out.line(script.trimEnd()))
     })
 }

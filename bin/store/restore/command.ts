@@ -1,4 +1,7 @@
-/** `store restore`: creates data directories from a backup, or copies it into a running cluster. */
+/**
+ * `raftcached restore`: creates data directories from a backup, or copies it into a running
+ * cluster.
+ */
 
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
@@ -8,7 +11,7 @@ import { shellWord } from '../../../src/protocol/words.ts'
 import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
 import { withBackupFile } from '../../lib/backup-pipe.ts'
 import { addClusterFlags } from '../../lib/cluster-flags.ts'
-import { commandLineOf } from '../../lib/command-line.ts'
+import { programCommand } from '../../lib/command-line.ts'
 import { explainData } from '../../lib/data-errors.ts'
 import { parseDirectory } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
@@ -54,7 +57,7 @@ is changed. Items keep their flags and expiry times.
 --live skips locks, placeholders and invalidated items. It also skips and names values that are
 too large for the cluster, and then exits with 1.
 
-With --data, pass the addresses that store addsrv will use; if they differ, those of store addsrv
+With --data, pass the addresses that raftcached addsrv will use; if they differ, those of addsrv
 apply. Then start a load balancer with an empty directory, this server, and more servers with
 empty directories. Writes are accepted once there are two servers.
 
@@ -62,10 +65,10 @@ For a sharded cluster, pass --data once per shard. This creates the first server
 on consecutive ports. The backup may come from any number of shards.
 
 Examples:
-  store restore ./backup-2026-01-31 --data ./restored/srv-7001
-  store restore ./backup-2026-01-31 --data ./restored/srv-7001 --data ./restored/srv-7002
-  store restore ./backup-2026-01-31 --live --key user:42
-  gunzip < backup.gz | store restore - --live --prefix user: --overwrite --dry-run`,
+  raftcached restore ./backup-2026-01-31 --data ./restored/srv-7001
+  raftcached restore ./backup-2026-01-31 --data ./restored/srv-7001 --data ./restored/srv-7002
+  raftcached restore ./backup-2026-01-31 --live --key user:42
+  gunzip < backup.gz | raftcached restore - --live --prefix user: --overwrite --dry-run`,
     )
     .action((path: string, flags: RestoreFlags) => {
       assertOneMode(command, flags.live === true)
@@ -130,7 +133,7 @@ async function restoreFrom(
   const asOf = `as of entry ${index} of cluster ${from}, ${new Date(timeMs).toISOString()}`
   const starts = homes.map(({ directory, address: { cport, sport } }) => {
     const data = shellWord(resolve(directory))
-    return `  ${commandLineOf('store')} addsrv --data ${data} --cport ${cport} --sport ${sport}`
+    return `  ${programCommand()} addsrv --data ${data} --cport ${cport} --sport ${sport}`
   })
   const [first] = servers
   const lines =
@@ -155,7 +158,7 @@ async function restoreFrom(
   if (part) {
     const { index, count } = part
     lines.unshift(
-      `The file contains only shard ${index} of ${count}; store backup includes all shards.`,
+      `The file contains only shard ${index} of ${count}; raftcached backup includes all shards.`,
     )
   }
   process.stdout.write(`${lines.join('\n')}\n`)

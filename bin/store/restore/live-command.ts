@@ -1,4 +1,4 @@
-/** Runs `store restore --live`, and shows its progress and result. */
+/** Runs `raftcached restore --live`, and shows its progress and result. */
 import { stat } from 'node:fs/promises'
 import type { Client } from '../../../src/client/api.ts'
 import type { Inspector } from '../../../src/client/inspect.ts'
@@ -87,12 +87,12 @@ function assertComplete({ unsupported, oversized }: LiveCounts): void {
   const problems: string[] = []
   if (unsupported > 0) {
     problems.push(
-      `keys with spaces or control characters were skipped (${unsupported}): only store restore --data restores them`,
+      `keys with spaces or control characters were skipped (${unsupported}): only raftcached restore --data restores them`,
     )
   }
   if (oversized > 0) {
     problems.push(
-      `values above the item size limit were skipped (${oversized}): raise it with store config item-size, and restore their keys`,
+      `values above the item size limit were skipped (${oversized}): raise it with raftcached config item-size, and restore their keys`,
     )
   }
   if (problems.length > 0) throw new Error(problems.join('; '))

@@ -1,4 +1,4 @@
-/** `store serve`: one process that takes the place of memcached. */
+/** `raftcached serve`: one process that takes the place of memcached. */
 
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
@@ -50,9 +50,9 @@ const REMOVED =
 const VOLATILE_CACHE_ENDED =
   'a member of a cluster has no volatile cache, so evictable items are stored on disk: remove --volatile-cache; unless cache mode is on, flush_all now removes the kept keys too'
 const EVICTION_STAYS_OFF =
-  'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run store config evict all'
+  'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run raftcached config evict all'
 const EVICTION_IS_OFF =
-  'the options differ from the stored setting evict, which applies: eviction stays off; add -M, or run store config evict all'
+  'the options differ from the stored setting evict, which applies: eviction stays off; add -M, or run raftcached config evict all'
 
 export function register(program: Command): void {
   addServeOptions(addSysexitsFlag(program.command('serve')))
@@ -65,8 +65,9 @@ export function register(program: Command): void {
 memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
 override the options in --config. A -d in that file is ignored, as in Debian's scripts.
 
--I, -M, --keep, --except, --evict, --cache-mode and --when-full change the settings of store config,
-which persist. Each takes effect when it is new or has changed, so a restart undoes no store config.
+-I, -M, --keep, --except, --evict, --cache-mode and --when-full change the settings of
+raftcached config, which persist. Each takes effect when it is new or has changed, so a restart
+does not undo raftcached config.
 In a cluster, they apply only to a cluster that this server bootstraps. If eviction was off, it is
 turned on only by --evict, if the store is empty, or if -m is given and the items fit.
 --volatile-cache holds only for this start, and removes the evictable items that are on disk.
@@ -75,11 +76,11 @@ It also accepts clients on the sockets that systemd passes to it. To add machine
 raftcached invite --help.
 
 Examples:
-  store serve -p 11211 -m 64 --keep _session_id: --cache-mode --when-full evict
-  store serve --config /etc/memcached.conf`,
+  raftcached serve -p 11211 -m 64 --keep _session_id: --cache-mode --when-full evict
+  raftcached serve --config /etc/memcached.conf`,
     )
     .action((_, command: Command) =>
-      runService('store serve', async () => {
+      runService('raftcached serve', async () => {
         const flags = await withConfigFile(command)
         if (flags.check) return check(flags)
         if (!flags.daemon || isInBackground) return reportingStart(() => serve(flags))

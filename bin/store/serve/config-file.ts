@@ -70,7 +70,8 @@ function parseLine(command: Command, [first, ...rest]: readonly string[]): void 
       `'${operands[0]}' is not an option: an option is like -m 64, and a comment begins with #`,
     )
   }
-  if (unknown.length > 0) throw new Error(`unknown option '${unknown[0]}': see store serve --help`)
+  if (unknown.length > 0)
+    throw new Error(`unknown option '${unknown[0]}': see raftcached serve --help`)
 }
 
 /** @param hashCount How many `#` within words are part of them. */

@@ -1,4 +1,4 @@
-/** Where `store serve` accepts clients, given its options and the sockets from systemd. */
+/** Where `raftcached serve` accepts clients, given its options and the sockets from systemd. */
 
 import { explain } from '../../../src/admin/explain.ts'
 import { inheritSockets } from '../../../src/io/inherited-sockets.ts'

@@ -1,4 +1,6 @@
-/** The options of `store serve`: memcached's, with memcached's meaning, and a few of its own. */
+/**
+ * The options of `raftcached serve`: memcached's, with memcached's meaning, and a few of its own.
+ */
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { splitAddress } from '../../../src/client/where.ts'
@@ -101,15 +103,16 @@ const IGNORED = [
 ]
 
 const USE_TLS = 'use --tls-cert and --tls-key, and --tls-ca to verify clients'
-const USE_ROLES = 'use -Y with users that store passwd creates, and do not give them the role admin'
+const USE_ROLES =
+  'use -Y with users that raftcached passwd creates, and do not give them the role admin'
 
 /** Options that would weaken security if they were ignored, and what to use instead. */
 const REFUSED: Readonly<Record<string, string>> = {
   '-S, --enable-sasl': 'use -Y with a file of user:password lines, which SASL clients can use too',
   '-Z, --enable-ssl': USE_TLS,
   '-F, --disable-flush-all': USE_ROLES,
-  '-X, --disable-dumping': 'use -Y with users that store passwd limits to a key prefix',
-  '-W, --disable-watch': 'use -Y with users that store passwd limits to a key prefix',
+  '-X, --disable-dumping': 'use -Y with users that raftcached passwd limits to a key prefix',
+  '-W, --disable-watch': 'use -Y with users that raftcached passwd limits to a key prefix',
 }
 
 /** The names in `-o` that only tune memcached's hash table, LRU, slabs and buffers. */
@@ -190,7 +193,7 @@ export function addServeOptions(command: Command): Command {
     )
     .option(
       '-Y, --auth-file <path>',
-      'require a login: a file of user:password lines, or one written by store passwd',
+      'require a login: a file of user:password lines, or one written by raftcached passwd',
     )
     .option('-u, --user <name>', 'if started as root, run as this user')
     .option('-d, --daemon', 'run in the background; return once clients are served')

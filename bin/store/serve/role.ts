@@ -1,4 +1,4 @@
-/** Whether `store serve` runs alone, or as a member of the cluster that it grows into. */
+/** Whether `raftcached serve` runs alone, or as a member of the cluster that it grows into. */
 
 import type { Users } from '../../../src/auth/users.ts'
 import { type Address, isWildcardAddress } from '../../../src/io/io.ts'
@@ -17,7 +17,7 @@ import { warnOfLoopbackName } from '../../lib/reachability.ts'
 import type { ServeFlags } from './options.ts'
 
 const REQUEST_TIMEOUT_MS = 2_000
-/** Recorded in the configuration but never opened: the default of `store addsrv`. */
+/** Recorded in the configuration but never opened: the default of `raftcached addsrv`. */
 const UNUSED_PEER: Address = { host: '127.0.0.1', port: 6001 }
 
 export type ServeMode = Pick<

@@ -22,11 +22,11 @@ three to survive a failure. Resharding migrates keys and rebalances servers whil
 and write. It continues in the cluster if this command is interrupted.
 
 Examples:
-  store shards
-  store shards 3
-  store shards --cancel
-  store shards add 4e1b20c7 1
-  store shards --json | jq '.shards[] | select(.problem) | .shard'`,
+  raftcached shards
+  raftcached shards 3
+  raftcached shards --cancel
+  raftcached shards add 4e1b20c7 1
+  raftcached shards --json | jq '.shards[] | select(.problem) | .shard'`,
     )
     .action(
       async (
@@ -40,7 +40,7 @@ Examples:
         if (count === undefined) return showShards(cluster, flags)
         if (count !== 'add') return runResharding(cluster, parseShards(count), flags.timeout)
         if (id === undefined || !/^\d{1,2}$/.test(shard ?? '')) {
-          throw new Error('name a server and a shard: store shards add 4e1b20c7 1')
+          throw new Error('name a server and a shard: raftcached shards add 4e1b20c7 1')
         }
         return moveServer(cluster, id, Number(shard), flags.timeout)
       },

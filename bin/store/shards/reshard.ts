@@ -1,4 +1,6 @@
-/** `store shards N`: previews resharding, then shows its progress. It outlives this process. */
+/**
+ * `raftcached shards N`: previews resharding, then shows its progress. It outlives this process.
+ */
 import { changeShardOf, fetchShards } from '../../../src/admin/ask-leader.ts'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { reshardingStage } from '../../../src/admin/legacy-status.ts'
@@ -30,7 +32,7 @@ export async function runResharding(
 /** Stops resharding after the current migration batch. */
 export async function stopReshard(cluster: ClusterAccess, timeoutMs: number): Promise<void> {
   await stopResharding(cluster, timeoutMs, say)
-  say('stopped: no more keys move; run store shards N to resume')
+  say('stopped: no more keys move; run raftcached shards N to resume')
 }
 
 export async function moveServer(
@@ -42,7 +44,7 @@ export async function moveServer(
   const { shards } = await fetchShards(cluster)
   // The leader would report an unknown server as already moved.
   const own = shards.find(({ members }) => members.includes(id))
-  if (!own) throw new Error(`there is no server ${id}: store shards lists the IDs`)
+  if (!own) throw new Error(`there is no server ${id}: raftcached shards lists the IDs`)
   if (own.shard === shard) return say(`server ${id} is in shard ${shard} already`)
   await changeShardOf(cluster, id, `move-server ${id} ${shard}`, timeoutMs, say)
   say(`server ${id} joins shard ${shard}, as a new server`)

@@ -1,6 +1,7 @@
 /**
- * `store shards`: shows each shard's hash ranges, servers and pending changes. These follow from
- * the placement rules (src/protocol/cluster/placement.ts) and from each leader's membership report.
+ * `raftcached shards`: shows each shard's hash ranges, servers and pending changes. These follow
+ * from the placement rules (src/protocol/cluster/placement.ts) and from each leader's membership
+ * report.
  */
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { describeRanges } from '../../../src/admin/format.ts'

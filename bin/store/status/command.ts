@@ -34,9 +34,9 @@ export function register(program: Command): void {
   reads/s   keys read per second by the server's clients; writes/s counts their writes
 
 Examples:
-  store status --watch
-  store status --json | jq '.problems[].text'
-  for host in a b c; do ssh $host systemctl restart raftcached && store status --wait || break; done`,
+  raftcached status --watch
+  raftcached status --json | jq '.problems[].text'
+  for host in a b c; do ssh $host systemctl restart raftcached && raftcached status --wait || break; done`,
     )
     .action(async (flags: ClusterFlags & StatusFlags, command: Command) =>
       showStatus(await clusterOf(io, flags), {

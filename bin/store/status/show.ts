@@ -1,5 +1,5 @@
 /**
- * `store status`: shows the state of a cluster, once or repeatedly.
+ * `raftcached status`: shows the state of a cluster, once or repeatedly.
  *
  * On a terminal, `--watch` redraws the alternate screen until a signal arrives, then restores the
  * terminal and prints the last screen. To a file or pipe it appends each screen or JSON line. It

@@ -1,4 +1,6 @@
-/** `store takeover`: replaces the machine's memcached service; see docs/internals/takeover.md. */
+/**
+ * `raftcached takeover`: replaces the machine's memcached service; see docs/internals/takeover.md.
+ */
 
 import { type Command, Option } from 'commander'
 import { parsePrefixes } from '../serve/options.ts'
@@ -37,9 +39,9 @@ raftcached-serve.service, which also answers to the name memcached.service.
 If a step fails, memcached stays in service or returns.
 
 Examples:
-  store takeover
-  store takeover --keep _session_id: --yes
-  store takeover --undo`,
+  raftcached takeover
+  raftcached takeover --keep _session_id: --yes
+  raftcached takeover --undo`,
     )
     .action(run)
 }
@@ -48,7 +50,7 @@ async function run(flags: TakeoverFlags): Promise<void> {
   if (flags.undo && (flags.keep || flags.except || flags.evict || flags.replace)) {
     throw new Error('--undo copies the keys that the server keeps: give no other flag than --yes')
   }
-  assertManagesServices('use client import --from-memcached instead')
+  assertManagesServices('use raftcached client import --from-memcached instead')
   if (flags.applyAddresses) return applyAddresses()
   await Takeover.run(flags.yes === true, (takeover) =>
     flags.undo ? undoTakeover(takeover) : takeOver(takeover, flags),

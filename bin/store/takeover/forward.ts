@@ -54,7 +54,7 @@ interface Plan {
 
 export async function takeOver(takeover: Takeover, flags: ForwardFlags): Promise<void> {
   if (takeover.isUndoing)
-    throw new Error('an undo was interrupted: run store takeover --undo again')
+    throw new Error('an undo was interrupted: run raftcached takeover --undo again')
   if (await isTakenOver()) {
     if (await isActive(SERVICE)) return say('raftcached has already replaced memcached.')
     throw new Error(
@@ -208,7 +208,7 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
   say(`raftcached has replaced memcached, with ${counted(keyCount, 'key')}.`)
   reportSwitch(times)
   say(`New connections then waited for at most ${(waitedMs / 1000).toFixed(2)} s.`)
-  say(`The settings are in ${ENVIRONMENT_FILE}. To go back, run store takeover --undo`)
+  say(`The settings are in ${ENVIRONMENT_FILE}. To go back, run raftcached takeover --undo`)
 }
 
 /** Stores and deletes a kept key, which needs the disk. */

@@ -1,5 +1,5 @@
 /**
- * `store up`: runs a local cluster in the foreground, with a process for each member.
+ * `raftcached up`: runs a local cluster in the foreground, with a process for each member.
  *
  * Members stop when their IPC channel to this process closes, however this process exits. Each has
  * its own process group, so that Ctrl-C reaches only this process, which stops them gracefully.
@@ -167,7 +167,7 @@ async function watch(
   }
 }
 
-/** Whether the cluster is complete, and `store status` would show no problem. */
+/** Whether the cluster is complete, and `raftcached status` would show no problem. */
 async function isHealthy(io: Io, status: ClusterStatus, options: UpOptions): Promise<boolean> {
   if (!isComplete(status, options)) return false
   const flags = loginFlags(options)

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { warnAbout } from '../../lib/cluster-flags.ts'
-import { storePath } from '../../lib/command-line.ts'
+import { programPath } from '../../lib/command-line.ts'
 import { addSecurityFlags } from '../../lib/credentials/security.ts'
 import {
   parseCapacity,
@@ -84,19 +84,19 @@ export function register(program: Command): void {
       'after',
       `
 Each shard owns part of the keys, and has its own leader and servers. Any server accepts any
-request. \`store shards N\` changes the number of shards later.
+request. \`raftcached shards N\` changes the number of shards later.
 
 With -k, each key is stored on that many servers. A shard stays available if fewer than half of
 them fail at once, or if they fail one by one, 30 s apart, until two are left. After more
 failures it rejects requests until enough servers return; no data is lost.
 
 Examples:
-  store up --servers 5 --data /var/lib/raftcached
-  store up --servers 6 --shards 2
-  store up -n 7 -k 3`,
+  raftcached up --servers 5 --data /var/lib/raftcached
+  raftcached up --servers 6 --shards 2
+  raftcached up -n 7 -k 3`,
     )
     .action((flags: UpOptions) =>
-      runService('store up', () => {
+      runService('raftcached up', () => {
         const memoryLimit = flags.memoryLimit ?? defaultMemoryLimit(flags.servers)
         const limitBytes = memoryLimit || Number.POSITIVE_INFINITY
         const warning = cgroupWarning(
@@ -104,11 +104,11 @@ Examples:
           { ...flags, memoryLimit: limitBytes },
           flags.servers,
         )
-        if (warning) process.stderr.write(`store up: ${warning}\n`)
+        if (warning) process.stderr.write(`raftcached up: ${warning}\n`)
         warnAbout(flags.authFile)
         warnAbout(flags.clusterKey, 'keys')
         warnAbout(flags.tlsKey, 'key')
-        return up(io, storePath(), { ...flags, memoryLimit }).catch(throwOf(flags.data))
+        return up(io, programPath(), { ...flags, memoryLimit }).catch(throwOf(flags.data))
       }),
     )
 }

@@ -1,6 +1,6 @@
 /**
- * Selects the events that `store up` prints, from its members' logs and the cluster status: leader
- * changes, warnings, unresponsive servers, and the return to health. Pure.
+ * Selects the events that `raftcached up` prints, from its members' logs and the cluster status:
+ * leader changes, warnings, unresponsive servers, and the return to health. Pure.
  */
 
 import { isMember } from '../../../src/admin/observed-shard.ts'
@@ -125,7 +125,7 @@ export class ClusterEvents {
     // The indented lines of a stack trace are only in the log file.
     if (/^\s*$|^\s/.test(text)) return
     this.#isTroubled = true
-    this.#options.say(shortened(`${member}: ${text.replace(/^store \w+: /, '')}`))
+    this.#options.say(shortened(`${member}: ${text.replace(/^raftcached \w+: /, '')}`))
   }
 
   #handleRole(member: string, { role, shard, term = 0, leader }: LogLine): void {

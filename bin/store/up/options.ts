@@ -1,4 +1,4 @@
-/** The flags of `store up`. */
+/** The flags of `raftcached up`. */
 import type { SecurityFlags } from '../../lib/credentials/security.ts'
 import type { ClientsFlags } from '../../lib/service-flags.ts'
 

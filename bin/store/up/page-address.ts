@@ -1,4 +1,4 @@
-/** Determines the ports of `store up` that it uses only if they are free: page and proxy. */
+/** Determines the ports of `raftcached up` that it uses only if they are free: page and proxy. */
 
 import { BALANCER_PORT, PORT_STEP } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'

@@ -1,4 +1,4 @@
-/** How `store up` divides its servers into shards. Pure. */
+/** How `raftcached up` divides its servers into shards. Pure. */
 import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-state.ts'
 
 export interface ShardLayout {

@@ -1,4 +1,6 @@
-/** `store up` on a terminal: prints important events, and writes each member's log to a file. */
+/**
+ * `raftcached up` on a terminal: prints important events, and writes each member's log to a file.
+ */
 import type { ChildProcess } from 'node:child_process'
 import split2 from 'split2'
 import type { Clock } from '../../../src/io/io.ts'

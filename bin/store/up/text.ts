@@ -1,10 +1,10 @@
-/** The messages of `store up`: a description of the cluster, and commands to try. */
+/** The messages of `raftcached up`: a description of the cluster, and commands to try. */
 
 import { resolve } from 'node:path'
 import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { shellWord } from '../../../src/protocol/words.ts'
-import { commandLineOf } from '../../lib/command-line.ts'
+import { programCommand } from '../../lib/command-line.ts'
 import type { UpOptions } from './options.ts'
 import { describeSafety, shardLayoutOf } from './shard-plan.ts'
 
@@ -95,8 +95,9 @@ export function examples(
     ...(lbcport === 5002 ? [] : [` --lbport ${lbcport}`]),
     login,
   ].join('')
-  const [client, store] = [commandLineOf('client'), commandLineOf('store')]
-  const status = isOnTerminal ? [`  ${store} status --watch${flags}`] : []
+  const program = programCommand()
+  const client = `${program} client`
+  const status = isOnTerminal ? [`  ${program} status --watch${flags}`] : []
   const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${options.proxy || cport}`
   const scheme = options.tlsCert === undefined ? 'http' : 'https'
   const logs = `Each member's log is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`

@@ -1,4 +1,6 @@
-/** Finds server data that `store up` would leave unused, because directories are named by port. */
+/**
+ * Finds server data that `raftcached up` would leave unused, because directories are named by port.
+ */
 import type { Disk } from '../../../src/io/io.ts'
 import { decodeIdentity } from '../../../src/server/log/identity.ts'
 import type { UpOptions } from './options.ts'

@@ -1,6 +1,6 @@
 /**
  * Routes that change the cluster: `GET` previews a change and `POST` applies it. Requests go to the
- * leaders with the caller's own login, so they grant no more than the `store` command does.
+ * leaders with the caller's own login, so they grant no more than the `raftcached` command does.
  */
 
 import { changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.ts'

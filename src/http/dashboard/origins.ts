@@ -45,7 +45,7 @@ export class Origins {
   }
 }
 
-/** A process that reports `0.0.0.0`, as under `store up`, runs on the queried host. */
+/** A process that reports `0.0.0.0`, as under `raftcached up`, runs on the queried host. */
 export function seenFrom(asked: string, addresses: readonly Address[]): Address[] {
   return addresses.map(({ host, port }) => ({ host: isWildcardAddress(host) ? asked : host, port }))
 }

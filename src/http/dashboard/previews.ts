@@ -26,13 +26,16 @@ export function previewOf(change: ClusterChange, observation: Observation): Prev
       : { effects, obstacle: null, command }
   switch (change.name) {
     case 'hand-over':
-      return preview(`store hand-over ${change.server}`, transferring(change.server, observation))
+      return preview(
+        `raftcached hand-over ${change.server}`,
+        transferring(change.server, observation),
+      )
     case 'remove':
-      return preview(`store remove ${change.server}`, removing(change.server, observation))
+      return preview(`raftcached remove ${change.server}`, removing(change.server, observation))
     case 'reshard':
-      return preview(`store shards ${change.count}`, resharding(change.count, observation))
+      return preview(`raftcached shards ${change.count}`, resharding(change.count, observation))
     case 'stop-move':
-      return preview('store shards --cancel', stopping(observation))
+      return preview('raftcached shards --cancel', stopping(observation))
   }
 }
 

@@ -1,4 +1,6 @@
-/** Request and reply bodies of `store node`: JSON with a `message` and, on failure, an `error`. */
+/**
+ * Request and reply bodies of `raftcached node`: JSON with a `message` and, on failure, an `error`.
+ */
 
 import { asError } from '../../io/io.ts'
 import type { HttpCall } from '../call.ts'

@@ -1,6 +1,6 @@
 /**
- * The ports of a `store node` process. All are derived from its HTTP address, so the list of nodes
- * is enough to find every peer and load balancer. Pure.
+ * The ports of a `raftcached node` process. All are derived from its HTTP address, so the list of
+ * nodes is enough to find every peer and load balancer. Pure.
  */
 
 import { type Address, addressText, isWildcardAddress } from '../../io/io.ts'

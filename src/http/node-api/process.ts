@@ -1,5 +1,5 @@
 /**
- * `store node`: runs a server, HTTP and, on the first nodes of the view, a load balancer.
+ * `raftcached node`: runs a server, HTTP and, on the first nodes of the view, a load balancer.
  *
  * The HTTP port stays open for the life of the process. The server stops when the node is deleted
  * from the view, and restarts with its existing data when the node is added again.

@@ -1,4 +1,4 @@
-/** The routes of `store node` that report and change the view and the shards. */
+/** The routes of `raftcached node` that report and change the view and the shards. */
 
 import { SHARDS_MAX } from '../../protocol/cluster/shard-state.ts'
 import type { ShardControl } from '../../server/shards/control.ts'

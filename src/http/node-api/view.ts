@@ -1,5 +1,5 @@
 /**
- * The view of a `store node` process: lists, adds and removes nodes.
+ * The view of a `raftcached node` process: lists, adds and removes nodes.
  *
  * A node is in the view while its server is a live member. A running server joins automatically,
  * so adding a node only waits for that. A previously deleted node must be asked to restart first.
@@ -89,7 +89,7 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
     else if (address !== this.self && (plan.view.includes(address) || this.#seen.has(address))) {
       askToBegin(address)
     }
-    const why = `no node at ${address} has joined: start one there with store node`
+    const why = `no node at ${address} has joined: start one there with raftcached node`
     await this.#until(() => this.#has(address), ADD_MS, why)
     return true
   }
@@ -126,7 +126,8 @@ export class ClusterOfNodes implements NodeCluster, ShardControl {
     if ((await shardNow()) === shard) return null
     const { members } = await this.#look()
     const id = members.find((member) => socketAddressOf(member) === address)?.id
-    if (id === undefined) return `no node at ${address} has joined: start one there with store node`
+    if (id === undefined)
+      return `no node at ${address} has joined: start one there with raftcached node`
     try {
       await changeShardOf(this.#cluster, id, `move-server ${id} ${shard}`, ADD_MS, say)
       const why = `${address} has left its shard, and not joined shard ${shard} yet`

@@ -1,5 +1,6 @@
 /**
- * The results of the latest backups, which `store backup` reports to the leader of shard 0. Pure.
+ * The results of the latest backups, which `raftcached backup` reports to the leader of shard 0.
+ * Pure.
  *
  *     record-backup                                  ->  done <the cluster's time, Unix ms>
  *     record-backup <time> <interval> [<failure>]    ->  waiting ..., and finally done <time>

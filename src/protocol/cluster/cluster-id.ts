@@ -1,7 +1,7 @@
 /**
  * Cluster IDs and recovery epochs.
  *
- * A new cluster's ID is `<hex digits>`. Recovery without a quorum (`store recover`) appends an
+ * A new cluster's ID is `<hex digits>`. Recovery without a quorum (`raftcached recover`) appends an
  * epoch and the surviving server's ID: `<hex digits>.<epoch>-<server>`. A higher epoch supersedes a
  * lower one and excludes its members. Two survivors that are recovered separately form two
  * clusters, which never communicate.

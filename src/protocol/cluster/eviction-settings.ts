@@ -156,4 +156,4 @@ export function isNewer(
 }
 
 export const STILL_EVICTS =
-  'evict is none, but when-full is evict, so a full store still evicts: run store config when-full refuse to keep every item'
+  'evict is none, but when-full is evict, so a full store still evicts: run raftcached config when-full refuse to keep every item'

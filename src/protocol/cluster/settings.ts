@@ -2,7 +2,7 @@
  * The cluster settings that have one value. Pure. Each group stores them in its configuration, and
  * new shards inherit those of shard 0. The eviction lists are versioned: see eviction-settings.ts.
  *
- * A row defines a setting's request, audit record, statistic and `store config` entry.
+ * A row defines a setting's request, audit record, statistic and `raftcached config` entry.
  */
 import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX } from '../bounds.ts'
 import { canonicalUint32 } from '../numbers.ts'
@@ -39,7 +39,7 @@ interface Situation {
 }
 
 export interface Setting {
-  /** Its names in `store config`, in the protocol, in `stats settings` and in the log. */
+  /** Its names in `raftcached config`, in the protocol, in `stats settings` and in the log. */
   readonly name: string
   readonly request: string
   readonly stat: string
@@ -122,7 +122,7 @@ export const SETTINGS = [
     rule: 'cache mode is either on or off',
     whyRefused: (word, { eviction }) =>
       word === 'on' && !isEvicting(eviction)
-        ? 'cache mode needs eviction: first run store config evict all, or name prefixes to evict'
+        ? 'cache mode needs eviction: first run raftcached config evict all, or name prefixes to evict'
         : null,
     stored: (word) => (word === 'on' ? word : undefined),
     // Only the setting of shard 0 decides what a flush removes.
@@ -169,10 +169,10 @@ export const SETTINGS = [
     whyRefused: (word, { isStandalone, isUnconfirmed }) => {
       if (word === 'off') return null
       if (!isStandalone) {
-        return 'only a standalone server can grow into a cluster: ask store serve before you add --join'
+        return 'only a standalone server can grow into a cluster: ask raftcached serve before you add --join'
       }
       return isUnconfirmed
-        ? 'the data directory has been moved or copied: stop the server, run store moved on the directory, start it, and ask again'
+        ? 'the data directory has been moved or copied: stop the server, run raftcached moved on the directory, start it, and ask again'
         : null
     },
     stored: (word) => (word === 'on' ? word : undefined),
@@ -182,7 +182,7 @@ export const SETTINGS = [
         ? 'on, this server accepts writes alone until a second voter has its data'
         : word,
     help: [
-      'on: store serve keeps accepting writes after a restart with --join, while other',
+      'on: raftcached serve keeps accepting writes after a restart with --join, while other',
       'servers copy its data. It turns itself off when the second server is a voter.',
     ],
   },

@@ -1,8 +1,8 @@
 /**
- * Reconciles the options of `store serve` with the persistent settings. Pure.
+ * Reconciles the options of `raftcached serve` with the persistent settings. Pure.
  *
  * The configuration records the options that a start has applied. An option takes effect when it
- * differs from that record, so a start with unchanged options never undoes `store config`.
+ * differs from that record, so a start with unchanged options never undoes `raftcached config`.
  */
 
 import {
@@ -155,8 +155,8 @@ export function describeOverridden(stored: StoredSettings, options: StartOptions
     if (given === undefined || given === inForce) return []
     const why = unfit.get(name)
     if (why)
-      return `--${name} is not applied, because with the prefixes of store config, ${why}: remove some`
-    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; update the options, or change the setting with store config`
+      return `--${name} is not applied, because with the prefixes of raftcached config, ${why}: remove some`
+    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; update the options, or change the setting with raftcached config`
   })
 }
 
@@ -197,7 +197,7 @@ export function protocolForSettings(settings: StoredSettings): number {
   return cacheMode ? SINCE.cacheMode : eviction ? SINCE.eviction : 0
 }
 
-/** Whether the stored lists may have come either from `store config` or from options. */
+/** Whether the stored lists may have come either from `raftcached config` or from options. */
 function isOfUnknownOrigin({ startOptions, eviction }: StoredSettings): boolean {
   return startOptions === undefined && eviction !== undefined
 }
@@ -230,7 +230,10 @@ function mergedLists(stored: StoredSettings, options: StartOptions): EvictionLis
     : withChanges(current, changedOptions(stored, options), stored.startOptions)
 }
 
-/** A changed list spares the prefixes that `store config` has added, and omits those that it has removed. */
+/**
+ * A changed list spares the prefixes that `raftcached config` has added, and omits those that it
+ * has removed.
+ */
 function withChanges(
   current: EvictionLists,
   changed: Partial<StartOptions>,

@@ -159,7 +159,7 @@ const CLUSTER_STATUS = {
   moving: optional(isText),
   /** With `moving`: how long the server has seen the migration make no progress. */
   stalledMs: optional(isNumber),
-  /** Client ports for which `store up` found server data but started no server. */
+  /** Client ports for which `raftcached up` found server data but started no server. */
   unusedDataPorts: optional(listOf(isPort, LISTED_MAX)),
   /** From the servers of shard 0, once a backup is recorded. */
   backup: optional(shaped(BACKUP_STATUS)),
@@ -213,11 +213,11 @@ export function lackOfVoters(members: readonly MemberStatus[]): string | null {
       : missing === unresponsive.length
         ? 'the servers'
         : `${missing} of the servers`
-  return `${liveCount} of ${voters.length} voters answer, a majority is ${majority}: start ${which} ${names}; if the data of most voters is lost see "store recover --help"`
+  return `${liveCount} of ${voters.length} voters answer, a majority is ${majority}: start ${which} ${names}; if the data of most voters is lost see "raftcached recover --help"`
 }
 
 /** @param ports In ascending order; see `ClusterStatus.unusedDataPorts`. */
 export function describeUnusedData(ports: readonly number[]): string {
   const names = ports.map((port) => `srv-${port}`).join(', ')
-  return `store up started no server for the data in ${names}: to use it, restart with a --cport and --servers that include port ${ports.join(', ')}`
+  return `raftcached up started no server for the data in ${names}: to use it, restart with a --cport and --servers that include port ${ports.join(', ')}`
 }

@@ -90,7 +90,7 @@ export function keepAdviceFor(unprotected: Unprotected): KeepAdvice | null {
       ? ', but with this version the change empties the volatile cache'
       : ''
     return {
-      text: `${what}: add them to keep, also in the flags of store serve${loss}`,
+      text: `${what}: add them to keep, also in the flags of raftcached serve${loss}`,
       commands: [],
     }
   }
@@ -101,7 +101,7 @@ export function keepAdviceFor(unprotected: Unprotected): KeepAdvice | null {
   ] as const
   const commands = edits.flatMap(([edit, list]) => {
     const endOfFlags = list.some((word) => word.startsWith('-')) ? '-- ' : ''
-    return list.length === 0 ? [] : `store config ${edit} ${endOfFlags}${shellWordsOf(list)}`
+    return list.length === 0 ? [] : `raftcached config ${edit} ${endOfFlags}${shellWordsOf(list)}`
   })
   return { text: what, commands }
 }

@@ -1,5 +1,5 @@
 /**
- * Checks a server's files for corruption and mutual consistency (`store verify`).
+ * Checks a server's files for corruption and mutual consistency (`raftcached verify`).
  *
  * The directory may be a copy taken while the server was running. Every checksummed byte is read,
  * nothing is modified, and a failure in one file does not stop the checks of the others.

@@ -1,6 +1,7 @@
 /**
- * The checksums of the blocks of a keystore file, which itself has only one. They tell `store recover`
- * which items of a damaged file are intact, and are written only for the only copy of the data. Pure.
+ * The checksums of the blocks of a keystore file, which itself has only one. They tell
+ * `raftcached recover` which items of a damaged file are intact, and are written only for the only
+ * copy of the data. Pure.
  *
  *     <the first line of the keystore file>
  *     <offset> <bytes> <items> <crc32>\n      for each block

@@ -91,12 +91,12 @@ function inodeOf({ file }: FileId): string | undefined {
 
 const CAUSE = 'the data directory was deleted, replaced or unmounted'
 
-export const WHY_NO_FILES = `${CAUSE}, so this server accepts no writes: store status says what to do`
+export const WHY_NO_FILES = `${CAUSE}, so this server accepts no writes: raftcached status says what to do`
 
 /** The condition of a standalone server. */
 export function filesLost(what: string): HealthCondition {
   const advice =
-    'put the directory back; or else do not stop it before store backup has saved the data, then use store restore, and restart it with the new --data'
+    'put the directory back; or else do not stop it before raftcached backup has saved the data, then use raftcached restore, and restart it with the new --data'
   return { code: 'filesLost', text: `${what}: ${CAUSE}; the server refuses writes: ${advice}` }
 }
 

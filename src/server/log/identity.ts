@@ -65,7 +65,7 @@ function assertNew(directory: string, names: readonly string[]): void {
   const otherwise = adviceOnStartingOver(directory)
   if (names.includes(RESTORING)) {
     throw new Error(
-      `${directory}: store restore has not finished here: run the same command again, or ${otherwise}`,
+      `${directory}: raftcached restore has not finished here: run the same command again, or ${otherwise}`,
     )
   }
   const data = names.find((name) => DATA_NAMES.includes(name))

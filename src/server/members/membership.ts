@@ -31,7 +31,7 @@ import type { Config, ConfigMember, ServerId } from '../raft/types.ts'
 
 export { MEMBERS_MAX }
 
-/** A server that is unresponsive for longer counts as dead, and `store status` reports it. */
+/** A server that is unresponsive for longer counts as dead, and `raftcached status` reports it. */
 export const SILENT_MS = 3_000
 /** A registration expires after this time; servers register every second. */
 const REGISTERED_MS = 1_500

@@ -1,6 +1,6 @@
 /**
- * Recreates a shard that has lost all its servers (`store recover --lost`) by writing the data of
- * an empty survivor. Normal shard recovery then assigns it the hash ranges that no other shard
+ * Recreates a shard that has lost all its servers (`raftcached recover --lost`) by writing the data
+ * of an empty survivor. Normal shard recovery then assigns it the hash ranges that no other shard
  * owns, and any range that was migrating to it.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Recovers a cluster that has permanently lost a majority of its disks (`store recover`). One
+ * Recovers a cluster that has permanently lost a majority of its disks (`raftcached recover`). One
  * survivor continues alone under a new epoch of the cluster ID, and its whole log is treated as
  * committed. Members of the old epoch are rejected and can rejoin only as new servers.
  *

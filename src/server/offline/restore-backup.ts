@@ -1,5 +1,5 @@
 /**
- * Creates a new cluster's first servers, one per shard, from a backup (`store restore`).
+ * Creates a new cluster's first servers, one per shard, from a backup (`raftcached restore`).
  *
  * Items keep their expiry times and CAS uniques. The cluster and server IDs are new, and each
  * server is the only member of its shard. As in any new cluster, a shard accepts writes once a

@@ -9,7 +9,7 @@ import type { Lack, WriteOutcome } from './peer-outcomes.ts'
 export const WHY_OLDER = `${OLDER_SERVERS} that do not know this: bring every server to this version`
 
 export const WHY_RECOVERING =
-  'shard 0 was recovered, and has not heard from all other shards yet: run store shards to list the missing ones'
+  'shard 0 was recovered, and has not heard from all other shards yet: run raftcached shards to list the missing ones'
 
 export const WHY_UNAWARE =
   'this server does not know yet that keys have moved between shards: try again, or ask another server'

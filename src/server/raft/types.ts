@@ -75,7 +75,7 @@ export interface Config extends SettingValues {
   readonly membersVersion?: number
   /** Which items may be evicted (eviction-settings.ts); absent if that was never set. */
   readonly eviction?: EvictionSettings
-  /** The options that `store serve` has applied (start-options.ts). */
+  /** The options that `raftcached serve` has applied (start-options.ts). */
   readonly startOptions?: StartRecord
   /** The results of the latest backups (backup-record.ts); only in shard 0. */
   readonly backup?: BackupRecord

@@ -189,7 +189,7 @@ export class Presence {
   #whySuperseded(at: string | null): string {
     const { self, directory } = this.#options
     const where = at === null ? '' : `, at ${at}`
-    return `another process runs as server ${self.id}${where}: what is in ${directory} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory; keep the copy unless "store log DIR" shows that the running server has its latest writes`
+    return `another process runs as server ${self.id}${where}: what is in ${directory} is a copy of its data, and can't be used; to add a server, start this one with an empty data directory; keep the copy unless "raftcached log DIR" shows that the running server has its latest writes`
   }
 
   // ---------------------------------------------------------------- incoming notices

@@ -148,7 +148,7 @@ export class Admin {
       return { isDone: false, isRefused: true, why }
     }
     if (config.cacheMode && eviction.evict.length === 0) {
-      const why = 'cache mode needs eviction: run store config cache-mode off first'
+      const why = 'cache mode needs eviction: run raftcached config cache-mode off first'
       return { isDone: false, isRefused: true, why }
     }
     if (this.listChange?.conflictsWith(eviction)) {

@@ -242,7 +242,10 @@ export class Forwarder {
     return facts
   }
 
-  /** An older leader would log a refused `set` unchecked, and its `store verify` would reject it. */
+  /**
+   * An older leader would log a refused `set` unchecked, and its `raftcached verify` would reject
+   * it.
+   */
   #isTooNew(command: Buffer): boolean {
     if (this.#options.groupProtocol() >= SINCE.refusedSets) return false
     const plain = withoutNumber(command)

@@ -3,7 +3,7 @@
  *
  * Names and formats are memcached's, for compatibility with its tools and libraries. LRU
  * statistics are omitted, or 0 where tools sum them. Statistics that memcached lacks come last:
- * those that `store status` shows (version, load balancers, disk), `log_syncs` and the memory.
+ * those that `raftcached status` shows (version, load balancers, disk), `log_syncs` and the memory.
  *
  * Source: memcached's doc/protocol.txt and the replies of 1.6.45.
  */

@@ -15,7 +15,7 @@ import { SettingError } from '../setting-error.ts'
 
 export function corruptionError(directory: string, what: string): Error {
   return new SettingError(
-    `${what}; no other server has this data, so nothing was repaired: put a good copy of the file back, run store recover --data ${directory} to see what can be saved, or restore a backup`,
+    `${what}; no other server has this data, so nothing was repaired: put a good copy of the file back, run raftcached recover --data ${directory} to see what can be saved, or restore a backup`,
   )
 }
 

@@ -1,5 +1,5 @@
 /**
- * Takes a backup into a directory, and deletes old ones (`store backup --to`).
+ * Takes a backup into a directory, and deletes old ones (`raftcached backup --to`).
  *
  * A file is a cluster's own only if both its name and its header say so. Other clusters may
  * therefore share the directory, and a new, empty cluster never displaces its predecessor's backups.

@@ -1,4 +1,4 @@
-/** Decides when `store backup --every` runs. */
+/** Decides when `raftcached backup --every` runs. */
 import { type Io, sleep } from '../../io/io.ts'
 
 /** The wait after a failure. It doubles with each further one, up to the interval. */

@@ -1,4 +1,4 @@
-/** Takes a backup of a running cluster, for `store backup` and `client export`. */
+/** Takes a backup of a running cluster, for `raftcached backup` and `raftcached client export`. */
 import { dirname } from 'node:path'
 import type { ClusterAccess } from '../../admin/cluster.ts'
 import { fetchRoutedStatus } from '../../admin/fetch-status.ts'
@@ -127,7 +127,7 @@ function whyIncomplete(parts: readonly Part[]): string {
   const [{ header, from } = {}] = parts
   const { shard } = header?.config ?? {}
   if (!from || !shard || shard.count <= parts.length / ROUNDS_MAX) {
-    return 'some keys were migrating between shards at every attempt: try again, or run store shards --cancel first'
+    return 'some keys were migrating between shards at every attempt: try again, or run raftcached shards --cancel first'
   }
   const who = `server ${addressText(from)}`
   return `${who} has shard ${shard.index} of ${shard.count}, and did not name the others`

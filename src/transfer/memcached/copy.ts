@@ -313,7 +313,7 @@ export class Copy {
       throw new StoreError('conflict', `${target.name} already has ${what}: ${advice}`)
     }
     if (sourceCount === 0) {
-      const advice = 'check its address, or remove the keys with client delete --prefix'
+      const advice = 'check its address, or remove the keys with raftcached client delete --prefix'
       throw new StoreError(
         'conflict',
         `the source has no keys to replace those of ${target.name}: ${advice}`,
@@ -349,10 +349,12 @@ export class Copy {
     }
     if (possibleCount > 0)
       onNote(
-        `${counted(possibleCount, 'key')} that may be sessions will NOT be copied: client import --dry-run shows the prefixes, and the options that include them`,
+        `${counted(possibleCount, 'key')} that may be sessions will NOT be copied: raftcached client import --dry-run shows the prefixes, and the options that include them`,
       )
     if (count === 0)
-      onNote('no key is selected yet: compare your prefixes with client import --dry-run')
+      onNote(
+        'no key is selected yet: compare your prefixes with raftcached client import --dry-run',
+      )
     return count
   }
 

@@ -63,7 +63,9 @@ export function recommend(survey: MemcachedSurvey, chosen: ChosenLists = {}): Re
   }
 }
 
-/** The arguments of `store serve` for a recommendation without chosen lists, as latin1 strings. */
+/**
+ * The arguments of `raftcached serve` for a recommendation without chosen lists, as latin1 strings.
+ */
 export function modeFlagsOf({
   lists: { evict, keep, except = [] },
   isVolatile,
@@ -133,7 +135,7 @@ function warningsFor(rows: Recommendation['rows'], isAutomatic: boolean): string
     ({ fate, known }) => fate === 'copy' && known,
     (keys) =>
       isAutomatic
-        ? `not all prefixes fit into --keep, which leaves out ${keys}. ${evictable}. To keep them, use fewer or shorter prefixes; add one with a comma or a leading dash later, by store config keep --add`
+        ? `not all prefixes fit into --keep, which leaves out ${keys}. ${evictable}. To keep them, use fewer or shorter prefixes; add one with a comma or a leading dash later, by raftcached config keep --add`
         : `the chosen prefixes leave out ${keys}, which look like sessions or other lasting data. ${evictable}. To keep them, add them to --keep`,
   )
   warnOf(

@@ -33,7 +33,7 @@ export interface MemcachedSurvey {
   readonly limitBytes: number
   /** How many items the servers have evicted since they started; null if they run with `-M`. */
   readonly evictionCount: number | null
-  /** The arguments of `store serve` for the address and the limits, as latin1 strings. */
+  /** The arguments of `raftcached serve` for the address and the limits, as latin1 strings. */
   readonly flags: readonly string[]
 }
 

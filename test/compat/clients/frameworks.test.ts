@@ -1,5 +1,5 @@
 /**
- * Web frameworks against `store serve`, with the settings and prefixes of "Connect a memcached client".
+ * Web frameworks against `raftcached serve`, with the settings and prefixes of "Connect a memcached client".
  *
  * The programs in frameworks/ cache pages and create sessions. Any error ends them, except at the
  * crash:

@@ -115,7 +115,7 @@ test('through a rolling upgrade, restarts of the proxy and a hung leader', {
   await check('hung leader')
 })
 
-test('through restarts of store serve, and its growth into a cluster', {
+test('through restarts of raftcached serve, and its growth into a cluster', {
   timeout: TIMEOUT_MS,
 }, async () => {
   const cluster = await TestCluster.prepare(2)
@@ -126,7 +126,7 @@ test('through restarts of store serve, and its growth into a cluster', {
   const check = await startVisitors(port)
 
   await restart(manager, serve, RESTARTS)
-  await check('restarts of store serve')
+  await check('restarts of raftcached serve')
 
   const valueBytes = 1_000
   await fill({ cport: port } as ServerProcess, { keyCount: GROWN_BYTES / valueBytes, valueBytes })

@@ -1,4 +1,4 @@
-/** `client import --from-memcached` and `client export --to-memcached`, against a real memcached. */
+/** `raftcached client import --from-memcached` and `raftcached client export --to-memcached`, against a real memcached. */
 
 import { existsSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
@@ -238,7 +238,7 @@ test('a dry run needs no store, and prints the command that fits', async () => {
   expect(stdout).toMatch(/ 20 .* memc\.sess\.key\. {2}\(sessions of PHP/)
   expect(stdout).toMatch(/ 20 .* views:page:\n/)
   expect(stdout).toContain(
-    `store serve -p ${port} -l 127.0.0.1 -m 128 --keep memc.sess.key. --except memc.sess.key.lock. --cache-mode --volatile-cache`,
+    `raftcached serve -p ${port} -l 127.0.0.1 -m 128 --keep memc.sess.key. --except memc.sess.key.lock. --cache-mode --volatile-cache`,
   )
 })
 

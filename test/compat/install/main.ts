@@ -103,7 +103,7 @@ console.log(typeof open)`
   return 'a CommonJS program in TypeScript compiles and runs'
 }
 
-/** The members exit with `store up`, however it ends. */
+/** The members exit with `raftcached up`, however it ends. */
 async function stop(cluster: ChildProcess): Promise<void> {
   if (cluster.exitCode !== null || cluster.signalCode !== null) return
   const ended = new Promise((resolve) => cluster.once('exit', resolve))

@@ -1,4 +1,4 @@
-/** What an operator does to `store serve`. Every start has the same flags. */
+/** What an operator does to `raftcached serve`. Every start has the same flags. */
 import { expect } from 'vitest'
 import { runCli } from '../../support/run-cli.ts'
 import type { TestStandalone } from '../../support/standalone.ts'
@@ -7,7 +7,7 @@ import { argumentsOf } from './servers.ts'
 export class Operator {
   /** The commands so far, for the report of a failure. */
   readonly history: string[] = []
-  /** How many commands of `store status` were run. */
+  /** How many commands of `raftcached status` were run. */
   adviceCount = 0
   /** Whether the first action since the last round was `kill -9`. */
   hasKilledAtOnce = false
@@ -18,7 +18,7 @@ export class Operator {
   constructor(store: TestStandalone, flags: readonly string[]) {
     this.#store = store
     this.#flags = flags
-    this.history.push(`store serve ${flags.join(' ')}`)
+    this.history.push(`raftcached serve ${flags.join(' ')}`)
   }
 
   noteRound(text: string): void {
@@ -45,7 +45,7 @@ export class Operator {
     await this.#run(['config', 'keep', ...words, '--server', this.#store.address])
   }
 
-  /** Runs the `config` commands that `store status` prints, after which it must print none. */
+  /** Runs the `config` commands that `raftcached status` prints, after which it must print none. */
   async followAdvice(): Promise<void> {
     const commands = await this.#advice()
     for (const command of commands) await this.#run(argumentsOf(command))
@@ -55,11 +55,11 @@ export class Operator {
 
   async #advice(): Promise<string[]> {
     const { stdout } = await runCli('store', ['status', '--server', this.#store.address])
-    return stdout.match(/(?<=^ {4})store config .*/gm) ?? []
+    return stdout.match(/(?<=^ {4})raftcached config .*/gm) ?? []
   }
 
   async #run(args: readonly string[]): Promise<void> {
-    this.history.push(`store ${args.join(' ')}`)
+    this.history.push(`raftcached ${args.join(' ')}`)
     this.#hasActed = true
     // Advice that names no server must not go to the default port.
     const server = args.includes('--server') ? [] : ['--server', this.#store.address]

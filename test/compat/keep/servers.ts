@@ -8,11 +8,11 @@ import { TextClient } from '../../support/text-client.ts'
 export function argumentsOf(command: string): string[] {
   const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' })
   const [program, ...args] = words.trimEnd().split('\n')
-  expect(program).toBe('store')
+  expect(program).toBe('raftcached')
   return args
 }
 
-/** The flags of `store serve` that the dry run prints, except the port and the data directory. */
+/** The flags of `raftcached serve` that the dry run prints, except the port and the data directory. */
 export async function dryRunFlags(memcachedPort: number): Promise<string[]> {
   const source = ['--from-memcached', `127.0.0.1:${memcachedPort}`]
   const { stdout } = await runCli('client', ['import', ...source, '--dry-run'])

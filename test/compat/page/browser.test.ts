@@ -357,7 +357,9 @@ describe('with users', () => {
 
   test('the server that served the page can be removed, but no further server', async () => {
     await press(page, 'Reshard…')
-    await expectText(page, '#effects').toMatch(/^1 to 2 shards on 4 servers.*store shards 2Copy$/)
+    await expectText(page, '#effects').toMatch(
+      /^1 to 2 shards on 4 servers.*raftcached shards 2Copy$/,
+    )
     await page.getByLabel('Number of shards').fill('3')
     await expectText(page, '#effects').toContain('3 shards need 6 servers')
     await page.keyboard.press('Escape')
@@ -466,7 +468,7 @@ describe('with users', () => {
 test(
   'without users the page is read-only, and outlives its load balancer',
   async ({ onTestFinished }) => {
-    // As `store up --cip 0.0.0.0` has it. No browser reaches that address.
+    // As `raftcached up --cip 0.0.0.0` has it. No browser reaches that address.
     const stage = await Stage.start(2, 'noUsers', '--advertise-cip', '0.0.0.0')
     onTestFinished(() => stage.cluster.stop())
     const put = { method: 'PUT', body: Buffer.from([0, 255, 13]) }

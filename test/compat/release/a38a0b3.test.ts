@@ -7,7 +7,7 @@ import { expectBackupRestores, StoredCluster } from './stored-cluster.ts'
 
 const TEST_MS = 180_000
 const START_MS = 60_000
-/** The ports that the script gives to memcached and to `store serve --check`. */
+/** The ports that the script gives to memcached and to `raftcached serve --check`. */
 const PORTS = { memcached: 11411, check: 11511 }
 
 test(

@@ -49,7 +49,7 @@ export class StoredCluster {
     return `127.0.0.1:${this.cluster.lbcport}`
   }
 
-  /** Starts `store serve` on the release's standalone data. */
+  /** Starts `raftcached serve` on the release's standalone data. */
   async startStandalone(...flags: string[]): Promise<TestStandalone> {
     const standalone = await TestStandalone.prepare()
     onTestFinished(() => standalone.stop())

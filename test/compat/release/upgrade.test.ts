@@ -190,7 +190,7 @@ test.each([
   ['extended', ['session:', 'cart:']],
   ['replaced', ['cart:']],
 ])(
-  'if store config of release a38a0b3 has %s the list of --keep, an upgrade keeps the prefixes of both',
+  'if raftcached config of release a38a0b3 has %s the list of --keep, an upgrade keeps the prefixes of both',
   async (_, list) => {
     const served = await TestStandalone.prepare()
     onTestFinished(() => served.stop())

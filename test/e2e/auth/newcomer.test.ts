@@ -20,7 +20,7 @@ function store(words: string): Terminal {
   return terminal
 }
 
-longTest('store passwd hides the password, and says how a user becomes an admin', async () => {
+longTest('raftcached passwd hides the password, and says how a user becomes an admin', async () => {
   const path = join(newDirectory(), 'users')
   const passwd = async (flags: string, keys = 'secret\rsecret\r') => {
     const terminal = store(`passwd shop ${path} ${flags}`)
@@ -36,7 +36,7 @@ longTest('store passwd hides the password, and says how a user becomes an admin'
   expect(await passwd("--right admin --prefix ''")).toContain('admin, for all keys')
 })
 
-longTest('store up says why its load balancer rejects it', async () => {
+longTest('raftcached up says why its load balancer rejects it', async () => {
   const [directory, first] = [newDirectory(), await freePorts(12)]
   const [own, other] = [makePair(directory, 'own'), makePair(directory, 'other')]
   const ports = ['cport', 'sport', 'lbcport', 'lbsport'].map(

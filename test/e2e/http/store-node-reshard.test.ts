@@ -1,4 +1,4 @@
-/** Four processes of `store node`, whose shards change one time right after the other. */
+/** Four processes of `raftcached node`, whose shards change one time right after the other. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished } from 'vitest'

@@ -1,5 +1,5 @@
 /**
- * Six processes of `store node` with two shards. One is killed and returns, one is deleted and added, a
+ * Six processes of `raftcached node` with two shards. One is killed and returns, one is deleted and added, a
  * seventh joins, and then there are three shards.
  */
 import { type ChildProcess, spawn } from 'node:child_process'

@@ -10,7 +10,7 @@ import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { TwoShards } from '../../simulation/two-shards.ts'
 import { observation, status } from '../../support/bin/sightings.ts'
 
-/** What `store status --server` sees through a server of shard 1. */
+/** What `raftcached status --server` sees through a server of shard 1. */
 function observe(cluster: TwoShards): Observation {
   const statuses = [...cluster.shard(1), ...cluster.shard(0)].flatMap(
     ({ server }) => server?.reports.status() ?? [],

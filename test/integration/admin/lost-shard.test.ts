@@ -1,4 +1,4 @@
-/** `store recover --lost` needs only the surviving servers, whatever the load balancer knows. */
+/** `raftcached recover --lost` needs only the surviving servers, whatever the load balancer knows. */
 
 import { expect, test } from 'vitest'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'

@@ -1,4 +1,4 @@
-/** `client lock` with real commands and a lock that the test controls. */
+/** `raftcached client lock` with real commands and a lock that the test controls. */
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'

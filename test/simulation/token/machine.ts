@@ -1,4 +1,4 @@
-/** A machine that starts its server as `store serve` does: alone, or with `--cluster`. */
+/** A machine that starts its server as `raftcached serve` does: alone, or with `--cluster`. */
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../src/io/io.ts'
 import type { Token } from '../../../src/protocol/cluster/token.ts'
@@ -12,7 +12,7 @@ export class Machine extends ServerProcess {
   /** It is never renewed, so it becomes outdated. null for a standalone server. */
   token: Token | null = null
   peerPort = PEER_PORT
-  /** Whether `store recover --force` runs before the next start. */
+  /** Whether `raftcached recover --force` runs before the next start. */
   needsRecovery = false
 
   get address(): Token['members'][number] {

@@ -51,7 +51,7 @@ test('recover saves the writes after the damage of a sole voter that has a learn
   const path = disk.files().find((each) => disk.bytes(each).includes('damaged')) ?? DATA
   disk.flipBit(path, disk.bytes(path).indexOf('damaged'))
   await cluster.pass(1_000)
-  expect(first.lastFailure).toContain('run store recover')
+  expect(first.lastFailure).toContain('run raftcached recover')
   first.needsRecovery = true
   await cluster.pass(5_000)
   expect(await cluster.ask('get later\r\n', first, 'END\r\n')).toContain('VALUE later')

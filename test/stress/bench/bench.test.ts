@@ -102,7 +102,7 @@ longTest(
   300_000,
 )
 
-test('counts the log syncs of `store serve`', async () => {
+test('counts the log syncs of `raftcached serve`', async () => {
   const system = await startServe(64)
   onTestFinished(() => system.stop())
   const before = await system.syncCount()

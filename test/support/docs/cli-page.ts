@@ -7,8 +7,8 @@ const INTRODUCTION = `\
 
 ${GENERATED}
 
-\`store\` runs and administers a cluster, and \`client\` reads and writes keys. \`raftcached COMMAND\` is the same as
-\`store COMMAND\`, and \`raftcached client\` is the same as \`client\`.
+\`raftcached\` runs and administers servers, and \`raftcached client\` reads and writes keys. An installation by npm
+also has them under the names \`store\` and \`client\`.
 
 Unless its description says otherwise, each flag has an environment variable: \`--auth-file\` is \`RAFTCACHED_AUTH_FILE\`.
 A flag overrides its variable, and an empty variable is ignored. Set a switch's variable to \`1\` or \`0\`.`
@@ -25,7 +25,7 @@ function programSection(program: Command): string[] {
   const common = commonRows(commands)
   const isUniversal = commands.every((command) => hasAll(command, common))
   const links = commands.map((command) => [
-    `[\`${command.name()}\`](#${program.name()}-${command.name()})`,
+    `[\`${command.name()}\`](#${anchorOf(program)}-${command.name()})`,
     command.description(),
   ])
   return [
@@ -37,6 +37,10 @@ function programSection(program: Command): string[] {
     ...optionTable(common),
     ...commands.flatMap((command) => commandSection(program, command, common, isUniversal)),
   ]
+}
+
+function anchorOf(program: Command): string {
+  return program.name().replace(' ', '-')
 }
 
 function commandSection(
@@ -103,7 +107,7 @@ function commonFlagsLink(
   common: readonly Row[],
   omitted: readonly Row[],
 ): string {
-  const link = `It also accepts the [common flags](#common-flags-of-${program.name()})`
+  const link = `It also accepts the [common flags](#common-flags-of-${anchorOf(program)})`
   if (omitted.length === common.length) return `${link}.`
   return `${link} ${omitted.map(([flag]) => flag).join(', ')}.`
 }

@@ -16,7 +16,7 @@ function helpOf(command: Command): string {
 }
 
 test('both programs are covered', () => {
-  expect([store.name(), client.name()]).toEqual(['store', 'client'])
+  expect([store.name(), client.name()]).toEqual(['raftcached', 'raftcached client'])
   expect(store.commands.map((command) => command.name())).toContain('status')
   expect(client.commands.map((command) => command.name())).toContain('get')
 })
@@ -28,7 +28,7 @@ test.each([store, client])('a program says which version is installed', (program
 })
 
 /** Meant where no command is typed. */
-const DEFAULT = 'client prompt'
+const DEFAULT = 'raftcached client prompt'
 
 const commands = [store, client].flatMap((program) =>
   program.commands.map((command) => [`${program.name()} ${command.name()}`, command] as const),

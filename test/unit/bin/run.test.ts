@@ -5,7 +5,7 @@ import { explain } from '../../../src/admin/explain.ts'
 import { printable } from '../../../src/protocol/printable.ts'
 import { store } from '../../support/bin/programs.ts'
 
-test('store up refuses a cluster that would wait forever for a second server', () => {
+test('raftcached up refuses a cluster that would wait forever for a second server', () => {
   const up = store.commands.find((command) => command.name() === 'up')
   const servers = up?.options.find(({ long }) => long === '--servers')
   expect(servers?.parseArg?.('2', 3)).toBe(2)

@@ -23,9 +23,13 @@ test('a refused client gets the reason', async () => {
 })
 
 test.each([
-  ['load balancer', 5002, /\(5002 by default\)\? .*store addlb, or .*store up or store serve$/],
-  ['server', 7002, /\(7001 by default\)\? start one with: store addsrv$/],
-  ['server', 11_211, /is it running\? start one with: store serve$/],
+  [
+    'load balancer',
+    5002,
+    /\(5002 by default\)\? .*raftcached addlb, or .*raftcached up or raftcached serve$/,
+  ],
+  ['server', 7002, /\(7001 by default\)\? start one with: raftcached addsrv$/],
+  ['server', 11_211, /is it running\? start one with: raftcached serve$/],
 ] as const)('an unreachable %s on port %i names the command to run', async (whom, port, hint) => {
   const connect = (_: unknown, handler: StreamHandler) => {
     queueMicrotask(() => handler.onClose(new Error('refused')))

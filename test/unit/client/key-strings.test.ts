@@ -1,4 +1,4 @@
-/** Keys that are not UTF-8, in the library and in the output of `client watch`. */
+/** Keys that are not UTF-8, in the library and in the output of `raftcached client watch`. */
 import { expect, test } from 'vitest'
 import { eventJson, eventLine } from '../../../bin/client/watch.ts'
 import { keyBytes, keyString } from '../../../src/client/key-strings.ts'
@@ -27,7 +27,7 @@ test('a listed key addresses its own item and shard', () => {
   expect(() => deleteRequest('\udcc3\udca9')).toThrow('a key must be') // the bytes of é
 })
 
-test('client watch prints the bytes of a key', () => {
+test('raftcached client watch prints the bytes of a key', () => {
   const event = prefixEvent({ type: 'delete', key: 'p/\xfe' })
   expect(eventLine(event)).toBe('delete p/\\xfe')
   expect(eventJson(event)).toEqual({ type: 'delete', key: 'p/\udcfe', keyBase64: 'cC/+' })

@@ -22,7 +22,7 @@ test('the later duplicate exits soon, and reports where the other is and what to
   const copy = network.server('elsewhere', { ...second.data })
   network.run(SOON_MS)
   expect(copy.ended).toBe(
-    `server ${second.data.id} is already running at b:2, /data/b: what is in /data/elsewhere is a copy of its data, and can't be used; to add a server, start this one with an empty data directory; keep the copy unless "store log DIR" shows that the running server has its latest writes`,
+    `server ${second.data.id} is already running at b:2, /data/b: what is in /data/elsewhere is a copy of its data, and can't be used; to add a server, start this one with an empty data directory; keep the copy unless "raftcached log DIR" shows that the running server has its latest writes`,
   )
   expect(network.servers.filter(({ ended }) => ended)).toEqual([copy])
   network.run(10_000)

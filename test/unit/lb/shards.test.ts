@@ -227,7 +227,7 @@ test.each([
   const empty = [2, 3].map((at) => reportOf(at, { joins: lost }))
   pass(founding, 5_000, [survivor, ...empty])
   expect(founding.shards.whyNoLeader(founding.nowMs)).toBe(
-    `shard ${lost}: no server with its data has registered: start its servers; only if all of their data is lost, give up its items with "store recover --lost ${lost}"`,
+    `shard ${lost}: no server with its data has registered: start its servers; only if all of their data is lost, give up its items with "raftcached recover --lost ${lost}"`,
   )
 })
 

@@ -393,7 +393,7 @@ describe('a line that was retried after an unknown outcome', () => {
     await expect(importIt({ io: withoutWaiting() })).rejects.toMatchObject({
       code: 'unknown',
       definite: false,
-      message: `${path}: line 4: not set: line 2 has the same key and was sent again after an attempt with an unknown outcome, which may still take effect: when store status shows no unresponsive server, run the same command to resume`,
+      message: `${path}: line 4: not set: line 2 has the same key and was sent again after an attempt with an unknown outcome, which may still take effect: when raftcached status shows no unresponsive server, run the same command to resume`,
     })
     expect(storedValue('k2')).toBe('v2')
     expect(progress()).toMatchObject({ lines: 3 })

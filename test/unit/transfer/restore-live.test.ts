@@ -1,4 +1,4 @@
-/** What `store restore --live` stores. */
+/** What `raftcached restore --live` stores. */
 import { expect, test } from 'vitest'
 import { StoreError } from '../../../src/client/errors.ts'
 import { INSPECT } from '../../../src/client/inspect.ts'

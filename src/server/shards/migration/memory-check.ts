@@ -85,7 +85,7 @@ export function whyUnfit(
     else if (to === shard) neededBytes += share * (recentOf(from).keptBytes ?? 0)
   }
   if (neededBytes <= limitBytes) return null
-  return `shard ${shard} would hold about ${sizeText(neededBytes)} that cannot be evicted (${sizeText(keptBytes)} now), and the most that its memory limit and disk allow is ${sizeText(limitBytes)}: raise --memory-limit, free disk space, delete keys, or make more keys evictable with store config evict and keep; a migration evicts no kept item`
+  return `shard ${shard} would hold about ${sizeText(neededBytes)} that cannot be evicted (${sizeText(keptBytes)} now), and the most that its memory limit and disk allow is ${sizeText(limitBytes)}: raise --memory-limit, free disk space, delete keys, or make more keys evictable with raftcached config evict and keep; a migration evicts no kept item`
 }
 
 function transfersOf(layout: Layout, states: States): Transfer[] {

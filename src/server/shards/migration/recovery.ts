@@ -1,6 +1,6 @@
 /**
- * Decides which hash ranges a shard owns after `store recover`, whose data may predate any number
- * of migrations. Pure.
+ * Decides which hash ranges a shard owns after `raftcached recover`, whose data may predate any
+ * number of migrations. Pure.
  *
  * There is one rule: a recovered shard claims hashes only while the whole cluster is paused for it.
  *
@@ -189,8 +189,8 @@ function answersTo({ own, group, others }: Situation): Map<string, MigrationStat
     if (!other?.state || !their || !pausesOf(other.state, other.group).includes(group)) return null
     if (their.isUnsure && shard < own.index) return null
     answers.set(originOf(other.group), their)
-    // `store recover --lost` may have taken its count from a plan that no surviving log has. The
-    // shards that such a plan added own no keys, and may not exist.
+    // `raftcached recover --lost` may have taken its count from a plan that no surviving log has.
+    // The shards that such a plan added own no keys, and may not exist.
     const isOriginal = !own.moves?.plan && !their.isUnsure && originOf(other.group) === origin
     if (isOriginal) count = other.state.count
   }

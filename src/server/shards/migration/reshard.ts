@@ -146,7 +146,7 @@ function unheardShard(plan: Plan | null, shards: Known): number {
 function whyReplaced({ isHeld, firsts }: Plan): string {
   return isHeld
     ? 'resharding was cancelled by another command, or because a new shard is too small: repeat this command to resume it'
-    : `another command has requested ${firsts.length} shard(s) since: store shards shows its progress`
+    : `another command has requested ${firsts.length} shard(s) since: raftcached shards shows its progress`
 }
 
 /** An older leader would ignore the layout's base, and send keys to the wrong shards. */

@@ -158,7 +158,7 @@ test('if a voter is down, a moved server waits, reports it, and an operator can 
   await cluster.run(10_000)
   expect(moved.replica).toBe(null)
   expect(moved.server?.gateway.whyNoLocalReads).toContain(`waits until ${gone.id} confirms`)
-  expect(moved.server?.gateway.whyNoLocalReads).toContain('store moved data')
+  expect(moved.server?.gateway.whyNoLocalReads).toContain('raftcached moved data')
   expect(cluster.leader).toBe(undefined)
 
   moved.kill(NEVER_MS)

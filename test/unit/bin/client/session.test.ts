@@ -373,12 +373,12 @@ describe('a script', () => {
       stdout:
         'STORED\nerror: line 2: too few words: write <key> <value> [--expires <seconds>] [--flags <number>]\nno such key: none\nv\n',
       stderr:
-        'client: 2 commands failed, the first on line 2: too few words: write <key> <value> [--expires <seconds>] [--flags <number>]\n',
+        'raftcached client: 2 commands failed, the first on line 2: too few words: write <key> <value> [--expires <seconds>] [--flags <number>]\n',
     })
     expect(await script('read none\n')).toEqual({
       status: EXIT.no,
       stdout: 'no such key: none\n',
-      stderr: 'client: 1 command failed on line 1: no such key: none\n',
+      stderr: 'raftcached client: 1 command failed on line 1: no such key: none\n',
     })
   })
 
@@ -405,7 +405,8 @@ describe('a script', () => {
     expect(await script('write k x\nread k\n')).toEqual({
       status: EXIT.unreachable,
       stdout: 'error: line 1: nobody is there\n',
-      stderr: 'client: 1 command failed on line 1: nobody is there; what follows was not run\n',
+      stderr:
+        'raftcached client: 1 command failed on line 1: nobody is there; what follows was not run\n',
     })
   })
 
@@ -434,6 +435,6 @@ describe('a script', () => {
       { line: 6, key: 'k', swapped: true, old: { value: 'v' } },
       { line: 7, key: 'k', found: true, casUnique: '3', flags: 0, value: 'w' },
     ])
-    expect(stderr).toMatch(/^client: 3 commands failed, the first on line 2: /)
+    expect(stderr).toMatch(/^raftcached client: 3 commands failed, the first on line 2: /)
   })
 })

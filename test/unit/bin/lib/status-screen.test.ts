@@ -195,5 +195,5 @@ test('the commands that protect keys are not wrapped', () => {
     keep_prefixes: 'a,b',
   }
   const drawn = screen({ samples: new Map(ids.map((id) => [id, sample(1, told)])) })
-  expect(drawn).toContain(`\n    store config keep --add ${prefix}\n`)
+  expect(drawn).toContain(`\n    raftcached config keep --add ${prefix}\n`)
 })

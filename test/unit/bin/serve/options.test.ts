@@ -1,4 +1,4 @@
-/** memcached's options and memcached.conf, as `store serve` reads them. */
+/** memcached's options and memcached.conf, as `raftcached serve` reads them. */
 import { Command } from 'commander'
 import { describe, expect, test } from 'vitest'
 import { parseConfigFile } from '../../../../bin/store/serve/config-file.ts'
@@ -60,8 +60,8 @@ describe('options', () => {
     ['-U 11211', 'over TCP'],
     ['-S', 'use -Y'],
     ['-vZ', 'use --tls-cert'],
-    ['-F', 'store passwd'],
-    ['--disable-dumping', 'store passwd'],
+    ['-F', 'raftcached passwd'],
+    ['--disable-dumping', 'raftcached passwd'],
     ['-o modern,ssl_verify_mode=2', '--tls-ca'],
     ['-o ext_path=/d:1G', 'raise -m'],
     ['-o bogus', 'bogus is not supported'],
@@ -126,7 +126,7 @@ logfile /var/log/memcached.log
     })
   })
 
-  test('may have options of store serve', () => {
+  test('may have options of raftcached serve', () => {
     const flags = read('--keep a\\#b\n--keep c: d:\n--data "/srv/my cache"')
     expect(flags).toEqual({ keep: ['a#b', 'c:', 'd:'], data: '/srv/my cache' })
   })

@@ -1,4 +1,4 @@
-/** Output of `store status` and `store shards` for a sharded cluster. */
+/** Output of `raftcached status` and `raftcached shards` for a sharded cluster. */
 import { describe, expect, test } from 'vitest'
 import { drawScreen } from '../../../../bin/lib/status-screen.ts'
 import { describePlan, shardListingOf } from '../../../../bin/store/shards/table.ts'
@@ -176,7 +176,7 @@ load balancer: 10.0.0.9:5002
   )
 })
 
-describe('store shards', () => {
+describe('raftcached shards', () => {
   test('shows ranges, members with their zones, and the shard for the next server', () => {
     const zones = { 1: { zone: 'a' }, 2: { zone: 'b' }, 3: { zone: 'c' }, 4: { zone: 'a' } }
     const members = ours(zones).filter(({ id }) => id !== idOf(6))

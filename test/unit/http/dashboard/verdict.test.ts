@@ -113,7 +113,7 @@ test.each([
   expect(`${tone}: ${sentence} ${margin}`).toContain(expected)
 })
 
-test('the verdict is never healthy if store status has a problem or metrics need a login', () => {
+test('the verdict is never healthy if raftcached status has a problem or metrics need a login', () => {
   const balancers = [{ host: 'lb', port: 1, failure: 'it is gone', status: null }]
   expect(verdictOf(seen({}, { balancers }))).toMatchObject({
     tone: 'warn',

@@ -1,4 +1,4 @@
-/** Messages and status codes of `store node`, over a single-replica store and a mock cluster. */
+/** Messages and status codes of `raftcached node`, over a single-replica store and a mock cluster. */
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
 import { audited } from '../../../../src/http/audited.ts'
 import { HttpFront } from '../../../../src/http/front.ts'

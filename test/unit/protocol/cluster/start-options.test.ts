@@ -80,13 +80,13 @@ describe('unchanged options', () => {
   })
 })
 
-test('a changed list spares the prefixes that store config has added', () => {
+test('a changed list spares the prefixes that raftcached config has added', () => {
   const stored = configured(FIRST, { keep: ['a:', 'b:'] })
   expect(start(stored, { keep: ['c:'] }).eviction?.keep).toEqual(['c:', 'b:'])
   expect(start(stored, { evict: ['page:'] }).eviction?.evict).toEqual(['page:'])
 })
 
-test('a changed list omits the prefixes that store config has removed', () => {
+test('a changed list omits the prefixes that raftcached config has removed', () => {
   expect(start(configured(FIRST, { keep: [] }), { keep: ['a:', 'c:'] }).eviction?.keep).toEqual([
     'c:',
   ])

@@ -27,7 +27,7 @@ function storeWith(lists: Partial<EvictionLists>, keys: readonly string[]): Item
   return items
 }
 
-/** The advice as `store status` derives it from `stats`. */
+/** The advice as `raftcached status` derives it from `stats`. */
 function adviceOf(items: ItemStore, userPrefix = '') {
   const stats = new Map(statsOfUnprotected(unprotectedIn({ stores: [items] }, userPrefix)))
   return keepAdviceFor(readUnprotected(stats.set('kept_evictions', '0')))
@@ -47,27 +47,27 @@ test('names the software and the prefixes to add, but no ID', () => {
   const items = storeWith({ keep: ['queue:'] }, [DJANGO + ID, 'rlflx:10.0.0.7', 'page:1'])
   expect(adviceOf(items)).toEqual({
     text: `keys that look like Django sessions and rate-limiter-flexible rate limits can be evicted (${DJANGO} rlflx:)`,
-    commands: [`store config keep --add ${DJANGO} rlflx:`],
+    commands: [`raftcached config keep --add ${DJANGO} rlflx:`],
   })
 })
 
 test('quotes prefixes for a shell, and escapes control characters', () => {
   const keys = [`it's, 5%2C caf\xc3\xa9${DJANGO}${ID}`, `\x1b${DJANGO}${ID}`]
   expect(adviceOf(storeWith({ keep: ['a,b', '$x'] }, keys))?.commands[0]).toBe(
-    `store config keep --add '\\x1b${DJANGO}' 'it'\\''s, 5%2C café${DJANGO}'`,
+    `raftcached config keep --add '\\x1b${DJANGO}' 'it'\\''s, 5%2C café${DJANGO}'`,
   )
 })
 
 test("leaves PHP's session locks evictable", () => {
   expect(adviceOf(storeWith({ except: ['tmp:'] }, [`memc.sess.key.${ID}`]))?.commands).toEqual([
-    'store config except --add memc.sess.key.lock.',
-    'store config keep --add memc.sess.key.',
+    'raftcached config except --add memc.sess.key.lock.',
+    'raftcached config keep --add memc.sess.key.',
   ])
 })
 
 test('removes an exception that is too broad', () => {
   const items = storeWith({ keep: [DJANGO], except: [':1:'] }, [DJANGO + ID])
-  expect(adviceOf(items)?.commands[0]).toBe('store config except --remove :1:')
+  expect(adviceOf(items)?.commands[0]).toBe('raftcached config except --remove :1:')
 })
 
 test.each([
@@ -82,7 +82,7 @@ test.each([
 
 test('an exception for some keys of a prefix does not hide the others', () => {
   const items = storeWith({ except: ['rlflx:10.'] }, ['rlflx:10.0.0.7', 'rlflx:192.0.2.1'])
-  expect(adviceOf(items)?.commands[0]).toBe('store config keep --add rlflx:')
+  expect(adviceOf(items)?.commands[0]).toBe('raftcached config keep --add rlflx:')
 })
 
 test('finds one session among many pages that were stored before eviction was turned on', () => {
@@ -103,7 +103,7 @@ test('the advice outlasts a flush, but not a change of the lists', () => {
 
 test('a user with a prefix sees only its own keys', () => {
   const items = storeWith({}, [`shop${DJANGO}${ID}`, `blog${DJANGO}${ID}`])
-  expect(adviceOf(items, 'shop:')?.commands[0]).toBe(`store config keep --add shop${DJANGO}`)
+  expect(adviceOf(items, 'shop:')?.commands[0]).toBe(`raftcached config keep --add shop${DJANGO}`)
   expect(adviceOf(items, 'wiki:')).toBeNull()
 })
 

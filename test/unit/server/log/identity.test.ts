@@ -63,12 +63,12 @@ test.each(['vote', 'groups'])(
 )
 
 test.each([['restoring'], ['restoring', 'groups', 'vote']])(
-  'an unfinished store restore, beginning with %s, is reported as repeatable',
+  'an unfinished raftcached restore, beginning with %s, is reported as repeatable',
   async (...names) => {
     const disk = await emptyDisk()
     for (const name of names) disk.put(`data/${name}`, Buffer.from('x'))
     await expect(load(disk)).rejects.toThrow(
-      'data: store restore has not finished here: run the same command again, or move data away',
+      'data: raftcached restore has not finished here: run the same command again, or move data away',
     )
     expect(await disk.list('data')).toEqual([...names].sort())
   },
@@ -115,7 +115,7 @@ test('corruption of both copies is detected', async () => {
     damaged.flipBit(PATH, offset)
     damaged.flipBit(PATH, 2 * half - 2 - offset)
     await expect(load(damaged)).rejects.toThrow(
-      /data\/identity: damaged; restore the file, or move data away .* only if store status/,
+      /data\/identity: damaged; restore the file, or move data away .* only if raftcached status/,
     )
   }
 })

@@ -123,7 +123,9 @@ test('a power loss leaves the restore unstarted, marked unfinished, or complete'
         )
         // No server takes it for its own.
         if (isBegun)
-          await expect(loadIdentity(next, DATA, ioOf(next).random)).rejects.toThrow('store restore')
+          await expect(loadIdentity(next, DATA, ioOf(next).random)).rejects.toThrow(
+            'raftcached restore',
+          )
         await restoreBackup(ioOf(next), FILE, SERVERS)
       }
       await expectRestored(next)

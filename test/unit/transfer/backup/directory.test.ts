@@ -1,4 +1,4 @@
-/** Which files `store backup --to` deletes, and when `--every` runs. */
+/** Which files `raftcached backup --to` deletes, and when `--every` runs. */
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import type { ClusterAccess } from '../../../../src/admin/cluster.ts'

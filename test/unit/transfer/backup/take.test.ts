@@ -1,4 +1,4 @@
-/** Which servers `store backup` queries and which data it accepts, against mock servers. */
+/** Which servers `raftcached backup` queries and which data it accepts, against mock servers. */
 import { describe, expect, test } from 'vitest'
 import { withLogin } from '../../../../src/client/login.ts'
 import type { ShardPosition } from '../../../../src/protocol/cluster/shard-state.ts'

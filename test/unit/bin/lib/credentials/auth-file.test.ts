@@ -132,7 +132,7 @@ test.each([
   ['# staff\nanna:secret\n\n#bert:old\n', 'users 2\n# staff\nanna admin * secret\n\n#bert:old\n'],
   ['# staff\nusers 2\nanna admin * secret\n', '# staff\nusers 2\nanna admin * secret\n'],
   ['# nobody yet\n', 'users 2\n# nobody yet\n'],
-])('store passwd keeps the comments of %j', (before, after) => {
+])('raftcached passwd keeps the comments of %j', (before, after) => {
   const directory = makeDirectory()
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const path = join(directory, 'users')

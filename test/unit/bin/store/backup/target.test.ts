@@ -1,4 +1,4 @@
-/** Which existing files `store backup FILE` may replace. */
+/** Which existing files `raftcached backup FILE` may replace. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -84,7 +84,7 @@ test('warnings and errors are shown briefly and once; the rest is only logged', 
   story.log('srv-1', 'nothing special')
   for (let count = 0; count < 3; count++) story.log('srv-1', 'disk low', { level: 40 })
   story.log('srv-2', 'x'.repeat(1_000), { level: 50 })
-  story.news.handleLine('srv-3', 'store addsrv: port 3 of 127.0.0.1 is in use')
+  story.news.handleLine('srv-3', 'raftcached addsrv: port 3 of 127.0.0.1 is in use')
   story.news.handleLine('srv-3', '    at Server.start (server.js:1:1)')
   expect(story.said).toHaveLength(3)
   expect(story.said[0]).toBe('srv-1: disk low')

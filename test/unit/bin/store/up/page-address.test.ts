@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { mayOfferProxy, pagePortOf } from '../../../../../bin/store/up/page-address.ts'
 import { freePorts } from '../../../../support/ports.ts'
 
-test('store up prints no page address if another program has the port', async ({
+test('raftcached up prints no page address if another program has the port', async ({
   onTestFinished,
 }) => {
   const lbhport = await freePorts(2)
@@ -26,7 +26,7 @@ test.each([
   { hport: 11_211 },
   { lbcport: 11_211 },
   { lbhport: 12_211 },
-])('store up offers no proxy that would take the port of a member: %o', async (ports) => {
+])('raftcached up offers no proxy that would take the port of a member: %o', async (ports) => {
   const defaults = { cip: '127.0.0.1', servers: 3, cport: 7_001, sport: 6_001, lbcport: 5_002 }
   expect(await mayOfferProxy({ ...defaults, ...ports })).toBe(false)
 })

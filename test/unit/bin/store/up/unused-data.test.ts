@@ -7,7 +7,7 @@ import { io, makeDirectory } from '../../../../support/processes.ts'
 const data = makeDirectory()
 afterAll(() => rmSync(data, { recursive: true }))
 
-test('store up finds the data of servers that it does not start', async () => {
+test('raftcached up finds the data of servers that it does not start', async () => {
   const clusters = { 'srv-999': 'c1', 'srv-7001': 'c1', 'srv-7002': 'c1', 'srv-7005': null }
   for (const [name, clusterId] of Object.entries({ ...clusters, 'srv-7003.old': 'c1' })) {
     await io.disk.makeDirectory(`${data}/${name}`)
