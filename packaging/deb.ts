@@ -74,6 +74,8 @@ function layOut(installation: string, root: string): void {
   }
   fs.mkdirSync(join(root, 'usr/bin'))
   fs.symlinkSync('../lib/raftcached/bin/raftcached', join(root, 'usr/bin/raftcached'))
+  // The manual links to the examples, including the units that are moved below.
+  fs.cpSync(join(installation, 'examples'), join(root, doc, 'examples'), { recursive: true })
   const generator = 'lib/systemd/system-generators/raftcached-generator'
   move(`${units}/raftcached-generator`, generator)
   fs.chmodSync(join(root, generator), 0o755)
@@ -82,7 +84,8 @@ function layOut(installation: string, root: string): void {
     move(`${units}/${name}`, `${place}/${name}`)
   }
   for (const name of ['bash-completion', 'fish', 'zsh']) move(`share/${name}`, `usr/share/${name}`)
-  for (const name of ['README.md', 'docs']) move(name, `${doc}/${name}`)
+  const pages = fs.readdirSync(installation).filter((name) => name.endsWith('.md'))
+  for (const name of [...pages, 'docs']) move(name, `${doc}/${name}`)
   const page = 'share/man/man1/raftcached.1'
   writeFile(join(root, `usr/${page}.gz`), compressed(read(page)))
   writeFile(join(root, doc, 'copyright'), `${read('LICENSE')}\n\n${read(LICENSES)}`)

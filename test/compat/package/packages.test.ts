@@ -1,7 +1,7 @@
 /** The .deb satisfies lintian, and the tarball works with nothing else on the machine. */
 import { execFile, spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { longDescribe } from '../../support/long.ts'
@@ -48,6 +48,21 @@ longDescribe('the packages', () => {
     onTestFinished(() => void process.kill(Number(readFileSync(join(directory, 'pid'))), 'SIGKILL'))
     const { stdout } = await execute('/bin/sh', ['-ec', script], { cwd: directory, env: {} })
     expect(stdout).toMatch(/STORED\n.*\nalice\n?$/)
+  })
+
+  test('both have every file that their manual links to', async () => {
+    await execute('dpkg-deb', ['--extract', deb, join(directory, 'deb')])
+    for (const top of [root, join(directory, 'deb/usr/share/doc/raftcached')]) {
+      const targets = readdirSync(top, { recursive: true, encoding: 'utf8' })
+        .filter((page) => page.endsWith('.md') && !page.startsWith('node_modules'))
+        .flatMap((page) => {
+          const prose = readFileSync(join(top, page), 'utf8').replace(/```.*?```|`[^`\n]*`/gs, '')
+          const links = prose.match(/(?<=\]\(|\b(?:src|srcset|href)=")(?![a-z]+:)[^)"#\s]+/g) ?? []
+          return links.map((link) => join(top, dirname(page), link))
+        })
+      expect(targets).toContain(join(top, 'examples/deploy/alerts.yml'))
+      expect(targets.filter((target) => !existsSync(target))).toEqual([])
+    }
   })
 
   test('the licenses, the manual page and the completion are included', async () => {
