@@ -9,6 +9,7 @@ import { listenHttp } from '../../../src/io/http.ts'
 import type { ConnectTls, ListenTls } from '../../../src/io/io.ts'
 import { asClient } from '../../../src/io/tls.ts'
 import { makePair } from '../../support/auth/certificates.ts'
+import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/ports.ts'
 import { io, makeDirectory } from '../../support/processes.ts'
 
@@ -174,8 +175,12 @@ test('a failed handshake is reported with its client and its cause', async () =>
 test('a client that disconnects during the handshake frees its connection slot', {
   timeout: 5_000,
 }, async () => {
-  const { address } = await echo({ current: signed, acceptsPlain: false })
-  await once(net.connect(address).end('\x16\x03').resume(), 'close')
+  const { address, seen } = await echo({ current: signed, acceptsPlain: false })
+  const socket = net.connect(address).resume()
+  socket.write('\x16\x03')
+  await eventually('the slot is taken', () => seen.openCount === 1)
+  await once(socket.end(), 'close')
+  await eventually('the slot is free', () => seen.openCount === 0)
 })
 
 test('backpressure applies before the handshake too', async () => {
