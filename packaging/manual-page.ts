@@ -49,9 +49,11 @@ function commandsOf(program: Command): string[] {
     ])
 }
 
-function optionsOf({ options }: Command): string[] {
-  return options
-    .filter(({ hidden }) => !hidden)
+function optionsOf(command: Command): string[] {
+  return command
+    .createHelp()
+    .visibleOptions(command)
+    .filter(({ long }) => long !== '--help')
     .flatMap((each) => entry(each.flags, each.description))
 }
 

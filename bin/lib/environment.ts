@@ -9,6 +9,7 @@
 import { createRequire } from 'node:module'
 import { Command, type Option } from 'commander'
 import { printableMessage } from '../../src/protocol/printable.ts'
+import { GroupedHelp } from './help-groups.ts'
 import { withPriority } from './service-manager.ts'
 
 const MANIFEST = createRequire(import.meta.url)('raftcached/package.json') as { version: string }
@@ -79,6 +80,10 @@ function printableError(text: string): string {
 class EnvironmentCommand extends Command {
   override createCommand(name?: string): Command {
     return new EnvironmentCommand(name)
+  }
+
+  override createHelp(): GroupedHelp {
+    return Object.assign(new GroupedHelp(), this.configureHelp())
   }
 
   override addOption(option: Option): this {

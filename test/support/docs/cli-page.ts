@@ -67,7 +67,11 @@ function commandSection(
 type Row = readonly [flag: string, description: string, fallback: string]
 
 function rowsOf(command: Command): Row[] {
-  return command.options.filter(({ hidden }) => !hidden).map(rowOf)
+  return command
+    .createHelp()
+    .visibleOptions(command)
+    .filter(({ long }) => long !== '--help')
+    .map(rowOf)
 }
 
 function rowOf(option: Option): Row {

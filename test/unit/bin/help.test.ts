@@ -37,17 +37,29 @@ const commands = [store, client].flatMap((program) =>
 describe.each(commands)('%s', (name, command) => {
   const help = helpOf(command)
 
-  test('has an example of itself', () => {
-    const [, examples = ''] = /\nExamples?:\n((?: {2}.*\n)+)/.exec(help) ?? []
-    // The package runs every command of store as raftcached too.
-    expect(examples.replaceAll('sudo raftcached ', 'store ')).toContain(
-      name === DEFAULT ? 'client' : name,
-    )
+  test('ends with an example of itself', () => {
+    const [, examples = ''] = /\nExamples?:\n((?: {2}.*\n)+)$/.exec(help) ?? []
+    expect(examples).toContain(name === DEFAULT ? 'client' : name)
+  })
+
+  test('lists each flag once, in groups of at most ten', () => {
+    const groups = command
+      .helpInformation()
+      .split('\n\n')
+      .map((group) => group.match(/(?<=^ {2}(-\S+, )?)--[a-z-]+(?= )/gm) ?? [])
+    const flags = command.options.filter(({ hidden }) => !hidden).map(({ long }) => long)
+    expect(groups.flat().sort()).toEqual([...flags, '--help'].sort())
+    expect(groups.filter((group) => group.length > 10)).toEqual([])
   })
 
   test('says what it is for', () => {
     expect(command.description()).not.toBe('')
   })
+})
+
+test('serve begins with its common flags', () => {
+  const serve = store.commands.find((command) => command.name() === 'serve')
+  expect(serve?.helpInformation().split('\n\n')[2]).toMatch(/^Common options:\n {2}-p, .* --keep /s)
 })
 
 test('every flag names its variable, except command-line-only flags', () => {
