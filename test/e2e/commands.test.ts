@@ -119,9 +119,7 @@ describe('raftcached up', () => {
   }, async () => {
     const first = await up()
     expect(first.output()).toMatch(/server [0-9a-f]{8} leads, 127\.0\.0\.1:\d+/)
-    expect(first.output()).toContain(
-      `${commandPath('raftcached')} raftcached client set greeting hello`,
-    )
+    expect(first.output()).toContain(`${commandPath('raftcached')} client set greeting hello`)
     const client = await TextClient.connect(firstPort)
     expect(await client?.set('kept', 'between runs')).toBe('STORED')
     client?.close()
@@ -188,7 +186,7 @@ describe('raftcached up', () => {
     const socket = ['--socket', 'clients', '--socket-mode', '770']
     const running = await up(...flags, ...socket, '--auth-file', 'users')
     expect(running.output()).toMatch(
-      /raftcached.js raftcached client get greeting .*--auth-file \/.*\/users\n/,
+      /raftcached.js client get greeting .*--auth-file \/.*\/users\n/,
     )
     const client = await TextClient.connect(firstPort)
     if (!client) throw new Error('nobody listens')
