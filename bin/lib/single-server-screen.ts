@@ -1,5 +1,5 @@
 /** Lays out the view of a single server for `status`. Pure. */
-import type { Phrase, SingleServerView, Topic } from '../../src/admin/single-server-view.ts'
+import type { Phrase, SingleServerView, ViewTopic } from '../../src/admin/single-server-view.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 
 const TITLE_COLUMNS = 13
@@ -14,7 +14,7 @@ export function topicBlocks({ groups }: SingleServerView, look: Look): string[][
   return groups.map(({ topics }) => topics.flatMap((topic) => topicLines(topic, look)))
 }
 
-function topicLines({ title, value, notes, command, isAlarming }: Topic, look: Look): string[] {
+function topicLines({ title, value, notes, command, isAlarming }: ViewTopic, look: Look): string[] {
   const columns = look.columns - TITLE_COLUMNS
   const lines = [
     ...filled([value], columns).map((line) => look.paint(isAlarming ? 'yellow' : 'bold', line)),

@@ -2,7 +2,7 @@
  * Describes a single server in topics, which the status screen and the web page only lay out. Pure.
  * A fact that the server did not report is omitted, never guessed.
  */
-import type { Phrase, SingleServerView, Topic } from '../page/snapshot.ts'
+import type { Phrase, SingleServerView, ViewTopic } from '../page/snapshot.ts'
 import {
   ALL_KEYS,
   coversPrefix,
@@ -17,7 +17,7 @@ import type { MemberStats } from './member-stats.ts'
 import type { Overview } from './overview.ts'
 import type { SingleServer } from './single-server.ts'
 
-export type { Phrase, SingleServerView, Topic }
+export type { Phrase, SingleServerView, ViewTopic }
 
 /** @param flags The flags with which a command reaches this server. */
 export function singleServerView(overview: Overview, flags = ''): SingleServerView | null {
@@ -46,7 +46,11 @@ export function withFlags(command: string, flags = ''): string {
   return flags ? command.replace(/ -- |$/, (end) => ` ${flags}${end}`) : command
 }
 
-function topic(title: string, value: string, ...notes: (Phrase | string | false | null)[]): Topic {
+function topic(
+  title: string,
+  value: string,
+  ...notes: (Phrase | string | false | null)[]
+): ViewTopic {
   const phrases = notes.flatMap((note) => (note ? [typeof note === 'string' ? [note] : note] : []))
   return { title, value, notes: phrases }
 }
@@ -62,7 +66,7 @@ function literal(bytes: string): Phrase[number] {
 
 // ---------------------------------------------------------------- items
 
-function memory({ keptBytes, cacheBytes }: SingleServer, member: MemberStats): Topic | null {
+function memory({ keptBytes, cacheBytes }: SingleServer, member: MemberStats): ViewTopic | null {
   const { items, itemBytes, memoryLimitBytes: limit } = member
   if (items === null || itemBytes === null) return null
   const used = `${shortSizeText(itemBytes)}${limit ? ` of ${shortSizeText(limit)}` : ', no limit'}`
@@ -85,7 +89,7 @@ const WHEN_FULL = {
   evict: 'evicted only as a last resort, the least used first',
 } as const
 
-function keptAndCache(server: SingleServer, { whenFull }: MemberStats): Topic[] {
+function keptAndCache(server: SingleServer, { whenFull }: MemberStats): ViewTopic[] {
   const { keptBytes, cacheBytes, prefixes, userPrefix, cache } = server
   if (keptBytes === null || cacheBytes === null) return []
   const keys = prefixes && describeKeys(prefixes)
@@ -135,7 +139,7 @@ function coveredBy(cover: PrefixList, list: PrefixList): PrefixList {
 
 // ---------------------------------------------------------------- durability
 
-function restart({ cache, cacheBytes }: SingleServer, { problems }: Overview): Topic | null {
+function restart({ cache, cacheBytes }: SingleServer, { problems }: Overview): ViewTopic | null {
   const has = (wanted: string) => problems.some(({ code }) => code === wanted)
   const loses = (what: string, note: string) => topic('Restart', `loses ${what}`, note)
   if (has('filesLost'))
@@ -150,7 +154,7 @@ function restart({ cache, cacheBytes }: SingleServer, { problems }: Overview): T
   return { ...loses(what, 'kept items survive a restart and a crash'), isAlarming }
 }
 
-function data({ dataDirectory }: SingleServer, member: MemberStats): Topic | null {
+function data({ dataDirectory }: SingleServer, member: MemberStats): ViewTopic | null {
   const { logBytes, keystoreBytes, diskFreeBytes } = member
   if (logBytes === null || keystoreBytes === null) return null
   const free = diskFreeBytes === null ? '' : `, ${shortSizeText(diskFreeBytes)} free`
@@ -158,7 +162,7 @@ function data({ dataDirectory }: SingleServer, member: MemberStats): Topic | nul
   return topic('Data', `${shortSizeText(logBytes + keystoreBytes)} on disk${free}`, where)
 }
 
-function backup({ backup = {} }: Overview, flags: string): Topic {
+function backup({ backup = {} }: Overview, flags: string): ViewTopic {
   const { ageMs, everyMs, failure } = backup
   const isDue = ageMs === undefined && everyMs === undefined
   return {
@@ -175,7 +179,7 @@ function backup({ backup = {} }: Overview, flags: string): Topic {
 
 // ---------------------------------------------------------------- activity
 
-function hitRate({ hits, misses }: SingleServer): Topic | null {
+function hitRate({ hits, misses }: SingleServer): ViewTopic | null {
   if (hits === null || misses === null) return null
   const reads = hits + misses
   if (reads === 0) return topic('Hit rate', 'no reads yet')
@@ -184,13 +188,13 @@ function hitRate({ hits, misses }: SingleServer): Topic | null {
   return topic('Hit rate', `${percent} % of ${countedShort(reads, 'read')} so far`)
 }
 
-function evictions({ evictions }: SingleServer, { keptEvictions }: MemberStats): Topic | null {
+function evictions({ evictions }: SingleServer, { keptEvictions }: MemberStats): ViewTopic | null {
   if (evictions === null) return null
   const kept = keptEvictions ? `, including ${countedShort(keptEvictions, 'kept item')}` : ''
   return topic('Evictions', `${evictions === 0 ? 'none' : shortCountText(evictions)} so far${kept}`)
 }
 
-function clients({ connections, readsPerSecond, writesPerSecond }: MemberStats): Topic | null {
+function clients({ connections, readsPerSecond, writesPerSecond }: MemberStats): ViewTopic | null {
   if (connections === null) return null
   const rates =
     readsPerSecond === null || writesPerSecond === null
@@ -201,14 +205,14 @@ function clients({ connections, readsPerSecond, writesPerSecond }: MemberStats):
 
 // ---------------------------------------------------------------- server
 
-function version({ version, nodeVersion, uptimeS }: MemberStats): Topic | null {
+function version({ version, nodeVersion, uptimeS }: MemberStats): ViewTopic | null {
   if (version === null) return null
   const runtime = nodeVersion === null ? '' : ` on Node.js ${nodeVersion}`
   const uptime = uptimeS === null ? '' : `, up ${uptimeText(uptimeS)}`
   return topic('Version', `${version}${runtime}${uptime}`)
 }
 
-function machines({ canInvite }: SingleServer): Topic {
+function machines({ canInvite }: SingleServer): ViewTopic {
   const advising = (...note: Phrase) => topic('Machines', 'one, so there is no failover', note)
   if (!canInvite)
     return advising('to add machines, upgrade this server, then run raftcached invite')

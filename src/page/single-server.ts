@@ -1,6 +1,6 @@
 /** Lays out the view of a single server as cards. */
 import { commandLine } from './commands.ts'
-import type { Phrase, SingleServerView, Topic } from './snapshot.ts'
+import type { Phrase, SingleServerView, ViewTopic } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { percent } from './words.ts'
 
@@ -15,7 +15,7 @@ export function singleServerCards({ groups }: SingleServerView): Tree {
   )
 }
 
-function topicRow({ title, value, notes, command, isAlarming, shares, legend }: Topic): Tree {
+function topicRow({ title, value, notes, command, isAlarming, shares, legend }: ViewTopic): Tree {
   return tag(
     'div',
     { class: 'topic', 'data-key': title },
@@ -31,7 +31,7 @@ function topicRow({ title, value, notes, command, isAlarming, shares, legend }: 
   )
 }
 
-function memoryBar({ kept, cache }: NonNullable<Topic['shares']>): Tree {
+function memoryBar({ kept, cache }: NonNullable<ViewTopic['shares']>): Tree {
   return tag(
     'svg',
     { 'aria-hidden': 'true' },

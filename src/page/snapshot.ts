@@ -25,10 +25,10 @@ export interface PageSnapshot {
 
 export interface SingleServerView {
   readonly name: string
-  readonly groups: readonly { readonly title: string; readonly topics: readonly Topic[] }[]
+  readonly groups: readonly { readonly title: string; readonly topics: readonly ViewTopic[] }[]
 }
 
-export interface Topic {
+export interface ViewTopic {
   readonly title: string
   readonly value: string
   readonly notes: readonly Phrase[]
