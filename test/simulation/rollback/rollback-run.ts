@@ -55,16 +55,19 @@ export class RollbackRun {
     const { world, servers } = this.#cluster
     await waitUntil(world, () => this.#whyIncomplete(), { timeoutMs: 30_000 })
     await world.runFor(1_000)
+    // A term is used twice if a majority forgets exactly one election, and another server does not.
+    const repeatsTerm = world.chance(0.5)
     for (let round = world.integer(1, 4); round > 0; round--) {
       for (const server of servers) {
         const image = server.host.disk.image(server.host.diskOptions)
         this.#images.set(server, [...(this.#images.get(server) ?? []), image])
         await this.#write(world.integer(0, 4))
       }
-      if (world.chance(0.5)) this.#cluster.leader?.stopCleanly(100)
+      if (repeatsTerm || world.chance(0.5)) this.#cluster.leader?.stopCleanly(100)
       await world.runFor(3_000)
     }
-    await this.#rollBack()
+    await this.#write(world.integer(0, 10))
+    await this.#rollBack(repeatsTerm)
     await world.runFor(12_000)
     await this.#write(3)
     await waitUntil(world, () => this.#whyDifferent(), {
@@ -79,15 +82,19 @@ export class RollbackRun {
     })
   }
 
-  async #rollBack(): Promise<void> {
+  async #rollBack(repeatsTerm: boolean): Promise<void> {
     const { world, servers } = this.#cluster
-    const restored = servers.filter(() => world.chance(0.7))
+    const restored = repeatsTerm
+      ? world.shuffle([...servers]).slice(0, Math.ceil(servers.length / 2))
+      : servers.filter(() => world.chance(0.7))
     const others = servers.filter((server) => !restored.includes(server) && world.chance(0.8))
     this.#driver.countFault('restore from images')
     this.#isRolledBack = restored.length > 0
     for (const server of others) server.kill(DOWN_MS)
-    for (const server of restored)
-      server.restoreCopy(world.pick(this.#images.get(server) ?? []), DOWN_MS)
+    for (const server of restored) {
+      const images = this.#images.get(server) ?? []
+      server.restoreCopy(world.pick(repeatsTerm ? images.slice(-1) : images), DOWN_MS)
+    }
     for (const server of world.chance(0.8) ? [...restored, ...others] : [...others, ...restored]) {
       server.startAfter(0)
       await world.runFor(world.pick([0, 1_500, 5_000, 5_000]))
