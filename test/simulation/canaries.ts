@@ -474,7 +474,7 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'volatile-deferred-key-kept',
     what: 'a change of the lists does not wait for deferred writes',
-    edits: [['server/replica/volatile-cache.js', 'this.#deferred.isEmpty', 'true']],
+    edits: [['server/replica/volatile-cache.js', 'if (this.#deferred.isEmpty)', 'if (true)']],
   },
   {
     name: 'volatile-deferred-after',
@@ -491,6 +491,11 @@ export const CANARIES: readonly Canary[] = [
   {
     name: 'volatile-outlives-keep',
     what: 'a volatile item stays while its key is kept',
+    edits: [['server/replica/admin.js', 'this.listChange?.prepare(', 'null?.prepare(']],
+  },
+  {
+    name: 'volatile-lists-first',
+    what: 'new lists are logged before the items that they keep',
     edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
     scenario: [
       'simulation/volatile/volatile-cache.test.ts',

@@ -20,8 +20,10 @@ export function isVolatileRun(seed: number): boolean {
 }
 
 const STEP_COUNT = 15
-const LIST_CHANGE_COUNT = 40
-const KEEP_LISTS = [['session:'], ['session:', 'either:']]
+const LIST_CHANGE_COUNT = 8
+const SHORT_LIST = ['session:']
+const LONG_LIST = ['session:', 'either:']
+const KEEP_LISTS = [SHORT_LIST, LONG_LIST]
 const EXCEPT = ['session:except:']
 const WATCHED_KEY = 'page:watched'
 const FIRST_VOLATILE_UNIQUE = 2 ** 52
@@ -59,8 +61,9 @@ export class VolatileRun {
     const { world } = cluster
     await restart({ except: EXCEPT })
     const client = await library('library')
+    const prefixes = ['session:', 'session:', 'page:', 'either:', 'lock:', ...EXCEPT]
     const traffic = new Traffic(cluster, this.#driver, {
-      prefixes: ['session:', 'session:', 'page:', 'either:', 'lock:', ...EXCEPT],
+      prefixes,
       depths: [1, 3, 6],
       pauseMsMax: 120,
       pickHost: () => (world.chance(0.2) ? 'proxy' : server.host.name),
@@ -88,10 +91,8 @@ export class VolatileRun {
       await writer.check(server)
       await world.pick(steps)()
     }
-    // Few changes meet a deferred write of a key that they affect.
-    while (!this.#isVolatile) await this.#restart()
-    server.host.syncDelayMs = [10, 30]
-    for (let count = 0; count < LIST_CHANGE_COUNT; count++) await this.#changeLists()
+    prefixes.push('either:', 'either:', 'either:')
+    await this.#keepDeferredKeys()
     await this.#grow()
     traffic.isStopped = true
     await world.runFor(3_000)
@@ -117,10 +118,25 @@ export class VolatileRun {
     this.#isVolatile = isVolatile
   }
 
-  async #changeLists(): Promise<void> {
+  /** Extends the list while writes are deferred, which a change at a random time seldom meets. */
+  async #keepDeferredKeys(): Promise<void> {
+    const { cluster, server } = this.#standalone
+    const { world } = cluster
+    while (!this.#isVolatile) await this.#restart()
+    server.host.syncDelayMs = [10, 30]
+    for (let count = 0; count < LIST_CHANGE_COUNT; count++) {
+      await this.#changeLists(SHORT_LIST)
+      // The items that were kept stay in the log, so the clients must first reach new keys.
+      await world.runFor(world.between(100, 300))
+      await world.runFor(300, () => server.replica?.volatileCache?.isAnyDeferred === true)
+      await this.#changeLists(LONG_LIST)
+    }
+  }
+
+  async #changeLists(keep = this.#standalone.cluster.world.pick(KEEP_LISTS)): Promise<void> {
     const { cluster, server } = this.#standalone
     this.#driver.countFault('change of the lists')
-    await configure(cluster, `eviction keep ${cluster.world.pick(KEEP_LISTS).join(' ')}`)
+    await configure(cluster, `eviction keep ${keep.join(' ')}`)
     const { machine, volatileCache } = server.replica ?? {}
     for (const [key] of volatileCache?.machine.items ?? []) {
       if (!machine?.items.isEvictableKey(key)) fail('no kept item is volatile', key)
