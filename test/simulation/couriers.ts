@@ -48,6 +48,22 @@ export class Couriers {
   }
 }
 
+/** Holds back the batches that are forwarded to a server. @returns a function that delivers them. */
+export function holdBatches(server: ServerProcess): () => void {
+  const { replica } = server
+  if (!replica) return () => {}
+  const receive = replica.receive.bind(replica)
+  const held: Forward[] = []
+  replica.receive = (message) => {
+    if (message.type === 'forward' && message.session) held.push(withOwnBytes(message))
+    else receive(message)
+  }
+  return () => {
+    replica.receive = receive
+    if (server.replica === replica) for (const message of held) receive(message)
+  }
+}
+
 /** Copies the commands, because receive buffers are reused. */
 function withOwnBytes(message: Forward): Forward {
   const requests = message.requests.map(({ id, command }) => ({

@@ -7,6 +7,7 @@ import { GAP } from '../../../src/protocol/commands/session-lines.ts'
 import { configure } from '../cache/configure.ts'
 import { digestOf } from '../checkers.ts'
 import type { ServerProcess } from '../cluster.ts'
+import { holdBatches } from '../couriers.ts'
 import { Driver, type SimulationResult, waitUntil } from '../driver.ts'
 import type { FaultKind } from '../faults.ts'
 import { Scenario } from '../proxy/scenario.ts'
@@ -42,6 +43,8 @@ export class FollowerRun {
   readonly #driver: Driver
   /** The forwarded fills that were acknowledged early, by term, session and ID. */
   readonly #fills = new Set<string>()
+  /** Whether most faults make resent batches arrive after the old leader's replies. */
+  readonly #hasLateBatches: boolean
   #older: ServerProcess | null = null
 
   constructor(seed: number, onTrace: ((line: string) => void) | null) {
@@ -52,6 +55,7 @@ export class FollowerRun {
     const { world, network, servers } = this.#cluster
     world.onTrace = onTrace
     this.#driver = new Driver(seed, world, network)
+    this.#hasLateBatches = variant % 8 === 7
     if (variant % 4 === 1) this.#older = world.pick(servers)
     for (const server of servers) {
       server.overrides = {
@@ -81,6 +85,7 @@ export class FollowerRun {
       prefixes: ['page:', 'page:', 'page:', 'session:'],
       depths: [1, 1, 1, 2, 4],
       pauseMsMax: 40,
+      readsTwice: this.#hasLateBatches,
       pickHost: () => (world.chance(0.1) ? 'proxy' : world.pick(servers).host.name),
       pickServer: () => (cluster.leader ?? world.pick(servers)).host.name,
     })
@@ -124,15 +129,33 @@ export class FollowerRun {
     const breakStreams = async () => {
       for (const stream of [...network.streams]) if (world.chance(0.5)) network.breakStream(stream)
     }
-    // Its replies arrive while the next leader is still syncing the same writes.
-    const delay = async () => {
+    const deposeByDelay = async () => {
       for (const link of links) {
         network.datagramCuts.add(link)
         network.slowLinks.set(link, world.between(500, 800))
       }
       await world.runFor(800, () => successor() !== undefined)
+    }
+    // Its replies arrive while the next leader is still syncing the same writes.
+    const delay = async () => {
+      await deposeByDelay()
       for (const host of hosts) host.syncDelayMs = [100, 300]
       await world.runFor(400)
+    }
+    // Or they arrive before the next leader has received those writes.
+    const delayBatches = async () => {
+      const releases = followers.map(holdBatches)
+      // While its heartbeats still arrive, the leader serves reads beside fills that will be lost.
+      for (const link of links) network.slowLinks.set(link, world.between(700, 900))
+      await world.runFor(world.between(0, 200))
+      await deposeByDelay()
+      network.slowLinks.clear()
+      await world.runFor(world.between(400, 700))
+      for (const release of releases) release()
+    }
+    if (this.#hasLateBatches && world.chance(0.7)) {
+      this.#driver.countFault('late leader')
+      return delayBatches()
     }
     // The next leader refuses some batches, as if it were throttled, which leaves gaps in a session.
     const handOver = async () => {

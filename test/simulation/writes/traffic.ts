@@ -31,6 +31,8 @@ export interface TrafficOptions {
   readonly pickServer: () => string
   readonly depths: readonly number[]
   readonly pauseMsMax: number
+  /** Reads each stored item at once and again later, which shows an item that appears late. */
+  readonly readsTwice?: boolean
 }
 
 interface Connection {
@@ -213,7 +215,8 @@ export class Traffic {
     }
     if (!/^(STORED|HD)/.test(reply?.line ?? '')) return
     stats.storedCount++
-    this.#readLater(entry.key, this.#world.pick([1, 1_500, 1_500]))
+    const delaysMs = this.#options.readsTwice ? [1, 1_500] : [this.#world.pick([1, 1_500, 1_500])]
+    for (const delayMs of delaysMs) this.#readLater(entry.key, delayMs)
   }
 
   /** @returns null if the connection does not open. */
