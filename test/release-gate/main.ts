@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { Command } from 'commander'
-import { CANARIES } from '../simulation/canaries.ts'
+import { PLANTED_BUGS } from '../simulation/harness/planted-bugs/bugs.ts'
 import { GUEST_FILE } from '../suites.ts'
 import { ROOT } from '../support/root.ts'
 import { orphanedTests } from '../support/runner/orphans.ts'
@@ -55,7 +55,7 @@ function stagesOfPart(): Step[][] {
     return { name, args: ['--enable-source-maps', `dist-test/test/${source}/main.js`, ...args] }
   }
   const vitest = join('node_modules', 'vitest', 'vitest.mjs')
-  const bugs = CANARIES.filter(isInPart).map(({ name }) => name)
+  const bugs = PLANTED_BUGS.filter(isInPart).map(({ name }) => name)
   const programs = [
     compiled('packaging', 'compat/install'),
     compiled('torture', 'stress/torture', '--seconds', TORTURE_SECONDS),
@@ -69,7 +69,7 @@ function stagesOfPart(): Step[][] {
   }
   const last = [
     ...(bugs.length > 0
-      ? [compiled('planted bugs', 'simulation', '--trust-scenarios', '--bug', ...bugs)]
+      ? [compiled('planted bugs', 'simulation/harness', '--trust-scenarios', '--bug', ...bugs)]
       : []),
     ...(part === partCount ? [{ name: 'the guest', args: [vitest, 'run', GUEST_FILE], env }] : []),
   ]

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import type { ServerOptions } from '../../src/server/options.ts'
 import { usersOf } from '../support/auth/users.ts'
-import type { ServerProcess } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const GUARDED = { users: usersOf('anna:secret') }
 const LOGIN = 'set auth 0 0 11\r\nanna secret\r\n'

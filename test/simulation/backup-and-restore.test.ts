@@ -4,11 +4,11 @@ import type { Client } from '../../src/client/api.ts'
 import type { Inspector } from '../../src/client/inspect.ts'
 import { takeBackup } from '../../src/transfer/backup/take.ts'
 import { restoreLive } from '../../src/transfer/restore-live.ts'
-import * as faults from './calls/faults.ts'
-import { chosenSeeds, clientOf, within } from './calls/in-sim.ts'
-import { heal, ProgramIo } from './calls/world-of-calls.ts'
-import { BALANCER_CLIENT_PORT } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { BALANCER_CLIENT_PORT } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { chosenSeeds, clientOf, within } from './harness/clusters/with-library.ts'
+import * as faults from './harness/faults/basic-faults.ts'
+import { heal, ProgramIo } from './harness/runs/library-run.ts'
 
 const FAULTS = [faults.killLeader, faults.losePower, faults.breakClientStreams, faults.slowDisk]
 const KEYS = Array.from({ length: 1_500 }, (_, at) => `key${at}`)

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { readKeystore, wallTimeOf } from '../../src/server/keystore/keystore-file.ts'
 import type { MemoryDisk } from '../support/io/memory-disk.ts'
-import { DATA } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { DATA } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const HOUR_MS = 3_600_000
 /** Longer than an item of ten minutes lives. */

@@ -1,7 +1,7 @@
 /** A leader that has slept does not know at first that another one has changed the cluster since. */
 import { expect, test } from 'vitest'
-import type { ServerProcess } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 /** Asks the leader that is awake, and again when that has had its effect. */
 async function change(cluster: SmallCluster, request: string): Promise<string> {

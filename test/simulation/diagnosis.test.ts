@@ -1,9 +1,9 @@
 /** Faults of a known kind: the diagnosis must name each one, and nothing after it is repaired. */
 import { expect, test } from 'vitest'
 import { diagnoseSelf } from '../../src/admin/monitor.ts'
-import type { ServerProcess } from './cluster.ts'
-import { FailureWatch, Operator } from './diagnosis.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { FailureWatch, Operator } from './harness/checks/diagnosis.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const SET = `set key 0 0 100\r\n${'x'.repeat(100)}\r\n`
 

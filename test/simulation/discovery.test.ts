@@ -4,8 +4,8 @@ import type { Io } from '../../src/io/io.ts'
 import { OPCODE } from '../../src/protocol/memcached/binary-replies.ts'
 import { MemberList } from '../../src/server/service/member-list.ts'
 import { replyPackets, requestPacket } from '../support/protocol/packets.ts'
-import { CLIENT_PORT, type ServerProcess } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { CLIENT_PORT, type ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const listOf = (servers: readonly ServerProcess[]) =>
   servers.map(({ host: { name } }) => `${name}|${name}|${CLIENT_PORT}`).join(' ')

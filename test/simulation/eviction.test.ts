@@ -3,11 +3,11 @@ import { expect, test, vi } from 'vitest'
 import type { Replica } from '../../src/server/replica/replica.ts'
 import { Gossip } from '../../src/server/shards/topology/gossip.ts'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
-import { digestOf } from './checkers.ts'
-import type { ServerProcess, Settings } from './cluster.ts'
-import { Operator } from './diagnosis.ts'
-import { leaderOf, reshard } from './shards/dividing.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { Operator } from './harness/checks/diagnosis.ts'
+import { digestOf } from './harness/checks/invariants.ts'
+import type { ServerProcess, Settings } from './harness/clusters/processes.ts'
+import { leaderOf, reshard } from './harness/clusters/resharding.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const LIMIT = 200_000
 const VALUE = 'x'.repeat(940)

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { Replica } from '../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const SET = Buffer.from('set k 0 0 1\r\nx\r\n')
 

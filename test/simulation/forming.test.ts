@@ -1,6 +1,6 @@
 /** Requests that arrive while a cluster is forming wait for it, within their timeout. */
 import { expect, test } from 'vitest'
-import { SmallCluster } from './small-cluster.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const SEEDS = [1, 2]
 

@@ -1,6 +1,6 @@
 /** With LONG=1, a thousand seeds that have never run before. Otherwise four fixed seeds. */
 import { test } from 'vitest'
-import { cleanResults } from './clean-results.ts'
+import { cleanResults } from './harness/runs/clean-results.ts'
 
 const COUNT = process.env.LONG ? 1_000 : 4
 

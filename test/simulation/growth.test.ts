@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
 import { CRASH_POLICIES } from '../support/io/memory-disk.ts'
-import type { ServerProcess } from './cluster.ts'
-import { Operator } from './diagnosis.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { Operator } from './harness/checks/diagnosis.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const SEEDS = Array.from({ length: process.env.LONG ? 400 : 16 }, (_, at) => at + 1)
 /** Long enough for the second server to receive a snapshot and become a voter. */

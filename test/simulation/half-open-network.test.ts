@@ -2,13 +2,18 @@
 
 import { expect, test } from 'vitest'
 import { CRASH_POLICIES, type CrashPolicy } from '../support/io/memory-disk.ts'
-import { clientOf, within } from './calls/in-sim.ts'
-import { CLIENT_PORT, PEER_PORT, type ServerProcess, type Settings } from './cluster.ts'
-import { Operator } from './diagnosis.ts'
-import { PORT_FAULTS, type PortFault } from './network.ts'
-import { Scenario } from './proxy/scenario.ts'
-import { SmallCluster } from './small-cluster.ts'
-import { startVolatile } from './volatile/server.ts'
+import { Operator } from './harness/checks/diagnosis.ts'
+import {
+  CLIENT_PORT,
+  PEER_PORT,
+  type ServerProcess,
+  type Settings,
+} from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { startVolatile } from './harness/clusters/volatile-server.ts'
+import { clientOf, within } from './harness/clusters/with-library.ts'
+import { Scenario } from './harness/clusters/with-proxy.ts'
+import { PORT_FAULTS, type PortFault } from './harness/environment/network.ts'
 
 const SET = 'set k 0 0 1\r\nx\r\n'
 

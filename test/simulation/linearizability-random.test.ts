@@ -4,10 +4,17 @@
  */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { findViolation, type HistoryEntry } from './linearizability.ts'
-import { EMPTY, type Operation, type Reply, type State, step, vanish } from './model.ts'
-import { OneCopy } from './one-copy.ts'
-import { describe, describeReply } from './operation.ts'
+import { describe, describeReply } from './harness/codecs/requests.ts'
+import {
+  EMPTY,
+  type Operation,
+  type Reply,
+  type State,
+  step,
+  vanish,
+} from './harness/linearizability/model.ts'
+import { ReferenceItem } from './harness/linearizability/reference-item.ts'
+import { findViolation, type HistoryEntry } from './harness/linearizability/search.ts'
 
 const RUNS = process.env.LONG ? 200_000 : 4_000
 /** More than any of these histories take. */
@@ -133,7 +140,7 @@ const COUNTS: readonly Make[] = [
 
 /** What one copy answers to these, each somewhere between its start and its end. */
 function historyOf(makes: readonly Make[], draws: readonly Draw[], values: string): HistoryEntry[] {
-  const copy = new OneCopy()
+  const copy = new ReferenceItem()
   const told: { atMs: number; unique: string }[] = []
   return draws.map(({ kind, option, early, late, fate, advanceS, compare }, at) => {
     const startMs = 10 * (at - early)

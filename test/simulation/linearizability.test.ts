@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { findViolation, type HistoryEntry } from './linearizability.ts'
-import type { Operation, Reply } from './model.ts'
+import type { Operation, Reply } from './harness/linearizability/model.ts'
+import { findViolation, type HistoryEntry } from './harness/linearizability/search.ts'
 
 let clock = 0
 

@@ -1,8 +1,8 @@
 /** A get line of any length is answered in parts, as one reply. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
-import { Scenario, set } from './proxy/scenario.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { Scenario, set } from './harness/clusters/with-proxy.ts'
 
 const keyAt = (at: number) => `${at}`.padStart(240, 'k')
 /** More than two parts. */

@@ -4,10 +4,10 @@ import { MIB } from '../../src/protocol/bytes.ts'
 import type { StartOptions } from '../../src/protocol/cluster/start-options.ts'
 import { ItemStore } from '../../src/server/keystore/item-store.ts'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
-import { keys } from './cache/scenario.ts'
-import type { ServerProcess } from './cluster.ts'
-import { set } from './proxy/scenario.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { keys } from './harness/clusters/cache-mode.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { set } from './harness/clusters/with-proxy.ts'
 
 const VALUE = 'x'.repeat(50_000)
 const PAGES = keys('page:', 300)

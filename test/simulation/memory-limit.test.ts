@@ -1,7 +1,7 @@
 /** A write that fits into the memory limit is stored, wherever it arrives. */
 import { describe, expect, test } from 'vitest'
-import type { ServerProcess } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const LIMIT = 45_000
 const SIZE = 10_000

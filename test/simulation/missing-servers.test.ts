@@ -3,9 +3,9 @@ import { expect, test } from 'vitest'
 import { diagnoseSelf } from '../../src/admin/monitor.ts'
 import { ClusterKeys } from '../../src/auth/cluster-keys.ts'
 import { SINCE } from '../../src/protocol/cluster/versions.ts'
-import { ServerProcess, type Settings } from './cluster.ts'
-import { Operator } from './diagnosis.ts'
-import { SETTINGS, SmallCluster } from './small-cluster.ts'
+import { Operator } from './harness/checks/diagnosis.ts'
+import { ServerProcess, type Settings } from './harness/clusters/processes.ts'
+import { SETTINGS, SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const FOREVER_MS = 1e9
 const EVICT_MS = 4_000

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest'
 import { recover } from '../../src/server/offline/recover.ts'
 import { adoptSnapshot } from '../../src/server/snapshots/restore.ts'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
-import { within } from './calls/in-sim.ts'
-import { DATA, type ServerProcess } from './cluster.ts'
-import { set } from './proxy/scenario.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { DATA, type ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { within } from './harness/clusters/with-library.ts'
+import { set } from './harness/clusters/with-proxy.ts'
 
 const KEYSTORE = `${DATA}/groups/0/keystore`
 const DOWN_MS = 1e9

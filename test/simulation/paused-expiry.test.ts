@@ -1,8 +1,8 @@
 /** No request sees an item that expired while servers were paused. */
 import { expect, test } from 'vitest'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
-import type { ServerProcess } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const PAUSE_MS = 7_000
 const SET = 'set token 0 2 1\r\n1\r\n'

@@ -2,13 +2,13 @@
 import { describe, expect, test } from 'vitest'
 import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import { longTest } from '../support/long.ts'
-import * as faults from './calls/faults.ts'
-import { chosenSeeds } from './calls/in-sim.ts'
-import { heal } from './calls/world-of-calls.ts'
-import { REQUEST_TIMEOUT_MS, type ServerProcess } from './cluster.ts'
-import { DeepPipelines } from './deep-pipelines.ts'
-import { reshardRandomly } from './faults/move-keys.ts'
-import { SmallCluster, type Talk } from './small-cluster.ts'
+import { DeepPipelines } from './harness/clients/deep-pipelines.ts'
+import { REQUEST_TIMEOUT_MS, type ServerProcess } from './harness/clusters/processes.ts'
+import { type ClientConnection, SmallCluster } from './harness/clusters/small-cluster.ts'
+import { chosenSeeds } from './harness/clusters/with-library.ts'
+import * as faults from './harness/faults/basic-faults.ts'
+import { reshardRandomly } from './harness/faults/move-keys.ts'
+import { heal } from './harness/runs/library-run.ts'
 
 const set = (key: string, value: string | number) =>
   `set ${key} 0 0 ${String(value).length}\r\n${value}\r\n`
@@ -30,7 +30,12 @@ async function started(...args: ConstructorParameters<typeof SmallCluster>) {
 }
 
 /** Sends the requests and checks the replies. @returns the simulated time that they took. */
-async function timed({ world }: SmallCluster, talk: Talk, requests: string, replies: string) {
+async function timed(
+  { world }: SmallCluster,
+  talk: ClientConnection,
+  requests: string,
+  replies: string,
+) {
   const startMs = world.nowMs
   talk.replies = ''
   talk.send(requests)

@@ -1,8 +1,8 @@
 import { beforeEach, expect, test } from 'vitest'
-import { findViolation, type HistoryEntry } from './linearizability.ts'
-import type { Operation, Reply } from './model.ts'
-import { FLUSH, Recorder, setOf } from './recorder.ts'
-import type { World } from './world.ts'
+import type { World } from './harness/environment/world.ts'
+import type { Operation, Reply } from './harness/linearizability/model.ts'
+import { FLUSH, Recorder, setOf } from './harness/linearizability/recorder.ts'
+import { findViolation, type HistoryEntry } from './harness/linearizability/search.ts'
 
 const STORED = { status: 'STORED' }
 const MISS = { status: 'END' }

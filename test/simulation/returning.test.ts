@@ -1,8 +1,8 @@
 /** A follower comes back while a client writes as fast as it is answered. */
 import { expect, test } from 'vitest'
 import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
-import { Load } from './load.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { Load } from './harness/clients/load.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 test('a follower that needs a snapshot catches up while writes continue', async () => {
   const cluster = new SmallCluster(() => {}, { segmentBytes: 4_000, snapshotChunkBytes: 100 })

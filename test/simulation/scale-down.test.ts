@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { SINCE } from '../../src/protocol/cluster/versions.ts'
 import { voterIds } from '../../src/server/raft/config.ts'
-import type { ServerProcess, Settings } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import type { ServerProcess, Settings } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const FOREVER_MS = 1e9
 const SET = 'set k 0 0 1\r\nx\r\n'

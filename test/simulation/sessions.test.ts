@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import type { WriteOutcome } from '../../src/server/peers/peer-outcomes.ts'
 import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
-import type { ServerProcess } from './cluster.ts'
-import { SmallCluster } from './small-cluster.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const CLIENTS = 8
 const DEATHS = process.env.LONG ? 40 : 4

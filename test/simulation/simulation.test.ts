@@ -5,15 +5,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { CANARIES, withBug } from './canaries.ts'
-import { cleanResults } from './clean-results.ts'
-import { isKeepRun } from './keep/keep-run.ts'
-import { isProxyRun } from './proxy/proxy-run.ts'
-import { isRollbackRun } from './rollback/rollback-run.ts'
-import { isMovingRun, simulate } from './simulation.ts'
-import { isTokenRun } from './token/token-run.ts'
-import { isFollowerRun } from './writes/follower-run.ts'
-import { isVolatileRun } from './writes/volatile-run.ts'
+import { PLANTED_BUGS, withBug } from './harness/planted-bugs/bugs.ts'
+import { cleanResults } from './harness/runs/clean-results.ts'
+import { isFollowerRun } from './harness/runs/follower-run.ts'
+import { isKeepRun } from './harness/runs/keep-run.ts'
+import { isProxyRun } from './harness/runs/proxy-run.ts'
+import { isRollbackRun } from './harness/runs/rollback-run.ts'
+import { isMovingRun, simulate } from './harness/runs/simulation.ts'
+import { isTokenRun } from './harness/runs/token-run.ts'
+import { isVolatileRun } from './harness/runs/volatile-run.ts'
 
 test('fixed seeds are clean, and each is a minute of faults and operations', async () => {
   const results = await cleanResults(1, process.env.LONG ? 48 : 5)
@@ -50,13 +50,13 @@ test('a seed gives the same trace twice, byte for byte', async () => {
 })
 
 test('at least twelve bugs can be planted, each under a name of its own, and fit the code', () => {
-  expect(CANARIES.length).toBeGreaterThanOrEqual(12)
-  expect(new Set(CANARIES.map(({ name }) => name)).size).toBe(CANARIES.length)
+  expect(PLANTED_BUGS.length).toBeGreaterThanOrEqual(12)
+  expect(new Set(PLANTED_BUGS.map(({ name }) => name)).size).toBe(PLANTED_BUGS.length)
   const compiled = mkdtempSync(join(tmpdir(), 'raftcached-bugs-'))
   try {
     const compiler = fileURLToPath(new URL('../../node_modules/.bin/tsc', import.meta.url))
     execFileSync(compiler, ['-p', 'tsconfig.sim.json', '--outDir', compiled])
-    for (const canary of CANARIES) expect(withBug(canary, compiled).size).toBeGreaterThan(0)
+    for (const bug of PLANTED_BUGS) expect(withBug(bug, compiled).size).toBeGreaterThan(0)
   } finally {
     rmSync(compiled, { recursive: true })
   }

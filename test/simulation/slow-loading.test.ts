@@ -1,8 +1,8 @@
 /** Servers that are still loading their data keep empty ones from forming a second cluster. */
 import { expect, test } from 'vitest'
-import type { ServerProcess } from './cluster.ts'
-import { restartBesideEmptyServers } from './faults/slow-loading.ts'
-import { SmallCluster } from './small-cluster.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { restartBesideEmptyServers } from './harness/faults/slow-loading.ts'
 
 test.each([
   { shards: 1, isMoved: false },

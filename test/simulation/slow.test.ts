@@ -1,8 +1,8 @@
 /** Disks that take seconds for a sync, and links that take seconds for a value. */
 import { describe, expect, test } from 'vitest'
 import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
-import type { Host } from './host.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import type { Host } from './harness/environment/host.ts'
 
 const VALUE_BYTES = 1024 * 1024
 

@@ -2,11 +2,11 @@
 
 import { describe, expect, test } from 'vitest'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
-import { followerOf, keys, leaderOf, started } from './cache/scenario.ts'
-import { clientOf, within } from './calls/in-sim.ts'
-import type { ServerProcess } from './cluster.ts'
-import { Scenario, set, type TimedClient } from './proxy/scenario.ts'
-import { SmallCluster } from './small-cluster.ts'
+import { followerOf, keys, leaderOf, started } from './harness/clusters/cache-mode.ts'
+import type { ServerProcess } from './harness/clusters/processes.ts'
+import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { clientOf, within } from './harness/clusters/with-library.ts'
+import { Scenario, set, type TimedClient } from './harness/clusters/with-proxy.ts'
 
 const SYNC_MS = 100
 const FAST_MS = SYNC_MS / 4

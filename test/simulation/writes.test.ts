@@ -1,10 +1,10 @@
 /** Writes at a follower, deferred writes, `noreply` writes, and the writes of a closed connection. */
 import { describe, expect, test } from 'vitest'
 import { CRASH_POLICIES, type CrashPolicy } from '../support/io/memory-disk.ts'
-import { followerOf, keys, leaderOf, started } from './cache/scenario.ts'
-import { within } from './calls/in-sim.ts'
-import { set } from './proxy/scenario.ts'
-import { startVolatile } from './volatile/server.ts'
+import { followerOf, keys, leaderOf, started } from './harness/clusters/cache-mode.ts'
+import { startVolatile } from './harness/clusters/volatile-server.ts'
+import { within } from './harness/clusters/with-library.ts'
+import { set } from './harness/clusters/with-proxy.ts'
 
 const SYNC_MS = 100
 const FAST_MS = SYNC_MS / 4

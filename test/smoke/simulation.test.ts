@@ -1,6 +1,6 @@
 /** A few seeds of the simulator. test/simulation has more, and `npm run sim` runs thousands. */
 import { expect, test } from 'vitest'
-import { cleanResults } from '../simulation/clean-results.ts'
+import { cleanResults } from '../simulation/harness/runs/clean-results.ts'
 
 test('a cluster under simulated faults keeps every invariant', async () => {
   for (const { stats } of await cleanResults(99, 3)) expect(stats.storedCount).toBeGreaterThan(0)

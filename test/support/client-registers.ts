@@ -2,7 +2,7 @@
  * Chooses the keys and operations of a recorded history. Checking a key takes up to exponential
  * time in its history's length, so each shared key is retired after a few operations.
  */
-import type { Operation } from '../simulation/model.ts'
+import type { Operation } from '../simulation/harness/linearizability/model.ts'
 
 const SHARED_COUNT = 5
 /** One in this many shared keys holds text; the others hold numbers. */

@@ -1,21 +1,21 @@
 /**
  * Records a library client's calls as a history of single-key operations, to be checked against the
- * sequential model (test/simulation/model.ts).
+ * sequential model (test/simulation/harness/linearizability/model.ts).
  *
  * A call that failed definitely is omitted, so the check fails if it took effect anyway. A call
  * with an unknown outcome stays open: it may take effect at any later time, or never.
  */
 import type { Client, Item } from '../../src/client/api.ts'
 import { type ErrorCode, StoreError } from '../../src/client/errors.ts'
+import { unpadded } from '../simulation/harness/codecs/replies.ts'
+import { describe, describeReply } from '../simulation/harness/codecs/requests.ts'
+import type { Operation, Reply } from '../simulation/harness/linearizability/model.ts'
 import {
   byKey,
   findViolation,
   type HistoryEntry,
   UndecidedError,
-} from '../simulation/linearizability.ts'
-import type { Operation, Reply } from '../simulation/model.ts'
-import { describe, describeReply } from '../simulation/operation.ts'
-import { unpadded } from '../simulation/replies.ts'
+} from '../simulation/harness/linearizability/search.ts'
 
 export class ClientHistory {
   readonly entries = new Set<HistoryEntry>()

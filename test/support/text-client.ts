@@ -1,6 +1,6 @@
 /** A memcached text client: sequential requests with raw lines, or pipelined with full replies. */
 import net from 'node:net'
-import { ReplyReader, type WireReply } from '../simulation/replies.ts'
+import { ReplyReader, type WireReply } from '../simulation/harness/codecs/replies.ts'
 
 export interface Reply extends WireReply {
   readonly atMs: number

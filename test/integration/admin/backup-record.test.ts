@@ -7,7 +7,7 @@ import { overviewOf } from '../../../src/admin/overview.ts'
 import { verdictOf } from '../../../src/http/dashboard/verdict.ts'
 import { type BackupStatus, withResult } from '../../../src/protocol/cluster/backup-record.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
-import { TwoShards } from '../../simulation/two-shards.ts'
+import { TwoShards } from '../../simulation/harness/clusters/two-shards.ts'
 import { observation, status } from '../../support/bin/sightings.ts'
 
 /** What `raftcached status --server` sees through a server of shard 1. */

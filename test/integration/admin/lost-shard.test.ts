@@ -5,15 +5,15 @@ import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { findLostShard } from '../../../src/admin/lost-shard.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
-import { configure, keys } from '../../simulation/cache/scenario.ts'
+import { configure, keys } from '../../simulation/harness/clusters/cache-mode.ts'
 import {
   BALANCER_CLIENT_PORT,
   CLIENT_PORT,
   DATA,
   type ServerProcess,
-} from '../../simulation/cluster.ts'
-import { Host } from '../../simulation/host.ts'
-import { SmallCluster } from '../../simulation/small-cluster.ts'
+} from '../../simulation/harness/clusters/processes.ts'
+import { SmallCluster } from '../../simulation/harness/clusters/small-cluster.ts'
+import { Host } from '../../simulation/harness/environment/host.ts'
 
 const NEVER_MS = 3_600_000
 const ADDRESS = { cip: '127.0.0.1', cport: 1, sip: '127.0.0.1', sport: 2 }

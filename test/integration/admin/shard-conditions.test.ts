@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { diagnose } from '../../../src/admin/diagnosis.ts'
 import { diagnoseSelf } from '../../../src/admin/monitor.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
-import { keyOf, TwoShards } from '../../simulation/two-shards.ts'
+import { keyOf, TwoShards } from '../../simulation/harness/clusters/two-shards.ts'
 import { observation } from '../../support/bin/sightings.ts'
 
 /** The codes of the problems that the servers' statuses reveal. */

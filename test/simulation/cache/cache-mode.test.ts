@@ -5,11 +5,19 @@ import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import type { Replica } from '../../../src/server/replica/replica.ts'
 import type { Server } from '../../../src/server/server.ts'
-import { clientOf, within } from '../calls/in-sim.ts'
-import { Scenario, set } from '../proxy/scenario.ts'
-import { leaderOf as leaderOfShard, reshard } from '../shards/dividing.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { configure, followerOf, hits, keys, leaderOf, started, store } from './scenario.ts'
+import {
+  configure,
+  followerOf,
+  hits,
+  keys,
+  leaderOf,
+  started,
+  store,
+} from '../harness/clusters/cache-mode.ts'
+import { leaderOf as leaderOfShard, reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, within } from '../harness/clusters/with-library.ts'
+import { Scenario, set } from '../harness/clusters/with-proxy.ts'
 
 const SYNC_MS = 100
 

@@ -4,11 +4,18 @@ import { expect, test } from 'vitest'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
 import { replyPackets, requestPacket } from '../../support/protocol/packets.ts'
-import { clientOf, within } from '../calls/in-sim.ts'
-import { CLIENT_PORT } from '../cluster.ts'
-import { Scenario, set } from '../proxy/scenario.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { configure, followerOf, hits, leaderOf, started, store } from './scenario.ts'
+import {
+  configure,
+  followerOf,
+  hits,
+  leaderOf,
+  started,
+  store,
+} from '../harness/clusters/cache-mode.ts'
+import { CLIENT_PORT } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, within } from '../harness/clusters/with-library.ts'
+import { Scenario, set } from '../harness/clusters/with-proxy.ts'
 
 const TOO_LARGE = 'SERVER_ERROR object too large for cache\r\n'
 const LONG = 'x'.repeat(2_000)

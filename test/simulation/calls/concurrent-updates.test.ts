@@ -5,11 +5,11 @@
 import { expect } from 'vitest'
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
 import { longTest } from '../../support/long.ts'
-import { Host } from '../host.ts'
-import { settlingPromises } from '../program.ts'
-import * as faults from './faults.ts'
-import { chosenSeeds, started, within } from './in-sim.ts'
-import { heal } from './world-of-calls.ts'
+import { settlingPromises } from '../harness/clients/library-counters.ts'
+import { chosenSeeds, started, within } from '../harness/clusters/with-library.ts'
+import { Host } from '../harness/environment/host.ts'
+import * as faults from '../harness/faults/basic-faults.ts'
+import { heal } from '../harness/runs/library-run.ts'
 
 const seeds = chosenSeeds(1)
 const { upgrade, pauseLong, ...usual } = faults

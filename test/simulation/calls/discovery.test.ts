@@ -4,12 +4,12 @@ import { changeAllShards } from '../../../src/admin/ask-leader.ts'
 import { connect } from '../../../src/client/client.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { STANDALONE_TIMING } from '../../../src/server/standalone.ts'
-import { BALANCER_CLIENT_PORT, type ServerProcess } from '../cluster.ts'
-import { startSecondCluster } from '../proxy/neighbours.ts'
-import { set } from '../proxy/scenario.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { within } from './in-sim.ts'
-import { ProgramIo } from './world-of-calls.ts'
+import { startSecondCluster } from '../harness/clients/noisy-neighbours.ts'
+import { BALANCER_CLIENT_PORT, type ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { within } from '../harness/clusters/with-library.ts'
+import { set } from '../harness/clusters/with-proxy.ts'
+import { ProgramIo } from '../harness/runs/library-run.ts'
 
 /** A program for which the addresses of the cluster's servers lead to another cluster. */
 async function behindTunnel() {

@@ -1,7 +1,7 @@
 /** The library's calls for listing, expiry, conditional deletes, counters and async updates. */
 import { expect, test } from 'vitest'
-import { SmallCluster } from '../small-cluster.ts'
-import { clientOf, started, within } from './in-sim.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, started, within } from '../harness/clusters/with-library.ts'
 
 async function all(keys: AsyncIterable<string>): Promise<string[]> {
   const found: string[] = []

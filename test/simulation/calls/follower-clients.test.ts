@@ -1,10 +1,10 @@
 /** Memcached clients at followers get exactly the expected replies while leaders are killed. */
 import { expect } from 'vitest'
 import { longTest } from '../../support/long.ts'
-import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
-import { Host } from '../host.ts'
-import type { SmallCluster } from '../small-cluster.ts'
-import { chosenSeeds, started } from './in-sim.ts'
+import { CLIENT_PORT, type ServerProcess } from '../harness/clusters/processes.ts'
+import type { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { chosenSeeds, started } from '../harness/clusters/with-library.ts'
+import { Host } from '../harness/environment/host.ts'
 
 const seeds = chosenSeeds(1)
 

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest'
 import type { Replica } from '../../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { longTest } from '../../support/long.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 const VALUE_BYTES = 1024 * 1024
 

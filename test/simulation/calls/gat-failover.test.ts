@@ -1,8 +1,8 @@
 /** `gat` at a follower returns its value although the leader is killed. */
 import { expect, test } from 'vitest'
-import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
-import { Host } from '../host.ts'
-import { started } from './in-sim.ts'
+import { CLIENT_PORT, type ServerProcess } from '../harness/clusters/processes.ts'
+import { started } from '../harness/clusters/with-library.ts'
+import { Host } from '../harness/environment/host.ts'
 
 test.each([10_000, 300_000, 1_000_000])(
   'gat returns values of %d bytes while the leader dies',

@@ -1,8 +1,8 @@
 /** Clients that read large values with `gat`, as stores of sessions do, while keystore files are written. */
 import { expect, test } from 'vitest'
-import { CLIENT_PORT, type ServerProcess } from '../cluster.ts'
-import { Host } from '../host.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import { CLIENT_PORT, type ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { Host } from '../harness/environment/host.ts'
 
 test('servers keep serving gat of large values while they write keystore files', async () => {
   const cluster = new SmallCluster(() => {}, { requestTimeoutMs: 10_000 })

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { StoreError } from '../../../src/client/client.ts'
 import { longTest } from '../../support/long.ts'
-import { clientOf, started, within } from './in-sim.ts'
+import { clientOf, started, within } from '../harness/clusters/with-library.ts'
 
 longTest('clients that stored much at once and exited do not block other writers', async () => {
   const cluster = await started({ requestTimeoutMs: 10_000 })

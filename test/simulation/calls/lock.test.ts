@@ -1,14 +1,20 @@
-/** Scenarios of `client.lock`. The simulator's random runs take locks too; see lockers.ts. */
+/** Scenarios of `client.lock`. The simulator's random runs take locks too; see lock-clients.ts. */
 import { expect, test } from 'vitest'
 import { Users } from '../../../src/auth/users.ts'
 import { type Client, connect, type Lock } from '../../../src/client/client.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { bytesOf } from '../../../src/protocol/latin1.ts'
-import { reshard } from '../shards/dividing.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { breakClientStreams, cutLink, killLeader, pause, stopCleanly } from './faults.ts'
-import { chosenSeeds, clientOf, started, within } from './in-sim.ts'
-import { heal, ProgramIo } from './world-of-calls.ts'
+import { reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { chosenSeeds, clientOf, started, within } from '../harness/clusters/with-library.ts'
+import {
+  breakClientStreams,
+  cutLink,
+  killLeader,
+  pause,
+  stopCleanly,
+} from '../harness/faults/basic-faults.ts'
+import { heal, ProgramIo } from '../harness/runs/library-run.ts'
 
 const WRITE_STATS = ['cmd_set', 'incr_hits', 'incr_misses', 'delete_hits', 'delete_misses']
 

@@ -1,8 +1,8 @@
 /** Random library calls under faults, compared with a model. */
 import { expect, test } from 'vitest'
-import * as faults from './faults.ts'
-import { chosenSeeds } from './in-sim.ts'
-import { Hunt, type Plan } from './world-of-calls.ts'
+import { chosenSeeds } from '../harness/clusters/with-library.ts'
+import * as faults from '../harness/faults/basic-faults.ts'
+import { LibraryRun, type Plan } from '../harness/runs/library-run.ts'
 
 const seeds = chosenSeeds(2)
 const { upgrade, pauseLong, ...usual } = faults
@@ -61,9 +61,9 @@ function wildOf(seed: number): Partial<Plan> {
 }
 
 test.each(seeds)('random library calls match the model: seed %d', async (seed) => {
-  const hunt = new Hunt(planOf(seed))
-  await hunt.run()
-  const { callCount, wrong } = hunt
+  const libraryRun = new LibraryRun(planOf(seed))
+  await libraryRun.run()
+  const { callCount, wrong } = libraryRun
   expect(callCount).toBeGreaterThan(100)
   expect(wrong).toEqual([])
 })

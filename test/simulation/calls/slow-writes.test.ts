@@ -1,8 +1,8 @@
 /** Writes that take longer than a second each time, in a cluster where nobody dies. */
 import { describe, expect, test } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import type { SmallCluster } from '../small-cluster.ts'
-import { clientOf, started, within } from './in-sim.ts'
+import type { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, started, within } from '../harness/clusters/with-library.ts'
 
 async function connected(): Promise<{ cluster: SmallCluster; client: Client }> {
   const cluster = await started({ requestTimeoutMs: 10_000 })

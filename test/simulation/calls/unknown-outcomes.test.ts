@@ -4,9 +4,9 @@
  */
 import { expect, test } from 'vitest'
 import { connect, StoreError } from '../../../src/client/client.ts'
-import * as faults from './faults.ts'
-import { chosenSeeds, started, within } from './in-sim.ts'
-import { heal, ProgramIo } from './world-of-calls.ts'
+import { chosenSeeds, started, within } from '../harness/clusters/with-library.ts'
+import * as faults from '../harness/faults/basic-faults.ts'
+import { heal, ProgramIo } from '../harness/runs/library-run.ts'
 
 const seeds = chosenSeeds(2)
 const { upgrade, pauseLong, ...usual } = faults

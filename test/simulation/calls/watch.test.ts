@@ -4,10 +4,10 @@ import { type Account, Users } from '../../../src/auth/users.ts'
 import type { Client, StoreError, WatchEvent, WatchedItem } from '../../../src/client/client.ts'
 import { connect } from '../../../src/client/client.ts'
 import { longTest } from '../../support/long.ts'
-import { Keys, reshard } from '../shards/dividing.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { clientOf, started, within } from './in-sim.ts'
-import { ProgramIo } from './world-of-calls.ts'
+import { Keys, reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, started, within } from '../harness/clusters/with-library.ts'
+import { ProgramIo } from '../harness/runs/library-run.ts'
 
 /** Reads a watch in the background. @returns a function that takes the lines so far. */
 function read(watch: AsyncIterable<WatchEvent | WatchedItem | null>): () => string[] {

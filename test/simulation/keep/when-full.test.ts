@@ -2,12 +2,12 @@
 import { describe, expect, test } from 'vitest'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { totalOf } from '../../../src/server/keystore/merged-items.ts'
-import { configure, followerOf, keys, leaderOf, started } from '../cache/scenario.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { type Scenario, set } from '../proxy/scenario.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { startVolatile } from '../volatile/server.ts'
-import { KeepRun } from './keep-run.ts'
+import { configure, followerOf, keys, leaderOf, started } from '../harness/clusters/cache-mode.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { startVolatile } from '../harness/clusters/volatile-server.ts'
+import { type Scenario, set } from '../harness/clusters/with-proxy.ts'
+import { KeepRun } from '../harness/runs/keep-run.ts'
 
 const VALUE = 'x'.repeat(940)
 /** About as many items as fit. */

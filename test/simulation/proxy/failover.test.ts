@@ -1,10 +1,10 @@
 /** What a failover costs through the proxy and the library. All times are simulated. */
 import { expect, test } from 'vitest'
 import { usersOf } from '../../support/auth/users.ts'
-import { clientOf, within } from '../calls/in-sim.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Scenario, set } from './scenario.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, within } from '../harness/clusters/with-library.ts'
+import { Scenario, set } from '../harness/clusters/with-proxy.ts'
 
 const EXTRA_MS_MAX = 100
 const FAILURES: Record<string, (leader: ServerProcess) => void> = {

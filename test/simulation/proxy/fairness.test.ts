@@ -1,9 +1,9 @@
 /** What one client of the proxy may cost another, and itself. All times are simulated. */
 import { expect, test } from 'vitest'
 import { PROXY_REQUEST_TIMEOUT_MS } from '../../../src/proxy/defaults.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Scenario, set } from './scenario.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { Scenario, set } from '../harness/clusters/with-proxy.ts'
 
 const SYNC_MS = 50
 

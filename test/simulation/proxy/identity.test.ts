@@ -4,12 +4,12 @@ import { connect as connectLibrary } from '../../../src/client/client.ts'
 import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
 import { usersOf } from '../../support/auth/users.ts'
 import { replyPackets, requestPacket } from '../../support/protocol/packets.ts'
-import { clientOf, within } from '../calls/in-sim.ts'
-import { ProgramIo } from '../calls/world-of-calls.ts'
-import { BALANCER_CLIENT_PORT, type ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { SECOND_BALANCER, startSecondCluster } from './neighbours.ts'
-import { Scenario, set } from './scenario.ts'
+import { SECOND_BALANCER, startSecondCluster } from '../harness/clients/noisy-neighbours.ts'
+import { BALANCER_CLIENT_PORT, type ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, within } from '../harness/clusters/with-library.ts'
+import { Scenario, set } from '../harness/clusters/with-proxy.ts'
+import { ProgramIo } from '../harness/runs/library-run.ts'
 
 const LIST_MECHANISMS = 0x20
 const TEMPORARY_FAILURE = 0x86

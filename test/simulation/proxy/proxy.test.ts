@@ -10,13 +10,18 @@ import { Upstream } from '../../../src/proxy/upstream.ts'
 import { accountsOf, usersOf } from '../../support/auth/users.ts'
 import { longTest } from '../../support/long.ts'
 import { longWord, replyPackets, requestPacket, word } from '../../support/protocol/packets.ts'
-import { chosenSeeds, within } from '../calls/in-sim.ts'
-import { BALANCER_CLIENT_PORT, CLIENT_PORT, type Process, type ServerProcess } from '../cluster.ts'
-import { Host } from '../host.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { ProxyProcess } from './process.ts'
-import { PROXY_SEEDS, ProxyRun } from './proxy-run.ts'
-import { Streamer } from './streamer.ts'
+import { StreamingClient } from '../harness/clients/streaming-client.ts'
+import {
+  BALANCER_CLIENT_PORT,
+  CLIENT_PORT,
+  type Process,
+  type ServerProcess,
+} from '../harness/clusters/processes.ts'
+import { ProxyProcess } from '../harness/clusters/proxy-process.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { chosenSeeds, within } from '../harness/clusters/with-library.ts'
+import { Host } from '../harness/environment/host.ts'
+import { PROXY_SEEDS, ProxyRun } from '../harness/runs/proxy-run.ts'
 
 class Client {
   text = ''
@@ -313,7 +318,7 @@ longTest('clients see no error while the number of shards changes', async () => 
   await cluster.pass(8_000)
   const wrong: string[] = []
   const options = { mayVanish: false, isOneShard: false, onWrong: wrong.push.bind(wrong) }
-  const streamers = ['a', 'b', 'c'].map((name) => new Streamer(cluster, name, options))
+  const streamers = ['a', 'b', 'c'].map((name) => new StreamingClient(cluster, name, options))
   for (const count of [2, 1]) {
     await cluster.pass(1_000)
     await cluster.ask(`shard-count ${count}\r\n`, cluster.leaderOf(0) ?? undefined, 'end\r\n')

@@ -1,9 +1,9 @@
 /** Counts the round trips of reads through the proxy and the library. All times are simulated. */
 import { describe, expect, test } from 'vitest'
-import { clientOf, within } from '../calls/in-sim.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Scenario, set } from './scenario.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, within } from '../harness/clusters/with-library.ts'
+import { Scenario, set } from '../harness/clusters/with-proxy.ts'
 
 const ROUND_TRIP_MS = 2
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']

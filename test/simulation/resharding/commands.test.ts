@@ -5,10 +5,10 @@ import { readerOf } from '../../../src/server/requests/reads.ts'
 import { Destinations } from '../../../src/server/shards/routing/destinations.ts'
 import type { ShardRouter } from '../../../src/server/shards/shards.ts'
 import { longTest } from '../../support/long.ts'
-import { clientOf, within } from '../calls/in-sim.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { Keys, leaderOf, reshard } from '../shards/dividing.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, within } from '../harness/clusters/with-library.ts'
 
 async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)

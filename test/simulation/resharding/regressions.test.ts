@@ -1,10 +1,10 @@
 /** Scripted scenarios for the resharding bugs that random.test.ts has found. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
-import { clientOf, within } from '../calls/in-sim.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { Keys, leaderOf, reshard } from '../shards/dividing.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, within } from '../harness/clusters/with-library.ts'
 
 async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)

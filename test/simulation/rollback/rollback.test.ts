@@ -1,8 +1,8 @@
 /** Servers that are restored from images of different ages. */
 import { expect, test } from 'vitest'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { RollbackRun } from './rollback-run.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { RollbackRun } from '../harness/runs/rollback-run.ts'
 
 async function write(cluster: SmallCluster, value: string, count: number) {
   for (let at = 0; at < count; at++) await cluster.ask(`set k${at} 0 0 3\r\n${value}\r\n`)

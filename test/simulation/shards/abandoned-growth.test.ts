@@ -1,8 +1,8 @@
 /** A growth that is cancelled, or cannot succeed, leaves the cluster as it was. */
 import { expect, test } from 'vitest'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard, sizesOf, untilFair } from './dividing.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard, sizesOf, untilFair } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 async function started(serverCount: number, diskReserveBytes = 0) {
   const limits = { memoryBytes: Number.POSITIVE_INFINITY, diskReserveBytes }

@@ -3,11 +3,11 @@ import { expect, test } from 'vitest'
 import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
 import { dumpReply } from '../../../src/server/service/dump-reply.ts'
 import { takeBackup } from '../../../src/transfer/backup/take.ts'
-import { within } from '../calls/in-sim.ts'
-import { ProgramIo } from '../calls/world-of-calls.ts'
-import { BALANCER_CLIENT_PORT, CLIENT_PORT } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard } from './dividing.ts'
+import { BALANCER_CLIENT_PORT, CLIENT_PORT } from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { within } from '../harness/clusters/with-library.ts'
+import { ProgramIo } from '../harness/runs/library-run.ts'
 
 async function clusterWith(keyCount: number): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)

@@ -1,8 +1,8 @@
 /** The number of shards is changed while load balancers are down. */
 import { expect, test } from 'vitest'
-import { BalancerProcess, ServerProcess } from '../cluster.ts'
-import { SETTINGS, SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard } from './dividing.ts'
+import { BalancerProcess, ServerProcess } from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import { SETTINGS, SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 test('the second load balancer bootstraps a shard while the first is down', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 0)

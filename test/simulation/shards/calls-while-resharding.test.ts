@@ -1,10 +1,10 @@
 /** Library calls during continuous resharding, compared with a model. */
 import { expect } from 'vitest'
 import { longTest } from '../../support/long.ts'
-import * as faults from '../calls/faults.ts'
-import { chosenSeeds } from '../calls/in-sim.ts'
-import { Hunt } from '../calls/world-of-calls.ts'
-import { leaderOf } from './dividing.ts'
+import { leaderOf } from '../harness/clusters/resharding.ts'
+import { chosenSeeds } from '../harness/clusters/with-library.ts'
+import * as faults from '../harness/faults/basic-faults.ts'
+import { LibraryRun } from '../harness/runs/library-run.ts'
 
 const SHARDS = 3
 const { upgrade, pauseLong, ...usual } = faults
@@ -14,7 +14,7 @@ longTest.each(chosenSeeds(1))(
   'library calls match the model during resharding: seed %d',
   async (seed) => {
     const isCalm = seed % 2 === 1
-    const hunt = new Hunt({
+    const libraryRun = new LibraryRun({
       seed,
       shards: SHARDS,
       lanes: 8,
@@ -27,20 +27,20 @@ longTest.each(chosenSeeds(1))(
       abortChance: 0,
       largeChance: 0,
     })
-    const { cluster } = hunt
+    const { cluster } = libraryRun
     const { world } = cluster
     let wanted = SHARDS
     const ask = () => {
-      if (hunt.callCount > 0 && world.chance(0.03)) wanted = world.integer(1, SHARDS)
+      if (libraryRun.callCount > 0 && world.chance(0.03)) wanted = world.integer(1, SHARDS)
       // The final check expects as many shards as there were at the start.
       leaderOf(cluster, 0)?.server?.admin.reshard(world.nowMs > 50_000 ? SHARDS : wanted)
       world.after(100, ask)
     }
     ask()
-    await hunt.run()
-    expect(hunt.callCount).toBeGreaterThan(100)
+    await libraryRun.run()
+    expect(libraryRun.callCount).toBeGreaterThan(100)
     // Sessions end with their shard: what was in doubt just then stays so.
-    expect(hunt.wrong.filter((what) => !what.includes(': session over,'))).toEqual([])
-    if (isCalm) expect(hunt.errors).toEqual([])
+    expect(libraryRun.wrong.filter((what) => !what.includes(': session over,'))).toEqual([])
+    if (isCalm) expect(libraryRun.errors).toEqual([])
   },
 )

@@ -1,15 +1,15 @@
 /** Calls of the library in a cluster of several shards, compared with a plain model. */
 import { expect, test } from 'vitest'
-import * as faults from '../calls/faults.ts'
-import { chosenSeeds } from '../calls/in-sim.ts'
-import { Hunt } from '../calls/world-of-calls.ts'
+import { chosenSeeds } from '../harness/clusters/with-library.ts'
+import * as faults from '../harness/faults/basic-faults.ts'
+import { LibraryRun } from '../harness/runs/library-run.ts'
 
 const { upgrade, pauseLong, ...usual } = faults
 
 test.each(chosenSeeds(1))(
   'library calls match the model with several shards: seed %d',
   async (seed) => {
-    const hunt = new Hunt({
+    const libraryRun = new LibraryRun({
       seed,
       shards: 2 + (seed % 2),
       lanes: 8,
@@ -22,8 +22,8 @@ test.each(chosenSeeds(1))(
       abortChance: seed % 2 === 0 ? 0 : 0.05,
       largeChance: 0,
     })
-    await hunt.run()
-    expect(hunt.callCount).toBeGreaterThan(100)
-    expect(hunt.wrong).toEqual([])
+    await libraryRun.run()
+    expect(libraryRun.callCount).toBeGreaterThan(100)
+    expect(libraryRun.wrong).toEqual([])
   },
 )

@@ -3,9 +3,9 @@
 import { expect, test, vi } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import type { Replica } from '../../../src/server/replica/replica.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { Scenario, set } from '../proxy/scenario.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { Scenario, set } from '../harness/clusters/with-proxy.ts'
 
 test('one that has run in shard 0 removes nothing after its successor is acknowledged', async () => {
   const scenario = await new Scenario(new SmallCluster(() => {}, {}, 1, 2)).ready()

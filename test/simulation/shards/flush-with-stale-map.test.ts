@@ -1,8 +1,8 @@
 /** `flush_all` at a server whose knowledge of the shards is out of date. */
 import { expect, test } from 'vitest'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard } from './dividing.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 const FLUSHES = ['flush_all', 'flush_all 30']
 

@@ -3,10 +3,10 @@
  * and no write that began after its reply.
  */
 import { expect, test } from 'vitest'
-import { chosenSeeds } from '../calls/in-sim.ts'
-import { CLIENT_PORT } from '../cluster.ts'
-import { Host } from '../host.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import { CLIENT_PORT } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { chosenSeeds } from '../harness/clusters/with-library.ts'
+import { Host } from '../harness/environment/host.ts'
 
 interface Version {
   readonly value: string

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest'
 import { isIn } from '../../../src/protocol/cluster/hash-ranges.ts'
 import { layoutOf, plannedRanges } from '../../../src/protocol/cluster/layout.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`)
 

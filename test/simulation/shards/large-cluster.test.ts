@@ -4,9 +4,9 @@ import { expect, test } from 'vitest'
 import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
 import { DEFAULT_TIMING } from '../../../src/server/raft/raft.ts'
 import { longTest } from '../../support/long.ts'
-import { Keyring } from '../keyring.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Keys, reshard, sizesOf, untilFair } from './dividing.ts'
+import { Keys, reshard, sizesOf, untilFair } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { Keyring } from '../harness/faults/keyring.ts'
 
 const IDLE_BYTES_PER_S_MAX = 20_000
 const IDLE_S = 6

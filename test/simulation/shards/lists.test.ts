@@ -1,9 +1,9 @@
 /** Key listings during concurrent writes: a key that exists throughout is listed exactly once. */
 import { expect, test } from 'vitest'
-import { chosenSeeds } from '../calls/in-sim.ts'
-import { CLIENT_PORT } from '../cluster.ts'
-import { Host } from '../host.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import { CLIENT_PORT } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { chosenSeeds } from '../harness/clusters/with-library.ts'
+import { Host } from '../harness/environment/host.ts'
 
 const KEPT = 1_500
 

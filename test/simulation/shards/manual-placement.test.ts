@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { longTest } from '../../support/long.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { leaderOf } from './dividing.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { leaderOf } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 /** Asks for a follower of shard 0 to join shard 1, as long as the answer is to wait. */
 async function moveOne(cluster: SmallCluster): Promise<string> {

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { longTest } from '../../support/long.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard } from './dividing.ts'
+import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)

@@ -1,6 +1,6 @@
 /** No hash has two owners in any schedule of the planner; see ownership-model.ts. */
 import { expect, test } from 'vitest'
-import { OwnershipModel } from './ownership-model.ts'
+import { OwnershipModel } from '../harness/checks/ownership-model.ts'
 
 const FIRST_SEEDS = Array.from({ length: process.env.LONG ? 20_000 : 100 }, (_, at) => at + 1)
 /** A shard is due to be retired while it recovers, and then decides from reports of different times. */

@@ -1,10 +1,10 @@
 /** Pipelines of the binary protocol with quiet requests, for keys of all shards. */
 import { expect, test } from 'vitest'
 import { readReplyPacket, requestPacket, word } from '../../support/protocol/packets.ts'
-import { chosenSeeds } from '../calls/in-sim.ts'
-import { CLIENT_PORT } from '../cluster.ts'
-import { Host } from '../host.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import { CLIENT_PORT } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { chosenSeeds } from '../harness/clusters/with-library.ts'
+import { Host } from '../harness/environment/host.ts'
 
 const OPCODE = { set: 1, add: 2, delete: 4, noop: 10, getk: 12, getkq: 13, setq: 17, addq: 18 }
 const QUIET_DELETE = 20

@@ -1,10 +1,10 @@
 /** Long pipelines for keys of all shards get the expected replies under faults. */
 import { expect, test } from 'vitest'
-import * as faults from '../calls/faults.ts'
-import { chosenSeeds } from '../calls/in-sim.ts'
-import { heal } from '../calls/world-of-calls.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Pipeline } from './pipeline.ts'
+import { Pipeline } from '../harness/clients/sharded-pipeline.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { chosenSeeds } from '../harness/clusters/with-library.ts'
+import * as faults from '../harness/faults/basic-faults.ts'
+import { heal } from '../harness/runs/library-run.ts'
 
 const { upgrade, pauseLong, killAll, losePowerAll, breakClientStreams, ...usual } = faults
 

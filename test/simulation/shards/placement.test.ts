@@ -4,9 +4,9 @@ import { layoutOf } from '../../../src/protocol/cluster/layout.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { planned } from '../../../src/server/shards/migration/planner.ts'
 import { longTest } from '../../support/long.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard, sizesOf, untilFair } from './dividing.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard, sizesOf, untilFair } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 const KEY_OF_FIRST = [...'abcdefgh'].find((key) => shardOfKey(key, 2) === 0)
 

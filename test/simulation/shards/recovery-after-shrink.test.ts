@@ -5,10 +5,15 @@ import { findLostShard } from '../../../src/admin/lost-shard.ts'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { recover } from '../../../src/server/offline/recover.ts'
 import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
-import { BALANCER_CLIENT_PORT, CLIENT_PORT, DATA, type ServerProcess } from '../cluster.ts'
-import { Host } from '../host.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard, untilFair } from './dividing.ts'
+import {
+  BALANCER_CLIENT_PORT,
+  CLIENT_PORT,
+  DATA,
+  type ServerProcess,
+} from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard, untilFair } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { Host } from '../harness/environment/host.ts'
 
 const NULL_LOGGER = { info: () => {}, warn: () => {}, error: () => {} }
 const ADDRESS = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }

@@ -5,9 +5,9 @@ import { recover } from '../../../src/server/offline/recover.ts'
 import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { longTest } from '../../support/long.ts'
-import { CLIENT_PORT, DATA, type ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { Keys, leaderOf, reshard, untilFair } from './dividing.ts'
+import { CLIENT_PORT, DATA, type ServerProcess } from '../harness/clusters/processes.ts'
+import { Keys, leaderOf, reshard, untilFair } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
 

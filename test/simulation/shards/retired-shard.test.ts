@@ -1,10 +1,10 @@
 /** A client with an outdated shard map writes to a shard that has retired. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
-import { clientOf, within } from '../calls/in-sim.ts'
-import type { ServerProcess } from '../cluster.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { leaderOf } from './dividing.ts'
+import type { ServerProcess } from '../harness/clusters/processes.ts'
+import { leaderOf } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clientOf, within } from '../harness/clusters/with-library.ts'
 
 test('the write succeeds although that shard has lost its quorum', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 2)

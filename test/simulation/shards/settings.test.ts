@@ -1,8 +1,8 @@
 /** Cluster settings apply to a server while it changes shards. */
 import { expect } from 'vitest'
 import { longTest } from '../../support/long.ts'
-import { SmallCluster } from '../small-cluster.ts'
-import { leaderOf, reshard } from './dividing.ts'
+import { leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 longTest('a server that changes shards accepts large values throughout', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)

@@ -1,10 +1,10 @@
 /** What a client sees at a server of another shard than its keys'. */
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
-import { ask } from '../ask.ts'
-import { CLIENT_PORT, type ServerProcess, type Settings } from '../cluster.ts'
-import { Host } from '../host.ts'
-import { SmallCluster } from '../small-cluster.ts'
+import { ask } from '../harness/clients/ask.ts'
+import { CLIENT_PORT, type ServerProcess, type Settings } from '../harness/clusters/processes.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { Host } from '../harness/environment/host.ts'
 
 async function started(settings: Partial<Settings> = {}): Promise<SmallCluster> {
   const cluster = new SmallCluster(() => {}, settings, 1, 2)

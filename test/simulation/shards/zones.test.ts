@@ -1,7 +1,7 @@
 /** Servers that change shards leave each shard with members in as many zones as there can be. */
 import { expect, test } from 'vitest'
-import { SmallCluster } from '../small-cluster.ts'
-import { reshard } from './dividing.ts'
+import { reshard } from '../harness/clusters/resharding.ts'
+import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 /** @param zones A letter for each server. @returns the zones of each shard, after each change. */
 async function zonesAfter(zones: string, counts: readonly number[], seed = 1): Promise<string[]> {

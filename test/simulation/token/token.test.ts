@@ -1,11 +1,11 @@
 /** Token clusters: scripted scenarios, and fixed seeds. */
 import { expect, test } from 'vitest'
 import { voterCount } from '../../../src/server/raft/config.ts'
-import { DATA } from '../cluster.ts'
-import { set } from '../proxy/scenario.ts'
-import { SETTINGS, SmallCluster } from '../small-cluster.ts'
-import { Machine } from './machine.ts'
-import { TokenRun } from './token-run.ts'
+import { DATA } from '../harness/clusters/processes.ts'
+import { SETTINGS, SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { Machine } from '../harness/clusters/token-machine.ts'
+import { set } from '../harness/clusters/with-proxy.ts'
+import { TokenRun } from '../harness/runs/token-run.ts'
 
 /** All machines have the first token, which names only the first of them. */
 async function grown(count: number) {

@@ -1,10 +1,10 @@
 /** A standalone server whose evictable items live in memory only. */
 import { describe, expect, test } from 'vitest'
 import { MIB } from '../../../src/protocol/bytes.ts'
-import { configure, keys } from '../cache/scenario.ts'
-import { within } from '../calls/in-sim.ts'
-import { set } from '../proxy/scenario.ts'
-import { startVolatile } from './server.ts'
+import { configure, keys } from '../harness/clusters/cache-mode.ts'
+import { startVolatile } from '../harness/clusters/volatile-server.ts'
+import { within } from '../harness/clusters/with-library.ts'
+import { set } from '../harness/clusters/with-proxy.ts'
 
 const get = (key: string) => `mg ${key} v\r\n`
 const lock = (key: string) => `ms ${key} 4 ME H T600\r\nheld\r\n`

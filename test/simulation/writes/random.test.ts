@@ -1,9 +1,9 @@
 /** The first seeds of each kind. SEEDS=1-500 runs more. */
 import { describe, expect, test } from 'vitest'
-import { chosenSeeds } from '../calls/in-sim.ts'
-import { cleanResults } from '../clean-results.ts'
-import { FOLLOWER_SEEDS } from './follower-run.ts'
-import { VOLATILE_SEEDS } from './volatile-run.ts'
+import { chosenSeeds } from '../harness/clusters/with-library.ts'
+import { cleanResults } from '../harness/runs/clean-results.ts'
+import { FOLLOWER_SEEDS } from '../harness/runs/follower-run.ts'
+import { VOLATILE_SEEDS } from '../harness/runs/volatile-run.ts'
 
 describe.each([
   ['at followers', FOLLOWER_SEEDS],

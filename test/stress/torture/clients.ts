@@ -6,8 +6,8 @@
  * retired: some soon, and others only after the longest pause of a server.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { describeReply, encode } from '../../simulation/operation.ts'
-import { Workload } from '../../simulation/workload.ts'
+import { Workload } from '../../simulation/harness/clients/workload.ts'
+import { describeReply, encode } from '../../simulation/harness/codecs/requests.ts'
 import type { ServerProcess } from '../../support/cluster.ts'
 import { type Pipelined, TextClient } from '../../support/text-client.ts'
 import { dice } from './dice.ts'

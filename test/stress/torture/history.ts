@@ -1,12 +1,13 @@
 /** The clients' requests and replies, with outcome counts, write gaps and linearizability. */
+
+import { settle } from '../../simulation/harness/codecs/replies.ts'
+import { describe, describeReply } from '../../simulation/harness/codecs/requests.ts'
 import {
   byKey,
   findViolation,
   type HistoryEntry,
   UndecidedError,
-} from '../../simulation/linearizability.ts'
-import { describe, describeReply } from '../../simulation/operation.ts'
-import { settle } from '../../simulation/replies.ts'
+} from '../../simulation/harness/linearizability/search.ts'
 import type { Reply } from '../../support/text-client.ts'
 
 /** Time limit for checking all histories; the remaining keys are undecided. */

@@ -2,8 +2,8 @@
 import { balancerMetricsText, metricsText, problemMetricsText } from '../../../src/http/metrics.ts'
 import { proxyMetricsText } from '../../../src/http/proxy.ts'
 import { ProxyMetrics } from '../../../src/proxy/metrics.ts'
-import { DISK_RESERVE_BYTES } from '../../simulation/cluster.ts'
-import { keyOf, TwoShards } from '../../simulation/two-shards.ts'
+import { DISK_RESERVE_BYTES } from '../../simulation/harness/clusters/processes.ts'
+import { keyOf, TwoShards } from '../../simulation/harness/clusters/two-shards.ts'
 import { type ParsedMetric, parseMetrics } from '../http/parse-metrics.ts'
 import { GENERATED, table } from './markdown.ts'
 

@@ -9,9 +9,9 @@ import {
   ServerProcess,
   type Settings,
   SLOWNESS,
-} from '../../../simulation/cluster.ts'
-import { SimNetwork } from '../../../simulation/network.ts'
-import { World } from '../../../simulation/world.ts'
+} from '../../../simulation/harness/clusters/processes.ts'
+import { SimNetwork } from '../../../simulation/harness/environment/network.ts'
+import { World } from '../../../simulation/harness/environment/world.ts'
 
 const SETTINGS: Settings = {
   limits: { memoryBytes: Number.POSITIVE_INFINITY, diskReserveBytes: 0 },

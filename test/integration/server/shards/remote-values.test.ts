@@ -1,8 +1,8 @@
 /** How often the values of other shards cross the network, in simulated time. */
 
 import { beforeAll, expect, test } from 'vitest'
-import type { ServerProcess } from '../../../simulation/cluster.ts'
-import { SmallCluster } from '../../../simulation/small-cluster.ts'
+import type { ServerProcess } from '../../../simulation/harness/clusters/processes.ts'
+import { SmallCluster } from '../../../simulation/harness/clusters/small-cluster.ts'
 import { unlessHung } from '../../../support/runner/hang-guard.ts'
 
 const VALUE_BYTES = 300_000

@@ -1,7 +1,7 @@
 /** What clients of one server see of two shards, in simulated time. */
 import { expect, test } from 'vitest'
-import type { ServerProcess } from '../../../simulation/cluster.ts'
-import { keyOf, TwoShards } from '../../../simulation/two-shards.ts'
+import type { ServerProcess } from '../../../simulation/harness/clusters/processes.ts'
+import { keyOf, TwoShards } from '../../../simulation/harness/clusters/two-shards.ts'
 
 test.each([
   ['in its second part', 250, ''],

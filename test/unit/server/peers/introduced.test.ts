@@ -4,9 +4,9 @@ import { PeerTransport } from '../../../../src/auth/peer-transport.ts'
 import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
 import { Peers } from '../../../../src/server/peers/peers.ts'
-import { Host } from '../../../simulation/host.ts'
-import { SimNetwork } from '../../../simulation/network.ts'
-import { World } from '../../../simulation/world.ts'
+import { Host } from '../../../simulation/harness/environment/host.ts'
+import { SimNetwork } from '../../../simulation/harness/environment/network.ts'
+import { World } from '../../../simulation/harness/environment/world.ts'
 
 const PORT = 6001
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ClusterKeys } from '../../../../src/auth/cluster-keys.ts'
-import { Keyring } from '../../../simulation/keyring.ts'
-import { SmallCluster } from '../../../simulation/small-cluster.ts'
+import { SmallCluster } from '../../../simulation/harness/clusters/small-cluster.ts'
+import { Keyring } from '../../../simulation/harness/faults/keyring.ts'
 
 test('no request in flight fails when another key becomes the primary', async () => {
   const keys = new Map<object, ClusterKeys>()

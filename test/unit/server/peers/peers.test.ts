@@ -10,9 +10,9 @@ import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
 import { PeerCodec } from '../../../../src/server/peers/peer-codec.ts'
 import type { PeerMessage } from '../../../../src/server/peers/peer-messages.ts'
 import { Peers } from '../../../../src/server/peers/peers.ts'
-import { Host } from '../../../simulation/host.ts'
-import { SimNetwork } from '../../../simulation/network.ts'
-import { World } from '../../../simulation/world.ts'
+import { Host } from '../../../simulation/harness/environment/host.ts'
+import { SimNetwork } from '../../../simulation/harness/environment/network.ts'
+import { World } from '../../../simulation/harness/environment/world.ts'
 
 const PORT = 6001
 

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest'
 import { encodeFrame } from '../../../../src/protocol/cluster/frames.ts'
 import { RecordWriter } from '../../../../src/server/log/record.ts'
 import { MessageValidator, TERMS_AHEAD } from '../../../../src/server/peers/validate.ts'
-import type { ServerProcess } from '../../../simulation/cluster.ts'
-import { Host } from '../../../simulation/host.ts'
-import { SmallCluster } from '../../../simulation/small-cluster.ts'
+import type { ServerProcess } from '../../../simulation/harness/clusters/processes.ts'
+import { SmallCluster } from '../../../simulation/harness/clusters/small-cluster.ts'
+import { Host } from '../../../simulation/harness/environment/host.ts'
 
 const SET = 'set k 0 0 1\r\nv\r\n'
 const termOf = ({ replica }: ServerProcess) => replica?.raft.term ?? 0

@@ -5,8 +5,8 @@ import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { shardOfSession } from '../../../../src/protocol/commands/session-lines.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
-import { leaderOf } from '../../../simulation/shards/dividing.ts'
-import { SmallCluster } from '../../../simulation/small-cluster.ts'
+import { leaderOf } from '../../../simulation/harness/clusters/resharding.ts'
+import { SmallCluster } from '../../../simulation/harness/clusters/small-cluster.ts'
 
 /** @returns the replies. */
 function applyAll(machine: StateMachine, config: Config, commands: readonly string[]): string[] {

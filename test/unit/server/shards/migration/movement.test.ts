@@ -16,7 +16,7 @@ import {
   planned,
   withImported,
 } from '../../../../../src/server/shards/migration/planner.ts'
-import { World } from '../../../../simulation/world.ts'
+import { World } from '../../../../simulation/harness/environment/world.ts'
 import { longTest } from '../../../../support/long.ts'
 
 /** Shard leaders that take their steps in random order. A group exists as soon as it is planned. */

@@ -26,7 +26,7 @@ import {
   withDeclined,
   withImported,
 } from '../../../../../src/server/shards/migration/planner.ts'
-import { World } from '../../../../simulation/world.ts'
+import { World } from '../../../../simulation/harness/environment/world.ts'
 
 const COUNT = 3
 

@@ -1,0 +1,178 @@
+/** A simulated cluster for scenario tests: three servers per shard, a load balancer, no faults. */
+import { DEFAULT_COORDINATOR_TIMING } from '../../../../src/lb/coordinator.ts'
+import { Balancer } from '../../../../src/lb/lb.ts'
+import { Host } from '../environment/host.ts'
+import { SimNetwork } from '../environment/network.ts'
+import { World } from '../environment/world.ts'
+import {
+  BALANCER_CLIENT_PORT,
+  BalancerProcess,
+  CLIENT_PORT,
+  DATA,
+  REQUEST_TIMEOUT_MS,
+  ServerProcess,
+  type Settings,
+  SLOWNESS,
+} from './processes.ts'
+
+export const SETTINGS: Settings = {
+  limits: { memoryBytes: Number.POSITIVE_INFINITY, diskReserveBytes: 0 },
+  requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  slowness: SLOWNESS,
+  evictAfterMs: 30_000,
+  segmentBytes: 1_000_000,
+  snapshotChunkBytes: 100_000,
+  scrubIntervalMs: 1_000_000,
+  oldRatio: 0,
+  oldProtocol: 6,
+  batchBytes: 256 * 1024,
+}
+
+/** One client's connection. */
+export interface ClientConnection {
+  readonly send: (requests: string) => void
+  /** Everything received so far. */
+  replies: string
+}
+
+/** A load balancer that bootstraps shards with a replication factor of 1. */
+class SingleCopyBalancer extends BalancerProcess {
+  override async start(...[io, onFailure]: Parameters<BalancerProcess['start']>): Promise<void> {
+    const { name: host } = this.host
+    await Balancer.start({
+      io,
+      onFailure,
+      logger: this.logger(),
+      directory: DATA,
+      shards: this.shards,
+      client: { host, port: BALANCER_CLIENT_PORT },
+      server: { host, port: 5001 },
+      timing: { ...DEFAULT_COORDINATOR_TIMING, heartbeatMs: 500, suspectMs: 1_200 },
+      isSingle: true,
+    })
+  }
+}
+
+export class SmallCluster {
+  readonly world: World
+  readonly network: SimNetwork
+  readonly servers: readonly ServerProcess[]
+  /** The first of `balancers`. */
+  readonly balancer: BalancerProcess
+  readonly balancers: readonly BalancerProcess[]
+  readonly #client: ReturnType<Host['boot']>
+
+  /** @param prepare Runs before any process starts. */
+  constructor(
+    prepare: (cluster: SmallCluster) => void = () => {},
+    settings: Partial<Settings> = {},
+    seed = 1,
+    shards = 1,
+    serverCount = 3 * shards,
+    { balancerCount = 1, isSingle = false, nameOf = (at: number) => `s${at + 1}` } = {},
+  ) {
+    const world = new World(seed)
+    const network = new SimNetwork(world)
+    this.world = world
+    this.network = network
+    const names = ['lb', 'lb2'].slice(0, balancerCount)
+    const Kind = isSingle ? SingleCopyBalancer : BalancerProcess
+    this.balancers = names.map((name) => Object.assign(new Kind(world, network, name), { shards }))
+    this.balancer = this.balancers[0] as BalancerProcess
+    this.servers = Array.from({ length: serverCount }, (_, at) => nameOf(at)).map(
+      (name) =>
+        new ServerProcess(world, network, name, names, { ...SETTINGS, ...settings }, (_, error) => {
+          throw error
+        }),
+    )
+    this.#client = new Host(world, network, 'client').boot()
+    this.#settlePromises()
+    prepare(this)
+    for (const process of [...this.balancers, ...this.servers]) process.startAfter(0)
+  }
+
+  /** Drains promises every millisecond: in an idle cluster, chained promises would not run. */
+  #settlePromises(): void {
+    this.world.hasPromises = true
+    this.world.after(1, () => this.#settlePromises())
+  }
+
+  get hosts(): readonly Host[] {
+    return this.servers.map(({ host }) => host)
+  }
+
+  get leader(): ServerProcess | null {
+    return this.servers.find(({ replica }) => replica?.raft.role === 'leader') ?? null
+  }
+
+  /** The servers of each shard. */
+  get shards(): readonly (readonly ServerProcess[])[] {
+    return Array.from({ length: this.balancer.shards }, (_, shard) =>
+      this.servers.filter((server) => server.replica && server.shard === shard),
+    )
+  }
+
+  leaderOf(shard: number): ServerProcess | null {
+    return this.shards[shard]?.find(({ replica }) => replica?.raft.role === 'leader') ?? null
+  }
+
+  pass(ms: number): Promise<void> {
+    return this.world.runFor(ms)
+  }
+
+  /** Waits until every shard has three voters. */
+  async settle(): Promise<void> {
+    const isSettled = () =>
+      this.shards.every((_, shard) => {
+        const members = this.leaderOf(shard)?.replica?.raft.config.members ?? []
+        return members.filter(({ voter }) => voter).length === 3
+      })
+    await this.world.runFor(20_000, isSettled)
+    if (!isSettled()) throw new Error('no cluster within 20 s')
+  }
+
+  /** A connection to that server, on which requests can be sent without waiting. */
+  connect({ host }: ServerProcess): ClientConnection {
+    const talk = { replies: '' }
+    const stream = this.#client.network.connect(
+      { host: host.name, port: CLIENT_PORT },
+      {
+        onData: (chunk) => {
+          talk.replies += chunk.toString('latin1')
+        },
+        onEnd: () => {},
+        onClose: () => {},
+      },
+    )
+    return Object.assign(talk, { send: (requests: string) => void stream.write(requests) })
+  }
+
+  /**
+   * Sends a request, retrying on errors, and returns the reply.
+   * @param end The suffix that marks a complete reply.
+   */
+  async ask(
+    request: string,
+    server = this.servers[0] as ServerProcess,
+    end = '\r\n',
+  ): Promise<string> {
+    let reply = ''
+    for (let tries = 0; tries < 10; tries++) {
+      reply = ''
+      const address = { host: server.host.name, port: CLIENT_PORT }
+      const stream = this.#client.network.connect(address, {
+        onData: (chunk) => {
+          reply += chunk.toString()
+        },
+        onEnd: () => {},
+        onClose: () => {},
+      })
+      stream.write(request)
+      await this.world.runFor(3_000, () => reply.endsWith(end))
+      stream.destroy()
+      if (reply !== '' && !reply.startsWith('SERVER_ERROR')) return reply
+      await this.pass(200)
+    }
+    return reply
+  }
+}

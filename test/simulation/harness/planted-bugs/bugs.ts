@@ -1,0 +1,1575 @@
+/**
+ * Planted bugs, which prove that the simulator finds what it should. Each patches a copy
+ * of the compiled sources. Its search text must occur exactly once in its file, or planting fails.
+ */
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+
+/** A test file, relative to test/, and the title of a test in it. */
+export type Scenario = readonly [file: string, title: string]
+
+export interface PlantedBug {
+  readonly name: string
+  /** Describes the bug in the results table. */
+  readonly what: string
+  /** File paths are relative to dist-test/src. */
+  readonly edits: readonly (readonly [file: string, find: string, replace: string])[]
+  /** A scripted test that fails with the bug. Only bugs that few seeds expose have a scenario. */
+  readonly scenario?: Scenario
+}
+
+function raftScript(name: string): Scenario {
+  return ['unit/server/raft/raft.test.ts', `raft/${name}.txt`]
+}
+
+function halfOpen(title: string): Scenario {
+  return ['simulation/half-open-network.test.ts', title]
+}
+
+function waiting(title: string): Scenario {
+  return ['simulation/waiting.test.ts', title]
+}
+
+function halfWorking(title: string): Scenario {
+  return ['simulation/half-working-disks.test.ts', title]
+}
+
+export const PLANTED_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'token-two-voters',
+    what: 'a removal leaves a token cluster with two voters',
+    edits: [['server/members/membership.js', 'if (members.length > 2)', 'if (true)']],
+  },
+  {
+    name: 'token-recovery-ignored',
+    what: 'old members go on serving after a recovery',
+    edits: [['server/token/token-link.js', 'if (isSuccessor(cluster, own))', 'if (false)']],
+  },
+  {
+    name: 'token-removed-returns',
+    what: 'a restart revives a removed member',
+    edits: [['server/token/directory.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
+  },
+  {
+    name: 'token-outdated',
+    what: 'a machine with a lost disk asks only the members in its token',
+    edits: [['server/token/join-checks.js', 'seekers = [leader]', 'seekers = []']],
+  },
+  {
+    name: 'token-restart-waits',
+    what: 'a sole voter with a learner waits for an election timeout',
+    edits: [['server/member.js', 'voterCount(config) === 1', 'config.members.length === 1']],
+  },
+  {
+    name: 'rollback-terms-only',
+    what: 'servers compare only the terms of their histories',
+    edits: [['server/peers/history-checks.js', 'if (history.differsFrom(report))', 'if (false)']],
+  },
+  {
+    name: 'rollback-history-unsaved',
+    what: 'a snapshot omits the checksums of its history',
+    edits: [['server/snapshots/keystore-files.js', 'machine.history.isEmpty ?', 'true ?']],
+  },
+  {
+    name: 'keep-lock-evicted',
+    what: 'a lock is evicted like any kept item',
+    edits: [
+      [
+        'server/keystore/item-store.js',
+        'return (this.#arena.marks(location) & PINNED) !== 0;',
+        'return false;',
+      ],
+    ],
+  },
+  {
+    name: 'keep-evicted-with-room',
+    what: 'a kept item is evicted although evictable items could make room',
+    edits: [
+      [
+        'server/replica/last-resort.js',
+        'return keptBytes > this.#limitBytes() - this.cacheFloorBytes;',
+        'return true;',
+      ],
+      ['server/replica/last-resort.js', 'Math.min(lackingBytes, spareBytes)', '0'],
+    ],
+  },
+  {
+    name: 'keep-write-overwritten',
+    what: 'an item that becomes kept overwrites a write that arrived while it was in transit',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        'if (!logged.find(key) && !this.transit.machineFor(key))',
+        'if (!logged.find(key)) return this.transit.machineFor(key) ?? this.machine; if (false)',
+      ],
+      [
+        'server/replica/volatile-cache.js',
+        'if (this.listChange.claims(key))',
+        'if (this.transit.machineFor(key)) return true;\nif (this.listChange.claims(key))',
+      ],
+    ],
+  },
+  {
+    name: 'keep-write-unlogged',
+    what: 'a key that is about to become kept is written to the volatile cache',
+    edits: [['server/replica/volatile-cache.js', 'if (this.listChange.claims(key))', 'if (false)']],
+  },
+  {
+    name: 'keep-flush-spares-logged',
+    what: 'a flush spares the items that have become evictable on disk',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        "hasVerb(line, 'flush_all') && this.#hasLoggedItems",
+        'false',
+      ],
+    ],
+  },
+  {
+    name: 'keep-start-undoes-config',
+    what: 'a start with unchanged options applies them again',
+    edits: [
+      [
+        'protocol/cluster/start-options.js',
+        'const record = stored.startOptions;',
+        'return options;\nconst record = null;',
+      ],
+      [
+        'protocol/cluster/start-options.js',
+        'return unionOf(wanted, withoutPrefixes(',
+        'return given ?? unionOf(given, withoutPrefixes(',
+      ],
+    ],
+  },
+  {
+    name: 'watch-lost-delete',
+    what: 'a watch misses a key that was deleted while it had no subscription',
+    edits: [['client/watch/watch.js', 'for (const key of scan.unseen)', 'for (const key of [])']],
+  },
+  {
+    name: 'watch-unconfirmed',
+    what: 'a server serves watches without confirming that its data is current',
+    edits: [['server/watch/watches.js', 'replica.barrier(reader);', 'reader.done(null);']],
+  },
+  {
+    name: 'move-watch-wipe',
+    what: 'a watch stays with the shard that its keys have left',
+    edits: [['server/watch/watches.js', 'if (lost.length === 0)', 'if (true)']],
+  },
+  {
+    name: 'proxy-renumbered',
+    what: 'the proxy gives a write a new number although an earlier attempt may have been applied',
+    edits: [['proxy/pipeline.js', 'if (!isInDoubt(operation))\n', 'if (true)\n']],
+  },
+  {
+    name: 'proxy-unchained',
+    what: "the proxy's pipelined writes do not name their predecessors",
+    edits: [['proxy/pipeline.js', 'before?.number?.number', '0']],
+  },
+  {
+    name: 'proxy-unfair',
+    what: "the proxy keeps the charge of a client's large request, which in the end blocks others",
+    edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
+  },
+  {
+    name: 'link-never-replaced',
+    what: 'a stream that makes no progress is kept while datagrams arrive',
+    scenario: halfOpen('forgotten streams are replaced within 5 s, with 1 shards'),
+    edits: [['server/peers/link-checks.js', 'replaceStream(from);', '']],
+  },
+  {
+    name: 'link-proven-by-hello',
+    what: 'a new stream counts as working once its hello has arrived',
+    scenario: halfOpen('a leader without clients gives way if its port is: large packets dropped'),
+    edits: [['server/peers/link.js', 'PROOF_BYTES = 10 * 1024', 'PROOF_BYTES = 1']],
+  },
+  {
+    name: 'link-leader-stays',
+    what: 'a leader whose links have failed keeps its role',
+    scenario: halfOpen('a leader without clients gives way if its port is: dropped'),
+    edits: [['server/members/leader-reach.js', 'if (rivals.length === 0)', 'if (true)']],
+  },
+  {
+    name: 'link-leader-returns',
+    what: 'a server whose links have failed campaigns like any other',
+    scenario: halfOpen('a server whose port is blocked leaves elections to the others'),
+    edits: [['server/members/leader-reach.js', 'nowMs + DEFER_MS', '0']],
+  },
+  {
+    name: 'names-resolved-late',
+    what: 'a name is first looked up when it is needed',
+    scenario: halfOpen('servers and the library fail over while DNS is down, at protocol 12'),
+    edits: [['io/host-addresses.js', 'if (!name || name.isPending)', 'if (true)']],
+  },
+  {
+    name: 'files-unwatched',
+    what: 'a server goes on writing to files that were deleted',
+    scenario: halfWorking('a member stops when its directory is gone (a copy: false)'),
+    edits: [['server/replica/replica.js', 'this.#parts.files.start();', '']],
+  },
+  {
+    name: 'files-only-exist',
+    what: 'a copy of the data directory passes for the original',
+    scenario: halfWorking('a member stops when its directory is gone (a copy: true)'),
+    edits: [['server/log/file-watch.js', 'const isSame = !id ||', 'const isSame = true ||']],
+  },
+  {
+    name: 'disk-stale-cache',
+    what: 'a write that is refused on a full disk leaves the old value of an evictable key',
+    scenario: halfWorking('no invalidation leaves the old value on full disks (3)'),
+    edits: [
+      ['server/replica/disk-admission.js', 'if (this.isShort && !this.#hasCache)', 'if (true)'],
+    ],
+  },
+  {
+    name: 'disk-unmarked',
+    what: 'invalidations that wait for disk space are forgotten in a crash',
+    scenario: halfWorking('a page whose new value cannot be logged is not served, after: crash'),
+    edits: [
+      ['server/replica/stale-cache.js', '!needsFile) || this.#marking', '!needsFile) || true'],
+    ],
+  },
+  {
+    name: 'disk-cache-unlimited',
+    what: 'eviction ignores the size of the disk',
+    scenario: halfWorking('a cache stays within a small disk, and sessions are stored (1)'),
+    edits: [['server/members/disk-conditions.js', 'limitBytes > 0 ?', 'false ?']],
+  },
+  {
+    name: 'disk-needs-new-segment',
+    what: 'a start fails without space for a new segment',
+    scenario: halfWorking('servers restart on full disks, and resume writes (1)'),
+    edits: [
+      [
+        'server/log/log-store.js',
+        'const mayReuse = endOffset',
+        'const mayReuse = false && endOffset',
+      ],
+    ],
+  },
+  {
+    name: 'fill-confirmed-in-order',
+    what: 'the leader takes the last confirmed fill for the last logged fill',
+    scenario: [
+      'simulation/cache/cache-mode.test.ts',
+      'a follower reads a fill that a renewed lease has confirmed ahead of an older fill',
+    ],
+    edits: [['server/replica/fills.js', 'Math.max(this.#lastIndex, id.index)', 'id.index']],
+  },
+  {
+    name: 'fill-overwrites',
+    what: 'an overwrite is acknowledged before it is durable',
+    edits: [['server/replica/fills.js', ' && machine.look(key) === undefined', '']],
+  },
+  {
+    name: 'fill-unconfirmed',
+    what: 'a leader acknowledges a fill without confirming its term',
+    edits: [
+      [
+        'server/replica/fills.js',
+        "raft.readIndex(this.#lastId, 'from' in waiter ? waiter.from : undefined);",
+        'const readId = this.#lastId; this.#parts.options.io.timers.soon(() => this.confirmed(readId));',
+      ],
+    ],
+  },
+  {
+    name: 'fill-resent',
+    what: 'a client accepts a provisional reply to a write that it has sent twice',
+    scenario: [
+      'simulation/cache/cache-mode.test.ts',
+      'that was sent twice cannot replace a newer value after a power loss',
+    ],
+    edits: [['client/cluster/retry.js', 'request.inDoubtCount === 1', 'true']],
+  },
+  {
+    name: 'fill-passed-by-read',
+    what: 'a read at the leader does not wait for a pending fill of its key',
+    edits: [['server/replica/fills.js', 'this.#pending.add(hash, id.index);', ';']],
+  },
+  {
+    name: 'fill-passed-by-follower',
+    what: 'a follower gets a read index before the pending fills are committed',
+    edits: [['server/requests/read-policy.js', 'fillIndex > raft.log.commitIndex', 'false']],
+  },
+  {
+    name: 'fill-read-resent',
+    what: 'a numbered fill is read before it is applied, so a copy can bring its value back',
+    edits: [['server/requests/read-policy.js', 'fills.mayBeResent(key)', 'false']],
+  },
+  {
+    name: 'unchanged-unconfirmed',
+    what: 'a deposed leader answers a write that changes nothing',
+    edits: [
+      [
+        'server/replica/unchanged-writes.js',
+        'reads.add({ ...reader,',
+        'reader.done(null); void ({',
+      ],
+    ],
+  },
+  {
+    name: 'unchanged-overtakes',
+    what: 'a write is answered as unchanged although an unapplied entry writes its key',
+    edits: [
+      [
+        'server/replica/unchanged-writes.js',
+        'if (isLeader && unapplied.hasAny([hash]))',
+        'if (false)',
+      ],
+    ],
+  },
+  {
+    name: 'unchanged-resent',
+    what: 'a numbered delete is answered without a record, and a copy is applied later',
+    edits: [['server/memcached/connection.js', 'return !isNumbered ||', 'return true ||']],
+  },
+  {
+    name: 'read-passes-removal',
+    what: 'a read at the leader passes a flush or an eviction that a follower has applied',
+    edits: [
+      [
+        'server/replica/replica.js',
+        'this.#reads.indexKnown(id, index, pending);',
+        "this.#reads.indexKnown(id, this.raft.role === 'leader' ? this.machine.appliedIndex : index, pending);",
+      ],
+    ],
+    scenario: waiting(
+      "does not pass a flush that a follower has applied and the leader's disk lacks",
+    ),
+  },
+  {
+    name: 'expired-served',
+    what: 'an expired item is served while the log stalls',
+    edits: [
+      ['server/requests/read-policy.js', 'this.#isOverdueIn(items, key) ? null : items', 'items'],
+    ],
+    scenario: waiting(
+      'of an expired item waits for stalled disks, and other reads do not: at the leader',
+    ),
+  },
+  {
+    name: 'follower-ignores-pending',
+    what: 'a follower ignores the pending fills that its read index names',
+    edits: [['server/replica/replica.js', 'this.fills.learn(pending)', '{}']],
+  },
+  {
+    name: 'follower-unchanged-in-flight',
+    what: 'a follower answers a write as unchanged while it forwards a write of the same key',
+    edits: [
+      ['server/replica/unchanged-writes.js', 'this.#options.forwarder.mayWrite(hash)', 'false'],
+    ],
+  },
+  {
+    name: 'follower-evaluates-once',
+    what: 'a follower does not evaluate an unchanged write again after its read index',
+    edits: [
+      [
+        'server/replica/unchanged-writes.js',
+        'this.#evaluate(command, null, false, waiter.client) === reply',
+        'true',
+      ],
+    ],
+  },
+  {
+    name: 'follower-unchanged-overtaken',
+    what: 'a forwarded write overtakes an unchanged write of its connection',
+    edits: [
+      [
+        'server/replica/write-path.js',
+        'unchangedWrites.logGuessesBefore(command);\n        unchangedWrites.logAll(waiter.client);',
+        "if (this.#options.parts.raft.role === 'leader') unchangedWrites.logAll(waiter.client);",
+      ],
+    ],
+  },
+  {
+    name: 'follower-fill-behind-gap',
+    what: 'a fill is acknowledged behind a batch that the log lacks',
+    edits: [['server/requests/forward-server.js', 'acceptsFills && isNext', 'acceptsFills']],
+  },
+  {
+    name: 'follower-fill-not-voided',
+    what: 'an acknowledged fill is resent with its value',
+    edits: [
+      [
+        'server/requests/outbox.js',
+        '!write || write.isDone ?',
+        '!write || (write.isDone && !write.isFilled) ?',
+      ],
+      [
+        'server/requests/forwarder.js',
+        'write.command = NO_BYTES;',
+        'if (!write.isFilled) write.command = NO_BYTES;',
+      ],
+    ],
+  },
+  {
+    name: 'follower-fill-sent-twice',
+    what: 'a follower accepts an early reply while another attempt may be applied',
+    edits: [
+      [
+        'server/requests/outbox.js',
+        'this.#options.onFilled(write, outcome);',
+        '; this.#options.onFilled(write, outcome);',
+      ],
+    ],
+  },
+  {
+    name: 'follower-fill-read-from-log',
+    what: 'a forwarded fill is read from its log entry',
+    edits: [['server/replica/fills.js', "fill.once || 'from' in waiter", 'fill.once']],
+  },
+  {
+    name: 'follower-older-reads',
+    what: 'a read index names pending fills although a member is too old for that',
+    edits: [['server/requests/read-policy.js', 'isKnown && fills.isLeading', 'fills.isLeading']],
+  },
+  {
+    name: 'follower-older-fills',
+    what: 'a follower asks for early replies although a member is too old for that',
+    edits: [
+      [
+        'server/requests/forwarder.js',
+        'this.#options.groupProtocol() >= SINCE.followerFills',
+        'true',
+      ],
+    ],
+  },
+  {
+    name: 'noreply-not-awaited',
+    what: "a server's read does not wait for a noreply write of its key",
+    edits: [
+      [
+        'server/memcached/connection.js',
+        'this.writes.isInFlight(slot.number) && isUnanswered(request)',
+        'false',
+      ],
+    ],
+  },
+  {
+    name: 'noreply-not-awaited-by-proxy',
+    what: "a proxy's read does not wait for a noreply write of its key",
+    edits: [['proxy/connection.js', 'if (isUnanswered(request))', 'if (false)']],
+  },
+  {
+    name: 'closed-drops-writes',
+    what: 'a connection that closes drops the writes that it has received',
+    edits: [['server/memcached/client-socket.js', 'isOver || !isInputLeft', 'true']],
+  },
+  {
+    name: 'volatile-deferred-overtaken',
+    what: 'later logged writes of its connection overtake a deferred write',
+    edits: [
+      [
+        'server/memcached/write-order.js',
+        '!deferred || this.#isApplying',
+        '!deferred || this.#isApplying || this.inFlightCount > deferred.size',
+      ],
+    ],
+  },
+  {
+    name: 'volatile-deferred-key-logged',
+    what: 'a logged write does not wait for a deferred write of its key',
+    edits: [['server/replica/volatile-cache.js', 'this.#deferred.has(key)', 'false']],
+  },
+  {
+    name: 'volatile-deferred-key-kept',
+    what: 'a change of the lists does not wait for deferred writes',
+    edits: [['server/replica/volatile-cache.js', 'if (this.#deferred.isEmpty)', 'if (true)']],
+  },
+  {
+    name: 'volatile-deferred-after',
+    what: 'a kept write is logged as following a deferred write',
+    edits: [
+      ['server/replica/volatile-cache.js', 'this.#deferred.predecessorOf(once)', 'once.after'],
+    ],
+  },
+  {
+    name: 'volatile-entered-late',
+    what: 'the evictable items on disk stay when a volatile cache starts',
+    edits: [['server/standalone.js', 'if (!evictable?.bytes)', 'if (true)']],
+  },
+  {
+    name: 'volatile-outlives-keep',
+    what: 'a volatile item stays while its key is kept',
+    edits: [['server/replica/admin.js', 'this.listChange?.prepare(', 'null?.prepare(']],
+  },
+  {
+    name: 'volatile-lists-first',
+    what: 'new lists are logged before the items that they keep',
+    edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
+    scenario: [
+      'simulation/volatile/volatile-cache.test.ts',
+      'makes items durable with their flags, expiry and CAS unique',
+    ],
+  },
+  {
+    name: 'volatile-lock',
+    what: 'a lock under an evictable key is not logged',
+    edits: [['server/replica/volatile-cache.js', "if (!command.options.has('pin'))", 'if (true)']],
+  },
+  {
+    name: 'volatile-uncovered',
+    what: 'a volatile item returns when the lock that replaced it is deleted',
+    edits: [['server/replica/volatile-cache.js', 'return this.transit.move(key);', 'return true;']],
+  },
+  {
+    name: 'volatile-unique',
+    what: 'the CAS uniques of volatile items repeat after a restart',
+    edits: [['server/replica/volatile-cache.js', '(term % TERMS) * UNIQUES_PER_TERM', '0']],
+  },
+  {
+    name: 'volatile-overtakes',
+    what: 'a volatile write overtakes a durable write of its connection',
+    edits: [['server/requests/write-policy.js', 'facts.followsWrites', 'false']],
+  },
+  {
+    name: 'volatile-resent',
+    what: 'a copy of a volatile write is applied after a restart',
+    edits: [['server/keystore/sessions.js', 'volatile?.isLost === true &&', 'false &&']],
+  },
+  {
+    name: 'volatile-after',
+    what: 'a kept write that names a volatile write in `after` is rejected',
+    edits: [
+      ['server/replica/volatile-cache.js', 'isApplied ? withAfter(bytes, 0) : bytes', 'bytes'],
+    ],
+  },
+  {
+    name: 'volatile-session',
+    what: 'volatile writes wait until their session is logged',
+    edits: [['server/replica/volatile-cache.js', 'shardToOpenIn(bytes) === null', 'false']],
+  },
+  {
+    name: 'volatile-log-time',
+    what: 'volatile items expire only by the time of applied entries',
+    edits: [['server/replica/volatile-cache.js', 'Math.floor(raft.logTimeMs)', 'logged.timeMs']],
+  },
+  {
+    name: 'volatile-unwatched',
+    what: 'a watch misses the changes of volatile items',
+    edits: [
+      [
+        'server/keystore/merged-items.js',
+        'for (const store of stores)',
+        'for (const store of stores.slice(0, 1))',
+      ],
+    ],
+  },
+  {
+    name: 'volatile-in-snapshot',
+    what: 'a volatile item reaches a snapshot, and other members after growth',
+    edits: [
+      [
+        'server/replica/volatile-cache.js',
+        'const command = ready === line ?',
+        'this.#parts.machine.applyAlone(ready, 1); const command = ready === line ?',
+      ],
+    ],
+  },
+  {
+    name: 'cache-flush-migrating',
+    what: "a flush in cache mode passes over the hashes that have left a step's shard",
+    edits: [['server/keystore/state-machine.js', 'Math.min(last, owned[1])', 'last']],
+  },
+  {
+    name: 'cache-flush-outdated',
+    what: 'a shard applies a flush in cache mode with outdated eviction settings',
+    edits: [['server/keystore/state-machine.js', 'this.evictionVersion < version', 'false']],
+  },
+  {
+    name: 'reads-old-probe',
+    what: "a voter's reply confirms reads that began after it was asked",
+    edits: [
+      ['client/cluster/term-probes.js', 'Math.max(covered, requestCount)', 'requestCount + 3'],
+    ],
+  },
+  {
+    name: 'reads-non-voter',
+    what: "a learner's reply counts toward the quorum that confirms a read",
+    scenario: [
+      'simulation/proxy/round-trips.test.ts',
+      'reports no term as a learner, and neither does the proxy',
+    ],
+    edits: [
+      ['server/replica/replica.js', 'if (!isVoter || log.needsRepair', 'if (log.needsRepair'],
+      [
+        'server/requests/delegation.js',
+        'ids.flatMap((id) =>',
+        'leader.config.members.flatMap(({ id }) =>',
+      ],
+      ['client/cluster/status-reply.js', 'own.filter(({ voter }) => voter)', 'own'],
+    ],
+  },
+  {
+    name: 'reads-delivered-early',
+    what: 'a client delivers a value before the voters have confirmed it',
+    edits: [['client/cluster/read-gate.js', 'if (number <= probes.confirmedCount)', 'if (true)']],
+  },
+  {
+    name: 'cluster-switched',
+    what: 'a client follows a load balancer to another cluster',
+    scenario: [
+      'simulation/proxy/identity.test.ts',
+      'a second cluster is refused with an error that names both, until the first returns',
+    ],
+    edits: [['client/cluster/identity.js', '2 * knownCount > this.#addresses.size', 'true']],
+  },
+  {
+    name: 'shard-unconfirmed',
+    what: 'a server reads for another shard without confirming that its data is current',
+    edits: [
+      [
+        'server/shards/routing/reads-for-others.js',
+        "if (waiting.length === 0 && replica.canReadNow('keys') && isReady())",
+        'if (true)',
+      ],
+    ],
+  },
+  {
+    name: 'shard-kept-at-hand',
+    what: "another shard's prefetched items are served to later reads",
+    scenario: [
+      'integration/server/shards/two-shards.test.ts',
+      'the result of one get is not reused for a later get',
+    ],
+    edits: [
+      ['server/shards/routing/read-router.js', 'view.release();', 'this.kept = view;'],
+      [
+        'server/service/client-gateway.js',
+        'this.#policyFor(key)?.itemsFor(key) ?? null',
+        'this.#policyFor(key)?.itemsFor(key) ?? this.shards?.reads.kept?.itemsFor(key) ?? null',
+      ],
+    ],
+  },
+  {
+    name: 'shard-half-flushed',
+    what: 'a flush_all clears only the shard of the server that receives it',
+    edits: [
+      ['server/shards/routing/flush-all.js', 'unconfirmed: [ALL_HASHES]', 'unconfirmed: []'],
+      ['server/shards/routing/flush-all.js', 'shard < known.length', 'false'],
+    ],
+  },
+  {
+    name: 'move-unconfirmed-flush',
+    what: 'a flush_all is answered OK without a report from the shard that is importing keys',
+    scenario: [
+      'simulation/shards/flush-with-stale-map.test.ts',
+      'flush_all is not OK while a new shard with keys is cut off',
+    ],
+    edits: [
+      [
+        'server/shards/routing/flush-all.js',
+        'rangesOf(view.state)',
+        '[...rangesOf(view.state), ...(view.state.moves?.gift ? [view.state.moves.gift.range] : [])]',
+      ],
+    ],
+  },
+  {
+    name: 'shard-forgotten',
+    what: 'a restarted server assumes that it owns all keys',
+    edits: [
+      ['server/member.js', 'replica.machine.config.shard ?? this.#known?.position', 'undefined'],
+    ],
+  },
+  {
+    name: 'silent-loading',
+    what: 'a server registers with load balancers only after it has loaded its data',
+    edits: [
+      [
+        'server/peers/balancer-link.js',
+        'const isNew = server.cluster === null',
+        'if (server.isLoading) return; const isNew = server.cluster === null',
+      ],
+    ],
+  },
+  {
+    name: 'shard-false-miss',
+    what: 'keys of an unresponsive shard are reported as missing',
+    scenario: [
+      'unit/server/shards/routing/remote-reads.test.ts',
+      'an unanswered read is retried after a while, and finally fails',
+    ],
+    edits: [
+      [
+        'server/shards/routing/remote-reads.js',
+        'for (const read of late)\n            this.#end(read, why);',
+        'for (const read of late) this.#end(read, new Map(read.keys.map((key) => [key, null])));',
+      ],
+    ],
+  },
+  {
+    name: 'shard-lifetime',
+    what: "another shard's items report their expiry in that shard's log time",
+    edits: [
+      [
+        'server/shards/routing/reads-for-others.js',
+        'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
+        'expiresAtMs',
+      ],
+      ['server/requests/fetched-items.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
+    ],
+  },
+  {
+    name: 'shard-mixed-up',
+    what: 'reads batched into one request to another shard all get the first items of the reply',
+    edits: [
+      [
+        'server/shards/routing/remote-reads.js',
+        'const found = new Map();',
+        'const found = new Map(); start = 0;',
+      ],
+    ],
+  },
+  {
+    name: 'move-late-answer',
+    what: 'a reply about an earlier migration batch is applied to the current one',
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'return taken?.id === outgoing.id ? taken : null;',
+        'return taken ?? null;',
+      ],
+    ],
+  },
+  {
+    name: 'move-part-missing',
+    what: 'the target shard does not log the last items of a batch',
+    edits: [['server/shards/migration/migrator.js', 'of entries) {', 'of entries.slice(0, -1)) {']],
+  },
+  {
+    name: 'move-gone-too-soon',
+    what: 'the source shard deletes items before the target has them',
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'outgoing && outcomeOf(outgoing, group, others)',
+        'outgoing && (outcomeOf(outgoing, group, others) ?? { isTaken: true })',
+      ],
+    ],
+  },
+  {
+    name: 'move-unordered',
+    what: 'writes that wait for a migration resume in reverse order',
+    edits: [
+      [
+        'server/shards/routing/held-writes.js',
+        'others.splice(others.findLastIndex((other) => other.number <= number) + 1, 0, held)',
+        'others.unshift(held)',
+      ],
+    ],
+  },
+  {
+    name: 'move-new-unique',
+    what: "an item's CAS unique changes when it migrates",
+    edits: [
+      [
+        'server/shards/migration/migrator.js',
+        'loadLine({ key, flags, leftMs, casUnique,',
+        'loadLine({ key, flags, leftMs, casUnique: casUnique + 1,',
+      ],
+    ],
+  },
+  {
+    name: 'move-taken-twice',
+    what: 'a batch is imported twice',
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'if (outgoing.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
+        'if (false)',
+      ],
+    ],
+  },
+  {
+    name: 'move-late-taken',
+    what: 'a late import acknowledgement deletes items that have migrated back',
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'leaving && overlap(leaving.range, outgoing.range)',
+        'false',
+      ],
+      [
+        'server/shards/migration/planner.js',
+        'if (outgoing && outcome) {',
+        'if (outgoing && outcome && !first) {',
+      ],
+    ],
+  },
+  {
+    name: 'move-asks-once',
+    what: 'the target shard does not retry an unanswered request for items',
+    edits: [['server/shards/migration/migrator.js', 'nowMs >= pull.dueMs', 'pull.to === null']],
+  },
+  {
+    name: 'move-recovered-unique',
+    what: 'a recovered shard ignores the CAS uniques that other shards have issued',
+    edits: [['server/shards/migration/recovery.js', 'Math.max(0, highest - lastSequence)', '0']],
+  },
+  {
+    name: 'move-retired-claims',
+    what: 'a shard is retired while it recovers, and then claims hashes from old reports',
+    edits: [
+      ['server/shards/migration/planner.js', '!isPaused(situation) && isOver(', 'isOver('],
+      [
+        'server/shards/migration/recovery.js',
+        'pausesOf(other.state, other.group).includes(group)',
+        'their.heard?.groups.includes(group)',
+      ],
+    ],
+  },
+  {
+    name: 'move-still-written',
+    what: 'a shard accepts writes for keys that have migrated away',
+    edits: [['server/replica/proposer.js', '!acceptsHash(shard, hash, epoch)', 'false']],
+  },
+  {
+    name: 'move-still-read',
+    what: 'a shard serves reads for keys that have migrated away',
+    edits: [
+      ['server/shards/routing/reads-for-others.js', '!replica.hasHash(hashOf(key))', 'false'],
+    ],
+  },
+  {
+    name: 'move-counts-as-stored',
+    what: 'a write to a key that has migrated away is reported as stored',
+    edits: [
+      [
+        'server/requests/outbox.js',
+        'return MOVED_OUTCOME;',
+        "return { ...outcome, reply: 'STORED' };",
+      ],
+    ],
+  },
+  {
+    name: 'move-evict-kept',
+    what: 'items are evicted although their keys are kept',
+    edits: [['server/keystore/evictable.js', '!hasPrefix(key, this.#keep)', 'true']],
+  },
+  {
+    name: 'evict-by-local-reads',
+    what: 'a server that applies an eviction spares the items that its own clients have read',
+    scenario: [
+      'unit/server/keystore/eviction.test.ts',
+      'an eviction removes only the items that are unchanged and still evictable',
+    ],
+    edits: [
+      [
+        'server/keystore/item-store.js',
+        'if (found.casUnique !== casUnique ||',
+        'if (this.#arena.stored(location).isFetched || found.casUnique !== casUnique ||',
+      ],
+    ],
+  },
+  {
+    name: 'move-unique-again',
+    what: 'a shard reuses the CAS uniques of imported items',
+    edits: [['server/keystore/state-machine.js', 'this.#sequenceOffset = offset;', '']],
+  },
+  {
+    name: 'move-leftovers',
+    what: 'a recovered shard keeps items that have migrated away',
+    scenario: [
+      'unit/server/shards/migration/planner.test.ts',
+      'a recovered shard removes the items of the ranges that have migrated away',
+    ],
+    edits: [['server/shards/migration/planner.js', 'foreignRanges(recovered)', '[]']],
+  },
+  {
+    name: 'move-past-flush',
+    what: 'a batch that migrates during a flush_all keeps its items',
+    edits: [['server/keystore/state-machine.js', 'if (flush < this.#flushes.done)', 'if (false)']],
+  },
+  {
+    name: 'move-old-lifetime',
+    what: "migrated items keep their expiry in the source shard's log time",
+    edits: [
+      [
+        'server/shards/migration/migrator.js',
+        'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
+        'expiresAtMs',
+      ],
+      ['server/keystore/state-machine.js', 'leftMs === 0 ? 0 : this.#timeMs + leftMs', 'leftMs'],
+    ],
+  },
+  {
+    name: 'move-recovered-owner',
+    what: 'a shard recovered from old data claims the ranges that it owned then',
+    scenario: [
+      'unit/server/shards/migration/planner.test.ts',
+      'ownership stays unique if shards are recovered from any earlier state and gossip is late',
+    ],
+    edits: [
+      ['protocol/cluster/shard-map.js', 'if (moves?.isUnsure)\n        return [];', ''],
+      ['protocol/cluster/shard-map.js', 'if (moves.isUnsure)\n        return false;', ''],
+    ],
+  },
+  {
+    name: 'log-time-by-wall-clock',
+    what: "a new leader uses the voters' wall clocks as log time",
+    edits: [
+      ['server/raft/raft.js', 'wallMs: this.logTimeMs, clockMs', 'wallMs: this.#wallMs, clockMs'],
+      [
+        'server/raft/raft.js',
+        'this.#handlePollAnswer(this.id, true, this.logTimeMs)',
+        'this.#handlePollAnswer(this.id, true, this.#wallMs)',
+      ],
+    ],
+  },
+  {
+    name: 'hasty-candidate',
+    what: 'a candidate does not extend its timeout when disks are slow',
+    scenario: raftScript('vote_patience'),
+    edits: [
+      ['server/raft/raft.js', 'DISK_DELAY_FACTOR * (this.#nowMs - this.#savingSinceMs)', '0'],
+      ['server/raft/raft.js', 'Math.min(VOTE_BACKOFF_MAX, 2 * this.#voteBackoff)', '1'],
+    ],
+  },
+  {
+    name: 'slow-is-silent',
+    what: 'followers that are syncing or receiving a large value count as unresponsive',
+    scenario: raftScript('check_quorum_hung_disk'),
+    edits: [['server/raft/raft.js', 'if (message.busy !== undefined) {', 'if (false) {']],
+  },
+  {
+    name: 'forgotten-vote',
+    what: 'the term is persisted before a vote is granted, but the vote is not',
+    scenario: [
+      'unit/server/log/vote-file.test.ts',
+      'what was written last is read, also after a crash',
+    ],
+    edits: [['server/log/vote-file.js', "vote || '-'", "'-'"]],
+  },
+  {
+    name: 'outcome-forgotten',
+    what: 'the results of forwarded batches are dropped before their sender has them',
+    scenario: [
+      'integration/server/keystore/sessions.test.ts',
+      'a batch is applied once, and a retry gets the same outcomes, even after a restart',
+    ],
+    edits: [['server/keystore/sessions.js', 'Math.min(run.heard, session.run)', 'session.run']],
+  },
+  {
+    name: 'session-left-out',
+    what: 'snapshots omit the sessions',
+    edits: [['server/snapshots/keystore-files.js', 'header, view, sessions,', 'header, view, [],']],
+  },
+  {
+    name: 'run-twice',
+    what: 'a retransmitted batch of writes is applied twice',
+    edits: [['server/keystore/sessions.js', 'if (run.run <= session.run) {', 'if (false) {']],
+  },
+  {
+    name: 'number-twice',
+    what: "a client's retried write is applied twice",
+    edits: [
+      [
+        'server/keystore/sessions.js',
+        'if (known)\n            return known',
+        'if (false)\n            return known',
+      ],
+    ],
+  },
+  {
+    name: 'number-after-end',
+    what: "a late duplicate of a client's completed write is applied",
+    scenario: [
+      'integration/server/keystore/sessions.test.ts',
+      'are not applied once the client has acknowledged or abandoned them',
+    ],
+    edits: [['server/keystore/sessions.js', 'if (number <= session.heard)', 'if (false)']],
+  },
+  {
+    name: 'run-overtakes',
+    what: 'a forwarded batch is applied although its predecessor is missing',
+    edits: [['server/keystore/sessions.js', 'if (run.run > session.run + 1)', 'if (false)']],
+  },
+  {
+    name: 'resend-postponed',
+    what: 'later batches of forwarded writes postpone the resend timeout of a lost batch',
+    scenario: [
+      'simulation/calls/forwarded.test.ts',
+      'a busy follower recovers when the leader loses a batch on an open connection',
+    ],
+    edits: [['server/requests/outbox.js', 'due[0]?.number === this.#heardRun + 1', 'true']],
+  },
+  {
+    name: 'old-leader-believed',
+    what: "an old leader's out-of-space error is trusted although a newer leader may have the batch",
+    scenario: [
+      'unit/server/requests/outbox.test.ts',
+      'a refusal for lack of space is not final if a newer leader may have applied the write',
+    ],
+    edits: [
+      [
+        'server/requests/outbox.js',
+        'if (write.openCount === 1)\n                this.#options.finish(',
+        'this.#options.finish(',
+      ],
+    ],
+  },
+  {
+    name: 'ack-before-sync',
+    what: 'an entry is acknowledged before it is durable',
+    edits: [
+      [
+        'server/log/log-store.js',
+        'this.#durable.write(all, offset)',
+        'this.#newest.write(all, offset)',
+      ],
+    ],
+  },
+  {
+    name: 'earlier-term-commit',
+    what: "an earlier term's entry is committed by counting replicas",
+    edits: [['server/raft/raft.js', '|| this.log.termAt(index) !== this.#term)', ')']],
+  },
+  {
+    name: 'blind-truncation',
+    what: 'an append truncates the log even without a conflict',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'if (this.log.termAt(entry.index) === entry.term)\n                    continue;',
+        '',
+      ],
+    ],
+  },
+  {
+    name: 'stale-read',
+    what: 'a leader serves reads without confirming its leadership',
+    edits: [
+      [
+        'server/raft/read-rounds.js',
+        'if (!this.#inFlight || round < this.#inFlight.round)',
+        'if (!this.#inFlight)',
+      ],
+    ],
+  },
+  {
+    name: 'read-before-noop',
+    what: 'a leader issues a read index before committing an entry of its term',
+    edits: [['server/raft/raft.js', 'if (this.#hasCommittedOwn) {', 'if (true) {']],
+  },
+  {
+    name: 'asker-is-enough',
+    what: "a follower's ReadIndex request confirms the leader without a quorum",
+    scenario: raftScript('read_follower_five'),
+    edits: [
+      [
+        'server/raft/raft.js',
+        'if (isConfirmed && this.#hasCommittedOwn)',
+        'if (this.#hasCommittedOwn)',
+      ],
+    ],
+  },
+  {
+    name: 'asker-before-noop',
+    what: "a leader answers a follower's ReadIndex request before committing an entry of its term",
+    scenario: raftScript('read_follower_own_term'),
+    edits: [
+      ['server/raft/raft.js', 'if (isConfirmed && this.#hasCommittedOwn)', 'if (isConfirmed)'],
+    ],
+  },
+  {
+    name: 'chunk-kept',
+    what: 'a write that waits for a leader still points into a reused read buffer',
+    edits: [['server/requests/forwarder.js', 'command: concatBuffers([command]),', 'command,']],
+  },
+  {
+    name: 'config-on-uncommitted',
+    what: 'a membership change starts before the previous one is committed',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'if (!this.#hasCommittedOwn || currentIndex > this.log.commitIndex)',
+        'if (!this.#hasCommittedOwn)',
+      ],
+    ],
+  },
+  {
+    name: 'reply-before-apply',
+    what: 'a write is answered when it is proposed',
+    edits: [
+      [
+        'server/requests/proposals.js',
+        'this.#proposals.set(index, { term, writes: [write], commandCount: write.count });',
+        "this.#settle(write, { kind: 'applied', reply: 'STORED', index });",
+      ],
+    ],
+  },
+  {
+    name: 'sets-before-apply',
+    what: 'batched sets are answered when they are proposed',
+    edits: [
+      [
+        'server/replica/write-path.js',
+        'this.#track(id, waiter, fill);\n        return true;',
+        "forwarder.tell(waiter, { kind: 'applied', reply: 'STORED', index: id.index }); return true;",
+      ],
+    ],
+  },
+  {
+    name: 'sets-miscounted',
+    what: "batched sets count as one when an entry's replies are distributed",
+    edits: [['server/requests/proposals.js', '++commandCount < write.count', 'false']],
+  },
+  {
+    name: 'sets-uncounted',
+    what: "batched sets count as one toward an entry's command limit",
+    scenario: [
+      'unit/server/replica/replica.test.ts',
+      'each count toward the limit of an entry, so no two share a sequence number',
+    ],
+    edits: [
+      [
+        'server/replica/parts.js',
+        'writer.extendEntry(entry, command, count)',
+        'writer.extendEntry(entry, command, 1)',
+      ],
+    ],
+  },
+  {
+    name: 'joins-late',
+    what: 'a command is added to an entry that is already being written',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'this.#hold.reset();\n            this.#close();',
+        'this.#hold.reset();',
+      ],
+      ['server/raft/raft.js', 'if (entries.at(-1) === this.#openEntry)', 'if (false)'],
+    ],
+  },
+  {
+    name: 'learner-counts',
+    what: 'a learner counts toward the quorum',
+    edits: [
+      [
+        'server/raft/config.js',
+        'config.members.filter((member) => member.voter)',
+        'config.members',
+      ],
+    ],
+  },
+  {
+    name: 'evicted-voter',
+    what: 'a voter that was removed still counts',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'if (!memberOf(this.config, id))\n                this.#progress.delete(id);',
+        '',
+      ],
+      [
+        'server/raft/raft.js',
+        '#maybeCommit() {\n        const index = quorumValue(this.config, (id) => id === this.id ? this.log.stableIndex : (this.#progress.get(id)?.matchIndex ?? 0));',
+        '#maybeCommit() {\n        const counted = [...this.#progress].filter(([id]) => memberOf(this.config, id)?.voter !== false).map(([, { matchIndex }]) => matchIndex);\n        const index = [...counted, this.log.stableIndex].sort((a, b) => b - a)[Math.floor(voterIds(this.config).length / 2)] ?? 0;',
+      ],
+    ],
+  },
+  {
+    name: 'seal-left-loose',
+    what: 'a batch is written after a seal that is not durable',
+    edits: [['server/log/log-store.js', 'const loose = this.#looseSeal;', 'const loose = null;']],
+  },
+  {
+    name: 'room-over-entries',
+    what: 'a batch is written into space that is still being preallocated, and is overwritten',
+    edits: [
+      [
+        'server/log/preallocation.js',
+        'return this.#making !== null && end > this.#end;',
+        'return false;',
+      ],
+    ],
+  },
+  {
+    name: 'memory-too-soon',
+    what: 'a log buffer is reused while its entries are still needed',
+    edits: [['server/log/log-memory.js', 'lastIndex >= firstIndex', 'false']],
+  },
+  {
+    name: 'torn-record',
+    what: 'a torn record is accepted as complete',
+    scenario: ['unit/server/log/record.test.ts', 'command: any flipped bit is detected'],
+    edits: [
+      [
+        'server/log/record.js',
+        'if (crc32Of(bytes, bodyStart, end, headerCrc) !== crc)',
+        'if (false)',
+      ],
+    ],
+  },
+  {
+    name: 'old-log-elected',
+    what: 'votes are granted to candidates with outdated logs',
+    scenario: raftScript('vote_log_up_to_date'),
+    edits: [
+      [
+        'server/raft/raft-log.js',
+        'return isUpToDate(id, furthest(this.last, this.repairTarget));',
+        'return true;',
+      ],
+    ],
+  },
+  {
+    name: 'gap-accepted',
+    what: 'an append is accepted although the preceding entry does not match',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'if (!this.log.matches(prev))',
+        'if (prev.index > this.log.lastIndex)',
+      ],
+    ],
+  },
+  {
+    name: 'copy-trusted',
+    what: 'a server whose data directory was copied votes without being confirmed',
+    scenario: [
+      'integration/server/relocation/copied-directory.test.ts',
+      'if a voter is down, a moved server waits, reports it, and an operator can confirm it',
+    ],
+    edits: [['server/member.js', 'if (why === null)', 'if (true)']],
+  },
+  {
+    name: 'page-cache-trusted',
+    what: 'data that is readable at startup is assumed to be durable',
+    edits: [['server/log/log-store.js', 'unsealedFirst === null ? []', 'true ? []']],
+  },
+  {
+    name: 'time-goes-back',
+    what: "log time starts from the voters' estimate, even if the log is ahead of it",
+    scenario: raftScript('log_time_behind'),
+    edits: [
+      ['server/raft/raft.js', 'Math.max(this.log.lastTimeMs, medianMs)', 'medianMs'],
+      [
+        'server/raft/raft.js',
+        'return Math.max(this.log.lastTimeMs, this.#logTime.at(this.#passedMs));',
+        'return this.#logTime.at(this.#passedMs);',
+      ],
+    ],
+  },
+  {
+    name: 'overtaking',
+    what: 'a write overtakes an earlier one of its connection that awaits a retry',
+    scenario: [
+      'unit/server/replica/replica.test.ts',
+      'no write overtakes a refused one that awaits its retry',
+    ],
+    edits: [['server/requests/forwarder.js', 'if (waitingCount > 0)', 'if (false)']],
+  },
+  {
+    name: 'forgotten-debt',
+    what: 'a log truncated by corruption forgets its repair target',
+    scenario: [
+      'integration/server/log/log-store.test.ts',
+      'before the last seal ends the log there, and reports the location and repair target',
+    ],
+    edits: [
+      [
+        'server/log/log-store.js',
+        'this.#repairTarget = scanned.repairTarget;',
+        'this.#repairTarget = NO_ENTRY;',
+      ],
+    ],
+  },
+  {
+    name: 'not-alone',
+    what: 'a segment is created while a write to the previous one is in flight',
+    scenario: [
+      'integration/server/log/log-store.test.ts',
+      'operations that wait for the log are not starved by writes',
+    ],
+    edits: [['server/log/log-store.js', 'while (this.#isWriting)', 'while (false)']],
+  },
+  {
+    name: 'unheard-snapshot',
+    what: 'a redundant snapshot is not acknowledged',
+    scenario: raftScript('snapshot'),
+    edits: [
+      ['server/raft/raft.js', 'this.#isAckDue = true;\n        const isHere', 'const isHere'],
+    ],
+  },
+  {
+    name: 'cut-too-far',
+    what: 'the log is compacted up to a snapshot that is not written yet',
+    scenario: [
+      'integration/server/power-cut.test.ts',
+      'a power cut at any disk operation keeps acknowledged writes and leaves no partial one',
+    ],
+    edits: [
+      [
+        'server/snapshots/keystore-files.js',
+        'this.bytes = await writeKeystore(',
+        'raft.compact(store.cutTo(index));\n            this.bytes = await writeKeystore(',
+      ],
+    ],
+  },
+  {
+    name: 'forgotten-flush',
+    what: 'a snapshot does not restore a pending flush_all',
+    scenario: ['unit/server/keystore/state-machine.test.ts', 'a pending flush survives a restore'],
+    edits: [
+      ['server/keystore/state-machine.js', 'this.#flushAtMs = flushAtMs;', 'this.#flushAtMs = 0;'],
+    ],
+  },
+  {
+    name: 'incr-where-asked',
+    what: 'the receiving server executes an increment as a read and a set',
+    edits: [
+      [
+        'server/memcached/connection.js',
+        'this.store.write(command, slot);',
+        `{ const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
+        const held = verb === 'incr' && !meta ? this.store.localView.itemsFor(key)?.get(key) : undefined;
+        const sum = held && String(BigInt(String(held.value).trim()) + BigInt(delta));
+        const set = held && Buffer.from(\`set \${key} \${held.flags} 0 \${sum.length}\\r\\n\${sum}\\r\\n\`);
+        slot.sum = sum;
+        this.store.write(set ?? command, slot); }`,
+      ],
+      [
+        'server/memcached/connection.js',
+        'const line = replyLine(outcome);\n        slot.audit',
+        "const line = slot.sum && outcome.kind === 'applied' ? slot.sum : replyLine(outcome);\n        slot.audit",
+      ],
+    ],
+  },
+  {
+    name: 'unlogged-touch',
+    what: 'a get-and-touch changes only its reply, not the item',
+    edits: [
+      [
+        'server/memcached/touching-reads.js',
+        'change: after === undefined ? null : canonicalGet(key, options)',
+        'change: null',
+      ],
+    ],
+  },
+  {
+    name: 'win-twice',
+    what: 'the recache winner is chosen from the item as it was when the request arrived',
+    scenario: [
+      'unit/server/memcached/connection.test.ts',
+      'of two competing reads, only the first wins',
+    ],
+    edits: [
+      [
+        'server/memcached/read-queue.js',
+        'part.reply = outcome.item ?? null;',
+        'part.reply = outcome.item ? { ...outcome.item, marks: part.reply?.marks ?? outcome.item.marks } : null;',
+      ],
+    ],
+  },
+  {
+    name: 'append-keeps-unique',
+    what: "an append keeps the item's CAS unique",
+    edits: [
+      [
+        'server/keystore/state-machine.js',
+        'const joined = { ...item, flags,',
+        'const joined = { ...item, casUnique: current.casUnique, flags,',
+      ],
+    ],
+  },
+  {
+    name: 'neighbours-unique',
+    what: "a batched binary set is answered with the previous set's CAS unique",
+    edits: [
+      [
+        'protocol/memcached/binary-replies.js',
+        'let cas = lastUnique - packets.length;',
+        'let cas = lastUnique - packets.length - (packets.length > 1 ? 1 : 0);',
+      ],
+    ],
+  },
+  {
+    name: 'failed-get-missed',
+    what: 'a failed binary get is reported as a miss',
+    edits: [
+      [
+        'protocol/memcached/binary-replies.js',
+        'export function failurePacket(packet, failure) {',
+        `export function failurePacket(packet, failure) {
+    if (packet.opcode === OPCODE.get && failure !== 'NOT_FOUND') return missPacket(packet);`,
+      ],
+    ],
+  },
+  {
+    name: 'quiet-failure',
+    what: 'a failed quiet binary write gets no reply, which implies success',
+    edits: [
+      [
+        'protocol/memcached/binary-replies.js',
+        'return errorPacket(packet, status, why);',
+        "return packet.isQuiet ? '' : errorPacket(packet, status, why);",
+      ],
+    ],
+  },
+  {
+    name: 'lease-too-long',
+    what: 'a lease outlasts the time for which voters withhold their votes',
+    scenario: raftScript('lease'),
+    edits: [['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '1.5']],
+  },
+  {
+    name: 'lease-without-margin',
+    what: 'a lease has no margin for voters with faster clocks',
+    scenario: raftScript('lease'),
+    edits: [['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '1']],
+  },
+  {
+    name: 'lease-from-answer',
+    what: "a lease starts at the quorum's reply instead of at the request",
+    scenario: raftScript('lease_sent'),
+    edits: [
+      ['server/raft/lease.js', 'confirmed(round) {', 'confirmed(round, monotonicMs, wallMs) {'],
+      [
+        'server/raft/lease.js',
+        'this.#since = this.#sent.shift()?.at ?? null;',
+        'this.#sent.shift();\n            this.#since = { monotonicMs, wallMs };',
+      ],
+      [
+        'server/raft/raft.js',
+        'this.#lease.confirmed(round);',
+        'this.#lease.confirmed(round, this.#nowMs, this.#wallMs);',
+      ],
+    ],
+  },
+  {
+    name: 'lease-by-one-clock',
+    what: 'a lease uses only the monotonic clock, which stops during a suspend',
+    scenario: raftScript('lease_wall_clock'),
+    edits: [['server/raft/lease.js', ' && this.#covers(wallMs - since.wallMs)', '']],
+  },
+  {
+    name: 'lease-through-handover',
+    what: 'a leader keeps its lease during a leadership transfer',
+    scenario: raftScript('lease_handover'),
+    edits: [
+      [
+        'server/raft/raft.js',
+        "if (this.#role !== 'leader' || this.#transfer)",
+        "if (this.#role !== 'leader')",
+      ],
+    ],
+  },
+  {
+    name: 'lease-before-noop',
+    what: 'a new leader holds a lease before committing an entry of its term',
+    scenario: raftScript('lease_own_term'),
+    edits: [
+      [
+        'server/raft/raft.js',
+        'if (!this.#hasCommittedOwn || configIndex > log',
+        'if (configIndex > log',
+      ],
+      ['server/raft/raft.js', 'Math.max(this.#firstIndex, configIndex)', 'configIndex'],
+    ],
+  },
+  {
+    name: 'read-after-old-write',
+    what: 'a pipelined read is confirmed by a write that was submitted before the read arrived',
+    edits: [['server/memcached/read-queue.js', 'writes.count > writes.countAtInput', 'true']],
+  },
+  {
+    name: 'read-after-next-write',
+    what: 'a follower executes pinned reads after the write behind them if it starts a batch',
+    edits: [
+      [
+        'server/requests/forwarder.js',
+        'this.#outbox.beforeApply(run, 0);',
+        'this.first = () => this.#outbox.beforeApply(run, 0);',
+      ],
+      [
+        'server/requests/forwarder.js',
+        'this.#outbox.applied(run.run,',
+        'if (run.isNew && run.done === 0) this.first(); this.#outbox.applied(run.run,',
+      ],
+    ],
+  },
+  {
+    name: 'streamed-gat-overtaken',
+    what: 'a write overtakes the rest of a streamed gat once a part of it has been logged',
+    edits: [
+      [
+        'server/memcached/read-queue.js',
+        'this.isChanging = false;',
+        'this.isChanging = false; this.streamed = null;',
+      ],
+    ],
+  },
+  {
+    name: 'promise-lost-at-start',
+    what: 'a restarted voter does not withhold its vote',
+    scenario: raftScript('lease_start'),
+    edits: [['server/raft/raft.js', 'if (this.#keepsPromises)\n', 'if (false)\n']],
+  },
+  {
+    name: 'promise-lost-at-close',
+    what: "a voter stops withholding its vote when the leader's connection closes",
+    scenario: raftScript('lease_closed'),
+    edits: [
+      [
+        'server/raft/raft.js',
+        'this.#leaderContactId && !this.#keepsPromises',
+        'this.#leaderContactId',
+      ],
+    ],
+  },
+  {
+    name: 'promise-lost-on-standing',
+    what: 'a voter campaigns while it must withhold its vote',
+    scenario: raftScript('lease_closed'),
+    edits: [
+      ['server/raft/raft.js', 'if (this.#keepsPromises && this.#isWithholding) {', 'if (false) {'],
+    ],
+  },
+  {
+    name: 'lock-release-any',
+    what: 'releasing a lock deletes it whoever holds it',
+    edits: [
+      [
+        'client/lock.js',
+        'deleteIfRequest(this.#grant.name, this.token)',
+        "{ ...deleteIfRequest(this.#grant.name, 0n), text: 'md ' + this.#grant.name + '\\r\\n' }",
+      ],
+    ],
+  },
+]
+
+/**
+ * @param compiled The compiled tree.
+ * @returns the patched source files.
+ * @throws Error if an edit no longer matches the code.
+ */
+export function withBug({ name, edits }: PlantedBug, compiled: string): Map<string, string> {
+  const files = new Map<string, string>()
+  for (const [file, find, replace] of edits) {
+    const text = files.get(file) ?? readFileSync(join(compiled, 'src', file), 'utf8')
+    const count = text.split(find).length - 1
+    if (count !== 1)
+      throw new Error(`${name}: ${JSON.stringify(find)} stands ${count} times in ${file}`)
+    const changed = text.replace(find, () => replace)
+    files.set(file, changed)
+  }
+  return files
+}
+
+/**
+ * Copies the compiled tree and plants the bug in the copy.
+ * @returns the copy's path.
+ */
+export function plant(bug: PlantedBug, compiled: string): string {
+  const planted = join(compiled, '.bugs', bug.name)
+  rmSync(planted, { recursive: true, force: true })
+  mkdirSync(planted, { recursive: true })
+  for (const folder of ['src', 'test']) {
+    cpSync(join(compiled, folder), join(planted, folder), { recursive: true })
+  }
+  for (const [file, text] of withBug(bug, compiled)) {
+    writeFileSync(join(planted, 'src', file), text)
+  }
+  return planted
+}

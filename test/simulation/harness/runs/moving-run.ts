@@ -1,0 +1,441 @@
+/**
+ * A seed that focuses on migrations. It has fewer faults than simulation.ts, but injects them right
+ * after migration steps: leader crashes and pauses, partitions between shards, flushes, and
+ * requests for the migrating keys. Whole shards are also lost, and recovered from an older disk or
+ * from none. That loses writes, which the clients allow for (known-keys.ts).
+ *
+ * A third of these seeds lose several shards at once while the shard count changes, and pause a
+ * recovering shard until the others have moved on.
+ *
+ * The machines' wall clocks, and so the shards' log times, are hours apart. In some runs they are
+ * also years behind; in others, a machine's clock is corrected before a shard is recovered on it.
+ */
+import { originOf } from '../../../../src/protocol/cluster/cluster-id.ts'
+import { isIn } from '../../../../src/protocol/cluster/hash-ranges.ts'
+import { shardOfGroup } from '../../../../src/protocol/cluster/shard-map.ts'
+import type { ShardState } from '../../../../src/protocol/cluster/shard-state.ts'
+import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
+import { clockIndex } from '../../../../src/protocol/index-gap.ts'
+import { hashOf } from '../../../../src/protocol/key-hash.ts'
+import type { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
+import { recover } from '../../../../src/server/offline/recover.ts'
+import { recoverLost } from '../../../../src/server/offline/recover-lost.ts'
+import { CRASH_POLICIES, type MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { fail } from '../checks/invariants.ts'
+import { Ownership } from '../checks/ownership.ts'
+import { KnownKeys } from '../clients/known-keys.ts'
+import { hasWatchers, Watchers } from '../clients/watchers.ts'
+import { BalancerProcess, CLIENT_PORT, DATA, ServerProcess } from '../clusters/processes.ts'
+import { SETTINGS } from '../clusters/small-cluster.ts'
+import { SimNetwork } from '../environment/network.ts'
+import { World } from '../environment/world.ts'
+import { EVICTION_EVERY, EvictionChanges } from '../faults/eviction-changes.ts'
+import { reshardRandomly, reshardTo } from '../faults/move-keys.ts'
+import type { FaultKind } from '../faults/random-faults.ts'
+import { Driver, type SimulationResult, waitUntil } from './driver.ts'
+
+const FAULTS_MS = 12_000
+const HEAL_MS = 60_000
+const HOUR_MS = 3_600_000
+const DECADE_MS = 10 * 365 * 24 * HOUR_MS
+/** This long after a fault ends, all shards have leaders and know of each other. */
+const CALM_MS = 6_000
+/** From then on, a batch must arrive within this time. */
+const BATCH_MS = 2_000
+/** Minimum duration of a restore. */
+const RESTORE_MS = 10
+const RECOVERIES_MAX = 3
+const RESIZING_SEEDS = { first: 8, step: 16 } as const
+const NULL_LOGGER = { info: () => {}, warn: () => {}, error: () => {} }
+
+export class MovingRun {
+  readonly #driver: Driver
+  readonly #world: World
+  readonly #network: SimNetwork
+  readonly #servers: readonly ServerProcess[]
+  readonly #keys: KnownKeys
+  readonly #watchers: Watchers | null
+  readonly #evicting: EvictionChanges | null
+  readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
+  readonly #watched = new WeakSet<StateMachine>()
+  /** Probability of each event after a migration step. */
+  readonly #ratios: Readonly<Record<'fault' | 'flush' | 'loss', number>>
+  /** For each group, an earlier copy of one server's disk. */
+  readonly #olderDisks = new Map<string, { server: ServerProcess; disk: MemoryDisk }>()
+  /** The correct time, by the load balancer's clock. */
+  readonly #wallMs: () => number
+  readonly #clocks: 'unset' | 'corrected' | 'apart'
+  readonly #losesWhileResizing: boolean
+  #recoveryCount = 0
+  #faultyUntilMs = 0
+  #hasFaults = false
+
+  constructor(seed: number, onTrace: ((line: string) => void) | null) {
+    const world = new World(seed)
+    const network = new SimNetwork(world)
+    world.onTrace = onTrace
+    this.#driver = new Driver(seed, world, network)
+    this.#world = world
+    this.#network = network
+    const balancer = new BalancerProcess(world, network, 'lb')
+    this.#losesWhileResizing = seed % RESIZING_SEEDS.step === RESIZING_SEEDS.first
+    balancer.shards = this.#losesWhileResizing ? 3 : world.pick([2, 3, 3])
+    const zoneCount = world.pick([2, 3, 9])
+    const zoneOf = (host: string) => `zone ${Number(host.slice(1)) % zoneCount}`
+    const settings = { ...SETTINGS, segmentBytes: world.pick([16_000, 100_000]), zoneOf }
+    const onFailure = ({ host }: ServerProcess, { stack }: Error) => {
+      this.#driver.failLater('no process ends by itself', `${host.name}: ${stack}`)
+    }
+    this.#servers = Array.from({ length: world.pick([6, 6, 6, 7, 9]) }, (_, at) => {
+      return new ServerProcess(world, network, `s${at + 1}`, ['lb'], settings, onFailure)
+    })
+    this.#wallMs = () => balancer.host.wallMs
+    this.#clocks = world.pick(['unset', 'unset', 'corrected', 'apart'] as const)
+    for (const [at, { host }] of this.#servers.entries()) {
+      host.setWallClock(at * HOUR_MS - (this.#clocks === 'unset' ? DECADE_MS : 0))
+      if (world.chance(0.2)) host.syncDelayMs = [5, 60]
+      // This server learns of ownership changes late.
+      if (world.chance(0.2)) network.slowTo.set(host.name, world.between(20, 200))
+    }
+    for (const each of [balancer, ...this.#servers]) each.startAfter(0)
+    const lists = { evict: ['all'], keep: ['k2', 'k3', 'k4'] }
+    this.#evicting =
+      seed % EVICTION_EVERY === 0 ? new EvictionChanges(world, this.#servers, lists) : null
+    if (this.#evicting) this.#ownership.wasEvicted = this.#evicting.wasEvicted
+    const mayVanish = this.#evicting?.mayVanish
+    this.#keys = new KnownKeys(world, network, this.#servers, this.#driver.history, {
+      mayVanish,
+      stats: this.#driver.stats,
+    })
+    this.#watchers = hasWatchers(seed)
+      ? new Watchers(world, network, this.#servers, ['lb'], 24)
+      : null
+    this.#ratios = {
+      fault: world.pick([0, 0.03, 0.1]),
+      flush: world.pick([0, 0.02, 0.2]),
+      loss: world.pick([0, 0.03, 0.1]),
+    }
+    this.#ownership.onImported = (source, target, isFirst) => {
+      if (!this.#hasFaults) return
+      if (world.chance(2 * this.#ratios.fault)) this.#turnBack(source)
+      else if (isFirst || world.chance(0.03)) this.#flushWithout(target)
+    }
+  }
+
+  async run(): Promise<SimulationResult> {
+    const result = await this.#driver.run(
+      this.#servers,
+      () => this.#run(),
+      () => this.#check(),
+    )
+    return {
+      ...result,
+      batchCount: this.#ownership.importedCount,
+      evictedCount: this.#evicting?.evictedCount ?? 0,
+    }
+  }
+
+  #check(): void {
+    for (const server of this.#servers) this.#watch(server)
+    this.#watchers?.check()
+  }
+
+  async #run(): Promise<void> {
+    const [world, keys] = [this.#world, this.#keys]
+    await this.#until('a cluster', () => this.#areAllMembers)
+    if (world.chance(0.3))
+      for (const { replica } of this.#servers) replica?.admin.changeSetting('reads', 'lease')
+    keys.writeAll()
+    await this.#until('answers', () => keys.isIdle)
+    this.#hasFaults = true
+    const endMs = world.nowMs + FAULTS_MS
+    while (world.nowMs < endMs) {
+      if (world.chance(this.#losesWhileResizing ? 0.02 : 0.12)) this.#reshard()
+      if (this.#losesWhileResizing && world.chance(0.04)) this.#loseWhileResizing()
+      keys.askAny()
+      if (this.#evicting && world.chance(0.08)) this.#overflow(this.#evicting)
+      await this.#pass()
+    }
+    this.#hasFaults = false
+    if (this.#evicting) this.#evicting.isStopped = true
+    const isHealed = () => {
+      const isOver = world.nowMs > this.#faultyUntilMs && keys.isIdle
+      return isOver && this.#areAllMembers && this.#ownership.isComplete
+    }
+    await this.#until('every key and every server to have a shard', isHealed)
+    let refusedCount = -1
+    await this.#until('all keys read', () => {
+      if (!keys.isIdle) return false
+      if (refusedCount === keys.stats.refusedCount) return true
+      refusedCount = keys.stats.refusedCount
+      keys.readAll()
+      return false
+    })
+    await this.#watchers?.checkConverged()
+    await this.#until('no items of other shards', () => {
+      return this.#servers.every(({ replica }) => {
+        return replica && [...replica.machine.items].every(([key]) => replica.hasHash(hashOf(key)))
+      })
+    })
+    this.#driver.checkHistory()
+  }
+
+  #until(what: string, isDone: () => boolean): Promise<void> {
+    const whyNot = () => (isDone() ? null : `waited for ${what}`)
+    return waitUntil(this.#world, whyNot, { timeoutMs: HEAL_MS, pass: () => this.#pass() })
+  }
+
+  async #pass(): Promise<void> {
+    const world = this.#world
+    await world.runFor(100)
+    // A shard with one server accepts no writes.
+    const isOneAlone = this.#servers.some(
+      ({ replica }) => replica?.raft.config.members.length === 1,
+    )
+    if (isOneAlone) this.#faultyUntilMs = Math.max(this.#faultyUntilMs, world.nowMs - CALM_MS / 2)
+    if (world.nowMs < this.#faultyUntilMs + CALM_MS) return this.#ownership.excuseWaits()
+    this.#ownership.checkWaits(world.nowMs, BATCH_MS)
+    this.#keys.flushesSettled(world.nowMs - CALM_MS)
+  }
+
+  get #areAllMembers(): boolean {
+    return this.#servers.every(({ replica, id }) => {
+      return replica?.raft.leaderId && replica.machine.config.members.some((each) => each.id === id)
+    })
+  }
+
+  #count(kind: FaultKind, lastsMs = 0): void {
+    this.#driver.countFault(kind)
+    if (lastsMs === 0) return
+    this.#faultyUntilMs = Math.max(this.#faultyUntilMs, this.#world.nowMs + lastsMs)
+  }
+
+  #watch(server: ServerProcess): void {
+    const machine = server.replica?.machine
+    if (!machine || this.#watched.has(machine)) return
+    this.#watched.add(machine)
+    const group = server.group ?? ''
+    const apply = machine.apply.bind(machine)
+    const look = () => {
+      const { shard } = machine.config
+      // A restore at this moment would continue from the clock.
+      const sequenceMax = clockIndex(this.#wallMs() + RESTORE_MS) * GROUP_COMMANDS_MAX
+      if (this.#clocks !== 'apart' && machine.appliedSequence > sequenceMax) {
+        fail('CAS uniques stay behind the clock', `${group} at ${machine.appliedSequence}`)
+      }
+      if (this.#ownership.applied(group, machine) && shard) this.#afterStep(group, shard)
+    }
+    look()
+    machine.apply = (entry, ...callbacks) => {
+      const reply = apply(entry, ...callbacks)
+      try {
+        if (entry.config) look()
+        this.#evicting?.checkReplicas(group, machine, entry)
+      } catch (error) {
+        this.#driver.defer(error)
+      }
+      return reply
+    }
+  }
+
+  // ---------------------------------------------------------------- faults
+
+  #afterStep(group: string, { moves }: ShardState): void {
+    const world = this.#world
+    const soon = (ratio: number, run: () => void) => {
+      if (!world.chance(ratio)) return
+      world.after(world.between(0, world.pick([3, 30])), () => this.#hasFaults && run())
+    }
+    const outgoing = moves?.gift
+    // The target or the source shard.
+    const origin = outgoing && world.chance(0.5) ? outgoing.to : originOf(group)
+    for (const ms of [3, 30, 30, 200, 200]) {
+      if (outgoing)
+        world.after(world.between(0, ms), () =>
+          this.#keys.askAny((hash) => isIn(outgoing.range, hash)),
+        )
+    }
+    soon(outgoing ? 0.05 : 0, () => this.#reshard())
+    soon(this.#ratios.fault, () => this.#disturb(origin))
+    soon(this.#ratios.loss * 3, () => this.#keepDisk(origin))
+    soon(this.#ratios.loss, () => this.#lose(origin))
+    const isLast = shardOfGroup(group) + 1 === moves?.plan?.groups.length
+    if (this.#losesWhileResizing && isLast && moves?.isUnsure && moves.heard) {
+      world.after(world.between(2, 10), () => this.#stall(originOf(group)))
+    }
+    soon(this.#ratios.flush, () => {
+      this.#count('flush at a step')
+      this.#keys.flush()
+    })
+  }
+
+  /** Writes and reads all keys, evicts some of them, and does so again with little memory. */
+  #overflow(evicting: EvictionChanges): void {
+    const keys = this.#keys
+    const [write, read] = [(): void => keys.writeAll(), (): void => keys.readAll()]
+    for (const [at, step] of [write, read, () => evicting.squeeze(400), read, write].entries()) {
+      this.#world.after(100 * at, () => this.#hasFaults && step())
+    }
+  }
+
+  #reshard(): void {
+    // Data from before sharding does not record that other shards may exist; see dividing.test.ts.
+    const least = this.#ratios.loss > 0 || this.#losesWhileResizing ? 2 : 1
+    if (reshardRandomly(this.#world, this.#servers, least)) this.#count('moved keys')
+  }
+
+  /** Changes the shard count, and loses the last shard, mostly with another, at about that time. */
+  #loseWhileResizing(): void {
+    const world = this.#world
+    const groups = this.#servers.flatMap(({ group }) => (group ? originOf(group) : []))
+    const [last, ...others] = [...new Set(groups)].sort((a, b) => shardOfGroup(b) - shardOfGroup(a))
+    if (!last) return
+    const later = (mostMs: number, run: () => void) =>
+      world.after(world.between(0, mostMs), () => this.#hasFaults && run())
+    later(world.pick([50, 500]), () => {
+      if (reshardTo(this.#servers, others.length > 1 ? 2 : 3)) this.#count('moved keys')
+    })
+    const lost = world.chance(0.8) ? [last, ...world.shuffle(others).slice(0, 1)] : [last]
+    for (const origin of lost) later(world.pick([50, 500]), () => this.#lose(origin))
+  }
+
+  /** Pauses a shard that is recovering, so that it decides late and from old reports. */
+  #stall(origin: string): void {
+    const lastsMs = this.#world.between(100, 6_000)
+    this.#count('pause', lastsMs)
+    for (const { host } of this.#serversOf(origin)) {
+      const { epoch } = host
+      host.pause()
+      this.#world.after(lastsMs, () => host.epoch === epoch && host.resume())
+    }
+  }
+
+  #serversOf(origin: string): ServerProcess[] {
+    return this.#servers.filter(({ server }) => originOf(server?.group ?? '') === origin)
+  }
+
+  #disturb(origin: string): void {
+    const world = this.#world
+    const own = this.#serversOf(origin)
+    const leader = own.find(({ replica }) => replica?.raft.role === 'leader')
+    if (!leader) return
+    if (world.chance(0.1)) return this.#hideSuccessor(leader, own)
+    const lastsMs = world.between(50, world.pick([300, 3_000]))
+    const kind = world.pick([
+      'kill leader',
+      'power loss',
+      'pause leader',
+      'partition',
+      'out of memory',
+    ] as const)
+    this.#count(kind, lastsMs)
+    // A restarted server or a new leader is the most likely to have stale state.
+    for (let left = 10; left > 0; left--) {
+      world.after(world.pick([0, lastsMs]) + world.between(0, 100), () => this.#keys.askAny())
+    }
+    if (kind === 'kill leader') leader.kill(lastsMs)
+    else if (kind === 'power loss') leader.losePower(world.pick(CRASH_POLICIES), lastsMs)
+    else if (kind === 'pause leader') {
+      leader.host.pause()
+      world.after(lastsMs, () => leader.host.resume())
+    } else if (kind === 'out of memory') {
+      const limit = (bytes: number) => leader.server?.admin.setMemoryLimit(bytes)
+      limit((leader.replica?.machine.items.bytes ?? 0) + world.pick([0, 20_000]))
+      world.after(lastsMs, () => limit(Number.POSITIVE_INFINITY))
+    } else {
+      const { shard } = world.pick(this.#servers)
+      const others = this.#servers.filter((each) => each.shard === shard && !own.includes(each))
+      this.#cut(own, others, lastsMs)
+    }
+  }
+
+  /** A shard elects a new leader, while other shards can reach only the deposed one. */
+  #hideSuccessor(leader: ServerProcess, own: readonly ServerProcess[]): void {
+    const rest = own.filter((each) => each !== leader)
+    const others = this.#servers.filter((each) => !rest.includes(each))
+    this.#count('isolate', 4_000)
+    this.#cut(rest, others, 4_000)
+    this.#cut([leader], rest, 4_000)
+    this.#world.after(3_000, () => this.#keys.writeAll())
+    this.#world.after(3_500, () => this.#keys.readAll())
+  }
+
+  /** Hides a batch's arrival from its source, while a new plan may migrate the range back. */
+  #turnBack(source: string): void {
+    const own = this.#serversOf(source)
+    const lastsMs = this.#world.between(200, 1_000)
+    this.#count('one-way cut', lastsMs)
+    this.#cut(
+      this.#servers.filter((each) => !own.includes(each)),
+      own,
+      lastsMs,
+    )
+    this.#world.after(10, () => this.#reshard())
+  }
+
+  /** Cuts a shard off before the others learn of its import, then sends `flush_all`. */
+  #flushWithout(target: string): void {
+    const own = this.#serversOf(target)
+    const others = this.#servers.filter((each) => !own.includes(each))
+    // Faults that overlap make most outcomes unknown, which would excuse any result.
+    if (this.#world.nowMs < this.#faultyUntilMs + 2_000) return
+    this.#count('flush at a step', 2_000)
+    this.#cut(own, others, 2_000)
+    this.#cut(others, own, 2_000)
+    this.#world.after(10, () => this.#keys.flush(others))
+    this.#world.after(1_300, () => this.#keys.writeAll())
+    this.#world.after(3_500, () => this.#keys.readAll())
+  }
+
+  #cut(senders: readonly ServerProcess[], others: readonly ServerProcess[], lastsMs: number): void {
+    for (const cut of senders.flatMap((from) =>
+      others.map((to) => `${from.host.name}>${to.host.name}`),
+    )) {
+      this.#network.cuts.add(cut)
+      this.#world.after(lastsMs, () => this.#network.cuts.delete(cut))
+    }
+  }
+
+  #keepDisk(origin: string): void {
+    const server = this.#serversOf(origin).find(({ replica }) => replica?.raft.role === 'leader')
+    const group = server?.group
+    if (!server || !group || (this.#olderDisks.has(group) && this.#world.chance(0.7))) return
+    const { host } = server
+    this.#olderDisks.set(group, { server, disk: host.disk.copied(host.diskOptions, false) })
+  }
+
+  /** All servers of a shard lose their disks. */
+  #lose(origin: string): void {
+    const world = this.#world
+    const own = this.#serversOf(origin)
+    const leader = own.find(({ replica }) => replica?.raft.role === 'leader')
+    const group = leader?.group
+    const count = leader?.replica?.machine.config.shard?.count
+    if (!leader || !group || !count || this.#recoveryCount === RECOVERIES_MAX) return
+    // The operator must know all servers of the shard, and at least one shard must be intact.
+    const isKnown = this.#servers.every(
+      (each) => each.server || each.shard !== shardOfGroup(origin),
+    )
+    if (!isKnown || !this.#ownership.mayLose(origin)) return
+    this.#recoveryCount++
+    const kept = this.#olderDisks.get(group)
+    const older = kept && own.includes(kept.server) && world.chance(0.8) ? kept : null
+    const survivor = older?.server ?? leader
+    const downMs = world.between(100, 2_000)
+    this.#count(older ? 'recovery' : 'lost shard', downMs + 2_000)
+    this.#keys.lose(this.#ownership.lose(origin))
+    for (const server of own) server.swapDisk(server === survivor ? HOUR_MS : downMs + 500)
+    const { host } = survivor
+    if (older) host.disk = older.disk
+    if (this.#clocks === 'corrected') host.setWallClock(this.#wallMs() - host.wallMs)
+    const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
+    const lost = { group, count, isSingle: false }
+    const recovering = older
+      ? recover(host.boot(), NULL_LOGGER, DATA, true)
+      : recoverLost(host.boot(), lost, { directory: DATA, address })
+    recovering.then(
+      () => survivor.kill(downMs),
+      (error) => this.#driver.defer(error),
+    )
+  }
+}

@@ -1,0 +1,277 @@
+/**
+ * A seed that focuses on the proxy. Its clients use all three protocols on shared keys, next to
+ * clients that talk to the servers directly, while the cluster reshards.
+ *
+ * In a calm run, one server at a time is killed, stopped or paused, and in the end the load balancer
+ * dies for good: the streaming clients must see no error at all. In the other runs anything may
+ * fail. In both, histories must be linearizable and ordered, and polite clients get no error from a
+ * healthy shard, whatever their neighbours do. No client may write to a second cluster.
+ */
+import { connect } from '../../../../src/client/client.ts'
+import { fail } from '../checks/invariants.ts'
+import { ShardHealth } from '../checks/shard-health.ts'
+import { SimClient } from '../clients/memcached-client.ts'
+import { Neighbours, SECOND_BALANCER, startSecondCluster } from '../clients/noisy-neighbours.ts'
+import {
+  POLITE_KEYS,
+  PoliteClient,
+  throughLibrary,
+  throughProxy,
+} from '../clients/polite-client.ts'
+import { StreamingClient } from '../clients/streaming-client.ts'
+import { BALANCER_CLIENT_PORT, type ServerProcess } from '../clusters/processes.ts'
+import { ProxyProcess } from '../clusters/proxy-process.ts'
+import { SmallCluster } from '../clusters/small-cluster.ts'
+import { within } from '../clusters/with-library.ts'
+import * as faults from '../faults/basic-faults.ts'
+import { reshardRandomly } from '../faults/move-keys.ts'
+import type { FaultKind } from '../faults/random-faults.ts'
+import { Driver, type SimulationResult, waitUntil } from './driver.ts'
+import { heal, ProgramIo } from './library-run.ts'
+
+/** Every nth seed is such a run. */
+export const PROXY_SEEDS = { first: 14, step: 16 } as const
+
+const ROUNDS = 6
+const HEALTHY_MS = 8_000
+const HEAL_MS = 60_000
+/** Simulated elections take twice as long as real ones. */
+const CALM_TIMEOUT_MS = 15_000
+/** Small enough for a few stalled clients to fill it. */
+const CLIENT_MEMORY_BYTES = 8 * 1024 * 1024
+const BALANCERS = ['lb', SECOND_BALANCER].map((host) => ({ host, port: BALANCER_CLIENT_PORT }))
+const KEYS = ['n1', 'k2', 'k3', 'k4', 'k5', 'k6']
+
+const HARSH_FAULTS = [
+  ['kill', faults.kill],
+  ['kill leader', faults.killLeader],
+  ['kill all', faults.killAll],
+  ['power loss', faults.losePower],
+  ['clean stop', faults.stopCleanly],
+  ['pause', faults.pause],
+  ['slow disk', faults.slowDisk],
+  ['loss', faults.badWeather],
+  ['one-way cut', faults.cutLink],
+  ['stream break', faults.breakClientStreams],
+  ['upgrade', faults.upgrade],
+] as const
+
+export function isProxyRun(seed: number): boolean {
+  return seed % PROXY_SEEDS.step === PROXY_SEEDS.first
+}
+
+export class ProxyRun {
+  readonly #driver: Driver
+  readonly #cluster: SmallCluster
+  readonly #isCalm: boolean
+  readonly #isOneShard: boolean
+  readonly #isOld: boolean
+  readonly #health: ShardHealth
+  readonly #neighbours: Neighbours
+  readonly #batches = new Set<string>()
+  #secondCluster: readonly ServerProcess[] = []
+  #faultMs = 0
+
+  constructor(seed: number, onTrace: ((line: string) => void) | null) {
+    const nth = Math.floor(seed / PROXY_SEEDS.step)
+    this.#isCalm = nth % 2 === 0
+    this.#isOneShard = nth % 3 === 2
+    // Before all servers are upgraded, a write may lack a number, and then fail with its server.
+    this.#isOld = this.#isOneShard && !this.#isCalm && nth % 4 === 3
+    const settings = { oldRatio: this.#isOld ? 0.5 : 0, oldProtocol: nth % 8 === 3 ? 10 : 6 }
+    const prepare = ({ world }: SmallCluster) => Object.assign(world, { onTrace })
+    this.#cluster = new SmallCluster(prepare, settings, seed, this.#isOneShard ? 1 : 2)
+    this.#health = new ShardHealth(this.#cluster, POLITE_KEYS)
+    this.#neighbours = new Neighbours(this.#cluster)
+    this.#driver = new Driver(seed, this.#cluster.world, this.#cluster.network)
+  }
+
+  async run(): Promise<SimulationResult> {
+    const result = await this.#driver.run(
+      this.#cluster.servers,
+      () => this.#run(),
+      () => this.#check(),
+    )
+    return { ...result, batchCount: this.#batches.size }
+  }
+
+  #check(): void {
+    for (const { replica, host } of this.#secondCluster) {
+      if (replica?.machine.items.count) fail('a client stays with its cluster', host.name)
+    }
+    for (const { replica, group } of this.#cluster.servers) {
+      const batch = replica?.machine.config.shard?.moves?.gift
+      if (batch && replica.raft.role === 'leader') this.#batches.add(`${group} ${batch.range}`)
+    }
+  }
+
+  async #run(): Promise<void> {
+    const cluster = this.#cluster
+    const { world, network, servers } = cluster
+    const { history, stats } = this.#driver
+    const proxy = new ProxyProcess(cluster, {
+      balancers: BALANCERS,
+      memoryBytes: world.chance(0.5) ? CLIENT_MEMORY_BYTES : undefined,
+      ...(this.#isCalm && { requestTimeoutMs: CALM_TIMEOUT_MS }),
+    })
+    await cluster.settle()
+    await cluster.pass(3_000)
+    const mix = world.pick(['plain', 'all', 'all'] as const)
+    const clients = [[proxy], [proxy], [proxy], servers].map((targets, at) => {
+      return new SimClient(
+        world,
+        network,
+        `c${at + 1}`,
+        targets,
+        [],
+        KEYS,
+        history,
+        stats,
+        1_500,
+        mix,
+        at === 0,
+        () => this.#faultMs,
+      )
+    })
+    const streamers = ['w1', 'w2', 'w3'].map((name) => {
+      const options = { mayVanish: mix === 'all', isOneShard: this.#isOneShard }
+      return new StreamingClient(cluster, name, { ...options, onWrong: this.#onWrong })
+    })
+    const polite = await this.#startPoliteClients()
+    const outageRound = !this.#isCalm && world.chance(0.5) ? world.integer(1, ROUNDS) : 0
+    for (let round = 1; round <= ROUNDS; round++) {
+      this.#drawNeighbours(0.1)
+      if (round === outageRound) await this.#outageWithSecondCluster()
+      await (this.#isCalm ? this.#calmRound(round) : this.#harshRound())
+    }
+    heal(cluster)
+    await this.#healthyRound()
+    for (const client of [...clients, ...streamers, ...polite]) client.isStopped = true
+    const areIdle = () => [...streamers, ...polite].every(({ isIdle }) => isIdle)
+    await this.#until('replies', areIdle)
+    const [error] = streamers.flatMap(({ errors }) => errors)
+    if (this.#isCalm && error) fail("the proxy's clients notice only a pause", error)
+    // Every key is read once more, which must succeed in the end.
+    let hasRead = false
+    await this.#until('a read of all keys', () => {
+      if (!areIdle()) return false
+      const failed = streamers.filter(({ errors }) => errors.splice(0).length > 0)
+      for (const streamer of hasRead ? failed : streamers) streamer.readAll()
+      hasRead = true
+      return areIdle()
+    })
+    for (const { replyCount } of [...streamers, ...polite]) stats.operationCount += replyCount
+    this.#driver.checkHistory()
+  }
+
+  readonly #onWrong = (checker: string, what: string): void => this.#driver.failLater(checker, what)
+
+  async #startPoliteClients(): Promise<PoliteClient[]> {
+    const cluster = this.#cluster
+    const { io } = new ProgramIo(cluster.world, cluster, 'library')
+    const library = await within(cluster, 5_000, connect(BALANCERS, { io }))
+    const options = { health: this.#health, mayLackNumber: this.#isOld, onWrong: this.#onWrong }
+    return [
+      new PoliteClient(cluster, 'library', throughLibrary(library), options),
+      new PoliteClient(cluster, 'proxy', throughProxy(cluster, 'polite'), options),
+    ]
+  }
+
+  /** Faults excuse errors, so the neighbours also get a period without any. */
+  async #healthyRound(): Promise<void> {
+    const cluster = this.#cluster
+    const isHealthy = (key: string) => this.#health.isHealthySince(key, cluster.world.nowMs - 100)
+    await this.#until('healthy shards', () => POLITE_KEYS.every(isHealthy))
+    this.#drawNeighbours(0.7)
+    await cluster.pass(HEALTHY_MS)
+  }
+
+  #drawNeighbours(ratio: number): void {
+    const { world } = this.#cluster
+    if (world.chance(ratio)) {
+      this.#count('greedy clients')
+      // The largest flood needs more sequence numbers than a session has.
+      if (world.chance(0.1)) this.#neighbours.flood(48, 256)
+      else this.#neighbours.flood(world.integer(1, 6), 200)
+    }
+    if (world.chance(ratio)) {
+      this.#count('stalled clients')
+      this.#neighbours.stall(world.integer(2, 8), 40)
+    }
+  }
+
+  /** Every process of the cluster is down while empty servers form another one. */
+  async #outageWithSecondCluster(): Promise<void> {
+    const { world, servers, balancer } = this.#cluster
+    const downMs = world.between(5_000, 9_000)
+    this.#count('second cluster')
+    for (const process of [balancer, ...servers]) if (process.host.isUp) process.kill(downMs)
+    this.#secondCluster = startSecondCluster(this.#cluster)
+    await this.#cluster.pass(downMs)
+  }
+
+  async #calmRound(round: number): Promise<void> {
+    const cluster = this.#cluster
+    const { world, servers, balancer } = cluster
+    if (round === ROUNDS) {
+      this.#count('balancer absent')
+      balancer.retire()
+    } else if (round < ROUNDS - 1) this.#reshard(2, 2)
+    await cluster.pass(world.between(0, 1_000))
+    const leaders = servers.filter(({ replica }) => replica?.raft.role === 'leader')
+    const server = world.pick(leaders.length > 0 && world.chance(0.8) ? leaders : servers)
+    const kind = world.pick(['kill', 'kill', 'power loss', 'clean stop', 'pause'] as const)
+    const downMs = world.between(500, 4_000)
+    this.#count(kind)
+    if (kind === 'kill') server.kill(downMs)
+    else if (kind === 'power loss') server.losePower({ contents: 'lose', names: 'lose' }, downMs)
+    else if (kind === 'clean stop') server.stopCleanly(downMs)
+    else {
+      server.host.pause()
+      world.after(downMs, () => server.host.resume())
+    }
+    await cluster.pass(downMs + 1_000)
+    await this.#until('every server', () => servers.every(({ replica }) => replica?.raft.leaderId))
+  }
+
+  async #harshRound(): Promise<void> {
+    const cluster = this.#cluster
+    const { world, servers } = cluster
+    for (let count = 0; count < 2; count++) {
+      this.#reshard(1, 3)
+      await cluster.pass(world.between(200, 3_500))
+      if (world.chance(0.25)) {
+        // The leader, if it survives, refuses writes for a while and then accepts later ones.
+        const { shard } = world.pick(servers)
+        const downMs = world.between(1_000, 3_500)
+        this.#count('partition')
+        for (const server of servers.filter((each) => each.shard === shard).slice(1)) {
+          server.kill(downMs)
+        }
+        continue
+      }
+      const [kind, inject] = world.pick(HARSH_FAULTS)
+      this.#count(kind)
+      inject(cluster, ['proxy', 'library'])
+      if (kind === 'stream break') this.#health.disturb()
+    }
+  }
+
+  /** Moves keys, and may change the number of shards within these bounds. */
+  #reshard(least: number, most: number): void {
+    const { world, servers } = this.#cluster
+    // It allows a shard for every two servers.
+    const counted = [...servers].sort((a, b) => a.shard - b.shard).slice(0, 2 * most)
+    if (!this.#isOneShard && reshardRandomly(world, counted, least)) this.#count('moved keys')
+  }
+
+  #count(kind: FaultKind): void {
+    this.#driver.countFault(kind)
+    this.#faultMs = this.#cluster.world.nowMs
+  }
+
+  #until(what: string, isDone: () => boolean): Promise<void> {
+    const whyNot = () => (isDone() ? null : `no ${what}`)
+    return waitUntil(this.#cluster.world, whyNot, { timeoutMs: HEAL_MS })
+  }
+}

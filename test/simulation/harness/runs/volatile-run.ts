@@ -1,0 +1,216 @@
+/**
+ * A seed with a standalone server. Clients use kept keys, evictable keys and locks through power losses,
+ * stalls, changes of `keep`, starts with and without a volatile cache, and finally growth.
+ */
+import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
+import { fail } from '../checks/invariants.ts'
+import { SoleWriter } from '../clients/sole-writer.ts'
+import { Traffic } from '../clients/traffic.ts'
+import { configure } from '../clusters/configure.ts'
+import { startVolatile } from '../clusters/volatile-server.ts'
+import { set } from '../clusters/with-proxy.ts'
+import { FLUSH, Recorder } from '../linearizability/recorder.ts'
+import { Driver, type SimulationResult, waitUntil } from './driver.ts'
+import { whyDifferent } from './follower-run.ts'
+
+export const VOLATILE_SEEDS = { first: 38, step: 48 } as const
+
+export function isVolatileRun(seed: number): boolean {
+  return seed % VOLATILE_SEEDS.step === VOLATILE_SEEDS.first
+}
+
+const STEP_COUNT = 15
+const LIST_CHANGE_COUNT = 8
+const SHORT_LIST = ['session:']
+const LONG_LIST = ['session:', 'either:']
+const KEEP_LISTS = [SHORT_LIST, LONG_LIST]
+const EXCEPT = ['session:except:']
+const WATCHED_KEY = 'page:watched'
+const FIRST_VOLATILE_UNIQUE = 2 ** 52
+
+type Standalone = Awaited<ReturnType<typeof startVolatile>>
+
+export class VolatileRun {
+  readonly #standalone: Standalone
+  readonly #driver: Driver
+  #isVolatile = true
+  #watched: string | null = null
+  #count = 0
+
+  static async run(
+    seed: number,
+    onTrace: ((line: string) => void) | null,
+  ): Promise<SimulationResult> {
+    const standalone = await startVolatile(seed, { segmentBytes: 16_000 })
+    standalone.cluster.world.onTrace = onTrace
+    const run = new VolatileRun(seed, standalone)
+    return run.#driver.run(standalone.cluster.servers, () => run.#run())
+  }
+
+  private constructor(seed: number, standalone: Standalone) {
+    const { world, network, servers } = standalone.cluster
+    this.#standalone = standalone
+    this.#driver = new Driver(seed, world, network)
+    for (const server of servers)
+      server.onFailure = ({ stack }) =>
+        this.#driver.failLater('no process ends by itself', `${stack}`)
+  }
+
+  async #run(): Promise<void> {
+    const { cluster, scenario, server, restart, library } = this.#standalone
+    const { world } = cluster
+    await restart({ except: EXCEPT })
+    const client = await library('library')
+    const prefixes = ['session:', 'session:', 'page:', 'either:', 'lock:', ...EXCEPT]
+    const traffic = new Traffic(cluster, this.#driver, {
+      prefixes,
+      depths: [1, 3, 6],
+      pauseMsMax: 120,
+      pickHost: () => (world.chance(0.2) ? 'proxy' : server.host.name),
+      pickServer: () => server.host.name,
+    })
+    traffic.useLibrary(client)
+    const watch = async () => {
+      for await (const item of client.watch(WATCHED_KEY)) this.#watched = item && String(item.value)
+    }
+    watch().catch((error) => this.#driver.defer(error))
+    const writer = new SoleWriter(scenario)
+    for (let count = 0; count < 5; count++) await writer.check(scenario.process)
+    const steps = [
+      () => this.#restart(),
+      () => this.#restart(),
+      () => this.#changeLists(),
+      () => this.#changeLists(),
+      () => this.#stall(),
+      () => this.#loseReplies(),
+      () => this.#checkWatch(),
+    ]
+    for (let count = 0; count < STEP_COUNT; count++) {
+      server.host.syncDelayMs = [0, world.pick([1, 20, 20])]
+      await world.runFor(world.between(0, 100))
+      await writer.check(server)
+      await world.pick(steps)()
+    }
+    prefixes.push('either:', 'either:', 'either:')
+    await this.#keepDeferredKeys()
+    await this.#grow()
+    traffic.isStopped = true
+    await world.runFor(3_000)
+    await waitUntil(world, () => whyDifferent(cluster.servers), { timeoutMs: 15_000 })
+    this.#checkUniques()
+    traffic.checkHistory()
+  }
+
+  async #restart(): Promise<void> {
+    const { cluster, restart } = this.#standalone
+    const { world } = cluster
+    const { history } = this.#driver
+    this.#driver.countFault('power loss')
+    const isVolatile = world.chance(0.75)
+    const recorder = new Recorder(world, history, 'restart')
+    const pages = new Set(history.map(({ key }) => key).filter((key) => key.startsWith('page:')))
+    const flushes = isVolatile ? [...pages].map((key) => recorder.begin(key, FLUSH)) : []
+    await restart(
+      { except: EXCEPT, keep: world.pick(KEEP_LISTS), isVolatile },
+      world.pick(CRASH_POLICIES),
+    )
+    for (const flush of flushes) recorder.end(flush, { status: 'OK' })
+    this.#isVolatile = isVolatile
+  }
+
+  /** Extends the list while writes are deferred, which a change at a random time seldom meets. */
+  async #keepDeferredKeys(): Promise<void> {
+    const { cluster, server } = this.#standalone
+    const { world } = cluster
+    while (!this.#isVolatile) await this.#restart()
+    server.host.syncDelayMs = [10, 30]
+    for (let count = 0; count < LIST_CHANGE_COUNT; count++) {
+      await this.#changeLists(SHORT_LIST)
+      // The items that were kept stay in the log, so the clients must first reach new keys.
+      await world.runFor(world.between(100, 300))
+      await world.runFor(300, () => server.replica?.volatileCache?.isAnyDeferred === true)
+      await this.#changeLists(LONG_LIST)
+    }
+  }
+
+  async #changeLists(keep = this.#standalone.cluster.world.pick(KEEP_LISTS)): Promise<void> {
+    const { cluster, server } = this.#standalone
+    this.#driver.countFault('change of the lists')
+    await configure(cluster, `eviction keep ${keep.join(' ')}`)
+    const { machine, volatileCache } = server.replica ?? {}
+    for (const [key] of volatileCache?.machine.items ?? []) {
+      if (!machine?.items.isEvictableKey(key)) fail('no kept item is volatile', key)
+    }
+  }
+
+  /** The proxy or the library then sends its writes again. */
+  async #loseReplies(): Promise<void> {
+    const { world, network } = this.#standalone.cluster
+    this.#driver.countFault('stream break')
+    network.cuts.add(`s1>${world.pick(['proxy', 'library'])}`)
+    await world.runFor(world.between(0, 100))
+    if (world.chance(0.5)) await this.#restart()
+    for (const stream of [...network.streams]) if (world.chance(0.5)) network.breakStream(stream)
+    network.cuts.clear()
+  }
+
+  /** Sessions, evictable items and their expiry need no disk. */
+  async #stall(): Promise<void> {
+    const { cluster, stall, ask } = this.#standalone
+    const key = `page:brief${this.#count++}`
+    const check = async (request: string, expected: RegExp) => {
+      if (!this.#isVolatile) return
+      const reply = await ask(request)
+      if (!expected.test(reply))
+        fail('a volatile cache needs no disk', JSON.stringify({ request, reply }))
+    }
+    this.#driver.countFault('stalled disk')
+    const resume = stall()
+    const stallMs = cluster.world.pick([50, 300, 1_100])
+    await check(`session\r\nset ${key} 0 1 1\r\nv\r\n`, /^SESSION .* STORED$/)
+    await cluster.pass(stallMs)
+    await check(`mg ${key}\r\n`, stallMs > 1_000 ? /^EN$/ : /^HD$/)
+    resume()
+  }
+
+  async #checkWatch(): Promise<void> {
+    const { cluster, ask } = this.#standalone
+    const value = `v${this.#count++}`
+    await ask(set(WATCHED_KEY, value))
+    await waitUntil(cluster.world, () => (this.#watched === value ? null : `it lacks ${value}`), {
+      timeoutMs: 10_000,
+      checker: 'a watch follows the store',
+    })
+  }
+
+  async #grow(): Promise<void> {
+    const { cluster, server } = this.#standalone
+    await configure(cluster, 'growth on')
+    for (const each of cluster.servers) {
+      each.overrides = each === server ? { isOnlyAddress: true } : {}
+      each.kill(10)
+      await cluster.pass(each === server ? 1_500 : 0)
+    }
+    await cluster.settle()
+    server.kill(300)
+    await cluster.pass(1_000)
+  }
+
+  /** Removes the CAS uniques from the history, because the model knows only those of the log. */
+  #checkUniques(): void {
+    const values = new Map<string, string | undefined>()
+    let highest = { unique: 0, endMs: 0 }
+    for (const entry of this.#driver.history) {
+      if (!entry.reply?.unique) continue
+      const { unique, ...reply } = entry.reply
+      entry.reply = reply
+      const { operation, startMs, endMs } = entry
+      const value = 'value' in operation ? operation.value : reply.value
+      if ((values.get(unique) ?? value) !== value) fail('no CAS unique is used twice', unique)
+      values.set(unique, value)
+      if (operation.kind !== 'ms' || Number(unique) < FIRST_VOLATILE_UNIQUE) continue
+      if (Number(unique) > highest.unique) highest = { unique: Number(unique), endMs }
+      else if (startMs > highest.endMs) fail('volatile CAS uniques increase', unique)
+    }
+  }
+}
