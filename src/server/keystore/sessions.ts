@@ -77,6 +77,8 @@ interface VolatileUse {
 }
 
 export class Sessions {
+  /** The client's write that this process has applied last. It is not part of the state. */
+  lastApplied: Once | null = null
   readonly #sessions = new Map<number, Session>()
   /** Log time, excluding long gaps between entries. */
   #clockMs = 0
@@ -272,7 +274,9 @@ export class Sessions {
     return this.isNext(once) && this.#clockMs - usedMs < SESSION_MS / 2
   }
 
-  noteOnce({ session: id, number }: Once, outcome: Outcome): void {
+  noteOnce(once: Once, outcome: Outcome): void {
+    const { session: id, number } = once
+    this.lastApplied = once
     const outcomes: Outcome[] = outcome.reply.item?.value ? [] : [outcome]
     if (outcomes.length === 0) this.note(id, outcomes, outcome.reply, outcome.sequence)
     this.#sessions.get(id)?.outcomes.set(number, outcomes)

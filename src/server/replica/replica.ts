@@ -179,6 +179,7 @@ export class Replica {
     const proposals = new Proposals({
       forwarder,
       onRemoteOutcome: (write, outcome) => this.#forwardServer.settle(write, outcome),
+      onCommandApplied: (index) => this.volatileCache?.commandApplied(index),
       onAnswered: options.onAnswered,
     })
     this.proposer = proposer

@@ -52,6 +52,7 @@ const FIRST_UNIQUE = 2 ** 52
 const UNIQUES_PER_TERM = 2 ** 36
 const TERMS = 2 ** 16
 const FLUSH = Buffer.from('flush_all\r\n')
+const OVERDUE: WriteOutcome = { kind: 'unknown', why: 'the write before it is not confirmed yet' }
 
 export interface VolatileCacheOptions {
   readonly parts: UsedParts
@@ -82,6 +83,8 @@ export class VolatileCache {
   #clearCount = 0
   /** The entry that passes on the last delayed flush. */
   #flushIndex = 0
+  /** The entry of the last command that was applied. */
+  #reachedIndex = 0
   #tickedMs = Number.NEGATIVE_INFINITY
   /** The term whose CAS uniques are being issued, and the position in its range. */
   #term = 0
@@ -193,6 +196,8 @@ export class VolatileCache {
   mayDefer(bytes: Buffer, client: ClientState): boolean {
     const line = withoutNumber(bytes)
     if (client.openCount > 0 || this.listChange.isActive || !hasKey(line, 0)) return false
+    // Overdue writes no longer count against their connections' memory, so this bounds them.
+    if (this.#deferred.isAnyOverdue && isOnceAt(bytes, 0)) return false
     return !parseCommand(line).options.has('pin')
   }
 
@@ -202,29 +207,62 @@ export class VolatileCache {
 
   /** Reserves the key for the cache. @returns a function that does what `write` would. */
   defer(given: Buffer, waiter: Waiter): () => void {
-    const bytes = Buffer.from(given)
+    const { client } = waiter
+    const { loggedIndex } = client
+    // It gets the same condition as its logged successors, so that none is applied without it.
+    const bytes = Buffer.from(this.#afterUnapplied(given, client))
     const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
-    const { key } = parseCommand(withoutNumber(bytes))
-    this.#deferred.add(key, once)
-    return () => {
-      this.#deferred.delete(key, once)
+    const line = withoutNumber(bytes)
+    const { key } = parseCommand(line)
+    this.#deferred.add(key, once, client)
+    const begin = (): void => {
+      this.#deferred.delete(key, once, client)
       this.#follow()
       this.refreshTime()
-      waiter.beforeApply?.()
-      this.write(bytes, waiter)
+    }
+    return () => {
+      if (!once?.after || loggedIndex <= this.#reachedIndex || this.#isApplied(once, once.after)) {
+        begin()
+        waiter.beforeApply?.()
+        return this.write(bytes, waiter)
+      }
+      this.#deferred.addOverdue(once, loggedIndex, () => {
+        begin()
+        this.#apply(afterChecked(bytes, once, this.#parts.machine), line)
+      })
+      waiter.arrivedUs = this.#options.metrics.at(this.#tickedMs)
+      this.#answer(waiter, OVERDUE)
     }
   }
 
+  /** Call it after each command of the entry at `index`, before its outcome is reported. */
+  commandApplied(index: number): void {
+    this.#reachedIndex = index
+    const { lastApplied } = this.#parts.machine.sessions
+    if (lastApplied && this.#deferred.isAnyOverdue) this.#deferred.runOverdueAfter(lastApplied)
+  }
+
   /** What to log for any other write, so that its replay does not depend on the cache. */
-  forLog(bytes: Buffer): Buffer {
+  forLog(bytes: Buffer, client: ClientState): Buffer {
     const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
     if (!once?.after) return bytes
-    const number = this.#deferred.predecessorOf(once)
-    if (number === once.after) return afterChecked(bytes, once, this.machine)
-    const isApplied = [this.machine, this.#parts.machine].some(({ sessions }) =>
-      sessions.isApplied({ ...once, number }),
-    )
-    return withAfter(bytes, isApplied ? 0 : number)
+    const followsDeferred = this.#deferred.predecessorOf(once, client) !== once.after
+    return followsDeferred
+      ? this.#afterUnapplied(bytes, client)
+      : afterChecked(bytes, once, this.machine)
+  }
+
+  /** Makes `after` name the nearest write that is not deferred, unless that one is applied. */
+  #afterUnapplied(bytes: Buffer, client: ClientState): Buffer {
+    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
+    if (!once?.after) return bytes
+    const number = this.#deferred.predecessorOf(once, client)
+    return withAfter(bytes, this.#isApplied(once, number) ? 0 : number)
+  }
+
+  #isApplied(once: Once, number: number): boolean {
+    const write = { ...once, number }
+    return this.machine.sessions.isApplied(write) || this.#parts.machine.sessions.isApplied(write)
   }
 
   /**
@@ -265,11 +303,18 @@ export class VolatileCache {
 
   /** @param line `bytes` without its number. */
   #write(bytes: Buffer, line: Buffer, waiter: Waiter): void {
+    const outcome = this.#apply(bytes, line)
+    const isFlush = outcome.kind === 'applied' && hasVerb(line, 'flush_all')
+    if (isFlush && this.#hasLoggedItems) this.#flushLogged(waiter, outcome)
+    else this.#answer(waiter, outcome)
+  }
+
+  #apply(bytes: Buffer, line: Buffer): WriteOutcome {
     const costBytes = costBound(line, 1)
     const number = bytes.subarray(0, bytes.length - line.length)
     const fits =
       costBytes <= this.#memory.itemBytesMax || makesRoom(line) || this.#addsNothing(line)
-    if (!fits && !hasVerb(line, 'set')) return this.#answer(waiter, NOTHING_TO_EVICT)
+    if (!fits && !hasVerb(line, 'set')) return NOTHING_TO_EVICT
     const ready = fits
       ? this.#parts.clocks.byLogTime(line)
       : refusedSet(parseCommand(line).key, 'no_memory')
@@ -278,8 +323,7 @@ export class VolatileCache {
     const outcome = outcomeOf(this.machine.applyAlone(command, this.#nextUnique()))
     this.#clearCount += this.machine.items.clearCount - clearCount
     this.#memory.written(line, costBytes, bytesBefore)
-    if (hasVerb(line, 'flush_all') && this.#hasLoggedItems) this.#flushLogged(waiter, outcome)
-    else this.#answer(waiter, outcome)
+    return outcome
   }
 
   #addsNothing(line: Buffer): boolean {
@@ -332,6 +376,7 @@ export class VolatileCache {
   runDue(): void {
     this.#follow()
     this.refreshTime()
+    this.#deferred.runOverdueThrough(this.#parts.machine.appliedIndex)
     const { items } = this.machine
     if (items.evictable?.isCounting) {
       items.countEvictable()

@@ -57,7 +57,7 @@ export class WritePath {
     const isVolatile = cache?.accepts(bytes) === true
     if (!isVolatile) this.accountForPause()
     const mayBeLogged = !isBatch && !isVolatile
-    const command = cache && mayBeLogged ? cache.forLog(bytes) : bytes
+    const command = cache && mayBeLogged ? cache.forLog(bytes, client) : bytes
     const reply = mayBeLogged ? unchangedWrites.replyTo(command, waiter) : null
 
     const facts = this.#facts

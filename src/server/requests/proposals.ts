@@ -37,6 +37,8 @@ interface Proposed {
 export interface ProposalsOptions {
   readonly forwarder: Forwarder
   readonly onRemoteOutcome: (write: RemoteWrite, outcome: WriteOutcome) => void
+  /** Called after each command of the entry at `index`, before its outcome is reported. */
+  readonly onCommandApplied?: (index: number) => void
   /** Called after each answered request; more may follow. */
   readonly onAnswered: (() => void) | undefined
 }
@@ -139,12 +141,13 @@ export class Proposals {
 
   /** Applies an entry, and reports the outcome of each write in it. */
   apply(machine: StateMachine, entry: LogEntry): void {
-    const { forwarder, onAnswered } = this.#options
+    const { forwarder, onCommandApplied, onAnswered } = this.#options
     const proposed = this.#takeProposed(entry.index)
     const isOurs = proposed?.term === entry.term
     let writeCount = 0
     let commandCount = 0
     const onReply = ({ line, item }: CommandReply, index: number): void => {
+      onCommandApplied?.(entry.index)
       forwarder.applied(machine, line, item, index)
       const write = isOurs ? proposed.writes[writeCount] : undefined
       if (!write || ++commandCount < write.count) return

@@ -16,7 +16,7 @@ async function withSession() {
   await run.cluster.pass(50)
   const once = (number: number, command: string, after = 0) =>
     `once ${session} ${number} 0${after ? ` after ${after}` : ''}\r\n${command}`
-  return { ...run, once }
+  return { ...run, session, once }
 }
 
 describe('evictable items', () => {
@@ -366,6 +366,60 @@ describe('a numbered write', () => {
     expect(await ask(set('k', 'v'), once(1, lock('k')))).toBe('STORED NS')
     await restart()
     expect(await ask(once(1, lock('k')), get('k'))).toBe('NS EN')
+  })
+
+  test('keeps its place behind a kept write that times out', async () => {
+    const { cluster, scenario, server, ask, once, stall } = await withSession()
+    const client = scenario.connect(server)
+    const resume = stall()
+    const first = once(1, set('session:1', 'v')) + once(2, set('page', 'old'), 1)
+    client.send(first)
+    await cluster.pass(1_000)
+    client.send(once(3, set('session:2', 'v'), 2) + once(4, set('page', 'new'), 3))
+    expect(await client.reply()).toContain('outcome unknown')
+    expect(await ask(get('page'))).toBe('EN')
+    resume()
+    await client.reply('STORED\r\nSTORED\r\n')
+    expect(await ask(first, get('page'))).toBe('STORED STORED VA 3 new')
+  })
+
+  test.each([1_500, 2_500, 3_500, 4_500])(
+    'of a proxy brings back no deleted value after the disk has stalled for %i ms',
+    async (stallMs) => {
+      const { cluster, scenario, ask, stall } = await startVolatile()
+      const client = scenario.connect()
+      await client.ask(set('session:0', 'v'))
+      const resume = stall()
+      client.send(set('session:1', 'v') + set('page', 'old'))
+      await cluster.pass(1_000)
+      client.send(`${set('session:2', 'v')}delete page\r\nmn\r\n`)
+      await cluster.pass(stallMs - 1_000)
+      resume()
+      const replies = await client.reply('MN\r\n')
+      expect(await ask(get('page'))).toBe('EN')
+      expect(replies).toBe(`${'STORED\r\n'.repeat(3)}DELETED\r\nMN\r\n`)
+    },
+  )
+
+  test('keeps its place if its predecessor is acknowledged while it is deferred', async () => {
+    const { cluster, scenario, server, ask, session, once, stall } = await withSession()
+    const client = scenario.connect(server)
+    const resume = stall()
+    client.send(once(1, set('a', 'v')) + once(2, set('session:other', 'v')))
+    client.send(`${once(3, set('b', 'v'), 1)}${once(4, set('session:1', 'v'), 3)}mn\r\n`)
+    await cluster.pass(100)
+    await ask(`once ${session} 5 1\r\n${set('c', 'v')}`)
+    resume()
+    expect(await client.reply('MN\r\n')).toBe(`${'STORED\r\n'.repeat(4)}MN\r\n`)
+  })
+
+  test('is dropped, and frees its key, if the write that timed out is not applied', async () => {
+    const { cluster, ask, once, stall } = await withSession()
+    const resume = stall()
+    await ask(once(2, set('session:1', 'v'), 1), once(3, set('page', 'v'), 2))
+    resume()
+    await cluster.pass(100)
+    expect(await ask(get('session:1'), get('page'), lock('page'))).toBe('EN EN HD')
   })
 
   test('may follow one of the other kind', async () => {

@@ -117,13 +117,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'keep-flush-spares-logged',
     what: 'a flush spares the items that have become evictable on disk',
-    edits: [
-      [
-        'server/replica/volatile-cache.js',
-        "hasVerb(line, 'flush_all') && this.#hasLoggedItems",
-        'false',
-      ],
-    ],
+    edits: [['server/replica/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false']],
   },
   {
     name: 'keep-start-undoes-config',
@@ -480,7 +474,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'volatile-deferred-after',
     what: 'a kept write is logged as following a deferred write',
     edits: [
-      ['server/replica/volatile-cache.js', 'this.#deferred.predecessorOf(once)', 'once.after'],
+      [
+        'server/replica/volatile-cache.js',
+        'this.#deferred.predecessorOf(once, client) !== once.after',
+        'false',
+      ],
     ],
   },
   {
