@@ -229,6 +229,27 @@ describe.each(['server', 'proxy'])('at the %s', (where) => {
   })
 })
 
+test.each([
+  ['stays', false],
+  ['closes', false],
+  ['closes', true],
+])(
+  'a stopping proxy sends the noreply writes of a client that %s (restart: %s)',
+  async (how, isRestarted) => {
+    const { cluster, scenario, server, connect, hitCount } = await slowServer('proxy')
+    const [client, names] = [connect(), alternating(200)]
+    await client.ask(set('session:first', 'v'))
+    if (isRestarted) server.stopCleanly(10)
+    await cluster.pass(8_000)
+    client.send(names.map((key) => noreply(set(key, 'v'))).join(''))
+    if (how === 'closes') client.stream.end()
+    await cluster.pass(10)
+    void scenario.process.proxy?.stop()
+    await cluster.pass(8_000)
+    expect(await hitCount(names)).toBe(names.length)
+  },
+)
+
 test("the library's sessions share their syncs although pages lie between them", async () => {
   const { cluster, library, hitCount } = await slowServer()
   const [client, names] = [await library('program'), alternating(50)]

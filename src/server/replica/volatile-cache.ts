@@ -196,8 +196,13 @@ export class VolatileCache {
   mayDefer(bytes: Buffer, client: ClientState): boolean {
     const line = withoutNumber(bytes)
     if (client.openCount > 0 || this.listChange.isActive || !hasKey(line, 0)) return false
+    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
     // Overdue writes no longer count against their connections' memory, so this bounds them.
-    if (this.#deferred.isAnyOverdue && isOnceAt(bytes, 0)) return false
+    if (once && this.#deferred.isAnyOverdue) return false
+    // Its successors are logged meanwhile, so it must be certain whether its session accepts it.
+    const { sessions } = this.machine
+    if (once && sessions.has(once.session) && !sessions.mayGoUnrecorded({ ...once, after: 0 }))
+      return false
     return !parseCommand(line).options.has('pin')
   }
 
@@ -214,7 +219,9 @@ export class VolatileCache {
     const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
     const line = withoutNumber(bytes)
     const { key } = parseCommand(line)
-    this.#deferred.add(key, once, client)
+    // Without a session it will be refused. Its successors then keep naming it, and are refused too.
+    const hasSession = once !== null && this.machine.sessions.has(once.session)
+    this.#deferred.add(key, hasSession ? once : null, client)
     const begin = (): void => {
       this.#deferred.delete(key, once, client)
       this.#follow()

@@ -413,6 +413,18 @@ describe('a numbered write', () => {
     expect(await client.reply('MN\r\n')).toBe(`${'STORED\r\n'.repeat(4)}MN\r\n`)
   })
 
+  test('is not overtaken if a restart has ended its session in the cache', async () => {
+    const { restart, ask, once } = await withSession()
+    await restart()
+    const chain = [
+      once(1, set('session:1', 'v')),
+      once(2, set('page', 'v'), 1),
+      once(3, set('session:2', 'v'), 2),
+    ]
+    expect(await ask(...chain)).toContain(`STORED ${OVER}`)
+    expect(await ask(get('session:2'))).toBe('EN')
+  })
+
   test('is dropped, and frees its key, if the write that timed out is not applied', async () => {
     const { cluster, ask, once, stall } = await withSession()
     const resume = stall()
