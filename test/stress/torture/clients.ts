@@ -8,8 +8,10 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { Workload } from '../../simulation/harness/clients/workload.ts'
 import { describeReply, encode } from '../../simulation/harness/codecs/requests.ts'
+import type { Operation } from '../../simulation/harness/linearizability/model.ts'
 import type { ServerProcess } from '../../support/cluster.ts'
 import { type Pipelined, TextClient } from '../../support/text-client.ts'
+import { FILL_SECONDS, forCacheMode } from './cache-mode.ts'
 import { dice } from './dice.ts'
 import type { History, Recorded } from './history.ts'
 
@@ -24,6 +26,11 @@ const TIMEOUT_MS = [1_000, 7_000] as const
 /** Lifetimes of the concurrently used keys: 20 keys in 10 s. */
 const KEY_LIVES_MS = [2_500, 2_500, 2_500, 2_500, 10_000, 10_000, 10_000, 10_000]
 
+/** In cache mode, additional clients fill keys that are rarely contended, as an early reply needs. */
+const FILLER_COUNT = 6
+const FILLED_KEY_COUNT = 12
+const FILLED_KEY_LIFE_MS = 8_000
+
 /** One entry for each key. */
 interface Request {
   readonly text: string
@@ -37,14 +44,17 @@ export class Clients {
   readonly #servers: readonly ServerProcess[]
   readonly #history: History
   readonly #running: Promise<void>[]
+  readonly #isCacheMode: boolean
   #isStopping = false
 
-  constructor(servers: readonly ServerProcess[], history: History) {
+  constructor(servers: readonly ServerProcess[], history: History, isCacheMode = false) {
+    this.#isCacheMode = isCacheMode
     this.#servers = servers
     this.#history = history
     this.#running = [
       ...Array.from({ length: CLIENT_COUNT }, (_, at) => this.#run(`c${at + 1}`, false)),
       ...Array.from({ length: READER_COUNT }, (_, at) => this.#run(`r${at + 1}`, true)),
+      ...Array.from({ length: isCacheMode ? FILLER_COUNT : 0 }, (_, at) => this.#fill(at)),
     ]
   }
 
@@ -75,7 +85,8 @@ export class Clients {
       for (let k = 0; k < count; k++) {
         const key = oneKey ?? currentKey()
         const isCas = k === 0 && seenKey !== null
-        const operation = isCas ? workload.compare(key) : workload.draw(key)
+        const drawn = isCas ? workload.compare(key) : workload.draw(key)
+        const operation = this.#isCacheMode && !isReader ? forCacheMode(key, drawn) : drawn
         const isOnAll = operation.kind === 'flush_all'
         const keys = isOnAll ? ['*'] : workload.keysFor(operation, key, currentKey)
         let after = requests.at(-1)?.entries.at(-1)
@@ -101,6 +112,38 @@ export class Clients {
       }
     }
     connection?.close()
+  }
+
+  /** Stays with one server, fills each miss, and invalidates half of the hits. */
+  async #fill(at: number): Promise<void> {
+    const server = this.#servers[at % this.#servers.length] as ServerProcess
+    const client = `f${at + 1}`
+    let connection: TextClient | null = null
+    const ask = async (key: string, operation: Operation) => {
+      if (!connection || connection.isClosed) connection = await connect(server)
+      if (!connection) return undefined
+      const startMs = performance.now()
+      const entry = this.#history.begin({
+        key,
+        client,
+        server: String(server.cport),
+        operation,
+        startMs,
+      })
+      await this.#send(connection, [{ text: encode([key], operation), entries: [entry] }])
+      return entry.reply?.status
+    }
+    const close = () => connection?.close()
+    for (let count = 1; !this.#isStopping; count++) {
+      await delay(dice.between(0, THINK_MS))
+      const slot = Math.floor(Math.random() * FILLED_KEY_COUNT)
+      const key = `f${slot}-${Math.floor(performance.now() / FILLED_KEY_LIFE_MS)}`
+      const status = await ask(key, { kind: 'gets' })
+      const value = `${client}.${count};`
+      if (status === 'END') await ask(key, { kind: 'set', value, exptime: FILL_SECONDS })
+      else if (dice.chance(0.5)) await ask(key, { kind: 'delete' })
+    }
+    close()
   }
 
   /** Resolves once all requests have replies, or the connection is closed. */
@@ -153,7 +196,8 @@ export async function readAll(
   const found = new Map<string, string>()
   const timer = setTimeout(() => connection.close(), 10_000)
   try {
-    for (const key of keys) {
+    // Pipelined, so that the time does not grow with the length of the scenario.
+    const reads = keys.map(async (key) => {
       const entry = history.begin({
         key,
         client: 'final',
@@ -172,7 +216,8 @@ export async function readAll(
         throw new Error(`gets ${key} on ${server.place.cip}:${server.cport}: ${entry.line}`)
       }
       found.set(key, describeReply(entry.reply))
-    }
+    })
+    await Promise.all(reads)
   } finally {
     clearTimeout(timer)
     connection.close()

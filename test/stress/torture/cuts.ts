@@ -12,8 +12,8 @@ export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
   const balancer = network.machines.slice(-1)
 
   const leaders = async () => {
-    const places = (await nemesis.leaders()).map(({ place }) => place)
-    return servers.filter(({ place }) => places.includes(place))
+    const addresses = (await nemesis.leaders()).map(({ place }) => place.sip)
+    return servers.filter(({ place }) => addresses.includes(place.sip))
   }
   const cut =
     (...links: LinkName[]) =>

@@ -1,5 +1,6 @@
 /**
  * npm run check -- torture [--seconds 60] [--servers 5] [--reads lease] [--no-netns]
+ *   [--cache-mode] [--upgrade-from DIR]
  *
  * Runs a real cluster under faults, in two scenarios. On loopback, processes are killed, paused and
  * sent junk. Then, as root on Linux, each process gets a network namespace and links are cut too.
@@ -20,6 +21,8 @@ interface Flags {
   readonly seconds: number
   readonly servers: number
   readonly reads: ReadMode
+  readonly cacheMode: boolean
+  readonly upgradeFrom?: string
   /** undefined: both scenarios. */
   readonly netns?: boolean
 }
@@ -37,6 +40,8 @@ const flags = new Command('torture')
   .addOption(
     new Option('--reads <mode>', 'how reads are confirmed').choices(READ_MODES).default('quorum'),
   )
+  .option('--cache-mode', 'turn cache mode on, with kept and evictable keys', false)
+  .option('--upgrade-from <dir>', 'start with this build, and upgrade during the faults')
   .option('--netns', 'only the scenario in network namespaces')
   .option('--no-netns', 'only the scenario on loopback')
   .parse()
@@ -58,6 +63,8 @@ function onLoopback(): Promise<boolean> {
     name: 'on loopback',
     seconds: flags.seconds,
     reads: flags.reads,
+    isCacheMode: flags.cacheMode,
+    upgradeFrom: flags.upgradeFrom,
     places: {
       balancer: LOOPBACK,
       servers: Array.from({ length: flags.servers }, () => LOOPBACK),
@@ -86,6 +93,8 @@ async function inNamespaces(): Promise<boolean> {
       name: 'in network namespaces',
       seconds: flags.seconds,
       reads: flags.reads,
+      isCacheMode: flags.cacheMode,
+      upgradeFrom: flags.upgradeFrom,
       places: { balancer, servers },
       faults: (cluster, nemesis) => [
         ...processFaults(cluster, nemesis),

@@ -12,6 +12,8 @@ export interface Fault {
   readonly weight: number
   /** No other fault may run concurrently. */
   readonly isAlone?: boolean
+  /** Whether it must be the next fault, whatever its weight. */
+  readonly isDue?: () => boolean
   /** Injects the fault and heals it. @returns false if there was no target. */
   readonly run: () => Promise<boolean>
 }
@@ -27,6 +29,9 @@ const STOPPED_MS = [3_000, 5_000] as const
 const BETWEEN_MS = [100, 1_000] as const
 const AT_ONCE_MAX = 2
 const AT_ONCE_CHANCE = 0.4
+
+/** The load balancer, as the target of a fault. */
+export const BALANCER = 'load balancer'
 
 export class Nemesis {
   readonly events: FaultEvent[] = []
@@ -48,7 +53,7 @@ export class Nemesis {
     while (!this.isStopped && performance.now() < untilMs) {
       await delay(dice.between(...BETWEEN_MS))
       if (performance.now() >= untilMs) break
-      const fault = this.#draw()
+      const fault = this.#faults.find(({ isDue }) => isDue?.()) ?? this.#draw()
       if (fault.isAlone) await this.#healed()
       this.#start(fault)
       const isFull = fault.isAlone || this.#running.size >= AT_ONCE_MAX
@@ -122,7 +127,6 @@ export class Nemesis {
 /** Faults of processes, wherever they run. */
 export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
   const { servers } = cluster
-  const BALANCER = 'load balancer'
 
   const killAndRestart = async (server: ServerProcess) => {
     await cluster.killServer(server)

@@ -8,9 +8,11 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { ReadMode } from '../../../src/protocol/cluster/status.ts'
 import { byKey } from '../../simulation/harness/linearizability/search.ts'
 import { type Places, TestCluster } from '../../support/cluster.ts'
+import { enableCacheMode } from './cache-mode.ts'
 import { Clients, readAll } from './clients.ts'
 import { History } from './history.ts'
 import { type Fault, type FaultEvent, Nemesis } from './nemesis.ts'
+import { RollingUpgrade } from './upgrade.ts'
 
 const READY_MS = 30_000
 /** How long the clients keep running after recovery. */
@@ -28,6 +30,9 @@ export interface ScenarioOptions {
   readonly seconds: number
   readonly places: Places
   readonly reads: ReadMode
+  readonly isCacheMode: boolean
+  /** The directory of the build that the processes start with. */
+  readonly upgradeFrom: string | undefined
   readonly faults: (cluster: TestCluster, nemesis: Nemesis) => readonly Fault[]
   readonly print: (line: string) => void
   /** Receives the function that aborts the scenario. */
@@ -36,21 +41,24 @@ export interface ScenarioOptions {
 
 /** @returns whether the scenario passed. */
 export async function runScenario(options: ScenarioOptions): Promise<boolean> {
-  const { name, seconds, print } = options
-  const servers = `${options.places.servers.length} servers, reads by ${options.reads}`
-  print(`${name}: ${servers}, ${seconds} s of faults`)
+  const { name, seconds, places, upgradeFrom, print } = options
+  const servers = `${places.servers.length} servers, reads by ${options.reads}`
+  print(`${name}: ${servers}${options.isCacheMode ? ', cache mode' : ''}, ${seconds} s of faults`)
+  const upgrade = upgradeFrom === undefined ? null : new RollingUpgrade(places, upgradeFrom)
   // Servers that pause for long are evicted and then rejoin.
-  const cluster = await TestCluster.launch(options.places, '--evict-after', '5000')
+  const cluster = await TestCluster.launch(upgrade?.places ?? places, '--evict-after', '5000')
   options.onStart(async () => {
     await cluster.killAll()
     rmSync(cluster.directory, { recursive: true, force: true })
   })
-  const scenario = new Scenario(cluster, options)
+  const scenario = new Scenario(cluster, options, upgrade)
   let problems: string[]
   try {
     await cluster.ready(READY_MS)
     await cluster.setReads(options.reads)
+    if (options.isCacheMode) await enableCacheMode(places.balancer.cip, cluster.lbcport)
     problems = await scenario.run()
+    if (upgrade && !upgrade.isDone) problems.push('the upgrade did not finish: raise --seconds')
   } catch (error) {
     problems = [`the scenario did not finish: ${error instanceof Error ? error.stack : error}`]
   }
@@ -76,10 +84,13 @@ class Scenario {
   readonly #deaths: string[] = []
   #checked = ''
 
-  constructor(cluster: TestCluster, options: ScenarioOptions) {
+  constructor(cluster: TestCluster, options: ScenarioOptions, upgrade: RollingUpgrade | null) {
     this.#cluster = cluster
     this.#options = options
-    this.#nemesis = new Nemesis(cluster, (nemesis) => options.faults(cluster, nemesis))
+    this.#nemesis = new Nemesis(cluster, (nemesis) => [
+      ...options.faults(cluster, nemesis),
+      ...(upgrade ? [upgrade.fault(cluster, nemesis, options.seconds)] : []),
+    ])
   }
 
   /** @returns the problems found. */
@@ -88,7 +99,7 @@ class Scenario {
     const history = this.#history
     const watch = setInterval(() => this.#watchForDeaths(), DEATH_WATCH_MS)
     history.start()
-    const clients = new Clients(cluster.servers, history)
+    const clients = new Clients(cluster.servers, history, this.#options.isCacheMode)
     const problems: string[] = []
     try {
       await this.#nemesis.run(performance.now() + this.#options.seconds * 1_000)
