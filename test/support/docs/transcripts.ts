@@ -31,7 +31,7 @@ const PART = /^<!-- run: (.*) -->$|^```console( error)?\n([\s\S]*?)^```$/gm
 const NAMESPACES = ['--map-root-user', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
 const TOOLS = ['ip', 'nc', 'curl', 'openssl', 'memcached']
 /** Stands for the temporary working directory in the output. */
-const SHOWN_DIRECTORY = '/home/ada'
+const SHOWN_DIRECTORY = '/home/user'
 export const PAGE_TIMEOUT_MS = 180_000
 
 /** Commands look in /run for the host's service, so that is hidden. The functions serve hidden steps. */
