@@ -12,19 +12,23 @@ const YOUNG_BYTES = 6 * MIB
 /** How much the old generation may grow between two collections. */
 const OLD_GROWTH_PERCENT = 30
 /** How much the buffers may grow before the young generation, or the whole heap, is collected. */
-const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 24 * MIB } as const
+const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 16 * MIB } as const
 const CHECK_MS = { busy: 50, idle: 2_000 } as const
 /** The process counts as idle after this many checks without a need to collect. */
 const IDLE_CHECKS = 20
+/** A fast network fills dozens of MiB between two timers, so this much traffic causes a check too. */
+const CHECK_BYTES = 4 * MIB
 
 let quietChecks = 0
-let checkSoon = (): void => {}
+let uncheckedBytes = 0
+let check = (): void => {}
 
-/** Call it when large values are transferred, so that an idle process watches its buffers again. */
-export function expectGarbage(): void {
+/** Call it when large values are transferred, with their size if it is known. */
+export function expectGarbage(bytes = 0): void {
   const wasIdle = quietChecks >= IDLE_CHECKS
   quietChecks = 0
-  if (wasIdle) checkSoon()
+  uncheckedBytes += bytes
+  if (wasIdle || uncheckedBytes >= CHECK_BYTES) check()
 }
 
 let gc: ((options?: { readonly type: 'minor' }) => void) | undefined
@@ -51,12 +55,10 @@ export function limitHeap(liveBytes: () => number): void {
   const checkYoung = /semi.space/.test(nodeFlags) ? null : limitYoungGeneration()
   const collectBuffers = limitUnusedBuffers(liveBytes)
   let timer: NodeJS.Timeout | undefined
-  function check(): void {
+  check = () => {
+    uncheckedBytes = 0
     checkYoung?.()
     quietChecks = collectBuffers() ? 0 : quietChecks + 1
-    checkSoon()
-  }
-  checkSoon = () => {
     clearTimeout(timer)
     timer = setTimeout(check, quietChecks < IDLE_CHECKS ? CHECK_MS.busy : CHECK_MS.idle).unref()
   }

@@ -71,14 +71,14 @@ export class NodeStream implements Stream {
   /** Starts to read. @returns the socket to use from now on. */
   protected listenTo(socket: net.Socket, handler: StreamHandler): net.Socket {
     return socket.on('data', (chunk) => {
-      if (chunk.length >= LARGE_BYTES) expectGarbage()
+      if (chunk.length >= LARGE_BYTES) expectGarbage(chunk.length)
       handler.onData(chunk)
     })
   }
 
   write(chunk: Uint8Array | string): boolean {
     if (!this.#socket.writable) return true
-    if (chunk.length >= LARGE_BYTES) expectGarbage()
+    if (chunk.length >= LARGE_BYTES) expectGarbage(chunk.length)
     return typeof chunk === 'string'
       ? this.#socket.write(chunk, 'latin1')
       : this.#socket.write(chunk)
@@ -159,7 +159,7 @@ export class SharedReadStream extends NodeStream {
     const onread: net.OnReadOpts = {
       buffer: readBuffer,
       callback: (length) => {
-        if (length >= LARGE_BYTES) expectGarbage()
+        if (length >= LARGE_BYTES) expectGarbage(length)
         handler.onData(startOfReadBuffer(length))
         return true
       },
