@@ -12,7 +12,7 @@ const YOUNG_BYTES = 6 * MIB
 /** How much the old generation may grow between two collections. */
 const OLD_GROWTH_PERCENT = 30
 /** How much the buffers may grow before the young generation, or the whole heap, is collected. */
-const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 16 * MIB } as const
+const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 12 * MIB } as const
 const CHECK_MS = { busy: 50, idle: 2_000 } as const
 /** The process counts as idle after this many checks without a need to collect. */
 const IDLE_CHECKS = 20
@@ -39,8 +39,9 @@ export function collectGarbage(type: 'minor' | 'major'): void {
     v8.setFlagsFromString('--expose-gc')
     gc = vm.runInNewContext('gc')
   }
-  if (type === 'minor') gc?.({ type })
-  else gc?.()
+  if (type === 'major') gc?.()
+  // This also waits for the thread that frees the buffers of the previous collection.
+  gc?.({ type: 'minor' })
 }
 
 /**

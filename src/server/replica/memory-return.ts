@@ -8,7 +8,7 @@ type UsedParts = Pick<Parts, 'options' | 'stores' | 'wake'>
 const CHECK_MS = 250
 /** A collection is forced once the garbage exceeds this share of the items plus this amount. */
 const GARBAGE_SHARE = 1 / 16
-const GARBAGE_BYTES = 8 * MIB
+const GARBAGE_BYTES = 4 * MIB
 /** Less garbage, down to the minimum, is collected after this time. */
 const GARBAGE_MS = 10_000
 const GARBAGE_BYTES_MIN = 4 * MIB
