@@ -46,8 +46,8 @@ export function admit(call: HttpCall, route: HttpRoute, login: HttpLogin, timers
   if (!(checked instanceof Promise)) return decide(checked)
   request.pause() // hold the body until the route can read it
   void checked.then((verdict) => {
+    request.resume() // no data flows before the route has run, which may pause it again
     decide(verdict)
-    request.resume()
   })
 }
 

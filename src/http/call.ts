@@ -6,7 +6,7 @@ import { type HttpRequest, type HttpResponse, REQUEST_STALLED_MS } from '../io/h
 import { textOf } from '../protocol/latin1.ts'
 import type { ClientState } from '../server/requests/writes.ts'
 import type { Actor } from '../server/service/audit.ts'
-import { type BodyTurns, TURN_BYTES_MIN } from './body-turns.ts'
+import { type BodyTurns, TURN_BYTES_MIN, type Turn } from './body-turns.ts'
 import { type Budget, Reservation } from './budget.ts'
 import { type HttpFailure, statusOf } from './failures.ts'
 
@@ -26,6 +26,8 @@ const STALL_TIMEOUT_MS = 10_000
 const UNCOUNTED_BYTES = 2 * 1024
 /** Chunks are merged at this count: each costs hundreds of bytes, even if it holds one byte. */
 const CHUNKS_MAX = 256
+/** The size of the turn of a large body whose length is not announced. */
+const ASSUMED_BYTES = 2 ** 20
 const JSON_HEADERS: Headers = ['Content-Type', 'application/json; charset=utf-8']
 /** The query parameters that say what a request applies to. */
 const SUBJECT_PARAMETERS = ['key', 'prefix', 'server', 'count']
@@ -203,6 +205,7 @@ export class HttpCall {
     let joinedCount = 0
     let bytes = 0
     let isOver = false
+    let turn: Turn | null = null
     const end = (next: () => void) => {
       if (isOver) return
       isOver = true
@@ -222,18 +225,23 @@ export class HttpCall {
         chunks.push(Buffer.concat(chunks.splice(joinedCount)))
         joinedCount++
       }
+      if (!turn && bytes >= TURN_BYTES_MIN) awaitTurn(Math.min(bytesMax, ASSUMED_BYTES))
     }
     const read = () => {
       if (this.#isAwaitingContinue) response.writeContinue()
       this.#isAwaitingContinue = false
-      request.on('data', take)
+      request.resume()
     }
-    if (announcedBytes < TURN_BYTES_MIN) read()
-    else {
-      const turn = this.#budgets.turns.take(announcedBytes, read)
+    const awaitTurn = (turnBytes: number) => {
+      request.pause()
+      turn = this.#budgets.turns.take(turnBytes, read)
       request.once('end', turn.received)
       response.once('close', turn.end)
     }
+    // Listen even while the body waits: a body without a listener is discarded.
+    request.on('data', take)
+    if (announcedBytes < TURN_BYTES_MIN) read()
+    else awaitTurn(announcedBytes)
     request.once('end', () => end(() => done(Buffer.concat(chunks, bytes))))
     request.once('close', () => end(() => {}))
   }
