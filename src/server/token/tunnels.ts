@@ -69,7 +69,8 @@ export class Tunnels {
     }
     if (kind === TUNNEL.loggedIn && !hasUsers) {
       stream.write(NO_USERS)
-      endStream(stream, io.timers)
+      const linger = endStream(stream, io.timers)
+      handle({ ...handler, onClose: () => linger.cancel() })
     } else serve(streamView(stream, { handle }), kind === TUNNEL.admin)
     return handler
   }

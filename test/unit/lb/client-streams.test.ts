@@ -301,3 +301,16 @@ test('a connection over the limit gets the reason, and closing one frees a slot'
   await turns()
   expect(next.text).toMatch(/^\{/)
 })
+
+test('no timer retains a closed connection', async () => {
+  timers.advance(0)
+  const before = timers.waitingCount
+  const client = new FakeClientStream(true)
+  client.finish()
+  timers.advance(0)
+  expect(timers.waitingCount).toBe(before + 1)
+  client.destroy()
+  await settle()
+  timers.advance(0)
+  expect(timers.waitingCount).toBe(before)
+})

@@ -60,6 +60,11 @@ async function serverWith(connectionsMax: number, users: ReadonlyMap<string, str
           timers.advance(0)
           return client.text
         },
+        close() {
+          handler?.onEnd()
+          timers.advance(0)
+          handler?.onClose(null)
+        },
       }
       const write = (chunk: Uint8Array | string) => {
         client.text += Buffer.from(chunk as string).toString()
@@ -153,4 +158,20 @@ test('a shutdown accepts the whole backlog although another client keeps the ser
   }
   expect(accepted).toHaveLength(30)
   expect([busy, ...accepted].filter(({ isPaused }) => isPaused)).toEqual([])
+})
+
+test.each([
+  ['has quit', 2, 'quit\r\n'],
+  ['was refused', 1, ''],
+  ['could not be relayed', 2, 'relay other:1\r\n'],
+])('no timer retains a closed connection that %s', async (_, connectionsMax, request) => {
+  const { connect, timers } = await serverWith(connectionsMax, null)
+  connect()
+  timers.advance(0)
+  const before = timers.waitingCount
+  const client = connect()
+  client.say(request)
+  expect(timers.waitingCount).toBe(before + 1)
+  client.close()
+  expect(timers.waitingCount).toBe(before)
 })
