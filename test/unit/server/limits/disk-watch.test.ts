@@ -229,3 +229,22 @@ test('a keystore file that did not fit blocks writes for a while if the disk sti
   await machine.advance(LOOK_MS)
   expect(watched.hasRoomFor(5_000)).toBe(true)
 })
+
+test('an idle server with ample space polls rarely, until its first write', async () => {
+  let asked = 0
+  const freeBytes = async () => 2 ** 32 + asked++
+  const { machine, disk, watch: watched } = await watch(160, { freeBytes })
+  await disk.makeDirectory('data')
+  const pollsIn = async (looks: number) => {
+    const before = asked
+    for (let at = 0; at < looks; at++) await machine.advance(LOOK_MS)
+    return asked - before
+  }
+  await pollsIn(40) // until the reserve file exists
+  expect(await pollsIn(16)).toBe(2)
+  const before = asked
+  watched.wrote(1)
+  await machine.advance(1)
+  expect(asked).toBe(before + 1)
+  expect(await pollsIn(1)).toBe(1)
+})
