@@ -1,6 +1,6 @@
 /** Examines the Node.js that a package will contain. */
 import fs from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { run } from './installation.ts'
 
 export interface Runtime {
@@ -49,7 +49,7 @@ function versionOf(path: string): string {
 /** @param libraries The output of `ldd`. */
 export function dependenciesIn(path: string, libraries: string): string[] {
   const names = [...libraries.matchAll(/^\s*(\S+) =>/gm)]
-    .map(([, name = '']) => name)
+    .map(([, name = '']) => basename(name))
     .filter((name) => !C_LIBRARY.test(name))
   const foreign = names.filter((name) => PACKAGES[name] === undefined)
   if (foreign.length > 0) {

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { dependenciesIn, examineRuntime, supportWarning } from '../../packaging/runtime.ts'
@@ -9,6 +10,10 @@ test("a package depends on its runtime's libraries", () => {
   const usual = ['libdl.so.2', 'libstdc++.so.6', 'libm.so.6', 'libgcc_s.so.1', 'libc.so.6']
   expect(dependenciesIn('node', ldd(...usual))).toEqual(['libgcc-s1', 'libstdc++6'])
   expect(dependenciesIn('node', ldd(...usual, 'libatomic.so.1'))).toContain('libatomic1')
+})
+
+test('the loader is no dependency, even if ldd lists it by its path', () => {
+  expect(dependenciesIn('node', ldd('libc.so.6', '/lib64/ld-linux-x86-64.so.2'))).toEqual([])
 })
 
 test('a runtime is refused if the package cannot supply its libraries', () => {
@@ -36,4 +41,17 @@ test.each([
 test('the image has the version in .node-version', () => {
   const versions = readFileSync('examples/deploy/Dockerfile', 'utf8').match(/(?<=node:|nodejs)\d+/g)
   expect(new Set(versions)).toEqual(new Set([readFileSync('.node-version', 'utf8').trim()]))
+})
+
+test('this version of V8 knows every flag that a server sets', () => {
+  const script = `
+    import { compileSooner } from './dist/src/io/compiler.js'
+    import { limitHeap } from './dist/src/io/heap.js'
+    compileSooner()
+    limitHeap(() => 0)`
+  const ended = spawnSync(process.execPath, ['--input-type=module'], {
+    input: script,
+    encoding: 'utf8',
+  })
+  expect(ended).toMatchObject({ status: 0, stdout: '', stderr: '' })
 })

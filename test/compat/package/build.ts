@@ -1,12 +1,12 @@
-/** A package needs a self-contained Node.js, which conda-forge's build is not. */
-const NODE = process.env.PACKAGE_NODE ?? process.execPath
-
 /** Builds the packages with little compression, from the `dist` that the tests use. */
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { ROOT } from '../../support/root.ts'
+
+/** A package needs a self-contained Node.js, which conda-forge's build is not. */
+const NODE = process.env.PACKAGE_NODE ?? process.execPath
 
 export async function buildPackages(
   out: string,
