@@ -85,9 +85,9 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
     )
   }
   lines.push(
-    `Done. Start this server with the same --data, then another one with an empty directory:`,
-    'writes are accepted again once there are two. The previous data is kept beside the new data.',
-    'With a token, it accepts writes at once: add machines with raftcached invite and join.',
+    'Done. The previous data is kept beside the new data. Start this server with the same --data.',
+    'With a token, the server accepts writes at once: add machines with raftcached invite and join.',
+    'With a load balancer, writes are accepted once a second server has started with an empty directory.',
     ...(recovery.wasAlone ? ['raftcached serve needs no second server.'] : []),
   )
   process.stdout.write(`${lines.join('\n')}\n`)

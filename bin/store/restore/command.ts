@@ -7,7 +7,7 @@ import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../../../src/protocol/cluster/status.ts'
-import { shellWord } from '../../../src/protocol/words.ts'
+import { counted, shellWord } from '../../../src/protocol/words.ts'
 import { restoreBackup } from '../../../src/server/offline/restore-backup.ts'
 import { withBackupFile } from '../../lib/backup-pipe.ts'
 import { addClusterFlags } from '../../lib/cluster-flags.ts'
@@ -139,16 +139,17 @@ async function restoreFrom(
   const lines =
     servers.length === 1
       ? [
-          `server ${first?.serverId} of the new cluster ${clusterId}: ${first?.itemCount} items, ${asOf}`,
+          `server ${first?.serverId} of the new cluster ${clusterId}: ${counted(first?.itemCount ?? 0, 'item')}, ${asOf}`,
           '',
-          'Start a load balancer with fresh data, then this server with:',
+          'For one server, or the first of three machines, start raftcached serve with the same --data.',
+          'For a dedicated cluster, start a load balancer with fresh data, then this server with:',
           ...starts,
           'and others with empty directories: writes are accepted once there are two servers.',
         ]
       : [
           `the new cluster ${clusterId} has ${servers.length} shards, ${asOf}`,
           ...servers.map(({ serverId, itemCount }, shard) => {
-            return `shard ${shard}: server ${serverId}, ${itemCount} items`
+            return `shard ${shard}: server ${serverId}, ${counted(itemCount, 'item')}`
           }),
           '',
           'Start a load balancer with fresh data, then all of these servers:',
