@@ -63,12 +63,19 @@ async function connections({ port }: Started): Promise<void> {
 
 async function puts({ port }: Started): Promise<void> {
   const body = Buffer.alloc(MEGABYTE, 'v')
+  const keyCount = 2 * LIMIT_MIB
+  const urlOf = (number: number) => `http://${HOST}:${port + 1}/v1/keys/key:${number % keyCount}`
   await shared(10 * LIMIT_MIB, async (number) => {
-    const url = `http://${HOST}:${port + 1}/v1/keys/key:${number % (2 * LIMIT_MIB)}`
-    const response = await fetch(url, { method: 'PUT', body })
+    const response = await fetch(urlOf(number), { method: 'PUT', body })
     const text = await response.text()
     if (!response.ok) throw new Error(`PUT got ${response.status}: ${text}`)
   })
+  for (let number = 0; number < keyCount; number++) {
+    const response = await fetch(urlOf(number))
+    const value = Buffer.from(await response.arrayBuffer())
+    if (response.status !== 404 && !value.equals(body))
+      throw new Error(`key:${number} has a wrong value`)
+  }
 }
 
 /** Shares the requests among concurrent clients. */

@@ -111,9 +111,9 @@ export async function listenHttp(
     // One listener does both jobs: each listener adds measurably to the time of a short request.
     response.once('close', () => {
       count(-1)
+      expectBodyGarbage(request)
       handler.onAnswered(request, response)
     })
-    expectGarbage()
     handler.onRequest(request, response)
   }
   server.on('request', onRequest)
@@ -292,4 +292,11 @@ export function closingHead(status: number, fields: readonly string[]): string {
 /** Whether a host is an IPv4 or IPv6 address rather than a name. */
 export function isAddress(host: string): boolean {
   return isIP(host) !== 0
+}
+
+/** A body exists as its chunks, as their concatenation, and in a command. */
+const BODY_COPIES = 3
+
+function expectBodyGarbage({ headers }: HttpRequest): void {
+  expectGarbage(BODY_COPIES * Number(headers['content-length'] ?? 0))
 }

@@ -5,13 +5,10 @@ import { expect, test } from 'vitest'
 import { PAGES } from '../support/docs/transcripts.ts'
 import { ROOT } from '../support/root.ts'
 
-/** It has tables and formulas instead of steps. */
-const LOOKUP_GUIDE = 'docs/guides/size.md'
-
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
 
 test('every guide begins with what the reader will have', () => {
-  const guides = PAGES.filter((page) => page.startsWith('docs/guides/') && page !== LOOKUP_GUIDE)
+  const guides = PAGES.filter((page) => page.startsWith('docs/guides/'))
   expect(guides.length).toBeGreaterThan(10)
   expect(guides.filter((page) => !/^# .*\n\nAt the end of this guide/.test(read(page)))).toEqual([])
 })
