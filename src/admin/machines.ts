@@ -51,8 +51,10 @@ export function describeTolerance({ members }: ClusterStatus): string {
       ? `${size}, and writes rest on the disk of ${voters[0]?.sip}: no machine may fail${members.length > 1 ? ' except a learner' : ''}.`
       : `${size}: ${spare > 0 ? counted(spare, 'machine') : 'no machine'} may fail now.`
   const dead = members.find((member) => !isAnswering(member))
-  if (dead)
-    return `${tolerance}\nNext: start ${dead.sip}, which does not answer, or run raftcached remove ${dead.id}`
+  if (dead) {
+    const replace = dead.voter ? ' replace it with raftcached join TOKEN on a new machine,' : ''
+    return `${tolerance}\nNext: start ${dead.sip}, which does not answer,${replace} or run raftcached remove ${dead.id}`
+  }
   if (members.length >= 3) return `${tolerance}\nNext: check it with raftcached status`
   return `${tolerance}\nNext: run raftcached join TOKEN on ${counted(3 - members.length, 'more machine')}; raftcached invite prints the token.`
 }

@@ -590,6 +590,7 @@ const NOT_FOLLOWED: Readonly<Record<string, readonly string[]>> = {
   'admin/machines.ts': [
     'raftcached invite',
     'raftcached join',
+    'raftcached join',
     'raftcached recover',
     'raftcached remove',
     'raftcached remove',
