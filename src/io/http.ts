@@ -108,6 +108,7 @@ export async function listenHttp(
       if (before !== undefined) openCounts.set(socket, before + change)
     }
     count(1)
+    if (!response.shouldKeepAlive) lingerIfIncomplete(request)
     // One listener does both jobs: each listener adds measurably to the time of a short request.
     response.once('close', () => {
       count(-1)
@@ -170,6 +171,15 @@ function closeAfterInput(socket: Socket): void {
   Socket.prototype.resume.call(socket)
   const late = after(LINGER_MS, () => socket.destroy())
   socket.once('close', late.cancel)
+}
+
+/** Node closes a connection right after its last response, which may have refused the body. */
+function lingerIfIncomplete(request: HttpRequest): void {
+  const { socket } = request
+  socket.destroySoon = () => {
+    if (request.complete) Socket.prototype.destroySoon.call(socket)
+    else if (!socket.writableEnded) closeAfterInput(socket)
+  }
 }
 
 /** Passes connections to the server after their TLS handshake. @returns those still waiting. */

@@ -1,4 +1,5 @@
 /** HTTP connections: pipelining, and clients that stall, disconnect or send invalid requests. */
+import { once } from 'node:events'
 import net from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
@@ -121,6 +122,17 @@ describe('bodies', () => {
     wire.send('x'.repeat(MIB + 1))
     wire.ask('PUT', KEY, 'small')
     await wire.hearStatuses(413, 204)
+  })
+
+  test('that are too large can be sent to their end despite Connection: close', async () => {
+    const socket = net.connect({ host: '127.0.0.1', port: served.port, allowHalfOpen: true })
+    socket.write(`PUT ${KEY} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n`)
+    socket.write(`Content-Length: ${8 * MIB}\r\n\r\n`)
+    const [[reply]] = await Promise.all([once(socket, 'data'), once(socket, 'end')])
+    expect(`${reply}`).toMatch(/^HTTP\/1.1 413/)
+    // Python's urllib reads the response only if this succeeds.
+    socket.end(Buffer.alloc(8 * MIB))
+    await once(socket, 'close')
   })
 
   test('that are too large, with chunked encoding', async () => {
