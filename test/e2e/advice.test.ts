@@ -342,7 +342,7 @@ longTest(
       )
     }
     await cluster.ready()
-    await operator.awaitHealth()
+    await operator.awaitHealth('twoVoters')
     for (const { cport } of cluster.servers) await storeItems(cport, SESSIONS)
   }),
 )
@@ -400,7 +400,7 @@ longTest(
         ports.length,
         ...flags,
       )
-      await operator.awaitHealth()
+      await operator.awaitHealth('twoVoters')
       await expectSessions(port)
     },
   ),
@@ -506,7 +506,7 @@ longTest(
     await operator.run(...command, quote(preview, /--force/))
     for (const server of lost) cluster.startServer(server)
     await cluster.ready()
-    await operator.awaitHealth()
+    await operator.awaitHealth('twoVoters')
     expect(await missingItems(lost[0].cport, SESSIONS)).toHaveLength(SESSIONS.length - itemCount)
     await storeItems(lost[0].cport, SESSIONS)
   }),
@@ -534,7 +534,7 @@ longTest(
         )
       }
       cluster.startServer(absent)
-      await operator.awaitHealth()
+      await operator.awaitHealth('twoVoters')
       await expectSessions(leader.cport)
     },
   ),

@@ -357,7 +357,7 @@ describe('the exit status', () => {
         shell('exec "$0" "$@" >/dev/full', args, input).ended
       const told = {
         code: 6,
-        stderr: "client: standard output can't be written (ENOSPC)\n",
+        stderr: "raftcached client: standard output can't be written (ENOSPC)\n",
       }
       await client(['set', 'told', '1'])
       expect(await intoFull(['get', 'told'])).toMatchObject(told)

@@ -268,7 +268,7 @@ longTest('a copy is served at another address, and a corrupt directory is recove
 
   rmSync(join(copy, 'vote'))
   await expect(served.start('--data', copy)).rejects.toThrow(
-    'vote is missing: run raftcached recover',
+    /vote is missing; .* run raftcached recover/,
   )
   writeFileSync(join(copy, 'vote'), 'garbage')
   const logs = join(served.data, 'groups', '0', 'log')

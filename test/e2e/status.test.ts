@@ -135,7 +135,8 @@ describe('--json', () => {
         text: expect.stringContaining(`127.0.0.1:${free} can't be`),
       },
     ])
-    expect(Object.keys(problem ?? {}).sort()).toEqual(documented('Problem').sort())
+    // No command solves this problem.
+    expect([...Object.keys(problem ?? {}), 'commands'].sort()).toEqual(documented('Problem').sort())
     expect(Object.keys(balancers[0] ?? {}).sort()).toEqual(documented('Load balancer').sort())
     expect(balancers.map(({ failure }) => failure === null)).toEqual([true, false])
   })

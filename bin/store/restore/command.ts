@@ -57,9 +57,9 @@ is changed. Items keep their flags and expiry times.
 --live skips locks, placeholders and invalidated items. It also skips and names values that are
 too large for the cluster, and then exits with 1.
 
-With --data, pass the addresses that raftcached addsrv will use; if they differ, those of addsrv
-apply. Then start a load balancer with an empty directory, this server, and more servers with
-empty directories. Writes are accepted once there are two servers.
+With --data, start raftcached serve on that directory. For a dedicated cluster, start a load
+balancer with an empty directory, this server with raftcached addsrv, whose addresses apply, and
+more servers with empty directories. That cluster accepts writes once it has two servers.
 
 For a sharded cluster, pass --data once per shard. This creates the first server of each shard,
 on consecutive ports. The backup may come from any number of shards.

@@ -1,5 +1,5 @@
 /** Prints how far a long run has come, and at its end the slowest files. */
-import type { Reporter, TestModule } from 'vitest/node'
+import type { Reporter, TestCase, TestModule } from 'vitest/node'
 
 const PROGRESS_EVERY_MS = 30_000
 const SLOWEST_COUNT = 20
@@ -29,6 +29,13 @@ export class ProgressReporter implements Reporter {
 
   onTestModuleQueued(module: TestModule): void {
     this.#running.add(module.relativeModuleId)
+  }
+
+  /** The default reporter gives the reasons only at the end of the run. */
+  onTestCaseResult(test: TestCase): void {
+    const [error] = test.result().errors ?? []
+    if (error)
+      console.log(`failed: ${test.module.relativeModuleId} > ${test.fullName}: ${error.message}`)
   }
 
   onTestModuleEnd(module: TestModule): void {
