@@ -118,6 +118,7 @@ export abstract class ClientSocket implements StreamHandler {
 
   /** Whether there is memory for the rest of an incomplete request. */
   protected mayReceive(): boolean {
+    if (this.isAbandoned) return true // the rest of a value will never arrive, so it needs no memory
     if (this.decoder.awaitedBytes <= this.budget.awaitedBytes) return true
     if (!this.budget.reserve(this.decoder)) return false
     if (this.isPaused) this.activeMs = this.clock.monotonicMs()

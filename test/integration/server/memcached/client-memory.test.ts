@@ -69,6 +69,7 @@ describe('sets that stall before their last byte', () => {
     const crowd = stopped(50)
     for (const { connection } of crowd.clients) connection.onClose()
     crowd.settle()
+    for (const client of crowd.clients) client.turn()
     expect(crowd.shared.requests.bytes).toBe(0)
     expect(crowd.shared.requests.isAnyoneWaiting).toBe(false)
   })
