@@ -47,7 +47,7 @@ interface PendingWrite {
 export class ReplicaStore implements ClientStore {
   readonly stats = new Stats()
   readonly machine = new StateMachine()
-  readonly noreplyWrites = new NoreplyWrites(createNodeIo())
+  noreplyWrites = new NoreplyWrites(createNodeIo())
   watches = new Watches({
     io: createNodeIo(),
     replica: () => 'this store serves no watches',

@@ -1,5 +1,6 @@
 /** Connections that share a small client memory limit, with a manual clock. */
 import { Shared } from '../../../../src/server/memcached/shared.ts'
+import { NoreplyWrites } from '../../../../src/server/service/noreply-writes.ts'
 import { ConnectionHarness, ReplicaStore } from './client.ts'
 
 export const KIB = 1024
@@ -24,6 +25,7 @@ export class Crowd<Store extends ReplicaStore = ReplicaStore> {
     const timers = { soon, after: () => ({ cancel: () => {} }) }
     const clock = { monotonicMs: () => this.nowMs, passedMs: () => this.nowMs, wallMs: () => 0 }
     this.shared = new Shared({ timers, clock }, limitBytes, receivedBytes)
+    store.noreplyWrites = new NoreplyWrites({ timers, clock })
   }
 
   add(isReading = true): ConnectionHarness {
