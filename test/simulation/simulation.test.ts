@@ -16,7 +16,7 @@ import { isTokenRun } from './harness/runs/token-run.ts'
 import { isVolatileRun } from './harness/runs/volatile-run.ts'
 
 test('fixed seeds are clean, and each is a minute of faults and operations', async () => {
-  const results = await cleanResults(1, process.env.LONG ? 48 : 5)
+  const results = await cleanResults(1, process.env.LONG ? 48 : 7)
   const special = [
     isMovingRun,
     isProxyRun,

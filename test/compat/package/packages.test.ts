@@ -73,6 +73,7 @@ longDescribe('the packages', () => {
     expect(page).not.toMatch(/\bstore (serve|config|passwd)/)
     const script = `source "$0"; COMP_WORDS=(raftcached ta) COMP_CWORD=1; _raftcached_complete; echo $COMPREPLY; complete`
     const { stdout } = await execute('bash', [
+      '--norc',
       '-c',
       script,
       join(root, 'share/bash-completion/completions/raftcached'),
