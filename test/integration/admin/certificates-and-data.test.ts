@@ -53,7 +53,10 @@ test('data under another port is a problem only while there is no leader', () =>
   expect(unused).toMatchObject({ code: 'unusedData', text: expect.stringContaining('srv-7001') })
 })
 
-test.each([0, 1])('the restored server of shard %i was never started', (missing) => {
+test.each([
+  [0, ['dataMissing']],
+  [1, ['dataMissing', 'twoVoters']],
+])('the restored server of shard %i was never started', (missing, codes) => {
   const shards = [0, 1].map((shard): ShardStatus => {
     const known = { shard, whyNoLeader: null, membership: null }
     return shard === missing
@@ -62,5 +65,5 @@ test.each([0, 1])('the restored server of shard %i was never started', (missing)
   })
   const { group: cluster = null, leader = null } = shards[0] ?? {}
   const members = [member(1), member(2), member(3, EMPTY)]
-  expect(codesIn({ cluster, leader, shards, members })).toEqual(['dataMissing'])
+  expect(codesIn({ cluster, leader, shards, members })).toEqual(codes)
 })
