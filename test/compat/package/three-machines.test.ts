@@ -18,6 +18,8 @@ import { buildImage, WebMachine } from './web-machine.ts'
 const SLOW = { timeout: 600_000 }
 /** Long enough for a dead member to be replaced. */
 const SETTLE_MS = 60_000
+/** Creating five Debian file systems takes minutes, and so does deleting them. */
+const FILE_SYSTEMS_MS = 1_200_000
 const TOKEN_FILE = '/etc/raftcached/cluster.token'
 const ONE_MAY_FAIL = /3 machines: 1 machine may fail now.\nNext: .*$/
 const LEARNER_MAY_FAIL = /2 machines, .*no machine may fail except .*\nNext: .*$/
@@ -46,7 +48,7 @@ function defineTests() {
       await machine.install(image)
       for (let count = 0; count < 20; count++) await visitors.add(machine)
     }
-  }, 1_200_000)
+  }, FILE_SYSTEMS_MS)
 
   afterAll(async () => {
     const machines = [web1, web2, web3, web4]
@@ -54,7 +56,7 @@ function defineTests() {
     for (const { network } of machines) network.close()
     bridge.close()
     rmSync(directory, { recursive: true })
-  })
+  }, FILE_SYSTEMS_MS)
 
   const expectSessions = async (machines?: WebMachine[]) =>
     expect(await visitors.check(machines)).toEqual([])
