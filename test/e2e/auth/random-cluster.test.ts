@@ -7,6 +7,7 @@ import { expect, onTestFinished } from 'vitest'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import { withTls } from '../../../src/client/tls.ts'
+import { WHY_SKIPPED } from '../../../src/server/memcached/pinned-reads.ts'
 import { makePair } from '../../support/auth/certificates.ts'
 import { addKey, addTls, newKey, writeSecret } from '../../support/auth/guarded-cluster.ts'
 import { anySize, HOST, unreliableProxy } from '../../support/auth/thin-link.ts'
@@ -101,6 +102,9 @@ longTest.each(['--tls-optional', '--tls-ca'])(
           const error = /ERROR.*|\{"error.*?\}/.exec(got)
           // A leader that was stopped may refuse the writes that it had not replicated.
           if (error?.[0].includes('not stored: another leader took over')) continue
+          // A snapshot or a migration can pass a pipelined read. The replies before it must be right.
+          const skippedAt = got.indexOf(`SERVER_ERROR ${WHY_SKIPPED}`)
+          if (skippedAt > 0 && replies.startsWith(`${got.slice(0, skippedAt)}VALUE `)) continue
           faults.push(`${link}, HTTP ${isHttp}: ${got.length} of ${replies.length} bytes, ${error}`)
         }
         await delay(200)
