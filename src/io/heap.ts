@@ -7,13 +7,15 @@ import v8 from 'node:v8'
 import vm from 'node:vm'
 
 const MIB = 2 ** 20
-/** The young generation stops growing at this size, which it reaches on its way to 8 MiB. */
-const YOUNG_BYTES = 6 * MIB
+/** Each half of the young generation stops growing at this size, which it passes on its way to 4 MiB. */
+const SEMI_SPACE_BYTES = 3 * MIB
 /** How much the old generation may grow between two collections. */
 const OLD_GROWTH_PERCENT = 30
 /** How much the buffers may grow before the young generation, or the whole heap, is collected. */
 const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 12 * MIB } as const
 const CHECK_MS = { busy: 50, idle: 2_000 } as const
+/** A server with little data has started by then. */
+const STARTUP_MS = 500
 /** The process counts as idle after this many checks without a need to collect. */
 const IDLE_CHECKS = 20
 /** A fast network fills dozens of MiB between two timers, so this much traffic causes a check too. */
@@ -31,17 +33,26 @@ export function expectGarbage(bytes = 0): void {
   if (wasIdle || uncheckedBytes >= CHECK_BYTES) check()
 }
 
-let gc: ((options?: { readonly type: 'minor' }) => void) | undefined
+interface GcOptions {
+  readonly type: 'minor' | 'major'
+  readonly flavor?: 'last-resort'
+}
 
-export function collectGarbage(type: 'minor' | 'major'): void {
-  if (!gc) {
+let exposedGc: ((...options: GcOptions[]) => void) | undefined
+
+function gc(...options: GcOptions[]): void {
+  if (!exposedGc) {
     // V8 exposes `gc` only in contexts created after this flag is set.
     v8.setFlagsFromString('--expose-gc')
-    gc = vm.runInNewContext('gc')
+    exposedGc = vm.runInNewContext('gc')
   }
-  if (type === 'major') gc?.()
+  exposedGc?.(...options)
+}
+
+export function collectGarbage(type: 'minor' | 'major'): void {
+  if (type === 'major') gc()
   // This also waits for the thread that frees the buffers of the previous collection.
-  gc?.({ type: 'minor' })
+  gc({ type: 'minor' })
 }
 
 /**
@@ -75,15 +86,24 @@ function limitYoungGeneration(): () => void {
   let mayGrow: boolean | null = null
   const collections = new PerformanceObserver(check)
   function check(): void {
-    const young = v8.getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
-    const isSmall = (young?.space_size ?? 0) < YOUNG_BYTES
+    const isSmall = semiSpaceBytes() < SEMI_SPACE_BYTES
     if (isSmall === mayGrow) return
     mayGrow = isSmall
     v8.setFlagsFromString(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`)
     if (mayGrow) collections.observe({ entryTypes: ['gc'] })
     else collections.disconnect()
   }
+  // Loading the modules may have exceeded the limit. Only this kind of collection undoes that.
+  setTimeout(() => {
+    if (semiSpaceBytes() > 2 * SEMI_SPACE_BYTES) gc({ type: 'major', flavor: 'last-resort' })
+  }, STARTUP_MS).unref()
   return check
+}
+
+/** `space_size` counts one half or both, depending on the version of V8. */
+function semiSpaceBytes(): number {
+  const young = v8.getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
+  return young ? young.space_used_size + young.space_available_size : 0
 }
 
 /**

@@ -7,10 +7,12 @@
  */
 
 import { MIB } from './bytes.ts'
-import { anyBuffer, ownBuffer } from './mapped-memory.ts'
+import { anyBuffer, mappedBuffer } from './mapped-memory.ts'
 
 /** Node.js allocates shorter buffers cheaply, and longer ones are rare. */
 const POOLED_BYTES = { min: 2 * 1024, max: 4 * MIB } as const
+/** Buffers of this size are mapped, because they would keep the allocator's heap large for good. */
+const MAPPED_BYTES = 0.75 * MIB
 /** The limit on unused memory in the pool. */
 export const SPARE_BYTES_MAX = 8 * MIB
 /** Capacities have this many significant bits, so at most an eighth of a buffer is wasted. */
@@ -40,7 +42,7 @@ export class Loan {
     const capacity = capacityFor(length)
     const spare = spares.get(capacity)?.pop()
     if (spare) spareBytes -= capacity
-    const loan = spare ?? new Loan(ownBuffer(capacity))
+    const loan = spare ?? new Loan(allocate(capacity))
     if (loan.length !== length) loan.bytes = loan.#memory.subarray(0, length)
     loan.#isLent = true
     return loan
@@ -79,6 +81,11 @@ export class Loan {
     if (same) same.push(this)
     else spares.set(capacity, [this])
   }
+}
+
+function allocate(capacity: number): Buffer {
+  if (capacity < MAPPED_BYTES) return Buffer.allocUnsafeSlow(capacity)
+  return Buffer.from(mappedBuffer(capacity))
 }
 
 function isPooled(length: number): boolean {

@@ -42,7 +42,7 @@ const LOW_DISK_SPACE = 'this server is running out of disk space'
  */
 const GROWTH_SEGMENTS = { min: 1, max: 8 } as const
 
-/** The memory that a file may retain: a share of the items, plus a constant. */
+/** The memory that a file may retain: a share of the items, but at least a constant. */
 const RETAINED_SHARE = 1 / 8
 const RETAINED_BYTES = 4 * MIB
 
@@ -151,7 +151,7 @@ export class KeystoreFiles {
     const grownBytes = view.retainedBytes - Math.max(0, itemBytes - machine().items.bytes)
     // With the short segments of tests, small stores pause too.
     const baseBytes = Math.min(RETAINED_BYTES, segmentBytes / 4)
-    store.setPaused(grownBytes > RETAINED_SHARE * itemBytes + baseBytes)
+    store.setPaused(grownBytes > Math.max(RETAINED_SHARE * itemBytes, baseBytes))
   }
 
   /** Retries compaction if entries were retained for other servers. */
