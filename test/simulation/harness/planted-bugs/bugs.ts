@@ -495,10 +495,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'volatile-lists-first',
     what: 'new lists are logged before the items that they keep',
     edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
-    scenario: [
-      'simulation/volatile/volatile-cache.test.ts',
-      'makes items durable with their flags, expiry and CAS unique',
-    ],
   },
   {
     name: 'volatile-lock',

@@ -21,6 +21,8 @@ export function isVolatileRun(seed: number): boolean {
 
 const STEP_COUNT = 15
 const LIST_CHANGE_COUNT = 8
+/** A change of the lists needs several turns for this many items. */
+const CACHED_ITEMS_MAX = 4_000
 const SHORT_LIST = ['session:']
 const LONG_LIST = ['session:', 'either:']
 const KEEP_LISTS = [SHORT_LIST, LONG_LIST]
@@ -84,6 +86,7 @@ export class VolatileRun {
       () => this.#stall(),
       () => this.#loseReplies(),
       () => this.#checkWatch(),
+      () => this.#keepCachedItems(),
     ]
     for (let count = 0; count < STEP_COUNT; count++) {
       server.host.syncDelayMs = [0, world.pick([1, 20, 20])]
@@ -101,7 +104,7 @@ export class VolatileRun {
     traffic.checkHistory()
   }
 
-  async #restart(): Promise<void> {
+  async #restart(keep = this.#standalone.cluster.world.pick(KEEP_LISTS)): Promise<void> {
     const { cluster, restart } = this.#standalone
     const { world } = cluster
     const { history } = this.#driver
@@ -111,7 +114,7 @@ export class VolatileRun {
     const pages = new Set(history.map(({ key }) => key).filter((key) => key.startsWith('page:')))
     const flushes = isVolatile ? [...pages].map((key) => recorder.begin(key, FLUSH)) : []
     await restart(
-      { except: EXCEPT, keep: world.pick(KEEP_LISTS), isVolatile },
+      { except: EXCEPT, keep, isVolatile },
       world.pick(CRASH_POLICIES),
     )
     for (const flush of flushes) recorder.end(flush, { status: 'OK' })
@@ -131,6 +134,20 @@ export class VolatileRun {
       await world.runFor(300, () => server.replica?.volatileCache?.isAnyDeferred === true)
       await this.#changeLists(LONG_LIST)
     }
+  }
+
+  /** Items that a change of the lists has made kept survive a power loss right after its reply. */
+  async #keepCachedItems(): Promise<void> {
+    const { cluster, ask } = this.#standalone
+    const length = Math.ceil(cluster.world.between(1, CACHED_ITEMS_MAX))
+    const keys = Array.from({ length }, () => `either:cached${this.#count++}`)
+    await this.#changeLists(SHORT_LIST)
+    await ask(...keys.map((key) => set(key, 'v')))
+    await this.#changeLists(LONG_LIST)
+    await this.#restart(LONG_LIST)
+    const replies = await ask(...keys.map((key) => `md ${key}\r\n`))
+    const lostCount = length - replies.split(' ').filter((reply) => reply === 'HD').length
+    if (lostCount > 0) fail('a newly kept item is durable', `${lostCount} of ${length} are lost`)
   }
 
   async #changeLists(keep = this.#standalone.cluster.world.pick(KEEP_LISTS)): Promise<void> {
