@@ -7,19 +7,28 @@
  */
 
 import { MIB } from './bytes.ts'
-import { anyBuffer, mappedBuffer } from './mapped-memory.ts'
+import { anyBuffer, mappedBuffer, ownBuffer } from './mapped-memory.ts'
 
 /** Node.js allocates shorter buffers cheaply, and longer ones are rare. */
 const POOLED_BYTES = { min: 2 * 1024, max: 4 * MIB } as const
-/** Buffers of this size are mapped, because they would keep the allocator's heap large for good. */
+/** Requests of this size are mapped, because they would keep the allocator's heap large for good. */
 const MAPPED_BYTES = 0.75 * MIB
 /** The limit on unused memory in the pool. */
 export const SPARE_BYTES_MAX = 8 * MIB
 /** Capacities have this many significant bits, so at most an eighth of a buffer is wasted. */
 const CAPACITY_BITS = 4
 
+/**
+ * A long request is one value, which only native code copies. A batch may consist of many short
+ * items, which JavaScript accesses far more slowly in mapped memory.
+ */
+type Contents = 'request' | 'batch'
+
 /** Unused buffers by capacity. */
-const spares = new Map<number, Loan[]>()
+type Spares = Map<number, Loan[]>
+
+const plainSpares: Spares = new Map()
+const mappedSpares: Spares = new Map()
 let spareBytes = 0
 
 /** The unused memory in the pool. */
@@ -31,18 +40,22 @@ export class Loan {
   /** Exactly the requested length. Initially holds the data of an earlier borrower. */
   bytes: Buffer
   readonly #memory: Buffer
+  readonly #spares: Spares
   #isLent = true
 
-  private constructor(memory: Buffer) {
+  private constructor(memory: Buffer, spares = plainSpares) {
     this.bytes = this.#memory = memory
+    this.#spares = spares
   }
 
-  static take(length: number): Loan {
+  static take(length: number, contents: Contents = 'batch'): Loan {
     if (!isPooled(length)) return new Loan(anyBuffer(length))
     const capacity = capacityFor(length)
+    const isMapped = contents === 'request' && capacity >= MAPPED_BYTES
+    const spares = isMapped ? mappedSpares : plainSpares
     const spare = spares.get(capacity)?.pop()
     if (spare) spareBytes -= capacity
-    const loan = spare ?? new Loan(allocate(capacity))
+    const loan = spare ?? new Loan(allocate(capacity, isMapped), spares)
     if (loan.length !== length) loan.bytes = loan.#memory.subarray(0, length)
     loan.#isLent = true
     return loan
@@ -73,19 +86,19 @@ export class Loan {
     if (!isPooled(capacity)) return
     // Start afresh when full, or sizes that are no longer used would occupy the pool forever.
     if (spareBytes + capacity > SPARE_BYTES_MAX) {
-      spares.clear()
+      plainSpares.clear()
+      mappedSpares.clear()
       spareBytes = 0
     }
     spareBytes += capacity
-    const same = spares.get(capacity)
+    const same = this.#spares.get(capacity)
     if (same) same.push(this)
-    else spares.set(capacity, [this])
+    else this.#spares.set(capacity, [this])
   }
 }
 
-function allocate(capacity: number): Buffer {
-  if (capacity < MAPPED_BYTES) return Buffer.allocUnsafeSlow(capacity)
-  return Buffer.from(mappedBuffer(capacity))
+function allocate(capacity: number, isMapped: boolean): Buffer {
+  return isMapped ? Buffer.from(mappedBuffer(capacity)) : ownBuffer(capacity)
 }
 
 function isPooled(length: number): boolean {
@@ -107,9 +120,14 @@ const LOANS_MAX = 32
 
 /** The buffers of a stream decoder, whose results are valid until it settles the current chunk. */
 export class DecoderMemory {
+  readonly #contents: Contents
   #loans: Loan[] | null = null
   /** Whether a `settle` will follow. Requests that had to wait are decoded without one. */
   #isInChunk = false
+
+  constructor(contents: Contents = 'request') {
+    this.#contents = contents
+  }
 
   beginChunk(): void {
     this.#isInChunk = true
@@ -118,7 +136,7 @@ export class DecoderMemory {
   take(length: number): Buffer {
     const mayBorrow = this.#isInChunk && (this.#loans?.length ?? 0) < LOANS_MAX
     if (!mayBorrow || !isPooled(length)) return anyBuffer(length)
-    const loan = Loan.take(length)
+    const loan = Loan.take(length, this.#contents)
     this.#loans ??= []
     this.#loans.push(loan)
     return loan.bytes

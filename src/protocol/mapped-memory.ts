@@ -11,7 +11,8 @@ export const ALWAYS_MAPPED_BYTES = 32 * MIB
 
 /**
  * V8 maps a resizable buffer itself, so it can have any size. JavaScript accesses its elements five
- * times more slowly than those of other buffers; native copies are as fast.
+ * times more slowly than those of other buffers; native copies are as fast. A function that has
+ * accessed such a buffer stays slower for all other buffers, too.
  */
 export function mappedBuffer(length: number): ArrayBuffer {
   return new ArrayBuffer(length, { maxByteLength: length })

@@ -47,7 +47,7 @@ export class FrameDecoder {
   #end = 0
   /** Whether `#bytes` is the decoder's own buffer rather than the last chunk. */
   #isOwned = false
-  readonly #memory = new DecoderMemory()
+  readonly #memory = new DecoderMemory('batch')
   /** The length of the partial frame; 0 while unknown. */
   #frameBytes = 0
 

@@ -21,6 +21,13 @@ test('memory is lent again only after its release, which happens once', () => {
   expect(Loan.take(10_001).bytes.buffer === buffer).toBe(true)
 })
 
+test('a batch never gets the mapped memory of a long request', () => {
+  const request = Loan.take(2 ** 20, 'request')
+  expect(request.bytes.buffer).toHaveProperty('resizable', true)
+  request.release()
+  expect(Loan.take(2 ** 20).bytes.buffer).toHaveProperty('resizable', false)
+})
+
 test('the pool keeps a bounded amount of unused memory', () => {
   const take = () => Array.from({ length: 300 }, () => Loan.take(65_536))
   const loans = take()
