@@ -151,7 +151,8 @@ export class KeystoreFiles {
     const grownBytes = view.retainedBytes - Math.max(0, itemBytes - machine().items.bytes)
     // With the short segments of tests, small stores pause too.
     const baseBytes = Math.min(RETAINED_BYTES, segmentBytes / 4)
-    store.setPaused(grownBytes > Math.max(RETAINED_SHARE * itemBytes, baseBytes))
+    // The pause begins early, because the batch that is being written can add as much again.
+    store.setPaused(grownBytes > Math.max(RETAINED_SHARE * itemBytes - baseBytes, baseBytes))
   }
 
   /** Retries compaction if entries were retained for other servers. */

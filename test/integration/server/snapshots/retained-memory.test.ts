@@ -56,7 +56,7 @@ test.each(['every server', 'a follower'])('a slow snapshot at %s retains little'
   expect(outcomes.length === KEYS).toBe(who === 'a follower')
   for (const id of slow) {
     const { bytes, memory } = world.node(id).machine.items
-    expect(memory.retainedBytes).toBeGreaterThan(bytes / 8)
+    expect(memory.retainedBytes).toBeGreaterThan(bytes / 8 - SEGMENT_BYTES / 4)
     expect(memory.retainedBytes).toBeLessThan(bytes / 8 + SEGMENT_BYTES)
   }
   for (const release of releases) release()
