@@ -153,6 +153,16 @@ describe.each(['server', 'proxy'])('at the %s', (where) => {
     expect(await connect().ask(get(key), END)).toBe(reply)
   })
 
+  test('a read sees a noreply write behind a large page, while uploads stall', async () => {
+    const { cluster, connect } = await slowServer(where)
+    for (const key of keys('upload:', 5)) connect().send(`set ${key} 0 0 1000000\r\nv`)
+    await cluster.pass(10)
+    const writes = [set('session:page', 'v'.repeat(70_000)), set('session:1', 'v')]
+    connect().send(writes.map(noreply).join(''))
+    await cluster.pass(10)
+    expect(await connect().ask(get('session:1'), END)).toBe(hit('session:1', 'v'))
+  })
+
   test('only a confirmed read of its key waits for a noreply write, and for 2 s', async () => {
     const { cluster, connect, stall } = await slowServer(where)
     const reader = connect()

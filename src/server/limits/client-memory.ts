@@ -20,8 +20,6 @@ export const LITTLE_BYTES = 16 * 1024
 const REMAINDER_RATIO = 1 / 16
 /** The fraction that a connection may take if it holds nothing, and no connection is waiting. */
 const UNCONTESTED_RATIO = 1 / 4
-/** Beyond this fraction, deeper pipelines take more memory without making the log faster. */
-const BUSY_RATIO = 1 / 4
 /** After waiting this long, a connection may use any free memory, regardless of its share. */
 const STARVATION_MS = 5_000
 /** A connection that holds memory without progress for this long, while others wait, is closed. */
@@ -72,10 +70,6 @@ export class MemoryPool {
 
   get bytes(): number {
     return this.#bytes
-  }
-
-  get isBusy(): boolean {
-    return this.#bytes >= BUSY_RATIO * this.#limitBytes
   }
 
   get isFull(): boolean {

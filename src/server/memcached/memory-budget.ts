@@ -10,8 +10,6 @@ import type { Shared } from './shared.ts'
 /** The limit of unanswered requests. A batch of plain sets may exceed it. */
 const IN_FLIGHT_MAX = 1_024
 const IN_FLIGHT_BYTES_MAX = 8 * MIB
-/** The same while the requests of all connections keep the log busy. */
-const BUSY_IN_FLIGHT_BYTES_MAX = 64 * 1024
 /** The limit of unsent replies together with the memory reserved for pinned reads. */
 const PINNED_BYTES_MAX = 2 * MIB
 
@@ -68,10 +66,9 @@ export class MemoryBudget {
   hasRoomForRequest(): boolean {
     const queue = this.#queue
     const requestBytes = queue.requestBytes()
-    const bytesMax = this.#requests.pool.isBusy ? BUSY_IN_FLIGHT_BYTES_MAX : IN_FLIGHT_BYTES_MAX
     return (
       queue.count < IN_FLIGHT_MAX &&
-      queue.bytes < bytesMax &&
+      queue.bytes < IN_FLIGHT_BYTES_MAX &&
       (requestBytes <= LITTLE_BYTES || this.#requests.mayHold(requestBytes)) &&
       queue.hasRoom() &&
       (queue.unsentBytes() <= LITTLE_BYTES || this.hasRoomForReply(0))
