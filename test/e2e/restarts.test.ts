@@ -140,25 +140,6 @@ describe.each(['serve', 'proxy'])('raftcached %s with inherited sockets', (comma
   })
 })
 
-// The server drains for at most 2 s, so this test needs a core.
-test('SIGTERM executes the requests that wait in sockets and in the backlog', async () => {
-  await served.start()
-  await ask(served.port, 'set count 0 0 1\r\n0\r\n')
-  process.kill(served.pid, 'SIGSTOP')
-  const counts = [20_000, ...Array(30).fill(10)]
-  for (const count of counts) {
-    const socket = net.connect(served.port, '127.0.0.1').on('error', () => {})
-    onTestFinished(() => void socket.destroy())
-    socket.write('incr count 1 noreply\r\n'.repeat(count))
-    await once(socket, 'connect')
-  }
-  const stopped = served.kill('SIGTERM')
-  process.kill(served.pid, 'SIGCONT')
-  await stopped
-  await served.start()
-  expect(await ask(served.port, 'incr count 0\r\n')).toBe('20300\r\n')
-})
-
 test('raftcached serve answers the first connection that it accepts', async () => {
   for (let start = 0; start < 3; start++) {
     const started = served.start()

@@ -1,6 +1,7 @@
 /** `raftcached serve`, as real processes. */
 
 import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
 import {
   chmodSync,
   cpSync,
@@ -11,6 +12,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
+import net from 'node:net'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { isOnlyStandalone } from '../../bin/lib/standalone.ts'
@@ -114,6 +116,24 @@ test('-b sets the backlog', async () => {
 test('a refused flag gets its reason, and no help text', async () => {
   const { stderr } = await tryCli('store', served.args('-S'))
   expect(stderr).toMatch(/^error: option '-S, --enable-sasl' is not supported: .*\n.*--help.*\n$/)
+})
+
+test('SIGTERM executes the requests that wait in sockets and in the backlog', async () => {
+  await served.start()
+  await set('count', '0')
+  process.kill(served.pid, 'SIGSTOP')
+  const counts = [20_000, ...Array(30).fill(10)]
+  for (const count of counts) {
+    const socket = net.connect(served.port, '127.0.0.1').on('error', () => {})
+    onTestFinished(() => void socket.destroy())
+    socket.write('incr count 1 noreply\r\n'.repeat(count))
+    await once(socket, 'connect')
+  }
+  const stopped = served.kill('SIGTERM')
+  process.kill(served.pid, 'SIGCONT')
+  await stopped
+  await served.start()
+  expect(await get('count')).toBe('20300')
 })
 
 test('a member that serves HTTP only on another address advertises no HTTP port', async () => {
