@@ -96,7 +96,7 @@ function layOut(installation: string, root: string): void {
 
 function changelog(): string {
   const date = new Date().toUTCString().replace('GMT', '+0000')
-  const entry = '  * See /usr/share/doc/raftcached/docs/guides/upgrade.md.'
+  const entry = '  * See /usr/share/doc/raftcached/CHANGELOG.md.'
   return `raftcached (${VERSION}) stable; urgency=medium\n\n${entry}\n\n -- ${MAINTAINER}  ${date}\n`
 }
 

@@ -221,7 +221,7 @@ function machines({ canInvite }: SingleServer): ViewTopic {
       'to add two more, run this on its machine; add',
       { literal: '--cluster FILE' },
       'and',
-      { literal: '--server' },
+      { literal: '--server HOST:PORT' },
       'if you started the server yourself',
     ),
     command: 'sudo raftcached invite',

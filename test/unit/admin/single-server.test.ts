@@ -90,7 +90,7 @@ evictions    7 so far, including 1 kept item
 version      0.4.0 on Node.js 24.1.0, up 5min
 machines     one, so there is no failover
              to add two more, run this on its machine; add "--cluster FILE" and
-             "--server" if you started the server yourself
+             "--server HOST:PORT" if you started the server yourself
                sudo raftcached invite
 `)
   expect(drawScreen(overviewOf(from), { ...PLAIN, columns: 40 })).not.toMatch(/.{41}/)
