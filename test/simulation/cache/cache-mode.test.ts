@@ -370,7 +370,10 @@ test('a follower reads a fill that a renewed lease has confirmed ahead of an old
   const earlier = [...receive.mock.calls]
   for (const each of cluster.hosts) each.syncDelayMs = [400, 400]
   first.send(set('first', 'v'))
-  await cluster.pass(20)
+  await cluster.pass(5)
+  // A durable write ends the hold, so that the two fills are committed separately.
+  cluster.connect(leader).send(set('session:other', 'v'))
+  await cluster.pass(15)
   second.send(set('second', 'v'))
   await cluster.pass(20)
   const later = receive.mock.calls.slice(earlier.length)
@@ -382,6 +385,9 @@ test('a follower reads a fill that a renewed lease has confirmed ahead of an old
   await cluster.world.runFor(300, () => first.replies !== '')
   expect(first.replies).toBe('STORED\r\n')
   reader.send('get second\r\n')
+  await cluster.world.runFor(1_000, () => replica.fills.indexOf('first') === 0)
+  expect(replica.fills.indexOf('second')).toBeGreaterThan(0)
+  reader.send('get second\r\n')
   await cluster.pass(1_500)
-  expect(reader.replies).toBe('VALUE second 0 1\r\nv\r\nEND\r\n')
+  expect(reader.replies).toBe('VALUE second 0 1\r\nv\r\nEND\r\n'.repeat(2))
 })

@@ -1,10 +1,12 @@
 /** Clients of the proxy that take more than their share, and a second cluster within its reach. */
 import type { Io, Stream } from '../../../../src/io/io.ts'
+import { WINDOW_BYTES } from '../../../../src/proxy/window.ts'
 import { BalancerProcess, CLIENT_PORT, ServerProcess } from '../clusters/processes.ts'
 import { SETTINGS, type SmallCluster } from '../clusters/small-cluster.ts'
 import { Host } from '../environment/host.ts'
 
 const LARGE_BYTES = 200_000
+const STORE_LARGE = `set large 0 0 ${LARGE_BYTES}\r\n${'x'.repeat(LARGE_BYTES)}\r\n`
 
 export class Neighbours {
   readonly #cluster: SmallCluster
@@ -25,15 +27,21 @@ export class Neighbours {
     }
   }
 
+  /** Each client stores a large value. Together they exceed the proxy's window. */
+  upload(): void {
+    for (let bytes = 0; bytes <= WINDOW_BYTES; bytes += LARGE_BYTES) {
+      this.#connect(this.#cluster.world.between(2_000, 8_000)).write(STORE_LARGE)
+    }
+  }
+
   /** Each client asks for a large value many times, and reads no reply. */
   stall(clientCount: number, readCount: number): void {
     const { world } = this.#cluster
-    const store = `set large 0 0 ${LARGE_BYTES}\r\n${'x'.repeat(LARGE_BYTES)}\r\n`
     const read = world.pick(['get large\r\n', 'mg large v\r\n', 'get large large large\r\n'])
     for (let client = 0; client < clientCount; client++) {
       const stream = this.#connect(world.between(6_000, 20_000))
       stream.pause()
-      stream.write((client === 0 ? store : 'mn\r\n') + read.repeat(readCount))
+      stream.write((client === 0 ? STORE_LARGE : 'mn\r\n') + read.repeat(readCount))
     }
   }
 

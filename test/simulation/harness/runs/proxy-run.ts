@@ -183,6 +183,10 @@ export class ProxyRun {
     const isHealthy = (key: string) => this.#health.isHealthySince(key, cluster.world.nowMs - 100)
     await this.#until('healthy shards', () => POLITE_KEYS.every(isHealthy))
     this.#drawNeighbours(0.7)
+    if (cluster.world.chance(0.3)) {
+      this.#count('greedy clients')
+      this.#neighbours.upload()
+    }
     await cluster.pass(HEALTHY_MS)
   }
 
