@@ -113,10 +113,7 @@ export class VolatileRun {
     const recorder = new Recorder(world, history, 'restart')
     const pages = new Set(history.map(({ key }) => key).filter((key) => key.startsWith('page:')))
     const flushes = isVolatile ? [...pages].map((key) => recorder.begin(key, FLUSH)) : []
-    await restart(
-      { except: EXCEPT, keep, isVolatile },
-      world.pick(CRASH_POLICIES),
-    )
+    await restart({ except: EXCEPT, keep, isVolatile }, world.pick(CRASH_POLICIES))
     for (const flush of flushes) recorder.end(flush, { status: 'OK' })
     this.#isVolatile = isVolatile
   }
