@@ -5,6 +5,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { constants, setPriority } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
 import { PLANTED_BUGS } from '../simulation/harness/planted-bugs/bugs.ts'
@@ -17,6 +18,8 @@ interface Step {
   /** The arguments of `node`. */
   readonly args: readonly string[]
   readonly env?: Readonly<Record<string, string>>
+  /** Whether the step gets only the CPU time that the other steps of its stage leave. */
+  readonly isBackground?: boolean
 }
 
 const TORTURE_SECONDS = '20'
@@ -67,10 +70,13 @@ function stagesOfPart(): Step[][] {
     args: [vitest, 'run', `--shard=${shard}`],
     env: { ...env, PARTS: `${partCount}`, WITHOUT_GUEST: '1' },
   }
+  // With less than a whole core, the emulated server misses its request timeout.
+  const plantedBugs = {
+    ...compiled('planted bugs', 'simulation/harness', '--trust-scenarios', '--bug', ...bugs),
+    isBackground: true,
+  }
   const last = [
-    ...(bugs.length > 0
-      ? [compiled('planted bugs', 'simulation/harness', '--trust-scenarios', '--bug', ...bugs)]
-      : []),
+    ...(bugs.length > 0 ? [plantedBugs] : []),
     ...(part === partCount ? [{ name: 'the guest', args: [vitest, 'run', GUEST_FILE], env }] : []),
   ]
   const stages = [[tests], ...programs.filter(isInPart).map((step) => [step]), last]
@@ -78,12 +84,13 @@ function stagesOfPart(): Step[][] {
 }
 
 /** @returns whether the step passed. Exits if a signal interrupts it. */
-async function run({ args, env }: Step): Promise<boolean> {
+async function run({ args, env, isBackground }: Step): Promise<boolean> {
   const child = spawn(process.execPath, args, {
     cwd: ROOT,
     stdio: 'inherit',
     env: { ...process.env, ...env },
   })
+  if (isBackground && child.pid) setPriority(child.pid, constants.priority.PRIORITY_LOW)
   let isInterrupted = false
   // The terminal sends SIGINT to the child as well, and a second signal would cut its cleanup short.
   const interrupt = (signal: NodeJS.Signals): void => {
