@@ -43,6 +43,8 @@ export interface DeepPipelinesOptions {
 interface Write {
   readonly key: string
   outcome: 'answered' | 'refused' | 'unknown'
+  /** The CAS unique in the first reply that had any for this write's value. */
+  unique?: string
 }
 
 interface Read {
@@ -268,6 +270,14 @@ export class DeepPipelines {
     return this.#options.isSharded ? key : key.slice(0, key.indexOf('.'))
   }
 
+  #checkUnique(number: number, unique: string): void {
+    const write = this.#writes[number]
+    if (!write) return
+    write.unique ??= unique
+    if (write.unique === unique) return
+    this.#surprises.push(`write ${number} has the CAS uniques ${write.unique} and ${unique}`)
+  }
+
   #take(client: Client, connection: Connection, answer: Answer): void {
     const { nowMs } = this.#world
     const request = connection.requests.shift()
@@ -282,6 +292,7 @@ export class DeepPipelines {
     for (const [at, { key, operation, reply }] of entries.entries()) {
       const sequence = this.#sequenceOf(key)
       const number = floors ? Number(reply?.value ?? 0) : request.number
+      if (reply?.unique) this.#checkUnique(number, reply.unique)
       if (floors) {
         const { host } = connection.stream.remote
         const what = `${client.name}'s ${operation.kind} ${key} at ${host} (${nowMs.toFixed(1)} ms)`
