@@ -20,7 +20,12 @@ import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protoc
 import type { WriteOutcome } from '../server/peers/peer-outcomes.ts'
 import type { Items } from '../server/requests/read-view.ts'
 import { waiterOf } from '../server/requests/writes.ts'
-import { type ClientStore, itemsNow, whenReadable } from '../server/service/client-store.ts'
+import {
+  type ClientStore,
+  itemsNow,
+  whenReadable,
+  writeInTurn,
+} from '../server/service/client-store.ts'
 import { errorOf } from '../server/service/outcome-lines.ts'
 import type { Headers, HttpCall } from './call.ts'
 import {
@@ -333,7 +338,7 @@ class Keys {
 
 /** Removes the old value of an evictable key whose new value is refused; see refused-sets.ts. */
 export function removeOldValue(store: ClientStore, call: HttpCall, done: () => void): void {
-  store.write(refusedSet(call.parameter, 'too_large'), waiterOf(call.client, done))
+  writeInTurn(store, refusedSet(call.parameter, 'too_large'), waiterOf(call.client, done))
 }
 
 function answerApplied(call: HttpCall, line: string, tag: string, condition: Precondition): void {
@@ -375,7 +380,7 @@ export function writeKey(
     if (error) onError(error)
     else if (outcome.kind === 'applied') onReply(outcome)
   }
-  store.write(command, {
+  writeInTurn(store, command, {
     ...waiterOf(call.client, done),
     mayBeProvisional: true,
     mayBeUnlogged: true,

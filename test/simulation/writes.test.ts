@@ -1,5 +1,7 @@
 /** Writes at a follower, deferred writes, `noreply` writes, and the writes of a closed connection. */
 import { describe, expect, test } from 'vitest'
+import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
+import { writeInTurn } from '../../src/server/service/client-store.ts'
 import { CRASH_POLICIES, type CrashPolicy } from '../support/io/memory-disk.ts'
 import { followerOf, keys, leaderOf, started } from './harness/clusters/cache-mode.ts'
 import { startVolatile } from './harness/clusters/volatile-server.ts'
@@ -117,6 +119,46 @@ describe('at a follower', () => {
     await cluster.pass(10)
     expect(await client.ask(get('session:1'), END)).toBe(hit('session:1', 'bob'))
   })
+})
+
+test.each([
+  ['a set', set('session:2', 'bob')],
+  ['a meta set', 'ms session:2 3\r\nbob\r\n'],
+])('%s stays behind a noreply delete while the leader changes', async (_, request) => {
+  const { scenario, cluster, leader } = await slowCluster()
+  for (const host of cluster.hosts) host.syncDelayMs = [1, 1]
+  const [deleter, writer] = [scenario.connect(leader), scenario.connect(leader)]
+  await Promise.all([deleter.ask('mn\r\n'), writer.ask('mn\r\n')])
+  // The followers receive the set, but the leader gets no confirmation for the delete.
+  for (const { host } of cluster.servers)
+    cluster.network.cuts.add(`${host.name}>${leader.host.name}`)
+  deleter.send('delete session:2 noreply\r\n')
+  await cluster.pass(5)
+  writer.send(request)
+  await cluster.pass(20)
+  for (const { host } of cluster.servers)
+    cluster.network.cuts.add(`${leader.host.name}>${host.name}`)
+  await cluster.world.runFor(4_000, () => cluster.leader !== null && cluster.leader !== leader)
+  await cluster.pass(100)
+  cluster.network.cuts.clear()
+  expect(await writer.reply()).toMatch(/^(STORED|HD)/)
+  await cluster.pass(1_000)
+  expect(await writer.ask(get('session:2'), END)).toBe(hit('session:2', 'bob'))
+})
+
+test('a stopping follower completes the writes of a connection that was reset', async () => {
+  const { scenario, cluster, leader, follower, client } = await slowCluster()
+  const other = cluster.servers.find((each) => each !== leader && each !== follower)
+  if (!other) throw new Error('the cluster has only one follower')
+  // Its first write waits for its session to open.
+  const deleter = scenario.connect(other)
+  deleter.send('delete session:1\r\n')
+  await cluster.pass(10)
+  deleter.stream.destroy()
+  await cluster.pass(10)
+  other.stopCleanly(10)
+  await cluster.pass(3_000)
+  expect(await client.ask(get('session:1'), END)).toBe(END)
 })
 
 describe.each(['server', 'proxy'])('at the %s', (where) => {
@@ -267,11 +309,26 @@ test("the library's sessions share their syncs although pages lie between them",
   expect(await hitCount(names)).toBe(names.length)
 })
 
-test.each(['delete page', 'flush_all'])('%s removes a deferred noreply set', async (request) => {
-  const { cluster, connect, hitCount } = await slowServer()
+describe.each([SYNC_MS, LAPSE_MS + 1_000])('with syncs of %i ms', (syncMs) => {
+  test.each(['delete page', 'flush_all'])('%s removes a deferred noreply set', async (request) => {
+    const { cluster, server, connect, hitCount } = await slowServer()
+    server.host.syncDelayMs = [syncMs, syncMs]
+    connect().send(noreply(set('session:1', 'v')) + noreply(set('page', 'old')))
+    await cluster.pass(10)
+    await connect().ask(`${request}\r\n`)
+    await cluster.pass(3 * syncMs)
+    expect(await hitCount(['page'])).toBe(0)
+  })
+})
+
+test('a delete over HTTP removes a deferred noreply set', async () => {
+  const { cluster, server, connect, hitCount } = await slowServer()
   connect().send(noreply(set('session:1', 'v')) + noreply(set('page', 'old')))
   await cluster.pass(10)
-  await connect().ask(`${request}\r\n`)
-  await cluster.pass(3 * SYNC_MS)
+  const outcome = new Promise((done) => {
+    const waiter = waiterOf(new ClientState(), done)
+    if (server.server) writeInTurn(server.server.gateway, Buffer.from('delete page\r\n'), waiter)
+  })
+  expect(await within(cluster, 3 * SYNC_MS, outcome)).toMatchObject({ reply: 'DELETED' })
   expect(await hitCount(['page'])).toBe(0)
 })

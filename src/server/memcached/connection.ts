@@ -167,6 +167,7 @@ export class Connection extends ClientSocket implements Context {
     this.#backup?.closed()
     this.#relayed?.close()
     this.#watches?.close()
+    if (this.writes.inFlightCount > 0) this.shared.closedWriters.add(this)
     this.release()
   }
 
@@ -399,7 +400,7 @@ export class Connection extends ClientSocket implements Context {
     // Another connection's write of the key may be deferred.
     const keys = hasKey(plain, 0) ? [parseCommand(plain).key] : []
     const awaitsAll = hasVerb(plain, 'flush_all') && volatileCache.isAnyDeferred
-    if (noreplyWrites.delays(awaitsAll ? null : keys, this, this.#arrivedMs, this.retry))
+    if (noreplyWrites.delays('write', awaitsAll ? null : keys, this, this.#arrivedMs, this.retry))
       return true
     if (this.writes.inFlightCount === 0) return this.#isAnyReadWaiting()
     return !volatileCache.mayDefer(command, this.client)
@@ -697,6 +698,8 @@ export class Connection extends ClientSocket implements Context {
     if (unanswered) this.store.noreplyWrites.end(unanswered)
     slot.unanswered = null
     this.writes.end(number)
+    if (this.replies.isClosed && this.writes.inFlightCount === 0)
+      this.shared.closedWriters.delete(this)
     if (outcome.kind !== 'applied') this.deadlines.noteFailure()
     this.replies.scheduleFlush()
     this.#reads?.writeEnded(number, outcome)

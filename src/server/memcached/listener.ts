@@ -191,10 +191,15 @@ export class ClientListener {
 
   /** Closes each connection once its requests are answered. Resolves within `timeoutMs`. */
   drain(timeoutMs = DRAIN_MS): Promise<void> {
+    const { clock, timers } = this.#options.io
+    const endMs = clock.monotonicMs() + timeoutMs
     return new Promise((resolve) => {
-      const late = this.#options.io.timers.after(timeoutMs, resolve)
+      const late = timers.after(timeoutMs, resolve)
       const drained = [...this.#connections].map((connection) => connection.drain())
-      void Promise.all(drained).then(() => {
+      void Promise.all(drained).then(async () => {
+        while (this.#shared.closedWriters.size > 0 && clock.monotonicMs() < endMs) {
+          await sleep(timers, LINGER_POLL_MS)
+        }
         late.cancel()
         resolve()
       })

@@ -17,6 +17,8 @@ export class Shared {
   readonly received: MemoryPool
   /** Up to this size of `replies`, a client that has read all its replies gets another one. */
   readonly promptReplyBytes: number
+  /** The closed connections that have writes in flight. A shutdown waits for those too. */
+  readonly closedWriters = new Set<object>()
   readonly #timers: Timers
   readonly #parts: (() => void)[] = []
 

@@ -9,7 +9,7 @@ import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ReadView } from '../requests/read-view.ts'
 import type { Reader } from '../requests/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
-import type { NoreplyWrite } from '../service/noreply-writes.ts'
+import { isUnanswered, type NoreplyWrite } from '../service/noreply-writes.ts'
 import type { WriteKind } from '../service/stats.ts'
 import type { Fragment } from './reply-buffer.ts'
 import type { WriteOrder } from './write-order.ts'
@@ -79,6 +79,10 @@ export class WriteSlot extends Slot implements Waiter {
     this.noreply = noreply
     this.meta = meta
     this.packet = packet
+  }
+
+  get isUnanswered(): boolean {
+    return isUnanswered(this)
   }
 
   beforeApply(): void {

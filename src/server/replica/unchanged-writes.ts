@@ -10,7 +10,13 @@
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hashOfCommand, hasKey } from '../../protocol/commands/command-shard.ts'
-import { type Command, parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
+import {
+  type Command,
+  commandsIn,
+  parseCommand,
+  protocolFor,
+} from '../../protocol/commands/commands.ts'
+import { isFlushRange } from '../../protocol/commands/flush-lines.ts'
 import { refusalIn } from '../../protocol/commands/refused-sets.ts'
 import {
   isOnceAt,
@@ -50,7 +56,7 @@ export interface UnchangedWritesOptions {
 
 export class UnchangedWrites {
   readonly #options: UnchangedWritesOptions
-  /** By key hash, the writes that wait for a follower's second evaluation. */
+  /** By key hash, the waiting writes for which `isGuess` holds. */
   readonly #guesses = new Map<number | null, Set<UnchangedWrite>>()
 
   constructor(options: UnchangedWritesOptions) {
@@ -82,7 +88,7 @@ export class UnchangedWrites {
     const write = { command: Buffer.from(bytes), waiter, reply, term, nowMs }
     client.unchanged ??= []
     client.unchanged.push(write)
-    if (term === null) {
+    if (isGuess(write)) {
       const hash = hashOfCommand(bytes)
       this.#guesses.set(hash, (this.#guesses.get(hash) ?? new Set<UnchangedWrite>()).add(write))
     }
@@ -113,15 +119,25 @@ export class UnchangedWrites {
   }
 
   /**
-   * Call it before a write is logged. It would make the waiting writes of its key fail their second
-   * evaluation, and follow it: an earlier `delete` with `noreply` would then remove its value.
+   * Call it before a write is logged. The waiting writes of its key could otherwise be logged after
+   * it: an earlier `delete` with `noreply` would then remove its value.
    */
   logGuessesBefore(command: Buffer): void {
     if (this.#guesses.size === 0) return
-    for (const write of this.#guesses.get(hashOfCommand(withoutNumber(command))) ?? []) {
-      const { client } = write.waiter
-      if (client.unchanged?.includes(write)) this.logAll(client)
+    const plain = withoutNumber(command)
+    const isFlush = hasVerb(plain, 'flush_all') || isFlushRange(plain)
+    for (const hash of isFlush ? this.#guesses.keys() : [hashOfCommand(plain)]) {
+      for (const write of this.#guesses.get(hash) ?? []) {
+        const { client } = write.waiter
+        if (client.unchanged?.includes(write)) this.logAll(client)
+      }
     }
+  }
+
+  /** Like `logGuessesBefore`, for a batch of plain sets. */
+  logGuessesBeforeSets(commands: Buffer): void {
+    if (this.#guesses.size === 0) return
+    for (const command of commandsIn(commands)) this.logGuessesBefore(command)
   }
 
   #forgetGuess(write: UnchangedWrite): void {
@@ -186,7 +202,7 @@ export class UnchangedWrites {
     const { parts, forwarder } = this.#options
     const { client } = write.waiter
     const { unchanged } = client
-    if (write.term === null) this.#forgetGuess(write)
+    if (isGuess(write)) this.#forgetGuess(write)
     if (!unchanged?.includes(write)) return
     if (failure !== null && failure !== WHY_OBSOLETE) {
       for (const { waiter } of takeAll(client)) {
@@ -213,6 +229,14 @@ export class UnchangedWrites {
     if (term !== null || raft.role === 'leader') return raft.role === 'leader' && raft.term === term
     return this.#evaluate(command, null, false, waiter.client) === reply
   }
+}
+
+/**
+ * Whether later writes of its key must not overtake it. A leader's evaluation fails only if the leader
+ * changes, and a client that waits for the reply cannot tell the order.
+ */
+function isGuess({ term, waiter }: UnchangedWrite): boolean {
+  return term === null || waiter.isUnanswered === true
 }
 
 function takeAll(client: ClientState): readonly UnchangedWrite[] {

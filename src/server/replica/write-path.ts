@@ -123,7 +123,8 @@ export class WritePath {
   }
 
   #proposeSets(commands: Buffer, waiter: Waiter): boolean {
-    const { proposer, fills, forwarder, batching } = this.#options
+    const { proposer, fills, forwarder, batching, unchangedWrites } = this.#options
+    unchangedWrites.logGuessesBeforeSets(commands)
     const fill = fills.recognize(commands, waiter)
     const id = proposer.proposeSets(commands, waiter.count, fill !== null)
     if (id === null) return false

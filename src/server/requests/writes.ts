@@ -64,6 +64,8 @@ export interface Waiter {
   readonly mayBeProvisional?: boolean
   /** Whether it may be answered like a read if it changes nothing. It follows no logged write. */
   readonly mayBeUnlogged?: boolean
+  /** Whether its client does not wait for a reply, and so takes it for done. */
+  readonly isUnanswered?: boolean
   /** Whether its connection has other writes in flight. It must then have `defer`. */
   readonly followsWrites?: boolean
   /** Must call `apply` as soon as those writes have ended, before any later write is applied. */

@@ -1,6 +1,6 @@
 /** The data path of a server, as memcached and HTTP clients use it. See `ClientGateway`. */
 
-import type { Options } from '../../protocol/commands/commands.ts'
+import { type Options, parseCommand } from '../../protocol/commands/commands.ts'
 import type { GetResult } from '../keystore/changing-get.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
@@ -85,7 +85,15 @@ export function whenReadable(
     else done(result)
   }
   const confirm = (): void => store.barrier(readerOf(confirmed, pace, () => [key]))
-  store.noreplyWrites.whenClear(key, pace, confirm)
+  store.noreplyWrites.whenClear('read', key, pace, confirm)
+}
+
+/** Writes a key for a client that has no other request in flight. */
+export function writeInTurn(store: ClientStore, command: Buffer, waiter: Waiter): void {
+  if (!store.volatileCache?.isAnyDeferred) return store.write(command, waiter)
+  const kept = Buffer.from(command)
+  const write = (): void => store.write(kept, waiter)
+  store.noreplyWrites.whenClear('write', parseCommand(kept).key, waiter.client, write)
 }
 
 /** The items in which to look up the key at once; null if the read needs a barrier. */

@@ -1,6 +1,7 @@
 /**
  * The writes in flight whose clients do not wait for a reply. memcached would have applied them by now,
- * so a later read of the same key on another connection waits for them before it starts.
+ * so a later read of the same key on another connection waits for them before it starts. So does a
+ * later write to a volatile cache, which no log puts in order.
  */
 
 import type { Io, Timer } from '../../io/io.ts'
@@ -13,12 +14,16 @@ const WAIT_MS_MAX = 2_000
 /** Stands for the key of a flush. */
 const ALL_KEYS = -1
 
+type RequestKind = 'read' | 'write'
+
 export interface NoreplyWrite {
   readonly hashes: readonly number[]
   readonly connection: object
   readonly arrivedMs: number
-  /** null until a read waits. */
-  waiting: { readonly reads: Set<() => void>; readonly timer: Timer } | null
+  /** The requests to retry; null while none waits. */
+  waiting: Set<() => void> | null
+  /** Retries them when reads stop waiting. */
+  timer: Timer | null
 }
 
 export class NoreplyWrites {
@@ -36,7 +41,7 @@ export class NoreplyWrites {
   /** @param commands Canonical commands that end together. */
   begin(commands: readonly Buffer[], connection: object, arrivedMs: number): NoreplyWrite {
     const hashes = commands.map((command) => hashOfCommand(command) ?? ALL_KEYS)
-    const write = { hashes, connection, arrivedMs, waiting: null }
+    const write = { hashes, connection, arrivedMs, waiting: null, timer: null }
     for (const hash of hashes) {
       const writes = this.#byHash.get(hash)
       if (writes) writes.push(write)
@@ -54,10 +59,13 @@ export class NoreplyWrites {
       if (writes?.length === 1) this.#byHash.delete(hash)
       else writes?.splice(at, 1)
     }
-    if (!write.waiting) return
-    write.waiting.timer.cancel()
-    for (const retry of write.waiting.reads) this.#io.timers.soon(retry)
-    write.waiting = null
+    this.#wake(write)
+  }
+
+  #wake(write: NoreplyWrite): void {
+    write.timer?.cancel()
+    for (const retry of write.waiting ?? []) this.#io.timers.soon(retry)
+    write.timer = write.waiting = null
   }
 
   /**
@@ -65,23 +73,25 @@ export class NoreplyWrites {
    * @param keys null if they are not all known.
    */
   delays(
+    kind: RequestKind,
     keys: readonly string[] | null,
     connection: object,
     arrivedMs: number,
     retry: () => void,
   ): boolean {
     const { clock, timers } = this.#io
-    const oldestMs = clock.monotonicMs() - WAIT_MS_MAX
+    // A write that went ahead would be undone. The request timeout bounds its wait.
+    const oldestMs = kind === 'read' ? clock.monotonicMs() - WAIT_MS_MAX : Number.NEGATIVE_INFINITY
     const isAwaited = (write: NoreplyWrite): boolean =>
       write.connection !== connection && write.arrivedMs <= arrivedMs && write.arrivedMs > oldestMs
     for (const hash of keys ? [ALL_KEYS, ...keys.map((key) => hashOf(key))] : this.#byHash.keys()) {
       const write = this.#byHash.get(hash)?.findLast(isAwaited)
       if (!write) continue
-      write.waiting ??= {
-        reads: new Set(),
-        timer: timers.after(Math.ceil(write.arrivedMs - oldestMs), () => this.end(write)),
+      write.waiting ??= new Set()
+      write.waiting.add(retry)
+      if (kind === 'read') {
+        write.timer ??= timers.after(Math.ceil(write.arrivedMs - oldestMs), () => this.#wake(write))
       }
-      write.waiting.reads.add(retry)
       return true
     }
     return false
@@ -91,15 +101,16 @@ export class NoreplyWrites {
   delaysRead(request: Request, connection: object, arrivedMs: number, retry: () => void): boolean {
     if (this.isEmpty || request.kind === 'getLocal' || request.kind === 'metaDebug') return false
     const keys = keysToRead(request)
+    if (keys.length === 0) return false
     const isPartial = request.kind === 'get' && request.more
-    return keys.length > 0 && this.delays(isPartial ? null : keys, connection, arrivedMs, retry)
+    return this.delays('read', isPartial ? null : keys, connection, arrivedMs, retry)
   }
 
-  /** Calls back once a read of this key, which arrives now, may start. */
-  whenClear(key: string, connection: object, start: () => void): void {
+  /** Calls back once a request for this key, which arrives now, may start. */
+  whenClear(kind: RequestKind, key: string, connection: object, start: () => void): void {
     const arrivedMs = this.#io.clock.monotonicMs()
     const retry = (): void => {
-      if (!this.delays([key], connection, arrivedMs, retry)) start()
+      if (!this.delays(kind, [key], connection, arrivedMs, retry)) start()
     }
     retry()
   }
@@ -110,6 +121,10 @@ export function isUnanswered({
   noreply,
   meta,
   packet,
-}: Omit<Extract<Request, { kind: 'write' }>, 'kind'>): boolean {
+}: {
+  readonly noreply: boolean
+  readonly meta?: { readonly isQuiet?: boolean } | undefined
+  readonly packet?: { readonly isQuiet?: boolean } | undefined
+}): boolean {
   return noreply || meta?.isQuiet === true || packet?.isQuiet === true
 }

@@ -3,7 +3,7 @@
  * evicted, so the result is known even if the client asks for no replies, or leaves before them.
  */
 import { fail } from '../checks/invariants.ts'
-import type { Process } from '../clusters/processes.ts'
+import type { Process, ServerProcess } from '../clusters/processes.ts'
 import type { Scenario, TimedClient } from '../clusters/with-proxy.ts'
 import { type Operation, predict } from '../linearizability/model.ts'
 import { requestOf } from './traffic.ts'
@@ -44,6 +44,55 @@ export class SoleWriter {
     }
     writer.stream.destroy()
     reader.stream.destroy()
+  }
+
+  /**
+   * An acknowledged write stays ahead of the noreply writes that arrived before it, during a fault.
+   * @param earlier Returns those writes.
+   */
+  async checkOrder(
+    target: Process,
+    prefix: string,
+    earlier: (key: string) => string,
+    fault: { begin(): void; end(): Promise<void> },
+  ): Promise<void> {
+    const { cluster, connect } = this.#scenario
+    const { world } = cluster
+    const key = `${prefix}own${this.#count++}`
+    const [first, second] = [connect(target), connect(target)]
+    await Promise.all([first.ask('mn\r\n'), second.ask('mn\r\n')])
+    fault.begin()
+    first.send(earlier(key))
+    await world.runFor(2_000, () => first.stream.bufferedBytes === 0)
+    await world.runFor(world.between(5, 50))
+    second.send(this.#apply(key, { kind: 'set', value: 'later' }))
+    await fault.end()
+    if ((await second.reply()) === 'STORED\r\n') {
+      await world.runFor(1_000)
+      const reply = await second.ask(`mg ${key} v\r\nmn\r\n`, 'MN\r\n')
+      if (!/^(VA 5\r\nlater|SERVER_ERROR)/.test(reply))
+        fail('no noreply write undoes a later write', JSON.stringify({ key, reply }))
+    }
+    first.stream.destroy()
+    second.stream.destroy()
+  }
+
+  /** A write takes effect although its client leaves, and its server then stops. */
+  async checkShutdown(target: ServerProcess, other: ServerProcess): Promise<void> {
+    const { cluster, connect } = this.#scenario
+    const { world } = cluster
+    const key = `session:own${this.#count++}`
+    const writer = connect(target)
+    if ((await writer.ask(`get ${key}\r\n`)) !== 'END\r\n') return
+    writer.send(this.#apply(key, { kind: 'set', value: 'last' }))
+    await world.runFor(2_000, () => writer.stream.bufferedBytes === 0)
+    await world.runFor(world.between(5, 10))
+    writer.stream.destroy()
+    await world.runFor(world.between(0, 10))
+    target.stopCleanly(50)
+    await world.runFor(2_000)
+    const reply = await connect(other).ask(`mg ${key} v\r\nmn\r\n`, 'MN\r\n')
+    if (reply.startsWith('EN')) fail('received writes take effect (shutdown)', key)
   }
 
   async #send(writer: TimedClient, style: Style, keys: readonly string[]): Promise<string> {

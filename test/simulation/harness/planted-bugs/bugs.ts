@@ -445,6 +445,21 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['proxy/connection.js', 'if (isUnanswered(request))', 'if (false)']],
   },
   {
+    name: 'noreply-undoes-write',
+    what: 'a write to a volatile cache stops waiting for a deferred noreply write after 2 s',
+    edits: [['server/memcached/connection.js', "delays('write',", "delays('read',"]],
+  },
+  {
+    name: 'unchanged-logged-late',
+    what: "after a leader change, a noreply delete is logged after another connection's later set",
+    edits: [['server/replica/unchanged-writes.js', 'waiter.isUnanswered === true', 'false']],
+  },
+  {
+    name: 'follower-stop-drops-writes',
+    what: 'a shutdown does not wait for the writes of a closed connection',
+    edits: [['server/memcached/listener.js', 'this.#shared.closedWriters.size > 0', 'false']],
+  },
+  {
     name: 'closed-drops-writes',
     what: 'a connection that closes drops the writes that it has received',
     edits: [['server/memcached/client-socket.js', 'isOver || !isInputLeft', 'true']],

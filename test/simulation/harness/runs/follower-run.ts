@@ -103,6 +103,39 @@ export class FollowerRun {
     await world.runFor(3_000)
     await waitUntil(world, () => whyDifferent(servers), { timeoutMs: 15_000 })
     traffic.checkHistory()
+    if (cluster.leader) await this.#deposeDuringDelete(writer, cluster.leader)
+    if (cluster.leader) await this.#stopAfterClose(writer, cluster.leader)
+  }
+
+  /** The followers receive a set, but the leader gets no confirmation for the delete before it. */
+  async #deposeDuringDelete(writer: SoleWriter, leader: ServerProcess): Promise<void> {
+    const { world, network, servers } = this.#cluster
+    const others = servers.filter((server) => server !== leader).map(({ host }) => host.name)
+    const remove = (key: string) => `delete ${key} noreply\r\n`
+    await writer.checkOrder(leader, 'session:', remove, {
+      begin: () => {
+        this.#driver.countFault('one-way cut')
+        for (const name of others) network.cuts.add(`${name}>${leader.host.name}`)
+      },
+      end: async () => {
+        await world.runFor(world.between(0, 50))
+        for (const name of others) network.cuts.add(`${leader.host.name}>${name}`)
+        await world.runFor(world.between(300, 900))
+        await this.#heal()
+      },
+    })
+  }
+
+  /** After its start, a follower has no session, so its first write waits there. */
+  async #stopAfterClose(writer: SoleWriter, leader: ServerProcess): Promise<void> {
+    const { world, servers, hosts } = this.#cluster
+    const follower = world.pick(servers.filter((server) => server !== leader))
+    follower.stopCleanly(50)
+    await world.runFor(5_000, () => !follower.replica)
+    await this.#heal()
+    await world.runFor(1_000)
+    for (const host of hosts) host.syncDelayMs = [0, world.pick([5, 60])]
+    if (follower !== this.#cluster.leader) await writer.checkShutdown(follower, leader)
   }
 
   #upgrade(): void {

@@ -96,6 +96,7 @@ export class VolatileRun {
     }
     prefixes.push('either:', 'either:', 'either:')
     await this.#keepDeferredKeys()
+    await this.#stallBehindNoreply(writer)
     await this.#grow()
     traffic.isStopped = true
     await world.runFor(3_000)
@@ -131,6 +132,21 @@ export class VolatileRun {
       await world.runFor(300, () => server.replica?.volatileCache?.isAnyDeferred === true)
       await this.#changeLists(LONG_LIST)
     }
+  }
+
+  /** A page is deferred behind a session, and the disk stalls for longer than a read would wait. */
+  async #stallBehindNoreply(writer: SoleWriter): Promise<void> {
+    const { cluster, server, stall } = this.#standalone
+    const earlier = (key: string) =>
+      [`session:${key}`, key].map((each) => `set ${each} 0 0 3 noreply\r\nold\r\n`).join('')
+    let resume = () => {}
+    await writer.checkOrder(server, 'page:', earlier, {
+      begin: () => {
+        this.#driver.countFault('stalled disk')
+        resume = stall()
+      },
+      end: () => cluster.pass(cluster.world.pick([100, 2_200])).then(resume),
+    })
   }
 
   /** Items that a change of the lists has made kept survive a power loss right after its reply. */
