@@ -2,6 +2,7 @@
 
 import type { User } from '../auth/permissions.ts'
 import type { Credentials } from '../auth/users.ts'
+import { expectGarbage, LARGE_BYTES } from '../io/heap.ts'
 import { type HttpRequest, type HttpResponse, REQUEST_STALLED_MS } from '../io/http.ts'
 import { textOf } from '../protocol/latin1.ts'
 import type { ClientState } from '../server/requests/writes.ts'
@@ -141,6 +142,7 @@ export class HttpCall {
       response.once('close', () => share.end())
       this.#shortenTimeout(this.#budgets.replies)
     }
+    if (length >= LARGE_BYTES) expectGarbage()
     const all = [...this.#common, ...headers]
     if (status !== 204 && status !== 304) all.push('Content-Length', String(length))
     // Without `100 Continue` the client may or may not send the body, so close the connection.

@@ -20,6 +20,8 @@ const STARTUP_MS = 500
 const IDLE_CHECKS = 20
 /** A fast network fills dozens of MiB between two timers, so this much traffic causes a check too. */
 const CHECK_BYTES = 4 * MIB
+/** Transfers of this size leave buffers behind faster than V8 collects them. */
+export const LARGE_BYTES = 4 * 1024
 
 let quietChecks = 0
 let uncheckedBytes = 0

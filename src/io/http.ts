@@ -4,7 +4,7 @@ import type http from 'node:http'
 import { isIP, Server, Socket } from 'node:net'
 import { listenOnEachFamily } from './addresses.ts'
 import { LINGER_MS } from './end-stream.ts'
-import { expectGarbage } from './heap.ts'
+import { expectGarbage, LARGE_BYTES } from './heap.ts'
 import type { Address, Listener, ServerTls, Timer } from './io.ts'
 import { RefusedStreams } from './refused-streams.ts'
 import { NodeStream } from './socket-stream.ts'
@@ -308,5 +308,6 @@ export function isAddress(host: string): boolean {
 const BODY_COPIES = 3
 
 function expectBodyGarbage({ headers }: HttpRequest): void {
-  expectGarbage(BODY_COPIES * Number(headers['content-length'] ?? 0))
+  const bytes = Number(headers['content-length'] ?? 0)
+  if (bytes >= LARGE_BYTES || headers['transfer-encoding']) expectGarbage(BODY_COPIES * bytes)
 }

@@ -1,14 +1,12 @@
 /** A `Stream` over one of Node's sockets. */
 import fs from 'node:fs'
 import net from 'node:net'
-import { expectGarbage } from './heap.ts'
+import { expectGarbage, LARGE_BYTES } from './heap.ts'
 import { type Address, isOnThisMachine, type Stream, type StreamHandler } from './io.ts'
 import { firstSlice } from './sliced-writes.ts'
 
 /** At most this much is read from a client's socket at once. */
 const READ_BYTES = 64 * 1024
-/** Transfers of this size leave buffers behind faster than V8 collects them. */
-const LARGE_BYTES = 4 * 1024
 
 /**
  * Bytes of the write in flight that the kernel has already accepted.
