@@ -40,6 +40,8 @@ const OPTIONS = ['host', 'port', 'data', 'memoryLimit', 'keep', 'cacheMode']
 /** Another process may take a free port before the server listens on it. */
 const PORT_ATTEMPTS = 5
 const SILENT: Logger = { info: () => {}, warn: () => {}, error: () => {} }
+/** `freeMemory` would set a flag of V8 for good, and pause the host to collect its whole heap. */
+const { freeMemory: _, ...hostProcess } = io.process
 
 /** Starts a server like `raftcached serve`, without HTTP, a log or signal handlers. */
 export async function serve(options: ServeOptions = {}): Promise<RunningServer> {
@@ -95,7 +97,7 @@ async function start(
     failure = error
     void contained.kill().then(onKilled)
   }
-  const contained = new ContainedIo(io, onFailure)
+  const contained = new ContainedIo({ ...io, process: hostProcess }, onFailure)
   const starting = Server.start({
     ...standaloneMode(client, {
       evicts: true,

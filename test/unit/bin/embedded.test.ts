@@ -5,7 +5,9 @@ import { join } from 'node:path'
 import timers from 'node:timers'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { serve } from '../../../bin/embedded.ts'
+import { io } from '../../../bin/lib/io.ts'
 import { violated } from '../../../src/protocol/invariant.ts'
+import { ItemStore } from '../../../src/server/keystore/item-store.ts'
 import { StateMachine } from '../../../src/server/keystore/state-machine.ts'
 import { Raft } from '../../../src/server/raft/raft.ts'
 import { RaftLog } from '../../../src/server/raft/raft-log.ts'
@@ -81,6 +83,19 @@ test('close leaves no timer behind', async () => {
   expect(await client.request('quit\r\n')).toBe('CLOSED')
   await server.close()
   expect(timerCount()).toBeLessThanOrEqual(countBefore)
+})
+
+test("it does not collect its host's garbage", async () => {
+  const freeMemory = vi.spyOn(io.process, 'freeMemory').mockImplementation(() => {})
+  const due = vi.spyOn(ItemStore.prototype, 'garbageCollected')
+  const server = await serve({ data })
+  const client = (await TextClient.connect(server.port)) as TextClient
+  for (let at = 0; at < 100 && due.mock.calls.length === 0; at++) {
+    expect(await client.set('k', String(at).padEnd(1_000_000))).toBe('STORED')
+  }
+  await server.close()
+  expect(due).toHaveBeenCalled()
+  expect(freeMemory).not.toHaveBeenCalled()
 })
 
 test('cache mode persists until it is turned off', async () => {
