@@ -15,7 +15,7 @@ import { printableKey } from '../protocol/printable.ts'
 import { describeAgo, describeSpan, shortCountText, shortSizeText, uptimeText } from './format.ts'
 import type { MemberStats } from './member-stats.ts'
 import type { Overview } from './overview.ts'
-import type { SingleServer } from './single-server.ts'
+import { SERVICE_DIRECTORY, type SingleServer } from './single-server.ts'
 
 export type { Phrase, SingleServerView, ViewTopic }
 
@@ -31,7 +31,7 @@ export function singleServerView(overview: Overview, flags = ''): SingleServerVi
       topics: [restart(server, overview), data(server, member), backup(overview, flags)],
     },
     { title: 'Activity', topics: [hitRate(server), evictions(server, member), clients(member)] },
-    { title: 'Server', topics: [version(member), machines(server)] },
+    { title: 'Server', topics: [version(member), machines(server, flags)] },
   ]
   return {
     name: `server ${member.id}${server.address === null ? '' : ` at ${server.address}`}`,
@@ -212,10 +212,17 @@ function version({ version, nodeVersion, uptimeS }: MemberStats): ViewTopic | nu
   return topic('Version', `${version}${runtime}${uptime}`)
 }
 
-function machines({ canInvite }: SingleServer): ViewTopic {
+function machines({ canInvite, dataDirectory }: SingleServer, flags: string): ViewTopic {
   const advising = (...note: Phrase) => topic('Machines', 'one, so there is no failover', note)
   if (!canInvite)
     return advising('to add machines, upgrade this server, then run raftcached invite')
+  // Without --cluster, the command would restart the service, which is another server.
+  if (dataDirectory !== null && dataDirectory !== SERVICE_DIRECTORY) {
+    return {
+      ...advising('to add two more, run this on its machine, as its user'),
+      command: withFlags('raftcached invite --cluster cluster.token', flags),
+    }
+  }
   return {
     ...advising(
       'to add two more, run this on its machine; add',

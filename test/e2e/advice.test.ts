@@ -575,7 +575,12 @@ const NOT_ADVICE: Readonly<Record<string, readonly string[]>> = {
   'server/standalone.ts': ['raftcached config', 'raftcached addsrv'],
   'server/snapshots/only-copy.ts': ['raftcached recover'],
   'protocol/cluster/token.ts': ['raftcached invite'],
-  'admin/single-server-view.ts': ['raftcached backup', 'raftcached invite', 'raftcached invite'],
+  'admin/single-server-view.ts': [
+    'raftcached backup',
+    'raftcached invite',
+    'raftcached invite',
+    'raftcached invite',
+  ],
   'server/service/admin-commands.ts': ['raftcached join'],
   'server/token/directory.ts': ['raftcached join'],
   'server/token/join-checks.ts': ['raftcached invite', 'raftcached invite', 'raftcached status'],

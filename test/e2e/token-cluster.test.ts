@@ -9,7 +9,7 @@ import { withLogin } from '../../src/client/login.ts'
 import { withRelay } from '../../src/client/relay.ts'
 import { eventually } from '../support/eventually.ts'
 import { io } from '../support/processes.ts'
-import { runCli } from '../support/run-cli.ts'
+import { runCli, tryCli } from '../support/run-cli.ts'
 import { TestStandalone } from '../support/standalone.ts'
 
 const local = (port: number) => ({ host: '127.0.0.1', port })
@@ -82,4 +82,16 @@ test('a server grows to three machines, which relay commands, and shrinks to ano
   expect(stdout).toContain('The cluster has 1 machine')
   await second.client('append', 'session', '!')
   expect((await second.client('get', 'session')).stdout).toContain('kept!')
+})
+
+test.each(['invite', 'leave'])('%s refuses a server without --cluster', async (name) => {
+  const { served } = await prepare()
+  // With no systemctl to find, a command that misses the error cannot touch this machine's service.
+  const env = { PATH: served.directory }
+  const typed = await tryCli('store', [name, '--server', served.address], { env })
+  expect(typed.code).not.toBe(0)
+  expect(typed.stderr).toContain('error: --server needs --cluster')
+  const set = await tryCli('store', [name], { env: { ...env, RAFTCACHED_SERVER: served.address } })
+  expect(set.code).toBe(typed.code)
+  expect(set.stderr).toContain('unset RAFTCACHED_SERVER')
 })

@@ -31,6 +31,7 @@ import { localAccess } from '../takeover/store.ts'
 import { isActive, restartService, SERVICE, SOCKET, systemctl } from '../takeover/systemd.ts'
 import { assertManagesServices, Takeover } from '../takeover/takeover.ts'
 import { awaitLeader, memberStatus } from './departure.ts'
+import { refuseServerWithoutCluster } from './server-flag.ts'
 import {
   enterCluster,
   saveToken,
@@ -74,6 +75,7 @@ Examples:
   raftcached invite --cluster cluster.token`,
     )
     .action(async (flags: InviteFlags) => {
+      refuseServerWithoutCluster(command)
       if (flags.cluster !== undefined) return inviteToFile(flags.cluster, flags)
       assertManagesServices('add --cluster FILE, and restart the server with the same flag')
       await Takeover.run(true, () => inviteService(flags))

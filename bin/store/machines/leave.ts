@@ -26,6 +26,7 @@ import {
 } from '../takeover/systemd.ts'
 import { assertManagesServices, say, sayLines, Takeover } from '../takeover/takeover.ts'
 import { planDeparture, planRemoval } from './departure.ts'
+import { refuseServerWithoutCluster } from './server-flag.ts'
 import { forgetCluster, serviceListener, serviceToken } from './service.ts'
 
 const SETTING_MS = 10_000
@@ -56,6 +57,7 @@ Example:
   sudo raftcached leave`,
     )
     .action(async (flags: LeaveFlags) => {
+      refuseServerWithoutCluster(command)
       if (flags.cluster !== undefined) return leaveByFile(flags.cluster, flags)
       assertManagesServices('name the file with the token in --cluster')
       await Takeover.run(true, () => leaveService(flags))

@@ -1,6 +1,8 @@
 /** The raftcached server of a takeover: on memcached's addresses, or staged on a private socket. */
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
+import { SERVICE_DIRECTORY } from '../../../src/admin/single-server.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
 import { ClusterPeer, type Peer, type StatLines } from '../../../src/transfer/memcached/peer.ts'
 import {
@@ -15,7 +17,7 @@ import { ADDRESSES, reload, SERVICE, SOCKET, STAGED, stopTemporary, systemctl } 
 import { type Takeover, WORK_DIRECTORY } from './takeover.ts'
 import { withoutDependency } from './units.ts'
 
-export const DATA_DIRECTORY = '/var/lib/raftcached-serve'
+export const DATA_DIRECTORY = SERVICE_DIRECTORY
 export const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
 
 export function localAccess(

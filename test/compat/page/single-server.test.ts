@@ -48,11 +48,12 @@ test('it shows what is kept, and its commands work as copied', SLOW, async () =>
   await expectText(page, `${topic('Kept')} code`).toBe(markup)
   await expectText(page, `${topic('Data')} code`).toBe(served.data)
   expect(await page.locator('body').innerText()).not.toMatch(
-    /\b(term|quorum|voter|shard|lead)|(?<!--)cluster/i,
+    /\b(term|quorum|voter|shard|lead)|(?<!--)cluster(?!\.token)/i,
   )
   await page.setViewportSize({ width: 320, height: 720 })
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(320)
-  expect(await copy(page, topic('Machines'))).toBe('sudo raftcached invite')
+  const invite = `raftcached invite --cluster cluster.token --server ${served.address}`
+  expect(await copy(page, topic('Machines'))).toBe(invite)
 
   // As over plain HTTP from another machine.
   await page.evaluate('delete Navigator.prototype.clipboard')
@@ -77,7 +78,7 @@ test('it shows what is kept, and its commands work as copied', SLOW, async () =>
   await page.evaluate('void (document.execCommand = () => false)')
   await page.locator(`${topic('Machines')} button`).click()
   await expectText(page, `${topic('Machines')} button`).toBe('Press Ctrl+C')
-  expect(await page.evaluate('String(getSelection())')).toBe('sudo raftcached invite')
+  expect(await page.evaluate('String(getSelection())')).toBe(invite)
 })
 
 test('the view depends on the role and the prefix of the user', SLOW, async () => {

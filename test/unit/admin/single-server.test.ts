@@ -89,11 +89,12 @@ evictions    7 so far, including 1 kept item
 
 version      0.4.0 on Node.js 24.1.0, up 5min
 machines     one, so there is no failover
-             to add two more, run this on its machine; add "--cluster FILE" and
-             "--server HOST:PORT" if you started the server yourself
-               sudo raftcached invite
+             to add two more, run this on its machine, as its user
+               raftcached invite --cluster cluster.token
 `)
-  expect(drawScreen(overviewOf(from), { ...PLAIN, columns: 40 })).not.toMatch(/.{41}/)
+  // A command is never wrapped, so that it can be copied.
+  const narrow = drawScreen(overviewOf(from), { ...PLAIN, columns: 40 })
+  expect(narrow.match(/.{41,}/g)).toEqual([expect.stringMatching(/^ +raftcached invite /)])
 })
 
 test.each([
@@ -145,6 +146,15 @@ test.each([
   [/^loses everything/, seen({}, {}, { conditions: [{ code: 'filesLost', text: 'gone' }] })],
 ])('a restart %s', (expected, from) => {
   expect(linesOf('Restart', from).join()).toMatch(expected)
+})
+
+test.each([
+  ['/home/anna/trial', 'raftcached invite --cluster cluster.token --server 127.0.0.1:11311'],
+  ['/var/lib/raftcached-serve', 'sudo raftcached invite'],
+  ['', 'sudo raftcached invite'],
+])('a server with the data directory "%s" is offered %s', (data_directory, command) => {
+  const view = singleServerView(overviewOf(seen({ data_directory })), '--server 127.0.0.1:11311')
+  expect(view?.groups.at(-1)?.topics.at(-1)).toMatchObject({ title: 'Machines', command })
 })
 
 test('prefixes and paths cannot control the terminal', () => {
