@@ -1,5 +1,5 @@
 /** `invite`, `serve` and `leave` with `--cluster`, as real processes that require a login. */
-import { copyFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { ioForMembers } from '../../src/admin/cluster.ts'
@@ -94,4 +94,21 @@ test.each(['invite', 'leave'])('%s refuses a server without --cluster', async (n
   const set = await tryCli('store', [name], { env: { ...env, RAFTCACHED_SERVER: served.address } })
   expect(set.code).toBe(typed.code)
   expect(set.stderr).toContain('unset RAFTCACHED_SERVER')
+})
+
+test('restored data with a leftover token is served by following the error', async () => {
+  const { served, token, users, peer, start, store, client } = await prepare()
+  await served.start('-Y', users)
+  await client('set', 'session', 'kept')
+  const backup = join(served.directory, 'backup')
+  await store('backup', backup)
+  await store('invite', '--cluster', token, '--address', `127.0.0.1:${peer.port}`)
+  await served.kill()
+  rmSync(served.data, { recursive: true })
+  await runCli('store', ['restore', backup, '--data', served.data])
+  await expect(start()).rejects.toThrow(
+    'after a restore, start without --cluster (RAFTCACHED_CLUSTER)',
+  )
+  await served.start('-Y', users)
+  expect((await client('get', 'session')).stdout).toContain('kept')
 })

@@ -33,7 +33,7 @@ export async function prepareDirectory(
   const own = (await identityIn(disk, directory))?.clusterId
   if (own && originOf(own) !== cluster) {
     throw new SettingError(
-      `${directory} has the data of cluster ${originOf(own)}, but the token is for cluster ${cluster}: ${advice}`,
+      `${directory} has the data of cluster ${originOf(own)}, but the token is for cluster ${cluster}: after a restore, start without --cluster (RAFTCACHED_CLUSTER); otherwise ${advice}`,
     )
   }
 }
