@@ -139,17 +139,20 @@ function coveredBy(cover: PrefixList, list: PrefixList): PrefixList {
 
 // ---------------------------------------------------------------- durability
 
-function restart({ cache, cacheBytes }: SingleServer, { problems }: Overview): ViewTopic | null {
+function restart(server: SingleServer, { problems }: Overview): ViewTopic | null {
+  const { cache, cacheBytes, isVolatilePending } = server
   const has = (wanted: string) => problems.some(({ code }) => code === wanted)
   const loses = (what: string, note: string) => topic('Restart', `loses ${what}`, note)
   if (has('filesLost'))
     return { ...loses('everything', 'the data directory is gone'), isAlarming: true }
   if (cache === null) return null
+  const size = cacheBytes === null ? '' : ` (${shortSizeText(cacheBytes)})`
+  if (isVolatilePending)
+    return loses(`the cache${size}`, 'the next start makes it volatile; kept items survive')
   if (cache === 'cacheMode')
     return loses('nothing', 'a crash may lose the items cached just before it')
   if (cache !== 'volatile') return loses('nothing', 'all items also survive a crash')
   const isAlarming = has('sessionsVolatile')
-  const size = cacheBytes === null ? '' : ` (${shortSizeText(cacheBytes)})`
   const what = `the cache${size}${isAlarming ? ', with the sessions that are not kept' : ''}`
   return { ...loses(what, 'kept items survive a restart and a crash'), isAlarming }
 }

@@ -28,6 +28,8 @@ export interface SingleServer {
   readonly cacheBytes: number | null
   /** `none` while no key is evictable. */
   readonly cache: MemberStats['cache'] | 'none'
+  /** Whether the next start removes the evictable items, although they are on disk now. */
+  readonly isVolatilePending: boolean
   readonly hits: number | null
   readonly misses: number | null
   readonly evictions: number | null
@@ -62,6 +64,8 @@ export function singleServerOf(observation: Observation): SingleServer | null {
     keptBytes,
     cacheBytes: itemBytes === null ? null : Math.max(0, itemBytes - (keptBytes ?? 0)),
     cache: settings ? cacheIn(settings) : cache,
+    isVolatilePending:
+      settings?.has('volatile_cache_pending') === true && cacheIn(settings) !== 'none',
     hits: count('get_hits'),
     misses: count('get_misses'),
     evictions: count('evictions'),

@@ -97,6 +97,7 @@ export class Server {
       balancers: options.balancers,
       hasToken: options.token !== undefined,
       isStandalone: options.standalone !== undefined,
+      wantsVolatileCache: options.standalone?.isVolatile === true,
       directory: options.directory,
       connectionsMax,
       idleTimeoutMs,

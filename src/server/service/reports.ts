@@ -50,6 +50,8 @@ export interface ReportsOptions {
   /** If so, clients reach no other member, so they are told that this server is every member. */
   readonly hasToken: boolean
   readonly isStandalone: boolean
+  /** `--volatile-cache`, which has no effect in a server that started with eviction off. */
+  readonly wantsVolatileCache: boolean
   readonly directory: string
   readonly connectionsMax: number
   readonly idleTimeoutMs: number
@@ -137,6 +139,7 @@ export class Reports {
       itemCount: replica ? totalOf(replica.allItems, 'count') : 0,
       itemBytes: replica ? totalOf(replica.allItems, 'bytes') : 0,
       hasVolatileCache: Boolean(replica?.volatileCache),
+      isVolatilePending: this.#options.wantsVolatileCache && !replica?.volatileCache,
       unevictableBytes:
         items?.evictable || replica?.machine.evictsKept ? items?.keptBytes : undefined,
       unmatchedKeep: items?.evictable?.unmatchedKeep,

@@ -47,6 +47,8 @@ export interface ServerFacts extends ItemLists {
   /** The part of `itemBytes` that is kept; absent while eviction is off. */
   readonly unevictableBytes?: number | undefined
   readonly hasVolatileCache?: boolean
+  /** Whether a volatile cache begins at the next start with eviction on. */
+  readonly isVolatilePending?: boolean
   /** The prefixes of `keep` that have matched no key here. */
   readonly unmatchedKeep?: PrefixList | undefined
   readonly unprotected?: Unprotected | undefined
@@ -296,6 +298,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ...SETTINGS.map((setting): Line => [setting.stat, wordOf(setting, facts.settings)]),
     ...evictionLists(facts),
     ...(facts.hasVolatileCache ? ([['volatile_cache', 'on']] as const) : []),
+    ...(facts.isVolatilePending ? ([['volatile_cache_pending', 'on']] as const) : []),
     ...(facts.directory
       ? ([['data_directory', escapeKey(bytesOf(facts.directory))]] as const)
       : []),
