@@ -146,6 +146,20 @@ test.each([
   expect(await writer.ask(get('session:2'), END)).toBe(hit('session:2', 'bob'))
 })
 
+test.each([
+  ['replace', 'replace page 0 0 3\r\nnew\r\n', STORED + hit('page', 'new')],
+  ['delete', 'delete page\r\n', `DELETED\r\n${END}`],
+])(
+  "a read sees its connection's %s that shares an entry with a fill",
+  async (_, write, replies) => {
+    const { scenario, cluster, leader } = await slowCluster()
+    const client = scenario.connect(leader)
+    expect(await client.ask(set('page', 'old') + write)).toBe(STORED)
+    await cluster.pass(20)
+    expect(await client.ask(get('page'), END)).toBe(replies)
+  },
+)
+
 test('a stopping follower completes the writes of a connection that was reset', async () => {
   const { scenario, cluster, leader, follower, client } = await slowCluster()
   const other = cluster.servers.find((each) => each !== leader && each !== follower)

@@ -76,6 +76,9 @@ export class Fills implements PendingFills {
   #lastRead: FetchedItems | null = null
   /** The pending fills that were read, and their entries. Their items count as read once applied. */
   readonly #read = new Map<string, number>()
+  /** The entry that was applied last, perhaps only in part, and how many of its commands were. */
+  #reachedIndex = 0
+  #reachedCount = 0
 
   constructor(parts: UsedParts, proposals: Proposals) {
     this.#parts = parts
@@ -243,6 +246,13 @@ export class Fills implements PendingFills {
     return this.#numbered.indexOf(hashOf(key)) > 0
   }
 
+  /** Call it after each command of the entry at `index`, whose outcome may start a read. */
+  commandApplied(index: number): void {
+    this.#reachedCount = index === this.#reachedIndex ? this.#reachedCount + 1 : 1
+    this.#reachedIndex = index
+    this.#lastRead = null
+  }
+
   itemsFor(key: string): Items | null {
     if (!this.#lastRead?.has(key)) this.#lastRead = this.#readFromLog(key)
     return this.#lastRead
@@ -256,6 +266,8 @@ export class Fills implements PendingFills {
     const [{ body, timeMs }] = raft.log.slice(index, index, 0) as [LogEntry]
     const commands = commandsIn(body).filter((line) => !hasVerb(line, 'by'))
     const position = commands.findIndex((line) => hashOfCommand(withoutNumber(line)) === hash)
+    // The fill is applied, and a later command of its entry may have changed the item.
+    if (index === this.#reachedIndex && position < this.#reachedCount) return null
     const command = parseCommand(withoutNumber(commands[position] as Buffer))
     if (command.key !== key) return null
     this.#read.set(key, index)

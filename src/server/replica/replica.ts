@@ -179,7 +179,10 @@ export class Replica {
     const proposals = new Proposals({
       forwarder,
       onRemoteOutcome: (write, outcome) => this.#forwardServer.settle(write, outcome),
-      onCommandApplied: (index) => this.volatileCache?.commandApplied(index),
+      onCommandApplied: (index) => {
+        this.fills.commandApplied(index)
+        this.volatileCache?.commandApplied(index)
+      },
       onAnswered: options.onAnswered,
     })
     this.proposer = proposer

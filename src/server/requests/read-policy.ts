@@ -52,7 +52,7 @@ export interface PendingFills {
   indexOf(key: string): number
   /** Whether the sender of this key's fill sends the fill again if the reply is lost. */
   mayBeResent(key: string): boolean
-  /** The key's item as its entry will store it. null if the key only shares a fill's hash. */
+  /** The key's item as its entry will store it. null if it is stored, or only shares a fill's hash. */
   itemsFor(key: string): Items | null
 }
 

@@ -286,6 +286,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/requests/read-policy.js', 'fillIndex > raft.log.commitIndex', 'false']],
   },
   {
+    name: 'fill-read-after-write',
+    what: 'a read finds a fill in its entry after a later command of that entry has replaced it',
+    edits: [['server/replica/fills.js', 'position < this.#reachedCount', 'false']],
+  },
+  {
     name: 'fill-read-resent',
     what: 'a numbered fill is read before it is applied, so a copy can bring its value back',
     edits: [['server/requests/read-policy.js', 'fills.mayBeResent(key)', 'false']],

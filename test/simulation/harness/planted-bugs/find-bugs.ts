@@ -134,11 +134,7 @@ function isClean(seed: number): Promise<boolean> {
 
 function seedsToFind({ name }: PlantedBug): Omit<Seeds, 'count'> {
   if (name.startsWith('reads-')) return READER_SEEDS
-  if (
-    /^(follower-|unchanged-|run-overtakes|fill-(overwrites|read-resent|passed-by-follower))/.test(
-      name,
-    )
-  )
+  if (/^(follower-|unchanged-|run-overtakes|fill-(overwrites|read-|passed-by-follower))/.test(name))
     return FOLLOWER_SEEDS
   if (/^(volatile|noreply|closed)-/.test(name)) return VOLATILE_SEEDS
   if (name.startsWith('fill-')) return CACHE_SEEDS
