@@ -253,8 +253,10 @@ function filled(
 /**
  * The last entry that a member is known to have. A new leader does not know this for an
  * unreachable server, but that server has at least the entries that it reported as committed.
+ * Without such a report, its position is unknown.
  */
 function positionOf(told: MemberStatus, known: MemberStatus | undefined): number | null {
   if (!known || known.lastIndex === null) return told.lastIndex
-  return Math.max(known.lastIndex, told.commitIndex ?? 0)
+  const position = Math.max(known.lastIndex, told.commitIndex ?? 0)
+  return position === 0 && known.alive === false ? null : position
 }

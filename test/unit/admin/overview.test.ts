@@ -40,6 +40,13 @@ describe('lag', () => {
     expect(shown(2, given)).toMatchObject({ lastIndex: 1_000, lag: 4_000 })
   })
 
+  test('of a dead server is absent if nothing is known of its log', () => {
+    const dead = member(2, { alive: false, lastIndex: 0, commitIndex: null })
+    const known = status({ members: [member(1, { lastIndex: 5_000 }), dead, member(3)] })
+    const given = observation({ status: known, told: reportedBy(1, known) })
+    expect(shown(2, given)).toMatchObject({ lastIndex: null, lag: null })
+  })
+
   test('ignores a leader that was deposed meanwhile', () => {
     const members = [member(1, { lastIndex: 9_000 }), member(2), member(3)]
     const given = observation({ told: reportedBy(1, status({ leader: '00000002', members })) })
