@@ -82,5 +82,5 @@ async function nothingIn(disk: Disk, path: string, names: readonly string[]): Pr
     const isData = await disk.readFile(`${path}/${name}/identity`).catch(() => null)
     if (isData) return `${why}: name a server's directory, such as ${path}/${name}`
   }
-  return `${why}: name a server's directory, such as ./data/srv-7001`
+  return `${why}: name a backup file, or a server's directory such as ./data/srv-7001`
 }
