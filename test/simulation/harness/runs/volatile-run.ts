@@ -73,7 +73,9 @@ export class VolatileRun {
     })
     traffic.useLibrary(client)
     const watch = async () => {
-      for await (const item of client.watch(WATCHED_KEY)) this.#watched = item && String(item.value)
+      // Power losses in a row can outlast the timeout, which would otherwise end the watch.
+      const items = client.watch(WATCHED_KEY, { onStale: () => {} })
+      for await (const item of items) this.#watched = item && String(item.value)
     }
     watch().catch((error) => this.#driver.defer(error))
     const writer = new SoleWriter(scenario)
