@@ -14,11 +14,12 @@ import { isExpired } from '../keystore/expiry.ts'
 import { itemBytes } from '../keystore/item-store.ts'
 import { type ItemUse, isReused, sizeOfAll } from '../keystore/item-use.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
+import { hashSteps } from '../keystore/use-tracker.ts'
 import type { MemoryProjection } from '../limits/memory-projection.ts'
 import { KeptVictims } from './kept-victims.ts'
 import type { Parts } from './parts.ts'
 import type { PendingWrites } from './pending-writes.ts'
-import type { ChosenVictim, Fit, Reclaimer } from './reclaimer.ts'
+import { type ChosenVictim, type Fit, type Reclaimer, victimOf } from './reclaimer.ts'
 
 /** The share of the memory limit that kept items leave to evictable items. */
 const CACHE_SHARE = 1 / 8
@@ -28,6 +29,8 @@ const RETAINED_SHARE_MAX = 1 / 4
 const REGAIN_FACTOR = 4
 /** A write that needs room waits while the writes in flight add more than this share of the limit. */
 const BURST_SHARE = 1 / 4
+/** About how many items a new leader examines for evictable sessions. */
+const SESSION_SAMPLE_SIZE = 1_024
 
 type LastResortParts = Pick<Parts, 'raft' | 'machine' | 'unapplied' | 'volatileItems'>
 
@@ -37,8 +40,10 @@ export class LastResort {
   readonly #pendingWrites: PendingWrites
   readonly #limitBytes: () => number
   readonly #victims: KeptVictims
-  /** The use of the last evictable item that was evicted and may be a session, and the share for such items. */
+  /** The use of the oldest evictable items that may be sessions, and the share for such items. */
   #retained: { readonly use: ItemUse; share: number } | null = null
+  /** The term in which `restoreRetained` has examined the items. */
+  #sampledTerm = 0
   /** The size that the items may have, and the term and the limit for which it was determined. */
   #ceiling = { bytes: 0, term: 0, limitBytes: 0 }
 
@@ -72,6 +77,28 @@ export class LastResort {
     // Items that have become evictable on disk may be sessions, and get up to half of the share.
     const loggedBytes = Math.min(this.#reclaimer.cacheBytes, this.cacheFloorBytes / 2)
     return Math.min(volatileItems.bytes, this.cacheFloorBytes - loggedBytes)
+  }
+
+  /**
+   * Call before anything is evicted. A new leader does not know the share that evictable sessions
+   * had, and would evict recent sessions to learn it. So it looks for the next session in a sample.
+   */
+  restoreRetained(): void {
+    const { raft, machine } = this.#parts
+    if (this.#sampledTerm === raft.term || !this.#areClassesKnown) return
+    this.#sampledTerm = raft.term
+    const { items } = machine
+    const [range] = hashSteps(items.count, SESSION_SAMPLE_SIZE)
+    if (!range) return
+    const sample: { hash: number; use: ItemUse }[] = []
+    items.uses.forEachIn(range, (hash, use) => sample.push({ hash, use }))
+    sample.sort((a, b) => a.use - b.use)
+    this.#retainFor(
+      sample.flatMap(({ hash }) => {
+        const found = items.findEvictable(hash)
+        return found ? [victimOf(hash, found)] : []
+      }),
+    )
   }
 
   /** Whether this many more bytes of kept items would reach into the share of the evictable items. */

@@ -263,6 +263,7 @@ export class Proposer {
     if (!this.lastResort.isOn) return false
     const costBytes = costBound(commands, count)
     if (costBytes <= this.#freeBytes(this.#limitBytes)) return false
+    this.lastResort.restoreRetained()
     return this.lastResort.isCrowded(this.#inFlightBytes + costBytes)
   }
 

@@ -159,6 +159,23 @@ describe.each([true, false])('one server (volatile: %s)', (isVolatile) => {
   })
 })
 
+test('after a restart, abandoned kept items go before recent sessions that are evictable', async () => {
+  const limits = { memoryBytes: MIB, diskReserveBytes: null }
+  const run = await startVolatile(1, { limits, segmentBytes: 100_000 })
+  const restart = () => run.restart({ isVolatile: false, isCacheMode: true, whenFull: 'evict' })
+  const { store, found, crawl } = siteOf(run.scenario, run.server)
+  await restart()
+  await crawl('a', 800)
+  await run.cluster.pass(2_000)
+  await store(keys('page', 100), VALUE.repeat(2))
+  const visitors = keys(`visitor:${'a'.repeat(32)}`, 150)
+  await store(visitors)
+  await run.cluster.pass(1_000)
+  await restart()
+  for (const key of keys('session:b', 300)) await store([key])
+  expect(await found(visitors)).toBe(visitors.length)
+})
+
 test.each([1, 2])(
   'with %d shards, the reads at a follower protect sessions, also under the next leader',
   async (shards) => {
