@@ -51,11 +51,23 @@ function seesAll(by: number, ...ends: number[]): Promise<unknown> {
   return eventually(`${ends} in the view`, async () => (await viewOf(by)) === view(...ends), 30_000)
 }
 
+/** The view lists a node once it runs, which may be seconds before its shard has a leader. */
+function seesFormed(by: number): Promise<unknown> {
+  const isFormed = async (id: number) => {
+    const { status } = await ask(by, 'GET', `${SHARDS}/shard-id-key-count/${id}`)
+    const members = await ask(by, 'GET', `${SHARDS}/shard-id-members/${id}`)
+    return status === 200 && String(members['shard-id-members']).split(',').length === 3
+  }
+  const areFormed = async () => (await isFormed(0)) && (await isFormed(1))
+  return eventually('two shards of three nodes, each with a leader', areFormed, 30_000)
+}
+
 // Only Linux has all addresses that begin with 127.
 longDescribe('six nodes', () => {
   beforeAll(async () => {
     for (const end of ENDS) start(end, { VIEW: view(...ENDS), SHARD_COUNT: '2' })
     await Promise.all(ENDS.map((end) => seesAll(end, ...ENDS)))
+    await Promise.all(ENDS.map(seesFormed))
   })
 
   afterAll(async () => {
