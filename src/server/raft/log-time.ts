@@ -12,16 +12,20 @@ export class LogTime {
   #passedMs: number
   /** Until this clock reading, received entries may have waited in a socket during a pause. */
   #backlogUntilMs = Number.NEGATIVE_INFINITY
+  #isWallClock: boolean
 
-  constructor(timeMs: number, passedMs: number) {
+  /** @param isWallClock Whether `timeMs` is only the wall clock of a server that has no entry yet. */
+  constructor(timeMs: number, passedMs: number, isWallClock: boolean) {
     this.#timeMs = timeMs
     this.#passedMs = passedMs
+    this.#isWallClock = isWallClock
   }
 
   /** Records that log time was `timeMs` at the clock reading `passedMs`. */
   set(timeMs: number, passedMs: number): void {
     this.#timeMs = timeMs
     this.#passedMs = passedMs
+    this.#isWallClock = false
   }
 
   /** Call on each tick, with the clock readings of the previous tick and of this tick. */
@@ -38,8 +42,9 @@ export class LogTime {
     else this.advanceTo(timeMs, passedMs)
   }
 
+  /** Adopts a time that may be old. It replaces the wall clock, which may be hours ahead of log time. */
   advanceTo(timeMs: number, passedMs: number): void {
-    if (timeMs > this.at(passedMs)) this.set(timeMs, passedMs)
+    if (this.#isWallClock || timeMs > this.at(passedMs)) this.set(timeMs, passedMs)
   }
 
   at(passedMs: number): number {

@@ -268,7 +268,7 @@ export class Raft<E extends Entry> {
     this.#nowMs = options.nowMs
     this.#wallMs = options.wallMs
     this.#passedMs = options.passedMs
-    this.#logTime = new LogTime(options.logTimeMs, options.passedMs)
+    this.#logTime = new LogTime(options.logTimeMs, options.passedMs, this.log.lastIndex === 0)
     this.#lease = new Lease(this.#timing.electionTimeoutMs)
     // Just before the restart, this server may have promised a leader to withhold its vote.
     if (this.#keepsPromises) this.#leaderContactMs = options.nowMs
