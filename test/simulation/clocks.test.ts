@@ -1,6 +1,7 @@
 /** Items live as long as they shall, whatever is done to the clocks of the servers' machines. */
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { readKeystore, wallTimeOf } from '../../src/server/keystore/keystore-file.ts'
+import { Raft } from '../../src/server/raft/raft.ts'
 import type { MemoryDisk } from '../support/io/memory-disk.ts'
 import { DATA } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
@@ -102,6 +103,29 @@ test('a server with a wrong clock uses the time of the majority', async () => {
       await cluster.pass(5_000)
     }
   }
+})
+
+test('new voters whose clocks are ahead expire nothing early after an election', async () => {
+  // The leader reports its time every second. Dropping the reports keeps that interval open.
+  const reports = vi.spyOn(Raft.prototype, 'timeReported').mockImplementation(() => {})
+  onTestFinished(() => reports.mockRestore())
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 5)
+  const joining = cluster.servers.slice(2)
+  for (const server of joining) {
+    server.host.setWallClock(8 * HOUR_MS)
+    server.startAfter(10_000)
+  }
+  await cluster.pass(5_000)
+  expect(await cluster.ask(set(600))).toBe(STORED)
+  const haveJoined = () =>
+    joining.every(
+      ({ replica }) => replica?.raft.config.members.filter(({ voter }) => voter).length === 5,
+    )
+  await cluster.world.runFor(20_000, haveJoined)
+  expect(haveJoined()).toBe(true)
+  for (const server of cluster.servers.slice(0, 2)) server.kill(NAP_MS)
+  await cluster.pass(5_000)
+  expect(await cluster.ask('get k\r\n', joining[0])).toBe(HELD)
 })
 
 test('a backup records the time of the majority, even if a follower with a wrong clock made it', async () => {

@@ -36,11 +36,6 @@ test('fixed seeds are clean, and each is a minute of faults and operations', asy
   expect(underLease.length).toBeGreaterThan(results.length / 8)
 })
 
-test('new voters whose clocks are ahead expire nothing early after an election', async () => {
-  // Its leader is isolated 0.3 s after two servers have joined, before its first report of the time.
-  expect((await simulate(11_000_060)).violation).toBeNull()
-})
-
 test('a seed gives the same trace twice, byte for byte', async () => {
   const traces: string[] = []
   for (let run = 0; run < 2; run++) {

@@ -931,6 +931,15 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'log-time-of-new-member',
+    what: "a new member keeps its wall clock as log time until the leader's first report",
+    scenario: [
+      'simulation/clocks.test.ts',
+      'new voters whose clocks are ahead expire nothing early after an election',
+    ],
+    edits: [['server/raft/log-time.js', 'this.#isWallClock || ', '']],
+  },
+  {
     name: 'hasty-candidate',
     what: 'a candidate does not extend its timeout when disks are slow',
     scenario: raftScript('vote_patience'),
