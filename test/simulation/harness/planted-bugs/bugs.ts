@@ -120,6 +120,15 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/replica/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false']],
   },
   {
+    name: 'keep-share-forgotten',
+    what: 'a restart forgets the share of memory that evictable sessions had',
+    scenario: [
+      'simulation/keep/when-full.test.ts',
+      'after a restart, abandoned kept items go before recent sessions that are evictable',
+    ],
+    edits: [['server/replica/proposer.js', 'this.lastResort.restoreRetained();', '']],
+  },
+  {
     name: 'keep-start-undoes-config',
     what: 'a start with unchanged options applies them again',
     edits: [
