@@ -3,6 +3,7 @@
  * has a sequence number, and must still be applied exactly once and in order.
  */
 
+import { VOID } from '../../../../src/protocol/commands/session-lines.ts'
 import type { Forward, PeerMessage } from '../../../../src/server/peers/peer-messages.ts'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
@@ -34,18 +35,36 @@ export class ForwardingFaults {
     const world = this.#world
     this.#known.add(replica)
     const receive = replica.receive.bind(replica)
-    const comeLate = (message: PeerMessage) =>
+    const comeLate = (message: PeerMessage, isWanted = () => true) =>
       world.after(world.between(...LATE_MS), () => {
-        if (server.replica === replica && server.host.isUp) receive(message)
+        if (server.replica === replica && server.host.isUp && isWanted()) receive(message)
       })
+    let proposedCount = 0
+    const proposeRun = replica.proposer.proposeRun.bind(replica.proposer)
+    replica.proposer.proposeRun = (run, commands, pace) => {
+      const entry = proposeRun(run, commands, pace)
+      if (!('refused' in entry)) proposedCount += countWrites(commands)
+      return entry
+    }
     replica.receive = (message) => {
       if (message.type !== 'forward' || !message.session || this.isStopped) return receive(message)
       if (world.chance(LATE_RATIO)) return comeLate(withOwnBytes(message))
+      if (!world.chance(TWICE_RATIO)) return receive(message)
+      // A sender counts its transmissions, and a stream delivers each at most once. A refusal thus
+      // proves that the write is not stored, so only an accepted message may be duplicated.
+      let isAccepted = false
       // Only the original should get a reply, so the duplicate has an unknown sender.
-      if (world.chance(TWICE_RATIO)) comeLate({ ...withOwnBytes(message), from: 'nobody' })
+      comeLate({ ...withOwnBytes(message), from: 'nobody' }, () => isAccepted)
+      const acceptedCount =
+        proposedCount + countWrites(message.requests.map(({ command }) => command))
       receive(message)
+      isAccepted = proposedCount === acceptedCount
     }
   }
+}
+
+function countWrites(commands: readonly Buffer[]): number {
+  return commands.filter((command) => !command.equals(VOID)).length
 }
 
 /** Holds back the batches that are forwarded to a server. @returns a function that delivers them. */
