@@ -597,6 +597,10 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'cache-flush-outdated',
     what: 'a shard applies a flush in cache mode with outdated eviction settings',
+    scenario: [
+      'simulation/cache/cache-mode.test.ts',
+      'at once waits for a shard whose eviction settings are outdated',
+    ],
     edits: [['server/keystore/state-machine.js', 'this.evictionVersion < version', 'false']],
   },
   {
@@ -832,6 +836,10 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'move-retired-claims',
     what: 'a shard is retired while it recovers, and then claims hashes from old reports',
+    scenario: [
+      'simulation/shards/ownership-model.test.ts',
+      'each hash has one owner through recoveries, growths, shrinks and late reports',
+    ],
     edits: [
       ['server/shards/migration/planner.js', '!isPaused(situation) && isOver(', 'isOver('],
       [
