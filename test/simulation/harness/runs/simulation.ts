@@ -83,7 +83,7 @@ const OPERATIONS_MIN = 200
 /** Fraction of seeds that use only basic commands. */
 const PLAIN_RATIO = 0.4
 /** The peer protocols of the releases. */
-const RELEASED_PROTOCOLS = [6, 10, 11, 12, 13]
+const RELEASED_PROTOCOLS = [6, 10, 11, 12, 13, 14]
 /** Fraction of seeds that enable lease reads. */
 const LEASE_RATIO = 0.5
 /** The same for seeds with readers, which confirm reads only without a lease. */
