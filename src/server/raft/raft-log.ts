@@ -112,8 +112,8 @@ export class RaftLog<E extends Entry> {
   }
 
   /**
-   * The configuration in force at `index`, which must not be before the last trim. For checks only:
-   * a snapshot records the configuration that the state machine has applied.
+   * The configuration in force at `index`, which must not be before the last trim. Not for
+   * snapshots, which record the configuration that the state machine has applied.
    */
   configAt(index: number): Config {
     return this.#configs.findLast((entry) => entry.index <= index)?.config ?? EMPTY_CONFIG

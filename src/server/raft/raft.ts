@@ -300,9 +300,20 @@ export class Raft<E extends Entry> {
     return memberOf(this.config, this.id)?.voter === true
   }
 
-  /** Whether this server may campaign. A voter that lost entries to corruption may not. */
+  /**
+   * Whether this server may campaign. A voter that lost entries to corruption may not. A server that
+   * is losing its vote may, because voters that lack that entry may need its vote, which their
+   * shorter logs cannot get (thesis 4.2.2). It leads only until the entry is committed.
+   */
   get #mayLead(): boolean {
-    return this.isVoter && !this.log.needsRepair
+    return (this.isVoter || this.#isLosingVote(this.id)) && !this.log.needsRepair
+  }
+
+  /** Whether the newest configuration takes a server's vote, and is not known to be committed. */
+  #isLosingVote(id: ServerId): boolean {
+    const configIndex = this.log.config?.index ?? 0
+    if (configIndex <= this.log.commitIndex || memberOf(this.config, id)?.voter) return false
+    return memberOf(this.log.configAt(configIndex - 1), id)?.voter === true
   }
 
   /** The last entry that the leader of the current term may no longer replace here. */
@@ -433,7 +444,7 @@ export class Raft<E extends Entry> {
 
   /**
    * Starts an election with a PreVote, after any lease promise has expired. Does nothing on a
-   * leader, on a learner, on a server whose log needs repair, or while votes may be in flight.
+   * leader, on a server that may not lead, or while votes may be in flight.
    */
   campaign(): void {
     if (this.#role === 'candidate' || this.#savingSinceMs !== null) return
@@ -1209,7 +1220,7 @@ export class Raft<E extends Entry> {
   #replicate(id: ServerId, progress: Progress): void {
     // A newer commit index is piggybacked on entries. It needs its own message and deadline only
     // if there are no entries to send.
-    const lastIndex = this.#lastSendable
+    const lastIndex = this.#lastSendableTo(id)
     const isOwn = !progress.isPaused && progress.nextIndex > lastIndex
     if (!isOwn) progress.commitDueMs = null
     while (!progress.isPaused) {
@@ -1234,7 +1245,12 @@ export class Raft<E extends Entry> {
     }
   }
 
-  get #lastSendable(): number {
+  /**
+   * The other of two voters gets its demotion only once that is committed, by the leader's disk alone.
+   * A peer before protocol 15 would not campaign if a crash left it with the only copy.
+   */
+  #lastSendableTo(id: ServerId): number {
+    if (this.#isLosingVote(id) && voterCount(this.config) === 1) return this.log.commitIndex
     const firstHeld = this.#hold.isActive ? this.#newEntries[0] : undefined
     return firstHeld ? firstHeld.index - 1 : this.log.lastIndex
   }

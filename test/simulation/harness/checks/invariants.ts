@@ -348,7 +348,10 @@ export class Checkers {
       const config = log.configAt(last.index)
       // A server cannot campaign until it has durably reached its repair target.
       const needsRepair = !isUpToDate(last, log.repairTarget)
-      if (holds || needsRepair || !voterIds(config).includes(id)) continue
+      // A demoted server campaigns until it knows that its demotion is committed.
+      const committedConfig = log.configAt(Math.min(last.index, log.commitIndex))
+      const mayCampaign = [config, committedConfig].some((each) => voterIds(each).includes(id))
+      if (holds || needsRepair || !mayCampaign) continue
       const votesFor = (voter: string) => {
         const their = logs.get(voter)
         return their ? isUpToDate(last, furthest(their.last, their.raft.log.repairTarget)) : false

@@ -36,6 +36,11 @@ function halfWorking(title: string): Scenario {
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
+    name: 'token-demoted-deadlock',
+    what: 'a demoted voter does not campaign, although it may have the only copy of its demotion',
+    edits: [['server/raft/raft.js', '#isLosingVote(id) {', '#isLosingVote(id) { return false;']],
+  },
+  {
     name: 'token-two-voters',
     what: 'a removal leaves a token cluster with two voters',
     edits: [['server/members/membership.js', 'if (members.length > 2)', 'if (true)']],
