@@ -1,9 +1,11 @@
 /** Items live as long as they shall, whatever is done to the clocks of the servers' machines. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { readKeystore, wallTimeOf } from '../../src/server/keystore/keystore-file.ts'
+import { PROBE_BYTES_MAX } from '../../src/server/raft/progress.ts'
 import { Raft } from '../../src/server/raft/raft.ts'
+import type { Entry } from '../../src/server/raft/types.ts'
 import type { MemoryDisk } from '../support/io/memory-disk.ts'
-import { DATA } from './harness/clusters/processes.ts'
+import { DATA, type ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 const HOUR_MS = 3_600_000
@@ -27,6 +29,26 @@ const set = (exptime: number) => `set k 0 ${exptime} 1\r\nx\r\n`
 async function restartAll(cluster: SmallCluster): Promise<void> {
   for (const server of cluster.servers) server.kill(100)
   await cluster.pass(200)
+}
+
+/** The leader reports its time every second. Dropping the reports keeps that interval open. */
+function dropTimeReports(): void {
+  const reports = vi.spyOn(Raft.prototype, 'timeReported').mockImplementation(() => {})
+  onTestFinished(() => reports.mockRestore())
+}
+
+/** Keeps the entries from that log time on from a server. @returns a function that ends the fault. */
+function withholdEntries(server: ServerProcess, fromMs: number): () => void {
+  const { step } = Raft.prototype
+  const spy = vi.spyOn(Raft.prototype, 'step')
+  spy.mockImplementation(function (this: Raft<Entry>, message) {
+    const isRecent =
+      message.type === 'append' && message.entries.some(({ timeMs }) => timeMs >= fromMs)
+    if (!isRecent || message.to !== server.id) step.call(this, message)
+  })
+  const end = () => spy.mockRestore()
+  onTestFinished(end)
+  return end
 }
 
 test('an absolute expiry keeps its meaning after clocks that were ahead are corrected', async () => {
@@ -106,9 +128,7 @@ test('a server with a wrong clock uses the time of the majority', async () => {
 })
 
 test('new voters whose clocks are ahead expire nothing early after an election', async () => {
-  // The leader reports its time every second. Dropping the reports keeps that interval open.
-  const reports = vi.spyOn(Raft.prototype, 'timeReported').mockImplementation(() => {})
-  onTestFinished(() => reports.mockRestore())
+  dropTimeReports()
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 5)
   const joining = cluster.servers.slice(2)
   for (const server of joining) {
@@ -127,6 +147,45 @@ test('new voters whose clocks are ahead expire nothing early after an election',
   await cluster.pass(5_000)
   expect(await cluster.ask('get k\r\n', joining[0])).toBe(HELD)
 })
+
+test.each([
+  ['entries', 'pause'],
+  ['entries', 'restart'],
+  ['snapshot', 'pause'],
+  ['snapshot', 'restart'],
+])(
+  'a new voter with only its old %s expires nothing late after a %s and an election',
+  async (source, outage) => {
+    dropTimeReports()
+    const settings = source === 'snapshot' ? { segmentBytes: PROBE_BYTES_MAX } : {}
+    const cluster = new SmallCluster(() => {}, settings)
+    const joining = cluster.servers[2] as ServerProcess
+    joining.startAfter(35_000)
+    await cluster.pass(5_000)
+    expect(await cluster.ask(set(80))).toBe(STORED)
+    const expiryMs = cluster.world.nowMs + 80_000
+    const padding = `set padding 0 0 ${PROBE_BYTES_MAX}\r\n${'x'.repeat(PROBE_BYTES_MAX)}\r\n`
+    for (let count = 0; count < 6; count++) await cluster.ask(padding)
+    if (source === 'snapshot') void cluster.leader?.replica?.keystore.writeNow()
+    await cluster.pass(25_000)
+
+    const deliverEntries = withholdEntries(joining, cluster.leader?.replica?.raft.logTimeMs ?? 0)
+    await cluster.settle()
+    await cluster.pass(20)
+    expect(joining.replica?.raft.log.base.index !== 0).toBe(source === 'snapshot')
+    if (outage === 'restart') joining.kill(30_000)
+    else joining.host.pause()
+    await cluster.pass(29_900)
+    cluster.leader?.kill(NAP_MS)
+    deliverEntries()
+    joining.host.resume()
+
+    await cluster.pass(expiryMs - 3_000 - cluster.world.nowMs)
+    expect(await cluster.ask('get k\r\n', joining)).toBe(HELD)
+    await cluster.pass(6_000)
+    expect(await cluster.ask('get k\r\n', joining)).toBe(NONE)
+  },
+)
 
 test('a backup records the time of the majority, even if a follower with a wrong clock made it', async () => {
   const cluster = new SmallCluster()

@@ -82,4 +82,6 @@ export const SINCE = {
   history: 14,
   /** A read index names the pending fills, and forwarded fills and unchanged writes need no sync. */
   followerFills: 14,
+  /** Heartbeats carry the leader's log time. */
+  heartbeatTime: 15,
 } as const

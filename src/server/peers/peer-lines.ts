@@ -3,7 +3,7 @@
  *
  *     append <term> <prev term> <prev index> <commit index>            the records are the payload
  *     appendResp <term> <match index> [<index> <hint term> <hint index>]      with a rejection
- *     heartbeat <term> <commit index> <round>                                       or confirm
+ *     heartbeat <term> <commit index> <round> [<log time>]        or confirm, without the time
  *     heartbeatResp <term> <round>                                              or confirmResp
  *     readIndex <term> <id>
  *     readIndexResp <term> <id> <index> [<last index> <hash>…]                  with pending fills
@@ -71,8 +71,11 @@ export function lineOf(message: PeerMessage): string | null {
       return reject ? `${line} ${reject.index} ${reject.hint.term} ${reject.hint.index}` : line
     }
     case 'heartbeat':
-    case 'confirm':
-      return `${message.type} ${message.term} ${message.commitIndex} ${message.round}`
+    case 'confirm': {
+      const line = `${message.type} ${message.term} ${message.commitIndex} ${message.round}`
+      const hasTime = message.type === 'heartbeat' && message.timeMs !== undefined
+      return hasTime ? `${line} ${message.timeMs}` : line
+    }
     case 'heartbeatResp':
     case 'confirmResp':
       // Newer fields are sent as JSON, where older versions ignore them.
@@ -185,7 +188,10 @@ function read(words: Words, route: StreamEnds, payload: Buffer): PeerMessage | n
       const hint = { term: words.count(), index: words.count() }
       return { type, from, to, term, matchIndex, reject: { index, hint } }
     }
-    case 'heartbeat':
+    case 'heartbeat': {
+      const heartbeat = { type, from, to, term, commitIndex: words.count(), round: words.count() }
+      return words.isAtEnd ? heartbeat : { ...heartbeat, timeMs: words.count() }
+    }
     case 'confirm':
       return { type, from, to, term, commitIndex: words.count(), round: words.count() }
     case 'heartbeatResp':

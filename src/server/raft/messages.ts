@@ -54,7 +54,11 @@ export const RAFT_DATAGRAMS = {
     /** The voter's wall clock; absent from members that speak protocol 6 or an older one. */
     clockMs: optional(isCount),
   },
-  heartbeat: HEARTBEAT,
+  heartbeat: {
+    ...HEARTBEAT,
+    /** The leader's log time. Since version 15. */
+    timeMs: optional(isCount),
+  },
   heartbeatResp: HEARTBEAT_RESP,
 }
 

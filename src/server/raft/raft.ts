@@ -236,6 +236,8 @@ export class Raft<E extends Entry> {
   /** Leader: the transfer's target, its deadline, and whether `timeoutNow` was sent. */
   #transfer: { readonly to: ServerId; readonly untilMs: number; isAsked: boolean } | null = null
   readonly #logTime: LogTime
+  /** Whether a heartbeat has carried the time. A new member's log may still name an older protocol. */
+  #hasHeartbeatTime = false
   readonly #hold = new Hold()
 
   #hardStateDirty = false
@@ -424,7 +426,7 @@ export class Raft<E extends Entry> {
 
   /** If so, the newest entry may be minutes old, and only reports set the estimate back. */
   get #hasTimeReports(): boolean {
-    return configProtocol(this.config) >= SINCE.timeReports
+    return this.#hasHeartbeatTime || configProtocol(this.config) >= SINCE.timeReports
   }
 
   /**
@@ -722,6 +724,7 @@ export class Raft<E extends Entry> {
       case 'confirm':
         if (this.#role === 'leader' || this.#isLate(message)) return
         this.#onLeaderContact(message.from)
+        if (message.type === 'heartbeat') this.#handleHeartbeatTime(message.timeMs)
         this.#commitTo(Math.min(message.commitIndex, this.#matchedIndex))
         return this.#answerHeartbeat(message.from, message.round, message.type, this.#busy)
       case 'appendResp':
@@ -1131,6 +1134,13 @@ export class Raft<E extends Entry> {
     return Math.min(this.#matchedIndex, this.log.stableIndex)
   }
 
+  /** A learner is promoted only after a heartbeat, so no voter goes by the time of an old entry. */
+  #handleHeartbeatTime(timeMs: number | undefined): void {
+    if (timeMs === undefined) return
+    this.#hasHeartbeatTime = true
+    this.#logTime.advanceTo(timeMs, this.#passedMs)
+  }
+
   #handleAppend(message: Append<E>): void {
     const { prev, entries } = message
     if (!this.log.matches(prev)) {
@@ -1396,7 +1406,9 @@ export class Raft<E extends Entry> {
   #sendHeartbeat(to: ServerId, progress: Progress, type: Heartbeat['type'] = 'heartbeat'): void {
     const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex)
     const { round } = this.#reads
-    this.#send({ type, from: this.id, to, term: this.#term, commitIndex, round })
+    const message = { type, from: this.id, to, term: this.#term, commitIndex, round }
+    const hasTime = type === 'heartbeat' && configProtocol(this.config) >= SINCE.heartbeatTime
+    this.#send(hasTime ? { ...message, type, timeMs: this.logTimeMs } : message)
   }
 
   /**

@@ -494,6 +494,14 @@ describe('lines', () => {
     expect(codec.decodeFrame(frame, null)).toBeNull()
   })
 
+  test.each([true, false])('a heartbeat keeps its log time (as a line: %s)', (isLine) => {
+    const timeMs = 1_800_000_000_000
+    const message = { type: 'heartbeat', ...route, commitIndex: 41, round: 3, timeMs } as const
+    const text = codec.encodeDatagram(message, isLine).toString()
+    expect(codec.decodeDatagram(text)).toMatchObject(message)
+    expect(codec.decodeDatagram(text.replace(`${timeMs}`, '-1'))).toBeNull()
+  })
+
   test.each(lined)('$type with an extra, missing or mistyped word', (message) => {
     const isDatagramLine = isDatagram(message)
     const text = isDatagramLine
@@ -507,7 +515,8 @@ describe('lines', () => {
     expect(take(`${text} x`)).toBeNull()
     expect(take(` ${text}`)).toBeNull()
     if (message.type === 'forwardResp') return
-    if (message.type !== 'appendResp') expect(take(`${text} 1`)).toBeNull()
+    const extra = message.type === 'heartbeat' ? '1 1' : '1'
+    if (message.type !== 'appendResp') expect(take(`${text} ${extra}`)).toBeNull()
     const start = isDatagramLine ? 4 : 0
     for (let at = start; at < words.length; at++) {
       for (const word of ['', '-1', '1.5', 'x', '1e3', '99999999999999999999', ' 1']) {
