@@ -145,8 +145,14 @@ export class Server {
     this.#member = this.#createMember(found)
   }
 
-  /** @throws Error if the directory is in use or corrupt, or if a port is taken. */
-  static async start(options: ServerOptions): Promise<Server> {
+  /**
+   * @param onCreated Receives the server early: a member votes and stores entries during its start.
+   * @throws Error if the directory is in use or corrupt, or if a port is taken.
+   */
+  static async start(
+    options: ServerOptions,
+    onCreated?: (server: Server) => void,
+  ): Promise<Server> {
     const { io, directory } = options
     await io.disk.makeDirectory(directory)
     // If the previous process crashed, visible directory entries may not be durable yet.
@@ -168,6 +174,7 @@ export class Server {
     const known = clusterId === null ? null : await readShardFile(io, directory, clusterId)
     const admission = await Admission.open(options, clusterId !== null)
     const server = new Server(options, lock, { identity, arrival, known }, admission)
+    onCreated?.(server)
     await server.#listen().catch(async (error) => {
       await server.stop()
       throw error

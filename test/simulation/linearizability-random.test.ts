@@ -18,7 +18,7 @@ import { findViolation, type HistoryEntry } from './harness/linearizability/sear
 
 const RUNS = process.env.LONG ? 200_000 : 4_000
 /** More than any of these histories take. */
-const EXPLICIT = 5_000_000_000_000
+const EXPLICIT = 8_500_000_000_000_000
 
 interface Draw {
   readonly kind: number

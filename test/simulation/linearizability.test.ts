@@ -185,8 +185,8 @@ describe('linearizable', () => {
     [
       'a cas unique of the client, and one of the log after it',
       [
-        did({ kind: 'ms', mode: 'S', value: 'a', explicit: '9000000000000' }, 'HD'),
-        did(gets, 'a', { unique: '9000000000000' }),
+        did({ kind: 'ms', mode: 'S', value: 'a', explicit: '9000000000000000' }, 'HD'),
+        did(gets, 'a', { unique: '9000000000000000' }),
         did(set('b'), 'STORED'),
         did(gets, 'b', { unique: '7' }),
       ],

@@ -6,8 +6,8 @@ import { DeepPipelines } from './harness/clients/deep-pipelines.ts'
 import { REQUEST_TIMEOUT_MS, type ServerProcess } from './harness/clusters/processes.ts'
 import { type ClientConnection, SmallCluster } from './harness/clusters/small-cluster.ts'
 import { chosenSeeds } from './harness/clusters/with-library.ts'
+import { reshardRandomly } from './harness/faults/actions/migrations.ts'
 import * as faults from './harness/faults/basic-faults.ts'
-import { reshardRandomly } from './harness/faults/move-keys.ts'
 import { heal } from './harness/runs/library-run.ts'
 
 const set = (key: string, value: string | number) =>

@@ -1,39 +1,29 @@
 /** Fixed simulator seeds, their determinism, and whether the planted bugs still fit the code. */
+
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { inPreset, simulate } from './harness/plans/presets.ts'
 import { PLANTED_BUGS, withBug } from './harness/planted-bugs/bugs.ts'
-import { cleanResults } from './harness/runs/clean-results.ts'
-import { isFollowerRun } from './harness/runs/follower-run.ts'
-import { isKeepRun } from './harness/runs/keep-run.ts'
-import { isProxyRun } from './harness/runs/proxy-run.ts'
-import { isRollbackRun } from './harness/runs/rollback-run.ts'
-import { isMovingRun, simulate } from './harness/runs/simulation.ts'
-import { isTokenRun } from './harness/runs/token-run.ts'
-import { isVolatileRun } from './harness/runs/volatile-run.ts'
+import { cleanResult } from './harness/runs/clean-results.ts'
 
-test('fixed seeds are clean, and each is a minute of faults and operations', async () => {
-  const results = await cleanResults(1, process.env.LONG ? 48 : 7)
-  const special = [
-    isMovingRun,
-    isProxyRun,
-    isKeepRun,
-    isRollbackRun,
-    isFollowerRun,
-    isVolatileRun,
-    isTokenRun,
-  ]
-  const general = results.filter(({ seed }) => !special.some((isOfKind) => isOfKind(seed)))
-  for (const { faults, stats, simulatedMs } of general) {
+test('general seeds are clean, and each is a minute of faults and operations', async () => {
+  for (let nth = 1; nth <= (process.env.LONG ? 24 : 3); nth++) {
+    const { faults, stats, simulatedMs } = await cleanResult(inPreset('general'), nth)
     expect(simulatedMs).toBeGreaterThanOrEqual(60_000)
     expect(stats.operationCount).toBeGreaterThanOrEqual(200)
     expect([...faults.values()].reduce((a, b) => a + b, 0)).toBeGreaterThanOrEqual(10)
   }
-  const underLease = results.filter(({ leaseCount, eventCount }) => leaseCount > eventCount / 5)
-  expect(underLease.length).toBeGreaterThan(results.length / 8)
+})
+
+test('a plan with leases spends much of its time under a lease', async () => {
+  const { leaseCount, eventCount } = await cleanResult(
+    ({ preset, features }) => preset === 'general' && features.includes('leases'),
+  )
+  expect(leaseCount).toBeGreaterThan(eventCount / 5)
 })
 
 test('a seed gives the same trace twice, byte for byte', async () => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
-import { restartBesideEmptyServers } from './harness/faults/slow-loading.ts'
+import { restartBesideEmptyServers } from './harness/faults/actions/slow-loading.ts'
 
 test.each([
   { shards: 1, isMoved: false },

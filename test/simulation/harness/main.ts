@@ -1,43 +1,44 @@
 /**
  * npm run sim -- --seeds 1-500      runs those seeds
  * npm run sim -- --shards           runs only the sharded seeds
- * npm run sim -- --proxy            runs only the seeds that focus on the proxy
- * npm run sim -- --keep             runs only the seeds with a store full of kept items
+ * npm run sim -- --token            runs only the seeds of a preset; --help lists the presets
+ * npm run sim -- --readme           runs only the deployments that the README recommends
  * npm run sim -- --minutes 40       sets a time limit; without --seeds, runs until then
- * npm run sim -- --seed 17 --trace  replays one seed and prints every event
+ * npm run sim -- --seed 17 --trace  replays one seed and prints its plan and every event
  * npm run sim -- --bug NAME         plants a bug, and looks for it with seeds or its scenario
  * npm run sim -- --bugs             does so for every bug (with --shards: every sharding bug)
  *
- * Exits with status 1 at the first violation, printing the seed, the checker and the last events.
+ * Exits with status 1 at the first violation, printing the plan, the checker and the last events.
  * With --bug, exits with status 1 if the bug is not found.
  */
+
 import { setFlagsFromString } from 'node:v8'
 import { Command } from 'commander'
 import { isCount } from '../../../src/protocol/cluster/shape.ts'
 import { COMPILER_FLAGS } from '../../support/runner/compiler-flags.ts'
+import { describePlan } from './plans/plan.ts'
+import {
+  type PlanFilter,
+  PRESETS,
+  type Preset,
+  planOf,
+  presetOf,
+  seedsWhere,
+  simulate,
+} from './plans/presets.ts'
 import { PLANTED_BUGS } from './planted-bugs/bugs.ts'
 import { findBugs, needsShards } from './planted-bugs/find-bugs.ts'
-import type { SimulationResult } from './runs/driver.ts'
-import { FOLLOWER_SEEDS } from './runs/follower-run.ts'
-import { KEEP_SEEDS } from './runs/keep-run.ts'
-import { PROXY_SEEDS } from './runs/proxy-run.ts'
-import { ROLLBACK_SEEDS } from './runs/rollback-run.ts'
-import { runSeeds, type Seeds } from './runs/run-seeds.ts'
-import { SHARDS_EVERY, simulate } from './runs/simulation.ts'
-import { TOKEN_SEEDS } from './runs/token-run.ts'
-import { VOLATILE_SEEDS } from './runs/volatile-run.ts'
+import { type Failure, type RunOptions, runSeeds } from './runs/run-seeds.ts'
+import { describeTimes, describeTotals } from './runs/summary.ts'
 
 const LAST_EVENTS = 80
 
 interface Flags {
   readonly seeds?: string
   readonly shards?: boolean
-  readonly proxy?: boolean
-  readonly keep?: boolean
-  readonly rollback?: boolean
-  readonly token?: boolean
-  readonly followers?: boolean
-  readonly volatile?: boolean
+  readonly readme?: boolean
+  readonly workers?: number
+  readonly keepGoing?: boolean
   readonly minutes?: number
   readonly seed?: number
   readonly trace?: boolean
@@ -55,16 +56,13 @@ async function main(): Promise<number> {
   const program = new Command('sim')
     .description('Runs the cluster under simulated time and faults, from seeds.')
     .option('--seeds <first-last>', 'seeds to run (default: 1-200)')
-    .option('--shards', 'only sharded seeds (every fourth); with --bugs, only sharding bugs')
-    .option('--proxy', 'only seeds with a proxy (every sixteenth)')
-    .option('--keep', 'only seeds with a store full of kept items (every eighth)')
-    .option('--rollback', 'only seeds that restore servers from images (every 96th)')
-    .option('--token', 'only seeds with a token cluster (every 96th)')
-    .option('--followers', 'only seeds with clients at followers in cache mode (every 48th)')
-    .option('--volatile', 'only seeds with a volatile cache (every 48th)')
+    .option('--shards', 'only sharded seeds; with --bugs, only sharding bugs')
+    .option('--readme', 'only seeds with a deployment that the README recommends')
+    .option('--workers <count>', 'processes that run seeds (default: one per core)', Number)
+    .option('--keep-going', 'list all failing seeds instead of stopping at the first')
     .option('--minutes <number>', 'start no new seed after this time', Number)
     .option('--seed <number>', 'one seed', Number)
-    .option('--trace', 'print every event of that seed')
+    .option('--trace', 'print the plan and every event of that seed')
     .option(
       '--bug <names...>',
       `plant these bugs: ${PLANTED_BUGS.map(({ name }) => name).join(', ')}`,
@@ -73,8 +71,12 @@ async function main(): Promise<number> {
     .option('--rare-seeds <count>', "seeds to try before a bug's scenario (default: 0)", Number)
     .option('--trust-scenarios', 'do not check that a scenario passes without its bug')
     .option('--record', 'save the seed that finds each bug, to be tried first next time')
-    .parse()
-  const flags = program.opts<Flags>()
+  for (const { name, what } of PRESETS) program.option(`--${name}`, `only seeds with ${what}`)
+  const flags = program.parse().opts<Flags>()
+  const { workers: workerCount } = flags
+  if (workerCount !== undefined && !(isCount(workerCount) && workerCount > 0)) {
+    program.error('--workers takes a count above 0')
+  }
   if (flags.bugs || flags.bug) {
     const { bug: names, shards, rareSeeds, trustScenarios, record } = flags
     const unknown = names?.find((name) => !PLANTED_BUGS.some((bug) => bug.name === name))
@@ -87,95 +89,78 @@ async function main(): Promise<number> {
       rareSeedCount: rareSeeds,
       areScenariosTrusted: trustScenarios,
       isRecording: record,
+      workerCount,
     }))
       ? 0
       : 1
   }
+  if (flags.seed !== undefined && !isCount(flags.seed)) program.error('--seed takes a count')
   if (flags.seed !== undefined) return replay(flags.seed, flags.trace === true)
   const { minutes, seeds = minutes === undefined ? '1-200' : '1-1000000000' } = flags
-  const [from = 1, last = from] = seeds.split('-').map(Number)
-  const { first: offset, step } = seedsFor(flags)
-  const first = offset + Math.ceil((from - offset) / step) * step
-  const count = Math.floor((last - first) / step) + 1
-  if (!(count > 0)) program.error(`--seeds ${seeds} names no such seed`)
+  if (!/^\d+(-\d+)?$/.test(seeds)) program.error('--seeds takes a range, such as 1-500')
   if (minutes !== undefined && !(minutes > 0)) program.error('--minutes takes a number above 0')
-  return checkSeeds({ first, count, step }, minutes)
-}
-
-function seedsFor({
-  shards,
-  proxy,
-  keep,
-  rollback,
-  token,
-  followers,
-  volatile,
-}: Flags): Omit<Seeds, 'count'> {
-  if (followers) return FOLLOWER_SEEDS
-  if (volatile) return VOLATILE_SEEDS
-  if (rollback) return ROLLBACK_SEEDS
-  if (token) return TOKEN_SEEDS
-  if (keep) return KEEP_SEEDS
-  const step = shards ? SHARDS_EVERY : 1
-  return proxy ? PROXY_SEEDS : { first: step, step }
+  const [first = 1, last = first] = seeds.split('-').map(Number)
+  const named = PRESETS.filter(
+    ({ name, isInReadme }) => name in flags || (flags.readme && isInReadme),
+  )
+  const presets = named.length > 0 ? named : PRESETS
+  const seedsOf = (some: readonly Preset[]): Generator<number> => {
+    const isWanted: PlanFilter = ({ seed, topology }) =>
+      some.includes(presetOf(seed)) && (!flags.shards || topology.shards > 1)
+    return seedsWhere(isWanted, { first, last })
+  }
+  if (seedsOf(presets).next().done) program.error(`--seeds ${seeds} names no such seed`)
+  // The README's deployments get as much time as all other presets together.
+  const families = [
+    presets.filter(({ isInReadme }) => isInReadme),
+    presets.filter(({ isInReadme }) => !isInReadme),
+  ].filter((family) => family.length > 0)
+  return checkSeeds(families.map(seedsOf), { minutes, workerCount, keepsGoing: flags.keepGoing })
 }
 
 async function replay(seed: number, isTraced: boolean): Promise<number> {
   const lines: string[] = []
   const result = await simulate(seed, (line) => {
-    if (isTraced) process.stdout.write(`${line}\n`)
+    if (isTraced) print(line)
     else if (lines.push(line) > 2 * LAST_EVENTS) lines.splice(0, LAST_EVENTS)
   })
   if (result.violation !== null) {
-    if (!isTraced) process.stdout.write(`${lines.slice(-LAST_EVENTS).join('\n')}\n`)
+    if (!isTraced) print(`${describePlan(planOf(seed))}\n\n${lines.slice(-LAST_EVENTS).join('\n')}`)
     process.stdout.write(`\n${result.state}\n\nseed ${seed}: ${result.violation}\n`)
     return 1
   }
-  process.stdout.write(`${describe([result])}\n`)
+  print(describeTotals([result]))
   return 0
 }
 
-async function checkSeeds(seeds: Seeds, minutes?: number): Promise<number> {
-  const { results, failed, seconds } = await runSeeds(seeds, { minutes })
-  process.stdout.write(`${describe(results)}\n`)
-  const rate = (results.length / seconds).toFixed(1)
-  process.stdout.write(`${results.length} seeds in ${seconds.toFixed(1)} s, ${rate} per second\n`)
+async function checkSeeds(
+  families: readonly Iterable<number>[],
+  options: RunOptions,
+): Promise<number> {
+  const startMs = performance.now()
+  const onFailure = ({ seed, message }: Failure): void =>
+    print(`seed ${seed} (${presetOf(seed).name}): ${message.split('\n')[0]}`)
+  const { results, failures } = await runSeeds(families, { ...options, onFailure })
+  print(describeTotals(results))
+  print(describeTimes(results))
+  print(`${results.length} seeds in ${((performance.now() - startMs) / 1000).toFixed(1)} s`)
   const undecided = results.filter(({ isUndecided }) => isUndecided).map(({ seed }) => seed)
-  if (undecided.length > 0) {
-    process.stdout.write(`${undecided.length} histories undecided: seeds ${undecided.join(' ')}\n`)
-  }
-  if (failed === null) {
-    process.stdout.write('0 violations\n')
+  if (undecided.length > 0)
+    print(`${undecided.length} histories undecided: seeds ${undecided.join(' ')}`)
+  const [failure] = failures
+  if (!failure) {
+    print('0 violations')
     return 0
   }
-  process.stdout.write('\n1 violation; the same seed again:\n\n')
-  await replay(failed.seed, false)
+  if (options.keepsGoing) {
+    print(`${failures.length} violations: seeds ${failures.map(({ seed }) => seed).join(' ')}`)
+  } else {
+    print('\n1 violation; the same seed again:\n')
+    await replay(failure.seed, false)
+  }
   return 1
 }
 
-function describe(results: readonly SimulationResult[]): string {
-  const counts = new Map<string, number>()
-  const total = { operationCount: 0, storedCount: 0, refusedCount: 0, unknownCount: 0 }
-  let events = 0
-  let leases = 0
-  let operationsMin = Number.POSITIVE_INFINITY
-  let faultsMin = Number.POSITIVE_INFINITY
-  for (const { faults, stats, eventCount, leaseCount } of results) {
-    for (const [kind, count] of faults) counts.set(kind, (counts.get(kind) ?? 0) + count)
-    for (const name of Object.keys(total) as (keyof typeof total)[]) total[name] += stats[name]
-    events += eventCount
-    leases += leaseCount
-    operationsMin = Math.min(operationsMin, stats.operationCount)
-    const faultCount = [...faults.values()].reduce((a, b) => a + b, 0)
-    faultsMin = Math.min(faultsMin, faultCount)
-  }
-  const faults = [...counts].sort((a, b) => b[1] - a[1]).map(([kind, count]) => `${kind} ${count}`)
-  const sum = [...counts.values()].reduce((a, b) => a + b, 0)
-  return [
-    `${sum} faults: ${faults.join(', ')}`,
-    `${total.operationCount} operations checked: ${total.storedCount} stored, ${total.refusedCount} refused, ${total.unknownCount} of unknown outcome; ${events} events, ${Math.round((100 * leases) / events)} % under a lease`,
-    `${results.reduce((sum, { batchCount }) => sum + batchCount, 0)} batches migrated between shards`,
-    `at least ${results.reduce((sum, { evictedCount = 0 }) => sum + evictedCount, 0)} items evicted`,
-    `at least ${operationsMin} operations and ${faultsMin} faults per seed`,
-  ].join('\n')
+function print(text: string): void {
+  process.stdout.write(`${text}\n`)
 }

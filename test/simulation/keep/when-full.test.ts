@@ -1,4 +1,3 @@
-/** A store that kept items have filled, under `when-full evict`. */
 import { describe, expect, test } from 'vitest'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { totalOf } from '../../../src/server/keystore/merged-items.ts'
@@ -7,7 +6,7 @@ import type { ServerProcess } from '../harness/clusters/processes.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { startVolatile } from '../harness/clusters/volatile-server.ts'
 import { type Scenario, set } from '../harness/clusters/with-proxy.ts'
-import { KeepRun } from '../harness/runs/keep-run.ts'
+import { cleanResult } from '../harness/runs/clean-results.ts'
 
 const VALUE = 'x'.repeat(940)
 /** About as many items as fit. */
@@ -246,8 +245,16 @@ test('when-full evict is refused while a member is older', async () => {
   expect(await configure(cluster, 'when-full evict')).toMatch(/^refused/)
 })
 
-test.each([2, 26, 34])('random changes and crashes lose nothing: seed %d', async (seed) => {
-  const { violation, evictedCount } = await new KeepRun(seed, null).run()
-  expect(violation).toBeNull()
+test.each([
+  { servers: 1, isVolatile: true },
+  { servers: 1, isVolatile: false },
+  { servers: 3, isVolatile: false },
+])('random changes and crashes lose nothing: %o', async ({ servers, isVolatile }) => {
+  const { evictedCount } = await cleanResult(
+    ({ preset, topology, features }) =>
+      preset === 'keep' &&
+      topology.servers === servers &&
+      features.includes('volatile cache') === isVolatile,
+  )
   expect(evictedCount).toBeGreaterThan(100)
 })

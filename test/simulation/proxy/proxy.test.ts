@@ -1,4 +1,5 @@
 /** The proxy in front of a simulated cluster. `npm run sim -- --proxy` runs more random seeds. */
+
 import { expect, test } from 'vitest'
 import type { Stream } from '../../../src/io/io.ts'
 import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
@@ -21,7 +22,8 @@ import { ProxyProcess } from '../harness/clusters/proxy-process.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { chosenSeeds, within } from '../harness/clusters/with-library.ts'
 import { Host } from '../harness/environment/host.ts'
-import { PROXY_SEEDS, ProxyRun } from '../harness/runs/proxy-run.ts'
+import { inPreset } from '../harness/plans/presets.ts'
+import { cleanResult } from '../harness/runs/clean-results.ts'
 
 class Client {
   text = ''
@@ -340,9 +342,7 @@ longTest('clients see no error while the number of shards changes', async () => 
 test.each(chosenSeeds(1))(
   'histories through the proxy are linearizable and ordered under faults: run %d',
   async (nth) => {
-    const run = new ProxyRun(PROXY_SEEDS.first + (nth - 1) * PROXY_SEEDS.step, null)
-    const { violation, stats } = await run.run()
-    expect(violation).toBeNull()
+    const { stats } = await cleanResult(inPreset('proxy'), nth)
     expect(stats.operationCount).toBeGreaterThan(500)
   },
 )

@@ -1,8 +1,10 @@
 /** Servers that are restored from images of different ages. */
+
 import { expect, test } from 'vitest'
 import type { ServerProcess } from '../harness/clusters/processes.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
-import { RollbackRun } from '../harness/runs/rollback-run.ts'
+import { inPreset } from '../harness/plans/presets.ts'
+import { cleanResult } from '../harness/runs/clean-results.ts'
 
 async function write(cluster: SmallCluster, value: string, count: number) {
   for (let at = 0; at < count; at++) await cluster.ask(`set k${at} 0 0 3\r\n${value}\r\n`)
@@ -67,9 +69,6 @@ test('without a majority nobody exits or leads, until the missing voter decides'
   expect(await cluster.ask('get k0\r\n')).toContain('new')
 })
 
-test.each([6, 102, 198])(
-  'all serving members agree after random restores: seed %d',
-  async (seed) => {
-    expect((await new RollbackRun(seed, null).run()).violation).toBeNull()
-  },
-)
+test.each([1, 2, 3])('all serving members agree after random restores: run %d', async (nth) => {
+  await cleanResult(inPreset('rollback'), nth)
+})

@@ -1,11 +1,12 @@
 /** Token clusters: scripted scenarios, and fixed seeds. */
+
 import { expect, test } from 'vitest'
 import { voterCount } from '../../../src/server/raft/config.ts'
 import { DATA } from '../harness/clusters/processes.ts'
 import { SETTINGS, SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
-import { TokenRun } from '../harness/runs/token-run.ts'
+import { simulate } from '../harness/plans/presets.ts'
 
 /** All machines have the first token, which names only the first of them. */
 async function grown(count: number) {
@@ -79,7 +80,7 @@ test('a recovered learner stops the old voter, although that has forgotten it', 
 })
 
 test.each([54, 150])('seed %d is clean', async (seed) => {
-  expect(await new TokenRun(seed, null).run()).toMatchObject({
+  expect(await simulate(seed)).toMatchObject({
     violation: null,
     isUndecided: false,
   })

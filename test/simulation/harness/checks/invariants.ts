@@ -20,10 +20,13 @@ import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { DATA, type ServerProcess, Violation } from '../clusters/processes.ts'
 import type { Host } from '../environment/host.ts'
-import { Ownership } from './ownership.ts'
+import type { Ownership } from './ownership.ts'
 
 /** Sharded runs have many sessions; a digest per entry would cost a tenth of the run time. */
 const DIGEST_EVERY = 4
+/** A digest reads all items, so one more entry goes without for each of these amounts. */
+const DIGEST_ITEMS = 16
+const DIGEST_BYTES = 64 * 1024
 
 interface Committed {
   readonly record: string
@@ -32,67 +35,43 @@ interface Committed {
   readonly timeMs: number
 }
 
-/** A vote as sent on the wire. */
-export interface GivenVote {
-  readonly voter: string
-  readonly term: number
-  readonly candidate: string
-}
-
-/** @returns the vote that a datagram grants, or null. */
-export function voteIn(bytes: Uint8Array): GivenVote | null {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  if (text.indexOf('"type":"vote') === -1) return null
-  const { type, from, to, term, granted } = JSON.parse(text.toString())
-  // A vote request implies that the candidate voted for itself.
-  if (type === 'vote') return { voter: from, term, candidate: from }
-  return granted === true ? { voter: from, term, candidate: to } : null
-}
-
-export class Checkers {
+/** What the checkers of a group get from their run; see raft-checks.ts. */
+interface Run {
   /** The servers of all shards: one may have been in this shard before its disk was replaced. */
-  readonly #servers: readonly ServerProcess[]
-  /** The Raft group to check; null for all servers. */
+  readonly servers: readonly ServerProcess[]
+  readonly ownership: Ownership
+  readonly counts: { entryCount: number; leaseCount: number }
+  readonly comparesLargeStoresOften: boolean
+  isChecked(server: ServerProcess): boolean
+  defer(error: unknown): void
+}
+
+/** Checks one Raft group. */
+export class Checkers {
   readonly group: string | null
-  readonly #ownership: Ownership
+  readonly #run: Run
   readonly #watched = new WeakSet<StateMachine>()
   /** Each server's current or most recent replica. */
   readonly #lastReplicas = new Map<ServerProcess, Replica>()
   readonly #leaders = new Map<number, string>()
-  readonly #votes = new Map<string, string>()
   /** By log index. An entry applied on any server must be identical on all, permanently. */
   readonly #committed = new Map<number, Committed>()
   /** Each leader's indexes at the previous event. */
   readonly #leading = new WeakMap<Replica, { configIndex: number; commitIndex: number }>()
   readonly #items = new WeakMap<Replica, StateMachine['items']>()
   #lastConfig: { readonly index: number; readonly config: Config } | null = null
-  #pending: unknown = null
   /** The highest index applied on any server. */
   #appliedIndex = 0
-  /** Number of events at which a lease was valid. */
-  leaseCount = 0
 
-  constructor(
-    servers: readonly ServerProcess[],
-    group: string | null = null,
-    ownership = new Ownership(),
-  ) {
-    this.#servers = servers
+  constructor(group: string | null, run: Run) {
     this.group = group
-    this.#ownership = ownership
+    this.#run = run
   }
 
   get #members(): ServerProcess[] {
-    return this.#servers.filter((server) => this.#isMember(server))
-  }
-
-  #isMember({ group }: ServerProcess): boolean {
-    return this.group === null || group === this.group
-  }
-
-  /** Throws a violation that was deferred because it was found inside server code. */
-  checkPending(): void {
-    if (this.#pending) throw this.#pending
+    return this.#run.servers.filter(
+      (server) => server.group === this.group && this.#run.isChecked(server),
+    )
   }
 
   /** Call after each event, for each running member. */
@@ -100,7 +79,7 @@ export class Checkers {
     const { host } = server
     // Installing a snapshot replaces the state machine.
     if (!this.#watched.has(replica.machine)) {
-      this.#watch(host, replica)
+      this.#watch(server, replica)
       this.#lastReplicas.set(server, replica)
     }
     if (!server.hasLostFiles && !replica.raft.log.needsRepair) server.isCorrupt = false
@@ -109,18 +88,6 @@ export class Checkers {
       this.#checkProgress(host, replica)
       this.#checkLease(host, replica)
     } else this.#leading.delete(replica)
-  }
-
-  /** Call for every vote that is sent. */
-  checkVote(from: Host, { voter, term, candidate }: GivenVote): void {
-    const key = `${voter} ${term}`
-    const known = this.#votes.get(key)
-    if (known === undefined) this.#votes.set(key, candidate)
-    else if (known !== candidate) {
-      this.#pending ??= new Violation(
-        `one vote a term: ${from.name} in term ${term}: for ${known} and for ${candidate}`,
-      )
-    }
   }
 
   // ---------------------------------------------------------------- invariants
@@ -169,7 +136,7 @@ export class Checkers {
   #checkLease(host: Host, replica: Replica): void {
     const { raft, machine } = replica
     if (!raft.holdsLease(host.monotonicMs, host.wallMs)) return
-    this.leaseCount++
+    this.#run.counts.leaseCount++
     for (const { replica: other } of this.#members) {
       if (other?.raft.role !== 'leader' || other.raft.term <= raft.term) continue
       const leaders = `${host.name} in term ${raft.term}, ${other.raft.id} in ${other.raft.term}`
@@ -181,7 +148,8 @@ export class Checkers {
     }
   }
 
-  #watch(host: Host, replica: Replica): void {
+  #watch(server: ServerProcess, replica: Replica): void {
+    const { host } = server
     const { machine } = replica
     this.#watched.add(machine)
     if ((this.#items.get(replica) ?? machine.items) !== machine.items) {
@@ -189,9 +157,12 @@ export class Checkers {
     }
     this.#items.set(replica, machine.items)
     this.#checkDigest(host, machine)
-    this.#watchSnapshots(host)
+    this.#watchSnapshots(server)
+    this.#appliedIndex = Math.max(this.#appliedIndex, machine.appliedIndex)
+    this.#run.ownership.applied(this.group ?? '', machine)
     const apply = machine.apply.bind(machine)
     machine.apply = (entry, onReply, beforeRun) => {
+      if (!this.#run.isChecked(server)) return apply(entry, onReply, beforeRun)
       const hasNumbered = entry.memory.subarray(entry.bodyStart, entry.end).includes('once ')
       let lastSequence = machine.appliedSequence
       let isAscending = true
@@ -212,23 +183,22 @@ export class Checkers {
         }
         this.#applied(host, replica, entry as LogEntry)
       } catch (error) {
-        this.#pending ??= error
+        this.#run.defer(error)
       }
       return reply
     }
   }
 
   /** Checks each snapshot that the server has written, just before it replaces the previous one. */
-  #watchSnapshots(host: Host): void {
+  #watchSnapshots(server: ServerProcess): void {
+    const { host } = server
     const { disk } = host
     disk.onMutation = ({ kind, path }) => {
-      if (kind !== 'rename' || !path.endsWith('/keystore')) return
+      if (kind !== 'rename' || !path.endsWith('/keystore') || !this.#run.isChecked(server)) return
       const written = `${path}.tmp`
       // A snapshot from the leader has another name, and is checked once it is loaded.
       if (!disk.files().includes(written)) return
-      this.#checkSnapshot(host, disk.bytes(written)).catch((error) => {
-        this.#pending ??= error
-      })
+      this.#checkSnapshot(host, disk.bytes(written)).catch(this.#run.defer)
     }
   }
 
@@ -262,29 +232,36 @@ export class Checkers {
 
   #applied(host: Host, replica: Replica, entry: LogEntry): void {
     const { index } = entry
-    this.#appliedIndex = Math.max(this.#appliedIndex, index)
     const record = entry.record.toString('latin1')
     const known = this.#committed.get(index)
     if (known === undefined) {
-      this.#checkDurable(replica, entry)
-      this.#checkCompleteness(entry)
-      this.#checkTime(entry)
-      this.#checkMembership(entry)
-      if (entry.config) this.#ownership.applied(this.group ?? '', replica.machine)
-      this.#committed.set(index, {
-        record,
-        digest:
-          replica.machine.config.shard && index % DIGEST_EVERY !== 0
-            ? null
-            : digestOf(replica.machine),
-        timeMs: entry.timeMs,
-      })
+      // An earlier entry was committed before the checks began, and the logs may have dropped it.
+      if (index > this.#appliedIndex) this.#checkCommit(replica, entry)
+      const digest = this.#isDigestDue(replica.machine) ? digestOf(replica.machine) : null
+      this.#committed.set(index, { record, digest, timeMs: entry.timeMs })
       return
     }
     if (known.record !== record) {
       fail('committed entries never change', `${host.name} applies ${record} after ${known.record}`)
     }
     this.#checkDigest(host, replica.machine)
+  }
+
+  #checkCommit(replica: Replica, entry: LogEntry): void {
+    this.#appliedIndex = entry.index
+    this.#run.counts.entryCount++
+    this.#checkDurable(replica, entry)
+    this.#checkCompleteness(entry)
+    this.#checkTime(entry)
+    this.#checkMembership(entry)
+    if (entry.config) this.#run.ownership.applied(this.group ?? '', replica.machine)
+  }
+
+  #isDigestDue({ config, items, appliedIndex }: StateMachine): boolean {
+    const size = Math.floor(items.count / DIGEST_ITEMS + items.bytes / DIGEST_BYTES)
+    const interval =
+      (config.shard ? DIGEST_EVERY : 1) + (this.#run.comparesLargeStoresOften ? 0 : size)
+    return appliedIndex % interval === 0
   }
 
   #checkDigest(host: Host, machine: StateMachine): void {
@@ -304,11 +281,15 @@ export class Checkers {
   /** An entry must be durable on a majority of the voters when it is first applied. */
   #checkDurable(replica: Replica, entry: LogEntry): void {
     const holders = new Set<string | null>()
-    for (const { host, id, isCorrupt, lostIds, group } of this.#servers) {
+    for (const server of this.#run.servers) {
+      const { host, id, lostIds, group } = server
+      const isCorrupt = server.isCorrupt || !this.#run.isChecked(server)
       for (const lost of lostIds) holders.add(lost)
-      if (group !== null && group !== this.group) continue
+      // A recovery gives a server another group, and discards its log.
+      const hasLeft = group !== null && group !== this.group
       // Data that was corrupted later was durable when it was acknowledged.
-      if (isCorrupt || host.disk.hasDurably(`${DATA}/groups`, entry.record)) holders.add(id)
+      if (isCorrupt || hasLeft || host.disk.hasDurably(`${DATA}/groups`, entry.record))
+        holders.add(id)
     }
     const isMajority = (config: Config | undefined) => {
       const voters = voterIds(config ?? EMPTY_CONFIG)
@@ -337,7 +318,7 @@ export class Checkers {
     for (const [server, { raft }] of this.#lastReplicas) {
       const { log } = raft
       const index = log.stableIndex
-      if (!server.lostIds.has(raft.id)) {
+      if (!server.lostIds.has(raft.id) && this.#run.isChecked(server)) {
         logs.set(raft.id, { raft, last: { index, term: log.termAt(index) } })
       }
     }

@@ -49,6 +49,8 @@ export class Ownership {
   readonly #lostSequences = new Map<string, number>()
   /** Number of batches imported. */
   importedCount = 0
+  /** Called for each new configuration of a shard. */
+  onStep = (_group: string, _state: ShardState) => {}
   onImported = (_source: string, _target: string, _isFirst: boolean) => {}
   /** A target may evict an item before the rest of its batch has arrived. */
   wasEvicted = (_key: string, _casUnique: string) => false
@@ -58,13 +60,13 @@ export class Ownership {
     this.#trace = trace
   }
 
-  /** Call after a configuration is applied. @returns whether this is its first application. */
-  applied(group: string, machine: StateMachine): boolean {
+  /** Call after a configuration is applied. */
+  applied(group: string, machine: StateMachine): void {
     const origin = originOf(group)
     const { configIndex: index, appliedSequence: place } = machine
     const { shard: state } = machine.config
     const before = this.#known.get(origin)
-    if (!state || index <= (before?.index ?? 0)) return false
+    if (!state || index <= (before?.index ?? 0)) return
     this.#known.set(origin, { index, state, place })
     this.#trace(() => `${group}, entry ${index}: ${JSON.stringify(state)}`)
     if (rangesOf(state).length > RANGES_MAX) fail('a shard has few ranges', JSON.stringify(state))
@@ -76,7 +78,8 @@ export class Ownership {
       }
     }
     const { gift: outgoing, taken = {}, isUnsure } = state.moves ?? {}
-    if (isUnsure) return true
+    this.onStep(group, state)
+    if (isUnsure) return
     if (place < (this.#lostSequences.get(origin) ?? 0)) fail('CAS uniques only grow', group)
     this.#lostSequences.delete(origin)
     for (const [source, batch] of this.#batches) {
@@ -97,7 +100,6 @@ export class Ownership {
         sinceMs: null,
       })
     }
-    return true
   }
 
   /** Call regularly while there are no faults. */

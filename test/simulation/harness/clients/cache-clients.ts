@@ -18,10 +18,6 @@ import { FLUSH, Recorder, setOf } from '../linearizability/recorder.ts'
 import type { HistoryEntry } from '../linearizability/search.ts'
 import { settlingPromises } from './library-counters.ts'
 
-/** Unsharded and sharded seeds in cache mode. */
-export const CACHE_SEEDS = { first: 5, step: 10 } as const
-export const SHARDED_CACHE_SEEDS = { first: 20, step: 32 } as const
-
 const KEY_COUNT = 4
 /** Keys that are only filled and flushed. Many are needed to have some in a migrating batch. */
 const PAGE_COUNT = 40
@@ -44,10 +40,6 @@ interface CachedKey {
   acknowledged: number
   /** Whether a write is in flight. After an unknown outcome it stays so, and the key is given up. */
   isWriting: boolean
-}
-
-export function hasCacheMode(seed: number): boolean {
-  return [CACHE_SEEDS, SHARDED_CACHE_SEEDS].some(({ first, step }) => seed % step === first)
 }
 
 export class CacheClients {

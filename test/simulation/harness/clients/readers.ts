@@ -13,8 +13,6 @@ import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
 import { settlingPromises } from './library-counters.ts'
 
-/** The seeds with readers, besides one in four of the sharded seeds. */
-export const READER_SEEDS = { first: 3, step: 4 } as const
 /** The hosts that read from the servers. */
 export const READER_HOSTS = ['proxy', 'library'] as const
 
@@ -23,10 +21,6 @@ const READ_PAUSES_MS = [30, 300, 1_000]
 const PIPELINED_MAX = 20
 const WRITE_PAUSE_MS = 200
 const WRITE_TIMEOUT_MS = 1_000
-
-export function hasReaders(seed: number): boolean {
-  return seed % READER_SEEDS.step === READER_SEEDS.first || seed % 16 === 4
-}
 
 export class Readers {
   readonly proxy: ProxyProcess

@@ -50,7 +50,11 @@ export class Traffic {
   readonly #keys: string[] = []
   #count = 0
 
-  constructor({ world, network }: SmallCluster, driver: Driver, options: TrafficOptions) {
+  constructor(
+    { world, network }: Pick<SmallCluster, 'world' | 'network'>,
+    driver: Driver,
+    options: TrafficOptions,
+  ) {
     this.#world = world
     this.#driver = driver
     this.#options = options

@@ -28,11 +28,6 @@ const WRITE_PAUSE_MS = [0, 600] as const
 const LAG_MS = 15_000
 const CONVERGE_MS = 20_000
 
-/** Two in five seeds have watchers, and so do the sharded seeds with eviction. */
-export function hasWatchers(seed: number): boolean {
-  return seed % 5 >= 3 || seed % 20 === 0
-}
-
 interface Version {
   readonly state: string
   readonly atMs: number

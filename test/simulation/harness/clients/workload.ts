@@ -162,7 +162,7 @@ export class Workload {
 
   /** Half of these uniques exceed the precision of a double. */
   #explicit(): string {
-    const small = String(EXPLICIT_MIN + Math.floor(this.#random() * EXPLICIT_MIN))
+    const small = String(EXPLICIT_MIN + Math.floor(this.#random() * 1e12))
     return this.#random() < 0.5 ? small : `9${small.padEnd(18, '1')}`
   }
 

@@ -9,7 +9,7 @@ import { Balancer } from '../../../../src/lb/lb.ts'
 import { shardOfGroup } from '../../../../src/protocol/cluster/shard-map.ts'
 import { DROP_REASONS } from '../../../../src/protocol/cluster/status.ts'
 import type { Limits, SlownessRules } from '../../../../src/server/limits/capacity-rules.ts'
-import type { RaftTiming } from '../../../../src/server/raft/raft.ts'
+import { DEFAULT_TIMING, type RaftTiming } from '../../../../src/server/raft/raft.ts'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { Server, type ServerOptions } from '../../../../src/server/server.ts'
 import type { CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
@@ -25,7 +25,7 @@ export const DATA = 'data'
 export const REQUEST_TIMEOUT_MS = 2_000
 
 /** Slower than the defaults, in the same proportions, so that a simulated minute costs less CPU. */
-const TIMING: Omit<RaftTiming, 'batchBytes'> = {
+const SLOWED_TIMING: Omit<RaftTiming, 'batchBytes'> = {
   heartbeatMs: 400,
   electionTimeoutMs: 1_200,
   quorumTimeoutMs: 2_000,
@@ -34,6 +34,19 @@ const TIMING: Omit<RaftTiming, 'batchBytes'> = {
   roundTimeoutMs: 20,
   commitDelayMs: 4,
 }
+
+/** Fast elections let a write outlive its leader. */
+const FAST_TIMING: Omit<RaftTiming, 'batchBytes'> = {
+  ...SLOWED_TIMING,
+  heartbeatMs: 100,
+  electionTimeoutMs: 300,
+  quorumTimeoutMs: 1_000,
+  campaignTimeoutMs: 150,
+  closedLeaderDelayMs: 40,
+}
+
+export const TIMINGS = { shipped: DEFAULT_TIMING, slowed: SLOWED_TIMING, fast: FAST_TIMING }
+export type Timing = keyof typeof TIMINGS
 
 const BALANCER_TIMING: CoordinatorTiming = {
   ...DEFAULT_COORDINATOR_TIMING,
@@ -138,6 +151,8 @@ export abstract class Process {
 
 /** Settings shared by all servers of a run. */
 export interface Settings {
+  /** By default `slowed`. */
+  readonly timing?: Timing
   readonly requestTimeoutMs: number
   readonly slowness: SlownessRules
   readonly evictAfterMs: number
@@ -171,13 +186,18 @@ export class ServerProcess extends Process {
   readonly lostIds = new Set<string>()
   /** A duplicate process that was started from a copy of its disk. */
   copy: ServerProcess | null = null
+  /** Until then, a request to remove it may be in progress. */
+  leavesUntilMs = 0
+  /** Called when it exits by itself. A `Driver` replaces this with its rule on exits. */
+  onExit: (process: ServerProcess, error: Error) => void
+  /** Like `server`, but a token member is here during its start, in which it takes part in Raft. */
+  #created: Server | null = null
   #id: string | null = null
   #group: string | null = null
   readonly #balancerHosts: readonly string[]
   readonly #settings: Settings
   /** Whether it uses an older peer protocol. */
   #isOld: boolean
-  readonly #onFailure: (process: ServerProcess, error: Error) => void
 
   constructor(
     world: World,
@@ -185,18 +205,20 @@ export class ServerProcess extends Process {
     name: string,
     balancerHosts: readonly string[],
     settings: Settings,
-    onFailure: (process: ServerProcess, error: Error) => void,
+    onExit: ServerProcess['onExit'] = (_, error) => {
+      throw error
+    },
   ) {
     super(world, network, name)
     this.#balancerHosts = balancerHosts
     this.#settings = settings
     this.#isOld = world.chance(settings.oldRatio)
-    this.#onFailure = onFailure
+    this.onExit = onExit
   }
 
   /** Its last known ID, which changes with its shard; null before the first start. */
   get id(): string | null {
-    const id = this.server?.id ?? this.#id
+    const id = this.#created?.id ?? this.#id
     if (id !== this.#id && this.#id !== null) this.lostIds.add(this.#id)
     this.#id = id
     return id
@@ -204,7 +226,7 @@ export class ServerProcess extends Process {
 
   /** Its current or most recent Raft group. */
   get group(): string | null {
-    this.#group = this.server?.group ?? this.#group
+    this.#group = this.#created?.group ?? this.#group
     return this.#group
   }
 
@@ -214,7 +236,12 @@ export class ServerProcess extends Process {
   }
 
   get replica(): Replica | null {
-    return this.host.isUp ? (this.server?.replica ?? null) : null
+    return this.host.isUp ? (this.#created?.replica ?? null) : null
+  }
+
+  /** Whether it takes itself for a leader, rightly or not. */
+  get isLeader(): boolean {
+    return this.replica?.raft.role === 'leader'
   }
 
   /** Restarts an old-version server as the current version. */
@@ -250,7 +277,7 @@ export class ServerProcess extends Process {
       name,
       this.#balancerHosts,
       this.#settings,
-      this.#onFailure,
+      this.onExit,
     )
     copy.host.disk = host.disk.copied(copy.host.diskOptions, isClone)
     copy.#id = this.#id
@@ -272,10 +299,10 @@ export class ServerProcess extends Process {
     const { epoch } = this.host
     const { evictAfterMs, segmentBytes, snapshotChunkBytes, scrubIntervalMs } = this.#settings
     const { limits, oldProtocol, batchBytes, requestTimeoutMs, slowness } = this.#settings
-    const { clientMemoryBytes } = this.#settings
+    const { clientMemoryBytes, timing = 'slowed' } = this.#settings
     const zone = this.#settings.zoneOf?.(name)
     if (this.#isOld || this.overrides.protocol) this.network.olderHosts.add(name)
-    const server = await Server.start({
+    const options: ServerOptions = {
       io,
       logger: this.logger(),
       keys: this.network.keyring?.keysFor(this),
@@ -286,7 +313,7 @@ export class ServerProcess extends Process {
       advertiseSip: name,
       balancers: this.#balancerHosts.map((host) => ({ host, port: BALANCER_PORT })),
       requestTimeoutMs,
-      timing: { ...TIMING, batchBytes },
+      timing: { ...TIMINGS[timing], batchBytes },
       membership: { evictAfterMs, votersMax: 5 },
       ...(this.#isOld ? { protocol: oldProtocol } : {}),
       ...(clientMemoryBytes === undefined ? {} : { clientMemoryBytes }),
@@ -299,9 +326,13 @@ export class ServerProcess extends Process {
       onLeave: () => this.stopCleanly(this.world.between(100, 3_000)),
       onFailure,
       ...this.overrides,
+    }
+    const server = await Server.start(options, (created) => {
+      if (options.token && this.host.epoch === epoch) this.#created = created
     })
     if (this.host.epoch !== epoch) return
     this.server = server
+    this.#created = server
     this.#id = server.id
     server.admin.setMemoryLimit(limits.memoryBytes) // may have changed during startup
   }
@@ -322,10 +353,11 @@ export class ServerProcess extends Process {
   stopped(): void {
     this.wasMember = this.server?.replica != null
     this.server = null
+    this.#created = null
   }
 
   onFailure(error: Error): void {
-    this.#onFailure(this, error)
+    this.onExit(this, error)
   }
 }
 

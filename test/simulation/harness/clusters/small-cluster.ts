@@ -1,9 +1,11 @@
 /** A simulated cluster for scenario tests: three servers per shard, a load balancer, no faults. */
+
 import { DEFAULT_COORDINATOR_TIMING } from '../../../../src/lb/coordinator.ts'
 import { Balancer } from '../../../../src/lb/lb.ts'
 import { Host } from '../environment/host.ts'
 import { SimNetwork } from '../environment/network.ts'
-import { World } from '../environment/world.ts'
+import { type OnTrace, World } from '../environment/world.ts'
+import type { Plan, Setup } from '../plans/plan.ts'
 import {
   BALANCER_CLIENT_PORT,
   BalancerProcess,
@@ -26,6 +28,10 @@ export const SETTINGS: Settings = {
   oldRatio: 0,
   oldProtocol: 6,
   batchBytes: 256 * 1024,
+}
+
+export function settingsOf({ settings, timing }: Setup): Settings {
+  return { ...SETTINGS, ...settings, timing }
 }
 
 /** One client's connection. */
@@ -80,21 +86,20 @@ export class SmallCluster {
     this.balancers = names.map((name) => Object.assign(new Kind(world, network, name), { shards }))
     this.balancer = this.balancers[0] as BalancerProcess
     this.servers = Array.from({ length: serverCount }, (_, at) => nameOf(at)).map(
-      (name) =>
-        new ServerProcess(world, network, name, names, { ...SETTINGS, ...settings }, (_, error) => {
-          throw error
-        }),
+      (name) => new ServerProcess(world, network, name, names, { ...SETTINGS, ...settings }),
     )
     this.#client = new Host(world, network, 'client').boot()
-    this.#settlePromises()
+    world.settlePromisesEvery(1)
     prepare(this)
     for (const process of [...this.balancers, ...this.servers]) process.startAfter(0)
   }
 
-  /** Drains promises every millisecond: in an idle cluster, chained promises would not run. */
-  #settlePromises(): void {
-    this.world.hasPromises = true
-    this.world.after(1, () => this.#settlePromises())
+  /** The cluster of a plan. Its processes start with the first event. */
+  static of(plan: Plan, onTrace: OnTrace): SmallCluster {
+    const { shards, servers } = plan.topology
+    const cluster = new SmallCluster(() => {}, settingsOf(plan), plan.seed, shards, servers)
+    cluster.world.onTrace = onTrace
+    return cluster
   }
 
   get hosts(): readonly Host[] {

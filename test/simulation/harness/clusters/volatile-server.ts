@@ -10,10 +10,18 @@ import { SmallCluster } from './small-cluster.ts'
 import { within } from './with-library.ts'
 import { Scenario } from './with-proxy.ts'
 
+export const START_MS = 1_000
 const LIMITS = { memoryBytes: MIB, diskReserveBytes: null }
 const ADDRESS = { host: 's1', port: CLIENT_PORT }
 
 export async function startVolatile(seed = 1, settings: Partial<Settings> = {}) {
+  const standalone = prepareVolatile(seed, settings)
+  await standalone.cluster.pass(START_MS)
+  return standalone
+}
+
+/** The server starts with the first event. */
+export function prepareVolatile(seed: number, settings: Partial<Settings>) {
   const configure = (server: ServerProcess, changes: Partial<StartOptions>) => {
     const standalone = { evicts: true, keep: ['session:'], isVolatile: true, ...changes }
     server.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
@@ -25,7 +33,6 @@ export async function startVolatile(seed = 1, settings: Partial<Settings> = {}) 
   const cluster = new SmallCluster(prepare, { limits: LIMITS, ...settings }, seed)
   const scenario = new Scenario(cluster, { balancers: [], servers: [ADDRESS] })
   const [server] = cluster.servers as [ServerProcess]
-  await cluster.pass(1_000)
   /** Cuts the power, and starts with these settings. */
   const restart = async (
     changes: Partial<StartOptions> = {},

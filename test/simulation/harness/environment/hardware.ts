@@ -1,7 +1,7 @@
 /** A run's disks and links: usually fast, but sometimes as poor as the documentation allows. */
+import type { Dice } from '../../../support/random.ts'
 import type { Host } from './host.ts'
 import type { SimNetwork } from './network.ts'
-import type { World } from './world.ts'
 
 const GOOD_SYNC_MS = [0.2, 3] as const
 const SLOW_RATIO = 0.1
@@ -45,12 +45,12 @@ export const GOOD_HARDWARE: Hardware = {
   moreHealMs: 0,
 }
 
-export function drawHardware(world: World): Hardware {
-  const isSlow = world.chance(SLOW_RATIO)
-  const isThin = world.chance(THIN_RATIO)
-  const isSmall = world.chance(SMALL_RATIO)
-  const slowestMs = isSlow ? world.between(...SLOWEST_SYNC_MS) : GOOD_SYNC_MS[1]
-  const bytesPerMs = isThin ? world.between(...THIN_BYTES_PER_MS) : Number.POSITIVE_INFINITY
+export function drawHardware(dice: Dice): Hardware {
+  const isSlow = dice.chance(SLOW_RATIO)
+  const isThin = dice.chance(THIN_RATIO)
+  const isSmall = dice.chance(SMALL_RATIO)
+  const slowestMs = isSlow ? dice.between(...SLOWEST_SYNC_MS) : GOOD_SYNC_MS[1]
+  const bytesPerMs = isThin ? dice.between(...THIN_BYTES_PER_MS) : Number.POSITIVE_INFINITY
   // A returning server needs a full snapshot, in addition to ongoing writes.
   const copyMs = isSmall ? (5 * DATA_BYTES) / bytesPerMs : 0
   return {
@@ -58,7 +58,7 @@ export function drawHardware(world: World): Hardware {
     bytesPerMs,
     valueBytesMax: Math.floor(Math.min(VALUE_BYTES_MAX, VALUE_MS * bytesPerMs)),
     diskBytes: isSmall
-      ? Math.floor(world.between(...SMALL_DISKS) * DATA_BYTES)
+      ? Math.floor(dice.between(...SMALL_DISKS) * DATA_BYTES)
       : Number.POSITIVE_INFINITY,
     // A write waits for the previous sync, and possibly for the first entry of a term.
     moreRequestMs: (isSlow ? 5 * slowestMs : 0) + (isThin ? 2 * VALUE_MS : 0),

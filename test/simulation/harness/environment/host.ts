@@ -215,8 +215,8 @@ export class Host {
     const { epoch, world } = this
     // This file contains inode numbers, which would make traces nondeterministic.
     const isPlace = path.endsWith('/place.tmp')
-    const text = bytes && !isPlace && JSON.stringify(bytes.toString('latin1', 0, 200))
-    world.trace(this.name, () => `${kind} ${path} ${text ?? ''}`)
+    const text = () => bytes && !isPlace && JSON.stringify(bytes.toString('latin1', 0, 200))
+    world.trace(this.name, () => `${kind} ${path} ${text() ?? ''}`)
     const [min, max] =
       kind === 'datasync' || kind === 'syncDirectory' ? this.syncDelayMs : [0.02, 0.2]
     return new Promise((resolve) => {

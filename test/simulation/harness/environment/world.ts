@@ -15,13 +15,15 @@ interface Event {
 /** More pending events than this mean that messages are multiplying, and time no longer advances. */
 const EVENTS_MAX = 300_000
 
+/** Receives a line for each traced event; null disables tracing. */
+export type OnTrace = ((line: string) => void) | null
+
 export class World {
   readonly random: () => number
   nowMs = 0
   /** Set by code that may settle promises, so that they run before the next event. */
   hasPromises = false
-  /** Receives a line for each traced event; null disables tracing. */
-  onTrace: ((line: string) => void) | null = null
+  onTrace: OnTrace
   /** Called after each event. */
   onEvent: () => void = () => {}
   eventCount = 0
@@ -30,7 +32,8 @@ export class World {
   #soon: (() => void)[] = []
   #order = 0
 
-  constructor(seed: number) {
+  constructor(seed: number, onTrace: OnTrace = null) {
+    this.onTrace = onTrace
     this.random = seededRandom(seed)
   }
 
@@ -48,6 +51,12 @@ export class World {
   /** Runs a callback at the current time, after the current event. */
   soon(run: () => void): void {
     this.#soon.push(run)
+  }
+
+  /** Lets promises run regularly, because timers by themselves do not. */
+  settlePromisesEvery(ms: number): void {
+    this.hasPromises = true
+    this.after(ms, () => this.settlePromisesEvery(ms))
   }
 
   /** Runs events until `untilMs`, or until `isDone` returns true. */

@@ -8,9 +8,6 @@ import { digestOf, fail } from '../checks/invariants.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
 import type { World } from '../environment/world.ts'
 
-/** Every nth seed has eviction. */
-export const EVICTION_EVERY = 5
-
 export class EvictionChanges {
   isStopped = false
   readonly #world: World

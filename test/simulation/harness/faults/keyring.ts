@@ -77,8 +77,7 @@ export class Keyring {
   /** Observes a datagram in transit. @returns its plaintext if it could be a vote. */
   see(sent: Uint8Array, from: Address, to: Address): Uint8Array {
     const bytes = Buffer.from(sent.buffer, sent.byteOffset, sent.length)
-    const head = headOf(bytes)
-    if (!head) return bytes
+    if (!headOf(bytes)) return bytes
     const world = this.#world
     if (!this.isStopped && world.chance(0.02)) {
       const victim = world.chance(0.5) ? to : (this.#lastTo ?? to)
@@ -86,8 +85,14 @@ export class Keyring {
       world.after(delayMs, () => this.isStopped || this.#network.inject(bytes, from, victim))
       this.#lastTo = to
     }
-    const mayBeVote = bytes.length >= VOTE_BYTES.min && bytes.length <= VOTE_BYTES.max
-    const key = mayBeVote && this.#all.find(head.keyId)
-    return (key && unseal(subkeyOf(key, head.sender), bytes)) || bytes
+    return unsealVote(bytes, this.#all)
   }
+}
+
+/** @returns a datagram's plaintext if it could be a vote, and otherwise the datagram. */
+export function unsealVote(bytes: Buffer, keys: ClusterKeys): Buffer {
+  const head = bytes.length >= VOTE_BYTES.min && bytes.length <= VOTE_BYTES.max && headOf(bytes)
+  if (!head) return bytes
+  const key = keys.find(head.keyId)
+  return (key && unseal(subkeyOf(key, head.sender), bytes)) || bytes
 }

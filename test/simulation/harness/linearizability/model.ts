@@ -4,6 +4,7 @@
  * Time is not modelled: an item with an expiry, or any item while a delayed flush_all is pending,
  * may vanish at any moment. The model does not choose CAS uniques: a version's unique is '' until a
  * reply reveals it. Uniques from the log increase; those chosen by a client (E) are known at once.
+ * A volatile cache has its own sequence of uniques, which checks/uniques.ts checks.
  */
 
 interface Storing {
@@ -109,8 +110,10 @@ export interface State {
 
 export const EMPTY: State = { item: null, isFlushPending: false, newest: 0 }
 
-/** No log is this long, so a CAS unique from here on was chosen by a client. */
-export const EXPLICIT_MIN = 1_000_000_000_000
+/** A volatile cache's uniques begin here. The log's stay below, even after a recovery. */
+const VOLATILE_MIN = 2 ** 52
+/** No server of a run gets this far, so a CAS unique from here on was chosen by a client. */
+export const EXPLICIT_MIN = 8_000_000_000_000_000
 
 /** @returns undefined if the item cannot expire or be flushed. */
 export function vanish(state: State): State | undefined {
@@ -141,7 +144,7 @@ export function step(
   if (unique === undefined || unique === shown.unique) return after
   if (shown.unique !== '' || isExplicit(unique) || Number(unique) <= after.newest) return undefined
   const item = after.item === shown ? { ...shown, unique } : after.item
-  return { ...after, item, newest: Number(unique) }
+  return { ...after, item, newest: isVolatile(unique) ? after.newest : Number(unique) }
 }
 
 /** The CAS unique that `predict` assumes for an existing item. */
@@ -389,7 +392,11 @@ function touched(item: Item, exptime: number): Item | null {
   return exptime < 0 ? null : { ...item, isMortal: exptime > 0 }
 }
 
-function isExplicit(unique: string): boolean {
+export function isVolatile(unique: string): boolean {
+  return Number(unique) >= VOLATILE_MIN && !isExplicit(unique)
+}
+
+export function isExplicit(unique: string): boolean {
   return Number(unique) >= EXPLICIT_MIN
 }
 

@@ -1,24 +1,16 @@
 /** Plants bugs, looks for each with seeds or its scenario, and prints a table of the results. */
+
 import { execFile } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
-import { CACHE_SEEDS, SHARDED_CACHE_SEEDS } from '../clients/cache-clients.ts'
-import { READER_SEEDS } from '../clients/readers.ts'
-import { FOLLOWER_SEEDS } from '../runs/follower-run.ts'
-import { KEEP_SEEDS } from '../runs/keep-run.ts'
-import { PROXY_SEEDS } from '../runs/proxy-run.ts'
-import { ROLLBACK_SEEDS } from '../runs/rollback-run.ts'
-import { COMPILED, runSeeds, type Seeds } from '../runs/run-seeds.ts'
-import { SHARDS_EVERY } from '../runs/simulation.ts'
-import { TOKEN_SEEDS } from '../runs/token-run.ts'
-import { VOLATILE_SEEDS } from '../runs/volatile-run.ts'
+import { planOf, seedsWhere } from '../plans/presets.ts'
+import { COMPILED, runSeeds } from '../runs/run-seeds.ts'
 import { type PlantedBug, plant, type Scenario } from './bugs.ts'
+import { plansToFind } from './fitting-plans.ts'
 
 /** A bug without a scenario must be found within this many seeds. */
 const BUG_SEEDS_MAX = 2_000
-/** Each of these seeds reshards continuously, and costs a fraction of other sharded seeds. */
-const MOVING_SEEDS = { first: 2 * SHARDS_EVERY, step: 2 * SHARDS_EVERY }
 const SLOWEST_COUNT = 5
 const EVIDENCE_LENGTH_MAX = 120
 const ROOT = dirname(COMPILED)
@@ -44,6 +36,7 @@ interface Search {
   readonly rareSeedCount?: number | undefined
   /** The caller runs all tests, which shows that each scenario passes without its bug. */
   readonly areScenariosTrusted?: boolean | undefined
+  readonly workerCount?: number | undefined
   readonly isRecording?: boolean | undefined
 }
 
@@ -59,7 +52,7 @@ export function needsShards({ name }: PlantedBug): boolean {
  * @returns whether all were found.
  */
 export async function findBugs(bugs: readonly PlantedBug[], search: Search): Promise<boolean> {
-  const cores = availableParallelism()
+  const cores = search.workerCount ?? availableParallelism()
   const workerCount = Math.ceil(cores / bugs.length)
   const waiting = [...bugs]
   const times: { name: string; seconds: number }[] = []
@@ -95,18 +88,16 @@ async function findBug(bug: PlantedBug, search: Search, workerCount: number): Pr
   const count = bug.scenario ? (search.rareSeedCount ?? 0) : BUG_SEEDS_MAX
   const compiled = plant(bug, COMPILED)
   try {
-    const run = (seeds: Seeds) => runSeeds(seeds, { compiled, workerCount })
-    const first = findingSeeds[bug.name]
-    const repeated = first === undefined ? null : await run({ first, count: 1, step: 1 })
-    const { results, failed } = repeated?.failed
-      ? repeated
-      : await run({ ...seedsToFind(bug), count })
-    if (failed?.violation) {
+    const seeds = seedsToFind(bug, count)
+    const { results, failures } = await runSeeds([seeds], { compiled, workerCount })
+    const [failed] = failures
+    if (failed?.isCrash) return { by: null, evidence: `seed ${failed.seed}: ${failed.message}` }
+    if (failed) {
       if (!(await isClean(failed.seed))) {
         return { by: null, evidence: `seed ${failed.seed} fails without the bug, too` }
       }
       if (search.isRecording && !bug.scenario) recordSeed(bug, failed.seed)
-      return { by: `seed ${failed.seed} (${results.length} tried)`, evidence: failed.violation }
+      return { by: `seed ${failed.seed} (${results.length} tried)`, evidence: failed.message }
     }
     if (bug.scenario) return await findByScenario(bug.scenario, compiled, search)
     return { by: null, evidence: `no violation in ${results.length} seeds` }
@@ -126,29 +117,16 @@ function recordSeed({ name }: PlantedBug, seed: number): void {
 /** Whether a seed has no violation without a planted bug. Many bugs are found by the same seed. */
 function isClean(seed: number): Promise<boolean> {
   const clean =
-    cleanSeeds.get(seed) ??
-    runSeeds({ first: seed, count: 1, step: 1 }, {}).then(({ failed }) => failed === null)
+    cleanSeeds.get(seed) ?? runSeeds([[seed]]).then(({ failures }) => failures.length === 0)
   cleanSeeds.set(seed, clean)
   return clean
 }
 
-function seedsToFind({ name }: PlantedBug): Omit<Seeds, 'count'> {
-  if (name.startsWith('reads-')) return READER_SEEDS
-  if (/^(follower-|unchanged-|run-overtakes|fill-(overwrites|read-|passed-by-follower))/.test(name))
-    return FOLLOWER_SEEDS
-  if (/^(volatile|noreply|closed)-/.test(name)) return VOLATILE_SEEDS
-  if (name.startsWith('fill-')) return CACHE_SEEDS
-  if (name.startsWith('cache-flush-')) return SHARDED_CACHE_SEEDS
-  if (name.startsWith('rollback-')) return ROLLBACK_SEEDS
-  if (name.startsWith('token-')) return TOKEN_SEEDS
-  if (name.startsWith('keep-')) return KEEP_SEEDS
-  if (name.startsWith('proxy-')) return PROXY_SEEDS
-  if (name.startsWith('move-')) return MOVING_SEEDS
-  if (name.startsWith('shard-')) return { first: 2 * SHARDS_EVERY, step: SHARDS_EVERY }
-  // Seeds with readers seldom use leases.
-  if (/^(lease|promise)-/.test(name)) return { first: 1, step: 4 }
-  // Odd seeds have neither shards nor a proxy, so they are cheaper.
-  return { first: 1, step: 2 }
+function* seedsToFind(bug: PlantedBug, count: number): Generator<number> {
+  const isFitting = plansToFind(bug)
+  const recorded = findingSeeds[bug.name]
+  if (recorded !== undefined && isFitting(planOf(recorded))) yield recorded
+  yield* seedsWhere((plan) => plan.seed !== recorded && isFitting(plan), { count })
 }
 
 /** A scenario finds a bug if it fails with the bug and passes without it. */

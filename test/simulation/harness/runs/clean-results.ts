@@ -1,7 +1,7 @@
-/** Runs consecutive seeds for a test, and expects no violation. */
+/** Runs seeds for a test, and expects no violation. */
 import { expect } from 'vitest'
+import { nthSeed, type PlanFilter, simulate } from '../plans/presets.ts'
 import type { SimulationResult } from './driver.ts'
-import { simulate } from './simulation.ts'
 
 export async function cleanResults(firstSeed: number, count: number): Promise<SimulationResult[]> {
   const results: SimulationResult[] = []
@@ -11,4 +11,10 @@ export async function cleanResults(firstSeed: number, count: number): Promise<Si
     results.push(result)
   }
   return results
+}
+
+/** Runs the nth seed, counted from 1, whose plan is wanted. */
+export async function cleanResult(isWanted: PlanFilter, nth = 1): Promise<SimulationResult> {
+  const [result] = await cleanResults(nthSeed(isWanted, nth), 1)
+  return result as SimulationResult
 }

@@ -1,27 +1,39 @@
 /**
- * Drives one seed: checks the invariants after every event, waits for conditions, and reports the
- * result. Each kind of run supplies its own cluster, clients, faults and further invariants.
+ * Drives one seed: injects the plan's faults, checks the invariants after every event, and reports
+ * the result. Each preset supplies its own cluster, clients, script and further invariants.
  */
+
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import { fail } from '../checks/invariants.ts'
+import { RaftChecks } from '../checks/raft-checks.ts'
+import { checkUniques } from '../checks/uniques.ts'
 import { type ClientStats, emptyStats } from '../clients/memcached-client.ts'
 import { type ServerProcess, Violation } from '../clusters/processes.ts'
 import { describe, describeReply } from '../codecs/requests.ts'
-import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
-import type { FaultKind } from '../faults/random-faults.ts'
+import type { Cluster } from '../faults/context.ts'
+import { FaultScheduler } from '../faults/scheduler.ts'
+import type { FaultKind } from '../faults/table.ts'
 import {
   byKey,
   findViolation,
   type HistoryEntry,
   UndecidedError,
 } from '../linearizability/search.ts'
+import type { Plan } from '../plans/plan.ts'
 
 /** The invariant that a wait violates by default when it times out. */
 export const PROGRESS = 'progress once faults are over'
 const POLL_MS = 100
 /** A report shows this many operations of a history that is not linearizable. */
 const HISTORY_LINES = 12
+const DISK_ERRORS: readonly FaultKind[] = [
+  'sync failure',
+  'write failure',
+  'disk full',
+  'disk taken',
+  'out of room',
+]
 
 export interface SimulationResult {
   readonly seed: number
@@ -32,7 +44,9 @@ export interface SimulationResult {
   readonly state: string
   readonly faults: ReadonlyMap<FaultKind, number>
   readonly stats: ClientStats
-  readonly serverCount: number
+  /** Numbers of committed entries and of votes that the Raft invariants were checked on. */
+  readonly entryCount: number
+  readonly voteCount: number
   /** Number of batches migrated between shards. */
   readonly batchCount: number
   /** The most items that one server has evicted since it last started. */
@@ -72,16 +86,27 @@ export class Driver {
   readonly stats = emptyStats()
   /** The operations whose linearizability `checkHistory` checks. */
   readonly history: HistoryEntry[] = []
-  readonly #seed: number
-  readonly #world: World
-  readonly #network: SimNetwork
-  readonly #faults = new Map<FaultKind, number>()
+  readonly faults: FaultScheduler
+  readonly raft: RaftChecks
+  /** Called for each server that exits by itself. @returns true to allow an exit that no disk has caused. */
+  onExit: (server: ServerProcess, error: Error) => boolean = () => false
+  readonly #plan: Plan
+  readonly #cluster: Cluster
   #deferred: unknown = null
 
-  constructor(seed: number, world: World, network: SimNetwork) {
-    this.#seed = seed
-    this.#world = world
-    this.#network = network
+  /**
+   * @param cluster Has every server that has ever run, because the invariants concern their disks.
+   * @param victims The servers that faults may strike. Both arrays may change during the run.
+   */
+  constructor(plan: Plan, cluster: Cluster, victims = cluster.servers) {
+    this.#plan = plan
+    this.#cluster = cluster
+    this.faults = new FaultScheduler(plan, { ...cluster, servers: victims })
+    this.raft = new RaftChecks(
+      cluster,
+      (error) => this.defer(error),
+      (voter) => this.faults.notify('transition', voter),
+    )
   }
 
   /** Throws after the current event: a server would treat an exception as its own failure. */
@@ -94,28 +119,17 @@ export class Driver {
     this.defer(new Violation(`${checker}: ${what}`))
   }
 
-  countFault(kind: FaultKind): void {
-    this.#world.trace('!', () => kind)
-    this.#faults.set(kind, (this.#faults.get(kind) ?? 0) + 1)
-  }
-
   /**
    * Runs a script until it ends or an invariant is violated.
    * @param check Checks the run's own invariants after every event.
    */
-  async run(
-    servers: readonly ServerProcess[],
-    script: () => Promise<void>,
-    check: () => void = () => {},
-  ): Promise<SimulationResult> {
-    const world = this.#world
+  async run(script: () => Promise<void>, check: () => void = () => {}): Promise<SimulationResult> {
+    const { world, servers } = this.#cluster
     world.onEvent = () => {
       if (this.#deferred) throw this.#deferred
       check()
-      const [surprise] = this.stats.surprises
-      if (surprise) fail('every reply is one of memcached to its request', surprise)
-      const { invalidMessage } = this.#network
-      if (invalidMessage) fail('no valid message is rejected', invalidMessage)
+      this.#check()
+      this.faults.observe()
     }
     let violation: string | null = null
     let isUndecided = false
@@ -127,23 +141,48 @@ export class Driver {
       else throw error
     }
     return {
-      seed: this.#seed,
+      seed: this.#plan.seed,
       violation,
       isUndecided,
       state: servers.map(describeServer).join('\n'),
-      faults: this.#faults,
+      faults: this.faults.counts,
       stats: this.stats,
-      serverCount: servers.length,
-      batchCount: 0,
+      ...this.raft.counts,
+      batchCount: this.raft.ownership.importedCount,
       evictedCount: 0,
       eventCount: world.eventCount,
-      leaseCount: 0,
       simulatedMs: world.nowMs,
     }
   }
 
+  #check(): void {
+    const { network, servers } = this.#cluster
+    for (const server of servers) {
+      server.onExit = this.#checkExit
+      if (server.host.disk.isOverrun) fail('the disk reserve is never used up', server.host.name)
+    }
+    this.raft.check()
+    const [surprise] = this.stats.surprises
+    if (surprise) fail('every reply is one of memcached to its request', surprise)
+    // Until two histories are compared, each side finds the other's messages impossible.
+    if (!this.raft.isComplete) network.invalidMessage = null
+    if (network.invalidMessage) fail('no valid message is rejected', network.invalidMessage)
+  }
+
+  /** A process may exit only on a disk error, on a full disk at startup, or if the preset allows it. */
+  readonly #checkExit = (server: ServerProcess, error: Error): void => {
+    if (this.onExit(server, error) || server.hasLostFiles) return
+    const mayDiskFail =
+      this.#plan.features.includes('small disks') ||
+      DISK_ERRORS.some((kind) => this.faults.counts.has(kind))
+    const diskError = server.wasMember ? /EIO/ : /EIO|ENOSPC|EDQUOT/
+    if (mayDiskFail && diskError.test(error.message)) return
+    this.failLater('no process ends by itself', `${server.host.name}: ${error.stack}`)
+  }
+
   /** @throws UndecidedError if no key has a violation, but the search gave up on one. */
   checkHistory(): void {
+    if (this.#plan.features.includes('volatile cache')) checkUniques(this.history)
     let undecided: UndecidedError | null = null
     for (const [key, entries] of byKey(this.history)) {
       let left: HistoryEntry[] | null = null

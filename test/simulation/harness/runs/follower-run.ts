@@ -2,40 +2,42 @@
  * A seed with busy clients at the followers of a cluster in cache mode. Most faults strike just as the
  * leader acknowledges a forwarded fill, so that the fill, its reply or both are lost or late.
  */
+
 import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { GAP } from '../../../../src/protocol/commands/session-lines.ts'
-import { digestOf } from '../checks/invariants.ts'
+import type { Dice } from '../../../support/random.ts'
+import { whyDifferent, whyIncomplete } from '../checks/convergence.ts'
 import { SoleWriter } from '../clients/sole-writer.ts'
 import { Traffic } from '../clients/traffic.ts'
 import { configure } from '../clusters/configure.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
-import { SETTINGS, SmallCluster } from '../clusters/small-cluster.ts'
+import { SmallCluster } from '../clusters/small-cluster.ts'
 import { Scenario } from '../clusters/with-proxy.ts'
-import { holdBatches } from '../faults/forwarding-faults.ts'
-import type { FaultKind } from '../faults/random-faults.ts'
+import type { OnTrace } from '../environment/world.ts'
+import { holdBatches } from '../faults/actions/forwarding.ts'
+import type { FaultKind } from '../faults/table.ts'
+import { aimedFaults } from '../plans/draw-faults.ts'
+import { balanced, chosen, type Drawn, type Plan } from '../plans/plan.ts'
 import { Driver, type SimulationResult, waitUntil } from './driver.ts'
 
-export const FOLLOWER_SEEDS = { first: 22, step: 48 } as const
-
-export function isFollowerRun(seed: number): boolean {
-  return seed % FOLLOWER_SEEDS.step === FOLLOWER_SEEDS.first
-}
-
 const FAULT_COUNT = 8
-/** Fast elections let a write outlive its leader. */
-const TIMING = {
-  heartbeatMs: 100,
-  electionTimeoutMs: 300,
-  quorumTimeoutMs: 1_000,
-  campaignTimeoutMs: 150,
-  closedLeaderDelayMs: 40,
-  roundTimeoutMs: 20,
-  commitDelayMs: 4,
-  batchBytes: SETTINGS.batchBytes,
-}
 const SYNC_MS = [2, 15] as const
 /** A read index with pending fills, or a batch that accepts early replies (peer-lines.ts). */
 const NEW_LINES = /readIndexResp \d+ \d+ \d+ \d+|runsAt \d+ \d+ \d+ [4-7] /
+
+export function drawFollowerPlan(dice: Dice): Drawn {
+  const isOld = dice.chance(0.25)
+  const hasLateBatches = !isOld && dice.chance(0.25)
+  return {
+    topology: balanced(dice.pick([3, 3, 5])),
+    timing: 'fast',
+    features: chosen({ eviction: true, 'cache mode': true, 'older version': isOld }),
+    settings: { segmentBytes: dice.pick([16_000, 1_000_000]) },
+    clients: chosen({ traffic: true, 'sole writer': true, 'second reads': hasLateBatches }),
+    actions: [],
+    faults: aimedFaults([]),
+  }
+}
 
 export class FollowerRun {
   readonly #cluster: SmallCluster
@@ -47,23 +49,15 @@ export class FollowerRun {
   readonly #hasLateBatches: boolean
   #older: ServerProcess | null = null
 
-  constructor(seed: number, onTrace: ((line: string) => void) | null) {
-    const variant = Math.floor(seed / FOLLOWER_SEEDS.step)
-    const settings = { segmentBytes: variant % 2 === 0 ? 1_000_000 : 16_000 }
-    this.#cluster = new SmallCluster(() => {}, settings, seed, 1, variant % 3 === 2 ? 5 : 3)
+  constructor(plan: Plan, onTrace: OnTrace) {
+    this.#cluster = SmallCluster.of(plan, onTrace)
     this.#scenario = new Scenario(this.#cluster)
+    this.#driver = new Driver(plan, this.#cluster)
+    this.#hasLateBatches = plan.clients.includes('second reads')
     const { world, network, servers } = this.#cluster
-    world.onTrace = onTrace
-    this.#driver = new Driver(seed, world, network)
-    this.#hasLateBatches = variant % 8 === 7
-    if (variant % 4 === 1) this.#older = world.pick(servers)
-    for (const server of servers) {
-      server.overrides = {
-        timing: TIMING,
-        ...(server === this.#older && { protocol: SINCE.followerFills - 1 }),
-      }
-      server.onFailure = ({ stack }) =>
-        this.#driver.failLater('no process ends by itself', `${stack}`)
+    if (plan.features.includes('older version')) {
+      this.#older = world.pick(servers)
+      this.#older.overrides = { protocol: SINCE.followerFills - 1 }
     }
     network.onSent = (bytes, _, stream) => {
       const sender = servers.find(({ host }) => host === stream?.host)
@@ -72,7 +66,7 @@ export class FollowerRun {
   }
 
   run(): Promise<SimulationResult> {
-    return this.#driver.run(this.#cluster.servers, () => this.#run())
+    return this.#driver.run(() => this.#run())
   }
 
   async #run(): Promise<void> {
@@ -114,7 +108,7 @@ export class FollowerRun {
     const remove = (key: string) => `delete ${key} noreply\r\n`
     await writer.checkOrder(leader, 'session:', remove, {
       begin: () => {
-        this.#driver.countFault('one-way cut')
+        this.#driver.faults.count('one-way cut')
         for (const name of others) network.cuts.add(`${name}>${leader.host.name}`)
       },
       end: async () => {
@@ -140,7 +134,7 @@ export class FollowerRun {
 
   #upgrade(): void {
     if (!this.#older) return
-    this.#older.overrides = { timing: TIMING }
+    this.#older.overrides = {}
     this.#older.stopCleanly(50)
     this.#older = null
   }
@@ -187,7 +181,7 @@ export class FollowerRun {
       for (const release of releases) release()
     }
     if (this.#hasLateBatches && world.chance(0.7)) {
-      this.#driver.countFault('late leader')
+      this.#driver.faults.count('late leader')
       return delayBatches()
     }
     // The next leader refuses some batches, as if it were throttled, which leaves gaps in a session.
@@ -208,7 +202,7 @@ export class FollowerRun {
       ['late leader', delay],
       ['refused batches', handOver],
     ])
-    this.#driver.countFault(kind)
+    this.#driver.faults.count(kind)
     await strike()
   }
 
@@ -216,14 +210,7 @@ export class FollowerRun {
     const { world, network, servers, hosts } = this.#cluster
     for (const faults of [network.cuts, network.datagramCuts, network.slowLinks]) faults.clear()
     for (const host of hosts) host.syncDelayMs = SYNC_MS
-    const whyNot = () => {
-      const members = this.#cluster.leader?.replica?.raft.config.members ?? []
-      const missing = servers.find(
-        ({ id, replica }) => !replica || !members.some((each) => each.id === id && each.voter),
-      )
-      return missing ? `${missing.host.name} is no voter` : null
-    }
-    await waitUntil(world, whyNot, { timeoutMs: 30_000 })
+    await waitUntil(world, () => whyIncomplete(servers), { timeoutMs: 30_000 })
   }
 
   /**
@@ -243,9 +230,4 @@ export class FollowerRun {
       }
     }
   }
-}
-
-export function whyDifferent(servers: readonly ServerProcess[]): string | null {
-  const digests = new Set(servers.map(({ replica }) => replica && digestOf(replica.machine)))
-  return digests.size === 1 && !digests.has(null) ? null : 'the replicas differ'
 }

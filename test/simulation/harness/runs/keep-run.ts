@@ -11,15 +11,16 @@ import { victimsIn } from '../../../../src/protocol/commands/removal-lines.ts'
 import type { ItemStore } from '../../../../src/server/keystore/item-store.ts'
 import { totalOf } from '../../../../src/server/keystore/merged-items.ts'
 import { STANDALONE_TIMING } from '../../../../src/server/standalone.ts'
-import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
-import { digestOf, fail } from '../checks/invariants.ts'
+import type { Dice } from '../../../support/random.ts'
+import { whyDifferent } from '../checks/convergence.ts'
+import { fail } from '../checks/invariants.ts'
 import { CLIENT_PORT, type ServerProcess } from '../clusters/processes.ts'
 import { SmallCluster } from '../clusters/small-cluster.ts'
 import { Host } from '../environment/host.ts'
-import type { World } from '../environment/world.ts'
+import type { OnTrace, World } from '../environment/world.ts'
+import { aimedFaults } from '../plans/draw-faults.ts'
+import { balanced, chosen, type Drawn, type Plan, STANDALONE } from '../plans/plan.ts'
 import { Driver, type SimulationResult, waitUntil } from './driver.ts'
-
-export const KEEP_SEEDS = { first: 2, step: 8 } as const
 
 const LIMIT_BYTES = 48_000
 const VALUE_BYTES_MAX = 400
@@ -29,12 +30,32 @@ const STEPS = 40
 const REPLY_MS = 3_000
 /** A flush whose outcome is unknown, or an election after a crash, ends within this time. */
 const AFTERMATH_MS = 8_000
-const TOPOLOGIES = ['volatile', 'volatile', 'volatile', 'standalone', 'cluster', 'shards'] as const
 /** `either:` changes its class, and is the most frequent. */
 const PREFIXES = ['session:', 'page:', 'either:', 'either:', 'either:']
 
-export function isKeepRun(seed: number): boolean {
-  return seed % KEEP_SEEDS.step === KEEP_SEEDS.first
+interface KeepPlan extends Plan {
+  readonly crawler: { readonly pauseMs: number; readonly revisits: boolean }
+}
+
+export function drawKeepPlan(dice: Dice): Drawn<KeepPlan> {
+  const topology = dice.chance(2 / 3) ? STANDALONE : dice.pick([balanced(3), balanced(6, 2)])
+  const isStandalone = topology === STANDALONE
+  return {
+    topology,
+    timing: isStandalone ? 'shipped' : 'slowed',
+    features: chosen({
+      eviction: true,
+      'cache mode': true,
+      'when-full evict': true,
+      'full store': true,
+      'volatile cache': isStandalone && dice.chance(0.75),
+    }),
+    settings: { limits: { memoryBytes: LIMIT_BYTES, diskReserveBytes: 0 }, segmentBytes: 16_000 },
+    clients: ['users', 'crawler', 'locks'],
+    actions: ['change of the lists', 'change of when-full', 'flush'],
+    faults: aimedFaults(['power loss']),
+    crawler: { pauseMs: dice.pick([30, 100]), revisits: dice.chance(0.25) },
+  }
 }
 
 /** What a client knows of a key. The times are those of the request that stored the item. */
@@ -49,7 +70,7 @@ export class KeepRun {
   readonly #cluster: SmallCluster
   readonly #world: World
   readonly #driver: Driver
-  readonly #topology: (typeof TOPOLOGIES)[number]
+  readonly #plan: KeepPlan
   readonly #io: ReturnType<Host['boot']>
   readonly #watched = new WeakSet<ItemStore>()
   readonly #evictedMs = new Map<string, number>()
@@ -66,47 +87,30 @@ export class KeepRun {
   #nextId = 0
   #isRunning = true
 
-  constructor(seed: number, onTrace: ((line: string) => void) | null) {
-    const topology =
-      TOPOLOGIES[Math.floor(seed / KEEP_SEEDS.step) % TOPOLOGIES.length] ?? 'volatile'
+  constructor(plan: KeepPlan, onTrace: OnTrace) {
     const options = {
       evicts: true,
       keep: ['session:'],
       isCacheMode: true,
       whenFull: 'evict',
-      isVolatile: topology === 'volatile',
+      isVolatile: plan.features.includes('volatile cache'),
     } as const
-    const serverCount = { volatile: 1, standalone: 1, cluster: 3, shards: 6 }[topology]
-    const prepare = ({ servers }: SmallCluster): void => {
-      for (const server of servers) {
-        server.overrides =
-          serverCount === 1
-            ? { standalone: options, balancers: [], timing: STANDALONE_TIMING }
-            : { startOptions: options }
-      }
+    this.#cluster = SmallCluster.of(plan, onTrace)
+    const { world, network, servers } = this.#cluster
+    for (const server of servers) {
+      server.overrides =
+        plan.topology.kind === 'standalone'
+          ? { standalone: options, balancers: [], timing: STANDALONE_TIMING }
+          : { startOptions: options }
     }
-    const settings = {
-      limits: { memoryBytes: LIMIT_BYTES, diskReserveBytes: 0 },
-      segmentBytes: 16_000,
-    }
-    this.#cluster = new SmallCluster(
-      prepare,
-      settings,
-      seed,
-      topology === 'shards' ? 2 : 1,
-      serverCount,
-    )
-    const { world, network } = this.#cluster
-    world.onTrace = onTrace
+    this.#plan = plan
     this.#world = world
-    this.#topology = topology
-    this.#driver = new Driver(seed, world, network)
+    this.#driver = new Driver(plan, this.#cluster)
     this.#io = new Host(world, network, 'site').boot()
   }
 
   async run(): Promise<SimulationResult> {
     const result = await this.#driver.run(
-      this.#cluster.servers,
       () => this.#run(),
       () => this.#observe(),
     )
@@ -179,8 +183,7 @@ export class KeepRun {
 
   async #crawl(): Promise<void> {
     const world = this.#world
-    const pauseMs = world.pick([30, 100])
-    const revisits = world.chance(0.25)
+    const { pauseMs, revisits } = this.#plan.crawler
     for (; this.#isRunning; await this.#sleep(pauseMs)) {
       const sets = Array.from({ length: world.integer(1, 4) }, () => {
         const { key } = this.#newKey(world.pick(['session:', 'session:', 'either:', 'page:']))
@@ -254,7 +257,7 @@ export class KeepRun {
 
   async #changeLists(): Promise<void> {
     const isAdded = this.#either === 'evictable'
-    this.#driver.countFault('change of the lists')
+    this.#driver.faults.count('change of the lists')
     this.#either = 'changing'
     this.#flushesEither = false
     const version = await this.#change(`eviction ${isAdded ? 'add' : 'remove'} keep either:`, 0)
@@ -265,7 +268,7 @@ export class KeepRun {
 
   async #changeWhenFull(): Promise<void> {
     const word = this.#world.chance(0.7) ? 'evict' : 'refuse'
-    this.#driver.countFault('change of when-full')
+    this.#driver.faults.count('change of when-full')
     this.#evictsSinceMs = Number.POSITIVE_INFINITY
     for (const shard of this.#cluster.shards.keys()) await this.#change(`when-full ${word}`, shard)
     if (word === 'evict') this.#evictsSinceMs = this.#world.nowMs + 100
@@ -293,7 +296,7 @@ export class KeepRun {
 
   async #flush(): Promise<void> {
     const sentMs = this.#world.nowMs
-    this.#driver.countFault('flush at a step')
+    this.#driver.faults.count('flush')
     this.#flushesEither = this.#either === 'evictable'
     if ((await this.#ask('flush_all\r\n'))?.[0] !== 'OK')
       return this.#sleep(AFTERMATH_MS, AFTERMATH_MS)
@@ -304,7 +307,6 @@ export class KeepRun {
   async #crash(): Promise<void> {
     const world = this.#world
     const server = world.pick(this.#cluster.servers)
-    this.#driver.countFault('crash of a full store')
     // The restart applies the evictions in flight before they can be observed.
     const { raft, machine } = server.replica ?? {}
     for (const { body } of raft?.log.slice(
@@ -316,7 +318,7 @@ export class KeepRun {
       for (const { key } of lines.flatMap((line) => victimsIn(Buffer.from(line))))
         this.#evictedMs.set(key, world.nowMs)
     }
-    server.losePower(world.pick(CRASH_POLICIES), world.between(10, 200))
+    this.#driver.faults.inject('power loss', { target: server, lastsMs: world.between(10, 200) })
     do await this.#sleep(20, 10)
     while (!server.server?.replica?.raft.leaderId)
     if (this.#cluster.servers.length > 1) await this.#sleep(1_000, 1_000)
@@ -371,11 +373,10 @@ export class KeepRun {
   #whyUnsettled(): string | null {
     for (const servers of this.#cluster.shards) {
       const replicas = servers.flatMap(({ replica }) => replica ?? [])
-      if (new Set(replicas.map(({ machine }) => digestOf(machine))).size !== 1)
-        return 'the replicas differ'
+      const difference = whyDifferent(servers)
+      if (difference) return difference
       const bytes = Math.max(...replicas.map(({ allItems }) => totalOf(allItems, 'bytes')))
-      if (bytes > LIMIT_BYTES + SLACK_BYTES)
-        return `the items of the ${this.#topology} take ${bytes} bytes`
+      if (bytes > LIMIT_BYTES + SLACK_BYTES) return `the items take ${bytes} bytes`
     }
     return null
   }

@@ -1,5 +1,5 @@
 /**
- * A seed that focuses on migrations. It has fewer faults than simulation.ts, but injects them right
+ * A seed that focuses on migrations. It has fewer faults than a general seed, but injects them right
  * after migration steps: leader crashes and pauses, partitions between shards, flushes, and
  * requests for the migrating keys. Whole shards are also lost, and recovered from an older disk or
  * from none. That loses writes, which the clients allow for (known-keys.ts).
@@ -10,6 +10,7 @@
  * The machines' wall clocks, and so the shards' log times, are hours apart. In some runs they are
  * also years behind; in others, a machine's clock is corrected before a shard is recovered on it.
  */
+
 import { originOf } from '../../../../src/protocol/cluster/cluster-id.ts'
 import { isIn } from '../../../../src/protocol/cluster/hash-ranges.ts'
 import { shardOfGroup } from '../../../../src/protocol/cluster/shard-map.ts'
@@ -21,17 +22,20 @@ import type { StateMachine } from '../../../../src/server/keystore/state-machine
 import { recover } from '../../../../src/server/offline/recover.ts'
 import { recoverLost } from '../../../../src/server/offline/recover-lost.ts'
 import { CRASH_POLICIES, type MemoryDisk } from '../../../support/io/memory-disk.ts'
+import type { Dice } from '../../../support/random.ts'
 import { fail } from '../checks/invariants.ts'
-import { Ownership } from '../checks/ownership.ts'
+import type { Ownership } from '../checks/ownership.ts'
 import { KnownKeys } from '../clients/known-keys.ts'
-import { hasWatchers, Watchers } from '../clients/watchers.ts'
+import { Watchers } from '../clients/watchers.ts'
 import { BalancerProcess, CLIENT_PORT, DATA, ServerProcess } from '../clusters/processes.ts'
-import { SETTINGS } from '../clusters/small-cluster.ts'
+import { settingsOf } from '../clusters/small-cluster.ts'
 import { SimNetwork } from '../environment/network.ts'
-import { World } from '../environment/world.ts'
-import { EVICTION_EVERY, EvictionChanges } from '../faults/eviction-changes.ts'
-import { reshardRandomly, reshardTo } from '../faults/move-keys.ts'
-import type { FaultKind } from '../faults/random-faults.ts'
+import { type OnTrace, World } from '../environment/world.ts'
+import { reshardRandomly, reshardTo } from '../faults/actions/migrations.ts'
+import { EvictionChanges } from '../faults/eviction-changes.ts'
+import type { FaultKind } from '../faults/table.ts'
+import { aimedFaults } from '../plans/draw-faults.ts'
+import { balanced, chosen, type Drawn, type Plan } from '../plans/plan.ts'
 import { Driver, type SimulationResult, waitUntil } from './driver.ts'
 
 const FAULTS_MS = 12_000
@@ -45,10 +49,39 @@ const BATCH_MS = 2_000
 /** Minimum duration of a restore. */
 const RESTORE_MS = 10
 const RECOVERIES_MAX = 3
-const RESIZING_SEEDS = { first: 8, step: 16 } as const
 const NULL_LOGGER = { info: () => {}, warn: () => {}, error: () => {} }
 
+interface MovingPlan extends Plan {
+  readonly zoneCount: number
+  readonly clocks: 'unset' | 'corrected' | 'apart'
+  readonly losesWhileResizing: boolean
+  /** The chance of each of these after a step of a migration. */
+  readonly ratios: Readonly<Record<'fault' | 'flush' | 'loss', number>>
+}
+
+export function drawMovingPlan(dice: Dice): Drawn<MovingPlan> {
+  const losesWhileResizing = dice.chance(1 / 3)
+  const evicts = dice.chance(0.2)
+  const fault = dice.pick([0, 0.03, 0.1])
+  const loss = dice.pick([0, 0.03, 0.1])
+  const loses = losesWhileResizing || loss > 0
+  return {
+    topology: balanced(dice.pick([6, 6, 6, 7, 9]), losesWhileResizing ? 3 : dice.pick([2, 3, 3])),
+    timing: 'slowed',
+    features: chosen({ eviction: evicts, leases: dice.chance(0.3) }),
+    settings: { segmentBytes: dice.pick([16_000, 100_000]) },
+    clients: chosen({ 'known keys': true, watchers: evicts || dice.chance(0.5) }),
+    actions: chosen({ flush: true, recovery: loses, 'lost shard': loses }),
+    faults: aimedFaults([]),
+    zoneCount: dice.pick([2, 3, 9]),
+    clocks: dice.pick(['unset', 'unset', 'corrected', 'apart'] as const),
+    losesWhileResizing,
+    ratios: { fault, flush: dice.pick([0, 0.02, 0.2]), loss },
+  }
+}
+
 export class MovingRun {
+  readonly #plan: MovingPlan
   readonly #driver: Driver
   readonly #world: World
   readonly #network: SimNetwork
@@ -56,81 +89,72 @@ export class MovingRun {
   readonly #keys: KnownKeys
   readonly #watchers: Watchers | null
   readonly #evicting: EvictionChanges | null
-  readonly #ownership = new Ownership((line) => this.#world.trace('!', line))
+  readonly #ownership: Ownership
   readonly #watched = new WeakSet<StateMachine>()
-  /** Probability of each event after a migration step. */
-  readonly #ratios: Readonly<Record<'fault' | 'flush' | 'loss', number>>
   /** For each group, an earlier copy of one server's disk. */
   readonly #olderDisks = new Map<string, { server: ServerProcess; disk: MemoryDisk }>()
   /** The correct time, by the load balancer's clock. */
   readonly #wallMs: () => number
-  readonly #clocks: 'unset' | 'corrected' | 'apart'
-  readonly #losesWhileResizing: boolean
   #recoveryCount = 0
   #faultyUntilMs = 0
   #hasFaults = false
 
-  constructor(seed: number, onTrace: ((line: string) => void) | null) {
-    const world = new World(seed)
+  constructor(plan: MovingPlan, onTrace: OnTrace) {
+    const world = new World(plan.seed, onTrace)
     const network = new SimNetwork(world)
-    world.onTrace = onTrace
-    this.#driver = new Driver(seed, world, network)
+    this.#plan = plan
     this.#world = world
     this.#network = network
     const balancer = new BalancerProcess(world, network, 'lb')
-    this.#losesWhileResizing = seed % RESIZING_SEEDS.step === RESIZING_SEEDS.first
-    balancer.shards = this.#losesWhileResizing ? 3 : world.pick([2, 3, 3])
-    const zoneCount = world.pick([2, 3, 9])
-    const zoneOf = (host: string) => `zone ${Number(host.slice(1)) % zoneCount}`
-    const settings = { ...SETTINGS, segmentBytes: world.pick([16_000, 100_000]), zoneOf }
-    const onFailure = ({ host }: ServerProcess, { stack }: Error) => {
-      this.#driver.failLater('no process ends by itself', `${host.name}: ${stack}`)
-    }
-    this.#servers = Array.from({ length: world.pick([6, 6, 6, 7, 9]) }, (_, at) => {
-      return new ServerProcess(world, network, `s${at + 1}`, ['lb'], settings, onFailure)
+    balancer.shards = plan.topology.shards
+    const zoneOf = (host: string) => `zone ${Number(host.slice(1)) % plan.zoneCount}`
+    const settings = { ...settingsOf(plan), zoneOf }
+    this.#servers = Array.from({ length: plan.topology.servers }, (_, at) => {
+      return new ServerProcess(world, network, `s${at + 1}`, ['lb'], settings)
     })
+    this.#driver = new Driver(plan, {
+      world,
+      network,
+      servers: this.#servers,
+      balancers: [balancer],
+    })
+    this.#ownership = this.#driver.raft.ownership
     this.#wallMs = () => balancer.host.wallMs
-    this.#clocks = world.pick(['unset', 'unset', 'corrected', 'apart'] as const)
     for (const [at, { host }] of this.#servers.entries()) {
-      host.setWallClock(at * HOUR_MS - (this.#clocks === 'unset' ? DECADE_MS : 0))
+      host.setWallClock(at * HOUR_MS - (this.#plan.clocks === 'unset' ? DECADE_MS : 0))
       if (world.chance(0.2)) host.syncDelayMs = [5, 60]
       // This server learns of ownership changes late.
       if (world.chance(0.2)) network.slowTo.set(host.name, world.between(20, 200))
     }
     for (const each of [balancer, ...this.#servers]) each.startAfter(0)
     const lists = { evict: ['all'], keep: ['k2', 'k3', 'k4'] }
-    this.#evicting =
-      seed % EVICTION_EVERY === 0 ? new EvictionChanges(world, this.#servers, lists) : null
+    this.#evicting = plan.features.includes('eviction')
+      ? new EvictionChanges(world, this.#servers, lists)
+      : null
     if (this.#evicting) this.#ownership.wasEvicted = this.#evicting.wasEvicted
     const mayVanish = this.#evicting?.mayVanish
     this.#keys = new KnownKeys(world, network, this.#servers, this.#driver.history, {
       mayVanish,
       stats: this.#driver.stats,
     })
-    this.#watchers = hasWatchers(seed)
+    this.#watchers = plan.clients.includes('watchers')
       ? new Watchers(world, network, this.#servers, ['lb'], 24)
       : null
-    this.#ratios = {
-      fault: world.pick([0, 0.03, 0.1]),
-      flush: world.pick([0, 0.02, 0.2]),
-      loss: world.pick([0, 0.03, 0.1]),
-    }
+    this.#ownership.onStep = (group, shard) => this.#afterStep(group, shard)
     this.#ownership.onImported = (source, target, isFirst) => {
       if (!this.#hasFaults) return
-      if (world.chance(2 * this.#ratios.fault)) this.#turnBack(source)
+      if (world.chance(2 * this.#plan.ratios.fault)) this.#turnBack(source)
       else if (isFirst || world.chance(0.03)) this.#flushWithout(target)
     }
   }
 
   async run(): Promise<SimulationResult> {
     const result = await this.#driver.run(
-      this.#servers,
       () => this.#run(),
       () => this.#check(),
     )
     return {
       ...result,
-      batchCount: this.#ownership.importedCount,
       evictedCount: this.#evicting?.evictedCount ?? 0,
     }
   }
@@ -143,15 +167,15 @@ export class MovingRun {
   async #run(): Promise<void> {
     const [world, keys] = [this.#world, this.#keys]
     await this.#until('a cluster', () => this.#areAllMembers)
-    if (world.chance(0.3))
+    if (this.#plan.features.includes('leases'))
       for (const { replica } of this.#servers) replica?.admin.changeSetting('reads', 'lease')
     keys.writeAll()
     await this.#until('answers', () => keys.isIdle)
     this.#hasFaults = true
     const endMs = world.nowMs + FAULTS_MS
     while (world.nowMs < endMs) {
-      if (world.chance(this.#losesWhileResizing ? 0.02 : 0.12)) this.#reshard()
-      if (this.#losesWhileResizing && world.chance(0.04)) this.#loseWhileResizing()
+      if (world.chance(this.#plan.losesWhileResizing ? 0.02 : 0.12)) this.#reshard()
+      if (this.#plan.losesWhileResizing && world.chance(0.04)) this.#loseWhileResizing()
       keys.askAny()
       if (this.#evicting && world.chance(0.08)) this.#overflow(this.#evicting)
       await this.#pass()
@@ -205,7 +229,7 @@ export class MovingRun {
   }
 
   #count(kind: FaultKind, lastsMs = 0): void {
-    this.#driver.countFault(kind)
+    this.#driver.faults.count(kind)
     if (lastsMs === 0) return
     this.#faultyUntilMs = Math.max(this.#faultyUntilMs, this.#world.nowMs + lastsMs)
   }
@@ -217,13 +241,11 @@ export class MovingRun {
     const group = server.group ?? ''
     const apply = machine.apply.bind(machine)
     const look = () => {
-      const { shard } = machine.config
       // A restore at this moment would continue from the clock.
       const sequenceMax = clockIndex(this.#wallMs() + RESTORE_MS) * GROUP_COMMANDS_MAX
-      if (this.#clocks !== 'apart' && machine.appliedSequence > sequenceMax) {
+      if (this.#plan.clocks !== 'apart' && machine.appliedSequence > sequenceMax) {
         fail('CAS uniques stay behind the clock', `${group} at ${machine.appliedSequence}`)
       }
-      if (this.#ownership.applied(group, machine) && shard) this.#afterStep(group, shard)
     }
     look()
     machine.apply = (entry, ...callbacks) => {
@@ -256,15 +278,15 @@ export class MovingRun {
         )
     }
     soon(outgoing ? 0.05 : 0, () => this.#reshard())
-    soon(this.#ratios.fault, () => this.#disturb(origin))
-    soon(this.#ratios.loss * 3, () => this.#keepDisk(origin))
-    soon(this.#ratios.loss, () => this.#lose(origin))
+    soon(this.#plan.ratios.fault, () => this.#disturb(origin))
+    soon(this.#plan.ratios.loss * 3, () => this.#keepDisk(origin))
+    soon(this.#plan.ratios.loss, () => this.#lose(origin))
     const isLast = shardOfGroup(group) + 1 === moves?.plan?.groups.length
-    if (this.#losesWhileResizing && isLast && moves?.isUnsure && moves.heard) {
+    if (this.#plan.losesWhileResizing && isLast && moves?.isUnsure && moves.heard) {
       world.after(world.between(2, 10), () => this.#stall(originOf(group)))
     }
-    soon(this.#ratios.flush, () => {
-      this.#count('flush at a step')
+    soon(this.#plan.ratios.flush, () => {
+      this.#count('flush')
       this.#keys.flush()
     })
   }
@@ -280,7 +302,7 @@ export class MovingRun {
 
   #reshard(): void {
     // Data from before sharding does not record that other shards may exist; see dividing.test.ts.
-    const least = this.#ratios.loss > 0 || this.#losesWhileResizing ? 2 : 1
+    const least = this.#plan.ratios.loss > 0 || this.#plan.losesWhileResizing ? 2 : 1
     if (reshardRandomly(this.#world, this.#servers, least)) this.#count('moved keys')
   }
 
@@ -379,7 +401,7 @@ export class MovingRun {
     const others = this.#servers.filter((each) => !own.includes(each))
     // Faults that overlap make most outcomes unknown, which would excuse any result.
     if (this.#world.nowMs < this.#faultyUntilMs + 2_000) return
-    this.#count('flush at a step', 2_000)
+    this.#count('flush', 2_000)
     this.#cut(own, others, 2_000)
     this.#cut(others, own, 2_000)
     this.#world.after(10, () => this.#keys.flush(others))
@@ -427,7 +449,7 @@ export class MovingRun {
     for (const server of own) server.swapDisk(server === survivor ? HOUR_MS : downMs + 500)
     const { host } = survivor
     if (older) host.disk = older.disk
-    if (this.#clocks === 'corrected') host.setWallClock(this.#wallMs() - host.wallMs)
+    if (this.#plan.clocks === 'corrected') host.setWallClock(this.#wallMs() - host.wallMs)
     const address = { cip: '127.0.0.1', cport: CLIENT_PORT, sip: '127.0.0.1', sport: 1 }
     const lost = { group, count, isSingle: false }
     const recovering = older

@@ -7,7 +7,9 @@
  * fail. In both, histories must be linearizable and ordered, and polite clients get no error from a
  * healthy shard, whatever their neighbours do. No client may write to a second cluster.
  */
+
 import { connect } from '../../../../src/client/client.ts'
+import type { Dice } from '../../../support/random.ts'
 import { fail } from '../checks/invariants.ts'
 import { ShardHealth } from '../checks/shard-health.ts'
 import { SimClient } from '../clients/memcached-client.ts'
@@ -19,18 +21,18 @@ import {
   throughProxy,
 } from '../clients/polite-client.ts'
 import { StreamingClient } from '../clients/streaming-client.ts'
+import type { Mix } from '../clients/workload.ts'
 import { BALANCER_CLIENT_PORT, type ServerProcess } from '../clusters/processes.ts'
 import { ProxyProcess } from '../clusters/proxy-process.ts'
 import { SmallCluster } from '../clusters/small-cluster.ts'
 import { within } from '../clusters/with-library.ts'
+import type { OnTrace } from '../environment/world.ts'
+import { reshardRandomly } from '../faults/actions/migrations.ts'
 import * as faults from '../faults/basic-faults.ts'
-import { reshardRandomly } from '../faults/move-keys.ts'
-import type { FaultKind } from '../faults/random-faults.ts'
+import { aimedFaults } from '../plans/draw-faults.ts'
+import { balanced, chosen, type Drawn, type Plan } from '../plans/plan.ts'
 import { Driver, type SimulationResult, waitUntil } from './driver.ts'
 import { heal, ProgramIo } from './library-run.ts'
-
-/** Every nth seed is such a run. */
-export const PROXY_SEEDS = { first: 14, step: 16 } as const
 
 const ROUNDS = 6
 const HEALTHY_MS = 8_000
@@ -56,52 +58,59 @@ const HARSH_FAULTS = [
   ['upgrade', faults.upgrade],
 ] as const
 
-export function isProxyRun(seed: number): boolean {
-  return seed % PROXY_SEEDS.step === PROXY_SEEDS.first
+interface ProxyPlan extends Plan {
+  readonly isCalm: boolean
+  readonly mix: Mix
+  readonly proxyMemoryBytes: number | undefined
+}
+
+export function drawProxyPlan(dice: Dice): Drawn<ProxyPlan> {
+  const isCalm = dice.chance(0.5)
+  const shards = dice.pick([1, 2, 2])
+  // Before all servers are upgraded, a write may lack a number, and then fail with its server.
+  const isOld = shards === 1 && !isCalm && dice.chance(0.5)
+  return {
+    topology: balanced(3 * shards, shards),
+    timing: 'slowed',
+    features: chosen({ 'older version': isOld }),
+    settings: { oldRatio: isOld ? 0.5 : 0, oldProtocol: dice.pick([6, 10]) },
+    clients: ['memcached', 'streaming', 'polite', 'noisy neighbours'],
+    actions: chosen({ 'second cluster': !isCalm && dice.chance(0.5) }),
+    faults: aimedFaults([]),
+    isCalm,
+    mix: dice.pick(['plain', 'all', 'all'] as const),
+    proxyMemoryBytes: dice.chance(0.5) ? CLIENT_MEMORY_BYTES : undefined,
+  }
 }
 
 export class ProxyRun {
   readonly #driver: Driver
   readonly #cluster: SmallCluster
-  readonly #isCalm: boolean
+  readonly #plan: ProxyPlan
   readonly #isOneShard: boolean
-  readonly #isOld: boolean
   readonly #health: ShardHealth
   readonly #neighbours: Neighbours
-  readonly #batches = new Set<string>()
   #secondCluster: readonly ServerProcess[] = []
-  #faultMs = 0
 
-  constructor(seed: number, onTrace: ((line: string) => void) | null) {
-    const nth = Math.floor(seed / PROXY_SEEDS.step)
-    this.#isCalm = nth % 2 === 0
-    this.#isOneShard = nth % 3 === 2
-    // Before all servers are upgraded, a write may lack a number, and then fail with its server.
-    this.#isOld = this.#isOneShard && !this.#isCalm && nth % 4 === 3
-    const settings = { oldRatio: this.#isOld ? 0.5 : 0, oldProtocol: nth % 8 === 3 ? 10 : 6 }
-    const prepare = ({ world }: SmallCluster) => Object.assign(world, { onTrace })
-    this.#cluster = new SmallCluster(prepare, settings, seed, this.#isOneShard ? 1 : 2)
+  constructor(plan: ProxyPlan, onTrace: OnTrace) {
+    this.#plan = plan
+    this.#isOneShard = plan.topology.shards === 1
+    this.#cluster = SmallCluster.of(plan, onTrace)
     this.#health = new ShardHealth(this.#cluster, POLITE_KEYS)
     this.#neighbours = new Neighbours(this.#cluster)
-    this.#driver = new Driver(seed, this.#cluster.world, this.#cluster.network)
+    this.#driver = new Driver(plan, this.#cluster)
   }
 
-  async run(): Promise<SimulationResult> {
-    const result = await this.#driver.run(
-      this.#cluster.servers,
+  run(): Promise<SimulationResult> {
+    return this.#driver.run(
       () => this.#run(),
       () => this.#check(),
     )
-    return { ...result, batchCount: this.#batches.size }
   }
 
   #check(): void {
     for (const { replica, host } of this.#secondCluster) {
       if (replica?.machine.items.count) fail('a client stays with its cluster', host.name)
-    }
-    for (const { replica, group } of this.#cluster.servers) {
-      const batch = replica?.machine.config.shard?.moves?.gift
-      if (batch && replica.raft.role === 'leader') this.#batches.add(`${group} ${batch.range}`)
     }
   }
 
@@ -111,12 +120,12 @@ export class ProxyRun {
     const { history, stats } = this.#driver
     const proxy = new ProxyProcess(cluster, {
       balancers: BALANCERS,
-      memoryBytes: world.chance(0.5) ? CLIENT_MEMORY_BYTES : undefined,
-      ...(this.#isCalm && { requestTimeoutMs: CALM_TIMEOUT_MS }),
+      memoryBytes: this.#plan.proxyMemoryBytes,
+      ...(this.#plan.isCalm && { requestTimeoutMs: CALM_TIMEOUT_MS }),
     })
     await cluster.settle()
     await cluster.pass(3_000)
-    const mix = world.pick(['plain', 'all', 'all'] as const)
+    const { mix, actions } = this.#plan
     const clients = [[proxy], [proxy], [proxy], servers].map((targets, at) => {
       return new SimClient(
         world,
@@ -130,7 +139,7 @@ export class ProxyRun {
         1_500,
         mix,
         at === 0,
-        () => this.#faultMs,
+        () => this.#driver.faults.lastMs,
       )
     })
     const streamers = ['w1', 'w2', 'w3'].map((name) => {
@@ -138,11 +147,11 @@ export class ProxyRun {
       return new StreamingClient(cluster, name, { ...options, onWrong: this.#onWrong })
     })
     const polite = await this.#startPoliteClients()
-    const outageRound = !this.#isCalm && world.chance(0.5) ? world.integer(1, ROUNDS) : 0
+    const outageRound = actions.includes('second cluster') ? world.integer(1, ROUNDS) : 0
     for (let round = 1; round <= ROUNDS; round++) {
       this.#drawNeighbours(0.1)
       if (round === outageRound) await this.#outageWithSecondCluster()
-      await (this.#isCalm ? this.#calmRound(round) : this.#harshRound())
+      await (this.#plan.isCalm ? this.#calmRound(round) : this.#harshRound())
     }
     heal(cluster)
     await this.#healthyRound()
@@ -150,7 +159,7 @@ export class ProxyRun {
     const areIdle = () => [...streamers, ...polite].every(({ isIdle }) => isIdle)
     await this.#until('replies', areIdle)
     const [error] = streamers.flatMap(({ errors }) => errors)
-    if (this.#isCalm && error) fail("the proxy's clients notice only a pause", error)
+    if (this.#plan.isCalm && error) fail("the proxy's clients notice only a pause", error)
     // Every key is read once more, which must succeed in the end.
     let hasRead = false
     await this.#until('a read of all keys', () => {
@@ -170,7 +179,8 @@ export class ProxyRun {
     const cluster = this.#cluster
     const { io } = new ProgramIo(cluster.world, cluster, 'library')
     const library = await within(cluster, 5_000, connect(BALANCERS, { io }))
-    const options = { health: this.#health, mayLackNumber: this.#isOld, onWrong: this.#onWrong }
+    const mayLackNumber = this.#plan.features.includes('older version')
+    const options = { health: this.#health, mayLackNumber, onWrong: this.#onWrong }
     return [
       new PoliteClient(cluster, 'library', throughLibrary(library), options),
       new PoliteClient(cluster, 'proxy', throughProxy(cluster, 'polite'), options),
@@ -184,7 +194,7 @@ export class ProxyRun {
     await this.#until('healthy shards', () => POLITE_KEYS.every(isHealthy))
     this.#drawNeighbours(0.7)
     if (cluster.world.chance(0.3)) {
-      this.#count('greedy clients')
+      this.#driver.faults.count('greedy clients')
       this.#neighbours.upload()
     }
     await cluster.pass(HEALTHY_MS)
@@ -193,13 +203,13 @@ export class ProxyRun {
   #drawNeighbours(ratio: number): void {
     const { world } = this.#cluster
     if (world.chance(ratio)) {
-      this.#count('greedy clients')
+      this.#driver.faults.count('greedy clients')
       // The largest flood needs more sequence numbers than a session has.
       if (world.chance(0.1)) this.#neighbours.flood(48, 256)
       else this.#neighbours.flood(world.integer(1, 6), 200)
     }
     if (world.chance(ratio)) {
-      this.#count('stalled clients')
+      this.#driver.faults.count('stalled clients')
       this.#neighbours.stall(world.integer(2, 8), 40)
     }
   }
@@ -208,7 +218,7 @@ export class ProxyRun {
   async #outageWithSecondCluster(): Promise<void> {
     const { world, servers, balancer } = this.#cluster
     const downMs = world.between(5_000, 9_000)
-    this.#count('second cluster')
+    this.#driver.faults.count('second cluster')
     for (const process of [balancer, ...servers]) if (process.host.isUp) process.kill(downMs)
     this.#secondCluster = startSecondCluster(this.#cluster)
     await this.#cluster.pass(downMs)
@@ -218,7 +228,7 @@ export class ProxyRun {
     const cluster = this.#cluster
     const { world, servers, balancer } = cluster
     if (round === ROUNDS) {
-      this.#count('balancer absent')
+      this.#driver.faults.count('balancer absent')
       balancer.retire()
     } else if (round < ROUNDS - 1) this.#reshard(2, 2)
     await cluster.pass(world.between(0, 1_000))
@@ -226,7 +236,7 @@ export class ProxyRun {
     const server = world.pick(leaders.length > 0 && world.chance(0.8) ? leaders : servers)
     const kind = world.pick(['kill', 'kill', 'power loss', 'clean stop', 'pause'] as const)
     const downMs = world.between(500, 4_000)
-    this.#count(kind)
+    this.#driver.faults.count(kind)
     if (kind === 'kill') server.kill(downMs)
     else if (kind === 'power loss') server.losePower({ contents: 'lose', names: 'lose' }, downMs)
     else if (kind === 'clean stop') server.stopCleanly(downMs)
@@ -248,14 +258,14 @@ export class ProxyRun {
         // The leader, if it survives, refuses writes for a while and then accepts later ones.
         const { shard } = world.pick(servers)
         const downMs = world.between(1_000, 3_500)
-        this.#count('partition')
+        this.#driver.faults.count('partition')
         for (const server of servers.filter((each) => each.shard === shard).slice(1)) {
           server.kill(downMs)
         }
         continue
       }
       const [kind, inject] = world.pick(HARSH_FAULTS)
-      this.#count(kind)
+      this.#driver.faults.count(kind)
       inject(cluster, ['proxy', 'library'])
       if (kind === 'stream break') this.#health.disturb()
     }
@@ -266,12 +276,8 @@ export class ProxyRun {
     const { world, servers } = this.#cluster
     // It allows a shard for every two servers.
     const counted = [...servers].sort((a, b) => a.shard - b.shard).slice(0, 2 * most)
-    if (!this.#isOneShard && reshardRandomly(world, counted, least)) this.#count('moved keys')
-  }
-
-  #count(kind: FaultKind): void {
-    this.#driver.countFault(kind)
-    this.#faultMs = this.#cluster.world.nowMs
+    if (!this.#isOneShard && reshardRandomly(world, counted, least))
+      this.#driver.faults.count('moved keys')
   }
 
   #until(what: string, isDone: () => boolean): Promise<void> {

@@ -15,6 +15,8 @@ import { SmallCluster } from '../clusters/small-cluster.ts'
 import { equip, GOOD_HARDWARE } from '../environment/hardware.ts'
 import { World } from '../environment/world.ts'
 import * as faults from '../faults/basic-faults.ts'
+import { aimedFaults } from '../plans/draw-faults.ts'
+import { balanced, chosen, type Plan } from '../plans/plan.ts'
 import { Driver, waitUntil } from './driver.ts'
 import { type Fault, heal, LibraryRun } from './library-run.ts'
 
@@ -68,6 +70,20 @@ const FAULTS: Record<ReturnType<typeof drawShape>['trouble'], readonly Fault[]> 
   all: [...Object.values(USUAL), setClocks, loseBalancers],
 }
 
+function planFor(seed: number, shape: ReturnType<typeof drawShape>): Plan {
+  return {
+    seed,
+    preset: 'resharding',
+    topology: balanced(shape.serverCount, shape.shards, shape.balancerCount),
+    timing: 'slowed',
+    features: chosen({ leases: shape.hasLeases, 'small disks': shape.hardware === 'small' }),
+    settings: {},
+    clients: ['private keys', 'data set', 'library'],
+    actions: chosen({ flush: shape.hasFlushes }),
+    faults: aimedFaults([]),
+  }
+}
+
 export class ReshardingRun {
   readonly shape: ReturnType<typeof drawShape>
   readonly cluster: SmallCluster
@@ -95,7 +111,7 @@ export class ReshardingRun {
     this.#timeoutMs = isSlow ? 600_000 : 120_000
     const prepare = (cluster: SmallCluster) => this.#equip(cluster)
     this.cluster = new SmallCluster(prepare, settings, seed, shards, serverCount, shape)
-    this.#driver = new Driver(seed, this.cluster.world, this.cluster.network)
+    this.#driver = new Driver(planFor(seed, shape), this.cluster)
     const isPunctual = !isSlow && (trouble === 'none' || trouble === 'clocks')
     this.shared = new ReshardingState(this.cluster, isPunctual ? 3_000 : this.#timeoutMs)
     const programs = shape.hasFlushes ? 0 : 1 // their model does not support flush_all
@@ -122,7 +138,7 @@ export class ReshardingRun {
   async run(ms: number): Promise<string[]> {
     const { shared, shape } = this
     await this.#driver
-      .run(this.cluster.servers, () => this.#run(ms))
+      .run(() => this.#run(ms))
       .then(
         ({ violation }) => violation !== null && shared.say(violation),
         (error: Error) => shared.say(error.stack ?? ''),

@@ -1,74 +1,122 @@
-/** Runs seeds in worker threads. The workers load this file from the compiled tree under test. */
+/** Runs seeds in child processes, because Node measures CPU time only for a whole process. */
+import { type ChildProcess, fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { parentPort, Worker } from 'node:worker_threads'
+import { COMPILER_FLAGS } from '../../../support/runner/compiler-flags.ts'
 import type { SimulationResult } from './driver.ts'
-import { simulate } from './simulation.ts'
 
 /** The compiled tree that contains this file. */
 export const COMPILED = join(import.meta.dirname, '..', '..', '..', '..')
+const WORKER = 'test/simulation/harness/runs/seed-worker.js'
 /** Most objects are short-lived, so a larger young generation reduces GC copying. */
-const YOUNG_MB = 64
+const YOUNG_FLAG = '--max-semi-space-size=32'
 
-export interface Seeds {
-  readonly first: number
-  readonly count: number
-  readonly step: number
+export interface TimedResult extends SimulationResult {
+  readonly cpuSeconds: number
 }
 
-interface RunOptions {
+export interface RunOptions {
+  /** The tree under test. */
   readonly compiled?: string
   /** No seed starts after this time. */
   readonly minutes?: number | undefined
-  readonly workerCount?: number
+  readonly workerCount?: number | undefined
+  /** Whether further seeds run after a failure. */
+  readonly keepsGoing?: boolean | undefined
+  readonly onFailure?: (failure: Failure) => void
+}
+
+export interface Failure {
+  readonly seed: number
+  readonly message: string
+  /** The run ended with an exception instead of a violation. */
+  readonly isCrash: boolean
 }
 
 interface Run {
-  readonly results: readonly SimulationResult[]
-  readonly failed: SimulationResult | null
-  readonly seconds: number
+  readonly results: readonly TimedResult[]
+  readonly failures: readonly Failure[]
 }
 
-parentPort?.on('message', async (seed) => parentPort?.postMessage(await simulate(seed)))
+interface Family {
+  readonly seeds: Iterator<number>
+  cpuSeconds: number
+}
 
-/** Runs seeds until the first violation. */
+/** @param seedLists Each list gets an equal share of the CPU time, until its seeds are used up. */
 export async function runSeeds(
-  { first, count, step }: Seeds,
-  {
-    compiled = COMPILED,
-    minutes = Number.POSITIVE_INFINITY,
-    workerCount = availableParallelism(),
-  }: RunOptions,
+  seedLists: readonly Iterable<number>[],
+  options: RunOptions = {},
 ): Promise<Run> {
-  const startMs = performance.now()
-  const results: SimulationResult[] = []
-  let failed: SimulationResult | null = null
-  const workers: Worker[] = []
-  const script = pathToFileURL(join(compiled, 'test/simulation/harness/runs/run-seeds.js'))
-  try {
-    await new Promise<void>((resolve, reject) => {
-      if (count === 0) return resolve()
-      let begunCount = 0
-      // Assign one seed at a time, because run times vary a hundredfold.
-      const begin = (worker: Worker) => worker.postMessage(first + step * begunCount++)
-      while (workers.length < Math.min(workerCount, count)) {
-        const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_MB }
-        const worker = new Worker(script, { resourceLimits })
-        begin(worker)
-        workers.push(worker)
-        worker.on('error', reject)
-        worker.on('message', (result: SimulationResult) => {
-          results.push(result)
-          if (result.violation !== null) failed ??= result
-          if (begunCount < count && performance.now() - startMs < minutes * 60_000) begin(worker)
-          if (failed !== null || results.length === begunCount) resolve()
-          if (results.length % 100 === 0) process.stderr.write(`${results.length} seeds\n`)
-        })
-      }
-    })
-  } finally {
-    for (const worker of workers) await worker.terminate()
+  const { compiled = COMPILED, workerCount = availableParallelism() } = options
+  const endMs = performance.now() + (options.minutes ?? Number.POSITIVE_INFINITY) * 60_000
+  const families = seedLists.map((list) => ({ seeds: list[Symbol.iterator](), cpuSeconds: 0 }))
+  const workers = Array.from({ length: workerCount }, () => new SeedWorker(compiled))
+  const results: TimedResult[] = []
+  const failures: Failure[] = []
+  const isAborted = (): boolean => failures.length > 0 && !options.keepsGoing
+  const addFailure = (failure: Failure): void => {
+    failures.push(failure)
+    options.onFailure?.(failure)
+    if (isAborted()) for (const worker of workers) worker.stop()
   }
-  return { results, failed, seconds: (performance.now() - startMs) / 1000 }
+  // A worker takes one seed at a time, because run times vary a hundredfold.
+  const work = async (worker: SeedWorker): Promise<void> => {
+    while (!isAborted() && performance.now() < endMs) {
+      const next = nextSeed(families)
+      if (!next) break
+      const { seed, family } = next
+      const result = await worker.run(seed)
+      if (isAborted()) break
+      if (typeof result === 'string') {
+        worker.stop()
+        addFailure({ seed, message: result, isCrash: true })
+        continue
+      }
+      family.cpuSeconds += result.cpuSeconds
+      results.push(result)
+      if (results.length % 100 === 0) process.stderr.write(`${results.length} seeds\n`)
+      if (result.violation !== null) addFailure({ seed, message: result.violation, isCrash: false })
+    }
+    worker.stop()
+  }
+  await Promise.all(workers.map(work))
+  return { results, failures }
+}
+
+/** Takes a seed from the family that has had the least time. */
+export function nextSeed(families: readonly Family[]): { seed: number; family: Family } | null {
+  for (const family of [...families].sort((a, b) => a.cpuSeconds - b.cpuSeconds)) {
+    const next = family.seeds.next()
+    if (!next.done) return { seed: next.value, family }
+  }
+  return null
+}
+
+/** Starts its process when it is needed. */
+class SeedWorker {
+  readonly #script: string
+  #child: ChildProcess | null = null
+
+  constructor(compiled: string) {
+    this.#script = join(compiled, WORKER)
+  }
+
+  /** @returns the result, or why the process has ended. */
+  run(seed: number): Promise<TimedResult | string> {
+    const execArgv = [...process.execArgv, ...COMPILER_FLAGS, YOUNG_FLAG]
+    this.#child ??= fork(this.#script, { execArgv, serialization: 'advanced' })
+    const child = this.#child.removeAllListeners('close').removeAllListeners('error')
+    return new Promise((resolve) => {
+      child.once('message', (result) => resolve(result as TimedResult | string))
+      child.on('close', (code, signal) => resolve(`the worker ended with ${signal ?? code}`))
+      child.on('error', (error) => resolve(`${error}`))
+      child.send(seed)
+    })
+  }
+
+  stop(): void {
+    this.#child?.kill()
+    this.#child = null
+  }
 }

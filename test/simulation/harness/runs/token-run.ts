@@ -4,6 +4,7 @@
  *
  * A recovery may lose the writes that its survivor lacks, so the clients of each epoch have their own keys.
  */
+
 import { accessByKey, removeMember } from '../../../../src/admin/machines.ts'
 import { keyOf } from '../../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../../src/io/io.ts'
@@ -12,23 +13,19 @@ import type { Token } from '../../../../src/protocol/cluster/token.ts'
 import { memberOf, voterCount } from '../../../../src/server/raft/config.ts'
 import { SettingError, SupersededError } from '../../../../src/server/setting-error.ts'
 import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
+import type { Dice } from '../../../support/random.ts'
 import { digestOf, fail } from '../checks/invariants.ts'
 import { ask } from '../clients/ask.ts'
 import { SimClient } from '../clients/memcached-client.ts'
 import type { Settings } from '../clusters/processes.ts'
-import { SETTINGS } from '../clusters/small-cluster.ts'
+import { settingsOf } from '../clusters/small-cluster.ts'
 import { Machine } from '../clusters/token-machine.ts'
 import { Host } from '../environment/host.ts'
 import { SimNetwork } from '../environment/network.ts'
-import { World } from '../environment/world.ts'
-import type { HistoryEntry } from '../linearizability/search.ts'
+import { type OnTrace, World } from '../environment/world.ts'
+import { aimedFaults } from '../plans/draw-faults.ts'
+import type { Drawn, Plan } from '../plans/plan.ts'
 import { Driver, PROGRESS, type SimulationResult, waitUntil } from './driver.ts'
-
-export const TOKEN_SEEDS = { first: 54, step: 96 } as const
-
-export function isTokenRun(seed: number): boolean {
-  return seed % TOKEN_SEEDS.step === TOKEN_SEEDS.first
-}
 
 const KEY = 'key 1'
 const CHANGE_COUNT = 10
@@ -42,6 +39,22 @@ const HEAL_MS = 60_000
 const DRAIN_MS = 5_000
 const WRITE_MS = 500
 const PROMISES_MS = 5
+
+export function drawTokenPlan(dice: Dice): Drawn {
+  return {
+    topology: { kind: 'token', servers: 1, shards: 1, balancers: 0 },
+    timing: 'slowed',
+    features: ['cluster key'],
+    settings: {
+      segmentBytes: dice.pick([1_000, 16_000, 1_000_000]),
+      snapshotChunkBytes: dice.pick([1_000, 100_000]),
+      evictAfterMs: dice.pick([4_000, 8_000, 30_000]),
+    },
+    clients: ['memcached'],
+    actions: ['join', 'leave', 'removal', 'replacement', 'new address', 'recovery'],
+    faults: aimedFaults(['kill', 'clean stop', 'power loss', 'partition']),
+  }
+}
 
 export class TokenRun {
   readonly #world: World
@@ -61,27 +74,23 @@ export class TokenRun {
   #faultMs = 0
   #faultsEndMs = 0
 
-  constructor(seed: number, onTrace: ((line: string) => void) | null) {
-    const world = new World(seed)
-    world.onTrace = onTrace
+  constructor(plan: Plan, onTrace: OnTrace) {
+    const world = new World(plan.seed, onTrace)
     this.#world = world
     this.#network = new SimNetwork(world)
-    this.#driver = new Driver(seed, world, this.#network)
+    const cluster = { world, network: this.#network, servers: this.#all, balancers: [] }
+    this.#driver = new Driver(plan, cluster, this.#machines)
+    this.#driver.onExit = (machine, error) => this.#mayExit(machine as Machine, error)
     this.#operator = new Host(world, this.#network, 'operator').boot()
-    this.#settings = {
-      ...SETTINGS,
-      segmentBytes: world.pick([1_000, 16_000, 1_000_000]),
-      snapshotChunkBytes: world.pick([1_000, 100_000]),
-      evictAfterMs: world.pick([4_000, 8_000, 30_000]),
-    }
+    this.#settings = settingsOf(plan)
   }
 
   run(): Promise<SimulationResult> {
-    return this.#driver.run(this.#all, () => this.#run())
+    return this.#driver.run(() => this.#run())
   }
 
   async #run(): Promise<void> {
-    this.#settlePromises()
+    this.#world.settlePromisesEvery(PROMISES_MS)
     await this.#invite()
     for (let left = CHANGE_COUNT; left > 0; left--) {
       await this.#world.pick(this.#changes)()
@@ -91,14 +100,7 @@ export class TokenRun {
     await this.#stopClients()
     const digests = this.#machines.map(({ replica }) => replica && digestOf(replica.machine))
     if (new Set(digests).size > 1) fail('replicas agree once faults are over', `${digests}`)
-    renumberUniques(this.#driver.history)
     this.#driver.checkHistory()
-  }
-
-  /** Starts and commands wait on timers, which by themselves let no promise run. */
-  #settlePromises(): void {
-    this.#world.hasPromises = true
-    this.#world.after(PROMISES_MS, () => this.#settlePromises())
   }
 
   // ---------------------------------------------------------------- changes
@@ -133,7 +135,7 @@ export class TokenRun {
   }
 
   #join(): void {
-    this.#driver.countFault('join')
+    this.#driver.faults.count('join')
     const token = this.#token
     this.#add(token)
     if (this.#machines.length === 2 && this.#world.chance(0.3)) this.#add(token)
@@ -141,7 +143,7 @@ export class TokenRun {
   }
 
   async #leave(): Promise<void> {
-    this.#driver.countFault('leave')
+    this.#driver.faults.count('leave')
     const machine = this.#world.pick(this.#machines)
     const isDisturbed = this.#maybeDisturb()
     this.#forget(machine)
@@ -153,7 +155,7 @@ export class TokenRun {
   }
 
   async #removeDead(): Promise<void> {
-    this.#driver.countFault('removal')
+    this.#driver.faults.count('removal')
     const machine = this.#destroyOne()
     this.#maybeDisturb()
     await this.#remove(machine)
@@ -161,20 +163,20 @@ export class TokenRun {
 
   #replace(): void {
     const token = this.#token
-    this.#driver.countFault('replacement')
+    this.#driver.faults.count('replacement')
     this.#destroyOne()
     this.#add(token)
     this.#maybeDisturb()
   }
 
   #loseDisk(): void {
-    this.#driver.countFault('disk swap')
+    this.#driver.faults.count('disk swap')
     this.#pickDispensable().swapDisk(this.#world.pick([100, 10_000]))
     this.#maybeDisturb()
   }
 
   #move(): void {
-    this.#driver.countFault('new address')
+    this.#driver.faults.count('new address')
     const machine = this.#world.pick(this.#machines)
     machine.peerPort++
     machine.kill(this.#world.pick([100, 10_000]))
@@ -183,7 +185,7 @@ export class TokenRun {
 
   #reboot(): void {
     const world = this.#world
-    this.#driver.countFault('power loss of all')
+    this.#driver.faults.count('power loss of all')
     for (const machine of this.#machines)
       machine.losePower(world.pick(CRASH_POLICIES), world.between(100, 10_000))
   }
@@ -192,7 +194,7 @@ export class TokenRun {
   async #recover(): Promise<void> {
     const world = this.#world
     await this.#stopClients()
-    this.#driver.countFault('recovery')
+    this.#driver.faults.count('recovery')
     const survivor = world.pick(this.#machines)
     const others = this.#machines.filter((machine) => machine !== survivor)
     this.#acknowledged = this.#acknowledged.filter((key) => hasItem(survivor, key))
@@ -226,15 +228,7 @@ export class TokenRun {
 
   #add(token: Token | null): Machine {
     const name = `m${this.#all.length + 1}`
-    const onFailure = (_: unknown, error: Error) => this.#failed(machine, error)
-    const machine: Machine = new Machine(
-      this.#world,
-      this.#network,
-      name,
-      [],
-      this.#settings,
-      onFailure,
-    )
+    const machine: Machine = new Machine(this.#world, this.#network, name, [], this.#settings)
     machine.token = token
     machine.startAfter(0)
     this.#all.push(machine)
@@ -273,11 +267,11 @@ export class TokenRun {
     await this.#until(() => why)
   }
 
-  #failed(machine: Machine, error: Error): void {
+  #mayExit(machine: Machine, error: Error): boolean {
     const isFinal = error instanceof SupersededError || error instanceof SettingError
     machine.retire()
     if (isFinal && !this.#machines.includes(machine)) this.#exited.add(machine)
-    else this.#driver.failLater('no member ends by itself', `${machine.host.name}: ${error.stack}`)
+    return this.#exited.has(machine)
   }
 
   // ---------------------------------------------------------------- faults
@@ -299,7 +293,7 @@ export class TokenRun {
     const world = this.#world
     if (!machine.host.isUp) return
     const kind = world.pick(['kill', 'clean stop', 'power loss', 'partition'] as const)
-    this.#driver.countFault(kind)
+    this.#driver.faults.count(kind)
     this.#faultMs = world.nowMs
     if (kind === 'kill') machine.kill(lastsMs)
     else if (kind === 'clean stop') machine.stopCleanly(lastsMs)
@@ -394,7 +388,7 @@ export class TokenRun {
     const config = this.#leader?.replica?.machine.config
     if (!config) return 'there is no leader'
     for (const { address, replica, server } of this.#machines) {
-      if (!replica || server?.isStopped) return `${address.sip} does not serve`
+      if (!replica || !server || server.isStopped) return `${address.sip} does not serve`
       const listed = memberOf(config, address.id)
       if (listed?.sip !== address.sip || listed.sport !== address.sport)
         return `${address.sip} is no member at its address`
@@ -427,17 +421,4 @@ export class TokenRun {
 
 function hasItem(machine: Machine | undefined, key: string): boolean {
   return Boolean(machine?.replica?.machine.items.get(key))
-}
-
-/** After a recovery, CAS uniques are so large that the model takes them for a client's. Their order stays. */
-function renumberUniques(history: readonly HistoryEntry[]): void {
-  const parts = new Set<object>(history.flatMap(({ operation, reply }) => [operation, reply ?? {}]))
-  const found = [...parts].flatMap((part) =>
-    Object.entries(part)
-      .filter(([field, value]) => ['unique', 'compare'].includes(field) && Number(value) > 0)
-      .map(([field, value]) => ({ part, field, unique: Number(value) })),
-  )
-  const sorted = found.map(({ unique }) => unique).sort((a, b) => a - b)
-  for (const { part, field, unique } of found)
-    Object.assign(part, { [field]: `${sorted.indexOf(unique) + 1}` })
 }

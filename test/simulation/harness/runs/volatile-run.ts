@@ -1,23 +1,17 @@
-/**
- * A seed with a standalone server. Clients use kept keys, evictable keys and locks through power losses,
- * stalls, changes of `keep`, starts with and without a volatile cache, and finally growth.
- */
 import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
+import type { Dice } from '../../../support/random.ts'
+import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
 import { SoleWriter } from '../clients/sole-writer.ts'
 import { Traffic } from '../clients/traffic.ts'
 import { configure } from '../clusters/configure.ts'
-import { startVolatile } from '../clusters/volatile-server.ts'
+import { prepareVolatile, START_MS } from '../clusters/volatile-server.ts'
 import { set } from '../clusters/with-proxy.ts'
+import type { OnTrace } from '../environment/world.ts'
 import { FLUSH, Recorder } from '../linearizability/recorder.ts'
+import { aimedFaults } from '../plans/draw-faults.ts'
+import { type Drawn, type Plan, STANDALONE } from '../plans/plan.ts'
 import { Driver, type SimulationResult, waitUntil } from './driver.ts'
-import { whyDifferent } from './follower-run.ts'
-
-export const VOLATILE_SEEDS = { first: 38, step: 48 } as const
-
-export function isVolatileRun(seed: number): boolean {
-  return seed % VOLATILE_SEEDS.step === VOLATILE_SEEDS.first
-}
 
 const STEP_COUNT = 15
 const LIST_CHANGE_COUNT = 8
@@ -28,39 +22,62 @@ const LONG_LIST = ['session:', 'either:']
 const KEEP_LISTS = [SHORT_LIST, LONG_LIST]
 const EXCEPT = ['session:except:']
 const WATCHED_KEY = 'page:watched'
-const FIRST_VOLATILE_UNIQUE = 2 ** 52
 
-type Standalone = Awaited<ReturnType<typeof startVolatile>>
+type Standalone = ReturnType<typeof prepareVolatile>
+
+const STEPS = [
+  'restart',
+  'restart',
+  'lists',
+  'lists',
+  'stall',
+  'lost replies',
+  'watch',
+  'keep',
+] as const
+
+interface VolatilePlan extends Plan {
+  readonly steps: readonly (typeof STEPS)[number][]
+}
+
+export function drawVolatilePlan(dice: Dice): Drawn<VolatilePlan> {
+  return {
+    topology: STANDALONE,
+    // This concerns the grown cluster. A standalone server always has the shipped timing.
+    timing: 'slowed',
+    features: ['eviction', 'volatile cache'],
+    settings: { segmentBytes: 16_000 },
+    clients: ['traffic', 'library', 'sole writer', 'watchers'],
+    actions: ['change of the lists', 'growth'],
+    faults: aimedFaults(['power loss']),
+    steps: Array.from({ length: STEP_COUNT }, () => dice.pick(STEPS)),
+  }
+}
 
 export class VolatileRun {
+  readonly #plan: VolatilePlan
   readonly #standalone: Standalone
   readonly #driver: Driver
   #isVolatile = true
   #watched: string | null = null
   #count = 0
 
-  static async run(
-    seed: number,
-    onTrace: ((line: string) => void) | null,
-  ): Promise<SimulationResult> {
-    const standalone = await startVolatile(seed, { segmentBytes: 16_000 })
-    standalone.cluster.world.onTrace = onTrace
-    const run = new VolatileRun(seed, standalone)
-    return run.#driver.run(standalone.cluster.servers, () => run.#run())
+  constructor(plan: VolatilePlan, onTrace: OnTrace) {
+    this.#plan = plan
+    this.#standalone = prepareVolatile(plan.seed, plan.settings)
+    const { cluster, server } = this.#standalone
+    cluster.world.onTrace = onTrace
+    this.#driver = new Driver(plan, cluster, [server])
   }
 
-  private constructor(seed: number, standalone: Standalone) {
-    const { world, network, servers } = standalone.cluster
-    this.#standalone = standalone
-    this.#driver = new Driver(seed, world, network)
-    for (const server of servers)
-      server.onFailure = ({ stack }) =>
-        this.#driver.failLater('no process ends by itself', `${stack}`)
+  run(): Promise<SimulationResult> {
+    return this.#driver.run(() => this.#run())
   }
 
   async #run(): Promise<void> {
     const { cluster, scenario, server, restart, library } = this.#standalone
     const { world } = cluster
+    await world.runFor(START_MS)
     await restart({ except: EXCEPT })
     const client = await library('library')
     const prefixes = ['session:', 'session:', 'page:', 'either:', 'lock:', ...EXCEPT]
@@ -80,21 +97,19 @@ export class VolatileRun {
     watch().catch((error) => this.#driver.defer(error))
     const writer = new SoleWriter(scenario)
     for (let count = 0; count < 5; count++) await writer.check(scenario.process)
-    const steps = [
-      () => this.#restart(),
-      () => this.#restart(),
-      () => this.#changeLists(),
-      () => this.#changeLists(),
-      () => this.#stall(),
-      () => this.#loseReplies(),
-      () => this.#checkWatch(),
-      () => this.#keepCachedItems(),
-    ]
-    for (let count = 0; count < STEP_COUNT; count++) {
+    const steps = {
+      restart: () => this.#restart(),
+      lists: () => this.#changeLists(),
+      stall: () => this.#stall(),
+      'lost replies': () => this.#loseReplies(),
+      watch: () => this.#checkWatch(),
+      keep: () => this.#keepCachedItems(),
+    }
+    for (const step of this.#plan.steps) {
       server.host.syncDelayMs = [0, world.pick([1, 20, 20])]
       await world.runFor(world.between(0, 100))
       await writer.check(server)
-      await world.pick(steps)()
+      await steps[step]()
     }
     prefixes.push('either:', 'either:', 'either:')
     await this.#keepDeferredKeys()
@@ -103,7 +118,6 @@ export class VolatileRun {
     traffic.isStopped = true
     await world.runFor(3_000)
     await waitUntil(world, () => whyDifferent(cluster.servers), { timeoutMs: 15_000 })
-    this.#checkUniques()
     traffic.checkHistory()
   }
 
@@ -111,7 +125,7 @@ export class VolatileRun {
     const { cluster, restart } = this.#standalone
     const { world } = cluster
     const { history } = this.#driver
-    this.#driver.countFault('power loss')
+    this.#driver.faults.count('power loss')
     const isVolatile = world.chance(0.75)
     const recorder = new Recorder(world, history, 'restart')
     const pages = new Set(history.map(({ key }) => key).filter((key) => key.startsWith('page:')))
@@ -144,7 +158,7 @@ export class VolatileRun {
     let resume = () => {}
     await writer.checkOrder(server, 'page:', earlier, {
       begin: () => {
-        this.#driver.countFault('stalled disk')
+        this.#driver.faults.count('stalled disk')
         resume = stall()
       },
       end: () => cluster.pass(cluster.world.pick([100, 2_200])).then(resume),
@@ -167,7 +181,7 @@ export class VolatileRun {
 
   async #changeLists(keep = this.#standalone.cluster.world.pick(KEEP_LISTS)): Promise<void> {
     const { cluster, server } = this.#standalone
-    this.#driver.countFault('change of the lists')
+    this.#driver.faults.count('change of the lists')
     await configure(cluster, `eviction keep ${keep.join(' ')}`)
     const { machine, volatileCache } = server.replica ?? {}
     for (const [key] of volatileCache?.machine.items ?? []) {
@@ -178,7 +192,7 @@ export class VolatileRun {
   /** The proxy or the library then sends its writes again. */
   async #loseReplies(): Promise<void> {
     const { world, network } = this.#standalone.cluster
-    this.#driver.countFault('stream break')
+    this.#driver.faults.count('stream break')
     network.cuts.add(`s1>${world.pick(['proxy', 'library'])}`)
     await world.runFor(world.between(0, 100))
     if (world.chance(0.5)) await this.#restart()
@@ -196,7 +210,7 @@ export class VolatileRun {
       if (!expected.test(reply))
         fail('a volatile cache needs no disk', JSON.stringify({ request, reply }))
     }
-    this.#driver.countFault('stalled disk')
+    this.#driver.faults.count('stalled disk')
     const resume = stall()
     const stallMs = cluster.world.pick([50, 300, 1_100])
     await check(`session\r\nset ${key} 0 1 1\r\nv\r\n`, /^SESSION .* STORED$/)
@@ -217,6 +231,7 @@ export class VolatileRun {
 
   async #grow(): Promise<void> {
     const { cluster, server } = this.#standalone
+    this.#driver.faults.count('growth')
     await configure(cluster, 'growth on')
     for (const each of cluster.servers) {
       each.overrides = each === server ? { isOnlyAddress: true } : {}
@@ -226,23 +241,5 @@ export class VolatileRun {
     await cluster.settle()
     server.kill(300)
     await cluster.pass(1_000)
-  }
-
-  /** Removes the CAS uniques from the history, because the model knows only those of the log. */
-  #checkUniques(): void {
-    const values = new Map<string, string | undefined>()
-    let highest = { unique: 0, endMs: 0 }
-    for (const entry of this.#driver.history) {
-      if (!entry.reply?.unique) continue
-      const { unique, ...reply } = entry.reply
-      entry.reply = reply
-      const { operation, startMs, endMs } = entry
-      const value = 'value' in operation ? operation.value : reply.value
-      if ((values.get(unique) ?? value) !== value) fail('no CAS unique is used twice', unique)
-      values.set(unique, value)
-      if (operation.kind !== 'ms' || Number(unique) < FIRST_VOLATILE_UNIQUE) continue
-      if (Number(unique) > highest.unique) highest = { unique: Number(unique), endMs }
-      else if (startMs > highest.endMs) fail('volatile CAS uniques increase', unique)
-    }
   }
 }

@@ -2,11 +2,11 @@
  * Servers restart and take seconds to load their data. Sometimes all of them do, while the load
  * balancers lose their disks and empty servers start: those must not form a second cluster.
  */
-import { clusterOfGroup } from '../../../../src/protocol/cluster/shard-map.ts'
-import { fail } from '../checks/invariants.ts'
-import { ServerProcess } from '../clusters/processes.ts'
-import { SETTINGS } from '../clusters/small-cluster.ts'
-import type { Fault, FaultContext } from './context.ts'
+import { clusterOfGroup } from '../../../../../src/protocol/cluster/shard-map.ts'
+import { fail } from '../../checks/invariants.ts'
+import { ServerProcess } from '../../clusters/processes.ts'
+import { SETTINGS } from '../../clusters/small-cluster.ts'
+import type { Cluster, FaultAction, FaultContext } from '../context.ts'
 
 const WHOLE_CLUSTER_RATIO = 0.3
 const POLL_MS = 100
@@ -17,12 +17,12 @@ const EMPTY_UNTIL_MS = 6_000
 /** Loading goes on for this long after that, or a leader would add the stopped empty servers. */
 const FORGOTTEN_MS = 2_000
 
-export const loadSlowly: Fault = (context) => {
+export const loadSlowly: FaultAction = (context) => {
   const { world, servers, isStopped } = context
   const haveData = servers.every(
     ({ replica, copy }) => !copy && (replica?.raft.log.lastIndex ?? 0) > 0,
   )
-  if (haveData && world.chance(WHOLE_CLUSTER_RATIO)) {
+  if (haveData && context.balancers.length > 0 && world.chance(WHOLE_CLUSTER_RATIO)) {
     restartBesideEmptyServers(context)
     return true
   }
@@ -34,7 +34,9 @@ export const loadSlowly: Fault = (context) => {
   return true
 }
 
-export function restartBesideEmptyServers(context: Omit<FaultContext, 'later'>): void {
+export function restartBesideEmptyServers(
+  context: Cluster & Pick<FaultContext, 'isStopped'>,
+): void {
   const { world, servers, balancers, isStopped } = context
   const cluster = clusterOfGroup(servers[0]?.group ?? '')
   const endMs = world.nowMs + EMPTY_UNTIL_MS
@@ -77,7 +79,7 @@ export function restartBesideEmptyServers(context: Omit<FaultContext, 'later'>):
  * Names the load balancers' processes, and a loading server whose datagrams reach all of them.
  * @returns an empty text if there is no such server.
  */
-function describePaths({ network, servers, balancers }: Omit<FaultContext, 'later'>): string {
+function describePaths({ network, servers, balancers }: Cluster): string {
   const { lossRatio, spikeRatio } = network.weather
   if (lossRatio > 0 || spikeRatio > 0 || network.areNamesSilent()) return ''
   const loading = servers.find(({ host }) => {
@@ -89,7 +91,7 @@ function describePaths({ network, servers, balancers }: Omit<FaultContext, 'late
 }
 
 /** Starts enough servers for a new cluster. */
-function startEmptyServers(context: Omit<FaultContext, 'later'>): ServerProcess[] {
+function startEmptyServers(context: Cluster): ServerProcess[] {
   const { world, network, balancers } = context
   const names = balancers.map(({ host }) => host.name)
   return Array.from({ length: 2 * (balancers[0]?.shards ?? 1) }, (_, at) => {

@@ -1,30 +1,32 @@
 /** Copies a server's disk, and starts the copy alongside the original or instead of it. */
-import { voterIds } from '../../../../src/server/raft/config.ts'
-import type { ServerProcess } from '../clusters/processes.ts'
-import type { Fault } from './context.ts'
+
+import { voterIds } from '../../../../../src/server/raft/config.ts'
+import type { ServerProcess } from '../../clusters/processes.ts'
+import type { FaultAction } from '../context.ts'
+import { kill, pause } from './processes.ts'
 
 /** With fewer voters, only an operator could confirm the copy. */
 const VOTERS_MIN = 3
 
-export const copyDisk: Fault = ({ world, servers, isStopped }) => {
+export const startDuplicate: FaultAction = (context) => {
+  const { world, servers } = context
+  if (!areWhole(servers)) return false
+  const server = world.pick(servers)
+  server.startCopy(world.chance(0.5))
+  if (world.chance(0.5)) return true
+  // Make the original unreachable for a while.
+  context.after(world.between(0, 3_000), () => {
+    if (!server.copy || !server.host.isUp) return
+    const strike = world.pick([kill, pause])
+    strike({ ...context, lastsMs: world.between(1_000, 10_000) }, server)
+  })
+  return true
+}
+
+export const restoreCopy: FaultAction = ({ world, servers, isStopped }) => {
   if (!areWhole(servers)) return false
   const server = world.pick(servers)
   const { host, id } = server
-  if (world.chance(0.5)) {
-    server.startCopy(world.chance(0.5))
-    if (world.chance(0.5)) return true
-    // Make the original unreachable for a while.
-    world.after(world.between(0, 3_000), () => {
-      if (isStopped() || !server.copy || !host.isUp) return
-      if (world.chance(0.5)) return server.kill(world.between(1_000, 10_000))
-      const { epoch } = host
-      host.pause()
-      world.after(world.between(1_000, 10_000), () => {
-        if (host.epoch === epoch) host.resume()
-      })
-    })
-    return true
-  }
   const copied = host.disk.copied(host.diskOptions, false)
   world.after(world.chance(0.5) ? 0 : world.between(100, 5_000), () => {
     const isStill = servers.includes(server) && server.id === id && areWhole(servers)

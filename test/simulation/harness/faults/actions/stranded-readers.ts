@@ -3,11 +3,14 @@
  * proxy and the library keep reaching that side, and often only that side. Otherwise their links to
  * the quorum may be slow.
  */
-import { quorumSize, voterIds } from '../../../../src/server/raft/config.ts'
-import { READER_HOSTS } from '../clients/readers.ts'
-import type { Fault } from './context.ts'
 
-export const strandReaders: Fault = ({ world, network, servers, balancers, later }) => {
+import { quorumSize, voterIds } from '../../../../../src/server/raft/config.ts'
+import { READER_HOSTS } from '../../clients/readers.ts'
+import type { FaultAction } from '../context.ts'
+import { bothWays, cut, oneWay } from './network.ts'
+
+export const strandReaders: FaultAction = (context) => {
+  const { world, network, servers, balancers } = context
   const leaders = servers.filter(({ replica }) => replica?.raft.role === 'leader')
   const leader = leaders.length > 0 ? world.pick(leaders) : null
   if (!leader?.replica) return false
@@ -21,11 +24,9 @@ export const strandReaders: Fault = ({ world, network, servers, balancers, later
   const areReadersStranded = world.chance(0.7)
   if (areReadersStranded) stranded.push(...READER_HOSTS)
   const rest = [...servers.filter((server) => !side.includes(server)), ...balancers]
-  const cuts = rest.flatMap(({ host: { name } }) => {
-    return stranded.flatMap((other) => [`${name}>${other}`, `${other}>${name}`])
-  })
-  for (const cut of cuts) network.cuts.add(cut)
-  const slowLinks = rest.flatMap(({ host }) => READER_HOSTS.map((from) => `${from}>${host.name}`))
+  const lastsMs = world.between(1_000, 3_000)
+  cut(context, bothWays(rest, stranded), lastsMs)
+  const slowLinks = oneWay(READER_HOSTS, rest)
   if (!areReadersStranded && world.chance(0.5)) {
     for (const link of slowLinks) network.slowLinks.set(link, world.between(5, 80))
   }
@@ -36,12 +37,8 @@ export const strandReaders: Fault = ({ world, network, servers, balancers, later
       stream.closeWith(new Error('read ECONNRESET'))
     }
   }
-  later(
-    () => {
-      for (const cut of cuts) network.cuts.delete(cut)
-      for (const link of slowLinks) network.slowLinks.delete(link)
-    },
-    world.between(1_000, 3_000),
-  )
+  context.endAfter(lastsMs, () => {
+    for (const link of slowLinks) network.slowLinks.delete(link)
+  })
   return true
 }

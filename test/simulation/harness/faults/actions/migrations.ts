@@ -1,13 +1,13 @@
 /** Requests a resharding, with new hash ranges and sometimes a different number of shards. */
-import { layoutOf } from '../../../../src/protocol/cluster/layout.ts'
-import type { ServerProcess } from '../clusters/processes.ts'
-import type { World } from '../environment/world.ts'
-import type { Fault } from './context.ts'
+import { layoutOf } from '../../../../../src/protocol/cluster/layout.ts'
+import type { ServerProcess } from '../../clusters/processes.ts'
+import type { World } from '../../environment/world.ts'
+import type { FaultAction } from '../context.ts'
 
 const SHARDS_MAX = 4
 const BASE_MAX = 6
 
-export const moveKeys: Fault = ({ world, servers }) => reshardRandomly(world, servers)
+export const moveKeys: FaultAction = ({ world, servers }) => reshardRandomly(world, servers)
 
 /** @param least The minimum number of shards. */
 export function reshardRandomly(

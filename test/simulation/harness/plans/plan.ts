@@ -1,0 +1,90 @@
+/** What a seed runs, as plain data. A preset draws the plan before the run, and may add fields. */
+import { inspect } from 'node:util'
+import type { Settings, Timing } from '../clusters/processes.ts'
+import type { FaultEvent } from '../faults/context.ts'
+import type { FaultName } from '../faults/table.ts'
+
+export interface Topology {
+  /** A `balanced` cluster is formed by load balancers. */
+  readonly kind: 'standalone' | 'token' | 'balanced'
+  /** The operator's actions may change this number during the run. */
+  readonly servers: number
+  readonly shards: number
+  readonly balancers: number
+}
+
+export type Feature =
+  | 'leases'
+  | 'eviction'
+  | 'cache mode'
+  | 'volatile cache'
+  | 'when-full evict'
+  | 'full store'
+  | 'cluster key'
+  | 'older version'
+  | 'slow hardware'
+  | 'small disks'
+
+/** What an operator does. The preset's script performs and counts these actions. */
+export type Action =
+  | 'join'
+  | 'leave'
+  | 'removal'
+  | 'replacement'
+  | 'new address'
+  | 'recovery'
+  | 'lost shard'
+  | 'restore from images'
+  | 'second cluster'
+  | 'growth'
+  | 'flush'
+  | 'change of the lists'
+  | 'change of when-full'
+
+/** The part of a plan that decides which faults apply. */
+export interface Setup {
+  readonly topology: Topology
+  readonly timing: Timing
+  readonly features: readonly Feature[]
+  /** The differences from `SETTINGS`. */
+  readonly settings: Partial<Omit<Settings, 'timing' | 'zoneOf'>>
+  readonly clients: readonly string[]
+  readonly actions: readonly Action[]
+}
+
+export interface FaultPlan {
+  /** The rows of the fault table that are turned on. */
+  readonly names: readonly FaultName[]
+  /** The mean time between two faults that strike at random. */
+  readonly meanMs: number
+  /** For each kind of event, the fraction that is followed by a fault. By default none is. */
+  readonly ratios: Readonly<Partial<Record<FaultEvent, number>>>
+}
+
+export interface Plan extends Setup {
+  readonly seed: number
+  readonly preset: string
+  readonly faults: FaultPlan
+}
+
+/** The fields that a preset draws. */
+export type Drawn<P extends Plan = Plan> = Omit<P, 'seed' | 'preset'>
+
+export const STANDALONE: Topology = { kind: 'standalone', servers: 1, shards: 1, balancers: 0 }
+
+export function balanced(servers: number, shards = 1, balancers = 1): Topology {
+  return { kind: 'balanced', servers, shards, balancers }
+}
+
+/** @returns the names whose values are true. */
+export function chosen<Name extends string>(choices: Record<Name, boolean>): Name[] {
+  return (Object.keys(choices) as Name[]).filter((name) => choices[name])
+}
+
+/** One line for each field. */
+export function describePlan(plan: Plan): string {
+  const options = { depth: null, compact: true, breakLength: Number.POSITIVE_INFINITY }
+  return Object.entries(plan)
+    .map(([name, value]) => `${name}: ${inspect(value, options)}`)
+    .join('\n')
+}
