@@ -35,6 +35,9 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
+First run raftcached status on another machine. If that shows a leader, this machine is only cut off:
+repair the network instead.
+
 Examples:
   raftcached recover --data ./data/srv-7001 --force
   raftcached recover --lost 1 --data ./data/srv-7004 --force`,
@@ -81,7 +84,7 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   if (!isForced) {
     process.stdout.write(`${lines.join('\n')}\n`)
     throw new Error(
-      'nothing was changed; choose the survivor with the highest term, then the highest entry, and add --force to do it',
+      'nothing was changed; run raftcached status on another machine, and only if no machine has a leader, choose the survivor with the highest term, then the highest entry, and add --force to do it',
     )
   }
   lines.push(

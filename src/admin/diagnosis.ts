@@ -160,7 +160,9 @@ function oneDisk(observed: ObservedShard): Problem[] {
   const [voter, ...others] = quorumOf(observed).voters
   if (!observed.observation.status.hasToken || !voter || others.length > 0) return []
   const learner = observed.members.find(({ id }) => id !== voter.id)
-  const recovery = learner ? `; if that machine is lost, ${recoveryAdvice(learner.sip)}` : ''
+  const recovery = learner
+    ? `; if that machine is lost, ${recoveryAdvice(learner.sip, learner.sip)}`
+    : ''
   return [
     problem(
       'oneDisk',

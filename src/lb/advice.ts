@@ -54,7 +54,7 @@ export function adviceOnShard(shard: number): string {
 
 /** What to do when some servers have the cluster's data, but have had no leader for a while. */
 export function adviceOnLeader(facts: Facts): string {
-  return `${describeForeignServers(facts)}; start the servers that are missing, and if the data of most voters is lost see "raftcached recover --help"`
+  return `${describeForeignServers(facts)}; start the servers that are missing, and if the data of most voters seems lost, run "raftcached status" on another machine, and then see "raftcached recover --help"`
 }
 
 /** A message suffix that lists servers of other clusters; empty if there are none. */

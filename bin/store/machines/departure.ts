@@ -45,7 +45,7 @@ export async function planRemoval(id: string, token: Token): Promise<Departure> 
   const all = accessByKey(io, key, token.members)
   const status = await awaitLeader(all).catch(() => {
     throw new Error(
-      `the cluster has no majority, so no machine can leave: start the other machines; if they are lost, ${recoveryAdvice('this machine')}`,
+      `this machine reaches no majority, so it cannot leave: start the other machines; if they seem lost, ${recoveryAdvice('this machine')}`,
     )
   })
   const why = whyCannotLeave(status, id)

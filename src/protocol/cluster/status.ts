@@ -213,7 +213,7 @@ export function lackOfVoters(members: readonly MemberStatus[]): string | null {
       : missing === unresponsive.length
         ? 'the servers'
         : `${missing} of the servers`
-  return `${liveCount} of ${voters.length} voters answer, a majority is ${majority}: start ${which} ${names}; if the data of most voters is lost see "raftcached recover --help"`
+  return `${liveCount} of ${voters.length} voters answer, a majority is ${majority}: start ${which} ${names}; if the data of most voters seems lost, run "raftcached status" on another machine, and then see "raftcached recover --help"`
 }
 
 /** @param ports In ascending order; see `ClusterStatus.unusedDataPorts`. */

@@ -278,7 +278,7 @@ describe('without a leader', () => {
     const overview = overviewOf(observation({ status: leaderless, told }))
     const names = [3, 4, 5].map((at) => `0000000${at} at 10.0.0.1:700${at}`).join(', ')
     expect(overview.whyNoLeader).toBe(
-      `2 of 5 voters answer, a majority is 3: start 1 of the servers ${names}; if the data of most voters is lost see "raftcached recover --help"`,
+      `2 of 5 voters answer, a majority is 3: start 1 of the servers ${names}; if the data of most voters seems lost, run "raftcached status" on another machine, and then see "raftcached recover --help"`,
     )
     expect(overview.members.map(({ voter, note }) => [voter, note])).toEqual([
       ...[1, 2, 3, 4, 5].map(() => [true, null]),

@@ -86,7 +86,7 @@ test('two of three servers are new: they wait for the third and its leader', () 
   network.run(LONG_MS)
   expect(network.clusters().sort()).toEqual(['none', 'old'])
   expect(lb.why()).toMatch(
-    /1 voters answer, .*; start the servers that are missing, and if the data of most voters is lost see "raftcached recover --help"$/,
+    /1 voters answer, .*; start the servers that are missing, and if the data of most voters seems lost, run "raftcached status" on another machine, and then see "raftcached recover --help"$/,
   )
 })
 
