@@ -32,7 +32,7 @@ import {
   type KnownNeighbours,
 } from './peers/balancer-link.ts'
 import { Duplicates } from './peers/duplicates.ts'
-import { HistoryChecks } from './peers/history-checks.ts'
+import { HistoryChecks, type HistoryError } from './peers/history-checks.ts'
 import type { PeerMessage, ReadsRequest, Release, ShardView } from './peers/peer-messages.ts'
 import { Peers } from './peers/peers.ts'
 import { MessageValidator } from './peers/validate.ts'
@@ -49,7 +49,6 @@ import type { Administration } from './service/administration.ts'
 import type { Admission } from './service/admission.ts'
 import type { ClientGateway } from './service/client-gateway.ts'
 import type { Reports } from './service/reports.ts'
-import { SupersededError } from './setting-error.ts'
 import { newestPlan } from './shards/migration/planner.ts'
 import type { BalancersNow } from './shards/migration/reshard.ts'
 import { ReadsForOthers } from './shards/routing/reads-for-others.ts'
@@ -57,6 +56,7 @@ import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
 import { assertStandalone, lead, sheddingOf } from './standalone.ts'
 import { markRemoved } from './token/directory.ts'
+import { SplitGuard } from './token/split-guard.ts'
 import { TokenLink, type TokenLinkOptions } from './token/token-link.ts'
 import { Tunnels } from './token/tunnels.ts'
 
@@ -69,9 +69,8 @@ const DOUBT_MS = 1_000
 /** How long new requests are held while the server drains for a reassignment that may not come. */
 const HOLD_MS = 1_000
 const DRAIN_POLL_MS = 5
-/** The limits of `awaitLeader`. */
+/** The limit of `awaitLeader`. */
 const LEADER_WAIT_MS = 5_000
-const ANSWER_WAIT_MS = 300
 const LOADING = 'is starting: it is loading its data'
 
 /** The state read from the data directory. */
@@ -113,6 +112,8 @@ export class Member {
   /** Both are undefined unless the cluster has a token. */
   readonly #tokenLink: TokenLink | undefined
   readonly tunnels: Tunnels | undefined
+  /** null with a load balancer, and until the data is loaded. */
+  #guard: SplitGuard | null = null
   readonly #duplicates: Duplicates
   readonly #histories: HistoryChecks
   #validator = new MessageValidator()
@@ -164,7 +165,7 @@ export class Member {
       quorumTimeoutMs,
       group: () => this.group,
       replica: () => this.#replica,
-      onFailure: options.onFailure,
+      onFailure: (error) => this.#exitAsDiffering(error),
     })
     this.#tokenLink = options.token && this.#createTokenLink(options.token)
     const tunnels = options.token && this.#createTunnels()
@@ -245,7 +246,7 @@ export class Member {
   }
 
   #createTokenLink(token: TokenLinkOptions['token']): TokenLink {
-    const { io, logger, onFailure } = this.#options
+    const { io, logger } = this.#options
     return new TokenLink({
       io,
       logger,
@@ -253,14 +254,38 @@ export class Member {
       self: this.#self,
       clusterId: () => this.group,
       replica: () => this.#replica,
+      guard: () => this.#guard,
       send: (bytes, to) => this.#peers.sendDatagram(bytes, to),
       onLeader: (cluster, leader) => {
         this.#join(cluster, null)
         if (this.#replica && cluster === this.group) this.#presence.announce([leader])
       },
       onMoved: () => this.#setRegistered([{ ...this.#self, silentMs: 0 }]),
-      onSuperseded: (why) => onFailure(new SupersededError(why)),
     })
+  }
+
+  #openGuard(cluster: string, replica: Replica): Promise<SplitGuard> {
+    const { io, directory, onFailure } = this.#options
+    return SplitGuard.open({
+      io,
+      directory,
+      cluster,
+      replica,
+      isSilent: (id) => this.#peers.isSilent(id),
+      onHalt: () => {
+        this.#gateway.isHolding = true
+        this.#tokenLink?.stop()
+        this.#peers.halt()
+      },
+      onFailure,
+    })
+  }
+
+  #exitAsDiffering(error: HistoryError): void {
+    if (!this.#guard || !this.#replica) return this.#options.onFailure(error)
+    // An image from before an upgrade does not stop by itself, but must not stop this server either.
+    const protocol = this.#peers.protocolOf(error.leaderId) ?? 0
+    if (protocol >= configProtocol(this.#replica.raft.config)) this.#guard.supersede(error.why)
   }
 
   #createTunnels(): Tunnels {
@@ -488,7 +513,10 @@ export class Member {
     }
     const { settledMs } = this.#arrival.settlement
     this.#presence.settledMs = settledMs
+    if (this.#tokenLink || standalone) this.#guard = await this.#openGuard(cluster, replica)
     this.#replica = replica
+    if (this.#tokenLink && this.#isSoleVoter(replica)) await this.#tokenLink.askBeforeLeading()
+    if (this.#guard?.isHalted) return
     this.#isLoading = false
     this.#validator = new MessageValidator()
     this.#findShards(replica)
@@ -763,6 +791,7 @@ export class Member {
     if (!replica) return
     const { role, term, leaderId } = replica.raft
     this.#gateway.noteLeader(leaderId !== null)
+    this.#guard?.observe()
     this.#findShards(replica)
     this.#setAddresses(replica)
     this.#shards?.gossip.changed()
@@ -807,37 +836,33 @@ export class Member {
       this.#isStopped = true // or a load balancer's next message would open the data again
       throw error
     })
+    if (this.#guard?.isHalted) return
     if (standalone && this.#replica)
       await lead(io, this.#replica, this.#self, standalone, this.#options.logger)
     // A growing server is the only voter, so its clients need not wait for an election timeout.
-    else if (this.#replica?.raft.isVoter && this.#isSoleVoter(this.#replica.raft.config))
-      this.#replica.admin.campaign()
+    else if (this.#replica && this.#isSoleVoter(this.#replica)) this.#replica.admin.campaign()
     if (this.#replica) this.#logSettings(this.#replica.raft.config)
   }
 
-  #isSoleVoter(config: Config): boolean {
-    return this.#tokenLink ? voterCount(config) === 1 : config.growth === 'on'
+  #isSoleVoter({ raft: { isVoter, config } }: Replica): boolean {
+    return isVoter && (this.#tokenLink ? voterCount(config) === 1 : config.growth === 'on')
   }
 
   /**
    * In a token cluster, clients know no other server, so they wait in the backlog while there is no
-   * leader. A sole voter waits briefly for news of a recovery, before it serves what may be outdated.
+   * leader, or while the data may be outdated. A server that is about to exit never becomes ready.
    */
   async awaitLeader(): Promise<void> {
     const { io, admission } = this.#options
     const link = this.#tokenLink
-    if (!link) return
-    const startMs = io.clock.monotonicMs()
-    for (
-      let waitedMs = 0;
-      waitedMs < LEADER_WAIT_MS && !this.#isStopped;
-      waitedMs = io.clock.monotonicMs() - startMs
-    ) {
-      const isInformed = link.isAnswered || !link.hasAsked || waitedMs >= ANSWER_WAIT_MS
-      if (isInformed && this.#replica?.raft.leaderId && admission.isServing) break
+    const endMs = io.clock.monotonicMs() + LEADER_WAIT_MS
+    while (link && !this.#isStopped) {
+      const isReady = this.#replica?.raft.leaderId && admission.isServing && !this.#guard?.isWaiting
+      if (!this.#guard?.isHalted && (isReady || io.clock.monotonicMs() >= endMs)) break
       await sleep(io.timers, DRAIN_POLL_MS)
     }
-    link.isStarting = false
+    await this.#guard?.markServing()
+    if (link) link.isStarting = false
   }
 
   /** These settings persist, so the flags of a start do not show them. */
@@ -851,6 +876,7 @@ export class Member {
   async retire(): Promise<void> {
     this.#isStopped = true
     this.#link.stop()
+    this.#guard?.observe()
     this.#tokenLink?.stop()
     this.#presence.stop()
     this.#announceTimer?.cancel()
@@ -862,6 +888,7 @@ export class Member {
   async stop(): Promise<void> {
     this.#shards?.stop()
     await this.#replica?.stop()
+    await this.#guard?.close()
   }
 
   /** Closes the peer sockets. Call it last. */

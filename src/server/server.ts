@@ -24,10 +24,11 @@ import { Backups } from './service/backup.ts'
 import { ClientGateway } from './service/client-gateway.ts'
 import type { OpenTunnel } from './service/client-services.ts'
 import { Reports } from './service/reports.ts'
+import { SettingError } from './setting-error.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
 import { identifyStandalone } from './standalone.ts'
-import { prepareDirectory } from './token/directory.ts'
+import { prepareDirectory, whySuperseded } from './token/directory.ts'
 
 export type { ServerOptions } from './options.ts'
 
@@ -162,6 +163,8 @@ export class Server {
     const open = async () => {
       await options.beforeOpen?.()
       if (options.token) await prepareDirectory(io.disk, directory, options.token.cluster)
+      const why = await whySuperseded(io.disk, directory)
+      if (why !== null) throw new SettingError(why)
       return options.standalone
         ? identifyStandalone(io, directory, advertisedAddress(options))
         : identify(options)

@@ -437,30 +437,35 @@ for (const [code, source, words] of [
 ] as const) {
   longTest(
     `${code}: the example of the help recovers the cluster`,
-    following([`${source}: raftcached recover`], async (operator) => {
-      const cluster = await launch(operator, 3, 1)
-      const survivor = await cluster.leader()
-      const lost = cluster.servers.filter((server) => server !== survivor)
-      await destroy(cluster, lost)
-      if (code === 'noLeader') {
-        // A restarted load balancer does not know the voters, and the server tells only its users.
-        const users = join(cluster.directory, 'users')
-        writeFileSync(users, 'anna:secret\n', { mode: 0o600 })
-        await cluster.killAll()
-        cluster.startServer(survivor, '--auth-file', users)
-        cluster.startBalancer()
-        await delay(LEADERLESS_MS)
-      }
-      const { text } = await operator.find(code, words)
-      const help = await operator.run(quote(text, /raftcached [^"]+/))
-      await cluster.killServer(survivor, 'SIGTERM')
-      const example = quote(help, /raftcached recover --data .*/).replace(/ --data \S+/, '')
-      await operator.run(example, '--data', survivor.directory, ...operator.at)
-      for (const server of cluster.servers) cluster.startServer(server)
-      await cluster.ready()
-      await operator.awaitHealth()
-      await expectSessions(survivor.cport)
-    }),
+    following(
+      [`${source}: raftcached status`, `${source}: raftcached recover`],
+      async (operator) => {
+        const cluster = await launch(operator, 3, 1)
+        const survivor = await cluster.leader()
+        const lost = cluster.servers.filter((server) => server !== survivor)
+        await destroy(cluster, lost)
+        if (code === 'noLeader') {
+          // A restarted load balancer does not know the voters, and the server tells only its users.
+          const users = join(cluster.directory, 'users')
+          writeFileSync(users, 'anna:secret\n', { mode: 0o600 })
+          await cluster.killAll()
+          cluster.startServer(survivor, '--auth-file', users)
+          cluster.startBalancer()
+          await delay(LEADERLESS_MS)
+        }
+        const { text } = await operator.find(code, words)
+        const status = operator.run(quote(text, /raftcached [^"]+/), ...operator.at)
+        await expect(status).rejects.toMatchObject({ stdout: expect.stringContaining('no leader') })
+        const help = await operator.run(quote(text, /raftcached recover [^"]+/))
+        await cluster.killServer(survivor, 'SIGTERM')
+        const example = quote(help, /raftcached recover --data .*/).replace(/ --data \S+/, '')
+        await operator.run(example, '--data', survivor.directory, ...operator.at)
+        for (const server of cluster.servers) cluster.startServer(server)
+        await cluster.ready()
+        await operator.awaitHealth()
+        await expectSessions(survivor.cport)
+      },
+    ),
   )
 }
 
@@ -582,9 +587,9 @@ const NOT_ADVICE: Readonly<Record<string, readonly string[]>> = {
     'raftcached invite',
   ],
   'server/service/admin-commands.ts': ['raftcached join'],
-  'server/token/directory.ts': ['raftcached join'],
+  'server/token/directory.ts': ['raftcached join', 'raftcached join'],
   'server/token/join-checks.ts': ['raftcached invite', 'raftcached invite', 'raftcached status'],
-  'server/token/token-link.ts': ['raftcached join', 'raftcached recover'],
+  'server/token/token-link.ts': ['raftcached status', 'raftcached recover'],
   // Only for servers of version 0.4.
   'protocol/cluster/unprotected-keys.ts': ['raftcached serve'],
 }
@@ -599,6 +604,7 @@ const NOT_FOLLOWED: Readonly<Record<string, readonly string[]>> = {
     'raftcached recover',
     'raftcached remove',
     'raftcached remove',
+    'raftcached status',
     'raftcached status',
   ],
 }

@@ -21,6 +21,7 @@ import {
   REMOVED_MARKER,
   SET_ASIDE_MARKER,
   SET_ASIDE_PREFIX,
+  whySuperseded,
 } from '../../../src/server/token/directory.ts'
 import { checkJoin } from '../../../src/server/token/join-checks.ts'
 import { addCredentialFlags, type ClusterFlags, readCredentials } from '../../lib/cluster-flags.ts'
@@ -140,7 +141,10 @@ async function join(takeover: Takeover, token: Token, flags: JoinFlags): Promise
   })
   const current = { ...token, members: leader.members }
   const mayResume =
-    known && dataCluster === leader.cluster && !existsSync(`${DATA_DIRECTORY}/${REMOVED_MARKER}`)
+    known &&
+    dataCluster === leader.cluster &&
+    !existsSync(`${DATA_DIRECTORY}/${REMOVED_MARKER}`) &&
+    (await whySuperseded(io.disk, DATA_DIRECTORY)) === null
   const enter = async (): Promise<void> => {
     await enterCluster(current, given, OWN_SETTINGS)
     if (!mayResume && existsSync(`${DATA_DIRECTORY}/identity`)) await setDataAside()

@@ -84,4 +84,6 @@ export const SINCE = {
   followerFills: 14,
   /** Heartbeats carry the leader's log time. */
   heartbeatTime: 15,
+  /** A `seek` carries its sender's standing, and a token cluster logs its lineage (split-rules.ts). */
+  splitRules: 15,
 } as const

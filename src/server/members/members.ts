@@ -11,9 +11,10 @@ import { diskFaults } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { ServerId } from '../raft/types.ts'
+import type { Config, ServerId } from '../raft/types.ts'
 import { DEFAULT_CATCH_UP } from './catching-up.ts'
 import type { DiskConditions } from './disk-conditions.ts'
+import { withLineage } from './lineage.ts'
 import type { LossTracker } from './loss-tracker.ts'
 import { withoutLoss } from './losses.ts'
 import { withMembersVersion } from './members-version.ts'
@@ -210,13 +211,19 @@ export class Members {
     const decision = this.#options.losses.amend(byRules)
     this.#decision = decision
     if (decision.transferLeadership) this.#options.conditions.transferLeadership()
-    const wallMs = this.#options.clock.wallMs()
-    const next = decision.change && withMembersVersion(raft.config, decision.change, wallMs)
+    const next = decision.change && this.#stamped(decision.change)
     const isProposed = next && !('refused' in raft.proposeConfig(next))
     if (isProposed && decision.why !== this.#loggedWhy) {
       this.#options.logger.info({ term: raft.term }, `membership: ${decision.why}`)
     }
     this.#loggedWhy = decision.why
+  }
+
+  #stamped(change: Config): Config {
+    const { config, logTimeMs } = this.#raft
+    const { clock, rules } = this.#options
+    const next = withMembersVersion(config, change, clock.wallMs())
+    return rules.hasToken ? withLineage(config, next, logTimeMs) : next
   }
 
   #registeredNow(): Registration[] {

@@ -6,18 +6,20 @@
  * The survivor's state is written to a new group directory, as a keystore file and a log. Replacing
  * the identity file then switches to it atomically. The old data is left untouched.
  */
-import type { Disk, Io } from '../../io/io.ts'
+import type { Address, Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { MIB } from '../../protocol/bytes.ts'
-import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
+import { isSuccessor, nextEpoch } from '../../protocol/cluster/cluster-id.ts'
 import { migrationStateOf } from '../../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
+import { peerAddressOf } from '../../protocol/cluster/token.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
 import { GROUP, groupDirectory } from '../log/group-directory.ts'
 import { loadIdentity, saveIdentity } from '../log/identity.ts'
 import { LogStore } from '../log/log-store.ts'
+import { FORMER_MAX, splitFilesIn } from '../log/split-files.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
 import { VoteCorruptError, VoteFile } from '../log/vote-file.ts'
 import { memberOf } from '../raft/config.ts'
@@ -90,7 +92,10 @@ export async function recover(
     const config = configs.at(-1)
     if (!member || !config)
       throw new Error(`${directory}: no configuration in its log includes this server`)
-    const newClusterId = nextEpoch(clusterId, serverId)
+    const files = splitFilesIn(disk, directory, clusterId)
+    // The new epoch must also exceed that of a recovery which has superseded this server.
+    const { by = clusterId } = (await files.superseded.read()) ?? {}
+    const newClusterId = nextEpoch(isSuccessor(by, clusterId) ? by : clusterId, serverId)
     if (isForced) {
       const members = [{ ...member, voter: true }]
       const { shard } = config
@@ -114,6 +119,11 @@ export async function recover(
         cache: config.cacheMode || cache.flushAtMs ? { ...cache, skippedIndexes: 0 } : undefined,
       }
       const { term } = await beginGroup(io, beginning, machine.items)
+      const { former = [] } = (await files.recovery.read()) ?? {}
+      await splitFilesIn(disk, directory, newClusterId).recovery.write({
+        former: [...peersOf(config, serverId), ...former].slice(0, FORMER_MAX),
+        lone: { timeMs: beginning.nowMs, hasServed: false, dismissed: [] },
+      })
       const shards = await readShardFile(io, directory, clusterId)
       await saveIdentity(disk, directory, { serverId, clusterId: newClusterId })
       // Rewrite the shard file, because its checksum includes the group ID.
@@ -128,6 +138,10 @@ export async function recover(
   } finally {
     await lock.release()
   }
+}
+
+function peersOf({ members, lost = [] }: Config, self: string): Address[] {
+  return [...members, ...lost].filter(({ id }) => id !== self).map(peerAddressOf)
 }
 
 async function readSurvivor(options: RestoreOptions, serverId: string): Promise<Survivor> {

@@ -21,7 +21,20 @@ const REPORTED_MS = 30_000
 const DIFFERENCES_MAX = 64
 
 /** A restart would find the same difference. */
-export class HistoryError extends Error {}
+export class HistoryError extends Error {
+  readonly leaderId: ServerId
+  /** The message without its advice. */
+  readonly why: string
+
+  constructor(leaderId: ServerId, directory: string) {
+    const why = `this server's history differs from that of the leader, server ${leaderId}, as after machines were restored from images of different ages`
+    super(
+      `${why}. ${directory} is kept, and may have writes that the cluster has lost: move it away, and start this server again with an empty directory; see "Restore machines from images" in the backup guide`,
+    )
+    this.leaderId = leaderId
+    this.why = why
+  }
+}
 
 export interface ComparedReplica {
   readonly raft: Pick<Raft<LogEntry>, 'id' | 'role' | 'leaderId' | 'log' | 'config'>
@@ -104,11 +117,7 @@ export class HistoryChecks {
         `the history of server ${id} differs from this server's: ignoring its messages`,
       )
     if (leadsSinceMs === null || heardMs - leadsSinceMs < 3 * quorumTimeoutMs) return
-    onFailure(
-      new HistoryError(
-        `this server's history differs from that of the leader, server ${id}, as after machines were restored from images of different ages. ${directory} is kept, and may have writes that the cluster has lost: move it away, and start this server again with an empty directory; see "Restore machines from images" in the backup guide`,
-      ),
-    )
+    onFailure(new HistoryError(id, directory))
   }
 
   get conditions(): HealthCondition[] {

@@ -267,6 +267,12 @@ export class Peers {
     return this.#protocols.get(id) ?? null
   }
 
+  /** Whether no datagram has arrived from a member lately, although members check each other's links. */
+  isSilent(id: ServerId): boolean {
+    const heardMs = this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY
+    return this.#io.clock.monotonicMs() - heardMs > SILENT_MS
+  }
+
   /** @returns the number of the stream used, 0 for a datagram; null if definitely not sent. */
   send(message: PeerMessage): number | null {
     const { to } = message
@@ -376,12 +382,18 @@ export class Peers {
     for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
   }
 
-  async stop(): Promise<void> {
+  /** Sends nothing more. The ports stay bound until `stop`. */
+  halt(): void {
     this.#isStopped = true
+    this.#isQuarantined = true
     this.#links.stop()
     for (const { stream } of this.#outgoing.values()) stream.destroy()
     for (const { stream } of this.#incoming.values()) stream.destroy()
     for (const stream of this.#unidentified) stream.destroy()
+  }
+
+  async stop(): Promise<void> {
+    this.halt()
     await this.#listener?.close()
     await this.#socket?.close()
   }

@@ -73,6 +73,8 @@ export interface Config extends SettingValues {
   readonly protocol?: number
   /** When the members' client addresses last changed, in Unix seconds (members-version.ts). */
   readonly membersVersion?: number
+  /** Only in a token cluster: the log times of the latest membership changes (lineage.ts). */
+  readonly lineage?: readonly number[]
   /** Which items may be evicted (eviction-settings.ts); absent if that was never set. */
   readonly eviction?: EvictionSettings
   /** The options that `raftcached serve` has applied (start-options.ts). */

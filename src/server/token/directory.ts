@@ -3,6 +3,7 @@ import type { Disk } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
 import { identityIn } from '../log/identity.ts'
+import { splitFilesIn } from '../log/split-files.ts'
 import { SettingError } from '../setting-error.ts'
 
 /** The server was removed on request. A service manager must not bring it back. */
@@ -10,6 +11,23 @@ export const REMOVED_MARKER = 'removed'
 /** The next start moves the data to the subdirectory that this file names. */
 export const SET_ASIDE_MARKER = 'set-aside'
 export const SET_ASIDE_PREFIX = 'before-join-'
+
+export const REJOIN_ADVICE =
+  'run raftcached join with a current token, which sets the data aside, or start with an empty data directory'
+
+export function adviceOnSuperseded(directory: string): string {
+  return `${REJOIN_ADVICE}. Nothing in ${directory} was deleted: to export its items, see "Get the items of a stopped server" in the recovery guide`
+}
+
+/** @returns why the directory's data must not be served again (split-guard.ts); null if it may be. */
+export async function whySuperseded(disk: Disk, directory: string): Promise<string | null> {
+  const cluster = (await identityIn(disk, directory))?.clusterId
+  if (!cluster) return null
+  const { superseded } = splitFilesIn(disk, directory, cluster)
+  if (!(await superseded.exists())) return null
+  const { why = "this server's data is outdated" } = (await superseded.read()) ?? {}
+  return `${why}: ${adviceOnSuperseded(directory)}`
+}
 
 export async function markRemoved(disk: Disk, directory: string): Promise<void> {
   await replaceFile(disk, directory, REMOVED_MARKER, [])

@@ -1,19 +1,21 @@
 /**
- * Does for a token cluster what load balancers do for another: it leads a server to the leader, and stops
- * the members of a cluster that has been recovered without them.
+ * Does for a token cluster what load balancers do for another: it leads a server to the leader, and finds
+ * the other side if the cluster has split in two (split-rules.ts).
  *
  * Its datagrams are addressed to the cluster, and not to a server ID or an epoch, so a token outlasts
  * replacements and recoveries. A token never founds a cluster.
  */
 
-import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
+import { type Address, addressText, type Io, sleep, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
-import { epochOf, isSuccessor } from '../../protocol/cluster/cluster-id.ts'
+import { epochOf } from '../../protocol/cluster/cluster-id.ts'
+import { inParts } from '../../protocol/cluster/parts.ts'
 import {
   hasShape,
   isBoolean,
   isName,
   oneOf,
+  optional,
   orNull,
   parseObject,
   type Shaped,
@@ -26,9 +28,14 @@ import { isSameAddress } from '../members/membership.ts'
 import { memberOf } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { SplitGuard } from './split-guard.ts'
+import { STANDING } from './split-rules.ts'
 
 /** How often a server asks while it looks for its leader, and otherwise. */
 const SEEK_MS = { unsettled: 200, settled: 1_000 } as const
+/** How long a sole voter waits for the answers of the other members, before it leads. */
+const ANSWER_WAIT_MS = 500
+const POLL_MS = 5
 const REMIND_MS = 30_000
 /** The most addresses that are remembered from other servers' messages. */
 const HEARD_MAX = 64
@@ -41,6 +48,8 @@ const SEEK = {
   leader: orNull(shaped(SERVER_ADDRESS)),
   /** Whether the sender has served no client yet. */
   isStarting: isBoolean,
+  /** Absent before protocol 15, and null while the sender has no data loaded. */
+  standing: optional(orNull(shaped(STANDING))),
 }
 type Seek = Shaped<typeof SEEK>
 
@@ -57,22 +66,21 @@ export interface TokenLinkOptions {
   readonly self: ServerAddress
   readonly clusterId: () => string | null
   readonly replica: () => Replica | null
+  readonly guard: () => SplitGuard | null
   readonly send: (bytes: Buffer, to: Address) => void
   /** The cluster has this leader, which does not know this server at its address. */
   readonly onLeader: (cluster: string, leader: ServerAddress) => void
   /** This server leads, and the configuration has another address for it. */
   readonly onMoved: () => void
-  readonly onSuperseded: (why: string) => void
 }
 
 export class TokenLink {
   isStarting = true
-  /** Whether any server has been asked since the start, and whether one has answered. */
-  hasAsked = false
-  isAnswered = false
   readonly #options: TokenLinkOptions
   /** Where other servers really are. An old snapshot or log entry may name another address. */
   readonly #heard = new Map<ServerId, Address>()
+  /** By address: servers that may belong to another side. A leader asks them until they answer. */
+  readonly #unanswered = new Map<string, Address>()
   #timer: Timer | null = null
   #remindAtMs: number
   #isStopped = false
@@ -90,7 +98,7 @@ export class TokenLink {
     const addresses = this.#options.token.members.map((member) =>
       addressText(peerAddressOf(member)),
     )
-    return `this server has no data, and has found no leader at ${addresses.join(', ')}: start those machines, and allow TCP and UDP between them; if their data is lost, run raftcached recover on a survivor`
+    return `this server has no data, and has found no leader at ${addresses.join(', ')}: run raftcached status on those machines, start them if they are down, and allow TCP and UDP between them; if most of their data is lost, run raftcached recover on a survivor`
   }
 
   heard(id: ServerId, address: Address): void {
@@ -99,17 +107,34 @@ export class TokenLink {
     this.#heard.set(id, address)
   }
 
+  /**
+   * A sole voter needs no vote, so nothing else would keep it from serving outdated data. Call this before
+   * such a server takes part in Raft. Its stored members are asked until they answer, however late.
+   */
+  async askBeforeLeading(): Promise<void> {
+    const { io, self, replica } = this.#options
+    const endMs = io.clock.monotonicMs() + ANSWER_WAIT_MS
+    for (const to of this.#targets) this.#unanswered.set(addressText(to), to)
+    this.#unanswered.delete(addressText(peerAddressOf(self)))
+    this.seek()
+    while (this.#unanswered.size > 0 && io.clock.monotonicMs() < endMs && !this.#isStopped)
+      await sleep(io.timers, POLL_MS)
+    const stored = replica()?.raft.config.members.map((each) => addressText(peerAddressOf(each)))
+    for (const address of this.#unanswered.keys())
+      if (!stored?.includes(address)) this.#unanswered.delete(address)
+  }
+
   /** Asks now, and from then on regularly. */
   seek(): void {
     if (this.#isStopped) return
-    const { io, logger, self, replica, clusterId, onMoved } = this.#options
+    const { io, logger, self, replica, clusterId, guard, onMoved } = this.#options
+    guard()?.observe()
     const isSettled = this.#isSettled
     this.#timer?.cancel()
     this.#timer = io.timers.after(SEEK_MS[isSettled ? 'settled' : 'unsettled'], () => this.seek())
     if (!isSettled && replica()?.raft.role === 'leader') onMoved()
     const targets = new Map(this.#targets.map((to) => [addressText(to), to]))
     targets.delete(addressText(peerAddressOf(self)))
-    this.hasAsked ||= targets.size > 0
     for (const to of targets.values()) this.#send('seek', to)
     if (clusterId() !== null || io.clock.monotonicMs() < this.#remindAtMs) return
     this.#remindAtMs = io.clock.monotonicMs() + REMIND_MS
@@ -121,19 +146,24 @@ export class TokenLink {
     const replica = this.#options.replica()
     const { members = [], lost = [] } = replica?.raft.config ?? {}
     const listed = [...members, ...lost]
+    const former = this.#options.guard()?.formerMembers ?? []
     if (!this.#isSettled) {
       return [
         ...[...this.#options.token.members, ...listed].map(peerAddressOf),
+        ...former,
         ...this.#heard.values(),
       ]
     }
     if (replica?.raft.role !== 'leader') return []
     const { token, clusterId } = this.#options
     // The members from before a recovery may have forgotten this server, and then never ask it.
-    const former = epochOf(clusterId() ?? '') > 0 ? token.members : []
-    return [...members.filter(({ id }) => !replica.members.isLive(id)), ...lost, ...former].map(
-      peerAddressOf,
-    )
+    const invited = epochOf(clusterId() ?? '') > 0 ? token.members : []
+    const silent = members.filter(({ id }) => !replica.members.isLive(id))
+    return [
+      ...[...silent, ...lost, ...invited].map(peerAddressOf),
+      ...former,
+      ...this.#unanswered.values(),
+    ]
   }
 
   get #isSettled(): boolean {
@@ -150,16 +180,17 @@ export class TokenLink {
     return (raft && memberOf(raft.config, raft.leaderId ?? '')) ?? null
   }
 
-  #send(type: Seek['type'], to: Address): void {
-    const { token, clusterId, send } = this.#options
+  #send(type: Seek['type'], to: Address, asker?: Seek): void {
+    const { token, clusterId, guard, send } = this.#options
     const seek: Seek = {
       type,
       origin: token.cluster,
       cluster: clusterId(),
       leader: this.#leader,
       isStarting: this.isStarting,
+      standing: guard()?.standing(asker?.standing) ?? null,
     }
-    send(Buffer.from(JSON.stringify(seek)), to)
+    for (const datagram of inParts(Buffer.from(JSON.stringify(seek)))) send(datagram, to)
   }
 
   /** @returns false if the datagram is of another kind. */
@@ -169,30 +200,24 @@ export class TokenLink {
     if (!hasShape(seek, SEEK) || seek.origin !== this.#options.token.cluster)
       return text === PEER_PING
     if (this.#isStopped) return true
-    if (seek.type === 'seek') this.#send('seekResp', from)
-    else this.isAnswered = true
-    const why = this.#whySuperseded(seek, addressText(from))
-    if (why !== null) {
-      this.stop()
-      this.#options.onSuperseded(why)
-    } else if (seek.cluster && seek.leader && !this.#isSettled)
-      this.#options.onLeader(seek.cluster, seek.leader)
+    const { guard, onLeader } = this.#options
+    guard()?.observe()
+    if (seek.type === 'seek') this.#send('seekResp', from, seek)
+    this.#compare(seek, from)
+    if (seek.cluster && seek.leader && !this.#isSettled && !this.#isStopped)
+      onLeader(seek.cluster, seek.leader)
     return true
   }
 
-  /** A recovery prevails, unless the cluster that it was meant to replace is found serving at its start. */
-  #whySuperseded({ cluster, leader, isStarting }: Seek, where: string): string | null {
-    const own = this.#options.clusterId()
-    const members = this.#options.replica()?.raft.config.members ?? []
-    if (cluster === null || own === null || cluster === own || members.length === 0) return null
-    const advice =
-      'run raftcached join with a current token, which sets the data aside, or start with an empty data directory'
-    if (isSuccessor(cluster, own)) {
-      if (isStarting && !this.isStarting && this.#leader) return null
-      return `the cluster has been recovered at ${where} without this server, whose data is outdated: ${advice}`
-    }
-    if (!this.isStarting || isStarting || !leader || members.length > 1) return null
-    return `this server was recovered, but ${where} is serving the cluster: stop the other machines, and start this server again; or, to keep their data instead, ${advice}`
+  #compare({ type, cluster, leader, isStarting, standing }: Seek, from: Address): void {
+    if (cluster === null || standing === null) return
+    const where = addressText(from)
+    if (type === 'seekResp') this.#unanswered.delete(where)
+    // Only an answer says whether the other side had a majority.
+    else if (cluster !== this.#options.clusterId() && this.#unanswered.size < HEARD_MAX)
+      this.#unanswered.set(where, from)
+    const other = { cluster, isStarting, hasLeader: leader !== null, standing }
+    this.#options.guard()?.meet(other, where, this.isStarting)
   }
 
   stop(): void {

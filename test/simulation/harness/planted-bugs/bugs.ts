@@ -48,7 +48,40 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-recovery-ignored',
     what: 'old members go on serving after a recovery',
-    edits: [['server/token/token-link.js', 'if (isSuccessor(cluster, own))', 'if (false)']],
+    edits: [
+      ['server/token/split-rules.js', 'return judgeOldMember(own, other)', "return 'continue'"],
+    ],
+  },
+  {
+    name: 'token-superseded-returns',
+    what: 'a superseded server forgets that at its next start',
+    edits: [['server/token/directory.js', 'if (!(await superseded.exists()))', 'if (true)']],
+  },
+  {
+    name: 'token-mistake-prevails',
+    what: 'a mistaken recovery stops the majority',
+    edits: [['server/token/split-rules.js', 'if (standing.hadMajority)', 'if (false)']],
+  },
+  {
+    name: 'token-majority-forgotten',
+    what: 'a restart makes the majority yield to a mistaken recovery',
+    edits: [['server/token/split-guard.js', '(await files.majority.read())?.periods', '[]']],
+  },
+  {
+    name: 'token-image-leads',
+    what: 'the image of a sole voter goes on as a second cluster',
+    edits: [
+      [
+        'server/token/split-rules.js',
+        'if (missedMs === null)',
+        'if (missedMs === null || own.soleLineage)',
+      ],
+    ],
+  },
+  {
+    name: 'token-images-outvote',
+    what: 'the images of machines that have left go on as a second cluster',
+    edits: [['server/token/split-rules.js', 'return other.leads || hasLeft', 'return false']],
   },
   {
     name: 'token-removed-returns',

@@ -1,0 +1,133 @@
+/**
+ * Decides which side stops when a recovery or a restored image has split a token cluster in two. Pure.
+ *
+ * Each server judges only itself, from its own report and the other server's. Where clocks or memories
+ * could disagree, the recovered server decides for both sides: while it is alone, an old member stops
+ * only when it is dismissed. See "When two clusters meet" in docs/internals/token-clusters.md.
+ */
+import { epochOf } from '../../protocol/cluster/cluster-id.ts'
+import {
+  isBoolean,
+  isCount,
+  isName,
+  listOf,
+  orNull,
+  type Shaped,
+  shaped,
+} from '../../protocol/cluster/shape.ts'
+import { MEMBERS_MAX } from '../../protocol/cluster/status.ts'
+import { LONE_RECOVERY, type LoneRecovery } from '../log/split-files.ts'
+import { LINEAGE_MAX, missedChangeMs } from '../members/lineage.ts'
+import { quorumSize } from '../raft/config.ts'
+
+/** What a server reports about its data. The field names are wire format. */
+export const STANDING = {
+  id: isName,
+  /** These three describe the applied state, which is committed. */
+  voters: listOf(isName, MEMBERS_MAX),
+  lineage: listOf(isCount, LINEAGE_MAX),
+  appliedMs: isCount,
+  /** The lineage in the server's log, if that log is whole and makes the server the only voter. */
+  soleLineage: orNull(listOf(isCount, LINEAGE_MAX)),
+  /** Whether the server is the leader, and a quorum answers it. */
+  leads: isBoolean,
+  recovery: orNull(shaped(LONE_RECOVERY)),
+  /**
+   * In the answer to a lone recovered server: whether this cluster had a leader and two or more voters
+   * at the time of that recovery. null in other messages, and while an election leaves that open.
+   */
+  hadMajority: orNull(isBoolean),
+}
+export type Standing = Shaped<typeof STANDING>
+
+export interface Side {
+  readonly cluster: string
+  /** Whether the server has yet to open its client port. */
+  readonly isStarting: boolean
+  readonly hasLeader: boolean
+  /** Absent before protocol 15. */
+  readonly standing: Standing | undefined
+}
+
+export interface OwnSide extends Side {
+  readonly standing: Standing
+}
+
+/** Why a server stops. Every reason but `needless` is recorded, and prevents further starts. */
+export type StopReason =
+  /** The server was recovered and has never served, but the old cluster has not lost its majority. */
+  | 'needless'
+  /** The same for a server that has served. */
+  | 'mistaken'
+  /** The cluster was recovered without the server. */
+  | 'outdated'
+  /** The server's data comes from an old image. */
+  | 'restored'
+
+export type Verdict =
+  | StopReason
+  | 'continue'
+  /** The other server is about to decide. Until then, a server that is starting serves nothing. */
+  | 'wait'
+  /** The server goes on, and tells the other server to stop. */
+  | 'dismiss'
+
+export function judgeSplit(own: OwnSide, other: Side): Verdict {
+  if (own.cluster === other.cluster)
+    return other.standing && isRestored(own.standing, other.standing) ? 'restored' : 'continue'
+  const { recovery } = own.standing
+  const isOtherServing = other.hasLeader && !other.isStarting
+  if (recovery?.hasServed === false && isOtherServing) return 'needless'
+  if (!outranks(own.cluster, other.cluster)) return judgeOldMember(own, other)
+  return recovery ? judgeLoneServer(own, recovery, other) : 'continue'
+}
+
+/** Survivors that were recovered separately have the same epoch. Their IDs then choose who decides. */
+function outranks(cluster: string, other: string): boolean {
+  return isSameEpoch(cluster, other) ? cluster > other : epochOf(cluster) > epochOf(other)
+}
+
+function isSameEpoch(cluster: string, other: string): boolean {
+  return epochOf(cluster) === epochOf(other)
+}
+
+function judgeOldMember(own: OwnSide, { cluster, isStarting, standing }: Side): Verdict {
+  // An earlier version decides only during its start, and never between recoveries of the same epoch.
+  if (!standing && isSameEpoch(own.cluster, cluster)) return 'continue'
+  if (!standing) return isStarting ? 'wait' : 'outdated'
+  const { recovery } = standing
+  return !recovery || recovery.dismissed.includes(own.standing.id) ? 'outdated' : 'wait'
+}
+
+function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): Verdict {
+  const { standing } = other
+  const { hasServed, dismissed } = recovery
+  if (!standing || standing.hadMajority === null || dismissed.includes(standing.id))
+    return 'continue'
+  const remaining = standing.voters.filter(
+    (id) => id !== own.standing.id && !dismissed.includes(id),
+  )
+  if (remaining.length >= quorumSize(standing.voters.length)) {
+    if (standing.hadMajority) return hasServed ? 'mistaken' : 'needless'
+    if (isSameEpoch(own.cluster, other.cluster) && isPreferred(standing.recovery, recovery))
+      return 'outdated'
+  }
+  return hasServed ? 'dismiss' : 'continue'
+}
+
+/** Of two separate recoveries, a cluster that has grown prevails, and otherwise the later recovery. */
+function isPreferred(other: LoneRecovery | null, own: LoneRecovery): boolean {
+  return other === null || (other.hasServed && other.timeMs > own.timeMs)
+}
+
+function isRestored(own: Standing, other: Standing): boolean {
+  const missedMs = missedChangeMs(own.soleLineage ?? own.lineage, other.lineage)
+  if (missedMs === null) return false
+  // Nothing is committed without the only voter, so that server cannot simply be behind.
+  if (own.soleLineage) return true
+  // Nor can a server that has applied an entry from after the change.
+  if (own.appliedMs <= missedMs) return false
+  // Images of the present majority prevail, because the rest could elect no leader (history-checks.ts).
+  const hasLeft = own.voters.includes(own.id) && !other.voters.includes(own.id)
+  return other.leads || hasLeft
+}
