@@ -5,20 +5,17 @@
  * would be the first that a full store evicts after a restart. The file is advice: if it is missing,
  * old or corrupt, items are ranked by their last write or touch.
  *
- * It consists of blocks: the length of the entries, u32 | their CRC-32, u32 | entries. An entry is a
- * key's hash, u32 | its use, double. All numbers are little-endian.
+ * It consists of the blocks of keystore/use-blocks.ts.
  */
 import type { Disk } from '../../io/io.ts'
 import { asError } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
-import { crc32Of } from '../../protocol/crc32.ts'
+import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
-import { hashSteps } from '../keystore/use-tracker.ts'
+import { decodeUses, encodeUses, USE_ENTRY_BYTES } from '../keystore/use-blocks.ts'
 import type { Parts } from './parts.ts'
 
 const NAME = 'use'
-const HEADER_BYTES = 8
-const ENTRY_BYTES = 12
 const BLOCK_ITEMS = 4_096
 /** The interval between saves grows with the items, so that a quiet server writes 12 kB a second at most. */
 const INTERVAL_MS_MIN = 1_000
@@ -66,7 +63,7 @@ export class UseFile {
     const { disk } = options.io
     const { items } = machine
     if (files.loss !== null || space.room !== 'enough') return
-    if (space.isTightAfter(ENTRY_BYTES * items.count)) return
+    if (space.isTightAfter(USE_ENTRY_BYTES * items.count)) return
     try {
       await replaceFile(disk, this.#directory, NAME, blocksOf(items))
     } catch (error) {
@@ -76,18 +73,10 @@ export class UseFile {
   }
 }
 
-function* blocksOf({ uses, count }: ItemStore): Generator<Buffer> {
-  for (const range of hashSteps(count, BLOCK_ITEMS)) {
-    const numbers: number[] = []
-    uses.forEachIn(range, (hash, use) => numbers.push(hash, use))
-    if (numbers.length === 0) continue
-    const block = Buffer.alloc(HEADER_BYTES + (ENTRY_BYTES * numbers.length) / 2)
-    for (let at = 0, offset = HEADER_BYTES; at < numbers.length; at += 2) {
-      offset = block.writeUInt32LE(numbers[at] as number, offset)
-      offset = block.writeDoubleLE(numbers[at + 1] as number, offset)
-    }
-    block.writeUInt32LE(block.length - HEADER_BYTES, 0)
-    block.writeUInt32LE(crc32Of(block, HEADER_BYTES, block.length) >>> 0, 4)
+function* blocksOf(items: ItemStore): Generator<Buffer> {
+  for (let first = 0; first < HASHES; ) {
+    const { block, last } = encodeUses(items, first, BLOCK_ITEMS)
+    first = last + 1
     yield block
   }
 }
@@ -96,15 +85,6 @@ function* blocksOf({ uses, count }: ItemStore): Generator<Buffer> {
 export async function restoreUses(disk: Disk, directory: string, items: ItemStore): Promise<void> {
   const bytes = await disk.readFile(`${directory}/${NAME}`).catch(() => null)
   if (!bytes) return
-  for (let offset = 0; offset + HEADER_BYTES <= bytes.length; ) {
-    const start = offset + HEADER_BYTES
-    const end = start + bytes.readUInt32LE(offset)
-    if (end > bytes.length || crc32Of(bytes, start, end) >>> 0 !== bytes.readUInt32LE(offset + 4))
-      break
-    for (let at = start; at + ENTRY_BYTES <= end; at += ENTRY_BYTES) {
-      items.uses.restore(bytes.readUInt32LE(at), bytes.readDoubleLE(at + 4))
-    }
-    offset = end
-  }
+  decodeUses(bytes, (hash, use) => items.uses.restore(hash, use))
   items.rerank()
 }

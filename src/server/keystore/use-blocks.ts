@@ -1,0 +1,57 @@
+/**
+ * Encodes the use of items (item-use.ts), for the file `use` and for other members. Pure.
+ *
+ * A block is: the length of the entries, u32 | their CRC-32, u32 | entries. An entry is a key's
+ * hash, u32 | its use, double. All numbers are little-endian.
+ */
+import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import { isCount } from '../../protocol/cluster/shape.ts'
+import { crc32Of } from '../../protocol/crc32.ts'
+import type { ItemStore } from './item-store.ts'
+import type { ItemUse } from './item-use.ts'
+import { hashSteps } from './use-tracker.ts'
+
+const HEADER_BYTES = 8
+export const USE_ENTRY_BYTES = 12
+/** A block is filled in steps, because the items of a shard are crowded into a part of the hashes. */
+const STEPS_PER_BLOCK = 8
+
+export interface UseBlock {
+  readonly block: Buffer
+  /** The last hash that the block covers. */
+  readonly last: number
+}
+
+/** Encodes the use of about `itemCount` items from the hash `first` on, or of all that remain. */
+export function encodeUses({ uses, count }: ItemStore, first: number, itemCount: number): UseBlock {
+  const numbers: number[] = []
+  let last = first
+  for (const range of hashSteps(count, itemCount / STEPS_PER_BLOCK, first)) {
+    uses.forEachIn(range, (hash, use) => numbers.push(hash, use))
+    last = range[1]
+    if (last === HASHES - 1 || numbers.length / 2 >= itemCount) break
+  }
+  const block = Buffer.alloc(HEADER_BYTES + (USE_ENTRY_BYTES * numbers.length) / 2)
+  for (let at = 0, offset = HEADER_BYTES; at < numbers.length; at += 2) {
+    offset = block.writeUInt32LE(numbers[at] as number, offset)
+    offset = block.writeDoubleLE(numbers[at + 1] as number, offset)
+  }
+  block.writeUInt32LE(block.length - HEADER_BYTES, 0)
+  block.writeUInt32LE(crc32Of(block, HEADER_BYTES, block.length) >>> 0, 4)
+  return { block, last }
+}
+
+/** Visits the entries of consecutive blocks, up to the first corrupt block. */
+export function decodeUses(bytes: Buffer, visit: (hash: number, use: ItemUse) => void): void {
+  for (let offset = 0; offset + HEADER_BYTES <= bytes.length; ) {
+    const start = offset + HEADER_BYTES
+    const end = start + bytes.readUInt32LE(offset)
+    if (end > bytes.length || crc32Of(bytes, start, end) >>> 0 !== bytes.readUInt32LE(offset + 4))
+      return
+    for (let at = start; at + USE_ENTRY_BYTES <= end; at += USE_ENTRY_BYTES) {
+      const use = bytes.readDoubleLE(at + 4)
+      if (isCount(use)) visit(bytes.readUInt32LE(at), use)
+    }
+    offset = end
+  }
+}
