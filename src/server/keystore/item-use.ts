@@ -42,6 +42,21 @@ export function afterUse(use: ItemUse, nowMs: number, readCount: 0 | 1): ItemUse
   return itemUse(Math.max(usedMs, nowMs), Math.min(REUSED, count))
 }
 
+/**
+ * Combines this server's record of an item with that of another member or an earlier process.
+ *
+ * A snapshot gives its own time to all its items. That time is only an upper bound, and must not
+ * spread, whereas the time of a reused item is always that of a real use. A single read is not
+ * adopted, because its access hint may still arrive, and would count as a second read.
+ * @param snapshotMs The log time of the snapshot that this server has loaded.
+ */
+export function mergedUse(own: ItemUse, other: ItemUse, snapshotMs: number): ItemUse {
+  const [ownMs, otherMs] = [usedMsOf(own), usedMsOf(other)]
+  const isUpperBound = !isReused(own) && ownMs <= snapshotMs
+  if (isReused(other)) return itemUse(isUpperBound ? otherMs : Math.max(ownMs, otherMs), REUSED)
+  return isUpperBound ? itemUse(Math.min(ownMs, otherMs), useCountOf(own)) : own
+}
+
 /** Compares evictable items of different stores. The item with the higher score is evicted first. */
 export function idleScoreOf(use: ItemUse, bytes: number, nowMs: number): number {
   return (Math.max(0, nowMs - usedMsOf(use)) * bytes) / (isReused(use) ? REUSED_WEIGHT : 1)

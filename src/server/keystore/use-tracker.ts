@@ -1,5 +1,5 @@
 /**
- * Records the use of each item in its record (item-use.ts). This is advice, and is not replicated.
+ * Records the use of each item in its record (item-use.ts). This is advice, and is not logged.
  * It does not depend on the eviction settings, so a change of them forgets nothing.
  */
 import { HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
@@ -7,7 +7,15 @@ import type { Arena } from './arena.ts'
 import { HINTS_MAX } from './eviction-policy.ts'
 import type { HashIndex } from './hash-index.ts'
 import type { StoredFields } from './item.ts'
-import { afterUse, type ItemUse, itemUse, useCountOf, usedMsOf } from './item-use.ts'
+import {
+  afterUse,
+  type ItemUse,
+  isReused,
+  itemUse,
+  mergedUse,
+  useCountOf,
+  usedMsOf,
+} from './item-use.ts'
 
 /** The reads of a reused item cause at most one hint in each period of this length. */
 const HINT_MS = 250
@@ -79,12 +87,19 @@ export class UseTracker {
     if (location !== 0) this.#arena.setUse(location, use)
   }
 
-  /** Adds what an earlier process knew to what the log has told since the snapshot. */
-  restore(hash: number, saved: ItemUse): void {
-    const replayed = this.get(hash)
-    const replayedMs = usedMsOf(replayed) > this.snapshotMs ? usedMsOf(replayed) : 0
-    const count = Math.max(useCountOf(saved), useCountOf(replayed))
-    this.set(hash, itemUse(Math.max(usedMsOf(saved), replayedMs), count))
+  /**
+   * Adds what another member or an earlier process has recorded.
+   * @returns whether the item has thereby become reused.
+   */
+  merge(hash: number, other: ItemUse): boolean {
+    const location = this.#index.findByHash(hash, isAny)
+    if (location === 0) return false
+    const own = this.#arena.useAt(location)
+    const merged = mergedUse(own, other, this.snapshotMs)
+    if (merged === own) return false
+    this.#arena.setUse(location, merged)
+    this.useCount++
+    return isReused(merged) && !isReused(own)
   }
 
   forEachIn(range: HashRange, visit: (hash: number, use: ItemUse) => void): void {

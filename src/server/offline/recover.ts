@@ -25,6 +25,7 @@ import { VoteCorruptError, VoteFile } from '../log/vote-file.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { deleteFingerprint } from '../relocation/fingerprint.ts'
+import { carryUses } from '../replica/use-file.ts'
 import { readShardFile, writeShardFile } from '../shards/topology/shard-file.ts'
 import { type Restored, type RestoreOptions, restore } from '../snapshots/restore.ts'
 import { beginGroup } from './begin-group.ts'
@@ -124,6 +125,7 @@ export async function recover(
         former: [...peersOf(config, serverId), ...former].slice(0, FORMER_MAX),
         lone: { timeMs: beginning.nowMs, hasServed: false, dismissed: [] },
       })
+      if (machine.evictsKept) await carryUses(options, newClusterId, machine.items)
       const shards = await readShardFile(io, directory, clusterId)
       await saveIdentity(disk, directory, { serverId, clusterId: newClusterId })
       // Rewrite the shard file, because its checksum includes the group ID.

@@ -133,6 +133,8 @@ export class PeerCodec {
         return { ...message, entries: [] }
       case 'pullResp':
         return { ...message, lines: Buffer.from(payload) }
+      case 'usesResp':
+        return { ...message, block: Buffer.from(payload) }
       case 'snap':
         return { ...message, piece: payload }
       case 'forwardResp': {
@@ -189,6 +191,8 @@ function payloadOf(message: PeerMessage): Buffer[] {
     }
     case 'snap':
       return [message.piece]
+    case 'usesResp':
+      return [message.block]
     case 'probe':
       return [Buffer.alloc(message.paddingBytes)]
     case 'reads':
@@ -207,5 +211,6 @@ function payloadOf(message: PeerMessage): Buffer[] {
 function withoutPayload(message: PeerMessage): object {
   if (message.type === 'snap') return { ...message, piece: undefined }
   if (message.type === 'pullResp') return { ...message, lines: undefined }
+  if (message.type === 'usesResp') return { ...message, block: undefined }
   return message
 }

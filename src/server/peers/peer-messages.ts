@@ -346,6 +346,22 @@ const ACCESSED = {
 /** Hashes of keys that were read at the sender, for the other members' rankings. */
 export type Accessed = MessageOf<PeerShapes, 'accessed'>
 
+const USES = { ...ENVELOPE, first: countWithin(0, HASHES - 1) }
+/** Asks a member for the use of its items from the hash `first` on (use-exchange.ts). */
+export type UsesRequest = MessageOf<PeerShapes, 'uses'>
+
+const USES_RESP = {
+  ...ENVELOPE,
+  /** The hashes that the block covers. */
+  range: isRange,
+  /** The last entry that the sender has applied. */
+  index: isCount,
+}
+/** The payload is one block of use-blocks.ts. */
+export type UsesResp = MessageOf<PeerShapes, 'usesResp'> & {
+  readonly block: Buffer
+}
+
 const LEAVE = {
   ...ENVELOPE,
   /** The sender's term; older versions omit it. */
@@ -539,6 +555,8 @@ export const FRAMES = {
   pull: PULL,
   pullResp: PULL_RESP,
   probe: PROBE,
+  uses: USES,
+  usesResp: USES_RESP,
 }
 
 type PeerShapes = typeof DATAGRAMS & typeof FRAMES
@@ -557,6 +575,8 @@ export type PeerMessage =
   | Beacon
   | ShardGossip
   | Accessed
+  | UsesRequest
+  | UsesResp
   | Leave
   | Stopping
   | StoppingResp

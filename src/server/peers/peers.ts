@@ -198,7 +198,8 @@ export class Peers {
       logger,
       members: () => handler.config()?.members.map(({ id }) => id) ?? [],
       streams: this.#outgoing,
-      addressToCheck: (id) => (this.#answersChecks(id) ? this.#addresses.get(id) : undefined),
+      addressToCheck: (id) =>
+        this.#speaks(id, SINCE.linkChecks) ? this.#addresses.get(id) : undefined,
       send: (message) => {
         const isCheck = message.type === 'linkCheck' || message.type === 'linkCheckResp'
         this.send(isCheck ? { ...message, history: this.#historyFor(message.to) } : message)
@@ -282,6 +283,7 @@ export class Peers {
       this.#socket?.send(this.#codec.encodeDatagram(message, this.#protocols.has(to)), address)
       return 0
     }
+    if (message.type === 'uses' && !this.#speaks(to, SINCE.useExchange)) return null
     const outgoing = this.#streamTo(to, address)
     if (needsShards(message) && !this.#speaksShards(to)) return null
     if (!outgoing) return null
@@ -307,12 +309,15 @@ export class Peers {
     return Math.min(this.#advertised.protocol, this.#protocols.get(id) ?? assumed) >= SINCE.shards
   }
 
-  /** A peer whose stream has closed may have been restarted with an earlier version. */
-  #answersChecks(id: ServerId): boolean {
+  /**
+   * Whether this server and the peer both support a version. A peer whose stream has closed may have
+   * been restarted with an earlier version.
+   */
+  #speaks(id: ServerId, protocol: number): boolean {
     const config = this.#handler.config()
-    if (!config || this.#isQuarantined) return false
+    if (!config || this.#isQuarantined || this.#advertised.protocol < protocol) return false
     const assumed = memberOf(config, id) ? configProtocol(config) : OLDEST_PEER_PROTOCOL
-    return (this.#incoming.get(id)?.hello.protocol ?? assumed) >= SINCE.linkChecks
+    return (this.#incoming.get(id)?.hello.protocol ?? assumed) >= protocol
   }
 
   /** Opens a stream to a peer unless there is one. The peer answers with a hello of its own. */

@@ -46,6 +46,7 @@ import { Proposer } from './proposer.ts'
 import { StaleCache } from './stale-cache.ts'
 import { Timekeeper } from './timekeeper.ts'
 import { UnchangedWrites } from './unchanged-writes.ts'
+import { UseExchange } from './use-exchange.ts'
 import { restoreUses, UseFile } from './use-file.ts'
 import { VolatileCache } from './volatile-cache.ts'
 import { WritePath } from './write-path.ts'
@@ -97,6 +98,7 @@ export class Replica {
   readonly #maintenance: Maintenance
   readonly #accessHints: AccessHints
   readonly #useFile: UseFile
+  readonly #useExchange: UseExchange
   readonly #timekeeper: Timekeeper
   readonly #followerReads: FollowerReads
   readonly #staleCache: StaleCache
@@ -148,6 +150,7 @@ export class Replica {
     this.#maintenance = new Maintenance(parts, this.#timekeeper)
     this.#accessHints = new AccessHints(parts)
     this.#useFile = new UseFile(parts, directoryOf(options))
+    this.#useExchange = new UseExchange(parts, () => this.#useFile.requestSave())
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
     this.batching = new Batching({
       timers: io.timers,
@@ -458,6 +461,11 @@ export class Replica {
         break
       case 'accessed':
         return this.#accessHints.receive(message.hashes)
+      case 'uses':
+        return this.#useExchange.answer(message)
+      case 'usesResp':
+        this.#useExchange.receive(message)
+        break
       case 'readsResp':
         this.#leaderReads.receive(message, this.#nowMs)
         break
@@ -528,6 +536,7 @@ export class Replica {
   outgoingLost(id: ServerId): void {
     this.raft.outgoingLost(id)
     this.#forwarder.outgoingLost(id)
+    this.#useExchange.linkLost(id)
     this.#wake()
   }
 
@@ -684,8 +693,9 @@ export class Replica {
   #maintainEviction(nowMs: number): void {
     const { items } = this.machine
     this.#accessHints.sendDue(nowMs, this.#ranksKept)
+    if (this.#ranksKept) this.#useExchange.runDue(nowMs)
     const isHalfFull = items.bytes > this.proposer.memoryLimitBytes / 2
-    if (this.machine.evictsKept && isHalfFull) this.#useFile.saveIfDue(nowMs)
+    if (this.machine.evictsKept) this.#useFile.saveIfDue(nowMs, isHalfFull)
     if (!items.evictable) return
     if (items.evictable.isCounting) {
       items.countEvictable()

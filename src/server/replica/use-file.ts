@@ -3,7 +3,8 @@
  *
  * An application may only read the session of an active user. Judged by its last write, that session
  * would be the first that a full store evicts after a restart. The file is advice: if it is missing,
- * old or corrupt, items are ranked by their last write or touch.
+ * old or corrupt, items are ranked by their last write or touch, until other members tell more
+ * (use-exchange.ts).
  *
  * It consists of the blocks of keystore/use-blocks.ts.
  */
@@ -13,6 +14,8 @@ import { replaceFile } from '../../io/replace-file.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
 import { decodeUses, encodeUses, USE_ENTRY_BYTES } from '../keystore/use-blocks.ts'
+import { groupDirectory } from '../log/group-directory.ts'
+import type { RestoreOptions } from '../snapshots/restore.ts'
 import type { Parts } from './parts.ts'
 
 const NAME = 'use'
@@ -24,12 +27,15 @@ const INTERVAL_MS_PER_ITEM = 1
 const NEW_SHARE = 1 / 8
 const NEW_ITEMS_MIN = 256
 
-type UseFileParts = Pick<Parts, 'machine' | 'disk' | 'files' | 'options'>
+type UseFileParts = Pick<Parts, 'machine' | 'disk' | 'files' | 'options' | 'snapshots'>
+
+type SaveContext = Pick<RestoreOptions, 'io' | 'logger'>
 
 export class UseFile {
   readonly #parts: UseFileParts
   readonly #directory: string
   #saving: Promise<void> | null = null
+  #isRequested = false
   #last: { readonly atMs: number; readonly useCount: number; readonly createdCount: number }
 
   constructor(parts: UseFileParts, directory: string) {
@@ -39,13 +45,18 @@ export class UseFile {
     this.#last = { atMs: parts.options.io.clock.monotonicMs(), useCount, createdCount }
   }
 
-  saveIfDue(nowMs: number): void {
-    const { uses, count } = this.#parts.machine.items
-    const { atMs, useCount, createdCount } = this.#last
-    if (this.#saving || uses.useCount === useCount) return
-    const isOld = nowMs - atMs >= Math.max(INTERVAL_MS_MIN, INTERVAL_MS_PER_ITEM * count)
-    if (!isOld && uses.createdCount - createdCount < Math.max(NEW_ITEMS_MIN, NEW_SHARE * count))
-      return
+  /** Makes a save due, whatever the interval and the size of the store. */
+  requestSave(): void {
+    this.#isRequested = true
+  }
+
+  /** @param isPeriodic Whether to save an outdated file without a request. */
+  saveIfDue(nowMs: number, isPeriodic: boolean): void {
+    const { machine, snapshots } = this.#parts
+    const { uses } = machine.items
+    const isDue = this.#isRequested || (isPeriodic && this.#isOutdated(nowMs))
+    if (!isDue || this.#saving || snapshots.isLoading) return
+    this.#isRequested = false
     this.#last = { atMs: nowMs, useCount: uses.useCount, createdCount: uses.createdCount }
     this.#saving = this.#save().finally(() => {
       this.#saving = null
@@ -58,18 +69,34 @@ export class UseFile {
     if (isWanted) await this.#save()
   }
 
+  #isOutdated(nowMs: number): boolean {
+    const { uses, count } = this.#parts.machine.items
+    const { atMs, useCount, createdCount } = this.#last
+    if (uses.useCount === useCount) return false
+    const isOld = nowMs - atMs >= Math.max(INTERVAL_MS_MIN, INTERVAL_MS_PER_ITEM * count)
+    return isOld || uses.createdCount - createdCount >= Math.max(NEW_ITEMS_MIN, NEW_SHARE * count)
+  }
+
   async #save(): Promise<void> {
     const { machine, disk: space, files, options } = this.#parts
-    const { disk } = options.io
     const { items } = machine
     if (files.loss !== null || space.room !== 'enough') return
     if (space.isTightAfter(USE_ENTRY_BYTES * items.count)) return
-    try {
-      await replaceFile(disk, this.#directory, NAME, blocksOf(items))
-    } catch (error) {
-      options.logger.debug?.({}, `the use of the items was not saved: ${asError(error).message}`)
-      await disk.remove(`${this.#directory}/${NAME}.tmp`).catch(() => {})
-    }
+    await saveUses(options, this.#directory, items)
+  }
+}
+
+/** A failure is only logged. */
+async function saveUses(
+  { io, logger }: SaveContext,
+  directory: string,
+  items: ItemStore,
+): Promise<void> {
+  try {
+    await replaceFile(io.disk, directory, NAME, blocksOf(items))
+  } catch (error) {
+    logger.debug?.({}, `the use of the items was not saved: ${asError(error).message}`)
+    await io.disk.remove(`${directory}/${NAME}.tmp`).catch(() => {})
   }
 }
 
@@ -85,6 +112,17 @@ function* blocksOf(items: ItemStore): Generator<Buffer> {
 export async function restoreUses(disk: Disk, directory: string, items: ItemStore): Promise<void> {
   const bytes = await disk.readFile(`${directory}/${NAME}`).catch(() => null)
   if (!bytes) return
-  decodeUses(bytes, (hash, use) => items.uses.restore(hash, use))
+  decodeUses(bytes, (hash, use) => items.uses.merge(hash, use))
   items.rerank()
+}
+
+/** Carries the use of a survivor's items over to the group directory of the recovered cluster. */
+export async function carryUses(
+  survivor: RestoreOptions,
+  newClusterId: string,
+  items: ItemStore,
+): Promise<void> {
+  const { io, directory, group, clusterId } = survivor
+  await restoreUses(io.disk, groupDirectory(directory, group, clusterId), items)
+  await saveUses(survivor, groupDirectory(directory, group, newClusterId), items)
 }

@@ -89,6 +89,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/token/directory.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
   },
   {
+    name: 'token-use-not-sent',
+    what: 'a member that has missed reads never learns which sessions are in use',
+    edits: [['server/replica/replica.js', 'this.#useExchange.answer(message)', 'undefined']],
+  },
+  {
     name: 'token-outdated',
     what: 'a machine with a lost disk asks only the members in its token',
     edits: [['server/token/join-checks.js', 'seekers = [leader]', 'seekers = []']],

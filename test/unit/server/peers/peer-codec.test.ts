@@ -137,6 +137,8 @@ const FRAMES: readonly PeerMessage[] = [
     last: 'k\n',
     items: [LISTED],
   },
+  { type: 'uses', from: 'a', to: 'b', first: 7 },
+  { type: 'usesResp', from: 'a', to: 'b', range: [7, 9], index: 41, block: Buffer.alloc(8) },
   { type: 'pull', from: 'a', to: 'b', gift: 7, after: null },
   { type: 'pullResp', from: 'a', to: 'b', gift: 7, after: 'k', failure: null, ...PULLED },
   { type: 'confirm', ...route, commitIndex: 41, round: 3 },

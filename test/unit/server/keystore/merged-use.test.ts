@@ -1,0 +1,17 @@
+/** How two records of an item's use are combined. */
+import { expect, test } from 'vitest'
+import { itemUse, mergedUse } from '../../../../src/server/keystore/item-use.ts'
+
+const SNAPSHOT_MS = 50
+
+test.each([
+  ["a reuse replaces the snapshot's time", itemUse(50, 0), itemUse(20, 2), itemUse(20, 2)],
+  ["a write replaces the snapshot's time", itemUse(50, 0), itemUse(10, 0), itemUse(10, 0)],
+  ["another snapshot's time does not spread", itemUse(10, 0), itemUse(90, 0), itemUse(10, 0)],
+  ['a reuse is never forgotten', itemUse(20, 2), itemUse(90, 0), itemUse(20, 2)],
+  ['the later reuse counts', itemUse(30, 2), itemUse(20, 2), itemUse(30, 2)],
+  ['a later write keeps its time', itemUse(70, 0), itemUse(20, 2), itemUse(70, 2)],
+  ['a single read is left to its hint', itemUse(70, 0), itemUse(70, 1), itemUse(70, 0)],
+])('%s', (_, own, other, merged) => {
+  expect(mergedUse(own, other, SNAPSHOT_MS)).toBe(merged)
+})
