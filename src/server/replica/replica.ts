@@ -47,7 +47,7 @@ import { StaleCache } from './stale-cache.ts'
 import { Timekeeper } from './timekeeper.ts'
 import { UnchangedWrites } from './unchanged-writes.ts'
 import { UseExchange } from './use-exchange.ts'
-import { restoreUses, UseFile } from './use-file.ts'
+import { restoreUses, type TailUses, UseFile } from './use-file.ts'
 import { VolatileCache } from './volatile-cache.ts'
 import { WritePath } from './write-path.ts'
 
@@ -121,7 +121,7 @@ export class Replica {
   #highestIndex: number
   #announced: Announced | null = null
 
-  private constructor(options: ReplicaOptions, recovered: Recovered) {
+  private constructor(options: ReplicaOptions, recovered: Recovered, tailUses: TailUses) {
     const { io, send } = options
     const firstId = firstRequestId(io.random)
     const wake = (): void => this.#wake()
@@ -149,7 +149,7 @@ export class Replica {
     this.#timekeeper = new Timekeeper(parts, proposer.emptyCache)
     this.#maintenance = new Maintenance(parts, this.#timekeeper)
     this.#accessHints = new AccessHints(parts)
-    this.#useFile = new UseFile(parts, directoryOf(options))
+    this.#useFile = new UseFile(parts, directoryOf(options), tailUses)
     this.#useExchange = new UseExchange(parts, () => this.#useFile.requestSave())
     parts.disk.onChange = () => this.#maintenance.diskSpaceChanged()
     this.batching = new Batching({
@@ -278,8 +278,12 @@ export class Replica {
       const { machine, raft } = replica
       return machine.items.bytes + (raft.role === 'leader' ? raft.unappliedBytes : 0)
     })
-    await restoreUses(options.io.disk, directoryOf(options), recovered.machine.items)
-    replica = new Replica(options, recovered)
+    const tailUses = await restoreUses(
+      options.io.disk,
+      directoryOf(options),
+      recovered.machine.items,
+    )
+    replica = new Replica(options, recovered, tailUses)
     return replica
   }
 
@@ -693,6 +697,7 @@ export class Replica {
   #maintainEviction(nowMs: number): void {
     const { items } = this.machine
     this.#accessHints.sendDue(nowMs, this.#ranksKept)
+    this.#useFile.maybeRestoreTail()
     if (this.#ranksKept) this.#useExchange.runDue(nowMs)
     const isHalfFull = items.bytes > this.proposer.memoryLimitBytes / 2
     if (this.machine.evictsKept) this.#useFile.saveIfDue(nowMs, isHalfFull)

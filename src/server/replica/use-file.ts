@@ -13,6 +13,7 @@ import { asError } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
+import { type ItemUse, usedMsOf } from '../keystore/item-use.ts'
 import { decodeUses, encodeUses, USE_ENTRY_BYTES } from '../keystore/use-blocks.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import type { RestoreOptions } from '../snapshots/restore.ts'
@@ -26,23 +27,38 @@ const INTERVAL_MS_PER_ITEM = 1
 /** The file is saved sooner once this share of the items is new, unless those are few. */
 const NEW_SHARE = 1 / 8
 const NEW_ITEMS_MIN = 256
+/** Bounds `TailUses`, which also includes every item that was read after the last write. */
+const TAIL_USES_MAX = 65_536
 
-type UseFileParts = Pick<Parts, 'machine' | 'disk' | 'files' | 'options' | 'snapshots'>
+type UseFileParts = Pick<Parts, 'machine' | 'disk' | 'files' | 'options' | 'raft' | 'snapshots'>
 
 type SaveContext = Pick<RestoreOptions, 'io' | 'logger'>
+
+/** By hash, the saved use of the items that the unapplied end of the log may create. */
+export type TailUses = ReadonlyMap<number, ItemUse>
 
 export class UseFile {
   readonly #parts: UseFileParts
   readonly #directory: string
   #saving: Promise<void> | null = null
   #isRequested = false
+  #tail: { readonly uses: TailUses; readonly lastIndex: number } | null
   #last: { readonly atMs: number; readonly useCount: number; readonly createdCount: number }
 
-  constructor(parts: UseFileParts, directory: string) {
+  constructor(parts: UseFileParts, directory: string, tailUses: TailUses) {
     const { useCount, createdCount } = parts.machine.items.uses
     this.#parts = parts
     this.#directory = directory
+    this.#tail = { uses: tailUses, lastIndex: parts.raft.log.lastIndex }
     this.#last = { atMs: parts.options.io.clock.monotonicMs(), useCount, createdCount }
+  }
+
+  /** After a crash, the last entries are applied only once a leader has committed them again. */
+  maybeRestoreTail(): void {
+    const { machine, snapshots } = this.#parts
+    if (!this.#tail || machine.appliedIndex < this.#tail.lastIndex || snapshots.isLoading) return
+    for (const [hash, use] of this.#tail.uses) machine.items.uses.merge(hash, use)
+    this.#tail = null
   }
 
   /** Makes a save due, whatever the interval and the size of the store. */
@@ -109,11 +125,21 @@ function* blocksOf(items: ItemStore): Generator<Buffer> {
 }
 
 /** Applies the intact blocks of the file, if there is one, to items that have just been loaded. */
-export async function restoreUses(disk: Disk, directory: string, items: ItemStore): Promise<void> {
+export async function restoreUses(
+  disk: Disk,
+  directory: string,
+  items: ItemStore,
+): Promise<TailUses> {
+  const { uses } = items
+  const tailUses = new Map<number, ItemUse>()
   const bytes = await disk.readFile(`${directory}/${NAME}`).catch(() => null)
-  if (!bytes) return
-  decodeUses(bytes, (hash, use) => items.uses.merge(hash, use))
+  if (!bytes) return tailUses
+  decodeUses(bytes, (hash, use) => {
+    uses.merge(hash, use)
+    if (usedMsOf(use) >= uses.nowMs && tailUses.size < TAIL_USES_MAX) tailUses.set(hash, use)
+  })
   items.rerank()
+  return tailUses
 }
 
 /** Carries the use of a survivor's items over to the group directory of the recovered cluster. */

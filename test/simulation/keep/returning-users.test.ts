@@ -142,12 +142,16 @@ describe.each([
   })
 })
 
-test.each(CRASH_POLICIES)('users outlast a power loss of all idle members: %o', async (policy) => {
+test.each([1, 3])('even the newest user outlasts a power loss of all %d members', async (count) => {
   const { users, first, join, expectLoggedIn } = await invited(1_000_000)
-  const machines = [first, await join(), await join()]
-  await users.logIn()
-  for (const machine of machines) machine.losePower(policy, 100)
-  await expectLoggedIn()
+  const machines = [first]
+  while (machines.length < count) machines.push(await join())
+  // In the second round, the end of the log deletes a session and creates it again.
+  for (let round = 0; round < 2; round++) {
+    await users.logIn()
+    for (const machine of machines) machine.losePower({ contents: 'lose', names: 'lose' }, 100)
+    await expectLoggedIn()
+  }
 })
 
 describe('with a load balancer', () => {
