@@ -1,11 +1,11 @@
 /**
- * The lineage of a token cluster: the log times of its latest membership changes, oldest first. Pure.
+ * The lineage of a token cluster: the log times of its latest joins and changes of voters, oldest first. Pure.
  *
  * A server that is restored from an image lacks the changes since the image was taken, and can make its
  * own only after the restore. So of two lineages, the original has the earliest change that the other lacks.
  */
 import { SINCE } from '../../protocol/cluster/versions.ts'
-import { configProtocol } from '../raft/config.ts'
+import { configProtocol, memberOf, voterIds } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 
 export const LINEAGE_MAX = 16
@@ -14,7 +14,7 @@ export const LINEAGE_MAX = 16
 export function withLineage(current: Config, next: Config, logTimeMs: number): Config {
   if (configProtocol(next) < SINCE.splitRules) return next
   const { lineage = [] } = current
-  if (lineage.length > 0 && votesOf(current) === votesOf(next)) return next
+  if (lineage.length > 0 && !isCounted(current, next)) return next
   const timeMs = Math.max(Math.ceil(logTimeMs), (lineage.at(-1) ?? 0) + 1)
   return { ...next, lineage: [...lineage, timeMs].slice(-LINEAGE_MAX) }
 }
@@ -32,6 +32,8 @@ function completeFromMs(lineage: readonly number[]): number {
   return lineage.length < LINEAGE_MAX ? 0 : (lineage[0] ?? 0)
 }
 
-function votesOf({ members }: Config): string {
-  return members.map(({ id, voter }) => `${id} ${voter}`).join()
+/** A restored sole voter evicts its learners by itself, perhaps by a clock that was restored too. */
+function isCounted(current: Config, next: Config): boolean {
+  const hasJoiner = next.members.some(({ id }) => !memberOf(current, id))
+  return hasJoiner || voterIds(current).join() !== voterIds(next).join()
 }
