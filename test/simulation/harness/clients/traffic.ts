@@ -31,6 +31,7 @@ export interface TrafficOptions {
   readonly pickServer: () => string
   readonly depths: readonly number[]
   readonly pauseMsMax: number
+  readonly numberedPauseMsMax?: number
   /** Reads each stored item at once and again later, which shows an item that appears late. */
   readonly readsTwice?: boolean
 }
@@ -43,6 +44,7 @@ interface Connection {
 
 export class Traffic {
   isStopped = false
+  isPaused = false
   readonly #world: World
   readonly #driver: Driver
   readonly #options: TrafficOptions
@@ -60,7 +62,12 @@ export class Traffic {
     this.#options = options
     this.#io = new Host(world, network, 'traffic').boot()
     for (let count = 0; count < 6; count++) this.#repeat(options.pauseMsMax, () => this.#pipeline())
-    this.#repeat(100, () => this.#writeNumbered())
+    this.#repeat(options.numberedPauseMsMax ?? 100, () => this.#writeNumbered())
+  }
+
+  /** Further requests use new keys. */
+  forgetKeys(): void {
+    this.#keys.length = 0
   }
 
   useLibrary(client: Client): void {
@@ -97,7 +104,7 @@ export class Traffic {
   #repeat(pauseMsMax: number, act: () => Promise<void>): void {
     this.#later(pauseMsMax, async () => {
       if (this.isStopped) return
-      await act()
+      if (!this.isPaused) await act()
       this.#repeat(pauseMsMax, act)
     })
   }

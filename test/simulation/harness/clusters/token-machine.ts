@@ -1,12 +1,28 @@
 /** A machine that starts its server as `raftcached serve` does: alone, or with `--cluster`. */
 import { ClusterKeys } from '../../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../../src/io/io.ts'
+import { replaceFile } from '../../../../src/io/replace-file.ts'
+import type { StartOptions } from '../../../../src/protocol/cluster/start-options.ts'
 import type { Token } from '../../../../src/protocol/cluster/token.ts'
 import { identityIn } from '../../../../src/server/log/identity.ts'
 import { recover } from '../../../../src/server/offline/recover.ts'
+import { voterCount } from '../../../../src/server/raft/config.ts'
+import type { Config } from '../../../../src/server/raft/types.ts'
 import { STANDALONE_TIMING } from '../../../../src/server/standalone.ts'
+import { SET_ASIDE_MARKER, SET_ASIDE_PREFIX } from '../../../../src/server/token/directory.ts'
 import { retryJoinCheck } from '../../../../src/server/token/join-checks.ts'
+import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { DATA, PEER_PORT, ServerProcess } from './processes.ts'
+
+/** The snapshot of a machine's disk, and what its server was at that time. */
+export interface Image extends Pick<Machine, 'id' | 'group' | 'token' | 'peerPort'> {
+  readonly machine: Machine
+  readonly disk: MemoryDisk
+  readonly members: Config['members']
+  readonly isSoleVoter: boolean
+}
+
+const NEVER_MS = 1e9
 
 export class Machine extends ServerProcess {
   /** It is never renewed, so it becomes outdated. null for a standalone server. */
@@ -14,16 +30,48 @@ export class Machine extends ServerProcess {
   peerPort = PEER_PORT
   /** Whether `raftcached recover --force` runs before the next start. */
   needsRecovery = false
+  /** Whether `raftcached join` marks the data to be set aside before the next start. */
+  needsSettingAside = false
+  /** While it is true, nothing restarts the server. */
+  isOff = false
+  startOptions: StartOptions = { evicts: false }
+  /** Oldest first. */
+  readonly images: Image[] = []
 
   get address(): Token['members'][number] {
     return { id: this.id ?? '', sip: this.host.name, sport: this.peerPort }
   }
 
+  takeImage(): void {
+    const { id, group, token, peerPort, host, replica } = this
+    if (!replica) return
+    const { config, isVoter } = replica.raft
+    const isSoleVoter = isVoter && voterCount(config) === 1
+    const disk = host.disk.image(host.diskOptions)
+    const { members } = config
+    this.images.push({ machine: this, id, group, token, peerPort, disk, members, isSoleVoter })
+  }
+
+  /** The machine keeps its address. */
+  restore({ disk, token }: Image): void {
+    this.token = token
+    this.restoreCopy(disk.image(this.host.diskOptions), 0)
+  }
+
+  override startAfter(delayMs: number): void {
+    super.startAfter(this.isOff ? NEVER_MS : delayMs)
+  }
+
   override async start(io: Io, onFailure: (error: Error) => void): Promise<void> {
     if (this.needsRecovery) await recover(io, this.logger(), DATA, true)
     this.needsRecovery = false
+    if (this.needsSettingAside) {
+      const name = Buffer.from(`${SET_ASIDE_PREFIX}${this.host.epoch}`)
+      await replaceFile(io.disk, DATA, SET_ASIDE_MARKER, [name])
+    }
+    this.needsSettingAside = false
     if (this.token) await this.#prepare(io, this.token)
-    else this.overrides = { standalone: { evicts: false }, timing: STANDALONE_TIMING }
+    else this.overrides = { standalone: this.startOptions, timing: STANDALONE_TIMING }
     await super.start(io, onFailure)
   }
 

@@ -1,5 +1,7 @@
 /** The table of presets. A seed belongs to one preset, which draws the seed's plan and runs it. */
 import { Dice } from '../../../support/random.ts'
+import { drawStandalonePlan, drawTokenPlan } from '../deployment/deployment-plan.ts'
+import { DeploymentRun } from '../deployment/deployment-run.ts'
 import type { OnTrace } from '../environment/world.ts'
 import type { SimulationResult } from '../runs/driver.ts'
 import { drawFollowerPlan, FollowerRun } from '../runs/follower-run.ts'
@@ -8,7 +10,6 @@ import { drawKeepPlan, KeepRun } from '../runs/keep-run.ts'
 import { drawMovingPlan, MovingRun } from '../runs/moving-run.ts'
 import { drawProxyPlan, ProxyRun } from '../runs/proxy-run.ts'
 import { drawRollbackPlan, RollbackRun } from '../runs/rollback-run.ts'
-import { drawTokenPlan, TokenRun } from '../runs/token-run.ts'
 import { drawVolatilePlan, VolatileRun } from '../runs/volatile-run.ts'
 import { drawGeneralPlan } from './general-plan.ts'
 import { type Drawn, describePlan, type Plan } from './plan.ts'
@@ -32,14 +33,14 @@ export const PRESETS: readonly Preset[] = [
     what: 'a standalone server',
     seeds: { modulus: 8, remainders: [0] },
     isInReadme: true,
-    ...runBy(TokenRun, drawTokenPlan),
+    ...runBy(DeploymentRun, drawStandalonePlan),
   },
   {
     name: 'token',
     what: 'a token cluster',
     seeds: { modulus: 8, remainders: [2, 4, 6] },
     isInReadme: true,
-    ...runBy(TokenRun, drawTokenPlan),
+    ...runBy(DeploymentRun, drawTokenPlan),
   },
   {
     name: 'general',

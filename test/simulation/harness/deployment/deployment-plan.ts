@@ -1,0 +1,98 @@
+/** Draws the plans of the README's two deployments: one `raftcached serve`, and a token cluster. */
+import type { Dice } from '../../../support/random.ts'
+import { DISK_RESERVE_BYTES } from '../clusters/processes.ts'
+import { drawFaults } from '../plans/draw-faults.ts'
+import { chosen, type Drawn, type Setup, STANDALONE, type Topology } from '../plans/plan.ts'
+import { BREAKAGES, type Breakage } from './breakages.ts'
+import type { SitePlan } from './site.ts'
+import { STEPS, type StepName } from './steps.ts'
+
+const FULL_BYTES = 32_000
+
+export interface DeploymentPlan extends SitePlan {
+  /** What the operator does, in order. */
+  readonly steps: readonly StepName[]
+  /** How one machine stays broken at the end. */
+  readonly breakage: Breakage | null
+}
+
+export function drawStandalonePlan(dice: Dice): Drawn<DeploymentPlan> {
+  return drawPlan(
+    dice,
+    STANDALONE,
+    ['nothing', dice.pick(['nothing', 'recovery']), 'nothing'],
+    null,
+  )
+}
+
+export function drawTokenPlan(dice: Dice): Drawn<DeploymentPlan> {
+  const servers = dice.pick([1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5])
+  const names = Object.keys(STEPS) as StepName[]
+  const steps: StepName[] = []
+  let count = servers
+  for (let left = dice.integer(2, 3); left > 0; left--) {
+    const name = dice.weighted(names.map((each) => [STEPS[each].weightAt(count), each] as const))
+    steps.push(name)
+    count = STEPS[name].countAfter?.(count) ?? count
+  }
+  const isBroken = count > 2 && dice.chance(0.4)
+  const breakage = isBroken ? dice.pick(Object.keys(BREAKAGES) as Breakage[]) : null
+  return drawPlan(dice, { kind: 'token', servers, shards: 1, balancers: 0 }, steps, breakage)
+}
+
+function drawPlan(
+  dice: Dice,
+  topology: Topology,
+  steps: readonly StepName[],
+  breakage: Breakage | null,
+): Drawn<DeploymentPlan> {
+  const hasToken = topology.kind === 'token'
+  const isFull = dice.chance(0.5)
+  const isCacheMode = dice.chance(0.9)
+  const setup: Setup = {
+    topology,
+    timing: hasToken && dice.chance(0.3) ? 'slowed' : 'shipped',
+    features: chosen({
+      eviction: true,
+      'when-full evict': true,
+      'cache mode': isCacheMode,
+      'volatile cache': isCacheMode && dice.chance(0.35),
+      'full store': isFull,
+      'cluster key': hasToken,
+      leases: hasToken && dice.chance(0.15),
+    }),
+    settings: {
+      limits: {
+        memoryBytes: isFull ? FULL_BYTES : Number.POSITIVE_INFINITY,
+        diskReserveBytes: DISK_RESERVE_BYTES,
+      },
+      segmentBytes: dice.pick([4_000, 16_000, 16_000, 100_000]),
+      snapshotChunkBytes: dice.pick([2_000, 100_000]),
+      evictAfterMs: dice.pick([4_000, 4_000, 8_000, 30_000]),
+    },
+    clients: chosen({
+      traffic: true,
+      logins: true,
+      crawler: isFull,
+      'returning users': isFull && dice.chance(0.5),
+    }),
+    actions: [
+      ...new Set(steps.filter((name) => name !== 'nothing')),
+      ...chosen({ flush: isCacheMode && dice.chance(0.3) }),
+    ],
+  }
+  return {
+    ...setup,
+    faults: drawFaults(dice, setup, {
+      meanMs: dice.pick([300, 700, 1_500]),
+      randomCount: dice.pick([2, 4, 8, 16]),
+      aimedRatio: 0.5,
+    }),
+    steps,
+    faultsMs: dice.pick([2_000, 3_000, 6_000]),
+    syncMsMax: dice.pick([3, 15, 40]),
+    pauseMsMax: dice.pick([200, 600, 600]),
+    depths: dice.pick([[1], [1, 1, 2, 4], [1, 4, 8]]),
+    breakage,
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * A seed of a deployment that the README recommends. A standalone server starts, and may grow into a token
+ * cluster. The operator then takes the plan's steps, and after each the site must become healthy by itself.
+ */
+import { totalOf } from '../../../../src/server/keystore/merged-items.ts'
+import { whyDifferent } from '../checks/convergence.ts'
+import { fail } from '../checks/invariants.ts'
+import { ask } from '../clients/ask.ts'
+import type { Machine } from '../clusters/token-machine.ts'
+import type { OnTrace } from '../environment/world.ts'
+import type { SimulationResult } from '../runs/driver.ts'
+import { BREAKAGES, type Breakage } from './breakages.ts'
+import { pickDispensable } from './changes.ts'
+import type { DeploymentPlan } from './deployment-plan.ts'
+import { Site } from './site.ts'
+import { STEPS } from './steps.ts'
+import { SLACK_BYTES } from './visitors.ts'
+
+const PROMISES_MS = 5
+/** A sole voter serves within this time of its start. It is less than the slowed election timeout. */
+const RESTART_MS = 1_000
+
+export class DeploymentRun {
+  readonly #plan: DeploymentPlan
+  readonly #site: Site
+
+  constructor(plan: DeploymentPlan, onTrace: OnTrace) {
+    this.#plan = plan
+    this.#site = new Site(plan, onTrace)
+  }
+
+  async run(): Promise<SimulationResult> {
+    const site = this.#site
+    const unwatch = site.visitors.watchEvictions()
+    const result = await site.driver
+      .run(
+        () => this.#run(),
+        () => site.onEvent(),
+      )
+      .finally(unwatch)
+    return { ...result, evictedCount: site.visitors.evicted.size }
+  }
+
+  async #run(): Promise<void> {
+    const site = this.#site
+    const { world, driver, visitors, machines } = site
+    const { topology, steps, breakage } = this.#plan
+    world.settlePromisesEvery(PROMISES_MS)
+    const first = site.add(null)
+    await site.checkHealthy()
+    await this.#fill()
+    if (topology.kind === 'token') await this.#grow(first)
+    for (const name of steps) {
+      if (name !== 'nothing') driver.faults.count(name)
+      await STEPS[name].take(site)
+      await this.#settle()
+    }
+    if (machines.length === 2) await this.#checkWithoutLearner()
+    await visitors.returning?.check()
+    await site.until(() => whyDifferent(machines) ?? this.#whyTooLarge())
+    if (breakage) await this.#checkWithout(breakage)
+    visitors.checkHistory()
+  }
+
+  async #fill(): Promise<void> {
+    const { world, visitors } = this.#site
+    if (visitors.returning) return visitors.returning.logIn()
+    for (let left = this.#plan.clients.includes('crawler') ? 20 : 0; left > 0; left--) {
+      visitors.crawl(4)
+      await world.runFor(50)
+    }
+  }
+
+  /** `raftcached invite`, and then `join` on each other machine. */
+  async #grow(first: Machine): Promise<void> {
+    const site = this.#site
+    ask(site.world, site.operator, first.host, 'growth on\r\n', () => {})
+    await site.until(() => (first.replica?.machine.config.growth ? null : 'growth is off'))
+    first.token = site.token
+    first.stopCleanly(10)
+    await this.#settle()
+    while (site.machines.length < this.#plan.topology.servers) {
+      site.add(site.token)
+      await this.#settle()
+    }
+  }
+
+  async #settle(): Promise<void> {
+    await this.#site.checkHealthy()
+    for (const machine of this.#site.machines) machine.takeImage()
+  }
+
+  #whyTooLarge(): string | null {
+    const { leader, visitors } = this.#site
+    const bytes = leader?.replica ? totalOf(leader.replica.allItems, 'bytes') : 0
+    return bytes > visitors.limitBytes + SLACK_BYTES ? `the items take ${bytes} bytes` : null
+  }
+
+  async #checkWithoutLearner(): Promise<void> {
+    const site = this.#site
+    const second = pickDispensable(site)
+    const first = site.leader as Machine
+    site.reboot(second, 2 * RESTART_MS)
+    first.host.syncDelayMs = [0.2, 3]
+    if (site.world.chance(0.5)) first.kill(0)
+    await site.world.runFor(RESTART_MS)
+    const why = await site.visitors.whyNotServed([first])
+    if (why !== null) fail('two machines are as available as one', why)
+    await site.checkHealthy()
+  }
+
+  async #checkWithout(breakage: Breakage): Promise<void> {
+    const site = this.#site
+    const { world } = site
+    const machine = (world.chance(0.7) && site.leader) || world.pick(site.machines)
+    world.trace('!', () => `${machine.host.name} stays ${breakage}`)
+    site.forget(machine)
+    BREAKAGES[breakage](site, machine)
+    await world.runFor(1_500)
+    await site.checkServing(`the others serve while one machine is ${breakage}`)
+  }
+}

@@ -1,0 +1,45 @@
+/** The table of what the operator of a site does. Each step begins with a healthy site. */
+import * as changes from './changes.ts'
+import * as images from './images.ts'
+import * as recoveries from './recoveries.ts'
+import type { Site } from './site.ts'
+
+const MACHINES_MAX = 5
+
+interface Step {
+  readonly take: (site: Site) => Promise<void>
+  /** How often the step is drawn at this number of machines. */
+  readonly weightAt: (count: number) => number
+  /** By default, the number of machines stays the same. */
+  readonly countAfter?: (count: number) => number
+}
+
+const ROWS = {
+  nothing: { take: (site) => site.amidFaults(), weightAt: from(1, 6) },
+  join: {
+    take: changes.join,
+    weightAt: (count) => (count < 3 ? 15 : count < MACHINES_MAX ? 1 : 0),
+    countAfter: (count) => count + 1,
+  },
+  leave: { take: changes.leave, weightAt: from(2, 4), countAfter: (count) => count - 1 },
+  removal: { take: changes.removeDead, weightAt: from(2, 1), countAfter: (count) => count - 1 },
+  replacement: { take: changes.replace, weightAt: from(2, 2) },
+  'lost disk': { take: changes.loseDisk, weightAt: from(2, 2) },
+  'new address': { take: changes.move, weightAt: from(2, 1) },
+  recovery: { take: recoveries.recoverAfterLoss, weightAt: from(2, 2) },
+  'mistaken recovery': { take: recoveries.recoverByMistake, weightAt: from(3, 2) },
+  'image of one machine': { take: images.restoreOne, weightAt: from(3, 2) },
+  'restore from images': { take: images.restoreAny, weightAt: from(2, 1) },
+  'images of former members': {
+    take: images.restoreFormer,
+    weightAt: (count) => (count === 3 ? 1 : 0),
+    countAfter: () => 1,
+  },
+} satisfies Record<string, Step>
+
+export type StepName = keyof typeof ROWS
+export const STEPS: Readonly<Record<StepName, Step>> = ROWS
+
+function from(countMin: number, weight: number): Step['weightAt'] {
+  return (count) => (count < countMin ? 0 : weight)
+}

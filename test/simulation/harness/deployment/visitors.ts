@@ -1,0 +1,212 @@
+/**
+ * The clients of a site: pages and sessions whose history is checked, users who log in and out once, a
+ * crawler, and flushes. A kept item may be missing only after an eviction, and each eviction is checked.
+ */
+import type { Io } from '../../../../src/io/io.ts'
+import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
+import { fail } from '../checks/invariants.ts'
+import { ask } from '../clients/ask.ts'
+import { ReturningUsers } from '../clients/returning-users.ts'
+import { Traffic } from '../clients/traffic.ts'
+import type { ServerProcess } from '../clusters/processes.ts'
+import { Host } from '../environment/host.ts'
+import type { World } from '../environment/world.ts'
+import type { Cluster } from '../faults/context.ts'
+import { FLUSH, Recorder } from '../linearizability/recorder.ts'
+import type { Setup } from '../plans/plan.ts'
+import type { Driver } from '../runs/driver.ts'
+
+const REPLY_MS = 400
+/** This long after a pause, a healthy site has answered the last delayed request. */
+const DRAIN_MS = 3_000
+/** An eviction precedes the writes that it makes room for, and those may then be lost. */
+export const SLACK_BYTES = 4_500
+/** A flush is recorded for the keys of this many recent operations. */
+const FLUSHED_COUNT = 60
+
+export interface VisitorPlan extends Setup {
+  /** The clients' pace, and the lengths of their pipelines. */
+  readonly pauseMsMax: number
+  readonly depths: readonly number[]
+}
+
+export class Visitors {
+  readonly returning: ReturningUsers | null
+  /** The keys of the kept items that were evicted. */
+  readonly evicted = new Set<string>()
+  readonly limitBytes: number
+  readonly #world: World
+  readonly #servers: readonly ServerProcess[]
+  readonly #driver: Driver
+  readonly #io: Io
+  readonly #traffic: Traffic
+  /** By key: whether the last acknowledged request was a login, or a logout. */
+  readonly #sessions = new Map<string, boolean>()
+  #isDrained = true
+  #count = 0
+
+  constructor(plan: VisitorPlan, cluster: Cluster, driver: Driver) {
+    const { world, network, servers } = cluster
+    this.#world = world
+    this.#servers = servers
+    this.#driver = driver
+    this.#io = new Host(world, network, 'visitors').boot()
+    this.limitBytes = plan.settings.limits?.memoryBytes ?? Number.POSITIVE_INFINITY
+    this.#traffic = new Traffic(cluster, driver, {
+      prefixes: ['page:', 'page:', 'session:'],
+      depths: plan.depths,
+      pauseMsMax: plan.pauseMsMax,
+      numberedPauseMsMax: 4 * plan.pauseMsMax,
+      pickHost: () => world.pick(servers).host.name,
+      pickServer: () => (servers.find(({ isLeader }) => isLeader) ?? world.pick(servers)).host.name,
+    })
+    this.#traffic.isPaused = true
+    driver.faults.clientHosts.push('traffic')
+    const hasReturning = plan.clients.includes('returning users')
+    this.returning = hasReturning ? new ReturningUsers(world, this.#io, servers) : null
+    this.#repeat(400, () => this.#logIn(world.pick(servers)))
+    this.#repeat(1_000, () => this.#logOut())
+    if (plan.clients.includes('crawler')) this.#repeat(300, () => this.crawl(world.integer(1, 4)))
+    if (plan.actions.includes('flush')) this.#repeat(2_000, () => this.#flush())
+  }
+
+  resume(): void {
+    this.#traffic.isPaused = false
+    this.#isDrained = false
+  }
+
+  pause(): void {
+    this.#traffic.isPaused = true
+  }
+
+  /** Ends the histories of the keys in use. Call before a step that may lose writes. */
+  async drain(): Promise<void> {
+    if (!this.#isDrained) await this.#world.runFor(DRAIN_MS)
+    this.#isDrained = true
+    this.#traffic.forgetKeys()
+  }
+
+  /** Accepts the loss of the logins and logouts that this server lacks; without a server, of all. */
+  acceptLosses(survivor?: ServerProcess): void {
+    for (const [key, isLoggedIn] of this.#sessions)
+      if (!survivor || hasItem(survivor, key) !== isLoggedIn) this.#sessions.delete(key)
+  }
+
+  #repeat(pauseMsMax: number, act: () => void): void {
+    this.#world.after(this.#world.between(0, pauseMsMax), () => {
+      if (!this.#traffic.isPaused) act()
+      this.#repeat(pauseMsMax, act)
+    })
+  }
+
+  #ask(requests: string, onReply: (reply: string) => void, via?: ServerProcess): void {
+    const { host } = via ?? this.#world.pick(this.#servers)
+    const check = (reply: string): void => {
+      if (reply.includes('SERVER_ERROR out of memory'))
+        this.#driver.failLater('when-full evict refuses no write', `${host.name}: ${reply}`)
+      onReply(reply)
+    }
+    ask(this.#world, this.#io, host, requests, check, REPLY_MS)
+  }
+
+  #logIn(via: ServerProcess, onFailure: (reply: string) => void = () => {}): void {
+    const key = `session:login-${this.#count++}`
+    const onReply = (reply: string): void => {
+      if (reply.startsWith('STORED\r\n')) this.#sessions.set(key, true)
+      if (reply !== 'STORED\r\nEN\r\n') onFailure(reply)
+    }
+    this.#ask(`set ${key} 0 0 1\r\nv\r\nmg page:absent\r\n`, onReply, via)
+  }
+
+  #logOut(): void {
+    if (this.#sessions.size === 0) return
+    const key = this.#world.pick([...this.#sessions.keys()])
+    this.#sessions.delete(key)
+    this.#ask(`delete ${key}\r\n`, (reply) => {
+      if (/^(DELETED|NOT_FOUND)/.test(reply)) this.#sessions.set(key, false)
+    })
+  }
+
+  crawl(count: number): void {
+    const sets = Array.from({ length: count }, () => {
+      const key = `${this.#world.pick(['session:', 'session:', 'page:'])}unread-${this.#count++}`
+      const size = this.#world.integer(100, 700)
+      return `set ${key} 0 0 ${size}\r\n${'.'.repeat(size)}\r\n`
+    })
+    this.#ask(sets.join(''), () => {})
+  }
+
+  #flush(): void {
+    const { history, faults } = this.#driver
+    faults.count('flush')
+    const recorder = new Recorder(this.#world, history, `flush/${this.#count++}`)
+    const keys = new Set(history.slice(-FLUSHED_COUNT).map(({ key }) => key))
+    const pages = [...keys].filter((key) => key.startsWith('page:'))
+    const entries = pages.map((key) => recorder.begin(key, FLUSH))
+    this.#ask('flush_all\r\n', (reply) => {
+      for (const entry of entries) {
+        if (reply === 'OK\r\n') recorder.end(entry, { status: 'OK' })
+        else recorder.discard(entry) // a page may vanish anyway
+      }
+    })
+  }
+
+  // ---------------------------------------------------------------- checks
+
+  /** Tries one login and one read at each server. @returns null if all succeed. */
+  async whyNotServed(servers: readonly ServerProcess[]): Promise<string | null> {
+    const failures: string[] = []
+    for (const server of servers)
+      this.#logIn(server, (reply) => failures.push(`${server.host.name}: ${JSON.stringify(reply)}`))
+    await this.#world.runFor(REPLY_MS + 1)
+    return failures[0] ?? null
+  }
+
+  /** Call when the servers have just served, so that one of them has applied every acknowledged write. */
+  checkSessions(): void {
+    const appliedOf = ({ replica }: ServerProcess): number => replica?.machine.appliedIndex ?? 0
+    const newest = this.#servers.reduce((a, b) => (appliedOf(a) >= appliedOf(b) ? a : b))
+    for (const [key, isLoggedIn] of this.#sessions) {
+      const isStored = hasItem(newest, key)
+      if (isStored && !isLoggedIn) fail('no logout is undone', key)
+      if (!isStored && isLoggedIn && !this.evicted.has(key))
+        fail('no acknowledged write is lost', key)
+    }
+  }
+
+  checkHistory(): void {
+    this.#traffic.checkHistory()
+  }
+
+  /**
+   * Enters each eviction of a kept item into the history as a delete. A start applies evictions before its
+   * store can be seen, so this patches the class. @returns a function that undoes the patch.
+   */
+  watchEvictions(): () => void {
+    const { evict } = ItemStore.prototype
+    const seen = new Set<string>()
+    const onEvicted = (key: string, version: string, keptBytes: number): void => {
+      if (seen.has(version)) return
+      seen.add(version)
+      this.evicted.add(key)
+      new Recorder(this.#world, this.#driver.history, version).begin(key, { kind: 'delete' })
+      if (keptBytes >= (7 / 8) * this.limitBytes - SLACK_BYTES) return
+      const what = `${key}, with ${keptBytes} bytes kept`
+      this.#driver.failLater('no kept item is evicted while there is room', what)
+    }
+    ItemStore.prototype.evict = function (victim, ...rest) {
+      const [{ keptBytes }, { evictedKept }] = [this, this.removals]
+      evict.call(this, victim, ...rest)
+      if (this.removals.evictedKept > evictedKept)
+        onEvicted(victim.key, `${victim.key} ${victim.casUnique}`, keptBytes)
+    }
+    return () => {
+      ItemStore.prototype.evict = evict
+    }
+  }
+}
+
+/** Unlike a read, this does not count as a use of the item. */
+function hasItem({ replica }: ServerProcess, key: string): boolean {
+  return replica?.machine.look(key) !== undefined
+}
