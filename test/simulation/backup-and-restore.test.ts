@@ -1,4 +1,5 @@
 /** Backups and live restores of a simulated cluster, while servers and links fail. */
+
 import { expect, test } from 'vitest'
 import type { Client } from '../../src/client/api.ts'
 import type { Inspector } from '../../src/client/inspect.ts'
@@ -7,10 +8,16 @@ import { restoreLive } from '../../src/transfer/restore-live.ts'
 import { BALANCER_CLIENT_PORT } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
 import { chosenSeeds, clientOf, within } from './harness/clusters/with-library.ts'
-import * as faults from './harness/faults/basic-faults.ts'
-import { heal, ProgramIo } from './harness/runs/library-run.ts'
+import { faultsFor } from './harness/faults/scenario-faults.ts'
+import type { FaultName } from './harness/faults/table.ts'
+import { ProgramIo } from './harness/runs/library-run.ts'
 
-const FAULTS = [faults.killLeader, faults.losePower, faults.breakClientStreams, faults.slowDisk]
+const FAULTS: readonly FaultName[] = [
+  'kill leader',
+  'power loss',
+  'client streams break',
+  'slow disk',
+]
 const KEYS = Array.from({ length: 1_500 }, (_, at) => `key${at}`)
 const PATH = 'backups/all'
 const ATTEMPTS_MAX = 20
@@ -25,10 +32,11 @@ test.each(chosenSeeds(2))(
     const client = await clientOf(cluster, 'client', { timeoutMs: 30_000 })
     const operator = new ProgramIo(world, cluster, 'operator')
     const { io } = operator
+    const faults = faultsFor(cluster, ['client', 'operator'])
     /** Runs a command again after each failure, as an operator would. Faults hit the first run. */
     const despiteFaults = async <T>(command: () => Promise<T>): Promise<T> => {
       for (const fault of FAULTS) {
-        world.after(world.between(1, 30), () => fault(cluster, ['client', 'operator']))
+        world.after(world.between(1, 30), () => faults.injectAny([fault]))
       }
       for (let attempt = 1; ; attempt++) {
         try {
@@ -48,7 +56,7 @@ test.each(chosenSeeds(2))(
     expect(backup.itemCount).toBe(KEYS.length)
     expect(await within(cluster, 1_000, io.disk.list('backups'))).toEqual(['all'])
 
-    heal(cluster)
+    faults.stop()
     await cluster.pass(10_000)
     const isRewritten = (at: number) => at % 10 === 0
     const changes = KEYS.map((key, at) =>

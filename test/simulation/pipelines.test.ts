@@ -1,4 +1,5 @@
 /** Reads and writes pipelined on one connection: their overlap, their order and their deadlines. */
+
 import { describe, expect, test } from 'vitest'
 import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
 import { longTest } from '../support/long.ts'
@@ -7,8 +8,8 @@ import { REQUEST_TIMEOUT_MS, type ServerProcess } from './harness/clusters/proce
 import { type ClientConnection, SmallCluster } from './harness/clusters/small-cluster.ts'
 import { chosenSeeds } from './harness/clusters/with-library.ts'
 import { reshardRandomly } from './harness/faults/actions/migrations.ts'
-import * as faults from './harness/faults/basic-faults.ts'
-import { heal } from './harness/runs/library-run.ts'
+import { faultsFor } from './harness/faults/scenario-faults.ts'
+import type { FaultName } from './harness/faults/table.ts'
 
 const set = (key: string, value: string | number) =>
   `set ${key} 0 0 ${String(value).length}\r\n${value}\r\n`
@@ -176,15 +177,20 @@ longTest.each(chosenSeeds(2))(
     follower.host.usualSyncDelayMs = follower.host.syncDelayMs = [2, 60]
     const options = { pauseMs: [50, 400], isSharded, mayVanish: false } as const
     const pipelines = new DeepPipelines(world, network, servers, options)
-    const { killLeader, kill, pause, slowDisk, cutLink, stopCleanly } = faults
-    for (const fault of [killLeader, slowDisk, world.pick([kill, pause, cutLink, stopCleanly])]) {
+    const faults = faultsFor(cluster)
+    const rounds: FaultName[][] = [
+      ['kill leader'],
+      ['slow disk'],
+      ['kill', 'pause', 'cut link', 'clean stop'],
+    ]
+    for (const names of rounds) {
       if (isSharded) reshardRandomly(world, servers, 2)
       await cluster.pass(1_000)
-      fault(cluster, [])
+      faults.injectAny(names)
       await cluster.pass(2_000)
     }
     pipelines.isStopped = true
-    heal(cluster)
+    faults.stop()
     await cluster.pass(200)
     await world.runFor(20_000, () => pipelines.isIdle)
     expect(pipelines.violation()).toBeNull()

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { inPreset, simulate } from './harness/plans/presets.ts'
+import { inPreset, PRESETS, simulate } from './harness/plans/presets.ts'
 import { PLANTED_BUGS, withBug } from './harness/planted-bugs/bugs.ts'
 import { cleanResult } from './harness/runs/clean-results.ts'
 
@@ -25,6 +25,18 @@ test('a plan with leases spends much of its time under a lease', async () => {
   )
   expect(leaseCount).toBeGreaterThan(eventCount / 5)
 })
+
+test.each(PRESETS.map(({ name }) => name))(
+  'the preset %s checks the Raft invariants',
+  async (name) => {
+    const { entryCount, voteCount } = await cleanResult(
+      (plan) => plan.preset === name && (name === 'moving' || plan.topology.shards === 1),
+    )
+    expect(entryCount).toBeGreaterThan(10)
+    // The votes of a token cluster are encrypted.
+    if (name === 'token') expect(voteCount).toBeGreaterThan(0)
+  },
+)
 
 test('a seed gives the same trace twice, byte for byte', async () => {
   const traces: string[] = []

@@ -1,18 +1,12 @@
-/**
- * Several programs change the same keys with `update`, `incr` and `append`, under faults and pauses.
- * An acknowledged change is applied once, and a change with an unknown outcome at most once.
- */
 import { expect } from 'vitest'
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
 import { longTest } from '../../support/long.ts'
 import { settlingPromises } from '../harness/clients/library-counters.ts'
 import { chosenSeeds, started, within } from '../harness/clusters/with-library.ts'
 import { Host } from '../harness/environment/host.ts'
-import * as faults from '../harness/faults/basic-faults.ts'
-import { heal } from '../harness/runs/library-run.ts'
+import { faultsFor, USUAL_FAULTS } from '../harness/faults/scenario-faults.ts'
 
 const seeds = chosenSeeds(1)
-const { upgrade, pauseLong, ...usual } = faults
 const KEYS = ['a', 'b', 'c']
 
 longTest.each(seeds)(
@@ -72,6 +66,7 @@ longTest.each(seeds)(
       running.push(Promise.all(lanes).then(() => client.close()))
     }
     const names = hosts.map(({ name }) => name)
+    const faults = faultsFor(cluster, names)
     const endMs = world.nowMs + 60_000
     while (world.nowMs < endMs) {
       await cluster.pass(world.between(200, 4_000))
@@ -84,12 +79,11 @@ longTest.each(seeds)(
           world.hasPromises = true
           host.resume()
         })
-      } else world.pick(Object.values(usual))(cluster, names)
+      } else faults.injectAny(USUAL_FAULTS)
     }
     isStopped = true
-    heal(cluster)
+    faults.stop()
     await within(cluster, 200_000, Promise.all(running))
-    heal(cluster)
     await cluster.pass(10_000)
 
     const machine = cluster.leader?.replica?.machine

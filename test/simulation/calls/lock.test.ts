@@ -1,4 +1,3 @@
-/** Scenarios of `client.lock`. The simulator's random runs take locks too; see lock-clients.ts. */
 import { expect, test } from 'vitest'
 import { Users } from '../../../src/auth/users.ts'
 import { type Client, connect, type Lock } from '../../../src/client/client.ts'
@@ -7,14 +6,8 @@ import { bytesOf } from '../../../src/protocol/latin1.ts'
 import { reshard } from '../harness/clusters/resharding.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { chosenSeeds, clientOf, started, within } from '../harness/clusters/with-library.ts'
-import {
-  breakClientStreams,
-  cutLink,
-  killLeader,
-  pause,
-  stopCleanly,
-} from '../harness/faults/basic-faults.ts'
-import { heal, ProgramIo } from '../harness/runs/library-run.ts'
+import { faultsFor } from '../harness/faults/scenario-faults.ts'
+import { ProgramIo } from '../harness/runs/library-run.ts'
 
 const WRITE_STATS = ['cmd_set', 'incr_hits', 'incr_misses', 'delete_hits', 'delete_misses']
 
@@ -314,12 +307,20 @@ test.each(chosenSeeds(1))(
     }
     const programs: Promise<void>[] = []
     for (const name of names) programs.push(run(await clientOf(cluster, name)))
+    const faults = faultsFor(cluster, names)
     for (let count = 0; count < 12; count++) {
       await cluster.pass(world.between(1_000, 3_000))
-      heal(cluster)
-      world.pick([killLeader, stopCleanly, pause, cutLink, breakClientStreams])(cluster, names)
+      faults.stop()
+      faults.injectAny([
+        'kill leader',
+        'clean stop',
+        'pause',
+        'pause leader',
+        'cut link',
+        'client streams break',
+      ])
     }
-    heal(cluster)
+    faults.stop()
     isStopped = true
     await within(cluster, 30_000, Promise.all(programs))
     expect(wrong).toEqual([])

@@ -1,13 +1,11 @@
-/** Random library calls under faults, compared with a model. */
 import { expect, test } from 'vitest'
 import { chosenSeeds } from '../harness/clusters/with-library.ts'
-import * as faults from '../harness/faults/basic-faults.ts'
-import { LibraryRun, type Plan } from '../harness/runs/library-run.ts'
+import { USUAL_FAULTS } from '../harness/faults/scenario-faults.ts'
+import { type LibraryPlan, LibraryRun } from '../harness/runs/library-run.ts'
 
 const seeds = chosenSeeds(2)
-const { upgrade, pauseLong, ...usual } = faults
 
-function planOf(seed: number): Plan {
+function planOf(seed: number): LibraryPlan {
   const isOld = seed % 4 === 3
   return {
     seed,
@@ -16,9 +14,9 @@ function planOf(seed: number): Plan {
     ms: 60_000,
     timeoutsMs: seed % 2 === 0 ? [30_000] : [5, 50, 400, 2_500, 5_000, 30_000, 100_000],
     faults: [
-      ...Object.values(usual),
-      ...(isOld ? [upgrade] : []),
-      ...(seed % 5 === 0 ? [pauseLong] : []),
+      ...USUAL_FAULTS,
+      ...(isOld ? ['upgrade' as const] : []),
+      ...(seed % 5 === 0 ? ['long pause' as const] : []),
     ],
     faultEveryMs: seed % 2 === 0 ? [1_000, 6_000] : [50, 3_000],
     idleChance: 0.005,
@@ -28,7 +26,7 @@ function planOf(seed: number): Plan {
     // All servers die at once, too.
     ...(seed >= 7_000 && {
       lanes: 10,
-      faults: [faults.killAll, faults.losePowerAll, ...Object.values(usual)],
+      faults: ['kill all', 'power loss of all', ...USUAL_FAULTS],
       faultEveryMs: [500, 6_000] as const,
     }),
     // Many at once, and nothing but deaths and lost connections.
@@ -37,7 +35,7 @@ function planOf(seed: number): Plan {
         ms: 15_000,
         lanes: 200,
         idleChance: 0,
-        faults: [faults.kill, faults.killLeader, faults.breakClientStreams, faults.losePower],
+        faults: ['kill', 'kill leader', 'client streams break', 'power loss'],
         faultEveryMs: [300, 2_500] as const,
         timeoutsMs: [30_000],
       }),
@@ -49,12 +47,17 @@ function planOf(seed: number): Plan {
 }
 
 /** Longer, with more that lasts longer than sessions do. */
-function wildOf(seed: number): Partial<Plan> {
+function wildOf(seed: number): Partial<LibraryPlan> {
   return {
     ms: 240_000,
     lanes: 2,
     idleChance: 0.05,
-    faults: [...Object.values(usual), pauseLong, pauseLong, ...(seed % 4 === 3 ? [upgrade] : [])],
+    faults: [
+      ...USUAL_FAULTS,
+      'long pause',
+      'long pause',
+      ...(seed % 4 === 3 ? ['upgrade' as const] : []),
+    ],
     faultEveryMs: seed % 2 === 0 ? [3_000, 20_000] : [200, 8_000],
     timeoutsMs: seed % 2 === 0 ? [100_000] : [50, 3_000, 100_000, 300_000],
   }

@@ -1,15 +1,10 @@
-/**
- * One program makes sequential calls with short timeouts. Once a later write is acknowledged, a write
- * with an unknown outcome has either been applied or never will be.
- */
 import { expect, test } from 'vitest'
 import { connect, StoreError } from '../../../src/client/client.ts'
 import { chosenSeeds, started, within } from '../harness/clusters/with-library.ts'
-import * as faults from '../harness/faults/basic-faults.ts'
-import { heal, ProgramIo } from '../harness/runs/library-run.ts'
+import { faultsFor, USUAL_FAULTS } from '../harness/faults/scenario-faults.ts'
+import { ProgramIo } from '../harness/runs/library-run.ts'
 
 const seeds = chosenSeeds(2)
-const { upgrade, pauseLong, ...usual } = faults
 
 test.each(seeds)(
   'a write with an unknown outcome never takes effect after a later write: seed %d',
@@ -71,13 +66,14 @@ test.each(seeds)(
     }
 
     const working = work().then(() => client.close())
+    const faults = faultsFor(cluster, ['c'])
     const endMs = world.nowMs + 120_000
     while (world.nowMs < endMs) {
       await cluster.pass(world.between(200, 5_000))
-      world.pick(Object.values(usual))(cluster, ['c'])
+      faults.injectAny(USUAL_FAULTS)
     }
     isStopped = true
-    heal(cluster)
+    faults.stop()
     await within(cluster, 400_000, working)
     expect(wrong).toEqual([])
     expect(unknownCount).toBeGreaterThan(0)

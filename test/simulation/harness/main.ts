@@ -16,6 +16,7 @@ import { setFlagsFromString } from 'node:v8'
 import { Command } from 'commander'
 import { isCount } from '../../../src/protocol/cluster/shape.ts'
 import { COMPILER_FLAGS } from '../../support/runner/compiler-flags.ts'
+import { describeMissing, missingPairs } from './plans/coverage.ts'
 import { describePlan } from './plans/plan.ts'
 import {
   type PlanFilter,
@@ -142,6 +143,8 @@ async function checkSeeds(
     print(`seed ${seed} (${presetOf(seed).name}): ${message.split('\n')[0]}`)
   const { results, failures } = await runSeeds(families, { ...options, onFailure })
   print(describeTotals(results))
+  const samples = results.map(({ seed, faults }) => ({ plan: planOf(seed), injected: faults }))
+  print(describeMissing(missingPairs(samples)))
   print(describeTimes(results))
   print(`${results.length} seeds in ${((performance.now() - startMs) / 1000).toFixed(1)} s`)
   const undecided = results.filter(({ isUndecided }) => isUndecided).map(({ seed }) => seed)

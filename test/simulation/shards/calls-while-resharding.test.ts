@@ -1,13 +1,11 @@
-/** Library calls during continuous resharding, compared with a model. */
 import { expect } from 'vitest'
 import { longTest } from '../../support/long.ts'
 import { leaderOf } from '../harness/clusters/resharding.ts'
 import { chosenSeeds } from '../harness/clusters/with-library.ts'
-import * as faults from '../harness/faults/basic-faults.ts'
+import { USUAL_FAULTS } from '../harness/faults/scenario-faults.ts'
 import { LibraryRun } from '../harness/runs/library-run.ts'
 
 const SHARDS = 3
-const { upgrade, pauseLong, ...usual } = faults
 
 /** Odd seeds have no faults, and then no call may fail. */
 longTest.each(chosenSeeds(1))(
@@ -21,7 +19,7 @@ longTest.each(chosenSeeds(1))(
       programs: 2,
       ms: 60_000,
       timeoutsMs: [isCalm ? 5_000 : 30_000],
-      faults: isCalm ? [] : Object.values(usual),
+      faults: isCalm ? [] : USUAL_FAULTS,
       faultEveryMs: [1_000, 6_000],
       idleChance: 0,
       abortChance: 0,

@@ -1,10 +1,7 @@
-/** Calls of the library in a cluster of several shards, compared with a plain model. */
 import { expect, test } from 'vitest'
 import { chosenSeeds } from '../harness/clusters/with-library.ts'
-import * as faults from '../harness/faults/basic-faults.ts'
+import { USUAL_FAULTS } from '../harness/faults/scenario-faults.ts'
 import { LibraryRun } from '../harness/runs/library-run.ts'
-
-const { upgrade, pauseLong, ...usual } = faults
 
 test.each(chosenSeeds(1))(
   'library calls match the model with several shards: seed %d',
@@ -16,7 +13,7 @@ test.each(chosenSeeds(1))(
       programs: 2,
       ms: 20_000,
       timeoutsMs: seed % 2 === 0 ? [30_000] : [50, 400, 2_500, 30_000],
-      faults: Object.values(usual),
+      faults: USUAL_FAULTS,
       faultEveryMs: [200, 3_000],
       idleChance: 0,
       abortChance: seed % 2 === 0 ? 0 : 0.05,

@@ -1,12 +1,14 @@
 /** Long pipelines for keys of all shards get the expected replies under faults. */
+
 import { expect, test } from 'vitest'
 import { Pipeline } from '../harness/clients/sharded-pipeline.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { chosenSeeds } from '../harness/clusters/with-library.ts'
-import * as faults from '../harness/faults/basic-faults.ts'
-import { heal } from '../harness/runs/library-run.ts'
+import { faultsFor, USUAL_FAULTS } from '../harness/faults/scenario-faults.ts'
+import type { FaultName } from '../harness/faults/table.ts'
 
-const { upgrade, pauseLong, killAll, losePowerAll, breakClientStreams, ...usual } = faults
+const SPARED: readonly FaultName[] = ['kill all', 'power loss of all', 'client streams break']
+const FAULTS = USUAL_FAULTS.filter((name) => !SPARED.includes(name))
 
 test.each(chosenSeeds(2))(
   'long pipelines across shards get the expected replies under faults: seed %d',
@@ -40,14 +42,15 @@ test.each(chosenSeeds(2))(
         }),
     )
     const names = clients.map((_, at) => `c${at}`)
+    const faults = faultsFor(cluster, names)
     const isCalm = seed % 2 === 0
     for (let round = 0; round < 3; round++) {
       await cluster.pass(world.between(500, 4_000))
-      if (!isCalm) world.pick(Object.values(usual))(cluster, names)
+      if (!isCalm) faults.injectAny(FAULTS)
       if (clients.some(({ wrong }) => wrong.length > 0)) break
     }
     for (const client of clients) client.isStopped = true
-    heal(cluster)
+    faults.stop()
     await world.runFor(60_000, () => clients.every(({ isIdle }) => isIdle))
     const wrong = clients.flatMap((client) => client.wrong)
     expect(wrong).toEqual([])

@@ -1,4 +1,4 @@
-/** Conditions for `waitUntil` that show one Raft group to have recovered. */
+/** Conditions for `waitUntil` that show a cluster to have recovered. */
 import type { ServerProcess } from '../clusters/processes.ts'
 import { digestOf } from './invariants.ts'
 
@@ -15,4 +15,12 @@ export function whyIncomplete(servers: readonly ServerProcess[]): string | null 
 export function whyDifferent(servers: readonly ServerProcess[]): string | null {
   const digests = new Set(servers.map(({ replica }) => replica && digestOf(replica.machine)))
   return digests.size === 1 && !digests.has(null) ? null : 'the replicas differ'
+}
+
+/** @returns null if every server is a member of some shard that has a leader. */
+export function whyNotMembers(servers: readonly ServerProcess[]): string | null {
+  const outside = servers.find(({ replica, id }) => {
+    return !replica?.raft.leaderId || !replica.machine.config.members.some((each) => each.id === id)
+  })
+  return outside ? `${outside.host.name} is no member of a shard with a leader` : null
 }

@@ -3,6 +3,7 @@
  * server, through a proxy and with the library. The other clients of the run use the kept keys.
  * Each value is the number of its write.
  */
+
 import { type Client, connect, StoreError } from '../../../../src/client/client.ts'
 import type { Io } from '../../../../src/io/io.ts'
 import { BALANCER_CLIENT_PORT, CLIENT_PORT, type ServerProcess } from '../clusters/processes.ts'
@@ -11,11 +12,13 @@ import { ReplyReader, type WireReply } from '../codecs/replies.ts'
 import { Host } from '../environment/host.ts'
 import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
-import { FillFaults, LIBRARY_HOST } from '../faults/fill-faults.ts'
-import { LateSettings } from '../faults/late-settings.ts'
+import { EVENTS } from '../faults/events.ts'
+import type { FaultScheduler } from '../faults/scheduler.ts'
 import type { Reply } from '../linearizability/model.ts'
 import { FLUSH, Recorder, setOf } from '../linearizability/recorder.ts'
 import type { HistoryEntry } from '../linearizability/search.ts'
+import type { Driver } from '../runs/driver.ts'
+import { DelayedFills, LIBRARY_HOST } from './delayed-fills.ts'
 import { settlingPromises } from './library-counters.ts'
 
 const KEY_COUNT = 4
@@ -43,8 +46,8 @@ interface CachedKey {
 }
 
 export class CacheClients {
-  readonly faults: FillFaults
-  readonly #lateSettings: LateSettings
+  readonly #faults: FaultScheduler
+  readonly #copies: DelayedFills
   readonly #world: World
   readonly #servers: readonly ServerProcess[]
   readonly #apps: Io
@@ -63,14 +66,15 @@ export class CacheClients {
     network: SimNetwork,
     servers: readonly ServerProcess[],
     balancerNames: readonly string[],
-    history: HistoryEntry[],
+    { history, faults }: Driver,
     hasProxy: boolean,
   ) {
     const balancers = balancerNames.map((host) => ({ host, port: BALANCER_CLIENT_PORT }))
     this.#world = world
     this.#servers = servers
-    this.faults = new FillFaults(world, network, servers)
-    this.#lateSettings = new LateSettings(world, servers)
+    this.#faults = faults
+    faults.cues.beforeRenewal = (leader, leftMs) => this.#fillInTurn(leader, leftMs)
+    this.#copies = new DelayedFills(world, network, servers)
     this.#apps = new Host(world, network, 'cache-apps').boot()
     this.#recorder = new Recorder(world, history, 'cache-apps')
     this.#keys = Array.from({ length: KEY_COUNT }, () => this.#newKey())
@@ -86,13 +90,11 @@ export class CacheClients {
 
   /** Call after each event. */
   check(): void {
-    this.faults.check()
-    this.#lateSettings.check()
+    this.#copies.check()
   }
 
   stop(): void {
-    this.#isStopped = this.faults.isStopped = true
-    this.#lateSettings.stop()
+    this.#isStopped = true
   }
 
   #every(pauseMsMax: number, run: () => void): void {
@@ -249,7 +251,7 @@ export class CacheClients {
   }
 
   /** Fills new keys at a leader within `spanMs`. A follower reads each at once, and again later. */
-  fillInTurn(leader: ServerProcess, spanMs: number): void {
+  #fillInTurn(leader: ServerProcess, spanMs: number): void {
     const world = this.#world
     const followers = this.#servers.filter((each) => each !== leader && each.group === leader.group)
     if (followers.length === 0) return
@@ -275,7 +277,15 @@ export class CacheClients {
     this.#recorder.end(entry, unique ? { status: 'STORED', unique } : { status: 'STORED' })
     if (!this.#keys.includes(key)) return
     if (this.#world.chance(0.5)) this.#read([key])
-    this.faults.acknowledged()
+    if (this.#copies.delayed && !this.#isStopped && this.#world.chance(0.7)) this.#loseFill()
+  }
+
+  /** A delayed copy is most dangerous if the log loses the fill that was sent in its place. */
+  #loseFill(): void {
+    const target = this.#leaders.find(({ replica }) => replica?.fills.lastIndex)
+    const count = this.#faults.counts.get('power loss after a fill') ?? 0
+    if (target && count < EVENTS.fill.countMax)
+      this.#faults.inject('power loss after a fill', { target })
   }
 
   #endWrite(key: CachedKey, entry: HistoryEntry, outcome: Outcome): void {
@@ -299,9 +309,9 @@ export class CacheClients {
   #setByLibrary(key: CachedKey, library: Client): void {
     const entry = this.#beginSet(key)
     this.#isLibraryWriting = true
-    this.faults.delayableKey = key.name
+    this.#copies.delayableKey = key.name
     const end = (outcome: Outcome) => {
-      this.faults.delayableKey = null
+      this.#copies.delayableKey = null
       if (outcome === 'done') this.#stored(key, entry)
       this.#endWrite(key, entry, outcome)
       this.#deliverDelayed(key, key.written, this.#world.nowMs + DELAY_MS_MAX)
@@ -314,12 +324,12 @@ export class CacheClients {
 
   /** Delivers the delayed copy of a write, if there is one, once a newer value is stored. */
   #deliverDelayed(key: CachedKey, value: number, untilMs: number): void {
-    const { delayed } = this.faults
+    const { delayed } = this.#copies
     if (!delayed) this.#isLibraryWriting = false
     else if (key.acknowledged <= value && this.#world.nowMs < untilMs && !this.#isStopped) {
       this.#world.after(20, () => this.#deliverDelayed(key, value, untilMs))
     } else {
-      this.faults.delayed = null
+      this.#copies.delayed = null
       this.#ask([delayed.toString('latin1')], () => {
         this.#isLibraryWriting = false
         this.#read([key])

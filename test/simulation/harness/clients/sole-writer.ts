@@ -77,6 +77,19 @@ export class SoleWriter {
     second.stream.destroy()
   }
 
+  /** A read sees the write before it, although that write shares its log entry with a fill of the key. */
+  async checkReadAfterFill(leader: ServerProcess): Promise<void> {
+    const { cluster, connect } = this.#scenario
+    const key = `page:own${this.#count++}`
+    const client = connect(leader)
+    client.send(this.#apply(key, { kind: 'set', value: 'filled' }))
+    if (cluster.world.chance(0.5)) await client.reply()
+    const reply = await client.ask(`delete ${key}\r\nget ${key}\r\nmn\r\n`, 'MN\r\n')
+    if (reply.includes('DELETED\r\nVALUE'))
+      fail('no old value returns', JSON.stringify({ key, reply }))
+    client.stream.destroy()
+  }
+
   /** A write takes effect although its client leaves, and its server then stops. */
   async checkShutdown(target: ServerProcess, other: ServerProcess): Promise<void> {
     const { cluster, connect } = this.#scenario

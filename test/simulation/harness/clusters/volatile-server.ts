@@ -51,11 +51,6 @@ export function prepareVolatile(seed: number, settings: Partial<Settings>) {
     const replies = await scenario.connect(server).ask(`${requests.join('')}mn\r\n`, 'MN\r\n')
     return replies.split('\r\n').slice(0, -2).join(' ')
   }
-  const stall = () => {
-    const releases = (['write', 'datasync'] as const).map((kind) => server.host.disk.hold(kind))
-    return () => {
-      for (const release of releases) release()
-    }
-  }
+  const stall = () => server.host.stallDisk()
   return { cluster, scenario, server, configure, restart, library, ask, stall }
 }

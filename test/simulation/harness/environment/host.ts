@@ -176,6 +176,17 @@ export class Host {
     this.disk = this.disk.crash(policy)
   }
 
+  /** Blocks the process's writes and syncs. @returns a function that lets them complete. */
+  stallDisk(): () => void {
+    const { epoch, disk } = this
+    const releases = [disk.hold('write'), disk.hold('datasync')]
+    return () =>
+      this.run(epoch, () => {
+        this.world.hasPromises = true
+        for (const release of releases) release()
+      })
+  }
+
   pause(): void {
     this.#isPaused = true
   }

@@ -13,12 +13,18 @@ export interface Cluster {
 }
 
 /** The moments at which faults are aimed. */
-export type FaultEvent = 'transition'
+export type FaultEvent = 'transition' | 'fill' | 'forwarded fill' | 'migration step' | 'import'
 
 /** How faults tell the clients of a run that a request would now be revealing. */
 export interface Cues {
   /** A leader's lapsed lease is renewed after `leftMs`. */
   beforeRenewal?: (leader: ServerProcess, leftMs: number) => void
+  /** A fault has struck a shard in the middle of a migration. */
+  onShardFault?: (lastsMs: number) => void
+  /** For that long, the other shards reach only a shard's deposed leader. */
+  onHiddenSuccessor?: (lastsMs: number) => void
+  /** A shard does not learn that its batch has arrived. */
+  onUnheardImport?: () => void
 }
 
 /** A context is valid until the faults stop. Each further start has a new context. */

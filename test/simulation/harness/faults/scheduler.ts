@@ -5,7 +5,7 @@ import { askForLeases } from './actions/leases.ts'
 import type { Cluster, Cues, FaultContext, FaultEvent } from './context.ts'
 import { EVENTS } from './events.ts'
 import { heal } from './heal.ts'
-import { FAULTS, type FaultKind, type FaultName } from './table.ts'
+import { FAULTS, type FaultKind, type FaultName, faultsAt } from './table.ts'
 
 type Aim = Pick<FaultContext, 'target' | 'lastsMs'>
 type Schedule = FaultContext['setup'] & { readonly faults: FaultPlan }
@@ -26,7 +26,8 @@ export class FaultScheduler {
   readonly #aimedCounts = new Map<FaultEvent, number>()
   #watchers: (() => void)[] = []
   #context: FaultContext
-  #isStarted = false
+  /** Identifies the last start; null while the triggers are disarmed. */
+  #arming: symbol | null = null
 
   constructor(plan: Schedule, cluster: Cluster) {
     this.#plan = plan
@@ -36,8 +37,8 @@ export class FaultScheduler {
 
   /** Arms the triggers. If the plan has leases, this also turns lease reads on. */
   start(): void {
-    if (this.#isStarted) return
-    this.#isStarted = true
+    if (this.#arming) return
+    this.#arming = Symbol()
     const { names, meanMs, ratios } = this.#plan.faults
     if (this.#plan.features.includes('leases')) askForLeases(this.#context)
     if (Number.isFinite(meanMs)) this.#strikeAtRandom(meanMs)
@@ -52,13 +53,18 @@ export class FaultScheduler {
     }
   }
 
+  /** Injects no further faults. Those in progress take their course. */
+  disarm(): void {
+    this.#arming = null
+    this.#watchers = []
+  }
+
   /** Disarms the triggers, ends all faults, and starts each process that is down but not retired. */
   stop(): void {
     const { world } = this.#cluster
     world.trace('!', () => 'faults stop')
-    this.#isStarted = false
+    this.disarm()
     this.#context = this.#newContext()
-    this.#watchers = []
     this.busyUntilMs = world.nowMs
     for (const end of this.#ends) end()
     this.#ends.clear()
@@ -73,14 +79,28 @@ export class FaultScheduler {
     return isInjected
   }
 
+  /** Injects one of these faults for some seconds, which outlasts the timeouts of most clients. */
+  injectAny(names: readonly FaultName[]): FaultName {
+    const { world } = this.#cluster
+    const name = world.pick(names)
+    this.inject(name, { lastsMs: world.between(50, world.pick([3_000, 5_000, 8_000])) })
+    return name
+  }
+
+  /** Runs the world until the faults in progress have taken their last steps. */
+  async finish(): Promise<void> {
+    const { world } = this.#cluster
+    while (world.nowMs < this.busyUntilMs) await world.runUntil(this.busyUntilMs)
+  }
+
   /** Reports an event at a server. One of the faults that are aimed at the event may follow. */
   notify(event: FaultEvent, target: ServerProcess): void {
     const { world, servers } = this.#cluster
     const ratio = this.#plan.faults.ratios[event]
-    if (!this.#isStarted || !ratio || !world.chance(ratio)) return
+    if (!this.#arming || !ratio || !world.chance(ratio)) return
     const { delaysMs, countMax } = EVENTS[event]
     const { epoch } = target.host
-    this.#unlessStopped(world.between(0, world.pick(delaysMs)), () => {
+    this.#whileArmed(world.between(0, world.pick(delaysMs)), () => {
       const names = this.#aimedAt(event)
       const count = this.#aimedCounts.get(event) ?? 0
       const isGone = target.host.epoch !== epoch || !servers.includes(target)
@@ -103,10 +123,7 @@ export class FaultScheduler {
   }
 
   #aimedAt(event: FaultEvent): FaultName[] {
-    return this.#plan.faults.names.filter((name) => {
-      const { trigger } = FAULTS[name]
-      return trigger.kind === 'event' && trigger.event === event
-    })
+    return faultsAt(event).filter((name) => this.#plan.faults.names.includes(name))
   }
 
   #strikeAtRandom(waitMs: number): void {
@@ -115,10 +132,12 @@ export class FaultScheduler {
     const names = faults.names.flatMap((name) => {
       const { trigger } = FAULTS[name]
       if (trigger.kind !== 'random') return []
-      return Array<FaultName>(features.includes('leases') ? trigger.weightWithLeases : 1).fill(name)
+      return Array<FaultName>(
+        features.includes('leases') ? trigger.weightWithLeases : trigger.weight,
+      ).fill(name)
     })
     if (names.length === 0) return
-    this.#unlessStopped(-Math.log(1 - world.random()) * waitMs, () => {
+    this.#whileArmed(-Math.log(1 - world.random()) * waitMs, () => {
       const isInjected = this.inject(world.pick(names))
       if (world.chance(0.2)) this.inject(world.pick(names))
       this.#strikeAtRandom(isInjected ? faults.meanMs : faults.meanMs / 4)
@@ -126,16 +145,16 @@ export class FaultScheduler {
   }
 
   #repeat(name: FaultName, pauseMs: readonly [number, number]): void {
-    this.#unlessStopped(this.#cluster.world.between(...pauseMs), () => {
+    this.#whileArmed(this.#cluster.world.between(...pauseMs), () => {
       this.inject(name)
       this.#repeat(name, pauseMs)
     })
   }
 
-  #unlessStopped(delayMs: number, run: () => void): void {
-    const { world, isStopped } = this.#context
-    world.after(delayMs, () => {
-      if (!isStopped()) run()
+  #whileArmed(delayMs: number, run: () => void): void {
+    const arming = this.#arming
+    this.#cluster.world.after(delayMs, () => {
+      if (this.#arming === arming) run()
     })
   }
 
@@ -152,7 +171,9 @@ export class FaultScheduler {
       isStopped: () => this.#context !== context,
       after: (delayMs, step) => {
         this.busyUntilMs = Math.max(this.busyUntilMs, world.nowMs + delayMs)
-        this.#unlessStopped(delayMs, step)
+        world.after(delayMs, () => {
+          if (!context.isStopped()) step()
+        })
       },
       endAfter: (lastsMs, end) => {
         this.#ends.add(end)

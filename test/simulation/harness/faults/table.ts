@@ -4,6 +4,7 @@ import * as clocks from './actions/clocks.ts'
 import * as copies from './actions/copied-disk.ts'
 import * as dataLoss from './actions/data-loss.ts'
 import * as disks from './actions/disks.ts'
+import * as fills from './actions/fills.ts'
 import { reorderBatches } from './actions/forwarding.ts'
 import * as leases from './actions/leases.ts'
 import * as migrations from './actions/migrations.ts'
@@ -11,15 +12,17 @@ import * as network from './actions/network.ts'
 import * as processes from './actions/processes.ts'
 import { loadSlowly } from './actions/slow-loading.ts'
 import { strandReaders } from './actions/stranded-readers.ts'
-import { onAll, onAny, onBalancer, onLeader, onRunning } from './actions/targets.ts'
+import { onAll, onAny, onBalancer, onLeader, onRunning, type Strike } from './actions/targets.ts'
 import type { FaultAction, FaultEvent } from './context.ts'
 
 type Trigger =
-  | { readonly kind: 'random'; readonly weightWithLeases: number }
+  | { readonly kind: 'random'; readonly weight: number; readonly weightWithLeases: number }
   | { readonly kind: 'periodic'; readonly pauseMs: readonly [number, number] }
   | { readonly kind: 'event'; readonly event: FaultEvent }
   /** The fault begins when the faults start. */
   | { readonly kind: 'start' }
+  /** The fault is useful only as a part of a script, and is never drawn. */
+  | { readonly kind: 'script' }
 
 type Need = (setup: Setup) => boolean
 
@@ -30,10 +33,13 @@ interface Fault {
   readonly needs: readonly Need[]
 }
 
-const RANDOM: Trigger = { kind: 'random', weightWithLeases: 1 }
+const RANDOM: Trigger = { kind: 'random', weight: 3, weightWithLeases: 3 }
+/** For the faults that cause long outages, or concern only clients. */
+const SELDOM: Trigger = { kind: 'random', weight: 1, weightWithLeases: 1 }
 /** For the faults that expose an overlong lease. */
-const OFTEN_WITH_LEASES: Trigger = { kind: 'random', weightWithLeases: 4 }
+const OFTEN_WITH_LEASES: Trigger = { kind: 'random', weight: 3, weightWithLeases: 12 }
 const AT_START: Trigger = { kind: 'start' }
+const BY_SCRIPT: Trigger = { kind: 'script' }
 const every = (...pauseMs: [number, number]): Trigger => ({ kind: 'periodic', pauseMs })
 const at = (event: FaultEvent): Trigger => ({ kind: 'event', event })
 
@@ -45,6 +51,7 @@ const READERS: Need = ({ clients }) => clients.includes('readers') || clients.in
 /** Small disks have too little free space beyond the reserve. */
 const RESERVE: Need = ({ settings, features }) =>
   Boolean(settings.limits?.diskReserveBytes) && !features.includes('small disks')
+const KNOWN_KEYS: Need = ({ clients }) => clients.includes('known keys')
 const LEASES = feature('leases')
 const CACHE_MODE = feature('cache mode')
 
@@ -52,12 +59,14 @@ const ROWS = {
   // Processes
   kill: row(RANDOM, onRunning(processes.kill)),
   'kill leader': row(RANDOM, onLeader(processes.kill), PEERS),
-  'kill all': row(RANDOM, onAll(processes.kill), PEERS),
+  'kill all': row(SELDOM, onAll(processes.kill), PEERS),
   'clean stop': row(RANDOM, onRunning(processes.stopCleanly)),
   'power loss': row(RANDOM, onRunning(processes.losePower)),
-  'power loss of all': row(RANDOM, onAll(processes.losePower), PEERS),
+  'power loss of all': row(SELDOM, onAll(processes.losePower), PEERS),
   pause: row(RANDOM, onRunning(processes.pause)),
   'pause leader': row(OFTEN_WITH_LEASES, onLeader(processes.pause), PEERS),
+  'long pause': row(BY_SCRIPT, processes.pauseForLong),
+  'lost quorum': row(SELDOM, onAny(processes.killPeers), PEERS),
   'crash at a transition': row(at('transition'), onRunning(processes.crashBriefly)),
   upgrade: row(RANDOM, onRunning(processes.upgrade), feature('older version')),
   'return under load': row(RANDOM, processes.returnUnderLoad, PEERS),
@@ -68,17 +77,23 @@ const ROWS = {
   'balancer kill': row(RANDOM, onBalancer(processes.kill), BALANCER),
   'balancer pause': row(RANDOM, onBalancer(processes.pause), BALANCER),
   'balancer absent': row(RANDOM, onBalancer(processes.killForLong), BALANCER),
+  'balancers lost': row(BY_SCRIPT, processes.loseBalancers, BALANCER),
   'balancer replaced': row(RANDOM, processes.replaceBalancer, BALANCER),
 
   // The network
   partition: row(RANDOM, network.partition),
   isolate: row(OFTEN_WITH_LEASES, onLeader(network.isolate), PEERS),
   'one-way cut': row(RANDOM, network.cutOneWay, PEERS),
+  'cut link': row(SELDOM, network.cutLink),
+  'thin link': row(SELDOM, network.thinLink),
+  'deaf leader': row(SELDOM, onLeader(network.deafen), PEERS),
   loss: row(RANDOM, network.losePackets),
   delay: row(RANDOM, network.delayPackets),
   doubling: row(RANDOM, network.doublePackets, PEERS),
   'late votes': row(RANDOM, network.delayVotes, PEERS),
   'stream break': row(RANDOM, network.breakStream),
+  'client streams break': row(SELDOM, network.breakClientStreams),
+  'lost replies': row(SELDOM, network.loseReplies),
   'stream stall': row(RANDOM, network.stallStream),
   'forgotten streams': row(RANDOM, network.forgetStreams),
   'blocked port': row(RANDOM, network.blockPeerPort, PEERS),
@@ -92,6 +107,7 @@ const ROWS = {
   'disk full': row(RANDOM, onRunning(disks.fill)),
   'disk taken': row(RANDOM, disks.takeSpace),
   'out of room': row(RANDOM, disks.useReserve, RESERVE),
+  'stalled disk': row(RANDOM, onRunning(disks.stall)),
   'slow disk': row(RANDOM, onAny(disks.slowDown)),
 
   // The loss of one server's data or vote
@@ -115,33 +131,60 @@ const ROWS = {
   'read mode': row(RANDOM, onLeader(leases.changeReadMode), LEASES),
   'lapsed lease': row(every(2_000, 8_000), leases.lapseLease, PEERS, LEASES, CACHE_MODE),
 
+  // Fills
+  'power loss after a fill': row(at('fill'), onLeader(fills.loseGroupPower), CACHE_MODE),
+  'leader lost after a fill': atForwardedFill(onLeader(fills.loseLeaderPower)),
+  'mute leader': atForwardedFill(onLeader(fills.muteLeader)),
+  'streams break after a fill': atForwardedFill(network.breakManyStreams),
+  'late leader': atForwardedFill(onLeader(fills.delayLeader)),
+  'late batches': atForwardedFill(onLeader(fills.delayBatches)),
+  'refused batches': atForwardedFill(onLeader(fills.refuseBatches)),
+
   // Migrations
   'moved keys': row(every(200, 5_000), migrations.moveKeys, SHARDS),
+  'late settings': row(AT_START, migrations.delaySettings, SHARDS, CACHE_MODE),
+  'kill at a step': atStep(processes.kill),
+  'power loss at a step': atStep(processes.losePower),
+  'pause at a step': atStep(processes.pause),
+  'cut between shards': atStep(migrations.cutFromShard),
+  'out of memory': atStep(migrations.limitMemory, KNOWN_KEYS),
+  'hidden successor': row(at('migration step'), onLeader(migrations.hideSuccessor), SHARDS),
+  'unheard import': row(at('import'), onAny(migrations.hideImport), SHARDS, KNOWN_KEYS),
+  'isolated shard': row(BY_SCRIPT, onAny(migrations.isolateShard), SHARDS),
 }
 
 export type FaultName = keyof typeof ROWS
 
-/** What a run counts. */
-export type FaultKind =
-  | FaultName
-  | Action
-  | 'out of memory'
-  | 'greedy clients'
-  | 'stalled clients'
-  | 'power loss after a fill'
-  | 'late leader'
-  | 'refused batches'
-  | 'stalled disk'
+/** What a run counts: faults, the operator's actions, and bursts of noisy-neighbours.ts. */
+export type FaultKind = FaultName | Action | 'greedy clients' | 'stalled clients'
 
 export const FAULTS: Readonly<Record<FaultName, Fault>> = ROWS
 
+export function faultsAt(event: FaultEvent): FaultName[] {
+  return faultsWhere(({ trigger }) => trigger.kind === 'event' && trigger.event === event)
+}
+
+/** The faults that a plan with this setup can draw. */
 export function applicableFaults(setup: Setup): FaultName[] {
-  const names = Object.keys(FAULTS) as FaultName[]
-  return names.filter((name) => FAULTS[name].needs.every((isMet) => isMet(setup)))
+  return faultsWhere(
+    ({ trigger, needs }) => trigger.kind !== 'script' && needs.every((isMet) => isMet(setup)),
+  )
+}
+
+function faultsWhere(isWanted: (fault: Fault) => boolean): FaultName[] {
+  return (Object.keys(FAULTS) as FaultName[]).filter((name) => isWanted(FAULTS[name]))
 }
 
 function row(trigger: Trigger, action: FaultAction, ...needs: Need[]): Fault {
   return { trigger, action, needs }
+}
+
+function atForwardedFill(action: FaultAction): Fault {
+  return row(at('forwarded fill'), action, PEERS, CACHE_MODE)
+}
+
+function atStep(strike: Strike, ...needs: Need[]): Fault {
+  return row(at('migration step'), onLeader(migrations.briefly(strike)), SHARDS, ...needs)
 }
 
 function feature(name: Feature): Need {

@@ -24,7 +24,12 @@ export function drawFaults(
   return {
     names: all.filter((name) => (isRandom(name) ? random.includes(name) : dice.chance(aimedRatio))),
     meanMs,
-    ratios: { transition: dice.chance(0.4) ? 0 : dice.integer(1, 20) / 100 },
+    ratios: {
+      transition: dice.chance(0.4) ? 0 : dice.integer(1, 20) / 100,
+      fill: dice.pick([0.003, 0.01]),
+      'forwarded fill': dice.pick([0, 0.02, 0.1]),
+      'migration step': dice.pick([0, 0.02]),
+    },
   }
 }
 

@@ -10,6 +10,8 @@ import { balanced, chosen, type Drawn, type Plan, type Setup, type Topology } fr
 const SERVER_COUNTS = [2, 3, 3, 3, 3, 4, 5, 5, 6, 7]
 /** The peer protocols of the releases. */
 const RELEASED_PROTOCOLS = [6, 10, 11, 12, 13, 14]
+/** Slow syncs leave time to lose a fill after its reply has arrived. */
+const CACHE_SYNC_MS = [5, 40] as const
 
 export interface GeneralPlan extends Plan {
   readonly hardware: Hardware
@@ -87,7 +89,7 @@ export function drawGeneralPlan(dice: Dice): Drawn<GeneralPlan> {
   return {
     ...setup,
     faults: drawFaults(dice, setup, { randomCount, meanMs: dice.integer(800, 3_000) }),
-    hardware,
+    hardware: isCacheMode && !isSlow ? { ...hardware, syncDelayMs: CACHE_SYNC_MS } : hardware,
     mix,
     clientCount: dice.integer(3, 8),
     keys: Array.from(

@@ -8,33 +8,60 @@ const CHEAP: PlanFilter = (plan) =>
   plan.preset === 'general' &&
   !SHARDED(plan) &&
   plan.timing === 'slowed' &&
-  !has('slow hardware')(plan) &&
-  !has('small disks')(plan)
+  lacks('slow hardware')(plan) &&
+  lacks('small disks')(plan)
 
 /** The first row that matches a name counts. */
 const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[] = [
   [/^follower-older-/, inPreset('followers'), has('older version')],
-  [/^(follower-|unchanged-|run-overtakes|sets-before-apply)/, inPreset('followers')],
+  [/^(follower-fill-(read|sent)-|fill-read-resent)/, inPreset('followers'), has('late batches')],
+  [/^follower-fill-behind-/, inPreset('followers'), has('refused batches'), lacks('older version')],
+  [
+    /^(follower-|unchanged-|run-overtakes|sets-before-apply)/,
+    inPreset('followers'),
+    lacks('older version'),
+  ],
   [/^fill-(overwrites|read-|passed-by-follower)/, inPreset('followers')],
   [/^(noreply|closed)-/, inPreset('volatile')],
   [/^fill-/, CHEAP, has('cache mode')],
   [/^cache-flush-/, inPreset('general'), SHARDED, has('cache mode')],
   [/^move-evict-/, inPreset('moving'), has('eviction')],
-  [/^move-/, inPreset('moving')],
-  [/^shard-/, SHARDED, ({ preset }) => preset === 'moving' || preset === 'general'],
-  [/^reads-/, CHEAP, has('readers')],
+  [/^move-watch-/, inPreset('moving'), has('watchers')],
+  [/^move-recovered-/, inPreset('moving'), has('recovery')],
+  [
+    /^(move-(late|asks|taken)-|shard-unconfirmed)/,
+    inPreset('moving'),
+    ({ faults }) => Boolean(faults.ratios.import),
+  ],
+  [/^(move|shard)-/, inPreset('moving')],
+  [/^reads-/, CHEAP, has('readers'), lacks('leases')],
+  [/^stale-read/, CHEAP, has('readers'), lacks('leases')],
+  [/^(read-after-|streamed-)/, CHEAP, has('deep pipelines')],
+  [/^(lock-|number-twice)/, CHEAP, has('library')],
+  [/^(append-keeps-|unlogged-touch|incr-)/, CHEAP, (plan) => 'mix' in plan && plan.mix === 'all'],
+  [/^silent-loading/, CHEAP, has('slow loading'), lacks('readers')],
+  [/^log-time-by-/, CHEAP, has('set clocks'), lacks('readers')],
+  [/^keep-(write|flush)-/, inPreset('keep'), has('volatile cache')],
   [/^watch-/, CHEAP, has('watchers')],
   [/^(lease|promise)-/, CHEAP, has('leases')],
   ...PRESETS.map(({ name }) => [new RegExp(`^${name}-`), inPreset(name)] as const),
 ]
 
 export function plansToFind({ name }: PlantedBug): PlanFilter {
-  const [, ...needs] = FITTING_PLANS.find(([pattern]) => pattern.test(name)) ?? [null, CHEAP]
+  const [, ...needs] = FITTING_PLANS.find(([pattern]) => pattern.test(name)) ?? [
+    null,
+    CHEAP,
+    lacks('cache mode'),
+  ]
   return (plan) => needs.every((isMet) => isMet(plan))
 }
 
-/** @param name A feature, a client or a fault. */
+/** @param name A feature, a client, an action or a fault. */
 function has(name: string): PlanFilter {
-  return ({ features, clients, faults }) =>
-    [...features, ...clients, ...faults.names].includes(name)
+  return ({ features, clients, actions, faults }) =>
+    [...features, ...clients, ...actions, ...faults.names].includes(name)
+}
+
+function lacks(name: string): PlanFilter {
+  return (plan) => !has(name)(plan)
 }

@@ -101,7 +101,7 @@ export class GeneralRun {
     this.#servers = servers
     this.#driver = new Driver(plan, { world, network, servers, balancers: this.#balancers })
     this.#driver.onExit = (server, error) => this.#endsAsDuplicate(server, error)
-    const { raft, faults, history, stats } = this.#driver
+    const { raft, faults, stats } = this.#driver
     raft.comparesLargeStoresOften = true
     this.#ownership = raft.ownership
 
@@ -132,9 +132,8 @@ export class GeneralRun {
       : null
     if (this.#evictionChanges) this.#useCache(this.#evictionChanges)
     this.#cache = clients.includes('cache')
-      ? new CacheClients(world, network, servers, names, history, this.#readers !== null)
+      ? new CacheClients(world, network, servers, names, this.#driver, this.#readers !== null)
       : null
-    faults.cues.beforeRenewal = (leader, leftMs) => this.#cache?.fillInTurn(leader, leftMs)
     if (this.#program) faults.clientHosts.push('program')
     if (this.#watchers) faults.clientHosts.push(WATCHERS_HOST)
     if (this.#readers) faults.clientHosts.push(...READER_HOSTS)

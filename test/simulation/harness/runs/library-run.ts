@@ -4,6 +4,7 @@
  * Each key belongs to one lane of sequential calls, so every reply is predictable. After an unknown
  * outcome the lane switches to a new key, and the old key must end with one of the two values.
  */
+
 import { type Client, connect, StoreError } from '../../../../src/client/client.ts'
 import type { Io } from '../../../../src/io/io.ts'
 import { isIn } from '../../../../src/protocol/cluster/hash-ranges.ts'
@@ -14,6 +15,8 @@ import { BALANCER_CLIENT_PORT, type Settings } from '../clusters/processes.ts'
 import { SmallCluster } from '../clusters/small-cluster.ts'
 import { Host } from '../environment/host.ts'
 import type { World } from '../environment/world.ts'
+import { faultsFor } from '../faults/scenario-faults.ts'
+import type { FaultName } from '../faults/table.ts'
 import {
   CURRENT_UNIQUE,
   type Operation,
@@ -26,13 +29,13 @@ type State = string | null
 /** How long a call may exceed its timeout. */
 const LATE_MS = 60
 
-export interface Plan {
+export interface LibraryPlan {
   readonly seed: number
   readonly lanes: number
   readonly programs: number
   readonly ms: number
   readonly timeoutsMs: readonly number[]
-  readonly faults: readonly Fault[]
+  readonly faults: readonly FaultName[]
   readonly faultEveryMs: readonly [number, number]
   readonly idleChance: number
   readonly abortChance: number
@@ -42,10 +45,8 @@ export interface Plan {
   readonly shards?: number
 }
 
-export type Fault = (cluster: SmallCluster, clients: readonly string[]) => void
-
 export class LibraryRun {
-  readonly plan: Plan
+  readonly plan: LibraryPlan
   readonly cluster: SmallCluster
   readonly wrong: string[] = []
   readonly errors: string[] = []
@@ -57,7 +58,7 @@ export class LibraryRun {
   isStopped = false
 
   constructor(
-    plan: Plan,
+    plan: LibraryPlan,
     cluster = new SmallCluster(() => {}, plan.settings, plan.seed, plan.shards),
   ) {
     this.plan = plan
@@ -75,16 +76,16 @@ export class LibraryRun {
     await cluster.pass(3_000)
     this.startPrograms()
     const clients = this.programs.map(({ name }) => name)
+    const faults = faultsFor(cluster, clients)
     const endMs = world.nowMs + plan.ms
     while (world.nowMs < endMs) {
       await cluster.pass(world.between(...plan.faultEveryMs))
-      if (plan.faults.length > 0) world.pick(plan.faults)(cluster, clients)
+      if (plan.faults.length > 0) faults.injectAny(plan.faults)
     }
     this.isStopped = true
-    heal(cluster)
+    faults.stop()
     await world.runFor(400_000, () => this.running === 0)
     if (this.running > 0) this.say(`${this.running} programs have not ended`)
-    heal(cluster)
     await cluster.pass(10_000)
     await this.#check()
   }
@@ -174,19 +175,6 @@ export class LibraryRun {
       if (count > 3) this.say(`${host.name} has ${count} sessions at the end`)
     }
   }
-}
-
-export function heal({ servers, network, balancer }: SmallCluster): void {
-  for (const server of servers) {
-    server.host.syncDelayMs = server.host.usualSyncDelayMs
-    if (server.host.isPaused) server.host.resume()
-    server.upgrade()
-  }
-  if (balancer.host.isPaused) balancer.host.resume()
-  network.cuts.clear()
-  network.thinTo.clear()
-  network.slowTo.clear()
-  Object.assign(network.weather, { lossRatio: 0, doubleRatio: 0, spikeRatio: 0, delayMsMax: 1 })
 }
 
 export class ProgramIo {

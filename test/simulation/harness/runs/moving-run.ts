@@ -21,8 +21,9 @@ import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import type { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { recover } from '../../../../src/server/offline/recover.ts'
 import { recoverLost } from '../../../../src/server/offline/recover-lost.ts'
-import { CRASH_POLICIES, type MemoryDisk } from '../../../support/io/memory-disk.ts'
+import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import type { Dice } from '../../../support/random.ts'
+import { whyNotMembers } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
 import type { Ownership } from '../checks/ownership.ts'
 import { KnownKeys } from '../clients/known-keys.ts'
@@ -32,8 +33,9 @@ import { settingsOf } from '../clusters/small-cluster.ts'
 import { SimNetwork } from '../environment/network.ts'
 import { type OnTrace, World } from '../environment/world.ts'
 import { reshardRandomly, reshardTo } from '../faults/actions/migrations.ts'
+import type { Cues } from '../faults/context.ts'
 import { EvictionChanges } from '../faults/eviction-changes.ts'
-import type { FaultKind } from '../faults/table.ts'
+import { faultsAt } from '../faults/table.ts'
 import { aimedFaults } from '../plans/draw-faults.ts'
 import { balanced, chosen, type Drawn, type Plan } from '../plans/plan.ts'
 import { Driver, type SimulationResult, waitUntil } from './driver.ts'
@@ -56,7 +58,7 @@ interface MovingPlan extends Plan {
   readonly clocks: 'unset' | 'corrected' | 'apart'
   readonly losesWhileResizing: boolean
   /** The chance of each of these after a step of a migration. */
-  readonly ratios: Readonly<Record<'fault' | 'flush' | 'loss', number>>
+  readonly ratios: Readonly<Record<'flush' | 'loss', number>>
 }
 
 export function drawMovingPlan(dice: Dice): Drawn<MovingPlan> {
@@ -72,11 +74,14 @@ export function drawMovingPlan(dice: Dice): Drawn<MovingPlan> {
     settings: { segmentBytes: dice.pick([16_000, 100_000]) },
     clients: chosen({ 'known keys': true, watchers: evicts || dice.chance(0.5) }),
     actions: chosen({ flush: true, recovery: loses, 'lost shard': loses }),
-    faults: aimedFaults([]),
+    faults: aimedFaults(
+      [...faultsAt('migration step'), ...faultsAt('import'), 'isolated shard', 'pause'],
+      { 'migration step': fault, import: 2 * fault },
+    ),
     zoneCount: dice.pick([2, 3, 9]),
     clocks: dice.pick(['unset', 'unset', 'corrected', 'apart'] as const),
     losesWhileResizing,
-    ratios: { fault, flush: dice.pick([0, 0.02, 0.2]), loss },
+    ratios: { flush: dice.pick([0, 0.02, 0.2]), loss },
   }
 }
 
@@ -84,7 +89,6 @@ export class MovingRun {
   readonly #plan: MovingPlan
   readonly #driver: Driver
   readonly #world: World
-  readonly #network: SimNetwork
   readonly #servers: readonly ServerProcess[]
   readonly #keys: KnownKeys
   readonly #watchers: Watchers | null
@@ -104,7 +108,6 @@ export class MovingRun {
     const network = new SimNetwork(world)
     this.#plan = plan
     this.#world = world
-    this.#network = network
     const balancer = new BalancerProcess(world, network, 'lb')
     balancer.shards = plan.topology.shards
     const zoneOf = (host: string) => `zone ${Number(host.slice(1)) % plan.zoneCount}`
@@ -142,10 +145,28 @@ export class MovingRun {
       : null
     this.#ownership.onStep = (group, shard) => this.#afterStep(group, shard)
     this.#ownership.onImported = (source, target, isFirst) => {
-      if (!this.#hasFaults) return
-      if (world.chance(2 * this.#plan.ratios.fault)) this.#turnBack(source)
-      else if (isFirst || world.chance(0.03)) this.#flushWithout(target)
+      const [server] = this.#serversOf(source)
+      if (server) this.#driver.faults.notify('import', server)
+      if (this.#hasFaults && (isFirst || world.chance(0.03))) this.#flushWithout(target)
     }
+    this.#followCues(this.#driver.faults.cues)
+  }
+
+  #followCues(cues: Cues): void {
+    const [world, keys] = [this.#world, this.#keys]
+    cues.onShardFault = (lastsMs) => {
+      this.#excuse(lastsMs)
+      // A restarted server or a new leader is the most likely to have stale state.
+      for (let left = 10; left > 0; left--) {
+        world.after(world.pick([0, lastsMs]) + world.between(0, 100), () => keys.askAny())
+      }
+    }
+    cues.onHiddenSuccessor = (lastsMs) => {
+      world.after(lastsMs - 1_000, () => keys.writeAll())
+      world.after(lastsMs - 500, () => keys.readAll())
+    }
+    // A new plan may migrate the range back.
+    cues.onUnheardImport = () => world.after(10, () => this.#reshard())
   }
 
   async run(): Promise<SimulationResult> {
@@ -166,12 +187,11 @@ export class MovingRun {
 
   async #run(): Promise<void> {
     const [world, keys] = [this.#world, this.#keys]
-    await this.#until('a cluster', () => this.#areAllMembers)
-    if (this.#plan.features.includes('leases'))
-      for (const { replica } of this.#servers) replica?.admin.changeSetting('reads', 'lease')
+    await this.#until('a cluster', () => !whyNotMembers(this.#servers))
     keys.writeAll()
     await this.#until('answers', () => keys.isIdle)
     this.#hasFaults = true
+    this.#driver.faults.start()
     const endMs = world.nowMs + FAULTS_MS
     while (world.nowMs < endMs) {
       if (world.chance(this.#plan.losesWhileResizing ? 0.02 : 0.12)) this.#reshard()
@@ -181,10 +201,11 @@ export class MovingRun {
       await this.#pass()
     }
     this.#hasFaults = false
+    this.#driver.faults.disarm()
     if (this.#evicting) this.#evicting.isStopped = true
     const isHealed = () => {
       const isOver = world.nowMs > this.#faultyUntilMs && keys.isIdle
-      return isOver && this.#areAllMembers && this.#ownership.isComplete
+      return isOver && !whyNotMembers(this.#servers) && this.#ownership.isComplete
     }
     await this.#until('every key and every server to have a shard', isHealed)
     let refusedCount = -1
@@ -222,15 +243,8 @@ export class MovingRun {
     this.#keys.flushesSettled(world.nowMs - CALM_MS)
   }
 
-  get #areAllMembers(): boolean {
-    return this.#servers.every(({ replica, id }) => {
-      return replica?.raft.leaderId && replica.machine.config.members.some((each) => each.id === id)
-    })
-  }
-
-  #count(kind: FaultKind, lastsMs = 0): void {
-    this.#driver.faults.count(kind)
-    if (lastsMs === 0) return
+  /** Suspends the time limits for the duration of a fault. */
+  #excuse(lastsMs: number): void {
     this.#faultyUntilMs = Math.max(this.#faultyUntilMs, this.#world.nowMs + lastsMs)
   }
 
@@ -260,7 +274,7 @@ export class MovingRun {
     }
   }
 
-  // ---------------------------------------------------------------- faults
+  // ---------------------------------------------------------------- the operator
 
   #afterStep(group: string, { moves }: ShardState): void {
     const world = this.#world
@@ -278,7 +292,6 @@ export class MovingRun {
         )
     }
     soon(outgoing ? 0.05 : 0, () => this.#reshard())
-    soon(this.#plan.ratios.fault, () => this.#disturb(origin))
     soon(this.#plan.ratios.loss * 3, () => this.#keepDisk(origin))
     soon(this.#plan.ratios.loss, () => this.#lose(origin))
     const isLast = shardOfGroup(group) + 1 === moves?.plan?.groups.length
@@ -286,7 +299,7 @@ export class MovingRun {
       world.after(world.between(2, 10), () => this.#stall(originOf(group)))
     }
     soon(this.#plan.ratios.flush, () => {
-      this.#count('flush')
+      this.#driver.faults.count('flush')
       this.#keys.flush()
     })
   }
@@ -303,7 +316,7 @@ export class MovingRun {
   #reshard(): void {
     // Data from before sharding does not record that other shards may exist; see dividing.test.ts.
     const least = this.#plan.ratios.loss > 0 || this.#plan.losesWhileResizing ? 2 : 1
-    if (reshardRandomly(this.#world, this.#servers, least)) this.#count('moved keys')
+    if (reshardRandomly(this.#world, this.#servers, least)) this.#driver.faults.count('moved keys')
   }
 
   /** Changes the shard count, and loses the last shard, mostly with another, at about that time. */
@@ -315,7 +328,8 @@ export class MovingRun {
     const later = (mostMs: number, run: () => void) =>
       world.after(world.between(0, mostMs), () => this.#hasFaults && run())
     later(world.pick([50, 500]), () => {
-      if (reshardTo(this.#servers, others.length > 1 ? 2 : 3)) this.#count('moved keys')
+      if (reshardTo(this.#servers, others.length > 1 ? 2 : 3))
+        this.#driver.faults.count('moved keys')
     })
     const lost = world.chance(0.8) ? [last, ...world.shuffle(others).slice(0, 1)] : [last]
     for (const origin of lost) later(world.pick([50, 500]), () => this.#lose(origin))
@@ -324,75 +338,13 @@ export class MovingRun {
   /** Pauses a shard that is recovering, so that it decides late and from old reports. */
   #stall(origin: string): void {
     const lastsMs = this.#world.between(100, 6_000)
-    this.#count('pause', lastsMs)
-    for (const { host } of this.#serversOf(origin)) {
-      const { epoch } = host
-      host.pause()
-      this.#world.after(lastsMs, () => host.epoch === epoch && host.resume())
-    }
+    this.#excuse(lastsMs)
+    for (const target of this.#serversOf(origin))
+      this.#driver.faults.inject('pause', { target, lastsMs })
   }
 
   #serversOf(origin: string): ServerProcess[] {
     return this.#servers.filter(({ server }) => originOf(server?.group ?? '') === origin)
-  }
-
-  #disturb(origin: string): void {
-    const world = this.#world
-    const own = this.#serversOf(origin)
-    const leader = own.find(({ replica }) => replica?.raft.role === 'leader')
-    if (!leader) return
-    if (world.chance(0.1)) return this.#hideSuccessor(leader, own)
-    const lastsMs = world.between(50, world.pick([300, 3_000]))
-    const kind = world.pick([
-      'kill leader',
-      'power loss',
-      'pause leader',
-      'partition',
-      'out of memory',
-    ] as const)
-    this.#count(kind, lastsMs)
-    // A restarted server or a new leader is the most likely to have stale state.
-    for (let left = 10; left > 0; left--) {
-      world.after(world.pick([0, lastsMs]) + world.between(0, 100), () => this.#keys.askAny())
-    }
-    if (kind === 'kill leader') leader.kill(lastsMs)
-    else if (kind === 'power loss') leader.losePower(world.pick(CRASH_POLICIES), lastsMs)
-    else if (kind === 'pause leader') {
-      leader.host.pause()
-      world.after(lastsMs, () => leader.host.resume())
-    } else if (kind === 'out of memory') {
-      const limit = (bytes: number) => leader.server?.admin.setMemoryLimit(bytes)
-      limit((leader.replica?.machine.items.bytes ?? 0) + world.pick([0, 20_000]))
-      world.after(lastsMs, () => limit(Number.POSITIVE_INFINITY))
-    } else {
-      const { shard } = world.pick(this.#servers)
-      const others = this.#servers.filter((each) => each.shard === shard && !own.includes(each))
-      this.#cut(own, others, lastsMs)
-    }
-  }
-
-  /** A shard elects a new leader, while other shards can reach only the deposed one. */
-  #hideSuccessor(leader: ServerProcess, own: readonly ServerProcess[]): void {
-    const rest = own.filter((each) => each !== leader)
-    const others = this.#servers.filter((each) => !rest.includes(each))
-    this.#count('isolate', 4_000)
-    this.#cut(rest, others, 4_000)
-    this.#cut([leader], rest, 4_000)
-    this.#world.after(3_000, () => this.#keys.writeAll())
-    this.#world.after(3_500, () => this.#keys.readAll())
-  }
-
-  /** Hides a batch's arrival from its source, while a new plan may migrate the range back. */
-  #turnBack(source: string): void {
-    const own = this.#serversOf(source)
-    const lastsMs = this.#world.between(200, 1_000)
-    this.#count('one-way cut', lastsMs)
-    this.#cut(
-      this.#servers.filter((each) => !own.includes(each)),
-      own,
-      lastsMs,
-    )
-    this.#world.after(10, () => this.#reshard())
   }
 
   /** Cuts a shard off before the others learn of its import, then sends `flush_all`. */
@@ -401,21 +353,12 @@ export class MovingRun {
     const others = this.#servers.filter((each) => !own.includes(each))
     // Faults that overlap make most outcomes unknown, which would excuse any result.
     if (this.#world.nowMs < this.#faultyUntilMs + 2_000) return
-    this.#count('flush', 2_000)
-    this.#cut(own, others, 2_000)
-    this.#cut(others, own, 2_000)
+    if (own[0]) this.#driver.faults.inject('isolated shard', { target: own[0], lastsMs: 2_000 })
+    this.#excuse(2_000)
+    this.#driver.faults.count('flush')
     this.#world.after(10, () => this.#keys.flush(others))
     this.#world.after(1_300, () => this.#keys.writeAll())
     this.#world.after(3_500, () => this.#keys.readAll())
-  }
-
-  #cut(senders: readonly ServerProcess[], others: readonly ServerProcess[], lastsMs: number): void {
-    for (const cut of senders.flatMap((from) =>
-      others.map((to) => `${from.host.name}>${to.host.name}`),
-    )) {
-      this.#network.cuts.add(cut)
-      this.#world.after(lastsMs, () => this.#network.cuts.delete(cut))
-    }
   }
 
   #keepDisk(origin: string): void {
@@ -444,7 +387,8 @@ export class MovingRun {
     const older = kept && own.includes(kept.server) && world.chance(0.8) ? kept : null
     const survivor = older?.server ?? leader
     const downMs = world.between(100, 2_000)
-    this.#count(older ? 'recovery' : 'lost shard', downMs + 2_000)
+    this.#driver.faults.count(older ? 'recovery' : 'lost shard')
+    this.#excuse(downMs + 2_000)
     this.#keys.lose(this.#ownership.lose(origin))
     for (const server of own) server.swapDisk(server === survivor ? HOUR_MS : downMs + 500)
     const { host } = survivor

@@ -28,11 +28,11 @@ import { SmallCluster } from '../clusters/small-cluster.ts'
 import { within } from '../clusters/with-library.ts'
 import type { OnTrace } from '../environment/world.ts'
 import { reshardRandomly } from '../faults/actions/migrations.ts'
-import * as faults from '../faults/basic-faults.ts'
+import type { FaultName } from '../faults/table.ts'
 import { aimedFaults } from '../plans/draw-faults.ts'
 import { balanced, chosen, type Drawn, type Plan } from '../plans/plan.ts'
 import { Driver, type SimulationResult, waitUntil } from './driver.ts'
-import { heal, ProgramIo } from './library-run.ts'
+import { ProgramIo } from './library-run.ts'
 
 const ROUNDS = 6
 const HEALTHY_MS = 8_000
@@ -44,19 +44,19 @@ const CLIENT_MEMORY_BYTES = 8 * 1024 * 1024
 const BALANCERS = ['lb', SECOND_BALANCER].map((host) => ({ host, port: BALANCER_CLIENT_PORT }))
 const KEYS = ['n1', 'k2', 'k3', 'k4', 'k5', 'k6']
 
-const HARSH_FAULTS = [
-  ['kill', faults.kill],
-  ['kill leader', faults.killLeader],
-  ['kill all', faults.killAll],
-  ['power loss', faults.losePower],
-  ['clean stop', faults.stopCleanly],
-  ['pause', faults.pause],
-  ['slow disk', faults.slowDisk],
-  ['loss', faults.badWeather],
-  ['one-way cut', faults.cutLink],
-  ['stream break', faults.breakClientStreams],
-  ['upgrade', faults.upgrade],
-] as const
+const CALM_FAULTS: readonly FaultName[] = ['kill', 'power loss', 'clean stop', 'pause']
+const HARSH_FAULTS: readonly FaultName[] = [
+  ...CALM_FAULTS,
+  'kill leader',
+  'kill all',
+  'pause leader',
+  'lost quorum',
+  'slow disk',
+  'loss',
+  'delay',
+  'cut link',
+  'client streams break',
+]
 
 interface ProxyPlan extends Plan {
   readonly isCalm: boolean
@@ -76,7 +76,7 @@ export function drawProxyPlan(dice: Dice): Drawn<ProxyPlan> {
     settings: { oldRatio: isOld ? 0.5 : 0, oldProtocol: dice.pick([6, 10]) },
     clients: ['memcached', 'streaming', 'polite', 'noisy neighbours'],
     actions: chosen({ 'second cluster': !isCalm && dice.chance(0.5) }),
-    faults: aimedFaults([]),
+    faults: aimedFaults(isCalm ? CALM_FAULTS : [...HARSH_FAULTS, ...chosen({ upgrade: isOld })]),
     isCalm,
     mix: dice.pick(['plain', 'all', 'all'] as const),
     proxyMemoryBytes: dice.chance(0.5) ? CLIENT_MEMORY_BYTES : undefined,
@@ -99,6 +99,7 @@ export class ProxyRun {
     this.#health = new ShardHealth(this.#cluster, POLITE_KEYS)
     this.#neighbours = new Neighbours(this.#cluster)
     this.#driver = new Driver(plan, this.#cluster)
+    this.#driver.faults.clientHosts.push('proxy', 'library')
   }
 
   run(): Promise<SimulationResult> {
@@ -153,7 +154,7 @@ export class ProxyRun {
       if (round === outageRound) await this.#outageWithSecondCluster()
       await (this.#plan.isCalm ? this.#calmRound(round) : this.#harshRound())
     }
-    heal(cluster)
+    this.#driver.faults.stop()
     await this.#healthyRound()
     for (const client of [...clients, ...streamers, ...polite]) client.isStopped = true
     const areIdle = () => [...streamers, ...polite].every(({ isIdle }) => isIdle)
@@ -233,41 +234,23 @@ export class ProxyRun {
     } else if (round < ROUNDS - 1) this.#reshard(2, 2)
     await cluster.pass(world.between(0, 1_000))
     const leaders = servers.filter(({ replica }) => replica?.raft.role === 'leader')
-    const server = world.pick(leaders.length > 0 && world.chance(0.8) ? leaders : servers)
-    const kind = world.pick(['kill', 'kill', 'power loss', 'clean stop', 'pause'] as const)
-    const downMs = world.between(500, 4_000)
-    this.#driver.faults.count(kind)
-    if (kind === 'kill') server.kill(downMs)
-    else if (kind === 'power loss') server.losePower({ contents: 'lose', names: 'lose' }, downMs)
-    else if (kind === 'clean stop') server.stopCleanly(downMs)
-    else {
-      server.host.pause()
-      world.after(downMs, () => server.host.resume())
-    }
-    await cluster.pass(downMs + 1_000)
+    const target = world.pick(leaders.length > 0 && world.chance(0.8) ? leaders : servers)
+    const lastsMs = world.between(500, 4_000)
+    this.#driver.faults.inject(world.pick(this.#plan.faults.names), { target, lastsMs })
+    await cluster.pass(lastsMs + 1_000)
     await this.#until('every server', () => servers.every(({ replica }) => replica?.raft.leaderId))
   }
 
   async #harshRound(): Promise<void> {
     const cluster = this.#cluster
-    const { world, servers } = cluster
+    const { world } = cluster
     for (let count = 0; count < 2; count++) {
       this.#reshard(1, 3)
       await cluster.pass(world.between(200, 3_500))
-      if (world.chance(0.25)) {
-        // The leader, if it survives, refuses writes for a while and then accepts later ones.
-        const { shard } = world.pick(servers)
-        const downMs = world.between(1_000, 3_500)
-        this.#driver.faults.count('partition')
-        for (const server of servers.filter((each) => each.shard === shard).slice(1)) {
-          server.kill(downMs)
-        }
-        continue
-      }
-      const [kind, inject] = world.pick(HARSH_FAULTS)
-      this.#driver.faults.count(kind)
-      inject(cluster, ['proxy', 'library'])
-      if (kind === 'stream break') this.#health.disturb()
+      const name = this.#driver.faults.injectAny(
+        world.chance(0.2) ? ['lost quorum'] : this.#plan.faults.names,
+      )
+      if (name === 'client streams break') this.#health.disturb()
     }
   }
 

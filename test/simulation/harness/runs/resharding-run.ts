@@ -7,6 +7,7 @@
  */
 
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
+import { whyNotMembers } from '../checks/convergence.ts'
 import { DataSet } from '../clients/data-set.ts'
 import { PrivateKeysClient } from '../clients/private-keys.ts'
 import { ReshardingState } from '../clients/resharding-state.ts'
@@ -14,29 +15,15 @@ import { REQUEST_TIMEOUT_MS, type ServerProcess, SLOWNESS } from '../clusters/pr
 import { SmallCluster } from '../clusters/small-cluster.ts'
 import { equip, GOOD_HARDWARE } from '../environment/hardware.ts'
 import { World } from '../environment/world.ts'
-import * as faults from '../faults/basic-faults.ts'
+import { USUAL_FAULTS } from '../faults/scenario-faults.ts'
+import type { FaultName } from '../faults/table.ts'
 import { aimedFaults } from '../plans/draw-faults.ts'
 import { balanced, chosen, type Plan } from '../plans/plan.ts'
 import { Driver, waitUntil } from './driver.ts'
-import { type Fault, heal, LibraryRun } from './library-run.ts'
+import { LibraryRun } from './library-run.ts'
 
 const SHARDS_MAX = 4
 const MIB = 1024 * 1024
-
-/** Kills one or all load balancers, sometimes erasing their disks. */
-const loseBalancers: Fault = ({ world, balancers }) => {
-  for (const balancer of world.chance(0.5) ? balancers : [world.pick(balancers)]) {
-    balancer.kill(world.between(100, 15_000))
-    if (world.chance(0.3)) balancer.forgetDisk()
-  }
-}
-
-const setClocks: Fault = ({ world, servers }) => {
-  const ms = world.pick([-1, 1]) * world.between(10_000, 8 * 3_600_000)
-  for (const { host } of servers) if (host.isUp && world.chance(0.5)) host.setWallClock(ms)
-}
-
-const { upgrade, pauseLong, setClock, ...USUAL } = faults
 
 function drawShape(seed: number) {
   const random = new World(seed ^ 0x5eed)
@@ -62,12 +49,12 @@ function drawShape(seed: number) {
   }
 }
 
-const FAULTS: Record<ReturnType<typeof drawShape>['trouble'], readonly Fault[]> = {
+const FAULTS: Record<ReturnType<typeof drawShape>['trouble'], readonly FaultName[]> = {
   none: [],
-  clocks: [setClocks],
-  balancers: [loseBalancers],
-  sleep: [faults.pause, faults.pause, faults.pause, pauseLong],
-  all: [...Object.values(USUAL), setClocks, loseBalancers],
+  clocks: ['set clocks'],
+  balancers: ['balancers lost'],
+  sleep: ['pause', 'pause', 'pause leader', 'long pause'],
+  all: [...USUAL_FAULTS, 'set clocks', 'balancers lost'],
 }
 
 function planFor(seed: number, shape: ReturnType<typeof drawShape>): Plan {
@@ -80,7 +67,7 @@ function planFor(seed: number, shape: ReturnType<typeof drawShape>): Plan {
     settings: {},
     clients: ['private keys', 'data set', 'library'],
     actions: chosen({ flush: shape.hasFlushes }),
-    faults: aimedFaults([]),
+    faults: aimedFaults(FAULTS[shape.trouble]),
   }
 }
 
@@ -112,6 +99,7 @@ export class ReshardingRun {
     const prepare = (cluster: SmallCluster) => this.#equip(cluster)
     this.cluster = new SmallCluster(prepare, settings, seed, shards, serverCount, shape)
     this.#driver = new Driver(planFor(seed, shape), this.cluster)
+    this.#driver.faults.clientHosts.push('o1', 'c0')
     const isPunctual = !isSlow && (trouble === 'none' || trouble === 'clocks')
     this.shared = new ReshardingState(this.cluster, isPunctual ? 3_000 : this.#timeoutMs)
     const programs = shape.hasFlushes ? 0 : 1 // their model does not support flush_all
@@ -155,7 +143,7 @@ export class ReshardingRun {
   async #run(ms: number): Promise<void> {
     const { cluster, shared, shape } = this
     const { world, servers } = cluster
-    await this.#until(() => this.#whyNotAllMembers)
+    await this.#until(() => whyNotMembers(servers))
     await cluster.pass(3_000)
     if (shape.hasLeases)
       for (const { replica } of servers) replica?.admin.changeSetting('reads', 'lease')
@@ -174,7 +162,7 @@ export class ReshardingRun {
     const whyNotAnswered = () => clients.find(({ waitsFor }) => waitsFor)?.waitsFor ?? null
     await this.#until(whyNotAnswered)
     await this.#until(() => (this.#libraryRun.running > 0 ? 'a program has not ended' : null))
-    await this.#until(() => this.#whyNotAllMembers)
+    await this.#until(() => whyNotMembers(servers))
     for (const owner of owners) owner.readAll()
     await this.#until(whyNotAnswered)
     for (const client of clients) client.close()
@@ -211,11 +199,7 @@ export class ReshardingRun {
     while (world.nowMs < endMs && shared.wrong.length === 0) {
       if (world.chance(this.#request ? requestChance : 0.1)) this.#request = this.#drawRequest()
       if (this.#request?.()) this.#request = null
-      if (drawn.length > 0 && world.chance(0.04)) {
-        const fault = world.pick(drawn)
-        world.trace('!', () => fault.name)
-        fault(cluster, ['o1', 'c0'])
-      }
+      if (drawn.length > 0 && world.chance(0.04)) this.#driver.faults.injectAny(drawn)
       await cluster.pass(100)
     }
   }
@@ -270,23 +254,12 @@ export class ReshardingRun {
   /** Ends the faults, except for slow disks and slow links. */
   #heal(): void {
     const { cluster } = this
-    const thinTo = this.shape.hardware === 'thin' ? [...cluster.network.thinTo] : []
-    heal(cluster)
-    for (const [name, rate] of thinTo) cluster.network.thinTo.set(name, Math.max(250, rate))
+    this.#driver.faults.stop()
     this.#limitMemory(Number.POSITIVE_INFINITY)
     for (const { disk } of cluster.hosts) disk.diskBytes *= 10
   }
 
   // ---------------------------------------------------------------- final checks
-
-  get #whyNotAllMembers(): string | null {
-    const outside = this.cluster.servers.find(({ replica, id }) => {
-      return (
-        !replica?.raft.leaderId || !replica.machine.config.members.some((each) => each.id === id)
-      )
-    })
-    return outside ? `${outside.host.name} is no member of a shard with a leader` : null
-  }
 
   #whyNotTidy(count: number): string | null {
     const { servers } = this.cluster

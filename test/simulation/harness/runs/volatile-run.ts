@@ -21,6 +21,7 @@ const SHORT_LIST = ['session:']
 const LONG_LIST = ['session:', 'either:']
 const KEEP_LISTS = [SHORT_LIST, LONG_LIST]
 const EXCEPT = ['session:except:']
+const UNTIL_STOP = { lastsMs: Number.POSITIVE_INFINITY }
 const WATCHED_KEY = 'page:watched'
 
 type Standalone = ReturnType<typeof prepareVolatile>
@@ -46,10 +47,11 @@ export function drawVolatilePlan(dice: Dice): Drawn<VolatilePlan> {
     // This concerns the grown cluster. A standalone server always has the shipped timing.
     timing: 'slowed',
     features: ['eviction', 'volatile cache'],
-    settings: { segmentBytes: 16_000 },
+    // With the longer timeout, a write outlasts the longest stall.
+    settings: { segmentBytes: 16_000, requestTimeoutMs: dice.pick([2_000, 5_000]) },
     clients: ['traffic', 'library', 'sole writer', 'watchers'],
     actions: ['change of the lists', 'growth'],
-    faults: aimedFaults(['power loss']),
+    faults: aimedFaults(['power loss', 'stalled disk', 'lost replies']),
     steps: Array.from({ length: STEP_COUNT }, () => dice.pick(STEPS)),
   }
 }
@@ -68,6 +70,7 @@ export class VolatileRun {
     const { cluster, server } = this.#standalone
     cluster.world.onTrace = onTrace
     this.#driver = new Driver(plan, cluster, [server])
+    this.#driver.faults.clientHosts.push('proxy', 'library')
   }
 
   run(): Promise<SimulationResult> {
@@ -152,17 +155,16 @@ export class VolatileRun {
 
   /** A page is deferred behind a session, and the disk stalls for longer than a read would wait. */
   async #stallBehindNoreply(writer: SoleWriter): Promise<void> {
-    const { cluster, server, stall } = this.#standalone
+    const { cluster, server } = this.#standalone
+    const { faults } = this.#driver
     const earlier = (key: string) =>
       [`session:${key}`, key].map((each) => `set ${each} 0 0 3 noreply\r\nold\r\n`).join('')
-    let resume = () => {}
-    await writer.checkOrder(server, 'page:', earlier, {
-      begin: () => {
-        this.#driver.faults.count('stalled disk')
-        resume = stall()
-      },
-      end: () => cluster.pass(cluster.world.pick([100, 2_200])).then(resume),
-    })
+    for (const stallMs of [100, 2_200]) {
+      await writer.checkOrder(server, 'page:', earlier, {
+        begin: () => faults.inject('stalled disk', UNTIL_STOP),
+        end: () => cluster.pass(stallMs).then(() => faults.stop()),
+      })
+    }
   }
 
   /** Items that a change of the lists has made kept survive a power loss right after its reply. */
@@ -191,18 +193,16 @@ export class VolatileRun {
 
   /** The proxy or the library then sends its writes again. */
   async #loseReplies(): Promise<void> {
-    const { world, network } = this.#standalone.cluster
-    this.#driver.faults.count('stream break')
-    network.cuts.add(`s1>${world.pick(['proxy', 'library'])}`)
+    const { world } = this.#standalone.cluster
+    this.#driver.faults.inject('lost replies', UNTIL_STOP)
     await world.runFor(world.between(0, 100))
     if (world.chance(0.5)) await this.#restart()
-    for (const stream of [...network.streams]) if (world.chance(0.5)) network.breakStream(stream)
-    network.cuts.clear()
+    this.#driver.faults.stop()
   }
 
   /** Sessions, evictable items and their expiry need no disk. */
   async #stall(): Promise<void> {
-    const { cluster, stall, ask } = this.#standalone
+    const { cluster, ask } = this.#standalone
     const key = `page:brief${this.#count++}`
     const check = async (request: string, expected: RegExp) => {
       if (!this.#isVolatile) return
@@ -210,13 +210,12 @@ export class VolatileRun {
       if (!expected.test(reply))
         fail('a volatile cache needs no disk', JSON.stringify({ request, reply }))
     }
-    this.#driver.faults.count('stalled disk')
-    const resume = stall()
+    this.#driver.faults.inject('stalled disk', UNTIL_STOP)
     const stallMs = cluster.world.pick([50, 300, 1_100])
     await check(`session\r\nset ${key} 0 1 1\r\nv\r\n`, /^SESSION .* STORED$/)
     await cluster.pass(stallMs)
     await check(`mg ${key}\r\n`, stallMs > 1_000 ? /^EN$/ : /^HD$/)
-    resume()
+    this.#driver.faults.stop()
   }
 
   async #checkWatch(): Promise<void> {

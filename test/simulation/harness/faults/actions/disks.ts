@@ -53,16 +53,20 @@ export const slowDown: Strike = (context, { host }) => {
   })
 }
 
+/** No write and no sync completes. */
+export const stall: Strike = (context, { host }) => {
+  context.endAfter(lastingMs(context), host.stallDisk())
+}
+
 export function slowAllDisks(
   { servers, endAfter }: FaultContext,
   syncMs: readonly [number, number],
   lastsMs: number,
 ): void {
   for (const { host } of servers) {
-    const before = host.syncDelayMs
     host.syncDelayMs = syncMs
     endAfter(lastsMs, () => {
-      if (host.syncDelayMs === syncMs) host.syncDelayMs = before
+      if (host.syncDelayMs === syncMs) host.syncDelayMs = host.usualSyncDelayMs
     })
   }
 }

@@ -57,18 +57,23 @@ function countWrites(commands: readonly Buffer[]): number {
 }
 
 /** Holds back the batches that are forwarded to a server. @returns a function that delivers them. */
-export function holdBatches(server: ServerProcess): () => void {
-  const { replica } = server
+export function holdBatches({ isStopped }: FaultContext, server: ServerProcess): () => void {
+  const { replica, host } = server
+  const { epoch } = host
   if (!replica) return () => {}
   const receive = replica.receive.bind(replica)
   const held: Forward[] = []
+  let isHolding = true
   replica.receive = (message) => {
-    if (message.type === 'forward' && message.session) held.push(withOwnBytes(message))
+    if (isHolding && !isStopped() && message.type === 'forward' && message.session)
+      held.push(withOwnBytes(message))
     else receive(message)
   }
   return () => {
-    replica.receive = receive
-    if (server.replica === replica) for (const message of held) receive(message)
+    isHolding = false
+    host.run(epoch, () => {
+      if (server.replica === replica) for (const message of held) receive(message)
+    })
   }
 }
 

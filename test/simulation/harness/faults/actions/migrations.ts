@@ -1,15 +1,22 @@
-/** Requests a resharding, with new hash ranges and sometimes a different number of shards. */
+/** Reshardings, and the faults that are aimed at their steps. */
+import { isNewer } from '../../../../../src/protocol/cluster/eviction-settings.ts'
 import { layoutOf } from '../../../../../src/protocol/cluster/layout.ts'
 import type { ServerProcess } from '../../clusters/processes.ts'
 import type { World } from '../../environment/world.ts'
-import type { FaultAction } from '../context.ts'
+import type { FaultAction, FaultContext } from '../context.ts'
+import { bothWays, cut, oneWay } from './network.ts'
+import { lastingMs, onEachReplica, peersOf, type Strike } from './targets.ts'
 
 const SHARDS_MAX = 4
 const BASE_MAX = 6
+const HIDDEN_MS = 4_000
 
 export const moveKeys: FaultAction = ({ world, servers }) => reshardRandomly(world, servers)
 
-/** @param least The minimum number of shards. */
+/**
+ * Requests new hash ranges, and sometimes a different number of shards.
+ * @param least The minimum number of shards.
+ */
 export function reshardRandomly(
   world: World,
   servers: readonly ServerProcess[],
@@ -36,4 +43,76 @@ export function reshardTo(servers: readonly ServerProcess[], count: number): boo
 
 function firstLeader(servers: readonly ServerProcess[]): ServerProcess | undefined {
   return servers.find(({ shard, replica }) => shard === 0 && replica?.raft.role === 'leader')
+}
+
+/** Makes a fault about as long as a migration, and tells the clients of it. */
+export function briefly(strike: Strike): Strike {
+  return (context, leader) => {
+    const { world, cues } = context
+    const lastsMs = world.between(50, world.pick([300, 3_000]))
+    strike({ ...context, lastsMs }, leader)
+    cues.onShardFault?.(lastsMs)
+  }
+}
+
+export const limitMemory: Strike = (context, leader) => {
+  const limit = (bytes: number) => leader.server?.admin.setMemoryLimit(bytes)
+  limit((leader.replica?.machine.items.bytes ?? 0) + context.world.pick([0, 20_000]))
+  context.endAfter(lastingMs(context), () => limit(Number.POSITIVE_INFINITY))
+}
+
+export const cutFromShard: Strike = (context, server) => {
+  const { own, others } = sidesOf(context, server)
+  const { shard } = context.world.pick(context.servers)
+  const unreachable = others.filter((other) => other.shard === shard)
+  cut(context, oneWay(own, unreachable))
+}
+
+export const isolateShard: Strike = (context, server) => {
+  const { own, others } = sidesOf(context, server)
+  cut(context, bothWays(own, others))
+}
+
+/** A shard elects a new leader, while the other shards can reach only the deposed leader. */
+export const hideSuccessor: Strike = (context, leader) => {
+  const peers = peersOf(context, leader)
+  const { others } = sidesOf(context, leader)
+  cut(context, [...bothWays([leader], peers), ...oneWay(peers, others)], HIDDEN_MS)
+  context.cues.onShardFault?.(HIDDEN_MS)
+  context.cues.onHiddenSuccessor?.(HIDDEN_MS)
+}
+
+/** Hides a batch's arrival from its source. */
+export const hideImport: Strike = (context, source) => {
+  const { own, others } = sidesOf(context, source)
+  const lastsMs = context.world.between(200, 1_000)
+  cut(context, oneWay(others, own), lastsMs)
+  context.cues.onShardFault?.(lastsMs)
+  context.cues.onUnheardImport?.()
+}
+
+/** For some seconds, the eviction settings do not spread from shard 0. */
+export const delaySettings: FaultAction = (context) => {
+  if (context.world.chance(0.5)) return false
+  let isLate = true
+  context.endAfter(context.world.between(4_000, 15_000), () => {
+    isLate = false
+  })
+  onEachReplica(context, (_, { admin, raft }) => {
+    const adopt = admin.adoptEviction.bind(admin)
+    admin.adoptEviction = (eviction) =>
+      isLate && isNewer(eviction, raft.config.eviction) ? false : adopt(eviction)
+  })
+  return true
+}
+
+/** Divides the servers into those of one server's group, and the others. */
+function sidesOf(
+  { servers }: FaultContext,
+  { group }: ServerProcess,
+): Record<'own' | 'others', ServerProcess[]> {
+  return {
+    own: servers.filter((server) => server.group === group),
+    others: servers.filter((server) => server.group !== group),
+  }
 }

@@ -63,6 +63,26 @@ export const cutOneWay: FaultAction = (context) => {
   return others.length > 0
 }
 
+export const deafen: Strike = (context, server) =>
+  cut(context, oneWay(othersThan(context, server), [server]))
+
+/** Cuts one direction between two servers, or between a server and a client. */
+export const cutLink: FaultAction = (context) => {
+  const { world, servers, clientHosts } = context
+  const server = world.pick(servers)
+  const links = bothWays([server], [...othersThan(context, server), ...clientHosts])
+  return strikeOne(context, links, (_, link) => cut(context, [link]))
+}
+
+export const thinLink: FaultAction = (context) => {
+  const { world, network, servers, clientHosts } = context
+  const name = world.pick([...servers.map(({ host }) => host.name), ...clientHosts])
+  if (network.thinTo.has(name)) return false
+  network.thinTo.set(name, world.between(10, 1_000))
+  context.endAfter(lastingMs(context), () => network.thinTo.delete(name))
+  return true
+}
+
 export const losePackets: FaultAction = (context) => worsen(context, 'lossRatio', 0.02, 0.4)
 
 export const doublePackets: FaultAction = (context) => worsen(context, 'doubleRatio', 0.05, 0.5)
@@ -87,6 +107,28 @@ export const breakStream: FaultAction = (context) =>
   strikeOne(context, [...context.network.streams], ({ network }, stream) =>
     network.breakStream(stream),
   )
+
+export const breakManyStreams: FaultAction = ({ world, network }) => {
+  const streams = [...network.streams].filter(() => world.chance(0.5))
+  for (const stream of streams) network.breakStream(stream)
+  return streams.length > 0
+}
+
+export const breakClientStreams: FaultAction = ({ world, network, clientHosts }) => {
+  const streams = [...network.streams].filter(
+    ({ host }) => clientHosts.includes(host.name) && world.chance(0.7),
+  )
+  for (const stream of streams) network.breakStream(stream)
+  return streams.length > 0
+}
+
+/** A client gets no replies and then loses its connections, so it may send its writes again. */
+export const loseReplies: FaultAction = (context) =>
+  strikeOne(context, context.clientHosts, (_, client) => {
+    const lastsMs = lastingMs(context)
+    cut(context, oneWay(context.servers, [client]), lastsMs)
+    context.endAfter(lastsMs, () => breakClientStreams(context))
+  })
 
 export const stallStream: FaultAction = (context) =>
   strikeOne(context, [...context.network.streams], (_, stream) => {

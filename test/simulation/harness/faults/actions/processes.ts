@@ -3,7 +3,15 @@ import { CRASH_POLICIES } from '../../../../support/io/memory-disk.ts'
 import { Load } from '../../clients/load.ts'
 import type { Process } from '../../clusters/processes.ts'
 import type { FaultAction } from '../context.ts'
-import { downMs, lastingMs, onBalancer, type Strike } from './targets.ts'
+import {
+  downMs,
+  lastingMs,
+  onBalancer,
+  onLeader,
+  onRunning,
+  peersOf,
+  type Strike,
+} from './targets.ts'
 
 /** Few keys, because each digest of a replica reads all of them. */
 const LOAD_KEYS = 10
@@ -38,6 +46,29 @@ export const pause: Strike<Process> = (context, { host }) => {
   context.endAfter(lastingMs(context), () => {
     if (host.epoch === epoch) host.resume()
   })
+}
+
+/** A pause that may outlast a session. */
+export const pauseForLong: FaultAction = (context) => {
+  const { world, servers } = context
+  if (servers.some(({ host }) => host.isPaused)) return false
+  const action = world.pick([onLeader(pause), onRunning(pause)])
+  return action({ ...context, lastsMs: world.between(10_000, 90_000) })
+}
+
+/** If the survivor leads, it refuses writes for a while and then accepts later writes. */
+export const killPeers: Strike = (context, survivor) => {
+  const lastsMs = context.world.between(1_000, 3_500)
+  for (const peer of peersOf(context, survivor)) if (peer.host.isUp) peer.kill(lastsMs)
+}
+
+/** Kills one or all load balancers, and sometimes erases their disks. */
+export const loseBalancers: FaultAction = ({ world, balancers }) => {
+  for (const balancer of world.chance(0.5) ? balancers : [world.pick(balancers)]) {
+    balancer.kill(world.between(100, 15_000))
+    if (world.chance(0.3)) balancer.forgetDisk()
+  }
+  return true
 }
 
 /** Replaces a load balancer and its disk. The servers register with the new load balancer. */

@@ -67,6 +67,11 @@ export function othersThan({ servers }: FaultContext, server: ServerProcess): Se
   return servers.filter((other) => other !== server)
 }
 
+/** The other servers of the same Raft group. */
+export function peersOf(context: FaultContext, server: ServerProcess): ServerProcess[] {
+  return othersThan(context, server).filter(({ group }) => group === server.group)
+}
+
 /** How long a process stays down. */
 export function downMs({ world, lastsMs }: FaultContext): number {
   return lastsMs ?? (world.chance(0.7) ? world.between(50, 1_500) : world.between(1_500, 8_000))

@@ -1,21 +1,13 @@
-/** The faults that endanger early fills: losing one, and a second copy of it that arrives late. */
+/** Holds back a numbered fill of the library, so that cache-clients.ts can deliver the copy late. */
 import { isOnceAt } from '../../../../src/protocol/commands/session-lines.ts'
 import type { ClientGateway } from '../../../../src/server/service/client-gateway.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
 import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
 
-const POWER_LOSS_RATIO = 0.01
-/** The same while a copy is delayed. */
-const POWER_LOSS_RATIO_WITH_COPY = 0.7
-const POWER_LOSSES_MAX = 6
 const DELAYED_RATIO = 0.15
-/** Slow syncs leave time to lose a fill after its reply has arrived. */
-const SLOW_SYNC_MS = [5, 40] as const
 
-export class FillFaults {
-  isStopped = false
-  powerLossCount = 0
+export class DelayedFills {
   /** A numbered write that the network is holding back; null if there is none. */
   delayed: Buffer | null = null
   /** The key whose numbered writes may be delayed now. */
@@ -29,30 +21,12 @@ export class FillFaults {
     this.#world = world
     this.#network = network
     this.#servers = servers
-    for (const { host } of servers) {
-      if (host.usualSyncDelayMs[1] < SLOW_SYNC_MS[1]) host.syncDelayMs = SLOW_SYNC_MS
-    }
   }
 
   /** Call after each event, to intercept the writes of restarted servers. */
   check(): void {
     for (const { server } of this.#servers) {
       if (server && !this.#known.has(server.gateway)) this.#intercept(server.gateway)
-    }
-  }
-
-  /** Call when a client has received the reply to a set. */
-  acknowledged(): void {
-    const world = this.#world
-    const ratio = this.delayed ? POWER_LOSS_RATIO_WITH_COPY : POWER_LOSS_RATIO
-    if (this.isStopped || this.powerLossCount === POWER_LOSSES_MAX) return
-    const leader = this.#servers.find(({ replica }) => replica?.fills.lastIndex)
-    if (!leader || !world.chance(ratio)) return
-    this.powerLossCount++
-    world.trace('!', () => 'power loss after a fill')
-    for (const server of this.#servers.filter(({ group }) => group === leader.group)) {
-      if (server.host.isUp)
-        server.losePower({ contents: 'lose', names: 'keep' }, world.between(10, 200))
     }
   }
 
