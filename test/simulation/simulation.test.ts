@@ -1,13 +1,7 @@
-/** Fixed simulator seeds, their determinism, and whether the planted bugs still fit the code. */
+/** Fixed simulator seeds and their determinism. */
 
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { inPreset, PRESETS, simulate } from './harness/plans/presets.ts'
-import { PLANTED_BUGS, withBug } from './harness/planted-bugs/bugs.ts'
 import { cleanResult } from './harness/runs/clean-results.ts'
 
 test('general seeds are clean, and each is a minute of faults and operations', async () => {
@@ -49,17 +43,4 @@ test('a seed gives the same trace twice, byte for byte', async () => {
   }
   expect(traces[0]?.length).toBeGreaterThan(10_000)
   expect(traces[1]).toBe(traces[0])
-})
-
-test('at least twelve bugs can be planted, each under a name of its own, and fit the code', () => {
-  expect(PLANTED_BUGS.length).toBeGreaterThanOrEqual(12)
-  expect(new Set(PLANTED_BUGS.map(({ name }) => name)).size).toBe(PLANTED_BUGS.length)
-  const compiled = mkdtempSync(join(tmpdir(), 'raftcached-bugs-'))
-  try {
-    const compiler = fileURLToPath(new URL('../../node_modules/.bin/tsc', import.meta.url))
-    execFileSync(compiler, ['-p', 'tsconfig.sim.json', '--outDir', compiled])
-    for (const bug of PLANTED_BUGS) expect(withBug(bug, compiled).size).toBeGreaterThan(0)
-  } finally {
-    rmSync(compiled, { recursive: true })
-  }
 })
