@@ -26,6 +26,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/rollback/rollback',
     'simulation/forming',
     'simulation/token/token',
+    'simulation/token/two-voters',
     'e2e/token-cluster',
     'simulation/half-open-network',
     'simulation/missing-servers',
@@ -85,7 +86,9 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'compat/release/d31fd55',
     'compat/release/5ed72ac',
     'compat/release/a38a0b3',
+    'compat/release/4312e6b',
   ],
+  simulator: ['simulation/planted-bugs'],
 }
 
 /**
@@ -102,6 +105,7 @@ export const ALONE: readonly string[] = [
   'test/e2e/token-cluster.test.ts',
   'test/compat/clients/maintenance.test.ts',
   'test/compat/memcached-suite/',
+  'test/compat/release/token-upgrade.test.ts',
   'test/compat/release/upgrade.test.ts',
   'test/integration/io/',
   'test/stress/',

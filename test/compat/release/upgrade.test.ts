@@ -86,6 +86,7 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['d31fd55', 2, 'without'],
   ['5ed72ac', 1, 'without'],
   ['a38a0b3', 1, 'without'],
+  ['4312e6b', 1, 'without'],
 ]
 if (HAS_LONG_TESTS) {
   UPGRADES.push(
@@ -94,6 +95,7 @@ if (HAS_LONG_TESTS) {
     ['d31fd55', 1, 'without'],
     ['5ed72ac', 2, 'without'],
     ['a38a0b3', 2, 'without'],
+    ['4312e6b', 2, 'without'],
   )
 }
 

@@ -28,7 +28,14 @@ export interface Step {
 }
 
 const PART = /^<!-- run: (.*) -->$|^```console( error)?\n([\s\S]*?)^```$/gm
-const NAMESPACES = ['--map-root-user', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
+export const NAMESPACES = [
+  '--map-root-user',
+  '--net',
+  '--pid',
+  '--fork',
+  '--kill-child',
+  '--mount-proc',
+]
 const TOOLS = ['ip', 'nc', 'curl', 'openssl', 'memcached']
 /** Stands for the temporary working directory in the output. */
 const SHOWN_DIRECTORY = '/home/user'
