@@ -37,7 +37,8 @@ class Site {
     first.kill(0)
     await this.cluster.pass(200)
     while (this.machines.length < count) this.join()
-    await this.cluster.pass(3_000)
+    await this.until(() => this.has([count % 2 === 1 ? count : count - 1, count]))
+    await this.cluster.pass(1_000)
   }
 
   join(): Machine {
