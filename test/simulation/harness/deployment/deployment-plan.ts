@@ -30,11 +30,12 @@ export function drawTokenPlan(dice: Dice): Drawn<DeploymentPlan> {
   const names = Object.keys(STEPS) as StepName[]
   const steps: StepName[] = []
   let count = servers
-  for (let left = dice.integer(2, 3); left > 0; left--) {
+  for (let left = dice.integer(1, 3); left > 0; left--) {
     const name = dice.weighted(names.map((each) => [STEPS[each].weightAt(count), each] as const))
     steps.push(name)
     count = STEPS[name].countAfter?.(count) ?? count
   }
+  steps.splice(dice.integer(0, steps.length), 0, 'nothing')
   const isBroken = count > 2 && dice.chance(0.4)
   const breakage = isBroken ? dice.pick(Object.keys(BREAKAGES) as Breakage[]) : null
   return drawPlan(dice, { kind: 'token', servers, shards: 1, balancers: 0 }, steps, breakage)
@@ -49,6 +50,7 @@ function drawPlan(
   const hasToken = topology.kind === 'token'
   const isFull = dice.chance(0.5)
   const isCacheMode = dice.chance(0.9)
+  const isLossless = !steps.some((name) => STEPS[name].isLossy)
   const setup: Setup = {
     topology,
     timing: hasToken && dice.chance(0.3) ? 'slowed' : 'shipped',
@@ -73,6 +75,9 @@ function drawPlan(
     clients: chosen({
       traffic: true,
       logins: true,
+      memcached: isLossless && dice.chance(0.5),
+      expiry: isLossless && !isFull,
+      'deep pipelines': isLossless && !isFull && dice.chance(0.4),
       crawler: isFull,
       'returning users': isFull && dice.chance(0.5),
     }),

@@ -6,6 +6,7 @@ import { totalOf } from '../../../../src/server/keystore/merged-items.ts'
 import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
 import { ask } from '../clients/ask.ts'
+import { TIMINGS } from '../clusters/processes.ts'
 import type { Machine } from '../clusters/token-machine.ts'
 import type { OnTrace } from '../environment/world.ts'
 import type { SimulationResult } from '../runs/driver.ts'
@@ -50,11 +51,13 @@ export class DeploymentRun {
     await site.checkHealthy()
     await this.#fill()
     if (topology.kind === 'token') await this.#grow(first)
+    visitors.startSteadyClients()
     for (const name of steps) {
       if (name !== 'nothing') driver.faults.count(name)
       await STEPS[name].take(site)
       await this.#settle()
     }
+    visitors.stopSteadyClients()
     if (machines.length === 2) await this.#checkWithoutLearner()
     await visitors.returning?.check()
     await site.until(() => whyDifferent(machines) ?? this.#whyTooLarge())
@@ -100,10 +103,13 @@ export class DeploymentRun {
     const site = this.#site
     const second = pickDispensable(site)
     const first = site.leader as Machine
-    site.reboot(second, 2 * RESTART_MS)
+    const { features, timing } = this.#plan
+    // With leases, even a single server waits out the promises from before its restart.
+    const promisedMs = features.includes('leases') ? TIMINGS[timing].electionTimeoutMs : 0
+    site.reboot(second, 2 * RESTART_MS + promisedMs)
     first.host.syncDelayMs = [0.2, 3]
     if (site.world.chance(0.5)) first.kill(0)
-    await site.world.runFor(RESTART_MS)
+    await site.world.runFor(RESTART_MS + promisedMs)
     const why = await site.visitors.whyNotServed([first])
     if (why !== null) fail('two machines are as available as one', why)
     await site.checkHealthy()

@@ -16,7 +16,7 @@ import { type OnTrace, World } from '../environment/world.ts'
 import { bothWays } from '../faults/actions/network.ts'
 import type { Plan } from '../plans/plan.ts'
 import { Driver, PROGRESS, waitUntil } from '../runs/driver.ts'
-import { type VisitorPlan, Visitors } from './visitors.ts'
+import { KEPT_PREFIXES, type VisitorPlan, Visitors } from './visitors.ts'
 
 const KEY = 'key 1'
 /** It includes the eviction of a dead member. */
@@ -79,7 +79,7 @@ export class Site {
     if (!token) {
       machine.startOptions = {
         evicts: true,
-        keep: ['session:'],
+        keep: KEPT_PREFIXES,
         whenFull: 'evict',
         isCacheMode: plan.features.includes('cache mode'),
         isVolatile: plan.features.includes('volatile cache'),

@@ -10,12 +10,14 @@ interface Step {
   readonly take: (site: Site) => Promise<void>
   /** How often the step is drawn at this number of machines. */
   readonly weightAt: (count: number) => number
+  /** Whether the step may lose acknowledged writes. The plan's faults then pause. */
+  readonly isLossy?: boolean
   /** By default, the number of machines stays the same. */
   readonly countAfter?: (count: number) => number
 }
 
 const ROWS = {
-  nothing: { take: (site) => site.amidFaults(), weightAt: from(1, 6) },
+  nothing: { take: (site) => site.amidFaults(), weightAt: from(1, 1) },
   join: {
     take: changes.join,
     weightAt: (count) => (count < 3 ? 15 : count < MACHINES_MAX ? 1 : 0),
@@ -26,12 +28,13 @@ const ROWS = {
   replacement: { take: changes.replace, weightAt: from(2, 2) },
   'lost disk': { take: changes.loseDisk, weightAt: from(2, 2) },
   'new address': { take: changes.move, weightAt: from(2, 1) },
-  recovery: { take: recoveries.recoverAfterLoss, weightAt: from(2, 2) },
-  'mistaken recovery': { take: recoveries.recoverByMistake, weightAt: from(3, 2) },
-  'image of one machine': { take: images.restoreOne, weightAt: from(3, 2) },
-  'restore from images': { take: images.restoreAny, weightAt: from(2, 1) },
+  recovery: { take: recoveries.recoverAfterLoss, isLossy: true, weightAt: from(2, 2) },
+  'mistaken recovery': { take: recoveries.recoverByMistake, isLossy: true, weightAt: from(3, 2) },
+  'image of one machine': { take: images.restoreOne, isLossy: true, weightAt: from(3, 2) },
+  'restore from images': { take: images.restoreAny, isLossy: true, weightAt: from(2, 1) },
   'images of former members': {
     take: images.restoreFormer,
+    isLossy: true,
     weightAt: (count) => (count === 3 ? 1 : 0),
     countAfter: () => 1,
   },

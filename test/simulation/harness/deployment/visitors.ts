@@ -6,20 +6,26 @@ import type { Io } from '../../../../src/io/io.ts'
 import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
 import { fail } from '../checks/invariants.ts'
 import { ask } from '../clients/ask.ts'
+import { DeepPipelines } from '../clients/deep-pipelines.ts'
+import { ExpiryClient } from '../clients/expiry-client.ts'
+import { SimClient } from '../clients/memcached-client.ts'
 import { ReturningUsers } from '../clients/returning-users.ts'
 import { Traffic } from '../clients/traffic.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
 import { Host } from '../environment/host.ts'
+import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
 import type { Cluster } from '../faults/context.ts'
 import { FLUSH, Recorder } from '../linearizability/recorder.ts'
 import type { Setup } from '../plans/plan.ts'
 import type { Driver } from '../runs/driver.ts'
 
+/** All but the first are those of the steady clients. */
+export const KEPT_PREFIXES = ['session:', 'k', 'mortal', 'deep']
 const REPLY_MS = 400
 /** This long after a pause, a healthy site has answered the last delayed request. */
 const DRAIN_MS = 3_000
-/** An eviction precedes the writes that it makes room for, and those may then be lost. */
+/** An eviction makes room for the writes in flight. This covers all but the crawler's, and one item. */
 export const SLACK_BYTES = 4_500
 /** A flush is recorded for the keys of this many recent operations. */
 const FLUSHED_COUNT = 60
@@ -35,6 +41,8 @@ export class Visitors {
   /** The keys of the kept items that were evicted. */
   readonly evicted = new Set<string>()
   readonly limitBytes: number
+  readonly #plan: VisitorPlan
+  readonly #network: SimNetwork
   readonly #world: World
   readonly #servers: readonly ServerProcess[]
   readonly #driver: Driver
@@ -42,11 +50,17 @@ export class Visitors {
   readonly #traffic: Traffic
   /** By key: whether the last acknowledged request was a login, or a logout. */
   readonly #sessions = new Map<string, boolean>()
+  readonly #steady: { isStopped: boolean }[] = []
+  #pipelines: DeepPipelines | null = null
+  /** The size of the crawler's writes that may still be in flight. */
+  #unconfirmedBytes = 0
   #isDrained = true
   #count = 0
 
   constructor(plan: VisitorPlan, cluster: Cluster, driver: Driver) {
     const { world, network, servers } = cluster
+    this.#plan = plan
+    this.#network = network
     this.#world = world
     this.#servers = servers
     this.#driver = driver
@@ -68,6 +82,43 @@ export class Visitors {
     this.#repeat(1_000, () => this.#logOut())
     if (plan.clients.includes('crawler')) this.#repeat(300, () => this.crawl(world.integer(1, 4)))
     if (plan.actions.includes('flush')) this.#repeat(2_000, () => this.#flush())
+  }
+
+  /** These clients neither pause nor change their keys, so only plans that lose no write have them. */
+  startSteadyClients(): void {
+    const [world, network, servers] = [this.#world, this.#network, this.#servers]
+    const { history, stats, faults } = this.#driver
+    const { clients } = this.#plan
+    const keys = ['k1', 'k2', 'k3', 'k4']
+    for (const name of clients.includes('memcached') ? ['reader', 'c1', 'c2'] : []) {
+      const isReader = name === 'reader'
+      this.#steady.push(
+        new SimClient(
+          world,
+          network,
+          name,
+          servers,
+          [],
+          keys,
+          history,
+          stats,
+          1_500,
+          'plain',
+          isReader,
+          () => faults.lastMs,
+        ),
+      )
+    }
+    if (clients.includes('expiry'))
+      this.#steady.push(new ExpiryClient(world, network, 'expiry', servers, stats.surprises, false))
+    if (!clients.includes('deep pipelines')) return
+    const options = { pauseMs: [500, 4_000], isSharded: false, mayVanish: false } as const
+    this.#pipelines = new DeepPipelines(world, network, servers, options)
+    this.#steady.push(this.#pipelines)
+  }
+
+  stopSteadyClients(): void {
+    for (const client of this.#steady) client.isStopped = true
   }
 
   resume(): void {
@@ -133,7 +184,11 @@ export class Visitors {
       const size = this.#world.integer(100, 700)
       return `set ${key} 0 0 ${size}\r\n${'.'.repeat(size)}\r\n`
     })
-    this.#ask(sets.join(''), () => {})
+    const requests = sets.join('')
+    this.#unconfirmedBytes += requests.length
+    this.#ask(requests, (reply) => {
+      if (reply === 'STORED\r\n'.repeat(count)) this.#unconfirmedBytes -= requests.length
+    })
   }
 
   #flush(): void {
@@ -164,6 +219,7 @@ export class Visitors {
 
   /** Call when the servers have just served, so that one of them has applied every acknowledged write. */
   checkSessions(): void {
+    this.#unconfirmedBytes = 0
     const appliedOf = ({ replica }: ServerProcess): number => replica?.machine.appliedIndex ?? 0
     const newest = this.#servers.reduce((a, b) => (appliedOf(a) >= appliedOf(b) ? a : b))
     for (const [key, isLoggedIn] of this.#sessions) {
@@ -175,6 +231,8 @@ export class Visitors {
   }
 
   checkHistory(): void {
+    const disorder = this.#pipelines?.violation()
+    if (disorder) fail('pipelined requests take effect in order', disorder)
     this.#traffic.checkHistory()
   }
 
@@ -190,7 +248,7 @@ export class Visitors {
       seen.add(version)
       this.evicted.add(key)
       new Recorder(this.#world, this.#driver.history, version).begin(key, { kind: 'delete' })
-      if (keptBytes >= (7 / 8) * this.limitBytes - SLACK_BYTES) return
+      if (keptBytes >= (7 / 8) * this.limitBytes - SLACK_BYTES - this.#unconfirmedBytes) return
       const what = `${key}, with ${keptBytes} bytes kept`
       this.#driver.failLater('no kept item is evicted while there is room', what)
     }
