@@ -69,7 +69,8 @@ async function interrupted(site: Site, change?: () => void): Promise<void> {
   const endMs = world.nowMs + plan.faultsMs
   // The change already uses up the machine that may be lost.
   for (const machine of site.machines) machine.leavesUntilMs = endMs + 1
-  const ratio = world.pick([0, 0.15, 0.4])
+  const isAimedAtLeader = world.chance(0.5)
+  const ratio = isAimedAtLeader ? 0.5 : world.pick([0, 0.15, 0.4])
   const positions = new Map(site.machines.map((machine) => [machine, positionOf(machine)]))
   let crashCount = 0
   const crash = (target: Machine): void => {
@@ -83,11 +84,18 @@ async function interrupted(site: Site, change?: () => void): Promise<void> {
       const position = positionOf(machine)
       if (position <= before) continue
       positions.set(machine, position)
-      if (world.chance(ratio)) world.after(world.between(0, plan.syncMsMax), () => crash(machine))
+      if (isAimedAtLeader && !isProposing(machine)) continue
+      if (world.chance(ratio))
+        world.after(world.between(0, plan.syncMsMax / 2), () => crash(machine))
     }
   }
   await site.amidFaults(change)
   site.onEvent = () => {}
+}
+
+function isProposing({ isLeader, replica }: Machine): boolean {
+  const log = replica?.raft.log
+  return isLeader && log !== undefined && (log.config?.index ?? 0) > log.commitIndex
 }
 
 /** Grows when a server gets an ID, a cluster or a log, appends or commits a configuration, or begins to stop. */

@@ -44,6 +44,10 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^keep-(write|flush)-/, inPreset('keep'), has('volatile cache')],
   [/^watch-/, CHEAP, has('watchers')],
   [/^(lease|promise)-/, CHEAP, has('leases')],
+  [/^token-(demoted-|removed-|two-voters)/, inPreset('token'), has('leave')],
+  [/^token-(mistake|majority)-/, has('mistaken recovery')],
+  [/^token-images-/, has('images of former members')],
+  [/^token-use-/, inPreset('token'), has('returning users')],
   ...PRESETS.map(({ name }) => [new RegExp(`^${name}-`), inPreset(name)] as const),
 ]
 
