@@ -31,7 +31,7 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [
     /^(move-(late|asks|taken)-|shard-unconfirmed)/,
     inPreset('moving'),
-    ({ faults }) => Boolean(faults.ratios.import),
+    ({ faults }) => (faults.ratios.import ?? 0) > 0.1,
   ],
   [/^(move|shard)-/, inPreset('moving')],
   [/^reads-/, CHEAP, has('readers'), lacks('leases')],
@@ -48,6 +48,9 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^token-(mistake|majority)-/, has('mistaken recovery')],
   [/^token-images-/, has('images of former members')],
   [/^token-use-/, inPreset('token'), has('returning users')],
+  [/^keep-/, inPreset('keep'), ({ topology }) => topology.kind === 'standalone'],
+  [/^proxy-(unchained|renumbered)/, inPreset('proxy'), has('lost quorum')],
+  [/^evicted-voter/, CHEAP, has('removal'), lacks('readers'), lacks('cache mode')],
   ...PRESETS.map(({ name }) => [new RegExp(`^${name}-`), inPreset(name)] as const),
 ]
 

@@ -318,10 +318,17 @@ export class KeepRun {
       for (const { key } of lines.flatMap((line) => victimsIn(Buffer.from(line))))
         this.#evictedMs.set(key, world.nowMs)
     }
-    this.#driver.faults.inject('power loss', { target: server, lastsMs: world.between(10, 200) })
+    const { faults } = this.#driver
+    const isKept = this.#either === 'kept'
+    const changeCount = faults.counts.get('change of the lists')
+    faults.inject('power loss', { target: server, lastsMs: world.between(10, 200) })
     do await this.#sleep(20, 10)
     while (!server.server?.replica?.raft.leaderId)
-    if (this.#cluster.servers.length > 1) await this.#sleep(1_000, 1_000)
+    if (this.#cluster.servers.length > 1) return this.#sleep(1_000, 1_000)
+    const isUnchanged = faults.counts.get('change of the lists') === changeCount
+    if (isKept && isUnchanged && server.replica?.machine.items.isEvictableKey('either:')) {
+      fail('a restart keeps the lists', 'either: has become evictable')
+    }
   }
 
   async #takeLock(): Promise<void> {

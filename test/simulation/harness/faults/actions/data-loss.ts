@@ -1,9 +1,11 @@
 /** Faults that take a server's data or vote away. They strike only while a quorum has the data. */
+
 import { EMPTY_CONFIG, voterIds } from '../../../../../src/server/raft/config.ts'
 import { fail } from '../../checks/invariants.ts'
 import { DATA, type ServerProcess } from '../../clusters/processes.ts'
 import type { FaultAction, FaultContext } from '../context.ts'
-import { downMs, onLeader } from './targets.ts'
+import { slowDown } from './disks.ts'
+import { downMs, onLeader, peersOf } from './targets.ts'
 
 /** How long a requested removal may take. */
 const REMOVAL_MS = 6_000
@@ -77,6 +79,10 @@ export const removeMember: FaultAction = (context) => {
   server.leavesUntilMs = world.nowMs + REMOVAL_MS
   const request = onLeader((_, { replica }) => replica?.admin.remove(id))
   if (!request(context)) return false
+  // The server that leaves is then the first to acknowledge each entry, which must not count.
+  if (world.chance(0.7)) {
+    for (const peer of peersOf(context, server)) if (!peer.isLeader) slowDown(context, peer)
+  }
   world.after(1_000, () => request(context))
   return true
 }
