@@ -23,8 +23,6 @@ export interface Cues {
   onShardFault?: (lastsMs: number) => void
   /** For that long, the other shards reach only a shard's deposed leader. */
   onHiddenSuccessor?: (lastsMs: number) => void
-  /** A shard does not learn that its batch has arrived. */
-  onUnheardImport?: () => void
 }
 
 /** A context is valid until the faults stop. Each further start has a new context. */

@@ -51,6 +51,7 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^keep-/, inPreset('keep'), ({ topology }) => topology.kind === 'standalone'],
   [/^proxy-(unchained|renumbered)/, inPreset('proxy'), has('lost quorum')],
   [/^evicted-voter/, CHEAP, has('removal'), lacks('readers'), lacks('cache mode')],
+  [/^(sets-miscounted|memory-too-soon|room-over-entries)/, CHEAP, has('bulk writer')],
   ...PRESETS.map(({ name }) => [new RegExp(`^${name}-`), inPreset(name)] as const),
 ]
 
@@ -59,6 +60,7 @@ export function plansToFind({ name }: PlantedBug): PlanFilter {
     null,
     CHEAP,
     lacks('cache mode'),
+    lacks('readers'),
   ]
   return (plan) => needs.every((isMet) => isMet(plan))
 }

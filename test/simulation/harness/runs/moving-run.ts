@@ -165,8 +165,6 @@ export class MovingRun {
       world.after(lastsMs - 1_000, () => keys.writeAll())
       world.after(lastsMs - 500, () => keys.readAll())
     }
-    // A new plan may migrate the range back.
-    cues.onUnheardImport = () => world.after(10, () => this.#reshard())
   }
 
   async run(): Promise<SimulationResult> {

@@ -1,5 +1,7 @@
 /** Reshardings, and the faults that are aimed at their steps. */
+
 import { isNewer } from '../../../../../src/protocol/cluster/eviction-settings.ts'
+import { HASHES } from '../../../../../src/protocol/cluster/hash-ranges.ts'
 import { layoutOf } from '../../../../../src/protocol/cluster/layout.ts'
 import type { ServerProcess } from '../../clusters/processes.ts'
 import type { World } from '../../environment/world.ts'
@@ -9,6 +11,7 @@ import { lastingMs, onEachReplica, peersOf, type Strike } from './targets.ts'
 
 const SHARDS_MAX = 4
 const BASE_MAX = 6
+const SLIVER = HASHES / 64
 const HIDDEN_MS = 4_000
 
 export const moveKeys: FaultAction = ({ world, servers }) => reshardRandomly(world, servers)
@@ -82,13 +85,26 @@ export const hideSuccessor: Strike = (context, leader) => {
   context.cues.onHiddenSuccessor?.(HIDDEN_MS)
 }
 
-/** Hides a batch's arrival from its source. */
+/** Hides a batch's arrival from its source, while a new plan may migrate the range back. */
 export const hideImport: Strike = (context, source) => {
   const { own, others } = sidesOf(context, source)
   const lastsMs = context.world.between(200, 1_000)
   cut(context, oneWay(others, own), lastsMs)
   context.cues.onShardFault?.(lastsMs)
-  context.cues.onUnheardImport?.()
+  context.after(10, () => {
+    if (context.world.chance(0.3)) reshardRandomly(context.world, context.servers, 2)
+    else reshardTowards(context.servers, source.shard)
+  })
+}
+
+/** Requests ranges that give one shard almost all hashes. */
+function reshardTowards(servers: readonly ServerProcess[], favoured: number): void {
+  const { admin, replica } = firstLeader(servers)?.server ?? {}
+  const length = replica?.machine.config.shard?.moves?.plan?.firsts.length ?? 0
+  const firsts = Array.from({ length }, (_, shard) =>
+    shard <= favoured ? shard * SLIVER : HASHES - (length - shard) * SLIVER,
+  )
+  if (favoured < length) admin?.reshard({ firsts })
 }
 
 /** For some seconds, the eviction settings do not spread from shard 0. */
