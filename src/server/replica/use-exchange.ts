@@ -19,8 +19,9 @@ type UsedParts = Pick<Parts, 'machine' | 'options' | 'raft' | 'snapshots'>
 
 /** A block takes about 12 kB, so it hardly delays the entries that share its stream. */
 const BLOCK_ITEMS = 1_024
-/** The slow cycles of all sources together ask for one block in this time. */
+/** The slow cycles of all sources together ask for at most one block in this time, and at this rate. */
 const INTERVAL_MS = 500
+const SLOW_BYTES_PER_MS = 2
 /** The wait for an answer doubles, so that blocks do not pile up on a slow link. */
 const RETRY_MS = { first: 250, most: 8_000 } as const
 
@@ -127,7 +128,8 @@ export class UseExchange {
     source.isAnswered = true
     source.nextHash = (last + 1) % HASHES
     source.urgentHashes = Math.max(0, source.urgentHashes - (last + 1 - first))
-    source.waitMs = source.urgentHashes > 0 ? 0 : INTERVAL_MS * this.#sources.length
+    const intervalMs = Math.max(INTERVAL_MS, block.length / SLOW_BYTES_PER_MS)
+    source.waitMs = source.urgentHashes > 0 ? 0 : intervalMs * this.#sources.length
     if (wasUrgent && source.urgentHashes === 0 && this.#hasLearned) {
       this.#hasLearned = false
       this.#onCaughtUp()
