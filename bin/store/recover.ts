@@ -62,6 +62,13 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   const upTo = `entry ${lastIndex} of term ${lastTerm}, written ${writtenAt}`
   const lines = [
     `server ${serverId} of ${shard ? `shard ${shard.index}, ` : ''}cluster ${clusterId}: its log ends at ${upTo}`,
+    ...(recovery.whySuperseded
+      ? [
+          printableMessage(
+            `WARNING: another machine probably has newer data: ${recovery.whySuperseded}.`,
+          ),
+        ]
+      : []),
     '',
     'Effects of recovery:',
     `  - Writes that other servers acknowledged after ${upTo} are lost.`,
@@ -73,7 +80,8 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
     `  - Entries after ${commitIndex} may never have been acknowledged; they become committed.`,
     `  - The ${shard ? 'shard' : 'cluster'} continues as ${newClusterId}, with only this server. Do not start other members of`,
     `    ${clusterId} until their data directories are moved away. A load balancer that knows of the`,
-    '    recovery stops them, and with a token this server does; otherwise a majority of them would keep running the old cluster.',
+    '    recovery stops them; otherwise a majority of them would keep running the old cluster.',
+    '    With a token, this server stops them, but stops itself instead if they have a majority now.',
     ...(shard
       ? [
           '  - Other shards keep their keys. This shard serves requests once all have reported their ranges.',

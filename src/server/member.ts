@@ -69,8 +69,9 @@ const DOUBT_MS = 1_000
 /** How long new requests are held while the server drains for a reassignment that may not come. */
 const HOLD_MS = 1_000
 const DRAIN_POLL_MS = 5
-/** The limit of `awaitLeader`. */
+/** The limits of `awaitLeader`: for a leader, and for the decision of a recovered server. */
 const LEADER_WAIT_MS = 5_000
+const DECISION_WAIT_MS = 30_000
 const LOADING = 'is starting: it is loading its data'
 
 /** The state read from the data directory. */
@@ -855,9 +856,10 @@ export class Member {
   async awaitLeader(): Promise<void> {
     const { io, admission } = this.#options
     const link = this.#tokenLink
-    const endMs = io.clock.monotonicMs() + LEADER_WAIT_MS
+    const startMs = io.clock.monotonicMs()
     while (link && !this.#isStopped) {
       const isReady = this.#replica?.raft.leaderId && admission.isServing && !this.#guard?.isWaiting
+      const endMs = startMs + (this.#guard?.isWaiting ? DECISION_WAIT_MS : LEADER_WAIT_MS)
       if (!this.#guard?.isHalted && (isReady || io.clock.monotonicMs() >= endMs)) break
       await sleep(io.timers, DRAIN_POLL_MS)
     }

@@ -39,13 +39,17 @@ export async function planDeparture(
   return planRemoval(server, { ...token, members })
 }
 
-/** The same for a server that need not run. */
-export async function planRemoval(id: string, token: Token): Promise<Departure> {
+/** The same for a server that need not run. @param survivor Where to recover if the majority is lost. */
+export async function planRemoval(
+  id: string,
+  token: Token,
+  survivor = 'this machine',
+): Promise<Departure> {
   const key = keyOf(token.key)
   const all = accessByKey(io, key, token.members)
   const status = await awaitLeader(all).catch(() => {
     throw new Error(
-      `this machine reaches no majority, so it cannot leave: start the other machines; if they seem lost, ${recoveryAdvice('this machine')}`,
+      `this machine reaches no majority, so it cannot leave: start the other machines; if they seem lost, ${recoveryAdvice(survivor)}`,
     )
   })
   const why = whyCannotLeave(status, id)

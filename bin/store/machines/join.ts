@@ -215,9 +215,11 @@ async function setDataAside(): Promise<void> {
   const marker = `${DATA_DIRECTORY}/${SET_ASIDE_MARKER}`
   const name =
     readText(marker) ?? `${SET_ASIDE_PREFIX}${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}`
+  const isSuperseded = (await whySuperseded(io.disk, DATA_DIRECTORY)) !== null
   await writeText(marker, name)
   chmodSync(marker, 0o644)
-  say(`The earlier data moves to ${DATA_DIRECTORY}/${name}, and can be deleted.`)
+  const worth = isSuperseded ? 'may have writes that the cluster lacks' : 'can be deleted'
+  say(`The earlier data moves to ${DATA_DIRECTORY}/${name}, and ${worth}.`)
 }
 
 async function awaitStart(takeover: Takeover): Promise<void> {

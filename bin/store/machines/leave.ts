@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { changeAllShards } from '../../../src/admin/ask-leader.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
-import { REMOVED_MARKER } from '../../../src/server/token/directory.ts'
+import { REMOVED_MARKER, whySuperseded } from '../../../src/server/token/directory.ts'
 import {
   addCredentialFlags,
   type ClusterFlags,
@@ -85,9 +85,15 @@ async function leaveService(flags: LeaveFlags): Promise<void> {
       'this machine is in no cluster, so there is nothing to leave; without the service, add --cluster FILE',
     )
   const local = localAccess(await serviceListener(), await readCredentials(io.disk, flags))
+  const isSuperseded = (await whySuperseded(io.disk, DATA_DIRECTORY)) !== null
+  const survivor = isSuperseded ? 'a machine whose server still runs' : 'this machine'
   const departure = (await isActive(SERVICE))
     ? await planDeparture(local, token)
-    : await planRemoval((await identityIn(io.disk, DATA_DIRECTORY))?.serverId ?? '-', token)
+    : await planRemoval(
+        (await identityIn(io.disk, DATA_DIRECTORY))?.serverId ?? '-',
+        token,
+        survivor,
+      )
   if (departure?.isLast) {
     await forgetCluster()
     await restartService()
@@ -105,5 +111,6 @@ async function leaveService(flags: LeaveFlags): Promise<void> {
   say(
     'This machine has left the cluster. Its server has stopped, so its application has no store until you run raftcached join or start memcached.',
   )
-  sayLines(`The data in ${DATA_DIRECTORY} is no longer used, and can be deleted.\n${tolerance}`)
+  const worth = isSuperseded ? 'but may have writes that the cluster lacks' : 'and can be deleted'
+  sayLines(`The data in ${DATA_DIRECTORY} is no longer used, ${worth}.\n${tolerance}`)
 }

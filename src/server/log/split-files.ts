@@ -23,18 +23,22 @@ export const PERIODS_MAX = 256
 
 /** A recovery that may still prove to be a mistake. The field names are disk and wire format. */
 export const LONE_RECOVERY = {
-  /** Log time of the recovery. */
+  /** Log time of the recovery; 0 if it is unknown. */
   timeMs: isCount,
+  /** The epoch that it was meant to replace. A later epoch belongs to a separate recovery. */
+  replacedEpoch: isCount,
   hasServed: isBoolean,
   /** The old members that the recovered server has told to stop. */
   dismissed: listOf(isName, MEMBERS_MAX),
 }
 export type LoneRecovery = Shaped<typeof LONE_RECOVERY>
 
+export const PEER_ADDRESS = { host: isName, port: isPort }
+
 const RECOVERY = {
-  /** The peer addresses of the members from before the recovery. */
-  former: listOf(shaped({ host: isName, port: isPort }), FORMER_MAX),
-  /** null once another server has joined. */
+  /** The members from before a recovery, and those of any other side that this server has met. */
+  former: listOf(shaped(PEER_ADDRESS), FORMER_MAX),
+  /** null unless this server was recovered, and no other has joined it. */
   lone: orNull(shaped(LONE_RECOVERY)),
 }
 export type RecoveryRecord = Shaped<typeof RECOVERY>
@@ -51,7 +55,6 @@ const SUPERSEDED = {
 }
 
 export interface SplitFiles {
-  /** Only on the server that was recovered. */
   readonly recovery: JsonFile<typeof RECOVERY>
   /** When the cluster had a leader and two or more voters. */
   readonly majority: JsonFile<typeof MAJORITY>

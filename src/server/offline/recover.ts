@@ -9,7 +9,7 @@
 import type { Address, Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { MIB } from '../../protocol/bytes.ts'
-import { isSuccessor, nextEpoch } from '../../protocol/cluster/cluster-id.ts'
+import { epochOf, isSuccessor, nextEpoch } from '../../protocol/cluster/cluster-id.ts'
 import { migrationStateOf } from '../../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { peerAddressOf } from '../../protocol/cluster/token.ts'
@@ -49,6 +49,8 @@ export interface Recovery {
   readonly lastTimeMs: number
   /** Whether the server was the only member. */
   readonly wasAlone: boolean
+  /** Why the server has stopped for another side of its token cluster; null if it has not. */
+  readonly whySuperseded: string | null
   /** What damage has cost such a server; null if there is none. */
   readonly losses: Losses | null
   /** For any other server: how many entries after `lastIndex` are lost to damage. */
@@ -95,8 +97,9 @@ export async function recover(
       throw new Error(`${directory}: no configuration in its log includes this server`)
     const files = splitFilesIn(disk, directory, clusterId)
     // The new epoch must also exceed that of a recovery which has superseded this server.
-    const { by = clusterId } = (await files.superseded.read()) ?? {}
-    const newClusterId = nextEpoch(isSuccessor(by, clusterId) ? by : clusterId, serverId)
+    const superseded = await files.superseded.read()
+    const replaced = superseded && isSuccessor(superseded.by, clusterId) ? superseded.by : clusterId
+    const newClusterId = nextEpoch(replaced, serverId)
     if (isForced) {
       const members = [{ ...member, voter: true }]
       const { shard } = config
@@ -120,10 +123,11 @@ export async function recover(
         cache: config.cacheMode || cache.flushAtMs ? { ...cache, skippedIndexes: 0 } : undefined,
       }
       const { term } = await beginGroup(io, beginning, machine.items)
-      const { former = [] } = (await files.recovery.read()) ?? {}
+      const { former = [], lone } = (await files.recovery.read()) ?? {}
+      const replacedEpoch = lone && !superseded ? lone.replacedEpoch : epochOf(replaced)
       await splitFilesIn(disk, directory, newClusterId).recovery.write({
         former: [...peersOf(config, serverId), ...former].slice(0, FORMER_MAX),
-        lone: { timeMs: beginning.nowMs, hasServed: false, dismissed: [] },
+        lone: { timeMs: beginning.nowMs, replacedEpoch, hasServed: false, dismissed: [] },
       })
       if (machine.evictsKept) await carryUses(options, newClusterId, machine.items)
       const shards = await readShardFile(io, directory, clusterId)
@@ -136,7 +140,15 @@ export async function recover(
       await deleteFingerprint(disk, directory)
     }
     const wasAlone = config.members.length === 1 && !config.shard
-    return { serverId, clusterId, newClusterId, shard: config.shard ?? null, wasAlone, ...survivor }
+    return {
+      serverId,
+      clusterId,
+      newClusterId,
+      shard: config.shard ?? null,
+      wasAlone,
+      whySuperseded: superseded?.why ?? null,
+      ...survivor,
+    }
   } finally {
     await lock.release()
   }

@@ -1,8 +1,12 @@
 /** Gathers this server's side for split-rules.ts, keeps it on disk, and carries out the verdicts. */
-import type { Address, Io } from '../../io/io.ts'
+
+import { type Address, addressText, type Io } from '../../io/io.ts'
+import { epochOf } from '../../protocol/cluster/cluster-id.ts'
 import { MEMBERS_MAX } from '../../protocol/cluster/status.ts'
+import { peerAddressOf } from '../../protocol/cluster/token.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
+  FORMER_MAX,
   type LoneRecovery,
   type RecoveryRecord,
   type SplitFiles,
@@ -14,12 +18,12 @@ import type { Replica } from '../replica/replica.ts'
 import { SupersededError } from '../setting-error.ts'
 import { adviceOnSuperseded, REJOIN_ADVICE } from './directory.ts'
 import { MajorityPeriods } from './majority-periods.ts'
-import { judgeSplit, type Side, type Standing, type StopReason } from './split-rules.ts'
+import { isRival, judgeSplit, type Side, type Standing, type StopReason } from './split-rules.ts'
 
 /** Before it dismisses an old member, a recovered server gives the others this long to object. */
 const OBJECTION_MS = 1_000
-/** A verdict of `wait` lasts this long unless it is repeated. */
-const WAIT_MS = 1_000
+/** A verdict of `wait` lasts this long unless it is repeated, which happens every second. */
+const WAIT_MS = 2_500
 /** Only a member that is missing can have been recovered, so otherwise the disk may stay idle. */
 const SAVE_MS = { incomplete: 500, complete: 600_000 } as const
 /** A leader counts as confirmed if a quorum has answered within this time. */
@@ -70,7 +74,7 @@ export class SplitGuard {
   static async open(options: SplitGuardOptions): Promise<SplitGuard> {
     const files = splitFilesIn(options.io.disk, options.directory, options.cluster)
     const periods = new MajorityPeriods((await files.majority.read())?.periods)
-    const recovery = (await files.recovery.read()) ?? { former: [], lone: null }
+    const recovery = (await files.recovery.read()) ?? { former: [], lone: unrecorded(options) }
     return new SplitGuard(options, files, periods, recovery)
   }
 
@@ -93,28 +97,37 @@ export class SplitGuard {
     const { id, config, log, role, isVoter, logTimeMs } = raft
     if (config.members.length === 0) return null
     const isSoleVoter = isVoter && voterCount(config) === 1 && !log.needsRepair
-    const recoveredMs = asker?.recovery?.timeMs
     return {
       id,
+      nowMs: Math.floor(logTimeMs),
+      members: config.members.map(peerAddressOf),
       voters: voterIds(machine.config),
       lineage: machine.config.lineage ?? [],
       appliedMs: Math.floor(machine.timeMs),
       soleLineage: isSoleVoter ? (config.lineage ?? []) : null,
       leads: role === 'leader' && this.#nowMs - this.#confirmedAtMs < CONFIRMED_MS,
       recovery: this.#reported,
-      hadMajority:
-        recoveredMs === undefined ? null : this.#periods.includes(recoveredMs, logTimeMs),
+      hadMajority: asker ? this.#hadMajority(asker) : null,
     }
+  }
+
+  #hadMajority({ recovery, nowMs: reportedMs }: Standing): boolean | null {
+    if (!recovery) return null
+    const { io, replica } = this.#options
+    const own = { nowMs: replica.raft.logTimeMs, uptimeMs: io.clock.passedMs() }
+    return this.#periods.includesRecovery({ recoveredMs: recovery.timeMs, reportedMs, ...own })
   }
 
   /** @param where The other server's address. */
   meet(other: Side, where: string, isStarting: boolean): void {
     const { cluster, replica } = this.#options
-    const reported = this.standing()
+    const reported = this.standing(other.standing)
     if (!reported || this.isHalted) return
     const standing = { ...reported, recovery: this.#recovery.lone }
     const hasLeader = replica.raft.leaderId !== null
-    const verdict = judgeSplit({ cluster, isStarting, hasLeader, standing }, other)
+    const own = { cluster, isStarting, hasLeader, standing }
+    if (isRival(own, other)) this.#addFormer(other.standing?.members ?? [])
+    const verdict = judgeSplit(own, other)
     switch (verdict) {
       case 'continue':
         return
@@ -161,6 +174,16 @@ export class SplitGuard {
     if (lone && !lone.hasServed) await this.#saveRecovery({ ...lone, hasServed: true })
   }
 
+  /** The other side may have gained members. Those would go on, once the known members have stopped. */
+  #addFormer(members: readonly Address[]): void {
+    const { former, lone } = this.#recovery
+    const known = former.map(addressText)
+    const added = members.filter((address) => !known.includes(addressText(address)))
+    if (added.length === 0) return
+    this.#recovery = { former: [...added, ...former].slice(0, FORMER_MAX), lone }
+    void this.#saveRecovery(lone)
+  }
+
   #maybeDismiss(id: ServerId): void {
     const nowMs = this.#nowMs
     const isNew = nowMs - this.#dismissible.lastMs > 3 * OBJECTION_MS
@@ -186,7 +209,9 @@ export class SplitGuard {
   /** Call it at least once a second, after each change of the leader, and before `meet`. */
   observe(): void {
     if (this.isHalted) return
-    const { config, leaderId } = this.#options.replica.raft
+    const { io, replica } = this.#options
+    replica.raft.accountForPause(io.clock.passedMs())
+    const { config, leaderId } = replica.raft
     const { lone } = this.#recovery
     if (lone && config.members.length > 1) void this.#saveRecovery(null)
     else if (this.#isRecoveryUnsaved) void this.#saveRecovery(lone)
@@ -231,12 +256,18 @@ export class SplitGuard {
   }
 }
 
+/** A version before protocol 15 records no recovery, so its server may have been refused and never served. */
+function unrecorded({ cluster, replica: { raft } }: SplitGuardOptions): LoneRecovery | null {
+  if (!cluster.endsWith(`-${raft.id}`) || raft.config.members.length > 1) return null
+  return { timeMs: 0, replacedEpoch: epochOf(cluster) - 1, hasServed: false, dismissed: [] }
+}
+
 function describeStop(reason: StopReason, where: string): string {
   switch (reason) {
     case 'needless':
       return `this server was recovered, but ${where} is serving the cluster, or was at that time: to keep the cluster's data, ${REJOIN_ADVICE}; to replace it with this server's, stop the other machines, repeat the recovery, and start this server again`
     case 'mistaken':
-      return `this server was recovered while the cluster at ${where} still had its majority, which goes on without this server's writes`
+      return `this server was recovered while the cluster at ${where} still had its majority, so that cluster's data prevails`
     case 'outdated':
       return `the cluster has been recovered at ${where} without this server, whose data is outdated`
     case 'restored':

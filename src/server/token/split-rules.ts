@@ -16,13 +16,16 @@ import {
   shaped,
 } from '../../protocol/cluster/shape.ts'
 import { MEMBERS_MAX } from '../../protocol/cluster/status.ts'
-import { LONE_RECOVERY, type LoneRecovery } from '../log/split-files.ts'
+import { LONE_RECOVERY, type LoneRecovery, PEER_ADDRESS } from '../log/split-files.ts'
 import { LINEAGE_MAX, missedChangeMs } from '../members/lineage.ts'
 import { quorumSize } from '../raft/config.ts'
 
 /** What a server reports about its data. The field names are wire format. */
 export const STANDING = {
   id: isName,
+  /** The server's estimate of the present log time. */
+  nowMs: isCount,
+  members: listOf(shaped(PEER_ADDRESS), MEMBERS_MAX),
   /** These three describe the applied state, which is committed. */
   voters: listOf(isName, MEMBERS_MAX),
   lineage: listOf(isCount, LINEAGE_MAX),
@@ -96,7 +99,8 @@ function judgeOldMember(own: OwnSide, { cluster, isStarting, standing }: Side): 
   if (!standing && isSameEpoch(own.cluster, cluster)) return 'continue'
   if (!standing) return isStarting ? 'wait' : 'outdated'
   const { recovery } = standing
-  return !recovery || recovery.dismissed.includes(own.standing.id) ? 'outdated' : 'wait'
+  if (!recovery || recovery.dismissed.includes(own.standing.id)) return 'outdated'
+  return own.standing.hadMajority ? 'continue' : 'wait'
 }
 
 function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): Verdict {
@@ -109,7 +113,7 @@ function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): Ver
   )
   if (remaining.length >= quorumSize(standing.voters.length)) {
     if (standing.hadMajority) return hasServed ? 'mistaken' : 'needless'
-    if (isSameEpoch(own.cluster, other.cluster) && isPreferred(standing.recovery, recovery))
+    if (epochOf(other.cluster) > recovery.replacedEpoch && isPreferred(standing.recovery, recovery))
       return 'outdated'
   }
   return hasServed ? 'dismiss' : 'continue'
@@ -120,6 +124,12 @@ function isPreferred(other: LoneRecovery | null, own: LoneRecovery): boolean {
   return other === null || (other.hasServed && other.timeMs > own.timeMs)
 }
 
+/** Whether the other server, and so all members of its side, may have to stop for this server. */
+export function isRival(own: OwnSide, { cluster, standing }: Side): boolean {
+  if (own.cluster !== cluster) return outranks(own.cluster, cluster)
+  return standing !== undefined && isRestored(standing, own.standing)
+}
+
 function isRestored(own: Standing, other: Standing): boolean {
   const missedMs = missedChangeMs(own.soleLineage ?? own.lineage, other.lineage)
   if (missedMs === null) return false
@@ -127,7 +137,9 @@ function isRestored(own: Standing, other: Standing): boolean {
   if (own.soleLineage) return true
   // Nor can a server that has applied an entry from after the change.
   if (own.appliedMs <= missedMs) return false
-  // Images of the present majority prevail, because the rest could elect no leader (history-checks.ts).
-  const hasLeft = own.voters.includes(own.id) && !other.voters.includes(own.id)
+  // Otherwise images of the present majority prevail, and so do images that have grown since, because
+  // the rest can elect no leader (history-checks.ts).
+  const isUnchanged = own.lineage.every((ms) => ms < missedMs)
+  const hasLeft = isUnchanged && own.voters.includes(own.id) && !other.voters.includes(own.id)
   return other.leads || hasLeft
 }

@@ -214,10 +214,17 @@ export class TokenLink {
     const where = addressText(from)
     if (type === 'seekResp') this.#unanswered.delete(where)
     // Only an answer says whether the other side had a majority.
-    else if (cluster !== this.#options.clusterId() && this.#unanswered.size < HEARD_MAX)
-      this.#unanswered.set(where, from)
+    else if (cluster !== this.#options.clusterId()) this.#askUntilAnswered(from)
+    // Of two leaders, each must hear from the other.
+    const own = this.#options.replica()?.raft
+    if (own?.role === 'leader' && leader && leader.id !== own.id && leader.id !== standing?.id)
+      this.#askUntilAnswered(peerAddressOf(leader))
     const other = { cluster, isStarting, hasLeader: leader !== null, standing }
     this.#options.guard()?.meet(other, where, this.isStarting)
+  }
+
+  #askUntilAnswered(address: Address): void {
+    if (this.#unanswered.size < HEARD_MAX) this.#unanswered.set(addressText(address), address)
   }
 
   stop(): void {

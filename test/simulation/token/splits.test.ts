@@ -1,0 +1,192 @@
+/** Splits of a token cluster that few seeds reach. */
+import { expect, test } from 'vitest'
+import { recover as recoverDirectory } from '../../../src/server/offline/recover.ts'
+import { DATA } from '../harness/clusters/processes.ts'
+import { SETTINGS, SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { type Image, Machine } from '../harness/clusters/token-machine.ts'
+import { bothWays } from '../harness/faults/actions/network.ts'
+
+const HOUR_MS = 3_600_000
+
+/** The first machine takes an image before each join. */
+async function grown(count: number) {
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
+  const { world, network } = cluster
+  const all: Machine[] = []
+  const pass = (ms: number) => cluster.pass(ms)
+  const add = async () => {
+    const settings = { ...SETTINGS, timing: 'shipped', evictAfterMs: 8_000 } as const
+    const machine = new Machine(world, network, `m${all.length + 1}`, [], settings, () => {})
+    all[0]?.takeImage()
+    machine.token = all[0]?.token ?? null
+    all.push(machine)
+    machine.startAfter(0)
+    await pass(3_000)
+    return machine
+  }
+  const first = await add()
+  await cluster.ask('growth on\r\n', first)
+  await pass(100)
+  first.token = { cluster: first.group ?? '', key: 'key 1', members: [first.address] }
+  first.kill(0)
+  await pass(1_000)
+  while (all.length < count) await add()
+  return {
+    machines: all as [Machine, Machine, Machine],
+    add,
+    pass,
+    isolate: (machine: Machine) => {
+      for (const link of bothWays([machine], all)) network.cuts.add(link)
+    },
+    reconnect: () => network.cuts.clear(),
+    recover: (machine: Machine) => {
+      machine.needsRecovery = true
+      machine.kill(100)
+      return pass(4_000)
+    },
+    /** The names of the machines that have recorded their stop. */
+    superseded: () => all.filter((each) => fileOf(each, 'superseded')).map(({ host }) => host.name),
+  }
+}
+
+function fileOf({ host }: Machine, name: string) {
+  return host.disk.files().find((path) => path.endsWith(`/${name}`))
+}
+
+function turnOff(...machines: Machine[]) {
+  for (const machine of machines) machine.losePower({ contents: 'lose', names: 'lose' }, 1e9)
+}
+
+test('a mistaken recovery stops although its machine has booted with a clock that is ahead', async () => {
+  const { machines, isolate, reconnect, pass, recover, superseded } = await grown(3)
+  isolate(machines[2])
+  turnOff(machines[2])
+  machines[2].host.setWallClock(HOUR_MS)
+  await pass(5_000)
+  await recover(machines[2])
+  reconnect()
+  await pass(5_000)
+  expect(superseded()).toEqual(['m3'])
+})
+
+test('a recovery prevails although its machine has booted with a clock that is behind', async () => {
+  const { machines, pass, recover, superseded } = await grown(3)
+  const [first, second, third] = machines
+  turnOff(third)
+  await pass(4_000)
+  turnOff(first, second)
+  third.host.setWallClock(-HOUR_MS)
+  await pass(20_000)
+  await recover(third)
+  first.startAfter(0)
+  await pass(5_000)
+  expect(superseded()).toEqual(['m1'])
+})
+
+test('a recovery prevails over a majority that was paused', async () => {
+  const { machines, pass, recover, superseded } = await grown(3)
+  const [first, second, third] = machines
+  for (const { host } of [first, second]) host.pause()
+  await pass(8_000)
+  await recover(third)
+  for (const { host } of [first, second]) host.resume()
+  await pass(5_000)
+  expect(superseded()).toEqual(['m1', 'm2'])
+})
+
+test('a refused recovery stays refused without its record, as an earlier version leaves it', async () => {
+  const { machines, pass, recover, superseded } = await grown(3)
+  const third = machines[2]
+  await recover(third)
+  third.kill(500)
+  third.host.disk.flipBit(fileOf(third, 'recovery') ?? '', 3)
+  await pass(5_000)
+  expect([superseded(), third.server]).toEqual([[], null])
+})
+
+test('a refused recovery prevails if it is repeated once the others are stopped', async () => {
+  const { machines, pass, recover, superseded } = await grown(3)
+  const [first, second, third] = machines
+  await recover(third)
+  expect(third.lastFailure).toContain('stop the other machines, repeat the recovery')
+  for (const machine of [first, second]) machine.stopCleanly(10_000)
+  await pass(3_000)
+  await recover(third)
+  await pass(10_000)
+  expect(superseded()).toEqual(['m1', 'm2'])
+})
+
+test.each([0, 1])(
+  'a cluster that was rebuilt from image %d outlasts one old member',
+  async (at) => {
+    const { machines, add, pass, superseded } = await grown(3)
+    const [first, second] = machines
+    turnOff(...machines)
+    first.restore(first.images[at] as Image)
+    await pass(10_000)
+    await add()
+    await add()
+    second.startAfter(0)
+    await pass(10_000)
+    expect(superseded()).toEqual(['m2'])
+  },
+)
+
+test('a survivor that was recovered twice yields to a recovered cluster that has grown', async () => {
+  const { machines, add, pass, recover, superseded } = await grown(3)
+  const [first, , third] = machines
+  turnOff(...machines)
+  await recover(third)
+  await recover(third)
+  turnOff(third)
+  await recover(first)
+  await add()
+  third.startAfter(0)
+  await pass(5_000)
+  expect(superseded()).toEqual(['m3'])
+})
+
+test('an old sole voter serves nothing while the recovered server has a slow disk', async () => {
+  const { machines, pass, recover, superseded } = await grown(2)
+  const [first, second] = machines
+  turnOff(first)
+  await recover(second)
+  second.host.syncDelayMs = [4_000, 4_000]
+  first.startAfter(0)
+  await first.world.runFor(25_000, () => first.server !== null)
+  expect(first.server).toBeNull()
+  await pass(1_000)
+  expect(superseded()).toEqual(['m1'])
+})
+
+test('the old side stops as a whole, although it has gained members', async () => {
+  const { machines, add, pass, isolate, reconnect, recover, superseded } = await grown(2)
+  isolate(machines[1])
+  await recover(machines[1])
+  turnOff(machines[1])
+  await pass(10_000)
+  await add()
+  await add()
+  reconnect()
+  machines[1].startAfter(0)
+  await pass(10_000)
+  expect(superseded()).toEqual(['m1', 'm3', 'm4'])
+})
+
+test('another recovery warns of the record, clears it, and prevails', async () => {
+  const { machines, pass, recover } = await grown(2)
+  const [first, second] = machines
+  turnOff(first)
+  await recover(second)
+  first.startAfter(0)
+  await pass(5_000)
+  turnOff(first, second)
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const preview = recoverDirectory(first.host.boot(), logger, DATA, false)
+  await pass(500)
+  expect((await preview).whySuperseded).toContain('has been recovered at m2')
+  await recover(first)
+  second.startAfter(0)
+  await pass(5_000)
+  expect([first.isLeader, second.lastFailure]).toEqual([true, expect.stringContaining('at m1')])
+})
