@@ -55,7 +55,13 @@ export class Machine extends ServerProcess {
   /** The machine keeps its address. */
   restore({ disk, token }: Image): void {
     this.token = token
-    this.restoreCopy(disk.image(this.host.diskOptions), 0)
+    super.restoreCopy(disk.image(this.host.diskOptions), 0)
+  }
+
+  /** Once the copy is confirmed, the peers refuse the earlier images as duplicates. */
+  override restoreCopy(copied: MemoryDisk, downMs: number): void {
+    this.images.length = 0
+    super.restoreCopy(copied, downMs)
   }
 
   override startAfter(delayMs: number): void {

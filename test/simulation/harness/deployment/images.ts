@@ -84,6 +84,9 @@ export async function restoreAny(site: Site): Promise<void> {
   for (const other of others) site.destroy(other)
   for (const survivor of hasLeader ? [] : site.machines) await recover(site, survivor)
   await site.checkServing()
+  // An image may list machines that have left since.
+  for (const address of site.leader?.replica?.raft.config.members ?? [])
+    if (!all.some(({ host }) => host.name === address.sip)) await site.remove({ address })()
   site.rejoin(others)
   // The later images are of a history that was given up.
   for (const { images } of all) images.length = 0

@@ -125,7 +125,7 @@ export class Site {
   }
 
   /** Repeats `raftcached remove` in the background. @returns a function that awaits its success. */
-  remove({ address }: Machine): () => Promise<void> {
+  remove({ address }: Pick<Machine, 'address'>): () => Promise<void> {
     const cluster = accessByKey(this.operator, keyOf(KEY), this.token.members)
     let why: string | null = `${address.sip} is not removed`
     const run = async (): Promise<void> => {
