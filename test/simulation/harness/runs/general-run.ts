@@ -172,7 +172,7 @@ export class GeneralRun {
       stats,
       thinkMs,
       mix,
-      world.chance(0.25),
+      world.chance(this.#plan.binaryRatio),
       () => faults.lastMs,
     )
   }
