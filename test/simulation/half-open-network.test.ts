@@ -141,6 +141,17 @@ test.each(['to the leader', 'from the leader', 'entirely', 'between followers'])
   },
 )
 
+test('a busy leader that receives no datagrams gives way', async () => {
+  const { cluster, leader, followers } = await started()
+  cluster.network.datagramsLostTo.add(leader.host.name)
+  const talk = cluster.connect(followers[0])
+  for (let count = 0; count < 100; count++) {
+    talk.send(SET)
+    await cluster.pass(100)
+  }
+  expect(followers).toContain(cluster.leader)
+})
+
 test('status names a server that datagrams do not reach', async () => {
   const { cluster, leader, followers } = await started()
   cluster.network.datagramsLostTo.add(followers[0].host.name)

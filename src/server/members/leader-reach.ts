@@ -10,7 +10,7 @@
  */
 import type { Logger } from '../../io/logger.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { Reach } from '../peers/link-checks.ts'
+import { LINK_CHECK_MS, type Reach } from '../peers/link-checks.ts'
 import { isQuorum, voterIds } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
@@ -19,6 +19,8 @@ import type { Config, ServerId } from '../raft/types.ts'
 const DEFER_MS = 2_500
 /** The pause after a transfer to a voter that merely reaches more members. */
 const TRANSFER_PAUSE_MS = 10_000
+/** How long acknowledgements alone keep a leader whose links have failed. It can confirm no read. */
+const DEAF_MS = 2_500
 
 type Reports = ReadonlyMap<ServerId, Reach>
 
@@ -34,6 +36,8 @@ export class LeaderReach {
   #transferAgainAtMs = Number.NEGATIVE_INFINITY
   /** When this server last reached no quorum, while another voter did. */
   #cutOffMs = Number.NEGATIVE_INFINITY
+  /** Since when no quorum's datagrams have arrived, as of the last judgement. */
+  #deaf = { sinceMs: 0, lastMs: Number.NEGATIVE_INFINITY }
 
   constructor(options: LeaderReachOptions) {
     this.#options = options
@@ -48,7 +52,12 @@ export class LeaderReach {
     const reachOfRival = (rival: ServerId): number =>
       reachOf(config, rival, (id) => isReliable(rival, id) === true && !hasFailed(id, rival))
     const rivals = voterIds(config).filter((id) => id !== self && reachOfRival(id) > own)
-    if (rivals.length === 0) return
+    // The reports are datagrams too, so a server that receives none knows of no rival.
+    const isDeaf = own === 0 && !isQuorum(config, (id) => reports.has(id))
+    const isStillDeaf = isDeaf && nowMs - this.#deaf.lastMs <= 2 * LINK_CHECK_MS
+    this.#deaf = { sinceMs: isStillDeaf ? this.#deaf.sinceMs : nowMs, lastMs: nowMs }
+    const mustYield = raft.role === 'leader' && nowMs - this.#deaf.sinceMs >= DEAF_MS
+    if (rivals.length === 0 && !mustYield) return
     if (own === 0) this.#standAside(rivals, nowMs)
     else this.#transferToOneOf(rivals.filter(this.#options.isFit), nowMs)
   }
