@@ -2,11 +2,15 @@
 
 import { expect, test } from 'vitest'
 import { voterCount } from '../../../src/server/raft/config.ts'
+import { whyIncomplete } from '../harness/checks/convergence.ts'
 import { DATA } from '../harness/clusters/processes.ts'
 import { SETTINGS, SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
-import { simulate } from '../harness/plans/presets.ts'
+import type { DeploymentPlan } from '../harness/deployment/deployment-plan.ts'
+import { STEPS, type StepName } from '../harness/deployment/steps.ts'
+import { nthSeed, simulate } from '../harness/plans/presets.ts'
+import { waitUntil } from '../harness/runs/driver.ts'
 
 /** All machines have the first token, which names only the first of them. */
 async function grown(count: number) {
@@ -27,6 +31,8 @@ async function grown(count: number) {
     machine.kill(machine === first ? 0 : 200)
   }
   await cluster.pass(3_000)
+  if (count > 2) await waitUntil(world, () => whyIncomplete(machines), { timeoutMs: 3_000 })
+  await cluster.pass(100)
   expect(first.replica?.raft.config.members).toHaveLength(count)
   return { cluster, first, second }
 }
@@ -79,8 +85,11 @@ test('a recovered learner stops the old voter, although that has forgotten it', 
   expect(first.lastFailure).toContain('has been recovered at m2')
 })
 
-test.each([54, 150])('seed %d is clean', async (seed) => {
-  expect(await simulate(seed)).toMatchObject({
+test.each(Object.keys(STEPS))('a seed with the step "%s" is clean', async (step) => {
+  const seed = nthSeed(
+    (plan) => plan.preset === 'token' && (plan as DeploymentPlan).steps.includes(step as StepName),
+  )
+  expect(await simulate(seed), `seed ${seed}`).toMatchObject({
     violation: null,
     isUndecided: false,
   })
