@@ -858,13 +858,20 @@ export class Member {
     const link = this.#tokenLink
     const startMs = io.clock.monotonicMs()
     while (link && !this.#isStopped) {
-      const isReady = this.#replica?.raft.leaderId && admission.isServing && !this.#guard?.isWaiting
+      const isReady = this.#hasLeader && admission.isServing && !this.#guard?.isWaiting
       const endMs = startMs + (this.#guard?.isWaiting ? DECISION_WAIT_MS : LEADER_WAIT_MS)
       if (!this.#guard?.isHalted && (isReady || io.clock.monotonicMs() >= endMs)) break
       await sleep(io.timers, DRAIN_POLL_MS)
     }
     await this.#guard?.markServing()
     if (link) link.isStarting = false
+  }
+
+  /** A leader must also have committed its present address, which `invite` puts into the token. */
+  get #hasLeader(): boolean {
+    if (this.#replica?.raft.role !== 'leader') return Boolean(this.#replica?.raft.leaderId)
+    const listed = memberOf(this.#replica.machine.config, this.id)
+    return listed !== undefined && isSameAddress(listed, this.#self)
   }
 
   /** These settings persist, so the flags of a start do not show them. */

@@ -39,17 +39,19 @@ export async function planDeparture(
   return planRemoval(server, { ...token, members })
 }
 
-/** The same for a server that need not run. @param survivor Where to recover if the majority is lost. */
+/** The same for a server that need not run. @param superseded Why its data is outdated, if it is. */
 export async function planRemoval(
   id: string,
   token: Token,
-  survivor = 'this machine',
+  superseded: string | null = null,
 ): Promise<Departure> {
   const key = keyOf(token.key)
   const all = accessByKey(io, key, token.members)
   const status = await awaitLeader(all).catch(() => {
+    if (superseded)
+      throw new Error(`this machine finds no leader, so it cannot leave; ${superseded}`)
     throw new Error(
-      `this machine reaches no majority, so it cannot leave: start the other machines; if they seem lost, ${recoveryAdvice(survivor)}`,
+      `this machine reaches no majority, so it cannot leave: start the other machines; if they seem lost, ${recoveryAdvice('this machine')}`,
     )
   })
   const why = whyCannotLeave(status, id)

@@ -85,15 +85,11 @@ async function leaveService(flags: LeaveFlags): Promise<void> {
       'this machine is in no cluster, so there is nothing to leave; without the service, add --cluster FILE',
     )
   const local = localAccess(await serviceListener(), await readCredentials(io.disk, flags))
-  const isSuperseded = (await whySuperseded(io.disk, DATA_DIRECTORY)) !== null
-  const survivor = isSuperseded ? 'a machine whose server still runs' : 'this machine'
+  const superseded = await whySuperseded(io.disk, DATA_DIRECTORY)
+  const id = (await identityIn(io.disk, DATA_DIRECTORY))?.serverId ?? '-'
   const departure = (await isActive(SERVICE))
     ? await planDeparture(local, token)
-    : await planRemoval(
-        (await identityIn(io.disk, DATA_DIRECTORY))?.serverId ?? '-',
-        token,
-        survivor,
-      )
+    : await planRemoval(id, token, superseded)
   if (departure?.isLast) {
     await forgetCluster()
     await restartService()
@@ -111,6 +107,6 @@ async function leaveService(flags: LeaveFlags): Promise<void> {
   say(
     'This machine has left the cluster. Its server has stopped, so its application has no store until you run raftcached join or start memcached.',
   )
-  const worth = isSuperseded ? 'but may have writes that the cluster lacks' : 'and can be deleted'
+  const worth = superseded ? 'but may have writes that the cluster lacks' : 'and can be deleted'
   sayLines(`The data in ${DATA_DIRECTORY} is no longer used, ${worth}.\n${tolerance}`)
 }

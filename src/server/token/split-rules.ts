@@ -2,8 +2,10 @@
  * Decides which side stops when a recovery or a restored image has split a token cluster in two. Pure.
  *
  * Each server judges only itself, from its own report and the other server's. Where clocks or memories
- * could disagree, the recovered server decides for both sides: while it is alone, an old member stops
- * only when it is dismissed. See "When two clusters meet" in docs/internals/token-clusters.md.
+ * could disagree, the recovered server decides for both sides: while it is alone, an old member other
+ * than a sole voter stops only when it is dismissed.
+ *
+ * See "When two clusters meet" in docs/internals/token-clusters.md.
  */
 import { epochOf } from '../../protocol/cluster/cluster-id.ts'
 import {
@@ -100,7 +102,16 @@ function judgeOldMember(own: OwnSide, { cluster, isStarting, standing }: Side): 
   if (!standing) return isStarting ? 'wait' : 'outdated'
   const { recovery } = standing
   if (!recovery || recovery.dismissed.includes(own.standing.id)) return 'outdated'
-  return own.standing.hadMajority ? 'continue' : 'wait'
+  const { id, voters, hadMajority } = own.standing
+  if (hadMajority) return 'continue'
+  // No other member could object, so a sole voter need not await its dismissal.
+  const isCertain = recovery.hasServed && hadMajority === false && !isSeparate(own, recovery)
+  return isCertain && voters.length === 1 && voters[0] === id ? 'outdated' : 'wait'
+}
+
+/** Whether a side comes from another recovery, which this recovery was not meant to replace. */
+function isSeparate({ cluster }: Side, { replacedEpoch }: LoneRecovery): boolean {
+  return epochOf(cluster) > replacedEpoch
 }
 
 function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): Verdict {
@@ -112,9 +123,11 @@ function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): Ver
     (id) => id !== own.standing.id && !dismissed.includes(id),
   )
   if (remaining.length >= quorumSize(standing.voters.length)) {
+    // A sole voter speaks for its learners, because it may have stopped already.
+    const isSpokenFor = standing.voters.length === 1 && standing.voters[0] !== standing.id
+    if (standing.hadMajority && isSpokenFor) return 'continue'
     if (standing.hadMajority) return hasServed ? 'mistaken' : 'needless'
-    if (epochOf(other.cluster) > recovery.replacedEpoch && isPreferred(standing.recovery, recovery))
-      return 'outdated'
+    if (isSeparate(other, recovery) && isPreferred(standing.recovery, recovery)) return 'outdated'
   }
   return hasServed ? 'dismiss' : 'continue'
 }

@@ -35,6 +35,8 @@ import { STANDING } from './split-rules.ts'
 const SEEK_MS = { unsettled: 200, settled: 1_000 } as const
 /** How long a sole voter waits for the answers of the other members, before it leads. */
 const ANSWER_WAIT_MS = 500
+/** If it knows no member, it waits this long for the heartbeat of a leader that it does not know. */
+const LISTEN_MS = 250
 const POLL_MS = 5
 const REMIND_MS = 30_000
 /** The most addresses that are remembered from other servers' messages. */
@@ -70,7 +72,7 @@ export interface TokenLinkOptions {
   readonly send: (bytes: Buffer, to: Address) => void
   /** The cluster has this leader, which does not know this server at its address. */
   readonly onLeader: (cluster: string, leader: ServerAddress) => void
-  /** This server leads, and the configuration has another address for it. */
+  /** This server leads or is about to, and the configuration may have another address for it. */
   readonly onMoved: () => void
 }
 
@@ -83,6 +85,7 @@ export class TokenLink {
   readonly #unanswered = new Map<string, Address>()
   #timer: Timer | null = null
   #remindAtMs: number
+  #isListening = false
   #isStopped = false
 
   constructor(options: TokenLinkOptions) {
@@ -112,13 +115,17 @@ export class TokenLink {
    * such a server takes part in Raft. Its stored members are asked until they answer, however late.
    */
   async askBeforeLeading(): Promise<void> {
-    const { io, self, replica } = this.#options
-    const endMs = io.clock.monotonicMs() + ANSWER_WAIT_MS
-    for (const to of this.#targets) this.#unanswered.set(addressText(to), to)
-    this.#unanswered.delete(addressText(peerAddressOf(self)))
+    const { io, replica } = this.#options
+    const startMs = io.clock.monotonicMs()
+    for (const to of this.#targets) this.#askUntilAnswered(to)
+    const waitMsMin = this.#unanswered.size === 0 ? LISTEN_MS : 0
+    const waitMs = (): number => (this.#unanswered.size > 0 ? ANSWER_WAIT_MS : waitMsMin)
+    this.#isListening = true
     this.seek()
-    while (this.#unanswered.size > 0 && io.clock.monotonicMs() < endMs && !this.#isStopped)
+    while (io.clock.monotonicMs() - startMs < waitMs() && !this.#isStopped)
       await sleep(io.timers, POLL_MS)
+    this.#isListening = false
+    if (!this.#isStopped) this.#options.onMoved()
     const stored = replica()?.raft.config.members.map((each) => addressText(peerAddressOf(each)))
     for (const address of this.#unanswered.keys())
       if (!stored?.includes(address)) this.#unanswered.delete(address)
@@ -149,7 +156,9 @@ export class TokenLink {
     const former = this.#options.guard()?.formerMembers ?? []
     if (!this.#isSettled) {
       return [
-        ...[...this.#options.token.members, ...listed].map(peerAddressOf),
+        ...[...this.#options.token.members, ...listed]
+          .filter(({ id }) => id !== this.#options.self.id)
+          .map(peerAddressOf),
         ...former,
         ...this.#heard.values(),
       ]
@@ -195,10 +204,15 @@ export class TokenLink {
 
   /** @returns false if the datagram is of another kind. */
   receive(text: string, from: Address): boolean {
-    if (text === PEER_PING) this.#options.send(Buffer.from(PEER_PONG), from)
+    if (text === PEER_PING) {
+      this.#options.send(Buffer.from(PEER_PONG), from)
+      return true
+    }
     const seek = parseObject(text)
-    if (!hasShape(seek, SEEK) || seek.origin !== this.#options.token.cluster)
-      return text === PEER_PING
+    if (!hasShape(seek, SEEK) || seek.origin !== this.#options.token.cluster) {
+      if (this.#isListening) this.#askStranger(from)
+      return false
+    }
     if (this.#isStopped) return true
     const { guard, onLeader } = this.#options
     guard()?.observe()
@@ -223,8 +237,16 @@ export class TokenLink {
     this.#options.guard()?.meet(other, where, this.isStarting)
   }
 
+  /** Any message may come from the leader of a cluster that this server has forgotten. */
+  #askStranger(address: Address): void {
+    this.#askUntilAnswered(address)
+    this.#send('seek', address)
+  }
+
   #askUntilAnswered(address: Address): void {
-    if (this.#unanswered.size < HEARD_MAX) this.#unanswered.set(addressText(address), address)
+    const text = addressText(address)
+    const isOwn = text === addressText(peerAddressOf(this.#options.self))
+    if (!isOwn && this.#unanswered.size < HEARD_MAX) this.#unanswered.set(text, address)
   }
 
   stop(): void {

@@ -146,17 +146,50 @@ test('a survivor that was recovered twice yields to a recovered cluster that has
   expect(superseded()).toEqual(['m3'])
 })
 
-test('an old sole voter serves nothing while the recovered server has a slow disk', async () => {
+test('an old majority serves nothing while the recovered server has a slow disk', async () => {
+  const { machines, pass, recover, superseded } = await grown(3)
+  const [first, second, third] = machines
+  turnOff(first, third)
+  await recover(second)
+  second.host.syncDelayMs = [4_000, 4_000]
+  for (const machine of [first, third]) machine.startAfter(0)
+  await first.world.runFor(28_000, () => first.server !== null)
+  expect(first.server).toBeNull()
+  await pass(1_000)
+  expect(superseded()).toEqual(['m1', 'm3'])
+})
+
+test('an old sole voter stops at the first word of a recovery', async () => {
   const { machines, pass, recover, superseded } = await grown(2)
   const [first, second] = machines
   turnOff(first)
   await recover(second)
-  second.host.syncDelayMs = [4_000, 4_000]
   first.startAfter(0)
-  await first.world.runFor(25_000, () => first.server !== null)
-  expect(first.server).toBeNull()
-  await pass(1_000)
+  await pass(150)
+  turnOff(second)
+  await pass(5_000)
   expect(superseded()).toEqual(['m1'])
+})
+
+test.each([0, 250, 500, 750])(
+  'an image that knows no member serves nothing (%d ms)',
+  async (ms) => {
+    const { machines, pass, superseded } = await grown(3)
+    const [first] = machines
+    turnOff(first)
+    await pass(3_000 + ms)
+    first.restore(first.images[0] as Image)
+    await first.world.runFor(3_000, () => first.server !== null)
+    expect(superseded()).toEqual(['m1'])
+  },
+)
+
+test('a sole voter opens its port only once its new address is committed', async () => {
+  const [first] = (await grown(1)).machines
+  first.peerPort++
+  first.kill(0)
+  await first.world.runFor(3_000, () => first.server !== null)
+  expect(first.server?.replica?.machine.config.members).toMatchObject([first.address])
 })
 
 test('the old side stops as a whole, although it has gained members', async () => {

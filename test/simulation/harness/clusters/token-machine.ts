@@ -77,7 +77,12 @@ export class Machine extends ServerProcess {
     }
     this.needsSettingAside = false
     if (this.token) await this.#prepare(io, this.token)
-    else this.overrides = { standalone: this.startOptions, timing: STANDALONE_TIMING }
+    else
+      this.overrides = {
+        standalone: this.startOptions,
+        timing: STANDALONE_TIMING,
+        advertiseSip: '127.0.0.1',
+      }
     await super.start(io, onFailure)
   }
 

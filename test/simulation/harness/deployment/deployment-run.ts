@@ -18,6 +18,7 @@ import { STEPS } from './steps.ts'
 import { SLACK_BYTES } from './visitors.ts'
 
 const PROMISES_MS = 5
+const START_MS = 10_000
 /** A sole voter serves within this time of its start. It is less than the slowed election timeout. */
 const RESTART_MS = 1_000
 
@@ -81,6 +82,9 @@ export class DeploymentRun {
     await site.until(() => (first.replica?.machine.config.growth ? null : 'growth is off'))
     first.token = site.token
     first.stopCleanly(10)
+    await site.world.runFor(START_MS, () => first.server?.isStopped === false)
+    if (first.replica?.raft.config.members[0]?.sip !== first.host.name)
+      fail('the first token names a real address', first.host.name)
     await this.#settle()
     while (site.machines.length < this.#plan.topology.servers) {
       site.add(site.token)

@@ -31,7 +31,10 @@ export async function restoreOne(site: Site): Promise<void> {
     site.reconnect()
   }
   if (isOutdated) {
-    const mayServe = isCutOff || !image.isSoleVoter || !knowsAny(image, machines)
+    // The image asks the members that it knows, and one of three voters is sent heartbeats for good.
+    const isKnown =
+      lists(image, machines) || (site.plan.timing === 'shipped' && machines.length === 2)
+    const mayServe = isCutOff || !image.isSoleVoter || !isKnown
     await site.checkRefusing([machine], 'an outdated image stops', mayServe)
     await site.checkStayingStopped([machine])
     site.rejoin([machine])
@@ -99,7 +102,7 @@ function restore(site: Site, image: Image, delayMs = 0): void {
   site.turnOn(image.machine, delayMs)
 }
 
-function knowsAny({ members }: Image, machines: readonly Machine[]): boolean {
+function lists({ members }: Image, machines: readonly Machine[]): boolean {
   return machines.some(({ address }) =>
     members.some(({ sip, sport }) => sip === address.sip && sport === address.sport),
   )
