@@ -22,8 +22,6 @@ import { type Mix, Workload } from './workload.ts'
 /** Ranges from below the server's request timeout to well above it. */
 const TIMEOUT_MS = [REQUEST_TIMEOUT_MS / 2, 2 * REQUEST_TIMEOUT_MS] as const
 const BATCH_MAX = 6
-/** Fraction of connections that use the binary protocol. */
-const BINARY_RATIO = 0.3
 /** Maximum requests in flight. */
 const PIPELINED_MAX = 24
 /**
@@ -65,6 +63,8 @@ export class SimClient {
   #waiting: Request[] = []
   #generation = 0
   isStopped = false
+  /** Fraction of connections that use the binary protocol. */
+  binaryRatio = 0.3
   readonly #thinkMs: number
   /** Probability of sending another request before the reply arrives. */
   readonly #pipelineRatio: number
@@ -164,7 +164,7 @@ export class SimClient {
   #connect(server: Address): void {
     this.#stream?.destroy()
     const onSurprise = (what: string) => this.#stats.surprises.push(what)
-    const isBinary = this.#world.chance(BINARY_RATIO)
+    const isBinary = this.#world.chance(this.binaryRatio)
     const codec = isBinary ? new BinaryCodec(this.#world.random, onSurprise) : new TextCodec()
     this.#codec = codec
     const stream = this.#io.network.connect(server, {

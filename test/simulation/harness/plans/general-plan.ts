@@ -19,7 +19,7 @@ export interface GeneralPlan extends Plan {
   readonly mix: Mix
   readonly clientCount: number
   readonly keys: readonly string[]
-  /** The chance of each of those clients to use the binary protocol. */
+  /** The fraction of their connections that use the binary protocol. */
   readonly binaryRatio: number
   /** The size of the bulk writer's values. */
   readonly bulkBytes: number
@@ -99,7 +99,7 @@ export function drawGeneralPlan(dice: Dice): Drawn<GeneralPlan> {
       (_, at) => `${at < counterCount ? 'n' : 'k'}${at + 1}`,
     ),
     bulkBytes,
-    binaryRatio: dice.chance(0.1) ? 1 : 0.25,
+    binaryRatio: dice.chance(0.1) ? 1 : 0.3,
   }
 }
 

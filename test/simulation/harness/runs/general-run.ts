@@ -161,7 +161,8 @@ export class GeneralRun {
     const targets = this.#readers && name === 'c1' ? [this.#readers.proxy] : this.#servers
     const thinkMs = (clientCount * FAULTS_MS) / world.integer(40, 100)
     faults.clientHosts.push(name)
-    return new SimClient(
+    const isReader = world.chance(0.25)
+    const client = new SimClient(
       world,
       this.#network,
       name,
@@ -172,9 +173,11 @@ export class GeneralRun {
       stats,
       thinkMs,
       mix,
-      world.chance(this.#plan.binaryRatio),
+      isReader,
       () => faults.lastMs,
     )
+    client.binaryRatio = this.#plan.binaryRatio
+    return client
   }
 
   #newBulkWriter(): BulkWriter {
