@@ -50,6 +50,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/cache/refused-sets',
     'simulation/volatile/volatile-cache',
     'simulation/keep/when-full',
+    'simulation/keep/returning-users',
   ],
   shards: [
     'simulation/shards/stories',

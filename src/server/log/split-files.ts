@@ -45,7 +45,7 @@ export type RecoveryRecord = Shaped<typeof RECOVERY>
 
 /** In log time. */
 const PERIOD = { firstMs: isCount, lastMs: isCount }
-export type Period = Shaped<typeof PERIOD>
+export type MajorityPeriod = Shaped<typeof PERIOD>
 
 const MAJORITY = { periods: listOf(shaped(PERIOD), PERIODS_MAX) }
 const SUPERSEDED = {

@@ -5,7 +5,7 @@
  * All times are log times, on which the machines agree even if their wall clocks do not. Only a machine
  * that reboots with a wrong wall clock, and then hears from no leader, has a wrong log time.
  */
-import { PERIODS_MAX, type Period } from '../log/split-files.ts'
+import { type MajorityPeriod, PERIODS_MAX } from '../log/split-files.ts'
 
 /** A shorter time without a leader counts as an election, unless the server has restarted meanwhile. */
 const ELECTION_MS = 3_000
@@ -23,14 +23,14 @@ export interface RecoveryTimes {
 
 export class MajorityPeriods {
   /** Oldest first. */
-  #ended: readonly Period[]
-  #current: Period | null = null
+  #ended: readonly MajorityPeriod[]
+  #current: MajorityPeriod | null = null
 
-  constructor(saved: readonly Period[] = []) {
+  constructor(saved: readonly MajorityPeriod[] = []) {
     this.#ended = saved
   }
 
-  get all(): readonly Period[] {
+  get all(): readonly MajorityPeriod[] {
     return this.#current ? [...this.#ended, this.#current].slice(-PERIODS_MAX) : this.#ended
   }
 

@@ -69,7 +69,7 @@ export type StopReason =
   /** The server's data comes from an old image. */
   | 'restored'
 
-export type Verdict =
+export type SplitVerdict =
   | StopReason
   | 'continue'
   /** The other server is about to decide. Until then, a server that is starting serves nothing. */
@@ -77,7 +77,7 @@ export type Verdict =
   /** The server goes on, and tells the other server to stop. */
   | 'dismiss'
 
-export function judgeSplit(own: OwnSide, other: Side): Verdict {
+export function judgeSplit(own: OwnSide, other: Side): SplitVerdict {
   if (own.cluster === other.cluster)
     return other.standing && isRestored(own.standing, other.standing) ? 'restored' : 'continue'
   const { recovery } = own.standing
@@ -96,7 +96,7 @@ function isSameEpoch(cluster: string, other: string): boolean {
   return epochOf(cluster) === epochOf(other)
 }
 
-function judgeOldMember(own: OwnSide, { cluster, isStarting, standing }: Side): Verdict {
+function judgeOldMember(own: OwnSide, { cluster, isStarting, standing }: Side): SplitVerdict {
   // An earlier version decides only during its start, and never between recoveries of the same epoch.
   if (!standing && isSameEpoch(own.cluster, cluster)) return 'continue'
   if (!standing) return isStarting ? 'wait' : 'outdated'
@@ -114,7 +114,7 @@ function isSeparate({ cluster }: Side, { replacedEpoch }: LoneRecovery): boolean
   return epochOf(cluster) > replacedEpoch
 }
 
-function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): Verdict {
+function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): SplitVerdict {
   const { standing } = other
   const { hasServed, dismissed } = recovery
   if (!standing || standing.hadMajority === null || dismissed.includes(standing.id))

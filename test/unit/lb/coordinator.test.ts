@@ -845,7 +845,8 @@ describe('why there is no leader', () => {
     for (const id of ['a', 'b', 'removed']) story.set(id, 'down')
     story.run(TIMING.deadMs + STEP_MS)
     const names = 'a at a.example:11211, b at b.example:11211'
-    const advice = 'if the data of most voters seems lost, run "raftcached status" on another machine, and then see "raftcached recover --help"'
+    const advice =
+      'if the data of most voters seems lost, run "raftcached status" on another machine, and then see "raftcached recover --help"'
     expect(story.why()).toBe(
       `none for 3010 ms, 2 of 4 voters answer, a majority is 3: start 1 of the servers ${names}; ${advice}; server x of another cluster`,
     )
