@@ -233,7 +233,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'link-leader-stays',
     what: 'a leader whose links have failed keeps its role',
     scenario: halfOpen('a leader without clients gives way if its port is: dropped'),
-    edits: [['server/members/leader-reach.js', 'if (rivals.length === 0)', 'if (true)']],
+    edits: [
+      ['server/members/leader-reach.js', 'if (rivals.length === 0 && !mustYield)', 'if (true)'],
+    ],
   },
   {
     name: 'link-leader-returns',
