@@ -1272,7 +1272,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'memory-too-soon',
     what: 'a log buffer is reused while its entries are still needed',
-    edits: [['server/log/log-memory.js', 'lastIndex >= firstIndex', 'false']],
+    edits: [
+      ['server/log/log-memory.js', 'lastIndex >= firstIndex', 'false'],
+      // A freed buffer would cause a TypeError, which is no evidence.
+      ['server/log/log-memory.js', 'free(bytes.buffer)', 'bytes.fill(0)'],
+    ],
   },
   {
     name: 'torn-record',

@@ -57,9 +57,7 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^keep-/, inPreset('keep'), ({ topology }) => topology.kind === 'standalone'],
   [/^proxy-(unchained|renumbered)/, inPreset('proxy'), has('lost quorum')],
   [/^evicted-voter/, CHEAP, has('removal'), lacks('readers'), lacks('cache mode')],
-  [/^(sets-miscounted|room-over-entries)/, CHEAP, has('bulk writer')],
-  // With large values, the server fails with a TypeError, which is no evidence.
-  [/^memory-too-soon/, inPreset('followers')],
+  [/^(sets-miscounted|memory-too-soon|room-over-entries)/, CHEAP, has('bulk writer')],
   ...PRESETS.map(({ name }) => [new RegExp(`^${name}-`), inPreset(name)] as const),
 ]
 
