@@ -454,8 +454,9 @@ for (const [code, source, words] of [
           await delay(LEADERLESS_MS)
         }
         const { text } = await operator.find(code, words)
-        const status = operator.run(quote(text, /raftcached [^"]+/), ...operator.at)
-        await expect(status).rejects.toMatchObject({ stdout: expect.stringContaining('no leader') })
+        expect(await operator.run(quote(text, /raftcached [^"]+/), ...operator.at)).toContain(
+          'no leader',
+        )
         const help = await operator.run(quote(text, /raftcached recover [^"]+/))
         await cluster.killServer(survivor, 'SIGTERM')
         const example = quote(help, /raftcached recover --data .*/).replace(/ --data \S+/, '')
