@@ -3,12 +3,12 @@
  * negative answer from the store, such as a missing key, is a reply; all errors are thrown.
  */
 
+import { describeStatus } from '../../src/admin/status-screen.ts'
 import type { Client, WriteOptions } from '../../src/client/api.ts'
 import type { Disk } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { decodeUtf8 } from '../../src/protocol/latin1.ts'
 import { printable, valueJson } from '../../src/protocol/printable.ts'
-import { describeStatus } from '../lib/status-screen.ts'
 import { hashImage } from './image-hash.ts'
 import { UsageError } from './outcome.ts'
 import { type CliReply, done, noSuchKey, notDone, quotedValue, shown } from './reply.ts'

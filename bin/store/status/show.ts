@@ -15,10 +15,10 @@ import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import { isAdvisory } from '../../../src/admin/problems.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
+import { drawScreen, type ScreenOptions } from '../../../src/admin/status-screen.ts'
 import { LoginError } from '../../../src/client/login.ts'
 import { printableJson } from '../../../src/protocol/printable.ts'
 import { printing, printProgress } from '../../lib/output.ts'
-import { drawScreen, type ScreenOptions } from '../../lib/status-screen.ts'
 
 const REFRESH_MS = 1_000
 const COLUMNS = 80

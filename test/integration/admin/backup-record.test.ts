@@ -1,9 +1,9 @@
 /** What a cluster remembers about its backups and where it shows that, in simulated time. */
 import { expect, test } from 'vitest'
-import { drawScreen } from '../../../bin/lib/status-screen.ts'
 import { diagnoseSelf } from '../../../src/admin/monitor.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
+import { drawScreen } from '../../../src/admin/status-screen.ts'
 import { verdictOf } from '../../../src/http/dashboard/verdict.ts'
 import { type BackupStatus, withResult } from '../../../src/protocol/cluster/backup-record.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'

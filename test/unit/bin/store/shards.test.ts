@@ -1,10 +1,10 @@
 /** Output of `raftcached status` and `raftcached shards` for a sharded cluster. */
 import { describe, expect, test } from 'vitest'
-import { drawScreen } from '../../../../bin/lib/status-screen.ts'
 import { describePlan, shardListingOf } from '../../../../bin/store/shards/table.ts'
 import type { Observation } from '../../../../src/admin/observation.ts'
 import { overviewOf } from '../../../../src/admin/overview.ts'
 import { whyNoneMayStop } from '../../../../src/admin/restart-check.ts'
+import { drawScreen } from '../../../../src/admin/status-screen.ts'
 import type {
   ClusterStatus,
   MemberStatus,

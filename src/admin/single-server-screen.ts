@@ -1,6 +1,7 @@
 /** Lays out the view of a single server for `status`. Pure. */
-import type { Phrase, SingleServerView, ViewTopic } from '../../src/admin/single-server-view.ts'
-import { printableMessage } from '../../src/protocol/printable.ts'
+
+import { printableMessage } from '../protocol/printable.ts'
+import type { Phrase, SingleServerView, ViewTopic } from './single-server-view.ts'
 
 const TITLE_COLUMNS = 13
 

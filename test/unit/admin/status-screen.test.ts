@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { drawScreen, PLAIN, wrapped } from '../../../../bin/lib/status-screen.ts'
-import { inPlace } from '../../../../bin/store/status/show.ts'
-import type { Observation } from '../../../../src/admin/observation.ts'
-import { overviewOf } from '../../../../src/admin/overview.ts'
-import { member, observation, sample, status } from '../../../support/bin/sightings.ts'
+import { inPlace } from '../../../bin/store/status/show.ts'
+import type { Observation } from '../../../src/admin/observation.ts'
+import { overviewOf } from '../../../src/admin/overview.ts'
+import { drawScreen, PLAIN, wrapped } from '../../../src/admin/status-screen.ts'
+import { member, observation, sample, status } from '../../support/bin/sightings.ts'
 
 const screen = (differs: Partial<Observation> = {}) => drawScreen(overviewOf(observation(differs)))
 

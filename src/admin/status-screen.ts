@@ -5,33 +5,22 @@
  * from the network is escaped, so that it can neither end a line nor control the terminal.
  */
 
-import { describeBackup } from '../../src/admin/backup-status.ts'
-import { besides, byVersion } from '../../src/admin/differences.ts'
-import {
-  describeSpan,
-  limitText,
-  shortCountText,
-  shortSizeText,
-  uptimeText,
-} from '../../src/admin/format.ts'
-import { isDiskLow } from '../../src/admin/gauges.ts'
-import {
-  clientAddressText,
-  isLagging,
-  type MemberOverview,
-  votesOf,
-} from '../../src/admin/observed-shard.ts'
-import { type Overview, overviewOf, type ShardOverview } from '../../src/admin/overview.ts'
-import { describePeerTransports } from '../../src/admin/peer-security.ts'
-import { isAdvisory, type Problem } from '../../src/admin/problems.ts'
-import { describeVotes, roleOf } from '../../src/admin/roles.ts'
-import { singleServerView, withFlags } from '../../src/admin/single-server-view.ts'
-import { addressText } from '../../src/io/io.ts'
-import { settingNamed } from '../../src/protocol/cluster/settings.ts'
-import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
-import { printable, printableMessage } from '../../src/protocol/printable.ts'
-import { counted } from '../../src/protocol/words.ts'
+import { addressText } from '../io/io.ts'
+import { settingNamed } from '../protocol/cluster/settings.ts'
+import type { ClusterStatus } from '../protocol/cluster/status.ts'
+import { printable, printableMessage } from '../protocol/printable.ts'
+import { counted } from '../protocol/words.ts'
+import { describeBackup } from './backup-status.ts'
+import { besides, byVersion } from './differences.ts'
+import { describeSpan, limitText, shortCountText, shortSizeText, uptimeText } from './format.ts'
+import { isDiskLow } from './gauges.ts'
+import { clientAddressText, isLagging, type MemberOverview, votesOf } from './observed-shard.ts'
+import { type Overview, overviewOf, type ShardOverview } from './overview.ts'
+import { describePeerTransports } from './peer-security.ts'
+import { isAdvisory, type Problem } from './problems.ts'
+import { describeVotes, roleOf } from './roles.ts'
 import { topicBlocks } from './single-server-screen.ts'
+import { singleServerView, withFlags } from './single-server-view.ts'
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow'
 
