@@ -34,7 +34,6 @@ import {
   nameOf,
   type ObservedShard,
   observedShards,
-  quorumOf,
   whyLeaderless,
 } from './observed-shard.ts'
 import { describeKeyMismatches, peerTransportsOf } from './peer-security.ts'
@@ -46,6 +45,7 @@ import {
   type ProblemCode,
   problem,
 } from './problems.ts'
+import { toleranceOf } from './tolerance.ts'
 
 const CERTIFICATE_WARNING_S = 14 * 86_400
 /** Servers learn of a new leader of another shard within a second. */
@@ -97,7 +97,7 @@ function leaderless(observed: ObservedShard): Problem {
   if (observed.ranges?.length === 0) return found('shardNotReady')
   if (isDataMissing(observed)) return found('dataMissing')
   if (shard === null && status.cluster === null) return found('noCluster')
-  const { voters, live, spare } = quorumOf(observed)
+  const { voters, live, spare } = toleranceOf(observed)
   if (voters.length === 0) return found('votersUnknown')
   if (spare < 0) return found('noQuorum', lostQuorum(observed))
   const isStuck = live.filter(mayBeStuck).length > spare
@@ -120,7 +120,7 @@ function isDataMissing({ shard, status, members, observation }: ObservedShard): 
 function outageWithLeader(observed: ObservedShard): Problem | null {
   const { shard, status } = observed
   const whole = shard === null ? 'the cluster' : `shard ${shard}`
-  const { voters, live, missing, spare } = quorumOf(observed)
+  const { voters, live, missing, spare } = toleranceOf(observed)
   const hasKeys = observed.ranges?.length !== 0
   if (voters.length === 1 && !status.isSingle && (spare >= 0 || !hasKeys)) {
     const text = `writes are refused: ${whole} has one voter and needs two: start another server, with an empty data directory`
@@ -149,7 +149,7 @@ function outageWithLeader(observed: ObservedShard): Problem | null {
 
 function twoVoters(observed: ObservedShard): Problem[] {
   const { shard, status, ranges } = observed
-  const { voters, missing } = quorumOf(observed)
+  const { voters, missing } = toleranceOf(observed)
   if (voters.length !== 2 || missing.length > 0 || status.leader === null || ranges?.length === 0)
     return []
   const text = `${shard === null ? 'the cluster' : `shard ${shard}`} has two voters, and so tolerates no failure: it stops if either does`
@@ -157,7 +157,7 @@ function twoVoters(observed: ObservedShard): Problem[] {
 }
 
 function oneDisk(observed: ObservedShard): Problem[] {
-  const [voter, ...others] = quorumOf(observed).voters
+  const [voter, ...others] = toleranceOf(observed).voters
   if (!observed.observation.status.hasToken || !voter || others.length > 0) return []
   const learner = observed.members.find(({ id }) => id !== voter.id)
   const recovery = learner
@@ -172,7 +172,7 @@ function oneDisk(observed: ObservedShard): Problem[] {
 }
 
 function lostQuorum(shard: ObservedShard): Details {
-  const { voters, live, missing, spare } = quorumOf(shard)
+  const { voters, live, missing, spare } = toleranceOf(shard)
   const count = live.length === 0 ? 'None' : `Only ${live.length}`
   const summary =
     voters.length === 1

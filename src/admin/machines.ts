@@ -10,12 +10,25 @@ import { counted } from '../protocol/words.ts'
 import { changeShardOf, waitUntil } from './ask-leader.ts'
 import { type ClusterAccess, ioForMembers } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
+import { observationFrom } from './observation.ts'
+import { type ObservedShard, observedShards } from './observed-shard.ts'
+import { describeMayFail } from './roles.ts'
+import { obstacleToLeaving, toleranceOf, type UnfitMember, unfitAmong } from './tolerance.ts'
 
 /** Long enough for a dead voter to be replaced. Progress in catching up extends it. */
 const SETTLE_MS = 45_000
 const LEAVE_MS = 20_000
 /** A member that lacks no more entries than this has the data. */
 const LAG_MAX = 1_000
+const BURST = { retries: 10, pauseMs: 200 } as const
+
+/** Each is followed by the machine. */
+const REMEDIES: Readonly<Record<UnfitMember['cause'], string>> = {
+  unresponsive: 'start',
+  diskFull: 'free space on',
+  unhealthy: 'check',
+  behind: 'wait for',
+}
 
 export function accessByKey(plain: Io, key: SharedKey, members: Token['members']): ClusterAccess {
   const io = withLogin(withClusterKey(plain, key), null)
@@ -43,21 +56,55 @@ export function tokenOf({ cluster, members }: ClusterStatus, key: string): Token
 }
 
 /** How many machines may fail now, and what to do next. @param status The leader's. */
-export function describeTolerance({ members }: ClusterStatus): string {
-  const voters = members.filter(({ voter }) => voter)
-  const spare = voters.filter(isAnswering).length - Math.floor(voters.length / 2) - 1
-  const size = `The cluster has ${counted(members.length, 'machine')}`
-  const tolerance =
-    voters.length === 1
-      ? `${size}, and writes rest on the disk of ${voters[0]?.sip}: no machine may fail${members.length > 1 ? ' except a learner' : ''}.`
-      : `${size}: ${spare > 0 ? counted(spare, 'machine') : 'no machine'} may fail now.`
-  const dead = members.find((member) => !isAnswering(member))
+export function describeTolerance(status: ClusterStatus): string {
+  const shard = seenByLeader(status)
+  const { members, observation } = shard
+  const { voters, mayFail } = toleranceOf(shard)
+  const oneDisk = voters.length === 1 ? `, and writes rest on the disk of ${voters[0]?.sip}` : ''
+  const tolerance = `The cluster has ${counted(members.length, 'machine')}${oneDisk}: ${describeMayFail(mayFail, members, 'machine')}.`
+  const unfit = unfitAmong(members, observation)
+  const dead = unfit.find(({ cause }) => cause === 'unresponsive')?.member
   if (dead) {
     const replace = dead.voter ? ' replace it with raftcached join TOKEN on a new machine,' : ''
     return `${tolerance}\nNext: start ${dead.sip}, which does not answer,${replace} or run raftcached remove ${dead.id}`
   }
+  if (unfit[0]) {
+    const { member, cause, text } = unfit[0]
+    return `${tolerance}\nNext: ${REMEDIES[cause]} ${member.sip}, which ${text}.`
+  }
   if (members.length >= 3) return `${tolerance}\nNext: check it with raftcached status`
   return `${tolerance}\nNext: run raftcached join TOKEN on ${counted(3 - members.length, 'more machine')}; raftcached invite prints the token.`
+}
+
+/** A token cluster has one shard. No member is queried, so a short silence counts as a failed query. */
+function seenByLeader(status: ClusterStatus): ObservedShard {
+  const members = status.members.map((member) => ({ ...member, alive: isAnswering(member) }))
+  return observedShards(observationFrom({ ...status, members }))[0] as ObservedShard
+}
+
+/**
+ * Asks again for a while if a member lags or has a slow disk, as it may after a burst of writes.
+ * @param status The leader's. @returns the leader's latest status.
+ */
+export async function outlastBurst(
+  cluster: ClusterAccess,
+  status: ClusterStatus,
+): Promise<ClusterStatus> {
+  let latest = status
+  for (let left = BURST.retries; left > 0 && mayRecoverSoon(latest); left--) {
+    await new Promise<void>((resolve) => cluster.io.timers.after(BURST.pauseMs, resolve))
+    const next = await leaderStatus(cluster).catch(() => null)
+    if (!next || next.leader !== next.server) break
+    latest = next
+  }
+  return latest
+}
+
+function mayRecoverSoon(status: ClusterStatus): boolean {
+  const { members, observation } = seenByLeader(status)
+  return unfitAmong(members, observation).some(
+    ({ cause }) => cause === 'behind' || cause === 'unhealthy',
+  )
 }
 
 /** The leader hears from a running member many times a second. */
@@ -81,7 +128,7 @@ export async function awaitSettled(
     return whyUnsettled(status, joiner)
   }
   await waitUntil(cluster, ask, SETTLE_MS, say, (why) => why.startsWith('copying'))
-  return status as ClusterStatus
+  return outlastBurst(cluster, status as ClusterStatus)
 }
 
 function whyUnsettled(
@@ -107,13 +154,11 @@ function whyUnsettled(
 }
 
 /** Why a member cannot be removed; null if it can. @param status The leader's. */
-export function whyCannotLeave({ members }: ClusterStatus, id: string): string | null {
-  const others = members.filter((member) => member.id !== id)
-  const voters = others.filter(({ voter }) => voter)
-  const needed = voters.length > 0 ? voters : others
-  const dead = needed.filter((member) => !isAnswering(member))
-  if (!dead[0] || 2 * dead.length < needed.length) return null
-  return `${dead[0].sip} does not answer, so the others could not go on without this machine: start it, or run raftcached remove ${dead[0].id} first`
+export function whyCannotLeave(status: ClusterStatus, id: string): string | null {
+  const obstacle = obstacleToLeaving(seenByLeader(status), id)
+  if (!obstacle) return null
+  const { member, cause, text } = obstacle
+  return `${member.sip} ${text}, so the others could not go on without this machine: ${REMEDIES[cause]} it, or run raftcached remove ${member.id} first`
 }
 
 /** @param cluster It must not depend on that member, which stops. @returns the leader's status. */

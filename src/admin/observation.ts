@@ -39,6 +39,13 @@ export interface Sample {
   readonly stats: ReadonlyMap<string, string>
 }
 
+/** What one status shows, without querying the members. */
+export function observationFrom(status: ClusterStatus): Observation {
+  const empty = new Map<string, never>()
+  const heard = { told: empty, samples: empty, before: empty, silences: empty }
+  return { status, balancers: [], answering: new Set(), ...heard }
+}
+
 /** A server's own status. In its self-diagnosis, that is the only status there is. */
 export function ownStatusOf(
   id: string | null,

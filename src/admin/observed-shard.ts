@@ -16,7 +16,12 @@ import {
 } from '../protocol/cluster/conditions.ts'
 import type { HashRange } from '../protocol/cluster/hash-ranges.ts'
 import { withoutShard } from '../protocol/cluster/shard-map.ts'
-import { type ClusterStatus, lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
+import {
+  type ClusterStatus,
+  lackOfVoters,
+  type MemberStatus,
+  quorumSize,
+} from '../protocol/cluster/status.ts'
 import { byShard, type ShardPart } from './by-shard.ts'
 import { memberConditions } from './legacy-status.ts'
 import { type MemberStats, statsOf } from './member-stats.ts'
@@ -83,22 +88,13 @@ export interface Votes {
   readonly voters: number
   readonly alive: number
   readonly majority: number
-  readonly mayFail: number
 }
 
+/** The counts as reported. tolerance.ts decides how many voters may fail. */
 export function votesOf(members: readonly MemberStatus[]): Votes {
   const all = members.filter(({ voter }) => voter)
   const alive = all.filter((member) => member.alive === true).length
-  const majority = Math.floor(all.length / 2) + 1
-  return { voters: all.length, alive, majority, mayFail: Math.max(0, alive - majority) }
-}
-
-/** Like `votesOf`, but a voter that has just failed to answer counts as missing. */
-export function quorumOf({ members, observation }: ObservedShard) {
-  const voters = members.filter((member) => isMember(member) && member.voter)
-  const missing = voters.filter((voter) => isUnresponsive(voter, observation))
-  const live = voters.filter((voter) => !missing.includes(voter))
-  return { voters, missing, live, spare: live.length - votesOf(voters).majority }
+  return { voters: all.length, alive, majority: quorumSize(all.length) }
 }
 
 /** A message that explains why a shard has no leader. */

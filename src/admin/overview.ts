@@ -17,11 +17,14 @@ import {
 import { type NamedPeerTransport, peerTransportsOf } from './peer-security.ts'
 import type { Problem } from './problems.ts'
 import { forSingleServer, type SingleServer, singleServerOf } from './single-server.ts'
+import { mayFailInEach, toleranceOf } from './tolerance.ts'
 
 export interface Overview
   extends Omit<ClusterStatus, 'members' | 'shards' | 'gate' | 'access' | 'isStandalone'> {
   /** Each process's cluster keys and dropped peer traffic; `gates` is the JSON field name. */
   readonly gates: readonly NamedPeerTransport[]
+  /** How many more voters can fail in every shard while writes continue. */
+  readonly mayFail: number
   readonly problems: readonly Problem[]
   /** Settings that differ between servers, which may be intentional. */
   readonly differences: readonly Difference[]
@@ -61,6 +64,7 @@ export function overviewOf(observation: Observation): Overview {
     whyNoLeader: whyNotAllLead(states),
     membership: first.membership,
     reads: first.reads ?? status.reads ?? null, // older versions have only one mode
+    mayFail: mayFailInEach(states),
     problems: singleServer ? problems.map(forSingleServer) : problems,
     differences: differencesOf(observation, states),
     balancers: balancers.map(({ host, port, failure }) => ({ host, port, failure })),
@@ -99,7 +103,7 @@ function shardOverview(
   const shard = index ?? 0
   const { ranges = [rangeOf({ index: shard, count })] } = state
   const { leader, membership, reads = null } = status
-  const { voters, alive, mayFail } = votesOf(members)
+  const { voters, alive } = votesOf(members)
   return {
     shard,
     ranges,
@@ -109,7 +113,7 @@ function shardOverview(
     reads,
     voters,
     votersAlive: alive,
-    mayFail: leader === null ? 0 : mayFail,
+    mayFail: toleranceOf(state).mayFail,
     members: members.map(({ id }) => id),
   } satisfies ShardOverview
 }

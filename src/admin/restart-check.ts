@@ -2,13 +2,10 @@
 
 import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { diagnose } from './diagnosis.ts'
-import { describeLag } from './format.ts'
 import { memberConditions } from './legacy-status.ts'
 import { isUnjoined } from './missing-servers.ts'
 import type { Observation } from './observation.ts'
 import {
-  isLagging,
-  isMember,
   type MemberOverview,
   nameOf,
   type ObservedShard,
@@ -16,6 +13,7 @@ import {
   selfOf,
 } from './observed-shard.ts'
 import { PROBLEMS } from './problems.ts'
+import { toleranceOf } from './tolerance.ts'
 
 /**
  * Why no server may be stopped now; null if any single server may be. Only the voters' own reports
@@ -33,9 +31,10 @@ export function whyNoneMayStop(observation: Observation): string | null {
   return null
 }
 
-function whyNoneMayStopIn({ observation, status, members }: ObservedShard): string | null {
+function whyNoneMayStopIn(shard: ObservedShard): string | null {
+  const { observation, status, members } = shard
   const { cluster, leader } = status
-  const voters = members.filter((member) => isMember(member) && member.voter)
+  const { voters, unfit } = toleranceOf(shard)
   const unjoined = new Set(status.members.filter(isUnjoined).map(({ id }) => id))
   const isComing = (member: MemberOverview) =>
     !member.voter &&
@@ -58,7 +57,7 @@ function whyNoneMayStopIn({ observation, status, members }: ObservedShard): stri
     const note = self && describeConditions(memberConditions(self))
     if (note) return `${name} ${note}`
     if (lag === null) return `the replication lag of ${name} is unknown`
-    if (isLagging(voter)) return `${name} is ${describeLag(lag, voter.lagBytes)} behind the leader`
   }
-  return null
+  const [first] = unfit
+  return first ? `${nameOf(first.member)} ${first.text}` : null
 }

@@ -1,23 +1,35 @@
 /** Describes the roles and votes of members for people. Pure. */
 
+import { quorumSize } from '../protocol/cluster/status.ts'
 import { counted } from '../protocol/words.ts'
-import { isMember, type MemberOverview } from './observed-shard.ts'
-import type { ShardOverview } from './overview.ts'
+import { isMember, type MemberOverview, votesOf } from './observed-shard.ts'
 
 /** How many voters there are, and how many of them may fail. */
 export function describeVotes({
   voters,
   votersAlive: alive,
   mayFail,
-}: Pick<ShardOverview, 'voters' | 'votersAlive' | 'mayFail'>): string {
+}: Readonly<Record<'voters' | 'votersAlive' | 'mayFail', number>>): string {
   const those = counted(voters, 'voter')
   const answering =
     alive === voters ? '' : `, of which ${alive} ${alive === 1 ? 'answers' : 'answer'}`
-  const isMajority = 2 * alive > voters
+  const isMajority = alive >= quorumSize(voters)
   const left = isMajority
     ? `${mayFail === 0 ? 'none' : mayFail} may fail`
     : 'too few for a majority'
   return `${those}${answering}, ${left}`
+}
+
+/** Such as `1 machine may fail now`. @param members Those of one shard. */
+export function describeMayFail(
+  mayFail: number,
+  members: readonly MemberOverview[],
+  noun: 'machine' | 'server',
+): string {
+  if (mayFail > 0) return `${counted(mayFail, noun)} may fail now`
+  if (votesOf(members).voters !== 1) return `no ${noun} may fail now`
+  const hasLearner = members.some((member) => isMember(member) && !member.voter)
+  return `no ${noun} may fail${hasLearner ? ' except a learner' : ''}`
 }
 
 /** Like `roleText`, for a server that may not be a member. */

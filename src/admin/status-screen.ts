@@ -14,11 +14,12 @@ import { describeBackup } from './backup-status.ts'
 import { besides, byVersion } from './differences.ts'
 import { describeSpan, limitText, shortCountText, shortSizeText, uptimeText } from './format.ts'
 import { isDiskLow } from './gauges.ts'
+import { observationFrom } from './observation.ts'
 import { clientAddressText, isLagging, type MemberOverview, votesOf } from './observed-shard.ts'
 import { type Overview, overviewOf, type ShardOverview } from './overview.ts'
 import { describePeerTransports } from './peer-security.ts'
 import { isAdvisory, type Problem } from './problems.ts'
-import { describeVotes, roleOf } from './roles.ts'
+import { describeMayFail, describeVotes, roleOf } from './roles.ts'
 import { topicBlocks } from './single-server-screen.ts'
 import { singleServerView, withFlags } from './single-server-view.ts'
 
@@ -139,9 +140,11 @@ function headlineOfShards(
 function summary(overview: Overview, look: ScreenOptions): string[] {
   const { membership, reads, balancers, members, shards } = overview
   const { voters, alive, majority } = votesOf(members)
+  const noun = overview.hasToken ? 'machine' : 'server'
   const facts = [
     ...(shards?.map(describeShard) ?? [
       voters === 0 ? null : `voters: ${voters}, responding: ${alive}, quorum: ${majority}`,
+      voters === 0 ? null : `tolerance: ${describeMayFail(overview.mayFail, members, noun)}`,
       membership === null ? null : `membership: ${membership}`,
     ]),
     overview.isSingle && !overview.hasToken
@@ -389,7 +392,5 @@ export function wrapped(given: string, columns: number, mark = ''): string[] {
 
 /** Renders the screen from this status alone, without querying the members. */
 export function describeStatus(status: ClusterStatus): string {
-  const empty = new Map()
-  const heard = { told: empty, samples: empty, before: empty, silences: empty }
-  return drawScreen(overviewOf({ status, balancers: [], answering: new Set(), ...heard }))
+  return drawScreen(overviewOf(observationFrom(status)))
 }

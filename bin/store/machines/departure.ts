@@ -7,6 +7,7 @@ import {
   accessByKey,
   describeTolerance,
   leaderStatus,
+  outlastBurst,
   recoveryAdvice,
   removeMember,
   tokenOf,
@@ -72,7 +73,7 @@ export async function planRemoval(
 export async function awaitLeader(cluster: ClusterAccess): Promise<ClusterStatus> {
   const hasLeader = (): Promise<null> => leaderStatus(cluster).then(() => null)
   await waitUntil(cluster, hasLeader, LEADER_MS, () => {})
-  return leaderStatus(cluster)
+  return outlastBurst(cluster, await leaderStatus(cluster))
 }
 
 /** @throws Error unless the server runs with this token. */

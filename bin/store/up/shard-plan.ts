@@ -1,4 +1,6 @@
 /** How `raftcached up` divides its servers into shards. Pure. */
+
+import { spareVoters } from '../../../src/admin/tolerance.ts'
 import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-state.ts'
 
 export interface ShardLayout {
@@ -46,7 +48,7 @@ export function describeSafety({ copies }: ShardLayout): string {
   if (copies === 1) {
     return 'each key is on one server, and there is no failover: when it fails, its keys can be used again only once it is back'
   }
-  const spare = Math.ceil(copies / 2) - 1
+  const spare = spareVoters(copies)
   if (spare === 0)
     return 'each key is on two servers: if one fails, no data is lost, but writes fail until it is back or replaced'
   const failing = spare === 1 ? 'one failure' : `${spare} failures`

@@ -7,6 +7,7 @@ import { faultsOf, isMember, votesOf } from '../../admin/observed-shard.ts'
 import { overviewOf, shardsOf } from '../../admin/overview.ts'
 import { describeResharding } from '../../admin/reshard.ts'
 import { describeVotes } from '../../admin/roles.ts'
+import { toleranceOf } from '../../admin/tolerance.ts'
 import { addressText } from '../../io/io.ts'
 import type { Preview } from '../../page/snapshot.ts'
 import { counted } from '../../protocol/words.ts'
@@ -99,9 +100,9 @@ function removing(id: string, observation: Observation): Effects {
   const full = others.filter(
     (one) => (one.voter || one === successor) && one.alive && isDiskFull(one),
   )
-  const { voters, alive, majority, mayFail } = votesOf(
-    others.map((one) => (one === successor ? { ...one, voter: true } : one)),
-  )
+  const members = others.map((one) => (one === successor ? { ...one, voter: true } : one))
+  const { voters, alive, majority } = votesOf(members)
+  const { mayFail } = toleranceOf({ members, observation, status: { leader } })
   return [
     ...(leader === id ? [`Server ${id} is the leader, so it transfers leadership first.`] : []),
     `Server ${id}, ${addressText({ host: self.cip, port: self.cport })}, leaves the cluster${self.alive ? ' and stops; its clients lose their connections' : ''}.`,

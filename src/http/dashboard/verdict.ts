@@ -1,19 +1,13 @@
 /** Presents the diagnosis as the page's headline, and says how many servers may still fail. Pure. */
 import { describeBackup } from '../../admin/backup-status.ts'
 import { besides } from '../../admin/differences.ts'
-import { isDiskFull } from '../../admin/gauges.ts'
 import { isLoginRequired, migrationProgress, type Observation } from '../../admin/observation.ts'
-import {
-  faultsOf,
-  isFarBehind,
-  type MemberOverview,
-  observedShards,
-  quorumOf,
-} from '../../admin/observed-shard.ts'
+import { observedShards } from '../../admin/observed-shard.ts'
 import { overviewOf } from '../../admin/overview.ts'
 import type { Problem } from '../../admin/problems.ts'
 import { isSingleServer } from '../../admin/single-server.ts'
 import { withFlags } from '../../admin/single-server-view.ts'
+import { mayFailInEach, ownsKeys, toleranceOf } from '../../admin/tolerance.ts'
 import type { HealthSummary } from '../../page/snapshot.ts'
 import { listed } from '../../protocol/words.ts'
 import { serverFlagOf } from './server-flag.ts'
@@ -67,8 +61,8 @@ function sentenceOf(problems: readonly Problem[], observation: Observation): str
 }
 
 function marginOf(observation: Observation): string {
-  const all = observedShards(observation).map((shard) => ({ ...shard, ...quorumOf(shard) }))
-  const shards = all.filter(({ ranges }) => ranges?.length !== 0)
+  const all = observedShards(observation).map((shard) => ({ ...shard, ...toleranceOf(shard) }))
+  const shards = all.filter(ownsKeys)
   if (shards.some(({ spare }) => spare < 0))
     return 'Too many servers are missing already: stop none.'
   const tight = shards.filter(({ spare, status }) => spare <= 0 || status.leader === null)
@@ -79,13 +73,9 @@ function marginOf(observation: Observation): string {
       tight.length === shards.length ? '' : ` of ${tight.length > 1 ? 'shards' : 'shard'} ${names}`
     return `No ${other}server${where} may fail now.`
   }
-  const isUnfit = (voter: MemberOverview): boolean =>
-    faultsOf(voter).length > 0 || isDiskFull(voter) || isFarBehind(voter, observation)
-  if (shards.some(({ live }) => live.some(isUnfit))) {
-    return 'Stop no server now: not every voter is healthy enough to take over.'
-  }
-  const spare = Math.min(...shards.map((shard) => shard.spare))
-  const servers = `${spare === 1 ? 'server' : 'servers'}${all.length > 1 ? ' of each shard' : ''}`
+  const mayFail = mayFailInEach(shards)
+  if (mayFail === 0) return 'Stop no server now: not every voter is healthy enough to take over.'
+  const servers = `${mayFail === 1 ? 'server' : 'servers'}${all.length > 1 ? ' of each shard' : ''}`
   const more = shards.some(({ missing }) => missing.length > 0) ? ' more' : ''
-  return `The cluster can lose ${spare === 1 ? 'one' : spare}${more} ${servers} and stay available.`
+  return `The cluster can lose ${mayFail === 1 ? 'one' : mayFail}${more} ${servers} and stay available.`
 }

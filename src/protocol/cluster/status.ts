@@ -192,6 +192,10 @@ export function parseStatus([line = '']: readonly string[], who: string): Cluste
   return status
 }
 
+export function quorumSize(voterCount: number): number {
+  return Math.floor(voterCount / 2) + 1
+}
+
 /**
  * Describes which servers must be started before a leader can be elected.
  * @param members With `voter` taken from the cluster's own configuration.
@@ -201,7 +205,7 @@ export function lackOfVoters(members: readonly MemberStatus[]): string | null {
   const voters = members.filter(({ voter }) => voter)
   const unresponsive = voters.filter(({ alive }) => alive !== true)
   const liveCount = voters.length - unresponsive.length
-  const majority = Math.floor(voters.length / 2) + 1
+  const majority = quorumSize(voters.length)
   const missing = majority - liveCount
   if (voters.length === 0 || missing <= 0) return null
   const names = unresponsive

@@ -10,13 +10,13 @@
 import { MIB } from '../../protocol/bytes.ts'
 import type { ConditionCode, HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { isBoolean, isCount, oneOf, optional, type Shaped } from '../../protocol/cluster/shape.ts'
+import { quorumSize } from '../../protocol/cluster/status.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { EVICT_ALL } from '../../protocol/commands/refused-sets.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { specAt, verbAt } from '../../protocol/commands/table.ts'
 import { sizeText } from '../../protocol/words.ts'
 import { itemBytes } from '../keystore/item-store.ts'
-import { quorumSize } from '../raft/config.ts'
 
 export interface Limits {
   /** Memory limit for items, by their accounted size. */

@@ -23,10 +23,10 @@
 import type { Registration } from '../../protocol/cluster/balancer.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { isUnused } from '../../protocol/cluster/shard-map.ts'
-import { MEMBERS_MAX, type ServerAddress } from '../../protocol/cluster/status.ts'
+import { MEMBERS_MAX, quorumSize, type ServerAddress } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { counted } from '../../protocol/words.ts'
-import { configProtocol, EMPTY_CONFIG, memberOf, quorumSize, voterIds } from '../raft/config.ts'
+import { configProtocol, EMPTY_CONFIG, memberOf, voterIds } from '../raft/config.ts'
 import type { Config, ConfigMember, ServerId } from '../raft/types.ts'
 
 export { MEMBERS_MAX }

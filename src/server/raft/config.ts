@@ -1,4 +1,6 @@
 /** Pure functions on a configuration: voters, quorums and allowed changes. */
+
+import { quorumSize } from '../../protocol/cluster/status.ts'
 import { FIRST_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { Config, ConfigMember, ServerId } from './types.ts'
 
@@ -26,10 +28,6 @@ export function voterCount({ members }: Config): number {
 
 export function memberOf(config: Config, id: ServerId): ConfigMember | undefined {
   return config.members.find((member) => member.id === id)
-}
-
-export function quorumSize(voterCount: number): number {
-  return Math.floor(voterCount / 2) + 1
 }
 
 /** The largest value that a quorum of the voters has reached. */

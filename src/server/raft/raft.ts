@@ -19,6 +19,7 @@
 
 import { MIB } from '../../protocol/bytes.ts'
 import type { Role } from '../../protocol/cluster/status.ts'
+import { quorumSize } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { violated } from '../../protocol/invariant.ts'
 import {
@@ -27,7 +28,6 @@ import {
   isQuorum,
   isSingleChange,
   memberOf,
-  quorumSize,
   quorumValue,
   voterCount,
   voterIds,

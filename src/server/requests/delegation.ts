@@ -4,9 +4,11 @@
  * The client accepts a reply only after a quorum of the named voters has reported this term. That
  * proves nothing about another term or other voters, so the leader then confirms reads itself again.
  */
+
+import { quorumSize } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { type ConfirmationTerms, voterName } from '../../protocol/memcached/client-confirmation.ts'
-import { configProtocol, quorumSize, voterIds } from '../raft/config.ts'
+import { configProtocol, voterIds } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, Entry, ServerId } from '../raft/types.ts'
 

@@ -17,10 +17,9 @@ import {
   type Shaped,
   shaped,
 } from '../../protocol/cluster/shape.ts'
-import { MEMBERS_MAX } from '../../protocol/cluster/status.ts'
+import { MEMBERS_MAX, quorumSize } from '../../protocol/cluster/status.ts'
 import { LONE_RECOVERY, type LoneRecovery, PEER_ADDRESS } from '../log/split-files.ts'
 import { LINEAGE_MAX, missedChangeMs } from '../members/lineage.ts'
-import { quorumSize } from '../raft/config.ts'
 
 /** What a server reports about its data. The field names are wire format. */
 export const STANDING = {

@@ -39,6 +39,7 @@ cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
   all                                                         70,368     3,702
 
 voters: 3, responding: 3, quorum: 2
+tolerance: 1 server may fail now
 membership: every server is a voter
 reads: quorum
 load balancer: 10.0.0.9:5002
@@ -65,6 +66,7 @@ cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
   00000004  no member  10.0.0.1:7004      1000       ?  10 min
 
 voters: 2, responding: 1, quorum: 2
+tolerance: no server may fail now
 membership: 00000002 does not answer
 reads: quorum
 load balancer: 10.0.0.9:5002

@@ -1,8 +1,9 @@
 /** Samples whether the shard that owns a key could answer, so that a client's error can be judged. */
 
 import { ownsHash } from '../../../../src/protocol/cluster/shard-map.ts'
+import { quorumSize } from '../../../../src/protocol/cluster/status.ts'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
-import { quorumSize, voterIds } from '../../../../src/server/raft/config.ts'
+import { voterIds } from '../../../../src/server/raft/config.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
 import type { SmallCluster } from '../clusters/small-cluster.ts'
 

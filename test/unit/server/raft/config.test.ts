@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
+import { quorumSize } from '../../../../src/protocol/cluster/status.ts'
 import {
   EMPTY_CONFIG,
   isQuorum,
   isSingleChange,
   memberOf,
-  quorumSize,
   quorumValue,
   voterIds,
 } from '../../../../src/server/raft/config.ts'

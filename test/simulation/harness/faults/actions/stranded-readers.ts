@@ -4,7 +4,8 @@
  * the quorum may be slow.
  */
 
-import { quorumSize, voterIds } from '../../../../../src/server/raft/config.ts'
+import { quorumSize } from '../../../../../src/protocol/cluster/status.ts'
+import { voterIds } from '../../../../../src/server/raft/config.ts'
 import { READER_HOSTS } from '../../clients/readers.ts'
 import type { FaultAction } from '../context.ts'
 import { bothWays, cut, oneWay } from './network.ts'
