@@ -9,10 +9,9 @@ import { LoginError } from '../../src/client/login.ts'
 import type { Io } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { FileError } from '../../src/transfer/errors.ts'
-import { type ClusterFlags, clusterWith, readCredentials } from '../lib/cluster-flags.ts'
+import { type ClusterFlags, clusterWith, ioToReach, readCredentials } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { balancersOf } from '../lib/flags.ts'
-import { throughSocket } from '../lib/standalone.ts'
 import type { CliContext } from './commands.ts'
 
 export interface ClientFlags extends ClusterFlags {
@@ -34,7 +33,7 @@ export async function withClient<T>(
     flags.server ? { servers: [flags.server] } : balancersOf(flags),
     {
       ...wayIn,
-      io: throughSocket(io, flags.server),
+      io: ioToReach(io, flags),
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     },
   )

@@ -21,6 +21,9 @@ import {
   socketPathOf,
   throughSocket,
 } from './standalone.ts'
+import { explainingRefusals, whyServiceStopped } from './stopped-service.ts'
+
+const LOCAL_BALANCER: Address = { host: '127.0.0.1', port: 5002 }
 
 export interface ClusterFlags extends BalancersFlags, TlsFlags {
   readonly tls?: boolean
@@ -34,7 +37,7 @@ export function addClusterFlags(
   serverHelp = 'query this server instead of a load balancer',
   onlyWith?: string,
 ): Command {
-  addBalancersFlags(command, 5002, 'clients').option(
+  addBalancersFlags(command, LOCAL_BALANCER.port, 'clients').option(
     '--server <host:port>',
     serverHelp,
     parseServer,
@@ -112,12 +115,19 @@ export async function readCredentials(
   return { login, tls: await readClientTls(disk, flags) }
 }
 
+/** Reaches a Unix socket too, and says so if a default address fails because the service is stopped. */
+export function ioToReach(plain: Io, { server, lb }: ClusterFlags): Io {
+  const defaults = lb ? [] : [LOCAL_BALANCER, STANDALONE]
+  const why = async () => (localServiceAddress() ? null : whyServiceStopped(plain.disk))
+  return throughSocket(explainingRefusals(plain, defaults, why), server)
+}
+
 export function clusterWith(
   plain: Io,
   flags: ClusterFlags,
   { login, tls }: ClientSecurity,
 ): ClusterAccess {
-  const io = withTls(throughSocket(plain, flags.server), tls && (() => tls))
+  const io = withTls(ioToReach(plain, flags), tls && (() => tls))
   const servers = withLogin(io, login)
   if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers, login }
   return { asked: balancersOf(flags), whom: 'load balancer', io, servers }

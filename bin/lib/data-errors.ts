@@ -4,7 +4,15 @@ import { constants } from 'node:os'
 /** System calls on open files, whose errors do not name a path. Sockets use other calls. */
 const OF_OPEN_FILES = ['close', 'fdatasync', 'fsync', 'ftruncate', 'write']
 
+const READ_ONLY = "can't be written: check its owner and its permissions, or choose another --data"
+const NO_DIRECTORY = 'is not a directory: choose another --data'
+
 const REASONS: Readonly<Record<string, string>> = {
+  EACCES: READ_ONLY,
+  EPERM: READ_ONLY,
+  EROFS: "can't be written, its file system is read-only: choose another --data",
+  ENOTDIR: NO_DIRECTORY,
+  EEXIST: NO_DIRECTORY,
   ENOSPC: "can't be written, its disk is full: make room, or choose a --data on another disk",
   EDQUOT: "can't be written, the quota is used up: make room or raise it, or choose another --data",
   EIO: "can't be read or written, its disk fails: see the system's log, and choose a --data on another disk",

@@ -1,6 +1,6 @@
 /** Warns of addresses that other machines can reach too easily, or not at all. */
 
-import { PROBLEMS } from '../../src/admin/problems.ts'
+import { CLOSE_PORTS } from '../../src/admin/problems.ts'
 import { findIps } from '../../src/io/find-ips.ts'
 import { type Address, addressText, isLoopback } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
@@ -29,7 +29,7 @@ export async function warnOfOpenPorts(
     const ips = await findIps(io, address.host)
     if (ips.length === 0 || !ips.every(isLoopback)) open.push(addressText(address))
   }
-  if (open.length > 0) logger.warn({}, `${describeOpenPorts(open)}. ${PROBLEMS.portOpen.advice}`)
+  if (open.length > 0) logger.warn({}, `${describeOpenPorts(open)}. ${CLOSE_PORTS}`)
   return open
 }
 

@@ -79,7 +79,7 @@ function printLog(directory: string, flags: LogFlags): Promise<void> {
       await log.close()
     }
     const [damage] = log.findings.filter(({ kind }) => kind === 'damage')
-    if (damage) throw new Error(`${describeFinding(damage)}; run raftcached verify for details`)
+    if (damage) throw new Error(`${describeFinding(damage)}; run raftcached verify DIR for details`)
     if (log.beginning) {
       const { index } = log.beginning.base
       process.stderr.write(

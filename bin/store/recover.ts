@@ -8,6 +8,13 @@ import type { Command } from 'commander'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
 import type { Logger } from '../../src/io/logger.ts'
+import {
+  type Advice,
+  advise,
+  renderAdvice,
+  type ServerKind,
+  subcommand,
+} from '../../src/options/advice.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
 import { FIRST_ADDRESS, recover } from '../../src/server/offline/recover.ts'
@@ -18,6 +25,20 @@ import { parseDirectory } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { loadLogger, throwOf } from '../lib/service.ts'
 import { isRoot } from './serve/process.ts'
+
+const DONE =
+  'Done. The previous data is kept beside the new data. Start this server with the same --data.'
+const AFTER_START: Advice = {
+  token: advise`It accepts writes at once: add machines with ${subcommand('invite')} and ${subcommand('join', 'TOKEN')}.`,
+  dedicated: 'Writes are accepted once a second server has started with an empty directory.',
+  otherwise:
+    'It accepts writes at once, unless it has a load balancer: then it needs a second server.',
+}
+const OLD_MEMBERS: Advice = {
+  token: 'This server stops them, but stops itself instead if they have a majority now.',
+  otherwise:
+    'Unless a load balancer knows of the recovery, a majority of them would keep running the old cluster.',
+}
 
 export function register(program: Command): void {
   addClusterFlags(program.command('recover'))
@@ -55,7 +76,7 @@ Examples:
 async function recoverServer(log: Logger, directory: string, isForced: boolean): Promise<void> {
   const recovery = await recover(io, log, directory, isForced)
   if (isForced) keepOwner(directory)
-  if (recovery.losses) return printSalvage(recovery.losses, directory, isForced)
+  if (recovery.losses) return printSalvage(recovery.losses, recovery.kind, directory, isForced)
   const { serverId, clusterId, newClusterId, shard, commitIndex } = recovery
   const { lastTerm, lastIndex, lastTimeMs } = recovery
   const writtenAt = new Date(lastTimeMs).toISOString()
@@ -79,9 +100,8 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
       : []),
     `  - Entries after ${commitIndex} may never have been acknowledged; they become committed.`,
     `  - The ${shard ? 'shard' : 'cluster'} continues as ${newClusterId}, with only this server. Do not start other members of`,
-    `    ${clusterId} until their data directories are moved away. A load balancer that knows of the`,
-    '    recovery stops them; otherwise a majority of them would keep running the old cluster.',
-    '    With a token, this server stops them, but stops itself instead if they have a majority now.',
+    `    ${clusterId} until their data directories are moved away.`,
+    `    ${renderAdvice(OLD_MEMBERS, recovery.kind)}`,
     ...(shard
       ? [
           '  - Other shards keep their keys. This shard serves requests once all have reported their ranges.',
@@ -95,12 +115,7 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
       'nothing was changed; run raftcached status on another machine, and only if no machine has a leader, choose the survivor with the highest term, then the highest entry, and add --force to do it',
     )
   }
-  lines.push(
-    'Done. The previous data is kept beside the new data. Start this server with the same --data.',
-    'With a token, the server accepts writes at once: add machines with raftcached invite and join.',
-    'With a load balancer, writes are accepted once a second server has started with an empty directory.',
-    ...(recovery.wasAlone ? ['raftcached serve needs no second server.'] : []),
-  )
+  lines.push(DONE, renderAdvice(AFTER_START, recovery.kind))
   process.stdout.write(`${lines.join('\n')}\n`)
 }
 
@@ -116,7 +131,12 @@ function keepOwner(directory: string): void {
   ])
 }
 
-function printSalvage(losses: Losses, directory: string, isForced: boolean): void {
+function printSalvage(
+  losses: Losses,
+  kind: ServerKind,
+  directory: string,
+  isForced: boolean,
+): void {
   const { savedCount, itemCount, entryCount, afterMs, droppedCount, hasLostSettings } = losses
   const effects = [
     `Saved: ${counted(savedCount, 'item')}.`,
@@ -137,9 +157,7 @@ function printSalvage(losses: Losses, directory: string, isForced: boolean): voi
     throw new Error(
       'nothing was changed; put a good copy of the damaged file back, or add --force to do it',
     )
-  process.stdout.write(
-    'Done. Start raftcached serve with the same --data; raftcached addsrv needs a second server.\nThe previous data is kept beside the new data.\n',
-  )
+  process.stdout.write(`${DONE}\n${renderAdvice(AFTER_START, kind)}\n`)
 }
 
 /** `--lost`: recreates a shard without its items. */

@@ -3,7 +3,7 @@ import type { BackupStatus } from '../protocol/cluster/backup-record.ts'
 import { describeAgo, describeSpan } from './format.ts'
 import { type Observation, ownStatusOf } from './observation.ts'
 import { isMember, type ObservedShard } from './observed-shard.ts'
-import { type Problem, problem } from './problems.ts'
+import { type ProblemDraft, problem } from './problems.ts'
 
 /** Added to two intervals, so that a failover does not make a frequent backup overdue. */
 const GRACE_MS = 60_000
@@ -23,7 +23,7 @@ export function describeBackup({ ageMs }: BackupStatus): string {
   return `last good backup: ${describeAgo(ageMs ?? null)}`
 }
 
-export function backupProblems({ ageMs = 0, everyMs, failure }: BackupStatus = {}): Problem[] {
+export function backupProblems({ ageMs = 0, everyMs, failure }: BackupStatus = {}): ProblemDraft[] {
   if (failure !== undefined) return [problem('backupFailed', `the last backup failed: ${failure}`)]
   if (everyMs === undefined || ageMs <= 2 * everyMs + GRACE_MS) return []
   const text = `a backup is due every ${describeSpan(everyMs)}, but the last was ${describeAgo(ageMs)}`

@@ -5,6 +5,7 @@
  * To add a problem, define it in problems.ts. If a server reports a condition with the same code
  * (protocol/cluster/conditions.ts), nothing else is needed; otherwise add a rule here.
  */
+
 import { addressText } from '../io/io.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
@@ -43,8 +44,11 @@ import {
   PROBLEMS,
   type Problem,
   type ProblemCode,
+  type ProblemDraft,
   problem,
+  renderProblem,
 } from './problems.ts'
+import { isSingleServer, serverKindOf } from './single-server.ts'
 import { toleranceOf } from './tolerance.ts'
 
 const CERTIFICATE_WARNING_S = 14 * 86_400
@@ -54,6 +58,7 @@ const STALLED_MS = 60_000
 
 /** @returns the problems, the most serious first; none for a healthy cluster. */
 export function diagnose(observation: Observation): Problem[] {
+  const kind = serverKindOf(observation)
   const shards = observedShards(observation)
   const members = shards.flatMap((shard) => shard.members).filter(isMember)
   return [
@@ -75,10 +80,12 @@ export function diagnose(observation: Observation): Problem[] {
     ...shards.flatMap(twoVoters),
     ...shards.flatMap(oneDisk),
     ...volatileSessions(observation, shards),
-  ].sort(bySeriousness)
+  ]
+    .map((draft) => renderProblem(draft, kind))
+    .sort(bySeriousness)
 }
 
-function shardProblems(shard: ObservedShard): Problem[] {
+function shardProblems(shard: ObservedShard): ProblemDraft[] {
   const outage = shard.status.leader === null ? leaderless(shard) : outageWithLeader(shard)
   const ofMembers = shard.members.flatMap((member) => {
     return isMember(member) ? memberProblems(member, shard) : foreignData(member, shard)
@@ -88,11 +95,11 @@ function shardProblems(shard: ObservedShard): Problem[] {
 
 // ---------------------------------------------------------------- availability of a shard
 
-function leaderless(observed: ObservedShard): Problem {
+function leaderless(observed: ObservedShard): ProblemDraft {
   const { shard, status } = observed
   const who = shard === null ? 'no leader' : `shard ${shard} has no leader`
   const text = `${who}: ${whyLeaderless(observed)}`
-  const found = (code: ProblemCode, details?: Details): Problem =>
+  const found = (code: ProblemCode, details?: Details): ProblemDraft =>
     problem(code, text, { shard, kind: 'noLeader', ...details })
   if (observed.ranges?.length === 0) return found('shardNotReady')
   if (isDataMissing(observed)) return found('dataMissing')
@@ -117,7 +124,7 @@ function isDataMissing({ shard, status, members, observation }: ObservedShard): 
 }
 
 /** A dead server is reported as alive for 3 s, so the status may still name it as the leader. */
-function outageWithLeader(observed: ObservedShard): Problem | null {
+function outageWithLeader(observed: ObservedShard): ProblemDraft | null {
   const { shard, status } = observed
   const whole = shard === null ? 'the cluster' : `shard ${shard}`
   const { voters, live, missing, spare } = toleranceOf(observed)
@@ -134,20 +141,33 @@ function outageWithLeader(observed: ObservedShard): Problem | null {
     const impact = 'reads and writes{keys} may fail'
     return problem('noQuorum', text, { shard, kind: 'condition', impact, ...lostQuorum(observed) })
   }
-  const noDisk = `${whole} refuses writes: too few voters have disk space`
   // A new leader serves no read until a majority has stored its first entry.
   if (live.filter(mayBeStuck).length > spare) {
     const impact = 'writes{keys} are refused, and reads may fail'
-    return problem('noDiskQuorum', noDisk, { shard, impact })
+    return noDiskQuorum(observed, whole, { impact })
   }
   if (missing.some(({ id }) => id === status.leader)) {
     const text = `the leader of ${whole}, server ${status.leader}, does not answer`
     return problem('leaderUnreachable', text, { shard })
   }
-  return live.filter(isDiskFull).length > spare ? problem('noDiskQuorum', noDisk, { shard }) : null
+  return live.filter(isDiskFull).length > spare ? noDiskQuorum(observed, whole) : null
 }
 
-function twoVoters(observed: ObservedShard): Problem[] {
+/** @param whole How the message refers to the shard. */
+function noDiskQuorum(
+  { shard, observation }: ObservedShard,
+  whole: string,
+  details?: Details,
+): ProblemDraft {
+  if (isSingleServer(observation)) {
+    const summary = 'The disk is full'
+    return problem('noDiskQuorum', 'the disk is full: writes are refused', { summary, ...details })
+  }
+  const text = `${whole} refuses writes: too few voters have disk space`
+  return problem('noDiskQuorum', text, { shard, ...details })
+}
+
+function twoVoters(observed: ObservedShard): ProblemDraft[] {
   const { shard, status, ranges } = observed
   const { voters, missing } = toleranceOf(observed)
   if (voters.length !== 2 || missing.length > 0 || status.leader === null || ranges?.length === 0)
@@ -156,7 +176,7 @@ function twoVoters(observed: ObservedShard): Problem[] {
   return [problem('twoVoters', text, { shard })]
 }
 
-function oneDisk(observed: ObservedShard): Problem[] {
+function oneDisk(observed: ObservedShard): ProblemDraft[] {
   const [voter, ...others] = toleranceOf(observed).voters
   if (!observed.observation.status.hasToken || !voter || others.length > 0) return []
   const learner = observed.members.find(({ id }) => id !== voter.id)
@@ -193,7 +213,7 @@ function unreachableShard(
   { shard, status: { leader }, ranges }: ObservedShard,
   { told }: Observation,
   members: readonly MemberOverview[],
-): Problem[] {
+): ProblemDraft[] {
   if (shard === null || leader === null || ranges?.length === 0) return []
   const seenBy = (id: string) => told.get(id)?.shards?.[shard]
   const cutOff = members.filter(({ id }) => (seenBy(id)?.unreachableMs ?? 0) >= UNREACHABLE_MS)
@@ -203,14 +223,17 @@ function unreachableShard(
 }
 
 /** Uses the status of shard 0's leader: a partitioned server would miss the progress. */
-function stalledMigration(observation: Observation, [first]: readonly ObservedShard[]): Problem[] {
+function stalledMigration(
+  observation: Observation,
+  [first]: readonly ObservedShard[],
+): ProblemDraft[] {
   const { moving, stalledMs = 0 } = ownStatusOf(first?.status.leader ?? null, observation) ?? {}
   const text = `the migration has made no progress for ${describeSpan(stalledMs)}: ${moving}`
   return stalledMs < STALLED_MS ? [] : [problem('migrationStalled', text)]
 }
 
 /** While every shard has a leader, unused data is assumed to belong to removed servers. */
-function unusedData({ status }: Observation, shards: readonly ObservedShard[]): Problem[] {
+function unusedData({ status }: Observation, shards: readonly ObservedShard[]): ProblemDraft[] {
   const isUsed = (port: number) => status.members.some((each) => each.alive && each.cport === port)
   const ports = status.unusedDataPorts?.filter((port) => !isUsed(port)) ?? []
   if (ports.length === 0 || shards.every((shard) => shard.status.leader !== null)) return []
@@ -219,10 +242,10 @@ function unusedData({ status }: Observation, shards: readonly ObservedShard[]): 
 
 // ---------------------------------------------------------------- members
 
-function memberProblems(member: MemberOverview, observed: ObservedShard): Problem[] {
+function memberProblems(member: MemberOverview, observed: ObservedShard): ProblemDraft[] {
   const { shard, observation } = observed
   const { id: server, lastHeardMsAgo, lag, lagBytes } = member
-  const problems: Problem[] = []
+  const problems: ProblemDraft[] = []
   const add = (code: ProblemCode, text: string, details?: Details): void => {
     problems.push(problem(code, `${nameOf(member)} ${text}`, { server, shard, ...details }))
   }
@@ -253,7 +276,7 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
 }
 
 /** A server with data of another cluster, or of this one from before it was recovered. */
-function foreignData(member: MemberOverview, { shard, status }: ObservedShard): Problem[] {
+function foreignData(member: MemberOverview, { shard, status }: ObservedShard): ProblemDraft[] {
   const { id: server, cluster, alive } = member
   if (cluster === null || cluster === status.cluster || !alive) return []
   // If there is no leader, the load balancers are about to accept the recovered cluster.
@@ -268,7 +291,10 @@ function problemCodeOf({ code }: HealthCondition): ProblemCode {
 }
 
 /** Conditions reported by processes. Identical reports are merged into one problem. */
-function reportedProblems(observation: Observation, shards: readonly ObservedShard[]): Problem[] {
+function reportedProblems(
+  observation: Observation,
+  shards: readonly ObservedShard[],
+): ProblemDraft[] {
   const { status, told, balancers } = observation
   const full = shards.flatMap(({ members, status: { leader } }) => {
     return members.filter(isDiskFull).map(({ id }) => (id === leader ? 'leader' : 'follower'))
@@ -276,7 +302,7 @@ function reportedProblems(observation: Observation, shards: readonly ObservedSha
   // A full follower refuses only its own clients' reads, which is part of its `diskFull` problem.
   const isOfFollowers = full.length > 0 && !full.includes('leader')
   const statuses = [status, ...told.values(), ...balancers.flatMap((each) => each.status ?? [])]
-  const problems = new Map<string, Problem>()
+  const problems = new Map<string, ProblemDraft>()
   for (const from of statuses) {
     for (const condition of processConditions(from)) {
       const { code, text, shard } = condition
@@ -290,13 +316,13 @@ function reportedProblems(observation: Observation, shards: readonly ObservedSha
   return [...problems.values()]
 }
 
-function openPorts({ status, told }: Observation): Problem[] {
+function openPorts({ status, told }: Observation): ProblemDraft[] {
   const ports = new Set([status, ...told.values()].flatMap((each) => each.openPorts ?? []))
   return ports.size === 0 ? [] : [problem('portOpen', describeOpenPorts([...ports]))]
 }
 
 /** Processes usually share a certificate, so there is one problem for all of them. */
-function certificateProblems(observation: Observation): Problem[] {
+function certificateProblems(observation: Observation): ProblemDraft[] {
   const due = accessOf(observation).flatMap(({ name, certificateLeftS: leftS }) => {
     return leftS !== undefined && leftS < CERTIFICATE_WARNING_S ? { name, leftS } : []
   })
@@ -311,7 +337,10 @@ function certificateProblems(observation: Observation): Problem[] {
 }
 
 /** Unreachable load balancers, and running members that are not registered with one. */
-function balancerProblems(observation: Observation, members: readonly MemberOverview[]): Problem[] {
+function balancerProblems(
+  observation: Observation,
+  members: readonly MemberOverview[],
+): ProblemDraft[] {
   const { balancers, answering, samples } = observation
   return balancers.flatMap((balancer) => {
     const { status, failure } = balancer
@@ -322,14 +351,17 @@ function balancerProblems(observation: Observation, members: readonly MemberOver
     return unheard.map((member) => {
       const list = samples.get(member.id)?.stats.get('load_balancers')
       const where = list === undefined ? '' : `: it registers with ${list}`
-      const text = `${nameOf(member)} is running, but is not registered with load balancer ${addressText(balancer)}${where}; check its --lb`
+      const text = `${nameOf(member)} is running, but is not registered with load balancer ${addressText(balancer)}${where}; check its --lb (--join for raftcached serve)`
       return problem('serverUnregistered', text, { server: member.id })
     })
   })
 }
 
 /** Members that are reported as alive but sent no statistics: one problem per reason. */
-function missingStats({ silences }: Observation, members: readonly MemberOverview[]): Problem[] {
+function missingStats(
+  { silences }: Observation,
+  members: readonly MemberOverview[],
+): ProblemDraft[] {
   const missing = members.filter(({ id, alive }) => alive !== false && silences.has(id))
   const reasons = new Map([...silences.values()].map(({ text, code }) => [text, code]))
   return [...reasons].flatMap(([why, code]) => {

@@ -28,10 +28,10 @@ function describe(error: unknown): string {
     case 'EACCES':
     case 'EPERM':
     case 'EROFS':
-      return path ? `${path} can't be written (${code}): choose another --data` : error.message
+      return path ? `${path} can't be written (${code}): choose another path` : error.message
     case 'ENOTDIR':
     case 'EEXIST':
-      return path ? `${path} is not a directory: choose another --data` : error.message
+      return path ? `${path} is not a directory: choose another path` : error.message
   }
   // Node's own errors put details on additional lines.
   const [first = ''] = code?.startsWith('ERR_') ? error.message.split('\n') : [error.message]

@@ -46,7 +46,7 @@ export async function leaderStatus(cluster: ClusterAccess): Promise<ClusterStatu
 
 /** A machine that is merely cut off sees no majority either, so the advice begins with a second opinion. */
 export function recoveryAdvice(survivor: string, witness = 'another machine'): string {
-  return `run raftcached status on ${witness}; only if no machine has a leader, stop the server on ${survivor}, and run raftcached recover there`
+  return `run raftcached status on ${witness}; only if no machine has a leader, stop the server on ${survivor}, and run raftcached recover --data DIR there`
 }
 
 /** The members that a token should name: those that answer come first. */

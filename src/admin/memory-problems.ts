@@ -1,5 +1,6 @@
 /** The problems of memory that kept items fill, and of sessions that are not kept. Pure. */
 
+import { advise, MEMORY_OPTION } from '../options/advice.ts'
 import { keepAdviceFor } from '../protocol/cluster/unprotected-keys.ts'
 import { counted } from '../protocol/words.ts'
 import { unprotectedOf } from './differences.ts'
@@ -7,23 +8,23 @@ import { isMemoryFull, memoryOf } from './gauges.ts'
 import type { MemberStats } from './member-stats.ts'
 import type { Observation } from './observation.ts'
 import { type MemberOverview, nameOf, type ObservedShard } from './observed-shard.ts'
-import type { Details, Problem } from './problems.ts'
+import type { Details, ProblemDraft } from './problems.ts'
 import { type ProblemCode, problem } from './problems.ts'
 
 /** Under `when-full evict`, kept items can be evicted from three quarters of the limit on. */
 const KEPT_WARNING_SHARE = 0.7
 
 const EVICT_KEPT: Details = {
-  advice: 'Raise --memory-limit (-m), or let the least used kept items be evicted.',
+  advice: advise`Raise ${MEMORY_OPTION}, or let the least used kept items be evicted.`,
   commands: ['raftcached config when-full evict'],
 }
 
 export function memoryProblems(
   member: MemberOverview,
   { shard, status }: ObservedShard,
-): Problem[] {
+): ProblemDraft[] {
   const { id: server, keptEvictions, unevictableBytes, memoryLimitBytes } = member
-  const found = (code: ProblemCode, text: string, details?: Details): Problem[] => [
+  const found = (code: ProblemCode, text: string, details?: Details): ProblemDraft[] => [
     problem(code, `${nameOf(member)} ${text}`, { server, shard, ...details }),
   ]
   const memory = memoryOf(member)
@@ -63,7 +64,7 @@ function memoryRemedyFor({ cache }: MemberStats): Details {
 export function volatileSessions(
   observation: Observation,
   shards: readonly ObservedShard[],
-): Problem[] {
+): ProblemDraft[] {
   const unprotected = unprotectedOf(observation, shards)
   const isAtRisk = unprotected?.isVolatile && unprotected.found.some(({ use }) => use === 'session')
   const advice = isAtRisk ? keepAdviceFor(unprotected) : null

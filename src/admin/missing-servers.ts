@@ -9,7 +9,7 @@ import {
 import { describeAgo, describeSpan } from './format.ts'
 import { type Observation, ownStatusOf } from './observation.ts'
 import { isMember, nameOf, type ObservedShard } from './observed-shard.ts'
-import { type Problem, problem } from './problems.ts'
+import { type ProblemDraft, problem } from './problems.ts'
 
 /** A leader adds a registered server within about a second. */
 const JOIN_MS = 5_000
@@ -25,7 +25,10 @@ export function lostServersOf(
   return informed?.lostServers ?? []
 }
 
-export function lostServerProblems(observed: ObservedShard, observation: Observation): Problem[] {
+export function lostServerProblems(
+  observed: ObservedShard,
+  observation: Observation,
+): ProblemDraft[] {
   return lostServersOf(observed, observation).map(({ id, cip, cport, removedMsAgo }) => {
     const name = `server ${id}, ${addressText({ host: cip, port: cport })},`
     const text = `${name} failed and was removed ${describeAgo(removedMsAgo)}: start it again, replace it, or confirm with "raftcached remove ${id}"`
@@ -38,7 +41,7 @@ export function isUnjoined({ alive, unjoinedMs = 0 }: MemberStatus): boolean {
   return alive === true && unjoinedMs >= JOIN_MS
 }
 
-export function unjoinedServerProblems({ shard, status }: ObservedShard): Problem[] {
+export function unjoinedServerProblems({ shard, status }: ObservedShard): ProblemDraft[] {
   // A server with another cluster's data has a problem of its own.
   const ours = status.members.filter(isUnjoined).filter(({ cluster }) => {
     return cluster === null || cluster === status.cluster

@@ -6,7 +6,7 @@
  */
 import type { Timers } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
-import type { ClusterStatus } from '../protocol/cluster/status.ts'
+import { atPeerAddress, type ClusterStatus } from '../protocol/cluster/status.ts'
 import { diagnose } from './diagnosis.ts'
 import { readStats } from './observe.ts'
 import type { Problem } from './problems.ts'
@@ -22,7 +22,9 @@ export interface OwnState {
 }
 
 export function diagnoseSelf(own: OwnState): Problem[] {
-  const status = own.status()
+  const reported = own.status()
+  const members = reported.hasToken ? reported.members.map(atPeerAddress) : reported.members
+  const status = { ...reported, members }
   const stats = readStats(String(own.statsReply([])).split('\r\n'))
   const samples = new Map([[status.server ?? '', { atMs: 0, stats }]])
   const [told, before, silences] = [new Map(), new Map(), new Map()]

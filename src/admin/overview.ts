@@ -16,7 +16,7 @@ import {
 } from './observed-shard.ts'
 import { type NamedPeerTransport, peerTransportsOf } from './peer-security.ts'
 import type { Problem } from './problems.ts'
-import { forSingleServer, type SingleServer, singleServerOf } from './single-server.ts'
+import { type SingleServer, singleServerOf } from './single-server.ts'
 import { mayFailInEach, toleranceOf } from './tolerance.ts'
 
 export interface Overview
@@ -57,7 +57,6 @@ export function overviewOf(observation: Observation): Overview {
   const isSharded = states.some(({ shard }) => shard !== null)
   const backup = backupOf(observation, states)
   const singleServer = singleServerOf(observation)
-  const problems = diagnose(observation)
   return {
     cluster: first.cluster ?? status.cluster,
     leader: first.leader,
@@ -65,7 +64,7 @@ export function overviewOf(observation: Observation): Overview {
     membership: first.membership,
     reads: first.reads ?? status.reads ?? null, // older versions have only one mode
     mayFail: mayFailInEach(states),
-    problems: singleServer ? problems.map(forSingleServer) : problems,
+    problems: diagnose(observation),
     differences: differencesOf(observation, states),
     balancers: balancers.map(({ host, port, failure }) => ({ host, port, failure })),
     readsPerSecond: sum(members.map((member) => member.readsPerSecond)),

@@ -59,7 +59,7 @@ export function describeKeyMismatches(all: readonly NamedPeerTransport[]): strin
     })
     if (rejecting.length === 0) return []
     const how = key === undefined ? 'without a key' : `with key ${key}`
-    return `traffic sent by ${namesOf(senders)} ${how} is dropped by ${namesOf(rejecting)}: give all the same --cluster-key`
+    return `traffic sent by ${namesOf(senders)} ${how} is dropped by ${namesOf(rejecting)}: give all the same cluster key`
   })
 }
 

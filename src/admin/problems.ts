@@ -1,4 +1,13 @@
 /** Defines every problem that the diagnosis can report; see docs/reference/status.md. Pure. */
+import {
+  type Advice,
+  advise,
+  CONNECTIONS_OPTION,
+  MEMORY_OPTION,
+  renderAdvice,
+  type ServerKind,
+  subcommand,
+} from '../options/advice.ts'
 
 /** `critical`: requests may fail. `warning`: they are served. `info`: incomplete diagnosis. */
 export const SEVERITIES = ['critical', 'warning', 'info'] as const
@@ -24,8 +33,13 @@ export interface Problem {
   readonly shard?: number
 }
 
+/** A problem before its advice is rendered for a kind of server. */
+export interface ProblemDraft extends Omit<Problem, 'advice'> {
+  readonly advice: Advice
+}
+
 /** `summary` and `impact` may contain the placeholders `{server}`, `{shard}` and `{keys}`. */
-interface Definition extends Pick<Problem, 'kind' | 'severity' | 'summary' | 'advice'> {
+interface Definition extends Pick<ProblemDraft, 'kind' | 'severity' | 'summary' | 'advice'> {
   readonly impact?: string
   /** Whether `raftcached status --wait` waits until the problem clears. */
   readonly blocksRestart?: boolean
@@ -42,14 +56,21 @@ const WARNING = { kind: 'condition', severity: 'warning' } as const
 const DEGRADED = { ...WARNING, blocksRestart: true } as const
 const ADVISORY = { ...WARNING, isAdvisory: true } as const
 
-const ADD_MEMORY = 'Delete keys, raise --memory-limit (-m), or add a shard.'
-const KEEP_ALL = 'To keep them all, raise --memory-limit (-m), or give sessions a shorter lifetime.'
+const ADD_MEMORY: Advice = {
+  standalone: advise`Delete keys, or raise ${MEMORY_OPTION}.`,
+  token: advise`Delete keys, or raise ${MEMORY_OPTION} on every machine.`,
+  otherwise: advise`Delete keys, raise ${MEMORY_OPTION}, or add a shard.`,
+}
+const ADD_MACHINE = advise`Run ${subcommand('join', 'TOKEN')} on a new machine; ${subcommand('invite')} prints the token.`
+const KEEP_ALL = advise`To keep them all, raise ${MEMORY_OPTION}, or give sessions a shorter lifetime.`
 const ADD_DISK = 'Free space on the disk, or delete keys.'
 const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
 const AWAIT_ELECTION =
   'An election takes a moment. If it lasts, check that a quorum of voters is running and connected.'
 const READ_LOG = 'Its log says what to do.'
 const RENEW = 'Replace the files of --tls-cert and --tls-key; no restart is needed.'
+export const CLOSE_PORTS =
+  'A cluster key does not protect these ports. Add --auth-file, listen on 127.0.0.1, or restrict the ports with a firewall.'
 const NO_ROOM = 'reads continue, writes that need space are refused'
 
 /** The most serious first. */
@@ -57,7 +78,11 @@ const DEFINITIONS = {
   noCluster: {
     ...LEADERLESS,
     summary: 'There is no cluster yet',
-    advice: 'Start its servers with raftcached addsrv.',
+    advice: {
+      token: advise`Run ${subcommand('status')} on the other machines, and start their servers if they are down.`,
+      dedicated: advise`Start its servers with ${subcommand('addsrv')}.`,
+      otherwise: READ_LOG,
+    },
   },
   dataMissing: {
     ...LEADERLESS,
@@ -77,13 +102,16 @@ const DEFINITIONS = {
     summary: 'The data directory is gone, and the only copy of the data is in memory',
     impact: 'reads and backups continue, writes are refused',
     advice:
-      'Put the directory back. Otherwise, do not stop the server yet. Run raftcached backup, then raftcached restore into a new directory, and restart raftcached serve with that directory as --data.',
+      'Put the directory back. Otherwise, do not stop the server yet. Run raftcached backup FILE, then raftcached restore FILE into a new directory, and restart raftcached serve with that directory as --data.',
   },
   singleVoter: {
     ...OUTAGE,
     summary: 'There is only one voter{shard}',
     impact: 'reads continue, writes{keys} are refused',
-    advice: 'Start another server, with an empty data directory.',
+    advice: {
+      token: ADD_MACHINE,
+      otherwise: 'Start another server, with an empty data directory.',
+    },
   },
   shardRecovering: {
     ...REFUSING,
@@ -135,8 +163,12 @@ const DEFINITIONS = {
   notReplicated: {
     ...DEGRADED,
     summary: 'The data is not replicated yet',
-    advice:
-      'After raftcached invite, restart the server with --cluster. Otherwise start a load balancer with raftcached addlb, and restart raftcached serve with --join. Once raftcached status --lb shows it as the leader, start two more servers, and wait until they catch up.',
+    advice: {
+      token: ADD_MACHINE,
+      dedicated: advise`Once ${subcommand('status', '--lb', 'HOST:PORT')} shows this server as the leader, start two more with ${subcommand('addsrv')}, and wait until they catch up.`,
+      otherwise:
+        'After raftcached invite, restart the server with --cluster. Otherwise start a load balancer with raftcached addlb, and restart raftcached serve with --join. Once raftcached status --lb HOST:PORT shows it as the leader, start two more servers, and wait until they catch up.',
+    },
   },
   shardNotReady: {
     ...DEGRADED,
@@ -181,7 +213,10 @@ const DEFINITIONS = {
   removalBlocked: {
     ...DEGRADED,
     summary: '{server} cannot be removed yet',
-    advice: 'Start another server to take its place.',
+    advice: {
+      token: ADD_MACHINE,
+      otherwise: 'Start another server to take its place.',
+    },
   },
   serverStarting: {
     ...DEGRADED,
@@ -193,25 +228,31 @@ const DEFINITIONS = {
   clusterKeyMismatch: {
     ...DEGRADED,
     summary: 'The cluster keys differ',
-    advice: 'Give all servers and load balancers the same --cluster-key.',
+    advice: {
+      token: 'Give all machines the same token file, which --cluster names.',
+      otherwise: 'Give all servers and load balancers the same --cluster-key.',
+    },
   },
   serverLost: {
     ...WARNING,
     kind: 'silent',
     summary: '{server} failed and was removed',
-    advice: 'Start it again, replace it, or confirm its removal with raftcached remove.',
+    advice: 'Start it again, replace it, or confirm its removal with raftcached remove ID.',
   },
   serverNotJoined: {
     ...WARNING,
     summary: '{server} cannot join the cluster',
-    advice: 'Check its version and its --cluster-key, and read its log.',
+    advice: {
+      token: 'Check its version and its token, and read its log.',
+      otherwise: 'Check its version and its --cluster-key, and read its log.',
+    },
   },
   diskLow: { ...WARNING, kind: 'disk', summary: '{server} is low on disk space', advice: ADD_DISK },
   memoryLow: { ...WARNING, summary: '{server} is near its memory limit', advice: ADD_MEMORY },
   connectionsLow: {
     ...WARNING,
     summary: '{server} is near its connection limit',
-    advice: 'Raise its --max-connections.',
+    advice: advise`Raise its ${CONNECTIONS_OPTION}.`,
   },
   followerBehind: {
     ...WARNING,
@@ -250,14 +291,14 @@ const DEFINITIONS = {
     ...WARNING,
     kind: 'balancer',
     summary: '{server} is not registered with a load balancer',
-    advice: 'Check its --lb.',
+    advice: 'Check its --lb (--join for raftcached serve).',
   },
   connectionsFull: {
     ...WARNING,
     kind: 'figures',
     summary: 'Not every server accepts new connections',
     impact: 'open connections are still served',
-    advice: 'Find the clients with many connections, or raise --max-connections.',
+    advice: advise`Find the clients with many connections, or raise ${CONNECTIONS_OPTION}.`,
   },
   statsUnavailable: {
     ...WARNING,
@@ -268,13 +309,15 @@ const DEFINITIONS = {
   requestsFailed: {
     ...WARNING,
     summary: 'Some requests have just failed',
-    advice: 'This is normal after a failover. If it lasts, read the logs of the servers.',
+    advice: {
+      standalone: 'If it lasts, read the log of the server.',
+      otherwise: 'This is normal after a failover. If it lasts, read the logs of the servers.',
+    },
   },
   portOpen: {
     ...ADVISORY,
     summary: 'The items are open to the network without a login',
-    advice:
-      'A cluster key does not protect these ports. Add --auth-file, listen on 127.0.0.1, or restrict the ports with a firewall.',
+    advice: CLOSE_PORTS,
   },
   oneDisk: {
     ...ADVISORY,
@@ -285,7 +328,10 @@ const DEFINITIONS = {
   twoVoters: {
     ...ADVISORY,
     summary: 'The two voters{shard} tolerate no failure',
-    advice: 'Start a third server.',
+    advice: {
+      token: ADD_MACHINE,
+      otherwise: 'Start a third server.',
+    },
   },
   sessionsVolatile: {
     ...ADVISORY,
@@ -310,12 +356,12 @@ export type ProblemCode = keyof typeof DEFINITIONS
 
 export const PROBLEMS: Readonly<Record<ProblemCode, Definition>> = DEFINITIONS
 
-export interface Details extends Partial<Omit<Problem, 'code' | 'text' | 'shard'>> {
+export interface Details extends Partial<Omit<ProblemDraft, 'code' | 'text' | 'shard'>> {
   readonly shard?: number | null | undefined
 }
 
 /** @param details The affected server or shard, and overrides of the definition. */
-export function problem(code: ProblemCode, text: string, details: Details = {}): Problem {
+export function problem(code: ProblemCode, text: string, details: Details = {}): ProblemDraft {
   const all = { ...PROBLEMS[code], ...details }
   const { kind, severity, advice, server = null, shard = null } = all
   const fill = (template: string): string =>
@@ -337,6 +383,10 @@ export function problem(code: ProblemCode, text: string, details: Details = {}):
     ...where,
     ...(details.commands && { commands: details.commands }),
   }
+}
+
+export function renderProblem(draft: ProblemDraft, kind: ServerKind): Problem {
+  return { ...draft, advice: renderAdvice(draft.advice, kind) }
 }
 
 export function isAdvisory({ code }: Problem): boolean {

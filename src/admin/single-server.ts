@@ -1,5 +1,7 @@
 /** The facts about a `serve` that has no other member: `singleServer` in docs/reference/status.md. Pure. */
+
 import { addressText } from '../io/io.ts'
+import type { ServerKind } from '../options/advice.ts'
 import {
   coversPrefix,
   type ListName,
@@ -10,7 +12,6 @@ import { unescapeKey } from '../protocol/escaped-key.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { countOf, type MemberStats, statsOf } from './member-stats.ts'
 import type { Observation } from './observation.ts'
-import type { Problem } from './problems.ts'
 
 type Settings = ReadonlyMap<string, string>
 
@@ -46,6 +47,12 @@ export function isSingleServer({
   if (shards || members.length !== 1 || server === undefined || leader !== server) return false
   // Before version 0.5, only its statistics show that a server is standalone.
   return isStandalone || hasToken || samples.get(server)?.stats.get('load_balancers') === '-'
+}
+
+export function serverKindOf(observation: Observation): ServerKind {
+  const { hasToken, isStandalone } = observation.status
+  if (hasToken) return 'token'
+  return isStandalone || isSingleServer(observation) ? 'standalone' : 'dedicated'
 }
 
 export function singleServerOf(observation: Observation): SingleServer | null {
@@ -94,24 +101,4 @@ function cacheIn(settings: Settings): SingleServer['cache'] {
   if (!settings.has('evict_prefixes')) return 'none'
   if (settings.has('volatile_cache')) return 'volatile'
   return settings.get('cache_mode') === 'on' ? 'cacheMode' : 'durable'
-}
-
-/** Rewords the problems whose usual texts assume shards or other servers. */
-export function forSingleServer(problem: Problem): Problem {
-  switch (problem.code) {
-    case 'memoryFull':
-    case 'memoryLow':
-      if (problem.commands) return problem
-      return { ...problem, advice: 'Delete keys, or raise --memory-limit (-m).' }
-    case 'noDiskQuorum':
-      return {
-        ...problem,
-        summary: 'The disk is full',
-        text: 'the disk is full: writes are refused',
-      }
-    case 'requestsFailed':
-      return { ...problem, advice: 'If it lasts, read the log of the server.' }
-    default:
-      return problem
-  }
 }

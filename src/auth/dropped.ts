@@ -11,8 +11,8 @@ const PAUSE_MS = 60_000
 
 /** null for drops that are normal on a network, or when servers start and stop. */
 const ADVICE: Readonly<Record<DropReason, string | null>> = {
-  plain: 'if the sender is a member, start it with --cluster-key',
-  unknownKey: 'if the sender is a member, add that key to --cluster-key on both sides',
+  plain: 'if the sender is a member, start it with the key file or the token of this cluster',
+  unknownKey: 'if the sender is a member, give both sides the same key file or token',
   forged: 'it was modified in transit, or the sender does not have the key',
   repeated: null,
   foreign: null,

@@ -16,6 +16,17 @@ const TIMEOUT_MS = 3_000
 /** The last line of a reply; or, without waiting for one, the start of the request for TLS. */
 const TERMINATOR = new RegExp(`(^|\\r\\n)(end|END)\\r\\n|(?<=^${TLS_WANTED})`)
 
+/** A peer port is easily confused with the client port. */
+const PORT_HINTS: Readonly<Record<ProcessKind, string>> = {
+  'load balancer': 'is that its port for clients (5002 by default)?',
+  server: 'is that the right port?',
+}
+
+/** A refused connection whose reason is known. Its message needs no further hint. */
+export class StoppedServerError extends Error {
+  readonly code = 'ECONNREFUSED'
+}
+
 export interface QueryReply {
   /** Without the terminator. */
   readonly lines: string[]
@@ -45,19 +56,6 @@ export function query(
   signal?: AbortSignal,
 ): Promise<QueryReply> {
   const where = `${whom} ${addressText(address)}`
-  const [start, port] =
-    whom === 'server'
-      ? ['raftcached addsrv', 7001]
-      : ['raftcached addlb, or a local store with raftcached up or raftcached serve', 5002]
-  /**
-   * Load balancers and servers also have a peer port, which is easily confused with the client
-   * port.
-   */
-  const portHint = `is that its port for clients (${port} by default)?`
-  const startHint =
-    whom === 'server' && address.port === SERVE_PORT
-      ? 'is it running? start one with: raftcached serve'
-      : `is it running, and ${portHint} start one with: ${start}`
   return new Promise((resolve, reject) => {
     const fail = (why: string, advice = '') =>
       end(new Error(`${where} ${why}${advice}`, { cause: new Error(why) }))
@@ -95,8 +93,9 @@ export function query(
     }
     const stream = exchange(io, address, options, {
       onData: () => {},
-      onEnd: () => fail('closed the connection without an answer', `: ${portHint}`),
+      onEnd: () => fail('closed the connection without an answer', `: ${PORT_HINTS[whom]}`),
       onClose: (error) => {
+        if (error instanceof StoppedServerError) return end(error)
         if (error instanceof LoginError || error instanceof TlsError) {
           const message = `${where} ${error.message}`
           const named =
@@ -106,11 +105,20 @@ export function query(
           return end(Object.assign(named, { cause: error }))
         }
         const code = error && 'code' in error ? String(error.code) : 'closed'
-        const hint = code === 'EACCES' ? "use sudo, or join the socket's group" : startHint
+        const hint =
+          code === 'EACCES' ? "use sudo, or join the socket's group" : startHint(whom, address)
         fail(`can't be reached (${code})`, `: ${hint}`)
       },
     })
   })
+}
+
+/** A server that does not answer may be of any kind, so only its port can suggest a command. */
+function startHint(whom: ProcessKind, { port }: Address): string {
+  const question = `is it running, and ${PORT_HINTS[whom]}`
+  if (whom === 'load balancer')
+    return `${question} start one with: raftcached addlb, or a local store with raftcached up or raftcached serve`
+  return port === SERVE_PORT ? 'is it running? start one with: raftcached serve' : question
 }
 
 /**

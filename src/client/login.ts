@@ -45,7 +45,8 @@ export function deniedBy(server: string, line: string): LoginError {
   return new LoginError(`${server}: ${why}: check --auth-file`, true)
 }
 
-export const WANTS_TLS = 'speaks TLS: add --tls or --tls-ca <path> (library option: tls)'
+export const WANTS_TLS =
+  'speaks TLS: add --tls or --tls-ca <path> (library option: tls), or --upstream-tls for raftcached proxy'
 
 const REPLY_BYTES_MAX = 1_024
 

@@ -7,7 +7,7 @@
  */
 import { type Address, addressText, type Io, isLoopback, isWildcardAddress } from '../io/io.ts'
 import { parseObject } from '../protocol/cluster/shape.ts'
-import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
+import { atPeerAddress, type ClusterStatus, type MemberStatus } from '../protocol/cluster/status.ts'
 import { ask, type QueryReply } from './balancer-client.ts'
 
 /** Short, because the asked address is a working fallback. */
@@ -16,7 +16,7 @@ const IDENTIFY_MS = 500
 /** Corrects only the hosts, so that every member keeps an address of its own: in a token cluster, its peer address. */
 export function withResolvedHosts(status: ClusterStatus, reply: QueryReply): ClusterStatus {
   const members = status.members.map((member) => {
-    if (status.hasToken) return { ...member, cip: member.sip, cport: member.sport }
+    if (status.hasToken) return atPeerAddress(member)
     return { ...member, cip: hostOf(member, member.id === status.server, reply) }
   })
   return { ...status, members }

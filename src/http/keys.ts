@@ -95,7 +95,10 @@ export function redirects(origin: (asked: string) => string | null): HttpRoute[]
     const to = origin(call.host)
     if (to === null) return call.fail('notRead', 'no known server has an HTTP port')
     if (isLoopback(splitAddress(to)?.host ?? '') && !isOnThisMachine(call.request.socket)) {
-      return call.fail('notRead', 'the servers accept only local clients: start them with --cip')
+      return call.fail(
+        'notRead',
+        'the servers accept only local clients: start them with --cip (-l for raftcached serve)',
+      )
     }
     call.reply(307, ['Location', `${call.scheme}://${to}${redirectTarget(call)}`])
   }

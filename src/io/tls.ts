@@ -215,7 +215,7 @@ export function startTls(
     const code = String(secure.authorizationError)
     const why = code.includes('ALTNAME')
       ? `has a certificate that does not name ${name}: use a name listed in the certificate`
-      : `has a certificate that is not trusted (${code}): check it and --tls-ca (library option: tls.ca)`
+      : `has a certificate that is not trusted (${code}): check it and --tls-ca (library option: tls.ca), or --upstream-tls-ca for raftcached proxy`
     onRefused(new TlsError(why))
     secure.destroy()
   })
@@ -235,8 +235,8 @@ function explainEarlyClose(secure: tls.TLSSocket, onRefused: (error: TlsError) =
 
 function whyRefused(reason: string): string {
   if (/wrong version|packet length/.test(reason))
-    return 'speaks no TLS: omit --tls (library option: tls)'
-  return `refused TLS (${reason}): check --tls-cert and --tls-key (library options: tls.cert, tls.key)`
+    return 'speaks no TLS: omit --tls (library option: tls), or --upstream-tls for raftcached proxy'
+  return `refused TLS (${reason}): check --tls-cert and --tls-key (library options: tls.cert, tls.key), or --upstream-tls-cert and --upstream-tls-key for raftcached proxy`
 }
 
 /** The options with which servers connect to each other and to themselves. */

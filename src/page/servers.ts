@@ -39,7 +39,7 @@ const COLUMNS: readonly Column[] = [
   {
     title: 'Memory',
     kind: 'gauge',
-    hint: 'Memory used by items, and --memory-limit',
+    hint: 'Memory used by items, and the memory limit',
     cell: ({ memory }) => gauge(memory),
   },
   {
@@ -51,7 +51,7 @@ const COLUMNS: readonly Column[] = [
   {
     title: 'Connections',
     kind: 'gauge',
-    hint: 'Client connections, and --max-connections',
+    hint: 'Client connections, and their limit',
     cell: ({ connections }) => gauge(connections),
   },
 ]

@@ -20,7 +20,8 @@ export function shownAs(form: Form, value: Bytes): Shown {
   if (part.length < value.length) {
     return {
       text,
-      whyFixed: 'Only the first 256 KiB are shown. Use the client command for the whole value.',
+      whyFixed:
+        'Only the first 256 KiB are shown. Use raftcached client get KEY for the whole value.',
     }
   }
   if (form === 'json') {

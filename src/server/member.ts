@@ -164,6 +164,7 @@ export class Member {
       logger: options.logger,
       directory: options.directory,
       quorumTimeoutMs,
+      hasToken: options.token !== undefined,
       group: () => this.group,
       replica: () => this.#replica,
       onFailure: (error) => this.#exitAsDiffering(error),

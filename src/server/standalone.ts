@@ -9,6 +9,7 @@
 
 import { type Io, sleep } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
+import { type Advice, advise, renderAdvice, subcommand } from '../options/advice.ts'
 import {
   areSameLists,
   coversPrefix,
@@ -37,6 +38,7 @@ import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { LogStore } from './log/log-store.ts'
 import { VoteCorruptError, VoteFile, VoteMissingError } from './log/vote-file.ts'
 import { isSameAddress } from './members/membership.ts'
+import { serverKindIn } from './members/server-kind.ts'
 import { configProtocol } from './raft/config.ts'
 import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { Config, ServerId } from './raft/types.ts'
@@ -52,6 +54,11 @@ const NOTHING_KEPT =
   'no key is kept, so every restart empties the store: name the prefixes of your sessions in --keep'
 const NOTHING_VOLATILE =
   '--volatile-cache has no effect, because eviction is off: run raftcached config evict all, and restart'
+const START_AS_MEMBER: Advice = {
+  token: 'add --cluster FILE with the token of that cluster',
+  dedicated: advise`add --join, start it with ${subcommand('addsrv')}`,
+  otherwise: 'start it with its previous command and options',
+}
 /** How many items one line of the log may remove at startup. */
 const REMOVED_AT_ONCE = 128
 const POLL_MS = 1
@@ -122,8 +129,9 @@ export function assertStandalone(
     throw corruptionError(directory, `${directory} has lost log entries to corruption`)
   }
   if (isAlone) return
+  const remedy = renderAdvice(START_AS_MEMBER, config ? serverKindIn(config) : 'standalone')
   throw new SettingError(
-    `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: add --join, start it with raftcached addsrv, or choose another --data`,
+    `${directory} belongs to a replicated or sharded cluster, so it cannot be served alone: ${remedy}, or choose another --data`,
   )
 }
 

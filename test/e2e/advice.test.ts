@@ -1,13 +1,12 @@
 /**
  * The commands that `raftcached status` recommends work. Each test provokes a problem, takes the command
  * from the status, and adds only what the advice leaves to the operator, such as addresses and paths.
- * The last test fails if the source recommends a command that no test here runs.
+ * test/unit/advice.test.ts parses the commands and flags of all messages.
  */
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { PROBLEMS } from '../../src/admin/problems.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { flush, keysOf, missingItems, storeItems, tryItems, withClient } from '../support/items.ts'
@@ -15,7 +14,6 @@ import { longTest } from '../support/long.ts'
 import { Operator, quote } from '../support/operator.ts'
 import { freePorts } from '../support/ports.ts'
 import { kill } from '../support/processes.ts'
-import { ROOT } from '../support/root.ts'
 import { runCli } from '../support/run-cli.ts'
 import { TestStandalone } from '../support/standalone.ts'
 
@@ -27,15 +25,10 @@ const MINUTE_MS = 60_000
 /** A load balancer gives advice only after this long without a leader. */
 const LEADERLESS_MS = 10_000
 
-/** A command, after the code of the problem whose definition names it, or else its file in `src`. */
-type Mention = `${string}: raftcached ${string}`
 type Three = [ServerProcess, ServerProcess, ServerProcess]
 
-const tested: Mention[] = []
-
-/** The body of a test that has to run these commands. It counts even if long tests are left out. */
-function following(mentions: readonly Mention[], body: (operator: Operator) => Promise<void>) {
-  tested.push(...mentions)
+/** The body of a test that has to run these commands. */
+function following(commands: readonly string[], body: (operator: Operator) => Promise<void>) {
   return async () => {
     const operator = new Operator()
     await body(operator)
@@ -46,7 +39,7 @@ function following(mentions: readonly Mention[], body: (operator: Operator) => P
         .split(' ', 2)
         .join(' '),
     )
-    for (const mention of mentions) expect(run).toContain(mention.split(': ')[1])
+    for (const command of commands) expect(run).toContain(command)
   }
 }
 
@@ -120,7 +113,7 @@ async function crawl(served: TestStandalone, share: number, first: number): Prom
 
 test(
   'sessionsVolatile is advisory, and after its commands the sessions survive a crash',
-  following(['protocol/cluster/unprotected-keys.ts: raftcached config'], async (operator) => {
+  following(['raftcached config'], async (operator) => {
     // This takes all three edits of the lists, and a prefix that needs both quotes and `--`.
     const flags = ['--volatile-cache', '--keep', 'cart:', 'memc.', '--except', 'memc.sess.']
     const served = await serve(operator, ...flags)
@@ -144,7 +137,7 @@ test(
 
 test(
   'a mistyped prefix: raftcached usage shows the right one, and the command protects its sessions',
-  following(['admin/differences.ts: raftcached usage'], async (operator) => {
+  following(['raftcached usage'], async (operator) => {
     const served = await serve(operator, '-m', '2', '--cache-mode', '--keep', 'django:')
     expect(await operator.status()).toMatchObject({
       problems: [],
@@ -178,7 +171,7 @@ longTest(
 
 test(
   'memoryFull: after its command, writes succeed and active users stay logged in',
-  following(['admin/memory-problems.ts: raftcached config'], async (operator) => {
+  following(['raftcached config'], async (operator) => {
     const served = await serve(operator, '-m', '4', '--keep', DJANGO, '--volatile-cache')
     expect(await crawl(served, 1.1, 10_000)).toContainEqual(
       expect.stringContaining('out of memory'),
@@ -208,7 +201,7 @@ for (const [code, share] of [
 
       const { curr_items } = await served.stats()
       await served.kill('SIGTERM')
-      await served.start(quote(advice, /(?<=raise --memory-limit \()-m/), '8', ...flags)
+      await served.start(quote(advice, /(?<=raise )-m/), '8', ...flags)
       expect((await operator.status()).problems).toEqual([])
       expect(await served.stats()).toMatchObject({ curr_items })
       await expectSessions(served.port)
@@ -220,82 +213,66 @@ for (const [code, share] of [
 
 test(
   'filesLost: a backup and a restore save the sessions',
-  following(
-    [
-      'filesLost: raftcached backup',
-      'filesLost: raftcached restore',
-      'filesLost: raftcached serve',
-      'server/log/file-watch.ts: raftcached backup',
-      'server/log/file-watch.ts: raftcached restore',
-    ],
-    async (operator) => {
-      const flags = ['--keep', DJANGO, '--volatile-cache']
-      const served = await serve(operator, ...flags)
-      rmSync(served.data, { recursive: true })
-      const { text, advice } = await operator.find('filesLost')
-      const [backup = '', restore = '', restart = ''] = advice.match(/\braftcached \w+/g) ?? []
-      expect(text.match(/\braftcached \w+/g)).toEqual([backup, restore])
-      const [file, data] = [join(served.directory, 'backup'), join(served.directory, 'new')]
-      await operator.run(backup, file, ...operator.at)
-      await operator.run(restore, file, '--data', data)
-      await served.kill('SIGTERM')
-      operator.start(restart, '-p', served.port, ...flags, quote(advice, /--data/), data)
-      await operator.awaitHealth()
-      await expectSessions(served.port)
-    },
-  ),
+  following(['raftcached backup', 'raftcached restore', 'raftcached serve'], async (operator) => {
+    const flags = ['--keep', DJANGO, '--volatile-cache']
+    const served = await serve(operator, ...flags)
+    rmSync(served.data, { recursive: true })
+    const { text, advice } = await operator.find('filesLost')
+    const [backup = '', restore = '', restart = ''] = advice.match(/\braftcached \w+/g) ?? []
+    expect(text.match(/\braftcached \w+/g)).toEqual([backup, restore])
+    const [file, data] = [join(served.directory, 'backup'), join(served.directory, 'new')]
+    await operator.run(backup, file, ...operator.at)
+    await operator.run(restore, file, '--data', data)
+    await served.kill('SIGTERM')
+    operator.start(restart, '-p', served.port, ...flags, quote(advice, /--data/), data)
+    await operator.awaitHealth()
+    await expectSessions(served.port)
+  }),
 )
 
 longTest(
   'notReplicated: the server grows into a cluster',
-  following(
-    [
-      'notReplicated: raftcached addlb',
-      'notReplicated: raftcached serve',
-      'notReplicated: raftcached status',
-    ],
-    async (operator) => {
-      const cluster = operate(operator, await TestCluster.prepare(2))
-      const served = await serve(operator, '--keep', DJANGO)
-      await runCli('store', ['config', 'growth', 'on', ...operator.at])
-      const { advice } = await operator.find('notReplicated')
-      const { lbcport, lbsport, directory } = cluster
-      operator.start(
-        quote(advice, /raftcached addlb/),
-        '--cport',
-        lbcport,
-        '--sport',
-        lbsport,
-        '--data',
-        join(directory, 'lb'),
-      )
-      await served.kill('SIGTERM')
-      const [, ...previous] = served.args('--keep', DJANGO, '--sport', `${served.port + 2}`)
-      operator.start(
-        quote(advice, /raftcached serve/),
-        ...previous,
-        quote(advice, /--join/),
-        `127.0.0.1:${lbsport}`,
-      )
-      // Servers that register before it would bootstrap an empty cluster.
-      const status = quote(advice, /raftcached status --lb/)
-      await eventually('it leads', async () =>
-        (await operator.run(status, `127.0.0.1:${lbcport}`)).includes(`leads, ${served.address}`),
-      )
-      for (const server of cluster.servers) cluster.startServer(server)
-      await eventually(
-        'three voters',
-        async () => (await cluster.status()).members.filter(({ voter }) => voter).length === 3,
-      )
-      await operator.awaitHealth()
-      for (const { cport } of cluster.servers) await expectSessions(cport)
-    },
-  ),
+  following(['raftcached addlb', 'raftcached serve', 'raftcached status'], async (operator) => {
+    const cluster = operate(operator, await TestCluster.prepare(2))
+    const served = await serve(operator, '--keep', DJANGO)
+    await runCli('store', ['config', 'growth', 'on', ...operator.at])
+    const { advice } = await operator.find('notReplicated')
+    const { lbcport, lbsport, directory } = cluster
+    operator.start(
+      quote(advice, /raftcached addlb/),
+      '--cport',
+      lbcport,
+      '--sport',
+      lbsport,
+      '--data',
+      join(directory, 'lb'),
+    )
+    await served.kill('SIGTERM')
+    const [, ...previous] = served.args('--keep', DJANGO, '--sport', `${served.port + 2}`)
+    operator.start(
+      quote(advice, /raftcached serve/),
+      ...previous,
+      quote(advice, /--join/),
+      `127.0.0.1:${lbsport}`,
+    )
+    // Servers that register before it would bootstrap an empty cluster.
+    const status = quote(advice, /raftcached status --lb/)
+    await eventually('it leads', async () =>
+      (await operator.run(status, `127.0.0.1:${lbcport}`)).includes(`leads, ${served.address}`),
+    )
+    for (const server of cluster.servers) cluster.startServer(server)
+    await eventually(
+      'three voters',
+      async () => (await cluster.status()).members.filter(({ voter }) => voter).length === 3,
+    )
+    await operator.awaitHealth()
+    for (const { cport } of cluster.servers) await expectSessions(cport)
+  }),
 )
 
 longTest(
   'backupOverdue: the schedule is resumed, or retired',
-  following(['backupOverdue: raftcached backup'], async (operator) => {
+  following(['raftcached backup'], async (operator) => {
     const follow = async (each: Operator, isRetired: boolean) => {
       const served = await serve(each, '--keep', DJANGO)
       const where = ['--to', join(served.directory, 'backups'), ...each.at]
@@ -324,7 +301,7 @@ longTest(
 
 longTest(
   'noCluster: its servers are started',
-  following(['noCluster: raftcached addsrv'], async (operator) => {
+  following(['raftcached addsrv'], async (operator) => {
     const cluster = operate(operator, await TestCluster.prepare(2))
     cluster.startBalancer()
     const command = quote((await operator.find('noCluster')).advice, /raftcached [^.]+/)
@@ -349,130 +326,118 @@ longTest(
 
 longTest(
   'serverLost: the removal is confirmed',
-  following(
-    ['serverLost: raftcached remove', 'admin/missing-servers.ts: raftcached remove'],
-    async (operator) => {
-      const cluster = await launch(operator, 4, 1, '--evict-after', '5000')
-      const leader = await cluster.leader()
-      await cluster.killServer(cluster.servers.find((server) => server !== leader) as ServerProcess)
-      const { text, advice, server } = await operator.find('serverLost')
-      const command = quote(text, /raftcached [^"]+/)
-      expect(command).toBe(`${quote(advice, /raftcached [^.]+/)} ${server}`)
-      await operator.run(command, ...operator.at)
-      await operator.awaitHealth()
-      await expectSessions(leader.cport)
-    },
-  ),
+  following(['raftcached remove'], async (operator) => {
+    const cluster = await launch(operator, 4, 1, '--evict-after', '5000')
+    const leader = await cluster.leader()
+    await cluster.killServer(cluster.servers.find((server) => server !== leader) as ServerProcess)
+    const { text, advice, server } = await operator.find('serverLost')
+    const command = quote(text, /raftcached [^"]+/)
+    expect(command).toBe(`${quote(advice, /raftcached [^.]+/)} ${server}`)
+    await operator.run(command, ...operator.at)
+    await operator.awaitHealth()
+    await expectSessions(leader.cport)
+  }),
 )
 
 longTest(
   'unusedData: raftcached up is restarted with the ports of the data',
-  following(
-    ['unusedData: raftcached up', 'protocol/cluster/status.ts: raftcached up'],
-    async (operator) => {
-      const { directory, lbcport, lbsport } = operate(operator, await TestCluster.prepare(0))
-      const port = await freePorts(6)
-      const flags = [
-        '--data',
-        directory,
-        '--lbcport',
-        lbcport,
-        '--lbsport',
-        lbsport,
-        '--sport',
-        port + 4,
-      ]
-      const up = (cport: number) =>
-        new Operator().start('raftcached up --servers 2', '--cport', cport, ...flags)
-      const first = up(port)
-      await eventually('the sessions are stored', () => storeItems(port, SESSIONS).then(() => true))
-      await kill(first, 'SIGTERM')
-      const mistaken = up(port + 2)
-      const { text, advice } = await operator.find('unusedData')
-      await kill(mistaken, 'SIGTERM')
+  following(['raftcached up'], async (operator) => {
+    const { directory, lbcport, lbsport } = operate(operator, await TestCluster.prepare(0))
+    const port = await freePorts(6)
+    const flags = [
+      '--data',
+      directory,
+      '--lbcport',
+      lbcport,
+      '--lbsport',
+      lbsport,
+      '--sport',
+      port + 4,
+    ]
+    const up = (cport: number) =>
+      new Operator().start('raftcached up --servers 2', '--cport', cport, ...flags)
+    const first = up(port)
+    await eventually('the sessions are stored', () => storeItems(port, SESSIONS).then(() => true))
+    await kill(first, 'SIGTERM')
+    const mistaken = up(port + 2)
+    const { text, advice } = await operator.find('unusedData')
+    await kill(mistaken, 'SIGTERM')
 
-      const ports = quote(text, /(?<=include port ).*/).split(', ')
-      operator.start(
-        quote(advice, /raftcached \w+/),
-        quote(advice, /--cport/),
-        ports[0] ?? '',
-        quote(advice, /--servers/),
-        ports.length,
-        ...flags,
-      )
-      await operator.awaitHealth('twoVoters')
-      await expectSessions(port)
-    },
-  ),
+    const ports = quote(text, /(?<=include port ).*/).split(', ')
+    operator.start(
+      quote(advice, /raftcached \w+/),
+      quote(advice, /--cport/),
+      ports[0] ?? '',
+      quote(advice, /--servers/),
+      ports.length,
+      ...flags,
+    )
+    await operator.awaitHealth('twoVoters')
+    await expectSessions(port)
+  }),
 )
 
 longTest(
   'dataMissing: the commands tell which server has the data',
-  following(
-    ['lb/advice.ts: raftcached status', 'lb/advice.ts: raftcached log'],
-    async (operator) => {
-      const cluster = await launch(operator, 2, 1)
-      const [first, second] = cluster.servers as Three
-      await cluster.killAll()
-      const empty = await cluster.addServer()
-      cluster.startBalancer()
-      cluster.startServer(empty)
-      const { text } = await operator.find('dataMissing', /raftcached log/)
-      const status = quote(text, /raftcached [^"]+(?= HOST:PORT")/)
-      expect(await operator.run(status, `127.0.0.1:${empty.cport}`)).toContain('cluster (none yet)')
-      expect(
-        await operator.run(quote(text, /raftcached [^"]+(?= DIR")/), first.directory),
-      ).toContain(SESSIONS.at(-1))
-      for (const server of [first, second]) cluster.startServer(server)
-      await cluster.ready()
-      await operator.awaitHealth()
-      await expectSessions(empty.cport)
-    },
-  ),
+  following(['raftcached status', 'raftcached log'], async (operator) => {
+    const cluster = await launch(operator, 2, 1)
+    const [first, second] = cluster.servers as Three
+    await cluster.killAll()
+    const empty = await cluster.addServer()
+    cluster.startBalancer()
+    cluster.startServer(empty)
+    const { text } = await operator.find('dataMissing', /raftcached log/)
+    const status = quote(text, /raftcached [^"]+(?= HOST:PORT")/)
+    expect(await operator.run(status, `127.0.0.1:${empty.cport}`)).toContain('cluster (none yet)')
+    expect(await operator.run(quote(text, /raftcached [^"]+(?= DIR")/), first.directory)).toContain(
+      SESSIONS.at(-1),
+    )
+    for (const server of [first, second]) cluster.startServer(server)
+    await cluster.ready()
+    await operator.awaitHealth()
+    await expectSessions(empty.cport)
+  }),
 )
 
-for (const [code, source, words] of [
-  ['noQuorum', 'protocol/cluster/status.ts', /a majority is 2/],
-  ['noLeader', 'lb/advice.ts', /start the servers that are missing/],
+for (const [code, words] of [
+  ['noQuorum', /a majority is 2/],
+  ['noLeader', /start the servers that are missing/],
 ] as const) {
   longTest(
     `${code}: the example of the help recovers the cluster`,
-    following(
-      [`${source}: raftcached status`, `${source}: raftcached recover`],
-      async (operator) => {
-        const cluster = await launch(operator, 3, 1)
-        const survivor = await cluster.leader()
-        const lost = cluster.servers.filter((server) => server !== survivor)
-        await destroy(cluster, lost)
-        if (code === 'noLeader') {
-          // A restarted load balancer does not know the voters, and the server tells only its users.
-          const users = join(cluster.directory, 'users')
-          writeFileSync(users, 'anna:secret\n', { mode: 0o600 })
-          await cluster.killAll()
-          cluster.startServer(survivor, '--auth-file', users)
-          cluster.startBalancer()
-          await delay(LEADERLESS_MS)
-        }
-        const { text } = await operator.find(code, words)
-        expect(await operator.run(quote(text, /raftcached [^"]+/), ...operator.at)).toContain(
-          'no leader',
-        )
-        const help = await operator.run(quote(text, /raftcached recover [^"]+/))
-        await cluster.killServer(survivor, 'SIGTERM')
-        const example = quote(help, /raftcached recover --data .*/).replace(/ --data \S+/, '')
-        await operator.run(example, '--data', survivor.directory, ...operator.at)
-        for (const server of cluster.servers) cluster.startServer(server)
-        await cluster.ready()
-        await operator.awaitHealth()
-        await expectSessions(survivor.cport)
-      },
-    ),
+    following(['raftcached status', 'raftcached recover'], async (operator) => {
+      const cluster = await launch(operator, 3, 1)
+      const survivor = await cluster.leader()
+      const lost = cluster.servers.filter((server) => server !== survivor)
+      await destroy(cluster, lost)
+      if (code === 'noLeader') {
+        // A restarted load balancer does not know the voters, and the server tells only its users.
+        const users = join(cluster.directory, 'users')
+        writeFileSync(users, 'anna:secret\n', { mode: 0o600 })
+        await cluster.killAll()
+        cluster.startServer(survivor, '--auth-file', users)
+        cluster.startBalancer()
+        await delay(LEADERLESS_MS)
+      }
+      const { text } = await operator.find(code, words)
+      expect(await operator.run(quote(text, /raftcached [^"]+/), ...operator.at)).toContain(
+        'no leader',
+      )
+      const help = await operator.run(quote(text, /raftcached recover [^"]+/))
+      await cluster.killServer(survivor, 'SIGTERM')
+      const example = quote(help, /raftcached recover --data .*/).replace(/ --data \S+/, '')
+      await operator.run(example, '--data', survivor.directory, ...operator.at)
+      for (const server of cluster.servers) cluster.startServer(server)
+      await cluster.ready()
+      await operator.awaitHealth()
+      await expectSessions(survivor.cport)
+    }),
   )
 }
 
 longTest(
   'serverStarting: a moved directory is confirmed',
-  following(['server/member.ts: raftcached moved'], async (operator) => {
+  following(['raftcached moved'], async (operator) => {
     const cluster = await launch(operator, 3, 1)
     const [original, absent] = cluster.servers as Three
     await Promise.all([original, absent].map((server) => cluster.killServer(server)))
@@ -492,7 +457,7 @@ longTest(
 
 longTest(
   'dataMissing of a shard: it is given up, and the other shard keeps its sessions',
-  following(['lb/advice.ts: raftcached recover'], async (operator) => {
+  following(['raftcached recover'], async (operator) => {
     const cluster = await launch(operator, 4, 2)
     const lost = await serversOf(operator, cluster, 1)
     const { members, leader } = await operator.status()
@@ -520,122 +485,24 @@ longTest(
 
 longTest(
   'shardNotReady and migrationStalled: raftcached shards says what the migration waits for',
-  following(
-    ['shardNotReady: raftcached shards', 'migrationStalled: raftcached shards'],
-    async (operator) => {
-      const cluster = await launch(operator, 4, 1)
-      const leader = await cluster.leader()
-      const absent = cluster.servers.find((server) => server !== leader) as ServerProcess
-      await cluster.killServer(absent)
-      // The leader counts that server for 3 s more, which the start of a command might take.
-      const reply = await withClient(leader.cport, (client) =>
-        client.request('shard-count 2 0\r\n'),
+  following(['raftcached shards'], async (operator) => {
+    const cluster = await launch(operator, 4, 1)
+    const leader = await cluster.leader()
+    const absent = cluster.servers.find((server) => server !== leader) as ServerProcess
+    await cluster.killServer(absent)
+    // The leader counts that server for 3 s more, which the start of a command might take.
+    const reply = await withClient(leader.cport, (client) => client.request('shard-count 2 0\r\n'))
+    expect(reply).toContain('the resharding plan is being committed')
+    for (const code of ['shardNotReady', 'migrationStalled'] as const) {
+      if (code === 'migrationStalled') await delay(MINUTE_MS)
+      const { advice } = await operator.find(code)
+      expect(await operator.run(quote(advice, /raftcached \w+/), ...operator.at)).toContain(
+        'waiting for servers',
       )
-      expect(reply).toContain('the resharding plan is being committed')
-      for (const code of ['shardNotReady', 'migrationStalled'] as const) {
-        if (code === 'migrationStalled') await delay(MINUTE_MS)
-        const { advice } = await operator.find(code)
-        expect(await operator.run(quote(advice, /raftcached \w+/), ...operator.at)).toContain(
-          'waiting for servers',
-        )
-      }
-      cluster.startServer(absent)
-      await operator.awaitHealth('twoVoters')
-      await expectSessions(leader.cport)
-    },
-  ),
+    }
+    cluster.startServer(absent)
+    await operator.awaitHealth('twoVoters')
+    await expectSessions(leader.cport)
+  }),
   3 * MINUTE_MS,
 )
-
-// ---------------------------------------------------------------- completeness
-
-/** The texts of problems are made in these directories of `src`. */
-const SOURCES = ['admin', 'lb', 'protocol', 'server']
-
-/** Commands that are named in errors and log messages, but that no problem recommends. */
-const NOT_ADVICE: Readonly<Record<string, readonly string[]>> = {
-  // It says where the servers came from.
-  dataMissing: ['raftcached restore'],
-  // It says what came before.
-  notReplicated: ['raftcached invite'],
-  'admin/lost-shard.ts': ['raftcached shards', 'raftcached restore', 'raftcached restore'],
-  'admin/transfer-leadership.ts': ['raftcached status', 'raftcached status'],
-  'lb/advice.ts': ['raftcached log'],
-  'lb/lb.ts': ['raftcached shards'],
-  'protocol/cluster/settings.ts': [
-    'raftcached config',
-    'raftcached serve',
-    'raftcached moved',
-    'raftcached serve',
-  ],
-  'protocol/cluster/start-options.ts': ['raftcached config', 'raftcached config'],
-  'protocol/cluster/eviction-settings.ts': ['raftcached config'],
-  'server/log/file-watch.ts': ['raftcached status'],
-  'server/log/identity.ts': ['raftcached restore'],
-  'server/log/start-over.ts': ['raftcached status'],
-  'server/peers/refusals.ts': ['raftcached shards'],
-  'server/relocation/presence.ts': ['raftcached log'],
-  'server/replica/admin.ts': ['raftcached config'],
-  'server/shards/migration/memory-check.ts': ['raftcached config'],
-  'server/shards/migration/reshard.ts': ['raftcached shards'],
-  'server/standalone.ts': ['raftcached config', 'raftcached addsrv'],
-  'server/snapshots/only-copy.ts': ['raftcached recover'],
-  'protocol/cluster/token.ts': ['raftcached invite'],
-  'admin/single-server-view.ts': [
-    'raftcached backup',
-    'raftcached invite',
-    'raftcached invite',
-    'raftcached invite',
-  ],
-  'server/service/admin-commands.ts': ['raftcached join'],
-  'server/token/directory.ts': ['raftcached join', 'raftcached join'],
-  'server/token/join-checks.ts': ['raftcached invite', 'raftcached invite', 'raftcached status'],
-  'server/token/token-link.ts': ['raftcached status', 'raftcached recover'],
-  // Only for servers of version 0.4.
-  'protocol/cluster/unprotected-keys.ts': ['raftcached serve'],
-}
-
-/** Commands that are named for clusters with a token. No test of this file follows them. */
-const NOT_FOLLOWED: Readonly<Record<string, readonly string[]>> = {
-  oneDisk: ['raftcached invite', 'raftcached join'],
-  'admin/machines.ts': [
-    'raftcached invite',
-    'raftcached join',
-    'raftcached join',
-    'raftcached recover',
-    'raftcached remove',
-    'raftcached remove',
-    'raftcached status',
-    'raftcached status',
-  ],
-}
-
-test('every command that a problem recommends is run by a test', () => {
-  const read = (...path: string[]) => readFileSync(join(ROOT, ...path), 'utf8')
-  // The reference is generated from the commands.
-  const names = read('docs/reference/cli.md').match(/(?<=^### )raftcached [a-z -]+/gm) ?? []
-  expect(names).toEqual(expect.arrayContaining(['raftcached config', 'raftcached client flush']))
-  const command = new RegExp(`\\b(${names.join('|')})\\b`, 'g')
-  const files = SOURCES.flatMap((directory) =>
-    readdirSync(join(ROOT, 'src', directory), { recursive: true }).map(
-      (name) => `${directory}/${name}`,
-    ),
-  ).filter((file) => file.endsWith('.ts') && file !== 'admin/problems.ts')
-  const texts = [
-    ...Object.entries(PROBLEMS).map(
-      ([code, definition]) => [code, JSON.stringify(definition)] as const,
-    ),
-    ...files.map(
-      (file) =>
-        [file, read('src', file).replace(/^\s*\/\*[\s\S]*?\*\/|(^| )\/\/ .*/gm, '')] as const,
-    ),
-  ]
-  const mentions = (source: string, commands: readonly string[]) =>
-    commands.map((name) => `${source}: ${name}`)
-  const found = texts.flatMap(([source, text]) => mentions(source, text.match(command) ?? []))
-  const exempt = Object.entries({ ...NOT_ADVICE, ...NOT_FOLLOWED }).flatMap((entry) =>
-    mentions(...entry),
-  )
-  const remedy = 'add a test that follows the advice; if no problem shows it, list it in NOT_ADVICE'
-  expect(found.sort(), remedy).toEqual([...tested, ...exempt].sort())
-})

@@ -322,7 +322,7 @@ describe('refusals are one clear line and exit status 1', () => {
     writeFileSync(join(directory, 'file'), '')
     const { code, stderr } = await failure('addsrv', '--cport', firstPort, '--data', 'file/data')
     expect(code).toBe(1)
-    expect(stderr).toMatch(/^raftcached addsrv: .*file.* choose another --data\n$/)
+    expect(stderr).toMatch(/^raftcached addsrv: .*file.* choose another --data \(E\w+\)\n$/)
   })
 
   test('a directory in use by another process', async () => {

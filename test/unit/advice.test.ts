@@ -1,94 +1,130 @@
-/** Messages, the web page and the manual advise only commands that the .deb and the tarball have. */
-import { readdirSync, readFileSync, statSync } from 'node:fs'
-import { join } from 'node:path'
-import type { Command } from 'commander'
+/** Every command and flag in a message exists, and suits the kind of server that the message is about. */
 import { expect, test } from 'vitest'
-import { client, store } from '../support/bin/programs.ts'
-import { ROOT } from '../support/root.ts'
+import { diagnoseSelf } from '../../src/admin/monitor.ts'
+import { overviewOf } from '../../src/admin/overview.ts'
+import { PROBLEMS } from '../../src/admin/problems.ts'
+import { drawScreen } from '../../src/admin/status-screen.ts'
+import { withResolvedHosts } from '../../src/client/reachable-members.ts'
+import { verdictOf } from '../../src/http/dashboard/verdict.ts'
+import { renderAdvice, SERVER_KINDS, type ServerKind } from '../../src/options/advice.ts'
+import { noted } from '../../src/protocol/cluster/conditions.ts'
+import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
+import { lostServerStatuses } from '../../src/server/members/losses.ts'
+import { assertStandalone } from '../../src/server/standalone.ts'
+import { COMMAND_NAMES, messageFaults } from '../support/advice/message-check.ts'
+import { productStrings, stringsInCode } from '../support/advice/source-strings.ts'
+import { member, observation, status } from '../support/bin/sightings.ts'
 
-const namesOf = (command: Command) => [command.name(), ...command.aliases()]
-const wordsOf = (program: Command) => program.commands.flatMap(namesOf).join('|')
-
-/** Excludes paths, `raftcached client`, and the nouns of a sentence. */
-const BEGINS = String.raw`(?<![\w/.-]|\b(?:raftcached|[Tt]he|[Aa]n?|[Ee]ach|[Ee]very|another|[Nn]o) )`
-const OTHER_PROGRAM = new RegExp(
-  String.raw`${BEGINS}(?:store (?:${wordsOf(store)})|client (?:${wordsOf(client)})|(?:store|client) --[a-z]+)(?![\w-])`,
-  'g',
-)
-/** The word after the name, and what follows it until the command or the clause ends. */
-const MENTION =
-  /(?<![\w/.:=-])raftcached( client)?(?: ([a-z][a-z-]*))?(?![\w/-])(?=(.*?)(?:[`|;&#()]|[,.:]\s| -- | (?:raftcached|and|or|with|to) |$))/gm
-/** After these, the name begins a command, and not a sentence about the product. */
-const BEFORE_COMMAND = /(?:`|\$ |&& |\b(?:sudo|npx|exec|[Ss]ee) |[:,;] run )$/
-
-/** The advice in a text that the package cannot run. */
-function faultsIn(text: string): string[] {
-  const faults: string[] = text.replace(/\s+/g, ' ').match(OTHER_PROGRAM) ?? []
-  for (const { 0: name, 1: isClient, 2: word, 3: rest = '', index } of text.matchAll(MENTION)) {
-    const program = isClient ? client : store
-    const command = program.commands.find((each) => namesOf(each).includes(word ?? 'prompt'))
-    if (command) {
-      const known = [...command.options, ...program.options].flatMap((each) => [
-        each.long,
-        each.short,
-      ])
-      const flags = rest.match(/(?<= )(--[a-z][a-z-]*|-[a-zA-Z])/g) ?? []
-      const unknown = flags.filter((flag) => ![...known, '--help', '-h'].includes(flag))
-      faults.push(...unknown.map((flag) => `${name} ${flag}`))
-    } else if (word !== undefined && word !== 'help') {
-      const before = text.slice(Math.max(0, index - 8), index)
-      if (rest.startsWith(' --') || BEFORE_COMMAND.test(before)) faults.push(name)
-    }
-  }
-  return faults
+const SERVERS = ['serve', 'addsrv']
+const STARTED_BY: Readonly<Record<ServerKind, readonly string[]>> = {
+  standalone: ['serve'],
+  token: ['serve'],
+  dedicated: SERVERS,
 }
 
-/** The text of a file, with each command on one line. */
-function adviceOf(path: string): string {
-  const text = readFileSync(join(ROOT, path), 'utf8').replace(/\\\n\s*/g, '')
-  if (path.endsWith('.md')) {
-    return text.replace(/^ *```sh[\s\S]*?```/gm, (block) =>
-      block.replace(/^ *(?=raftcached )/gm, '$ '),
-    )
-  }
-  if (!path.endsWith('.ts')) return text
-  // Comments are not shown to users, and a backtick only delimits a string.
-  return text.replace(/^\s*\/\*[\s\S]*?\*\/|(^| )\/\/ .*/gm, '').replace(/\\n|(?<!\\)`/g, '\n')
-}
+/** The commands that must take the lone flags in a file's messages. The first match applies. */
+const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
+  // Its advice is checked for each kind, below.
+  [/^src\/admin\/problems/, []],
+  [/^src\/admin\/lost-shard/, ['recover']],
+  [/^src\/admin\/single-server-view/, ['invite']],
+  [/^src\/protocol\/cluster\/unprotected-keys/, ['config']],
+  [/^src\/http\/dashboard\/server-flag|^bin\/store\/up\/text/, ['status']],
+  // Only `serve` has a volatile cache.
+  [/^src\/(admin\/memory-problems|server\/replica\/admin)/, ['serve']],
+  [/^src\/server\/(standalone|token)/, ['serve']],
+  [/^src\/(admin|auth|http|page|protocol|server)\//, SERVERS],
+  [/^src\/lb\//, ['addlb']],
+  [/^src\/proxy\//, ['proxy']],
+  [/^bin\/lib\/(data-errors|memory-limit|reachability)/, SERVERS],
+  // It also speaks of the options in memcached.conf.
+  [/^bin\/store\/takeover\//, []],
+  ...COMMAND_NAMES.map((name) => [new RegExp(`^bin/(store/)?${name}[./]`), [name]] as const),
+]
 
-function faultsOf(paths: readonly string[]): string[] {
-  expect(paths).not.toEqual([])
-  return paths.flatMap((path) => faultsIn(adviceOf(path)).map((fault) => `${path}: ${fault}`))
-}
+/** Shell scripts, and constants of the wire and disk formats. */
+const NO_MESSAGES =
+  /^bin\/store\/completion\/scripts|^src\/(auth\/cluster-keys|protocol\/cluster\/tunnel)/
+/** A single word is an argument for a program. The other string is the header of a file. */
+const NO_MESSAGE = /^\S*$|^raftcached copy 1$/
 
-function filesIn(directory: string): string[] {
-  return readdirSync(join(ROOT, directory), { recursive: true, encoding: 'utf8' })
-    .map((name) => join(directory, name))
-    .filter((path) => statSync(join(ROOT, path)).isFile())
-}
+/** `serve --cluster` refuses `--join` and `--cluster-key`. */
+const NOT_FOR_TOKEN = /addlb|addsrv|--lb|--join|--cluster-key|load balancer|add a shard/
+
+test('the parsers accept every command and flag in the strings of src and bin', () => {
+  const messages = productStrings().filter(
+    ({ file, text }) => !NO_MESSAGES.test(file) && !NO_MESSAGE.test(text),
+  )
+  expect(messages.filter(({ text }) => text.includes('raftcached ')).length).toBeGreaterThan(150)
+  const faults = messages.flatMap(({ file, text }) => {
+    const readers = READERS.find(([pattern]) => pattern.test(file))?.[1]
+    return messageFaults(text, readers).map((fault) => `${file}: ${fault}`)
+  })
+  expect(faults).toEqual([])
+})
 
 test.each([
-  ['run store config keep a:', ['store config']],
-  ['see `client --help`, or run client\nflush', ['client --help', 'client flush']],
-  ['run `raftcached repair`', ['raftcached repair']],
-  ['use raftcached client drop --all', ['raftcached client drop']],
-  ['raftcached status --wait --fast -q', ['raftcached status --fast', 'raftcached status -q']],
-  ['raftcached keeps the store up, and a client gets a reply', []],
-  ['raftcached client lock a --wait 0 -- ls -l', []],
-])('in %j, the check finds %j', (text, faults) => {
-  expect(faultsIn(text)).toEqual(faults)
+  ["'copy them with raftcached import'", 'unknown command import'],
+  ["'see raftcached client inport'", 'unknown command inport'],
+  ["subcommand('serve', '--lbport', port)", 'unknown option --lbport'],
+  ["'run raftcached status --wacth there'", 'unknown option --wacth'],
+  ["'run raftcached config when-ful evict'", 'Allowed choices'],
+  ["'run raftcached serve -p 70000'", 'is invalid'],
+  ["'run raftcached recover there'", 'missing data'],
+  ["'check --advertise-sip'", 'serve rejects --advertise-sip'],
+  ["'raise -m'", 'addsrv rejects -m'],
+])('the check detects %s', (source, fault) => {
+  const faults = stringsInCode(source).flatMap((text) => messageFaults(text, SERVERS))
+  expect(faults).toContainEqual(expect.stringContaining(fault))
 })
 
-test('messages, the web page and the examples', () => {
-  // The overview lists `client get` among the commands of raftcached.
-  expect(faultsOf(['src', 'bin', 'packaging', 'examples'].flatMap(filesIn))).toEqual([
-    'bin/raftcached/main.ts: client get',
-  ])
+test.each(SERVER_KINDS)('the advice on every problem suits a %s server', (kind) => {
+  for (const [code, problem] of Object.entries(PROBLEMS)) {
+    if (problem.kind === 'balancer' && kind !== 'dedicated') continue
+    const text = renderAdvice(problem.advice, kind)
+    expect.soft(messageFaults(text, STARTED_BY[kind]), code).toEqual([])
+    if (kind === 'token') expect.soft(text, code).not.toMatch(NOT_FOR_TOKEN)
+  }
 })
 
-test('the manual', () => {
-  const faults = faultsOf(['README.md', ...filesIn('docs').filter((path) => path.endsWith('.md'))])
-  // The README starts a cluster by hand in a clone, and the upgrade guide speaks of old versions.
-  const allowed = /^(README|docs\/guides\/upgrade)\.md: (store|client) /
-  expect(faults.filter((fault) => !allowed.test(fault))).toEqual([])
+function machine(at: number, overrides: Partial<MemberStatus> = {}): MemberStatus {
+  return member(at, { cip: '127.0.0.1', cport: 11_211, sip: `10.0.0.${at}`, ...overrides })
+}
+
+const DEAD = { alive: false }
+const FULL = noted([{ code: 'diskFull', text: 'out of disk space' }])
+const LOST = { ...machine(4), removedMs: 0, clusterSize: 4 }
+const CONFIG = { members: [machine(1), machine(2), machine(3)], floor: 3, lineage: [1] }
+
+test.each<[string, Partial<ClusterStatus>]>([
+  ['serverUnreachable', { members: [machine(1), machine(2), machine(3, DEAD)] }],
+  ['noQuorum', { leader: null, members: [machine(1), machine(2, DEAD), machine(3, DEAD)] }],
+  ['diskFull', { members: [machine(1), machine(2), machine(3, FULL)] }],
+  ['twoVoters', { members: [machine(1), machine(2)] }],
+  ['oneDisk', { isSingle: true, members: [machine(1), machine(2, { voter: false })] }],
+  ['noCluster', { cluster: null, leader: null, members: [] }],
+  ['serverLost', { lostServers: lostServerStatuses({ ...CONFIG, lost: [LOST] }, 1, true) }],
+])(
+  '%s in a token cluster: no output names a load balancer or a loopback address',
+  (code, state) => {
+    const own = status({ hasToken: true, server: '00000001', members: CONFIG.members, ...state })
+    const logged = diagnoseSelf({ status: () => own, statsReply: () => 'STAT pid 1' })
+    expect(logged.map((problem) => problem.code)).toContain(code)
+    const asked = { host: '127.0.0.1', port: 11_211 }
+    const reply = { lines: [], asked, isLocal: true, localHost: asked.host }
+    const seen = observation({ status: withResolvedHosts(own, reply), balancers: [] })
+    const overview = overviewOf(seen)
+    const output = JSON.stringify([logged, overview, drawScreen(overview), verdictOf(seen)])
+    expect(output).not.toMatch(NOT_FOR_TOKEN)
+    expect(output).not.toContain('127.0.0.1')
+    for (const { text, advice } of [...logged, ...overview.problems]) {
+      expect(messageFaults(`${text}. ${advice}`, STARTED_BY.token)).toEqual([])
+    }
+  },
+)
+
+test("a member's directory that is served alone gets the advice for its cluster", () => {
+  const { lineage: _lineage, ...dedicated } = CONFIG
+  expect(() => assertStandalone('data', '00000001', CONFIG, false)).toThrow(/alone: add --cluster/)
+  expect(() => assertStandalone('data', '00000001', dedicated, false)).toThrow(/raftcached addsrv/)
 })

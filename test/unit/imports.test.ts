@@ -1,5 +1,5 @@
 /**
- * Imports point one way: bin -> http | transfer -> admin | lb | proxy -> server -> client | auth -> protocol, io. Raft
+ * Imports point one way: bin -> http | transfer -> admin | lb | proxy -> server -> client | auth | options -> protocol, io. Raft
  * imports only itself, and only src/io touches the outside world, so that all decision logic can
  * run in the simulator.
  */
@@ -42,11 +42,13 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:util',
     'fs-native-extensions',
   ],
+  'src/options': ['src/protocol', 'src/io', 'commander'],
   'src/auth': ['src/protocol', 'src/io', 'node:crypto'],
-  'src/lb': ['src/auth', 'src/protocol', 'src/io'],
-  'src/server': ['src/auth', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
+  'src/lb': ['src/options', 'src/auth', 'src/protocol', 'src/io'],
+  'src/server': ['src/options', 'src/auth', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
   'src/client': ['src/protocol', 'src/io'],
   'src/proxy': [
+    'src/options',
     'src/client',
     'src/server/memcached',
     'src/server/limits/client-memory.ts',
@@ -56,7 +58,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/protocol',
     'src/io',
   ],
-  'src/admin': ['src/client', 'src/protocol', 'src/io', 'src/page/snapshot.ts'],
+  'src/admin': ['src/options', 'src/client', 'src/protocol', 'src/io', 'src/page/snapshot.ts'],
   'src/transfer': [
     'src/admin',
     'src/client',
@@ -69,6 +71,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:zlib',
   ],
   'src/http': [
+    'src/options',
     'src/admin',
     'src/auth',
     'src/client',
@@ -82,6 +85,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/page': [],
   bin: [
+    'src/options',
     'src/transfer',
     'src/auth',
     'src/admin',
@@ -110,6 +114,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'split2',
   ],
   'bin/client': [
+    'src/options',
     'bin/lib',
     'src/transfer',
     'src/admin',

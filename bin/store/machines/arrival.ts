@@ -61,7 +61,7 @@ export async function arriveEmpty({ enter }: Arriving): Promise<void> {
   const listener = await serviceListener()
   await assertFree(typeof listener === 'string' ? [] : [listener]).catch(() => {
     throw new Error(
-      `a process other than ${MEMCACHED} holds ${listenerText(listener)}: stop it, and copy its sessions later with raftcached import`,
+      `a process other than ${MEMCACHED} holds ${listenerText(listener)}: stop it, and copy its sessions later with raftcached client import --from-memcached HOST:PORT`,
     )
   })
   await enter()

@@ -26,6 +26,7 @@ import {
   parsePeerAddress,
 } from '../../lib/peer-address.ts'
 import { STANDALONE } from '../../lib/standalone.ts'
+import { whyServiceStopped } from '../../lib/stopped-service.ts'
 import { ENVIRONMENT_FILE, readText, writeText } from '../takeover/files.ts'
 import { localAccess } from '../takeover/store.ts'
 import { isActive, restartService, SERVICE, SOCKET, systemctl } from '../takeover/systemd.ts'
@@ -85,7 +86,8 @@ Examples:
 async function inviteService(flags: InviteFlags): Promise<void> {
   if (!(await isActive(SOCKET))) {
     throw new Error(
-      `${SERVICE} is not running: run raftcached takeover first, or add --cluster FILE for a server that you have started yourself`,
+      (await whyServiceStopped(io.disk)) ??
+        `${SERVICE} is not running: run raftcached takeover first, or add --cluster FILE for a server that you have started yourself`,
     )
   }
   const local = localAccess(await serviceListener(), await readCredentials(io.disk, flags))

@@ -51,7 +51,7 @@ export function register(program: Command): void {
       'after',
       `
 The server stops, so take this machine's application out of service first. The last machine goes on
-as a single server, with all items. For a dead machine, run raftcached remove on another.
+as a single server, with all items. For a dead machine, run raftcached remove ID on another.
 
 Example:
   sudo raftcached leave`,

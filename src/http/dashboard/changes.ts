@@ -55,7 +55,7 @@ export function changeRoutes(options: ChangesOptions): HttpRoute[] {
       options.audit.denied(actor, call.action, 'the servers have no users')
       return call.fail(
         'denied',
-        'changes need a login: start the servers with --auth-file, or use the store command',
+        'changes need a login: start the servers with --auth-file, or use the command line',
       )
     }
     // Deduplicate: a browser retries a request automatically if its connection breaks.

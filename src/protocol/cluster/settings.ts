@@ -172,7 +172,7 @@ export const SETTINGS = [
         return 'only a standalone server can grow into a cluster: ask raftcached serve before you add --join'
       }
       return isUnconfirmed
-        ? 'the data directory has been moved or copied: stop the server, run raftcached moved on the directory, start it, and ask again'
+        ? 'the data directory has been moved or copied: stop the server, run raftcached moved DIR, start it, and ask again'
         : null
     },
     stored: (word) => (word === 'on' ? word : undefined),

@@ -102,6 +102,11 @@ export const SERVER_ADDRESS = {
 }
 export type ServerAddress = Shaped<typeof SERVER_ADDRESS>
 
+/** Names a member of a token cluster by its peer address: its client address is usually loopback. */
+export function atPeerAddress<Server extends ServerAddress>(server: Server): Server {
+  return { ...server, cip: server.sip, cport: server.sport }
+}
+
 const LOST_SERVER_STATUS = {
   id: isName,
   cip: isName,

@@ -8,7 +8,7 @@
  * A replacement has another ID, and may have another address, join another shard, or join before
  * the removal. A server therefore counts as replaced once the whole cluster is as large as before.
  */
-import type { LostServerStatus } from '../../protocol/cluster/status.ts'
+import { atPeerAddress, type LostServerStatus } from '../../protocol/cluster/status.ts'
 import type { Config, ConfigMember, LostServer, ServerId } from '../raft/types.ts'
 import { isSameAddress, MEMBERS_MAX } from './membership.ts'
 
@@ -65,9 +65,14 @@ export function withoutResolvedLosses(config: Config, census: Census): Config {
   return open.length === lost.length ? config : withLost(config, open)
 }
 
-export function lostServerStatuses({ lost = [] }: Config, unixMs: number): LostServerStatus[] {
+export function lostServerStatuses(
+  { lost = [] }: Config,
+  unixMs: number,
+  hasToken = false,
+): LostServerStatus[] {
   return lost
     .filter((server) => !isExpired(server, unixMs))
+    .map((server) => (hasToken ? atPeerAddress(server) : server))
     .map(({ id, cip, cport, removedMs }) => {
       return { id, cip, cport, removedMsAgo: Math.max(0, Math.floor(unixMs - removedMs)) }
     })

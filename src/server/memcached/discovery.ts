@@ -5,7 +5,8 @@ import { encoderOf } from './reply-encoders.ts'
 import type { ReplyQueue } from './reply-queue.ts'
 import { Slot } from './slots.ts'
 
-const NO_ADDRESS = 'no IP address is known: connect over TCP, and check --advertise-cip'
+const NO_ADDRESS =
+  'no IP address is known: connect over TCP, and check that the advertised host names resolve'
 
 /** @param lookup Resolves to the nodes, or to the reason why they are not known. */
 export function answerDiscovery(

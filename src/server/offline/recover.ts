@@ -6,8 +6,10 @@
  * The survivor's state is written to a new group directory, as a keystore file and a log. Replacing
  * the identity file then switches to it atomically. The old data is left untouched.
  */
+
 import type { Address, Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import type { ServerKind } from '../../options/advice.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { epochOf, isSuccessor, nextEpoch } from '../../protocol/cluster/cluster-id.ts'
 import { migrationStateOf } from '../../protocol/cluster/shard-map.ts'
@@ -22,6 +24,7 @@ import { LogStore } from '../log/log-store.ts'
 import { FORMER_MAX, splitFilesIn } from '../log/split-files.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
 import { VoteCorruptError, VoteFile } from '../log/vote-file.ts'
+import { serverKindIn } from '../members/server-kind.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { deleteFingerprint } from '../relocation/fingerprint.ts'
@@ -47,8 +50,7 @@ export interface Recovery {
   readonly lastTerm: number
   readonly lastIndex: number
   readonly lastTimeMs: number
-  /** Whether the server was the only member. */
-  readonly wasAlone: boolean
+  readonly kind: ServerKind
   /** Why the server has stopped for another side of its token cluster; null if it has not. */
   readonly whySuperseded: string | null
   /** What damage has cost such a server; null if there is none. */
@@ -139,13 +141,12 @@ export async function recover(
       // other servers no longer matters.
       await deleteFingerprint(disk, directory)
     }
-    const wasAlone = config.members.length === 1 && !config.shard
     return {
       serverId,
       clusterId,
       newClusterId,
       shard: config.shard ?? null,
-      wasAlone,
+      kind: serverKindIn(config),
       whySuperseded: superseded?.why ?? null,
       ...survivor,
     }

@@ -9,6 +9,7 @@
 import { addressText, type Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
+import { atPeerAddress } from '../../protocol/cluster/status.ts'
 import { listed } from '../../protocol/words.ts'
 import type { AppliedHistory } from '../keystore/history.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -46,6 +47,7 @@ export interface HistoryChecksOptions {
   readonly logger: Logger
   readonly directory: string
   readonly quorumTimeoutMs: number
+  readonly hasToken?: boolean
   /** Both are null until the server has loaded its data. */
   readonly group: () => string | null
   readonly replica: () => ComparedReplica | null
@@ -123,7 +125,8 @@ export class HistoryChecks {
   get conditions(): HealthCondition[] {
     const raft = this.#options.replica()?.raft
     if (!raft) return []
-    const known = [...raft.config.members, ...(raft.config.lost ?? [])]
+    const servers = [...raft.config.members, ...(raft.config.lost ?? [])]
+    const known = this.#options.hasToken ? servers.map(atPeerAddress) : servers
     return [...this.#differences].flatMap(([id, { heardMs }]): HealthCondition[] => {
       const server = known.find((each) => each.id === id)
       if (!server && this.#options.clock.monotonicMs() - heardMs > REPORTED_MS) return []

@@ -135,7 +135,8 @@ export class ReplicaInfo {
     const cluster = parts.options.clusterId
     const { leaderId } = raft
     const { backup } = this
-    const lostServers = lostServerStatuses(raft.config, parts.clocks.unixMs)
+    const hasToken = parts.options.membership?.hasToken
+    const lostServers = lostServerStatuses(raft.config, parts.clocks.unixMs, hasToken)
     return {
       cluster,
       leader: leaderId,

@@ -101,7 +101,7 @@ export class TokenLink {
     const addresses = this.#options.token.members.map((member) =>
       addressText(peerAddressOf(member)),
     )
-    return `this server has no data, and has found no leader at ${addresses.join(', ')}: run raftcached status on those machines, start them if they are down, and allow TCP and UDP between them; if most of their data is lost, run raftcached recover on a survivor`
+    return `this server has no data, and has found no leader at ${addresses.join(', ')}: run raftcached status on those machines, start them if they are down, and allow TCP and UDP between them; if most of their data is lost, run raftcached recover --data DIR on a survivor`
   }
 
   heard(id: ServerId, address: Address): void {

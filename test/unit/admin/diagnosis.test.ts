@@ -5,7 +5,7 @@ import { diagnose } from '../../../src/admin/diagnosis.ts'
 import { isStatusOf } from '../../../src/admin/legacy-status.ts'
 import { logProblems } from '../../../src/admin/monitor.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
-import { PROBLEMS, type Problem, problem } from '../../../src/admin/problems.ts'
+import { PROBLEMS, type Problem, problem, renderProblem } from '../../../src/admin/problems.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import { problemMetricsText } from '../../../src/http/metrics.ts'
 import type { Timers } from '../../../src/io/io.ts'
@@ -115,7 +115,8 @@ function logged(checks: readonly (readonly Problem[])[]): string[][] {
   })
 }
 
-const slow = (server: string) => problem('diskSlow', `${server} is slow`, { server })
+const slow = (server: string) =>
+  renderProblem(problem('diskSlow', `${server} is slow`, { server }), 'dedicated')
 
 test('the log has one line when a problem appears and one when it clears, however it flaps', () => {
   const a = [slow('a')]

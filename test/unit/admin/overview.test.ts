@@ -389,7 +389,7 @@ describe('a server that differs from the others', () => {
       {
         kind: 'balancer',
         server: '00000002',
-        text: 'server 00000002, 10.0.0.1:7002, is running, but is not registered with load balancer lb:5002: it registers with old:5001; check its --lb',
+        text: 'server 00000002, 10.0.0.1:7002, is running, but is not registered with load balancer lb:5002: it registers with old:5001; check its --lb (--join for raftcached serve)',
       },
     ])
   })

@@ -28,9 +28,9 @@ test.each([
     5002,
     /\(5002 by default\)\? .*raftcached addlb, or .*raftcached up or raftcached serve$/,
   ],
-  ['server', 7002, /\(7001 by default\)\? start one with: raftcached addsrv$/],
+  ['server', 7002, /is it running, and is that the right port\?$/],
   ['server', 11_211, /is it running\? start one with: raftcached serve$/],
-] as const)('an unreachable %s on port %i names the command to run', async (whom, port, hint) => {
+] as const)('an unreachable %s on port %i says what to check', async (whom, port, hint) => {
   const connect = (_: unknown, handler: StreamHandler) => {
     queueMicrotask(() => handler.onClose(new Error('refused')))
     return { write: () => true, destroy() {} } as unknown as Stream

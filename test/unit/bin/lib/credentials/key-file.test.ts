@@ -69,6 +69,6 @@ test('the status shows which keys each server has, and which servers are rejecte
   ])
   expect(describeKeyMismatches(coming)).toEqual([])
   expect(describeKeyMismatches([gate('a', ['k2', 'k1']), gate('b', ['k1'])])).toEqual([
-    'traffic sent by a with key k2 is dropped by b: give all the same --cluster-key',
+    'traffic sent by a with key k2 is dropped by b: give all the same cluster key',
   ])
 })

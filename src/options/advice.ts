@@ -1,0 +1,44 @@
+/** Advice as data, and its text for each kind of server; see docs/internals/architecture.md. Pure. */
+import { shellWord } from '../protocol/words.ts'
+
+/**
+ * `standalone` is `serve` alone, and `token` is `serve --cluster`. A `dedicated` server has load
+ * balancers: it is `addsrv` or `serve --join`, which a status does not distinguish.
+ */
+export const SERVER_KINDS = ['standalone', 'token', 'dedicated'] as const
+export type ServerKind = (typeof SERVER_KINDS)[number]
+
+/** The options that `serve` and `addsrv` spell differently. */
+const SPELLINGS = {
+  memoryLimit: { serve: '-m', addsrv: '--memory-limit' },
+  maxConnections: { serve: '-c', addsrv: '--max-connections (-c for raftcached serve)' },
+} as const
+
+export type Advice =
+  | string
+  /** A subcommand of `raftcached`, and its arguments. */
+  | { readonly command: readonly string[] }
+  /** An option of the server, by its name. */
+  | { readonly option: keyof typeof SPELLINGS }
+  | { readonly parts: readonly Advice[] }
+  | ({ readonly otherwise: Advice } & { readonly [Kind in ServerKind]?: Advice })
+
+/** A template tag that joins text, commands and options. */
+export function advise(texts: TemplateStringsArray, ...values: readonly Advice[]): Advice {
+  return { parts: texts.flatMap((text, at) => [text, values[at] ?? '']) }
+}
+
+export function subcommand(...words: readonly string[]): Advice {
+  return { command: words }
+}
+
+export const MEMORY_OPTION: Advice = { option: 'memoryLimit' }
+export const CONNECTIONS_OPTION: Advice = { option: 'maxConnections' }
+
+export function renderAdvice(advice: Advice, kind: ServerKind): string {
+  if (typeof advice === 'string') return advice
+  if ('command' in advice) return ['raftcached', ...advice.command.map(shellWord)].join(' ')
+  if ('option' in advice) return SPELLINGS[advice.option][kind === 'dedicated' ? 'addsrv' : 'serve']
+  if ('parts' in advice) return advice.parts.map((part) => renderAdvice(part, kind)).join('')
+  return renderAdvice(advice[kind] ?? advice.otherwise, kind)
+}

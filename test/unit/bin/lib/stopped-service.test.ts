@@ -1,0 +1,47 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { io } from '../../../../bin/lib/io.ts'
+import { explainingRefusals, whyServiceStopped } from '../../../../bin/lib/stopped-service.ts'
+import { fetchStatus } from '../../../../src/admin/fetch-status.ts'
+import type { Io, Stream } from '../../../../src/io/io.ts'
+import { saveIdentity } from '../../../../src/server/log/identity.ts'
+import { splitFilesIn } from '../../../../src/server/log/split-files.ts'
+import { REMOVED_MARKER } from '../../../../src/server/token/directory.ts'
+
+test('a stopped service is to be started, and a superseded or removed machine to join again', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'stopped-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const why = (isEnabled: boolean) => whyServiceStopped(io.disk, directory, isEnabled)
+  expect(await why(false)).toBe(null)
+  expect(await why(true)).toContain('sudo systemctl start raftcached-serve.service')
+
+  const clusterId = 'e5255ebf936ecedb'
+  await io.disk.makeDirectory(join(directory, 'groups/0'))
+  await saveIdentity(io.disk, directory, { serverId: '756da71b', clusterId })
+  await splitFilesIn(io.disk, directory, clusterId).superseded.write({
+    by: clusterId,
+    why: 'outdated',
+  })
+  expect(await why(true)).toContain('has stopped: outdated: run raftcached join')
+
+  writeFileSync(join(directory, REMOVED_MARKER), '')
+  expect(await why(false)).toContain('sudo raftcached join TOKEN')
+})
+
+test('the reason replaces the advice to start a load balancer, but only at the given addresses', async () => {
+  const connect: Io['network']['connect'] = (_, handler) => {
+    queueMicrotask(() => handler.onClose(Object.assign(new Error(), { code: 'ECONNREFUSED' })))
+    return { write: () => true, destroy() {} } as unknown as Stream
+  }
+  const refusing = { ...io, network: { ...io.network, connect } }
+  const ask = (port: number, why: string | null) =>
+    fetchStatus(
+      explainingRefusals(refusing, [{ host: 'h', port: 1 }], async () => why),
+      [{ host: 'h', port }],
+    )
+  await expect(ask(1, 'stopped')).rejects.toThrow(/^stopped$/)
+  await expect(ask(1, null)).rejects.toThrow(/addlb/)
+  await expect(ask(2, 'stopped')).rejects.toThrow(/addlb/)
+})
