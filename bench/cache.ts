@@ -10,7 +10,7 @@
  */
 
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { parseCapacity, parseCount } from '../bin/lib/flags.ts'
+import { parseCapacity, parseCount } from '../src/options/values.ts'
 import { withCluster } from './cache/cluster.ts'
 import { measureFills, type Quartiles, SYNC_MS } from './cache/fills.ts'
 import { OVERFLOW, overflow, type Sizes } from './cache/overflow.ts'

@@ -6,7 +6,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import { Command } from 'commander'
-import { parseCount } from '../bin/lib/flags.ts'
+import { parseCount } from '../src/options/values.ts'
 import { placeOf } from '../test/support/other-build.ts'
 import { endOnSignals } from './ending.ts'
 import { describeLong, runLong } from './long.ts'

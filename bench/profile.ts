@@ -8,7 +8,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command } from 'commander'
-import { parseCount } from '../bin/lib/flags.ts'
+import { parseCount } from '../src/options/values.ts'
 import { type ServerProcess, TestCluster } from '../test/support/cluster.ts'
 import { type CpuProfile, describeSelfTimes, selfTimes } from './cpu-profile.ts'
 import { atEnd, endOnSignals } from './ending.ts'

@@ -5,7 +5,7 @@
  *     NODE_MAJOR=26 npm run bench -- runtime --only memory
  */
 import { Command, Option } from 'commander'
-import { parseCount } from '../bin/lib/flags.ts'
+import { parseCount } from '../src/options/values.ts'
 import { endOnSignals } from './ending.ts'
 import { say } from './measure.ts'
 import { runCommand } from './run-command.ts'

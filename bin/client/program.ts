@@ -2,11 +2,11 @@
 
 import type { Command } from 'commander'
 import { explain } from '../../src/admin/explain.ts'
+import { parseCount, parseSeconds } from '../../src/options/values.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
 import { OLDEST_MEMCACHED } from '../../src/transfer/memcached/peer.ts'
 import { addClusterFlags } from '../lib/cluster-flags.ts'
 import { createProgram, HELP_HINT } from '../lib/environment.ts'
-import { parseCount, parseSeconds } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { CLI_COMMANDS, CLI_OPTIONS, type CliCommand as ClientCommand } from './commands.ts'
 import { type ClientFlags, withClient } from './connection.ts'

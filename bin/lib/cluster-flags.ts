@@ -6,21 +6,16 @@ import { type Login, withLogin } from '../../src/client/login.ts'
 import { withTls } from '../../src/client/tls.ts'
 import type { Address, ClientTls, Disk, Io } from '../../src/io/io.ts'
 import { addressText } from '../../src/io/io.ts'
+import { socketPathOf, throughSocket } from '../../src/io/unix-address.ts'
+import { STANDALONE } from '../../src/options/defaults.ts'
+import { parseAddresses, parseHost, parsePort, parseServer } from '../../src/options/values.ts'
 import { shellWord } from '../../src/protocol/words.ts'
 import { firstLogin, readAuthFile } from './credentials/auth-file.ts'
 import { printWarning, warningAbout } from './credentials/secret-file.ts'
 import { readClientTls, type TlsFlags } from './credentials/tls-files.ts'
-import { addBalancersFlags, type BalancersFlags, balancersOf, parseAddress } from './flags.ts'
 import { io as realIo } from './io.ts'
 import { localServiceAddress } from './local-service.ts'
-import {
-  isOnlyStandalone,
-  isRefused,
-  STANDALONE,
-  socketAddress,
-  socketPathOf,
-  throughSocket,
-} from './standalone.ts'
+import { isOnlyStandalone, isRefused } from './standalone.ts'
 import { explainingRefusals, whyServiceStopped } from './stopped-service.ts'
 
 const LOCAL_BALANCER: Address = { host: '127.0.0.1', port: 5002 }
@@ -71,11 +66,6 @@ export function typedClusterFlags(command: Command): string {
     return value === true ? [long] : [long, shellWord([value].flat().map(textOfValue).join())]
   })
   return words.join(' ')
-}
-
-/** A path names the Unix socket of `raftcached serve -s`. */
-export function parseServer(text: string): Address {
-  return text.includes('/') ? socketAddress(text.replace(/^unix:/, '')) : parseAddress(text)
 }
 
 /** If no address is given and no local load balancer runs, uses a local `raftcached serve`. */
@@ -131,4 +121,26 @@ export function clusterWith(
   const servers = withLogin(io, login)
   if (flags.server) return { asked: [flags.server], whom: 'server', io: servers, servers, login }
   return { asked: balancersOf(flags), whom: 'load balancer', io, servers }
+}
+
+/** The load balancers that `--lb` names, or else the one from `--lbip` and `--lbport`. */
+export function balancersOf(flags: BalancersFlags): Address[] {
+  return flags.lb ?? [{ host: flags.lbip, port: flags.lbport }]
+}
+
+export interface BalancersFlags {
+  readonly lb?: Address[]
+  readonly lbip: string
+  readonly lbport: number
+}
+
+export function addBalancersFlags(command: Command, port: number, whose: string): Command {
+  return command
+    .option(
+      '--lb <list>',
+      `load balancers, as host:port,host:port with their ports for ${whose}`,
+      parseAddresses,
+    )
+    .option('--lbip <host>', 'load balancer address, if there is only one', parseHost, '127.0.0.1')
+    .option('--lbport <port>', `load balancer port for ${whose}`, parsePort, port)
 }

@@ -1,10 +1,9 @@
 /** How commands find the server of raftcached-serve.service, whatever its address. */
 import fs from 'node:fs'
 import { explain } from '../../src/admin/explain.ts'
-import { splitAddress } from '../../src/client/where.ts'
-import { type Address, addressText, type SocketFile } from '../../src/io/io.ts'
+import { type Address, addressText, type SocketFile, splitAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
-import { socketAddress } from './standalone.ts'
+import { socketAddress } from '../../src/io/unix-address.ts'
 
 const RUNTIME_DIRECTORY = '/run/raftcached-serve'
 /** One line: a TCP address, or the path of a Unix socket. */

@@ -3,12 +3,11 @@
 import { findIps } from '../../src/io/find-ips.ts'
 import { type Address, isLoopback, isWildcardAddress } from '../../src/io/io.ts'
 import { addressTowards, isOwnAddress, likelyAddresses } from '../../src/io/own-addresses.ts'
+import { PEER_PORT } from '../../src/options/defaults.ts'
+import { parseAddress, parseHost } from '../../src/options/values.ts'
 import { isName } from '../../src/protocol/cluster/shape.ts'
 import type { Token } from '../../src/protocol/cluster/token.ts'
-import { parseAddress, parseHost } from './flags.ts'
 import { io } from './io.ts'
-
-export const PEER_PORT = 6001
 
 export interface GivenAddress {
   readonly sip?: string | undefined

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { CONNECTIONS_MAX } from '../../src/server/server.ts'
+import { CONNECTIONS_MAX } from '../../src/options/defaults.ts'
 import {
   parseClientMemory,
   parseCount,
@@ -10,7 +10,7 @@ import {
   parsePort,
   parseSeconds,
   parseSocketPath,
-} from './flags.ts'
+} from '../../src/options/values.ts'
 
 /** The default mode of a Unix socket, as in memcached. */
 const SOCKET_MODE = 0o700

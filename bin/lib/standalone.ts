@@ -4,10 +4,6 @@ import { isAbsolute, join } from 'node:path'
 import { ask } from '../../src/client/balancer-client.ts'
 import type { Address, Io } from '../../src/io/io.ts'
 
-/** The default address, as memcached's. */
-export const STANDALONE: Address = { host: '127.0.0.1', port: 11_211 }
-
-const UNIX = 'unix:'
 const PROBE_MS = 1_000
 
 /**
@@ -38,28 +34,6 @@ export function isRefused({ network, timers }: Io, address: Address): Promise<bo
       },
     })
   })
-}
-
-/** Stands for a Unix socket where a host and a port are required. The port is never used. */
-export function socketAddress(path: string): Address {
-  return { host: UNIX + encodeURI(path), port: STANDALONE.port }
-}
-
-/** The inverse of `socketAddress`; null for a TCP address. */
-export function socketPathOf({ host }: Address): string | null {
-  return host.startsWith(UNIX) ? decodeURI(host.slice(UNIX.length)) : null
-}
-
-/**
- * If `server` is a Unix socket, returns an Io whose connections all go there. An address in a
- * server's reply therefore never selects a local socket.
- */
-export function throughSocket(io: Io, server: Address | undefined): Io {
-  if (!server?.host.startsWith(UNIX)) return io
-  const { network } = io
-  const socket = { host: decodeURI(server.host), port: 0 }
-  const connect: Io['network']['connect'] = (_, handler) => network.connect(socket, handler)
-  return { ...io, network: { ...network, connect } }
 }
 
 /** @param endpoint The port, or the absolute path of the Unix socket. */

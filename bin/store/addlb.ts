@@ -1,9 +1,12 @@
 import { type Command, Option } from 'commander'
 import { withBalancerHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
-import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../src/lb/coordinator.ts'
-import { BALANCER_CONNECTIONS_MAX, Balancer } from '../../src/lb/lb.ts'
-import { addSecurityFlags } from '../lib/credentials/security.ts'
+import { Balancer } from '../../src/lb/lb.ts'
+import {
+  BALANCER_CONNECTIONS_MAX,
+  DISCOVER_POLICIES,
+  type DiscoverPolicy,
+} from '../../src/options/defaults.ts'
 import {
   parseCount,
   parseDirectory,
@@ -11,7 +14,8 @@ import {
   parseHttpPort,
   parsePort,
   parseShards,
-} from '../lib/flags.ts'
+} from '../../src/options/values.ts'
+import { addSecurityFlags } from '../lib/credentials/security.ts'
 import { withProxy } from '../lib/proxy-process.ts'
 import { prepareService, runService, runUntilStopped, type ServiceFlags } from '../lib/service.ts'
 import { addHttpFlags } from '../lib/service-flags.ts'

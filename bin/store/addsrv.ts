@@ -1,17 +1,8 @@
 import type { Command } from 'commander'
 import { withHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
-import { slabBytes } from '../../src/server/keystore/slabs.ts'
-import { SEGMENT_BYTES } from '../../src/server/log/log-store.ts'
-import { Server } from '../../src/server/server.ts'
-import { SCRUB_INTERVAL_MS } from '../../src/server/snapshots/scrub.ts'
-import { moveCommandFor } from '../lib/command-line.ts'
-import { addSecurityFlags, watchUsers } from '../lib/credentials/security.ts'
-import { VERSION } from '../lib/environment.ts'
+import { SCRUB_INTERVAL_MS, SEGMENT_BYTES } from '../../src/options/defaults.ts'
 import {
-  addBalancersFlags,
-  type BalancersFlags,
-  balancersOf,
   parseCapacity,
   parseCount,
   parseDirectory,
@@ -19,7 +10,13 @@ import {
   parseSegmentBytes,
   parseVoters,
   parseZone,
-} from '../lib/flags.ts'
+} from '../../src/options/values.ts'
+import { slabBytes } from '../../src/server/keystore/slabs.ts'
+import { Server } from '../../src/server/server.ts'
+import { addBalancersFlags, type BalancersFlags, balancersOf } from '../lib/cluster-flags.ts'
+import { moveCommandFor } from '../lib/command-line.ts'
+import { addSecurityFlags, watchUsers } from '../lib/credentials/security.ts'
+import { VERSION } from '../lib/environment.ts'
 import { io, limitHeap } from '../lib/io.ts'
 import { cgroupWarning, defaultMemoryLimit } from '../lib/memory-limit.ts'
 import { reportOpenPorts } from '../lib/reachability.ts'

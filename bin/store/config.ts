@@ -6,6 +6,7 @@ import { Argument, type Command, Option } from 'commander'
 import { askAllLeaders, changeAllShards, withEndMarker } from '../../src/admin/ask-leader.ts'
 import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
+import { parseCount, parseItemSize } from '../../src/options/values.ts'
 import {
   ALL_KEYS,
   describeList,
@@ -26,7 +27,6 @@ import { printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
-import { parseCount, parseItemSize } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
 

@@ -6,10 +6,11 @@ import { type Command, Option } from 'commander'
 import { hashPassword, SALT_BYTES } from '../../src/auth/passwords.ts'
 import type { UserRole } from '../../src/auth/permissions.ts'
 import { ROLES } from '../../src/auth/permissions.ts'
+import { isBlankOrComment } from '../../src/options/text-file.ts'
 import { bytesOf, textOf } from '../../src/protocol/latin1.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { findHeader, HEADER, parseAccount, parseAuthFile } from '../lib/credentials/auth-file.ts'
-import { changeSecretFile, isBlankOrComment, printWarning } from '../lib/credentials/secret-file.ts'
+import { changeSecretFile, printWarning } from '../lib/credentials/secret-file.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {

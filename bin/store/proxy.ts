@@ -4,20 +4,13 @@ import { withTls } from '../../src/client/tls.ts'
 import type { HttpFlags } from '../../src/http/app.ts'
 import { withProxyHttp } from '../../src/http/proxy.ts'
 import { type Address, addressText, type Io } from '../../src/io/io.ts'
-import { PROXY_PORT, PROXY_REQUEST_TIMEOUT_MS } from '../../src/proxy/defaults.ts'
+import { PROXY_PORT, PROXY_REQUEST_TIMEOUT_MS } from '../../src/options/defaults.ts'
+import { parseCount, parseHost, parsePort, parseView } from '../../src/options/values.ts'
 import { ProxyServer } from '../../src/proxy/proxy.ts'
+import { addBalancersFlags, type BalancersFlags, balancersOf } from '../lib/cluster-flags.ts'
 import { addTlsFlags, type SecurityFlags, watchTls } from '../lib/credentials/security.ts'
 import { readClientTls } from '../lib/credentials/tls-files.ts'
 import { withInherited } from '../lib/endpoints.ts'
-import {
-  addBalancersFlags,
-  type BalancersFlags,
-  balancersOf,
-  parseCount,
-  parseHost,
-  parsePort,
-  parseView,
-} from '../lib/flags.ts'
 import { io, limitHeap } from '../lib/io.ts'
 import { warnOfOpenPorts } from '../lib/reachability.ts'
 import { connectionsFor, loadLogger, runService, runUntilStopped } from '../lib/service.ts'

@@ -15,13 +15,13 @@ import {
   type ServerKind,
   subcommand,
 } from '../../src/options/advice.ts'
+import { parseDirectory } from '../../src/options/values.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
 import { FIRST_ADDRESS, recover } from '../../src/server/offline/recover.ts'
 import { recoverLost } from '../../src/server/offline/recover-lost.ts'
 import type { Losses } from '../../src/server/offline/salvage.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { parseDirectory } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { loadLogger, throwOf } from '../lib/service.ts'
 import { isRoot } from './serve/process.ts'

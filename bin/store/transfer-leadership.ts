@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { transferLeadership } from '../../src/admin/transfer-leadership.ts'
+import { parseCount } from '../../src/options/values.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
-import { parseCount } from '../lib/flags.ts'
 import { io } from '../lib/io.ts'
 import { printProgress } from '../lib/output.ts'
 

@@ -1,5 +1,6 @@
 /** Parses the addresses that a program passes to `connect`. Pure. */
 import type { Address } from '../io/io.ts'
+import { splitAddress } from '../io/io.ts'
 import type { Cluster, Where } from './api.ts'
 import { StoreError } from './errors.ts'
 
@@ -41,16 +42,4 @@ function parseWhere(where: Where): Address {
 function parseText(text: string): Address | null {
   const address = splitAddress(text)
   return address && { host: address.host, port: Number(address.port) }
-}
-
-/**
- * Splits `host:port`, in which an IPv6 address is in brackets.
- * @returns null if the text is not of this form.
- */
-export function splitAddress(
-  text: string,
-): { readonly host: string; readonly port: string } | null {
-  const match = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d+)$/.exec(text.trim())
-  const host = match?.[1] ?? match?.[2]
-  return host === undefined ? null : { host, port: match?.[3] ?? '' }
 }

@@ -2,9 +2,8 @@
 
 import { whyNotOwn } from '../auth/permissions.ts'
 import type { WatchEvent } from '../client/api.ts'
-import { splitAddress } from '../client/where.ts'
 import { httpDate, REQUEST_STALLED_MS } from '../io/http.ts'
-import { isLoopback, isOnThisMachine } from '../io/io.ts'
+import { isLoopback, isOnThisMachine, splitAddress } from '../io/io.ts'
 import { SINCE } from '../protocol/cluster/versions.ts'
 import {
   fitsCommand,

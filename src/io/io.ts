@@ -383,3 +383,15 @@ export function isOnThisMachine(socket: {
 }): boolean {
   return socket.remoteAddress === socket.localAddress || isLoopback(socket.remoteAddress ?? '')
 }
+
+/**
+ * Splits `host:port`, in which an IPv6 address is in brackets.
+ * @returns null if the text is not of this form.
+ */
+export function splitAddress(
+  text: string,
+): { readonly host: string; readonly port: string } | null {
+  const match = /^(?:\[([^\]]+)\]|([^:[\]]+)):(\d+)$/.exec(text.trim())
+  const host = match?.[1] ?? match?.[2]
+  return host === undefined ? null : { host, port: match?.[3] ?? '' }
+}

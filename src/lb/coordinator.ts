@@ -3,6 +3,7 @@
  * clients. Pure. In: time and datagrams. Out: datagrams to send and a record to save.
  */
 import type { Address } from '../io/io.ts'
+import type { DiscoverPolicy } from '../options/defaults.ts'
 import type {
   Neighbour,
   Registration,
@@ -36,10 +37,6 @@ export const DEFAULT_COORDINATOR_TIMING: CoordinatorTiming = {
 }
 
 export type Action = Send | Save
-
-/** Which servers `get-servers` returns, and in what order. */
-export const DISCOVER_POLICIES = ['leader', 'round-robin', 'least-requests'] as const
-export type DiscoverPolicy = (typeof DISCOVER_POLICIES)[number]
 
 /** A follower that is more entries behind than this is not offered to clients. */
 const OFFER_LAG_MAX = 1_000

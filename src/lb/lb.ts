@@ -29,6 +29,7 @@ import {
 } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { replaceFile } from '../io/replace-file.ts'
+import { BALANCER_CONNECTIONS_MAX, type DiscoverPolicy } from '../options/defaults.ts'
 import { checkedLine, readCheckedLine } from '../protocol/checked-line.ts'
 import {
   type BalancerHttp,
@@ -48,17 +49,11 @@ import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import type { ClusterRecord } from './bootstrap.ts'
 import { type Answer, BalancerClients } from './clients.ts'
-import {
-  type Action,
-  type CoordinatorTiming,
-  DEFAULT_COORDINATOR_TIMING,
-  type DiscoverPolicy,
-} from './coordinator.ts'
+import { type Action, type CoordinatorTiming, DEFAULT_COORDINATOR_TIMING } from './coordinator.ts'
 import { ShardCoordinators } from './shards.ts'
 
 /** How often the coordinator runs for each heartbeat. */
 const TICKS_PER_HEARTBEAT = 2
-export const BALANCER_CONNECTIONS_MAX = 10_000
 /** The reason for a missing leader is logged after this time, and whenever the time has doubled. */
 const EXPLAIN_AFTER_MS = 5_000
 

@@ -6,6 +6,7 @@
  * bootstrapped again. From then on the cluster itself reports its shard count and groups.
  */
 import type { Address } from '../io/io.ts'
+import type { DiscoverPolicy } from '../options/defaults.ts'
 import {
   NEIGHBOURS_MAX,
   type Neighbour,
@@ -19,12 +20,7 @@ import { clusterOfGroup, groupIdOf, shardOfGroup } from '../protocol/cluster/sha
 import { SHARDS_MAX } from '../protocol/cluster/shard-state.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
 import { type ClusterRecord, knowsShards } from './bootstrap.ts'
-import {
-  type Action,
-  Coordinator,
-  type CoordinatorTiming,
-  type DiscoverPolicy,
-} from './coordinator.ts'
+import { type Action, Coordinator, type CoordinatorTiming } from './coordinator.ts'
 
 export interface ShardCoordinatorsOptions {
   readonly nowMs: number

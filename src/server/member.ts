@@ -5,6 +5,7 @@
 
 import type { PeerTransport } from '../auth/peer-transport.ts'
 import { asError, sleep, type Timer } from '../io/io.ts'
+import { DEFAULT_RULES } from '../options/defaults.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
@@ -22,7 +23,7 @@ import { clientMemoryFor } from './limits/client-memory.ts'
 import { GROUP } from './log/group-directory.ts'
 import { type Identity, saveIdentity } from './log/identity.ts'
 import { VoteFile } from './log/vote-file.ts'
-import { DEFAULT_RULES, isSameAddress } from './members/membership.ts'
+import { isSameAddress } from './members/membership.ts'
 import type { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
 import {

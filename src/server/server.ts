@@ -6,6 +6,7 @@
 import { PeerTransport } from '../auth/peer-transport.ts'
 import type { Users } from '../auth/users.ts'
 import { asError, type FileLock } from '../io/io.ts'
+import { CONNECTIONS_MAX } from '../options/defaults.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
@@ -31,8 +32,6 @@ import { identifyStandalone } from './standalone.ts'
 import { prepareDirectory, whySuperseded } from './token/directory.ts'
 
 export type { ServerOptions } from './options.ts'
-
-export const CONNECTIONS_MAX = 10_000
 
 /** How long a stop waits for the last replies to be written, after the request timeout. */
 const LAST_REPLY_MS = 500

@@ -17,8 +17,9 @@ import { ROLES } from '../../../src/auth/permissions.ts'
 import type { Account } from '../../../src/auth/users.ts'
 import type { Login } from '../../../src/client/login.ts'
 import type { Disk } from '../../../src/io/io.ts'
+import { isBlankOrComment, linesOf } from '../../../src/options/text-file.ts'
 import { bytesOf, textOf } from '../../../src/protocol/latin1.ts'
-import { isBlankOrComment, linesOf, readSecretFile } from './secret-file.ts'
+import { readSecretFile } from './secret-file.ts'
 
 export const HEADER = 'users 2'
 

@@ -6,13 +6,14 @@
 import { explain } from '../../../src/admin/explain.ts'
 import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import type { Disk, Io } from '../../../src/io/io.ts'
+import { isBlankOrComment, linesOf } from '../../../src/options/text-file.ts'
 import {
   encodeToken,
   looksLikeToken,
   parseToken,
   type Token,
 } from '../../../src/protocol/cluster/token.ts'
-import { changeSecretFile, isBlankOrComment, linesOf, readSecretFile } from './secret-file.ts'
+import { changeSecretFile, readSecretFile } from './secret-file.ts'
 
 export const KEY_BYTES = 32
 /** Keys must be long, because one recorded datagram allows an offline brute-force attack. */

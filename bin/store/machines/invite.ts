@@ -7,13 +7,14 @@ import { readStats } from '../../../src/admin/observe.ts'
 import { askBalancers } from '../../../src/client/balancer-client.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
 import { addressText } from '../../../src/io/io.ts'
+import { STANDALONE } from '../../../src/options/defaults.ts'
+import { parseServer } from '../../../src/options/values.ts'
 import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
 import { encodeToken, type Token } from '../../../src/protocol/cluster/token.ts'
 import {
   addCredentialFlags,
   type ClusterFlags,
   clusterOf,
-  parseServer,
   readCredentials,
 } from '../../lib/cluster-flags.ts'
 import { KEY_BYTES, readTokenFile, writeTokenFile } from '../../lib/credentials/key-file.ts'
@@ -25,7 +26,6 @@ import {
   type GivenAddress,
   parsePeerAddress,
 } from '../../lib/peer-address.ts'
-import { STANDALONE } from '../../lib/standalone.ts'
 import { whyServiceStopped } from '../../lib/stopped-service.ts'
 import { ENVIRONMENT_FILE, readText, writeText } from '../takeover/files.ts'
 import { localAccess } from '../takeover/store.ts'

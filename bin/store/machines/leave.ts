@@ -1,19 +1,19 @@
 /** `raftcached leave`: takes this machine out of its token cluster. */
 import type { Command } from 'commander'
 import { changeAllShards } from '../../../src/admin/ask-leader.ts'
+import { STANDALONE } from '../../../src/options/defaults.ts'
+import { parseServer } from '../../../src/options/values.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
 import { REMOVED_MARKER, whySuperseded } from '../../../src/server/token/directory.ts'
 import {
   addCredentialFlags,
   type ClusterFlags,
   clusterOf,
-  parseServer,
   readCredentials,
 } from '../../lib/cluster-flags.ts'
 import { readTokenFile } from '../../lib/credentials/key-file.ts'
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'
-import { STANDALONE } from '../../lib/standalone.ts'
 import { writeText } from '../takeover/files.ts'
 import { DATA_DIRECTORY, localAccess } from '../takeover/store.ts'
 import {

@@ -5,6 +5,7 @@ import type { Command } from 'commander'
 import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
 import { type Address, addressText, isWildcardAddress } from '../../../src/io/io.ts'
+import { socketAddress, throughSocket } from '../../../src/io/unix-address.ts'
 import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { slabBytes } from '../../../src/server/keystore/slabs.ts'
 import { Server } from '../../../src/server/server.ts'
@@ -24,7 +25,7 @@ import {
   runUntilStopped,
 } from '../../lib/service.ts'
 import { addSysexitsFlag } from '../../lib/service-manager.ts'
-import { defaultDirectory, serverName, socketAddress, throughSocket } from '../../lib/standalone.ts'
+import { defaultDirectory, serverName } from '../../lib/standalone.ts'
 import { parseConfigFile } from './config-file.ts'
 import { serveEndpoints } from './endpoints.ts'
 import {

@@ -8,7 +8,7 @@
  * then invalid, as in `-m 64#megabytes`.
  */
 import { Command, type OptionValues } from 'commander'
-import { linesOf } from '../../lib/credentials/secret-file.ts'
+import { linesOf } from '../../../src/options/text-file.ts'
 import { addServeOptions } from './options.ts'
 
 /** Quoted text, an escaped character, or any other character. */

@@ -3,13 +3,8 @@
  */
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { splitAddress } from '../../../src/client/where.ts'
-import { type Address, BACKLOG } from '../../../src/io/io.ts'
-import { MIB } from '../../../src/protocol/bytes.ts'
-import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
-import { WHEN_FULL, type WhenFull } from '../../../src/protocol/cluster/settings.ts'
-import { addKeyFlags, type KeyFlags } from '../../lib/credentials/security.ts'
-import type { TlsFlags } from '../../lib/credentials/tls-files.ts'
+import { type Address, BACKLOG, splitAddress } from '../../../src/io/io.ts'
+import { STANDALONE } from '../../../src/options/defaults.ts'
 import {
   parseAddresses,
   parseCapacity,
@@ -22,7 +17,12 @@ import {
   parsePort,
   parseSeconds,
   parseSocketPath,
-} from '../../lib/flags.ts'
+} from '../../../src/options/values.ts'
+import { MIB } from '../../../src/protocol/bytes.ts'
+import { parsePrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
+import { WHEN_FULL, type WhenFull } from '../../../src/protocol/cluster/settings.ts'
+import { addKeyFlags, type KeyFlags } from '../../lib/credentials/security.ts'
+import type { TlsFlags } from '../../lib/credentials/tls-files.ts'
 import type { GivenAddress } from '../../lib/peer-address.ts'
 import {
   ALLOW_ANONYMOUS,
@@ -30,7 +30,6 @@ import {
   clientMemoryOption,
   DERIVED_CLIENT_MEMORY,
 } from '../../lib/service-flags.ts'
-import { STANDALONE } from '../../lib/standalone.ts'
 
 export interface ServeFlags extends TlsFlags, KeyFlags {
   readonly port: number

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
+import { parseCount, parseShards } from '../../../src/options/values.ts'
 import { addClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'
-import { parseCount, parseShards } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { moveServer, runResharding, stopReshard } from './reshard.ts'
 import { showShards } from './table.ts'

@@ -1,11 +1,11 @@
 import type { Command } from 'commander'
+import { parseCount } from '../../../src/options/values.ts'
 import {
   addClusterFlags,
   type ClusterFlags,
   clusterOf,
   typedClusterFlags,
 } from '../../lib/cluster-flags.ts'
-import { parseCount } from '../../lib/flags.ts'
 import { io } from '../../lib/io.ts'
 import { type StatusFlags, showStatus } from './show.ts'
 

@@ -1,7 +1,4 @@
 import type { Command } from 'commander'
-import { warnAbout } from '../../lib/cluster-flags.ts'
-import { programPath } from '../../lib/command-line.ts'
-import { addSecurityFlags } from '../../lib/credentials/security.ts'
 import {
   parseCapacity,
   parseCount,
@@ -11,7 +8,10 @@ import {
   parsePort,
   parseServers,
   parseShards,
-} from '../../lib/flags.ts'
+} from '../../../src/options/values.ts'
+import { warnAbout } from '../../lib/cluster-flags.ts'
+import { programPath } from '../../lib/command-line.ts'
+import { addSecurityFlags } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
 import { cgroupWarning, defaultMemoryLimit } from '../../lib/memory-limit.ts'
 import { runService, throwOf } from '../../lib/service.ts'

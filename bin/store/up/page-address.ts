@@ -2,7 +2,7 @@
 
 import { BALANCER_PORT, PORT_STEP } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'
-import { PROXY_PORT } from '../../../src/proxy/defaults.ts'
+import { PROXY_PORT } from '../../../src/options/defaults.ts'
 import type { UpOptions } from './options.ts'
 
 /**

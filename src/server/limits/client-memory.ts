@@ -13,7 +13,6 @@ import { MIB } from '../../protocol/bytes.ts'
 
 /** The default of a proxy, and the most that a server has by default. */
 export const CLIENT_MEMORY_BYTES = 256 * MIB
-export const CLIENT_MEMORY_BYTES_MIN = MIB
 /** What a connection may always hold in each pool. */
 export const LITTLE_BYTES = 16 * 1024
 /** The fraction of the remainder that a connection may hold once a pool is half full. */

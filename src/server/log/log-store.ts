@@ -32,6 +32,7 @@ import {
   type Timers,
   type WithRoom,
 } from '../../io/io.ts'
+import { SEGMENT_BYTES } from '../../options/defaults.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { isUpToDate, NO_ENTRY, TermRuns } from '../raft/term-runs.ts'
@@ -112,8 +113,6 @@ export interface LogStoreOptions {
   /** Called during open: entries up to this index can no longer be superseded. */
   readonly onCommitted?: (commitIndex: number) => void
 }
-
-export const SEGMENT_BYTES = 16 * MIB
 
 export class LogStore {
   onStable: (id: EntryId) => void = () => {}

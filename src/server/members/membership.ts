@@ -48,8 +48,6 @@ export interface MembershipRules {
   readonly hasToken?: boolean
 }
 
-export const DEFAULT_RULES: MembershipRules = { evictAfterMs: 30_000, votersMax: 5 }
-
 export interface Health {
   /** Time since the leader last saw the member make progress or respond while up to date. */
   readonly silentMs: number

@@ -10,7 +10,6 @@ import { KeystoreCorruptError, readKeystore } from '../keystore/keystore-file.ts
 import type { LogStore } from '../log/log-store.ts'
 import type { ReadableFile } from '../log/segment.ts'
 
-export const SCRUB_INTERVAL_MS = 24 * 60 * 60 * 1_000
 /** The scrub pauses after this many bytes, to leave disk bandwidth for other work. */
 const CHUNK_BYTES = MIB
 const PAUSE_MS = 20

@@ -5,7 +5,7 @@
  *     npm run check -- differential --memcached PATH|HOST:PORT   (--help lists the other flags)
  */
 import { Command } from 'commander'
-import { parseCount } from '../../../bin/lib/flags.ts'
+import { parseCount } from '../../../src/options/values.ts'
 import { TestCluster } from '../../support/cluster.ts'
 import { Comparison, describeFinding } from './comparison.ts'
 import type { Endpoint } from './conversation.ts'

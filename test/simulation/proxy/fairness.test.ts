@@ -1,6 +1,6 @@
 /** What one client of the proxy may cost another, and itself. All times are simulated. */
 import { expect, test } from 'vitest'
-import { PROXY_REQUEST_TIMEOUT_MS } from '../../../src/proxy/defaults.ts'
+import { PROXY_REQUEST_TIMEOUT_MS } from '../../../src/options/defaults.ts'
 import type { ServerProcess } from '../harness/clusters/processes.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { Scenario, set } from '../harness/clusters/with-proxy.ts'

@@ -9,10 +9,9 @@ import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
 import {
   type Action,
   Coordinator,
-  DISCOVER_POLICIES,
-  type DiscoverPolicy,
   DEFAULT_COORDINATOR_TIMING as TIMING,
 } from '../../../src/lb/coordinator.ts'
+import { DISCOVER_POLICIES, type DiscoverPolicy } from '../../../src/options/defaults.ts'
 import {
   type Report,
   SERVERS_MAX,

@@ -1,6 +1,6 @@
 /** The real proxy on a simulated host. It listens on the servers' client port. */
 import type { Io } from '../../../../src/io/io.ts'
-import { PROXY_REQUEST_TIMEOUT_MS } from '../../../../src/proxy/defaults.ts'
+import { PROXY_REQUEST_TIMEOUT_MS } from '../../../../src/options/defaults.ts'
 import { type ProxyOptions, ProxyServer } from '../../../../src/proxy/proxy.ts'
 import { BALANCER_CLIENT_PORT, CLIENT_PORT, Process, Violation } from './processes.ts'
 import type { SmallCluster } from './small-cluster.ts'

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { parseView } from '../../../../bin/lib/flags.ts'
 import {
   nodeAddressesOf,
   nodePlanOf,
   socketAddressOf,
 } from '../../../../src/http/node-api/ports.ts'
+import { parseView } from '../../../../src/options/values.ts'
 
 const SELF = { host: '10.10.0.5', port: 8080 }
 const VIEW = parseView('10.10.0.2:8080, 10.10.0.3:8080,10.10.0.4:8080,10.10.0.5:8080,')

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
 import { memberConditions } from '../../../../src/admin/legacy-status.ts'
+import { DEFAULT_RULES } from '../../../../src/options/defaults.ts'
 import type { Registration } from '../../../../src/protocol/cluster/balancer.ts'
 import { forDisplay } from '../../../../src/protocol/cluster/conditions.ts'
 import type { ServerAddress } from '../../../../src/protocol/cluster/status.ts'
 import {
-  DEFAULT_RULES,
   type Health,
   nextConfig,
   type Situation,

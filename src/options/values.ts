@@ -1,11 +1,12 @@
-/** Flag parsers that the commands share. */
-import { type Command, InvalidArgumentError } from 'commander'
-import { splitAddress } from '../../src/client/where.ts'
-import type { Address } from '../../src/io/io.ts'
-import { ZONE_LENGTH_MAX } from '../../src/protocol/cluster/balancer.ts'
-import { SHARDS_MAX } from '../../src/protocol/cluster/shard-state.ts'
-import { ITEM_SIZE_BOUNDS } from '../../src/protocol/commands/commands.ts'
-import { CLIENT_MEMORY_BYTES_MIN } from '../../src/server/limits/client-memory.ts'
+/** Parses the values of flags and variables. Pure. */
+import { InvalidArgumentError } from 'commander'
+import type { Address } from '../io/io.ts'
+import { splitAddress } from '../io/io.ts'
+import { socketAddress } from '../io/unix-address.ts'
+import { ZONE_LENGTH_MAX } from '../protocol/cluster/balancer.ts'
+import { SHARDS_MAX } from '../protocol/cluster/shard-state.ts'
+import { ITEM_SIZE_BOUNDS } from '../protocol/commands/commands.ts'
+import { CLIENT_MEMORY_BYTES_MIN } from './defaults.ts'
 
 export function parsePort(text: string): number {
   const port = Number(text)
@@ -44,28 +45,6 @@ export function parseAddresses(text: string): Address[] {
 /** Parses a list of addresses, ignoring whitespace. */
 export function parseView(text: string): Address[] {
   return text.split(',').flatMap((each) => (each.trim() === '' ? [] : parseAddress(each.trim())))
-}
-
-/** The load balancers that `--lb` names, or else the one from `--lbip` and `--lbport`. */
-export function balancersOf(flags: BalancersFlags): Address[] {
-  return flags.lb ?? [{ host: flags.lbip, port: flags.lbport }]
-}
-
-export interface BalancersFlags {
-  readonly lb?: Address[]
-  readonly lbip: string
-  readonly lbport: number
-}
-
-export function addBalancersFlags(command: Command, port: number, whose: string): Command {
-  return command
-    .option(
-      '--lb <list>',
-      `load balancers, as host:port,host:port with their ports for ${whose}`,
-      parseAddresses,
-    )
-    .option('--lbip <host>', 'load balancer address, if there is only one', parseHost, '127.0.0.1')
-    .option('--lbport <port>', `load balancer port for ${whose}`, parsePort, port)
 }
 
 export function parseCount(text: string): number {
@@ -187,4 +166,9 @@ export function parseVoters(text: string): number {
 export function parseDirectory(text: string): string {
   if (text === '') throw new InvalidArgumentError('it must not be empty.')
   return text
+}
+
+/** A path names the Unix socket of `raftcached serve -s`. */
+export function parseServer(text: string): Address {
+  return text.includes('/') ? socketAddress(text.replace(/^unix:/, '')) : parseAddress(text)
 }
