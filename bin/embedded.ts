@@ -5,12 +5,12 @@ import { join, resolve } from 'node:path'
 import { ContainedIo } from '../src/io/contained.ts'
 import { addressText } from '../src/io/io.ts'
 import type { Logger } from '../src/io/logger.ts'
+import { CONNECTIONS_MAX, STANDALONE } from '../src/options/defaults.ts'
+import { defaultsOf } from '../src/options/table.ts'
 import { MIB } from '../src/protocol/bytes.ts'
-import { parsePrefixList } from '../src/protocol/cluster/eviction-settings.ts'
-import { Server } from '../src/server/server.ts'
+import { standaloneRole, startServer } from '../src/server/start.ts'
 import { VERSION } from './lib/environment.ts'
 import { assertFree, freePort, io } from './lib/io.ts'
-import { standaloneMode } from './store/serve/role.ts'
 
 export interface ServeOptions {
   /** Default: 127.0.0.1. */
@@ -46,7 +46,7 @@ const { freeMemory: _, ...hostProcess } = io.process
 /** Starts a server like `raftcached serve`, without HTTP, a log or signal handlers. */
 export async function serve(options: ServeOptions = {}): Promise<RunningServer> {
   assertValid(options)
-  const { host = '127.0.0.1', port: wanted = 0, data } = options
+  const { host = STANDALONE.host, port: wanted = 0, data } = options
   const directory = data === undefined ? mkdtempSync(join(tmpdir(), 'raftcached-')) : resolve(data)
   const cleanUp = (): void => {
     if (data === undefined) rmSync(directory, { recursive: true, force: true })
@@ -98,20 +98,21 @@ async function start(
     void contained.kill().then(onKilled)
   }
   const contained = new ContainedIo({ ...io, process: hostProcess }, onFailure)
-  const starting = Server.start({
-    ...standaloneMode(client, {
-      evicts: true,
-      ownLimitBytes: memoryLimit,
-      keep: keep && parsePrefixList(keep.length > 0 ? keep : ['none']),
-      isCacheMode: cacheMode,
-    }),
+  const given = {
+    ...(memoryLimit !== undefined && { memoryLimit }),
+    ...(keep && { keep: keep.length > 0 ? keep : ['none'] }),
+    ...(cacheMode !== undefined && { cacheMode }),
+  }
+  // No option raises the limit of connections here, so memcached's would be too low.
+  const flags = { ...defaultsOf('serve'), maxConnections: CONNECTIONS_MAX, ...given }
+  const starting = startServer(flags, {
+    ...standaloneRole(client, given),
     io: contained.io,
     logger: SILENT,
     version: VERSION,
     directory,
     client,
     beforeOpen: () => assertFree([client]),
-    limits: { memoryBytes: memoryLimit ?? 64 * MIB, diskReserveBytes: null },
     onLeave: () => {},
     onFailure,
   })

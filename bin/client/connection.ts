@@ -9,13 +9,8 @@ import { LoginError } from '../../src/client/login.ts'
 import type { Io } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { FileError } from '../../src/transfer/errors.ts'
-import {
-  balancersOf,
-  type ClusterFlags,
-  clusterWith,
-  ioToReach,
-  readCredentials,
-} from '../lib/cluster-flags.ts'
+import type { ClusterFlags } from '../lib/cluster-flags.ts'
+import { balancersOf, clusterWith, ioToReach, readCredentials } from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import type { CliContext } from './commands.ts'
 

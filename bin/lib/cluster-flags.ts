@@ -8,36 +8,29 @@ import type { Address, ClientTls, Disk, Io } from '../../src/io/io.ts'
 import { addressText } from '../../src/io/io.ts'
 import { socketPathOf, throughSocket } from '../../src/io/unix-address.ts'
 import { STANDALONE } from '../../src/options/defaults.ts'
-import { parseAddresses, parseHost, parsePort, parseServer } from '../../src/options/values.ts'
+import { addTableOption } from '../../src/options/parser.ts'
+import type { FlagsOf } from '../../src/options/table.ts'
+import { defaultsOf, optionsOf } from '../../src/options/table.ts'
 import { shellWord } from '../../src/protocol/words.ts'
 import { firstLogin, readAuthFile } from './credentials/auth-file.ts'
 import { printWarning, warningAbout } from './credentials/secret-file.ts'
-import { readClientTls, type TlsFlags } from './credentials/tls-files.ts'
+import { readClientTls } from './credentials/tls-files.ts'
 import { io as realIo } from './io.ts'
 import { localServiceAddress } from './local-service.ts'
 import { isOnlyStandalone, isRefused } from './standalone.ts'
 import { explainingRefusals, whyServiceStopped } from './stopped-service.ts'
 
-const LOCAL_BALANCER: Address = { host: '127.0.0.1', port: 5002 }
+const LOCAL_BALANCER: Address = balancersOf(defaultsOf('client'))[0] as Address
 
-export interface ClusterFlags extends BalancersFlags, TlsFlags {
-  readonly tls?: boolean
-  readonly server?: Address
-  readonly authFile?: string
-}
+export type ClusterFlags = FlagsOf<'client'>
 
 /** @param onlyWith The attribute name of a flag without which the command contacts no cluster. */
-export function addClusterFlags(
-  command: Command,
-  serverHelp = 'query this server instead of a load balancer',
-  onlyWith?: string,
-): Command {
-  addBalancersFlags(command, LOCAL_BALANCER.port, 'clients').option(
-    '--server <host:port>',
-    serverHelp,
-    parseServer,
-  )
-  return addCredentialFlags(command).hook('preAction', async () => {
+export function addClusterFlags(command: Command, serverHelp?: string, onlyWith?: string): Command {
+  for (const option of optionsOf('client')) {
+    const help = option.name === 'server' && serverHelp ? serverHelp : option.help
+    addTableOption(command, { ...option, help })
+  }
+  return command.hook('preAction', async () => {
     if (onlyWith !== undefined && !command.getOptionValue(onlyWith)) return
     warnAbout(command.opts().authFile)
     await defaultToStandalone(command)
@@ -45,12 +38,10 @@ export function addClusterFlags(
 }
 
 export function addCredentialFlags(command: Command): Command {
+  for (const option of optionsOf('client')) {
+    if (option.group === 'security') addTableOption(command, option)
+  }
   return command
-    .option('--auth-file <path>', 'log in to servers as the first user in this file')
-    .option('--tls', 'connect with TLS; implied by the other --tls flags')
-    .option('--tls-ca <path>', "CA certificate that verifies the servers' certificates (PEM)")
-    .option('--tls-cert <path>', 'client certificate, for servers that require one (PEM)')
-    .option('--tls-key <path>', 'private key for --tls-cert')
 }
 
 /** The flags of `addClusterFlags` that were typed, for repeating them in another command line. */
@@ -124,23 +115,8 @@ export function clusterWith(
 }
 
 /** The load balancers that `--lb` names, or else the one from `--lbip` and `--lbport`. */
-export function balancersOf(flags: BalancersFlags): Address[] {
+export function balancersOf(flags: BalancersFlags): readonly Address[] {
   return flags.lb ?? [{ host: flags.lbip, port: flags.lbport }]
 }
 
-export interface BalancersFlags {
-  readonly lb?: Address[]
-  readonly lbip: string
-  readonly lbport: number
-}
-
-export function addBalancersFlags(command: Command, port: number, whose: string): Command {
-  return command
-    .option(
-      '--lb <list>',
-      `load balancers, as host:port,host:port with their ports for ${whose}`,
-      parseAddresses,
-    )
-    .option('--lbip <host>', 'load balancer address, if there is only one', parseHost, '127.0.0.1')
-    .option('--lbport <port>', `load balancer port for ${whose}`, parsePort, port)
-}
+export type BalancersFlags = Pick<ClusterFlags, 'lb' | 'lbip' | 'lbport'>

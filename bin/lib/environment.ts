@@ -8,6 +8,8 @@
 
 import { createRequire } from 'node:module'
 import { Command, type Option } from 'commander'
+import { readSwitch, resetOption, TableOption } from '../../src/options/parser.ts'
+import { VARIABLE_PREFIX, variableOfFlag } from '../../src/options/table.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { GroupedHelp } from './help-groups.ts'
 import { withPriority } from './service-manager.ts'
@@ -19,14 +21,11 @@ export const HELP_HINT = 'Add --help to see the options.'
 
 export const VERSION = MANIFEST.version
 
-const PREFIX = 'RAFTCACHED_'
-
 const COPY_FLAGS = ['--prefix', '--replace', '--resume', '--follow', '--state', '--dry-run']
 /** They select what is changed, so a variable that was meant for another command must not set them. */
 const TYPED_ONLY_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   config: ['--add', '--remove'],
   delete: ['--prefix'],
-  serve: ['--check'],
   takeover: ['--apply-addresses', '--undo', '--yes', '--replace', '--keep', '--except', '--evict'],
   import: ['--from-memcached', ...COPY_FLAGS],
   export: ['--to-memcached', ...COPY_FLAGS],
@@ -53,9 +52,6 @@ const ALTERNATIVES = [
   [['replicas'], ['copies']],
 ]
 
-const ON = ['1', 'true', 'yes', 'on']
-const OFF = ['0', 'false', 'no', 'off']
-
 export function createProgram(name: string): Command {
   const program = new EnvironmentCommand(name)
   program.version(VERSION, '-V, --version', 'print the version')
@@ -64,7 +60,7 @@ export function createProgram(name: string): Command {
   })
   return program.hook('preAction', (_, command) => {
     for (const one of [program, command]) {
-      for (const option of one.options) readSwitch(one, option)
+      for (const option of one.options) readSwitch(one, option, process.env)
     }
     for (const group of ALTERNATIVES) preferTyped(command, group)
   })
@@ -87,11 +83,8 @@ class EnvironmentCommand extends Command {
   }
 
   override addOption(option: Option): this {
-    const isTypedOnly = TYPED_ONLY_BY_COMMAND[this.name()]?.includes(option.long ?? '')
-    // The variable of `--x` also stands for `--no-x`.
-    const isTwin =
-      option.negate && this.options.some((each) => each.long === `--${option.long?.slice(5)}`)
-    if (!isTypedOnly && !isTwin) addVariable(option)
+    if (!(option instanceof TableOption)) addVariable(this.name(), option)
+    if (option.envVar && process.env[option.envVar] === '') delete process.env[option.envVar]
     return super.addOption(option)
   }
 }
@@ -99,35 +92,14 @@ class EnvironmentCommand extends Command {
 /** Removes this program's variables, for child processes that get all settings by flags. */
 export function environmentWithout(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(
-    Object.entries(environment).filter(([name]) => !name.startsWith(PREFIX)),
+    Object.entries(environment).filter(([name]) => !name.startsWith(VARIABLE_PREFIX)),
   )
 }
 
-function addVariable(option: Option): void {
+function addVariable(command: string, option: Option): void {
   const { long } = option
-  if (!long || TYPED_ONLY.includes(long)) return
-  const variable = option.envVar ?? PREFIX + long.slice(2).replaceAll('-', '_').toUpperCase()
-  if (process.env[variable] === '') delete process.env[variable]
-  option.env(variable)
-}
-
-/** Parses a boolean flag's variable. Commander alone would enable the flag for any value. */
-function readSwitch(command: Command, option: Option): void {
-  const { envVar } = option
-  const name = option.attributeName()
-  const isSwitch = option.isBoolean() || option.negate
-  if (!isSwitch || envVar === undefined || command.getOptionValueSource(name) !== 'env') return
-  const word = process.env[envVar]?.toLowerCase() ?? ''
-  if (ON.includes(word)) return
-  // With both `--x` and `--no-x`, off differs from absent.
-  const hasNegation = command.options.some((each) => each.negate && each.attributeName() === name)
-  if (OFF.includes(word) && hasNegation && !option.negate) {
-    return void command.setOptionValueWithSource(name, false, 'env')
-  }
-  if (OFF.includes(word)) return forget(command, option)
-  command.error(
-    `error: option '${option.flags}' value '${word}' from env '${envVar}' is invalid. 1 for on, or 0 for off.`,
-  )
+  if (!long || TYPED_ONLY.includes(long) || TYPED_ONLY_BY_COMMAND[command]?.includes(long)) return
+  option.env(option.envVar ?? variableOfFlag(long))
 }
 
 /** A typed flag overrides the variables of its alternatives: `--lbport` ignores RAFTCACHED_LB. */
@@ -136,11 +108,6 @@ function preferTyped(command: Command, group: readonly string[][]): void {
   const at = group.findIndex((names) => names.some(isTyped))
   for (const name of group.slice(0, Math.max(0, at)).flat()) {
     const option = command.options.find((one) => one.attributeName() === name)
-    if (option && command.getOptionValueSource(name) === 'env') forget(command, option)
+    if (option && command.getOptionValueSource(name) === 'env') resetOption(command, option)
   }
-}
-
-function forget(command: Command, option: Option): void {
-  const value = option.negate ? true : option.defaultValue
-  command.setOptionValueWithSource(option.attributeName(), value, 'default')
 }

@@ -1,7 +1,10 @@
 /** Tells systemd or a container engine how a long-running command is doing. */
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
-import { type Command, Option } from 'commander'
+import type { Command } from 'commander'
+import { addOptions } from '../../src/options/parser.ts'
+import type { OptionCommand } from '../../src/options/row.ts'
+import { optionsOf } from '../../src/options/table.ts'
 import { settingsExitStatus } from './launch.ts'
 import { LossyOutput } from './lossy-output.ts'
 
@@ -31,11 +34,11 @@ export function printError(text: string): void {
   new LossyOutput(2).write(withPriority('error', text))
 }
 
-/** Adds `--sysexits`, and applies it to errors in the command's flags and variables. */
-export function addSysexitsFlag(command: Command): Command {
-  const help =
-    'exit with status 78 instead of 1 if a setting is invalid, so that a restart is futile'
-  return command.addOption(new Option('--sysexits', help)).exitOverride(({ exitCode }) => {
+/** Adds a long-running command's options from the table, and applies `--sysexits` to their errors. */
+export function addServiceOptions(command: Command, name: OptionCommand): Command {
+  addOptions(command, name, process.env)
+  if (!optionsOf(name).some((option) => option.name === 'sysexits')) return command
+  return command.exitOverride(({ exitCode }) => {
     process.exit(exitCode === 0 ? 0 : settingsExitStatus())
   })
 }

@@ -3,18 +3,20 @@ import { resolve } from 'node:path'
 import { explain } from '../../src/admin/explain.ts'
 import type { HttpFlags } from '../../src/http/app.ts'
 import { EventLog } from '../../src/http/events.ts'
+import type { Address } from '../../src/io/io.ts'
 import { isWildcardAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
+import type { ServiceCommand } from '../../src/options/row.ts'
+import type { FlagsOf } from '../../src/options/table.ts'
+import { flagOf } from '../../src/options/table.ts'
 import { HistoryError } from '../../src/server/peers/history-checks.ts'
 import { SettingError, SupersededError } from '../../src/server/setting-error.ts'
 import { STARTED } from '../store/up/supervisor.ts'
-import { type SecurityFlags, watchKeys, watchTls } from './credentials/security.ts'
 import { explainData } from './data-errors.ts'
+import { environmentWarnings } from './environment-warnings.ts'
 import { compileSooner, io, openFilesMax } from './io.ts'
 import { EXIT_CONFIG, settingsExitStatus } from './launch.ts'
-import { readPageFiles } from './page-files.ts'
 import { warnOfLoopbackName } from './reachability.ts'
-import type { AddressFlags } from './service-flags.ts'
 import { printError, reportReady } from './service-manager.ts'
 import { exit, onStopSignal } from './signals.ts'
 
@@ -58,6 +60,7 @@ const HTTP_PART = 1 / 8
  * files would exit, while one that rejects connections keeps running.
  */
 export async function connectionsFor(
+  command: ServiceCommand,
   log: Logger,
   { maxConnections: wanted, hport }: HttpFlags & { readonly maxConnections: number },
 ): Promise<{ readonly connectionsMax: number; readonly httpConnectionsMax: number }> {
@@ -69,9 +72,10 @@ export async function connectionsFor(
   const connectionsMax = Math.min(wanted, left - httpMin)
   if (connectionsMax < wanted) {
     const needed = OWN_FILES_MAX + Math.ceil(hport === 0 ? wanted : wanted / (1 - HTTP_PART))
+    const lower = command === 'node' ? '' : `, or lower ${flagOf(command, 'maxConnections')}`
     log.warn(
       {},
-      `--max-connections ${wanted} needs ${needed} open files, and this process may have ${openMax}: accepting ${connectionsMax} connections; raise its limit (ulimit -n, LimitNOFILE=), or lower --max-connections`,
+      `a limit of ${wanted} connections needs ${needed} open files, and this process may have ${openMax}: accepting ${connectionsMax} connections; raise its limit (ulimit -n, LimitNOFILE=)${lower}`,
     )
   }
   return { connectionsMax, httpConnectionsMax }
@@ -109,28 +113,24 @@ export function failWith(log: Logger, directory: string): (error: Error) => neve
   }
 }
 
-export interface ServiceFlags extends SecurityFlags, HttpFlags, AddressFlags {
-  readonly data?: string
-  readonly maxConnections: number
-  readonly verbose?: boolean
+interface PreparedService {
+  readonly directory: string
+  readonly logger: EventLog
+  readonly client: Address
 }
 
-/** Opens what servers and load balancers both need, and returns the options that they share. */
-export async function prepareService(name: string, flags: ServiceFlags) {
+/** Opens the log of a member of a cluster with load balancers, and warns of doubtful settings. */
+export async function prepareService(
+  command: 'addsrv' | 'addlb',
+  name: string,
+  flags: Pick<FlagsOf<'addsrv'>, 'data' | 'verbose' | 'cip' | 'cport' | 'sip'>,
+): Promise<PreparedService> {
   const directory = resolve(flags.data ?? `./data/${name}`)
   const logger = new EventLog(await loadLogger(name, flags.verbose), io.clock)
-  const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
+  for (const warning of await environmentWarnings(command)) logger.warn({}, warning)
   for (const flag of ['sip', 'cip'] as const)
     await warnOfLoopbackName(logger, `--${flag}`, flags[flag])
-  const keys = await watchKeys(io, logger, flags)
-  const { tls, io: clientIo } = await watchTls(io, logger, flags)
-  const shared = { logger, tls, client: { host: flags.cip, port: flags.cport } }
-  const onFailure = failWith(logger, directory)
-  const pageFiles = readPageFiles()
-  return {
-    options: { ...shared, io, directory, keys, connectionsMax, onFailure },
-    http: { ...shared, io: clientIo, events: logger, flags, httpConnectionsMax, pageFiles },
-  }
+  return { directory, logger, client: { host: flags.cip, port: flags.cport } }
 }
 
 interface Stoppable {

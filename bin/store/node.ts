@@ -1,15 +1,16 @@
 import { resolve } from 'node:path'
-import { type Command, Option } from 'commander'
+import type { Command } from 'commander'
 import { EventLog } from '../../src/http/events.ts'
 import { nodePlanOf } from '../../src/http/node-api/ports.ts'
 import { StoreNode } from '../../src/http/node-api/process.ts'
-import { type Address, addressText } from '../../src/io/io.ts'
+import { addressText } from '../../src/io/io.ts'
 import { CONNECTIONS_MAX } from '../../src/options/defaults.ts'
-import { parseAddress, parseDirectory, parseShards, parseView } from '../../src/options/values.ts'
+import type { FlagsOf } from '../../src/options/table.ts'
 import { slabBytes } from '../../src/server/keystore/slabs.ts'
 import { moveCommandFor } from '../lib/command-line.ts'
-import { addKeyFlags, type KeyFlags, watchKeys } from '../lib/credentials/security.ts'
+import { watchKeys } from '../lib/credentials/security.ts'
 import { VERSION } from '../lib/environment.ts'
+import { environmentWarnings } from '../lib/environment-warnings.ts'
 import { io, limitHeap } from '../lib/io.ts'
 import { defaultMemoryLimit } from '../lib/memory-limit.ts'
 import { readPageFiles } from '../lib/page-files.ts'
@@ -20,38 +21,11 @@ import {
   runService,
   runUntilStopped,
 } from '../lib/service.ts'
-
-interface NodeFlags extends KeyFlags {
-  readonly socketAddress: Address
-  readonly view: readonly Address[]
-  readonly shardCount?: number
-  readonly data?: string
-}
+import { addServiceOptions } from '../lib/service-manager.ts'
 
 export function register(program: Command): void {
-  addKeyFlags(program.command('node'))
+  addServiceOptions(program.command('node'), 'node')
     .description('run a node of a sharded store with a JSON API, in the foreground')
-    .addOption(
-      new Option('--socket-address <host:port>', "this node's HTTP address")
-        .env('SOCKET_ADDRESS')
-        .argParser(parseAddress)
-        .makeOptionMandatory(),
-    )
-    .addOption(
-      new Option('--view <list>', 'the HTTP addresses of all nodes, including this one')
-        .env('VIEW')
-        .argParser(parseView)
-        .makeOptionMandatory(),
-    )
-    .addOption(
-      new Option(
-        '--shard-count <count>',
-        'number of shards in a new cluster; omit it when joining an existing cluster',
-      )
-        .env('SHARD_COUNT')
-        .argParser(parseShards),
-    )
-    .option('--data <dir>', 'data directory (default: ./data/node-<host>-<port>)', parseDirectory)
     .addHelpText(
       'after',
       `
@@ -63,14 +37,17 @@ Examples:
   raftcached node --socket-address 10.10.0.2:8080 --view 10.10.0.2:8080,10.10.0.3:8080 --shard-count 1
   SOCKET_ADDRESS=10.10.0.2:8080 VIEW=10.10.0.2:8080,10.10.0.3:8080 SHARD_COUNT=1 raftcached node`,
     )
-    .action((flags: NodeFlags) =>
+    .action((flags: FlagsOf<'node'>) =>
       runService('raftcached node', async () => {
-        const plan = nodePlanOf(flags.socketAddress, flags.view, flags.shardCount)
+        const plan = nodePlanOf(flags.socketAddress, flags.view, flags.shards)
         const address = addressText(flags.socketAddress)
         const name = `node-${address.replace(/[^\w.-]+/g, '-')}`
         const directory = resolve(flags.data ?? `./data/${name}`)
         const logger = new EventLog(await loadLogger(name), io.clock)
-        const connections = await connectionsFor(logger, { maxConnections: CONNECTIONS_MAX })
+        for (const warning of await environmentWarnings('node')) logger.warn({}, warning)
+        const connections = await connectionsFor('node', logger, {
+          maxConnections: CONNECTIONS_MAX,
+        })
         const keys = await watchKeys(io, logger, flags)
         limitHeap(slabBytes)
         await runUntilStopped(directory, () =>
@@ -80,7 +57,7 @@ Examples:
             keys,
             plan,
             directory,
-            shardCount: flags.shardCount,
+            shardCount: flags.shards,
             ...connections,
             version: VERSION,
             pageFiles: readPageFiles(),

@@ -1,65 +1,26 @@
-import { type Command, Option } from 'commander'
+import type { Command } from 'commander'
 import { tlsStatusOf } from '../../src/auth/tls-mode.ts'
 import { withTls } from '../../src/client/tls.ts'
-import type { HttpFlags } from '../../src/http/app.ts'
 import { withProxyHttp } from '../../src/http/proxy.ts'
-import { type Address, addressText, type Io } from '../../src/io/io.ts'
-import { PROXY_PORT, PROXY_REQUEST_TIMEOUT_MS } from '../../src/options/defaults.ts'
-import { parseCount, parseHost, parsePort, parseView } from '../../src/options/values.ts'
+import { addressText, type Io } from '../../src/io/io.ts'
+import type { FlagsOf } from '../../src/options/table.ts'
 import { ProxyServer } from '../../src/proxy/proxy.ts'
-import { addBalancersFlags, type BalancersFlags, balancersOf } from '../lib/cluster-flags.ts'
-import { addTlsFlags, type SecurityFlags, watchTls } from '../lib/credentials/security.ts'
+import { balancersOf } from '../lib/cluster-flags.ts'
+import { watchTls } from '../lib/credentials/security.ts'
 import { readClientTls } from '../lib/credentials/tls-files.ts'
 import { withInherited } from '../lib/endpoints.ts'
+import { environmentWarnings } from '../lib/environment-warnings.ts'
 import { io, limitHeap } from '../lib/io.ts'
 import { warnOfOpenPorts } from '../lib/reachability.ts'
 import { connectionsFor, loadLogger, runService, runUntilStopped } from '../lib/service.ts'
-import { addConnectionFlags, addHttpFlags, type ClientsFlags } from '../lib/service-flags.ts'
-import { addSysexitsFlag } from '../lib/service-manager.ts'
+import { addServiceOptions } from '../lib/service-manager.ts'
 import { answerPings } from '../lib/watchdog.ts'
 
-interface ProxyFlags extends BalancersFlags, ClientsFlags, HttpFlags, SecurityFlags {
-  readonly server?: readonly Address[]
-  readonly cip: string
-  readonly cport: number
-  readonly advertiseCip?: string
-  readonly requestTimeout: number
-  readonly upstreamTls?: boolean
-  readonly upstreamTlsCa?: string
-  readonly upstreamTlsCert?: string
-  readonly upstreamTlsKey?: string
-  readonly memberTls?: boolean
-}
+type ProxyFlags = FlagsOf<'proxy'>
 
 export function register(program: Command): void {
-  const command = addBalancersFlags(addSysexitsFlag(program.command('proxy')), 5002, 'clients')
+  addServiceOptions(program.command('proxy'), 'proxy')
     .description('run a proxy that hides server failures from memcached clients')
-    .option('--server <list>', 'servers to ask instead of a load balancer, as host:port', parseView)
-    .option('--cip <host>', 'address for clients (TCP)', parseHost, '127.0.0.1')
-    .option('--cport <port>', 'port for clients (TCP)', parsePort, PROXY_PORT)
-    .option(
-      '--advertise-cip <host>',
-      'address in replies to config get cluster (default: the one that the client connected to)',
-      parseHost,
-    )
-    .option(
-      '--request-timeout <ms>',
-      'how long a request is retried',
-      parseCount,
-      PROXY_REQUEST_TIMEOUT_MS,
-    )
-  addConnectionFlags(
-    command,
-    'accept clients on this Unix socket; on TCP only with --cip or --cport',
-    '256m',
-  )
-  addHttpFlags(addTlsFlags(command), '--cport plus 1000')
-    .option('--upstream-tls', 'connect to the cluster with TLS; implied by the next three flags')
-    .option('--upstream-tls-ca <path>', "CA certificate that verifies the cluster's certificates")
-    .option('--upstream-tls-cert <path>', 'client certificate, if the cluster requires one')
-    .option('--upstream-tls-key <path>', 'private key for --upstream-tls-cert')
-    .option('--verbose', 'log debug messages')
-    .addOption(new Option('--member-tls', 'set by raftcached addlb and raftcached up').hideHelp())
     .addHelpText(
       'after',
       `
@@ -71,7 +32,7 @@ Examples:
   raftcached proxy --lb lb1.example:5002,lb2.example:5002
   raftcached proxy --lb lb1.example:5002 --socket /run/raftcached/proxy.sock --socket-mode 770`,
     )
-    .action((flags: ProxyFlags) => {
+    .action((flags: ProxyFlags, command: Command) => {
       const isGiven = (name: string) => command.getOptionValueSource(name) !== 'default'
       return runService('raftcached proxy', () => run(flags, isGiven('cip') || isGiven('cport')))
     })
@@ -85,7 +46,8 @@ async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
   const { addresses, path, areSocketsKept } = await withInherited(configured, isTcpGiven)
   const client = addresses[0] ?? tcp
   const logger = await loadLogger(`proxy-${client.port}`, flags.verbose)
-  const { connectionsMax, httpConnectionsMax } = await connectionsFor(logger, flags)
+  for (const warning of await environmentWarnings('proxy')) logger.warn({}, warning)
+  const { connectionsMax, httpConnectionsMax } = await connectionsFor('proxy', logger, flags)
   const { tls, io: memberIo } = await watchTls(io, logger, flags)
   const upstream = flags.memberTls ? memberIo : await upstreamIo(flags)
   limitHeap(() => 0)

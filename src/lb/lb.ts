@@ -29,7 +29,7 @@ import {
 } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { replaceFile } from '../io/replace-file.ts'
-import { BALANCER_CONNECTIONS_MAX, type DiscoverPolicy } from '../options/defaults.ts'
+import { CONNECTIONS_MAX, type DiscoverPolicy } from '../options/defaults.ts'
 import { checkedLine, readCheckedLine } from '../protocol/checked-line.ts'
 import {
   type BalancerHttp,
@@ -110,7 +110,7 @@ export class Balancer {
       io: options.io,
       address: options.client,
       tls: options.tls,
-      connectionsMax: options.connectionsMax ?? BALANCER_CONNECTIONS_MAX,
+      connectionsMax: options.connectionsMax ?? CONNECTIONS_MAX,
       beginTurn: () => this.#beginTurn(),
     })
   }

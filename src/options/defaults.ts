@@ -14,8 +14,6 @@ export const PEER_PORT = 6001
 
 export const CONNECTIONS_MAX = 10_000
 
-export const BALANCER_CONNECTIONS_MAX = 10_000
-
 export const SEGMENT_BYTES = 16 * MIB
 
 export const SCRUB_INTERVAL_MS = 24 * 60 * 60 * 1_000

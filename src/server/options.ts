@@ -2,6 +2,7 @@ import type { ClusterKeys } from '../auth/cluster-keys.ts'
 import type { Users } from '../auth/users.ts'
 import type { Address, Io, ServerTls, SocketFile } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
+import type { ServerFlags } from '../options/table.ts'
 import type { StartOptions } from '../protocol/cluster/start-options.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
@@ -68,8 +69,8 @@ export interface ServerOptions {
   readonly users?: Users | undefined
   /** Serve without users even if all other members require a login. */
   readonly allowAnonymous?: boolean | undefined
-  /** Whether data commands reset their connections once the server has had no leader for some seconds. */
-  readonly closesWhenIsolated?: boolean | undefined
+  /** The command's flags, for the parts that use a value as it is. */
+  readonly flags?: Partial<ServerFlags>
   /** If absent, client connections are not encrypted. */
   readonly tls?: ServerTls | undefined
   /** If absent, peer traffic is neither encrypted nor authenticated. */

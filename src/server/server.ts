@@ -71,7 +71,7 @@ export class Server {
       io,
       requestTimeoutMs: options.requestTimeoutMs,
       admission,
-      closesWhenIsolated: options.closesWhenIsolated,
+      flags: options.flags,
       hasToken: options.token !== undefined,
       whyNoReplica: () => this.#member.whyNoReplica,
     })

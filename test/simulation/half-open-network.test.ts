@@ -247,7 +247,7 @@ test.each(['from', 'to'])(
 
 test('an isolated server closes connections at data commands, but an election closes none', async () => {
   const cluster = new SmallCluster(({ servers }) => {
-    for (const server of servers) server.overrides = { closesWhenIsolated: true }
+    for (const server of servers) server.overrides = { flags: { closeWhenIsolated: true } }
   })
   await cluster.settle()
   const leader = cluster.leader as ServerProcess

@@ -179,6 +179,7 @@ test('every file imports only what its folder may', () => {
 
 /** Of src/server, from those who use others to those who are used. */
 const SERVER_PARTS = [
+  'start.ts',
   'server.ts',
   'member.ts',
   'options.ts',

@@ -1,17 +1,18 @@
 /**
  * The cluster key file, as `raftcached keygen` writes it: one key per line, and `#` comments.
- * The file of `--cluster` also has a token, whose key counts only if there is no other line.
+ * The file of `--cluster` also has a token, whose key counts only if there is no other key.
  */
-
 import { explain } from '../../../src/admin/explain.ts'
 import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import type { Disk, Io } from '../../../src/io/io.ts'
 import { isBlankOrComment, linesOf } from '../../../src/options/text-file.ts'
 import {
   encodeToken,
+  isToken,
   looksLikeToken,
   parseToken,
   type Token,
+  withTokensUnwrapped,
 } from '../../../src/protocol/cluster/token.ts'
 import { changeSecretFile, readSecretFile } from './secret-file.ts'
 
@@ -24,27 +25,46 @@ const DISTINCT_MIN = 6
 const SEPARATOR = /^[^a-z\d]+$|^([^a-z\d])\1{3}|([^a-z\d])\2{3}$/i
 /** What a template leaves behind: `<name>`, `${NAME}`, `$(name)`, `{{name}}`, `%NAME%` or `$NAME`. */
 const PLACEHOLDER = /^(<|\$[{(]|\{\{|%)[\w.:/-]+(>|\}+|\)|%)$|^\$[A-Z_]+$/
+/** Part of a random key, as opposed to a word. */
+const KEY_FRAGMENT = /(?=[a-z+]*\d)[a-z\d+]{16}/i
 const KEYS_MAX = 16
 
+type Warn = (warning: string) => void
+
 /** @throws Error with a one-line message that never contains a key. */
-export async function readKeyFile(disk: Disk, path: string): Promise<string[]> {
-  return parseKeyFile(await readSecretFile(disk, path, '--cluster-key'), path)
+export async function readKeyFile(disk: Disk, path: string, warn?: Warn): Promise<string[]> {
+  return parseKeyFile(await readSecretFile(disk, path, '--cluster-key'), path, warn)
 }
 
-export function parseKeyFile(bytes: Buffer, path: string): string[] {
-  const keys = unwrapped(linesOf(bytes, path)).flatMap((line, at) => {
-    if (isBlankOrComment(line) || looksLikeToken(line)) return []
-    const why = whyInvalid(line.trim())
-    if (why === null) return line.trim()
-    throw new Error(
-      `${path}: line ${at + 1} is not a key: ${why}; create one with raftcached keygen`,
+export function parseKeyFile(bytes: Buffer, path: string, warn: Warn = () => {}): string[] {
+  const lines = withTokensUnwrapped(linesOf(bytes, path)).map((line) => line.trim())
+  const tokenAt = lines.findIndex(looksLikeToken)
+  const keys: string[] = []
+  for (const [at, line] of lines.entries()) {
+    if (isBlankOrComment(line) || at === tokenAt) continue
+    const [where, why] = [`${path}: line ${at + 1}`, whyInvalid(line)]
+    if (looksLikeToken(line))
+      warn(`${where} has a second token, which is ignored: remove the outdated token`)
+    else if (why === null) keys.push(line)
+    else if (tokenAt >= 0 && !mayBeDamagedKey(line))
+      warn(`${where} is neither a token nor a key, and is ignored: remove the line`)
+    else throw new Error(`${where} is not a key: ${why}; create one with raftcached keygen`)
+  }
+  if (keys.length === 0 && tokenAt >= 0) return [parseTokenFile(bytes, path).key]
+  const token = lines[tokenAt] ?? ''
+  if (isToken(token) && !keys.includes(parseToken(token).key)) {
+    warn(
+      `${path}: line ${lines.indexOf(keys[0] as string) + 1} replaces the token's key: remove the line if it is no key; after a key rotation, renew the token with raftcached invite`,
     )
-  })
-  if (keys.length === 0 && linesOf(bytes, path).some(looksLikeToken))
-    return [parseTokenFile(bytes, path).key]
+  }
   if (keys.length === 0) throw new Error(`${path} has no key: raftcached keygen adds one`)
   if (keys.length <= KEYS_MAX) return keys
   throw new Error(`${path} has more than ${KEYS_MAX} keys: remove those that are no longer used`)
+}
+
+/** If such a line were ignored, the token's key would apply again, which a rotation may have retired. */
+function mayBeDamagedKey(line: string): boolean {
+  return KEY_FRAGMENT.test(line) || PLACEHOLDER.test(line)
 }
 
 function whyInvalid(text: string): string | null {
@@ -61,56 +81,39 @@ export async function addKey({ disk, random }: Io, path: string): Promise<string
   const key = random.hex(KEY_BYTES)
   const { id } = keyOf(key)
   const { length } = await changeSecretFile(disk, path, parseKeyFile, (lines) => {
-    const [only = '', ...others] = unwrapped(lines).filter((line) => !isBlankOrComment(line))
-    return looksLikeToken(only) && others.length === 0
-      ? [...lines, parseToken(only).key, key]
-      : [...lines, key]
+    const texts = withTokensUnwrapped(lines).map((line) => line.trim())
+    const token = texts.find(looksLikeToken)
+    const hasKey = texts.some(
+      (text) => !isBlankOrComment(text) && !looksLikeToken(text) && whyInvalid(text) === null,
+    )
+    return token && !hasKey ? [...lines, parseToken(token).key, key] : [...lines, key]
   })
   return length === 1
     ? `key ${id} is in ${path}: give that file to all servers and load balancers, as --cluster-key`
     : `key ${id} is the last line of ${path}: once raftcached status says that all accept it, make it the first`
 }
 
-/** Joins a token that a terminal has wrapped, whose other lines would pass for keys. Those become blank. */
-function unwrapped(lines: readonly string[]): readonly string[] {
-  const start = lines.findIndex(looksLikeToken)
-  for (let end = start + 1; start >= 0 && end <= lines.length; end++) {
-    const joined = lines.slice(start, end).join('')
-    if (isToken(joined)) return lines.with(start, joined).fill('', start + 1, end)
-  }
-  return lines
-}
-
-function isToken(text: string): boolean {
-  try {
-    parseToken(text)
-    return true
-  } catch {
-    return false
-  }
-}
-
 function parseTokenFile(bytes: Buffer, path: string): Token {
   try {
-    return parseToken(unwrapped(linesOf(bytes, path)).find(looksLikeToken) ?? '')
+    return parseToken(withTokensUnwrapped(linesOf(bytes, path)).find(looksLikeToken) ?? '')
   } catch (error) {
     throw new Error(`${path}: ${explain(error)}`)
   }
 }
 
 /** @returns the token, with the key that the members send with now. */
-export async function readTokenFile(disk: Disk, path: string): Promise<Token> {
+export async function readTokenFile(disk: Disk, path: string, warn?: Warn): Promise<Token> {
   // Any other error would quote the path, and so put the token in a log.
   if (looksLikeToken(path) && path.length > 2 * KEY_BYTES)
     throw new Error('--cluster takes a path, not the token itself: save the token in a file')
   const bytes = await readSecretFile(disk, path, '--cluster')
-  return { ...parseTokenFile(bytes, path), key: parseKeyFile(bytes, path)[0] as string }
+  return { ...parseTokenFile(bytes, path), key: parseKeyFile(bytes, path, warn)[0] as string }
 }
 
 /** Keeps the file's other lines. */
 export async function writeTokenFile(disk: Disk, path: string, token: Token): Promise<void> {
   await changeSecretFile(disk, path, parseTokenFile, (lines) => [
     encodeToken(token),
-    ...unwrapped(lines).filter((line) => !looksLikeToken(line)),
+    ...withTokensUnwrapped(lines).filter((line) => !looksLikeToken(line)),
   ])
 }

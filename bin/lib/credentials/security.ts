@@ -1,11 +1,11 @@
 /** Loads the cluster keys, TLS certificates and users of a process, and reloads them on change. */
-import type { Command } from 'commander'
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import { Users } from '../../../src/auth/users.ts'
 import { withTls } from '../../../src/client/tls.ts'
 import { type Address, addressText, type Io, type ServerTls } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { asClient, certificatesIn } from '../../../src/io/tls.ts'
+import type { ServerFlags } from '../../../src/options/table.ts'
 import { counted } from '../../../src/protocol/words.ts'
 import { readAuthFile } from './auth-file.ts'
 import { readKeyFile } from './key-file.ts'
@@ -15,38 +15,8 @@ import { watchFiles } from './watched-files.ts'
 
 const HANDSHAKE_LOG_PAUSE_MS = 60_000
 
-export interface KeyFlags {
-  readonly clusterKey?: string
-  readonly acceptPlain?: boolean
-}
-
-export interface SecurityFlags extends KeyFlags, TlsFlags {
-  readonly tlsOptional?: boolean
-}
-
-export function addKeyFlags(command: Command): Command {
-  return command
-    .option(
-      '--cluster-key <path>',
-      'key file that authenticates and encrypts peer traffic; see raftcached keygen',
-    )
-    .option(
-      '--accept-plain',
-      'also accept members without a key, while --cluster-key is rolled out',
-    )
-}
-
-export function addSecurityFlags(command: Command): Command {
-  return addTlsFlags(addKeyFlags(command))
-}
-
-export function addTlsFlags(command: Command): Command {
-  return command
-    .option('--tls-cert <path>', 'certificate that enables TLS for clients and HTTP (PEM)')
-    .option('--tls-key <path>', 'private key for --tls-cert')
-    .option('--tls-ca <path>', 'require client certificates signed by this CA (PEM)')
-    .option('--tls-optional', 'also accept plaintext clients, while TLS is rolled out')
-}
+export type KeyFlags = Pick<ServerFlags, 'clusterKey' | 'acceptPlain'>
+export type SecurityFlags = KeyFlags & TlsFlags & Pick<ServerFlags, 'tlsOptional'>
 
 export async function watchKeys(
   { disk }: Io,
@@ -59,7 +29,7 @@ export async function watchKeys(
   }
   const texts = await watchFiles(logger, {
     paths: [path],
-    read: () => readKeyFile(disk, path),
+    read: () => readKeyFile(disk, path, (warning) => logger.warn({}, warning)),
     onChange(next): string {
       keys.replace(next)
       return `${path} was read again: sends with key ${keys.first.id}, accepts ${keys.ids.join(', ')}`

@@ -1,13 +1,10 @@
 /** Reads and validates PEM certificates and private keys. */
 import type { Certificates, ClientTls, Disk } from '../../../src/io/io.ts'
 import { certificatesIn, contextFor, matchesKey } from '../../../src/io/tls.ts'
+import type { ServerFlags } from '../../../src/options/table.ts'
 import { readSecretFile } from './secret-file.ts'
 
-export interface TlsFlags {
-  readonly tlsCert?: string
-  readonly tlsKey?: string
-  readonly tlsCa?: string
-}
+export type TlsFlags = Pick<ServerFlags, 'tlsCert' | 'tlsKey' | 'tlsCa'>
 
 export function tlsPaths({ tlsCert, tlsKey, tlsCa }: TlsFlags): string[] {
   return [tlsCert, tlsKey, tlsCa].filter((path) => path !== undefined)

@@ -26,7 +26,7 @@ import { isStream, type OutputDestination, withRegularFiles } from '../../lib/de
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'
 import { outputDestination, withOutputStream } from '../../lib/output-stream.ts'
-import { addSysexitsFlag, printError, reportReady } from '../../lib/service-manager.ts'
+import { addServiceOptions, printError, reportReady } from '../../lib/service-manager.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
 import { checkTarget } from './target.ts'
@@ -42,7 +42,7 @@ export function register(program: Command): void {
   const option = (flags: string, help: string): Option =>
     new Option(flags, help).env(`RAFTCACHED_BACKUP_${/\w+/.exec(flags)?.[0].toUpperCase()}`)
   addClusterFlags(
-    addSysexitsFlag(program.command('backup [file]')),
+    addServiceOptions(program.command('backup [file]'), 'backup'),
     'take the backup from this server',
   )
     .description('write a snapshot of all items in a running cluster to a file')

@@ -18,6 +18,7 @@ import {
   readCredentials,
 } from '../../lib/cluster-flags.ts'
 import { KEY_BYTES, readTokenFile, writeTokenFile } from '../../lib/credentials/key-file.ts'
+import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'
 import {
@@ -114,7 +115,7 @@ async function inviteService(flags: InviteFlags): Promise<void> {
 async function inviteToFile(path: string, flags: InviteFlags): Promise<void> {
   const local = await clusterOf(io, { server: STANDALONE, ...flags })
   const { hasToken } = await fetchStatus(local.io, local.asked, 'server')
-  const known = hasToken || readText(path) ? await readTokenFile(io.disk, path) : null
+  const known = hasToken || readText(path) ? await readTokenFile(io.disk, path, printWarning) : null
   const save = (token: Token): Promise<void> => writeTokenFile(io.disk, path, token)
   if (hasToken && known) return printCurrent(local, known, save)
   const token = await prepareFirst(local, flags.address ?? {}, known, save)

@@ -1,6 +1,5 @@
 /** `raftcached join`: makes this machine's service a member of a token cluster; see docs/internals/token-clusters.md. */
 import { chmodSync, existsSync } from 'node:fs'
-import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import { explain } from '../../../src/admin/explain.ts'
 import {
@@ -12,9 +11,9 @@ import {
 import { ClusterKeys, keyOf } from '../../../src/auth/cluster-keys.ts'
 import { Users } from '../../../src/auth/users.ts'
 import { addressText, sleep } from '../../../src/io/io.ts'
-import { MIB } from '../../../src/protocol/bytes.ts'
+import { defaultsOf } from '../../../src/options/table.ts'
 import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
-import { looksLikeToken, parseToken, type Token } from '../../../src/protocol/cluster/token.ts'
+import { parseToken, type Token } from '../../../src/protocol/cluster/token.ts'
 import type { MemberFacts } from '../../../src/protocol/cluster/tunnel.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
 import {
@@ -28,14 +27,13 @@ import { addCredentialFlags, type ClusterFlags, readCredentials } from '../../li
 import { readAuthFile } from '../../lib/credentials/auth-file.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
-import { printProgress } from '../../lib/output.ts'
 import {
   addressToBind,
   type GivenAddress,
   memberAddress,
   parsePeerAddress,
 } from '../../lib/peer-address.ts'
-import { serviceOverrides } from '../takeover/addresses.ts'
+import { serviceOverrides } from '../takeover/environment.ts'
 import { ENVIRONMENT_FILE, readText, writeText } from '../takeover/files.ts'
 import { CONFIG_FILE, type MemcachedConfig } from '../takeover/memcached.ts'
 import { DATA_DIRECTORY, STAGED_SOCKET } from '../takeover/store.ts'
@@ -61,13 +59,13 @@ import {
   serviceOptions,
   serviceToken,
 } from './service.ts'
+import { readTokenInput } from './token-input.ts'
 
 /** The cluster's settings replace these. */
-const OWN_SETTINGS = ['keep', 'except', 'evict', 'cache_mode', 'when_full']
+const OWN_SETTINGS = ['keep', 'except', 'evict', 'cacheMode', 'whenFull'] as const
 /** How long the server may take to find its cluster. */
 const START_MS = 60_000
 const PROGRESS_MS = 2_000
-const TOKEN_LENGTH_MAX = 16 * 1024
 
 interface JoinFlags extends ClusterFlags {
   readonly address?: GivenAddress
@@ -96,21 +94,13 @@ Examples:
   ssh web1 sudo raftcached invite | sudo raftcached join`,
     )
     .action(async (text: string | undefined, flags: JoinFlags) => {
-      const token = parseToken(text === undefined || text === '-' ? await readToken() : text)
+      const token =
+        text === undefined || text === '-'
+          ? await readTokenInput(process.stdin, printWarning)
+          : parseToken(text)
       assertManagesServices('save the token in a file, and run raftcached serve --cluster FILE')
       await Takeover.run(true, (takeover) => join(takeover, token, flags))
     })
-}
-
-async function readToken(): Promise<string> {
-  if (process.stdin.isTTY) printProgress('Paste the token that raftcached invite has printed:')
-  let text = ''
-  for await (const line of createInterface({ input: process.stdin })) {
-    // A wrapped token continues on the next line.
-    text = looksLikeToken(line) ? line : text + line
-    if (process.stdin.isTTY || /_[\da-f]{8}\s*$/.test(text) || text.length > TOKEN_LENGTH_MAX) break
-  }
-  return text
 }
 
 async function join(takeover: Takeover, token: Token, flags: JoinFlags): Promise<void> {
@@ -175,7 +165,7 @@ async function check(
   given: GivenAddress,
   options: MemcachedConfig,
 ): Promise<MemberFacts> {
-  const { memoryLimit: memoryBytes = 64 * MIB, authFile } = options
+  const { memoryLimit: memoryBytes, authFile } = { ...defaultsOf('serve'), ...options }
   const address = await memberAddress(given, token)
   const memorySource =
     (await serviceOverrides()).memoryLimit === undefined

@@ -12,6 +12,7 @@ import {
   readCredentials,
 } from '../../lib/cluster-flags.ts'
 import { readTokenFile } from '../../lib/credentials/key-file.ts'
+import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'
 import { writeText } from '../takeover/files.ts'
@@ -65,7 +66,7 @@ Example:
 }
 
 async function leaveByFile(path: string, flags: LeaveFlags): Promise<void> {
-  const token = await readTokenFile(io.disk, path)
+  const token = await readTokenFile(io.disk, path, printWarning)
   const departure = await planDeparture(
     await clusterOf(io, { server: STANDALONE, ...flags }),
     token,

@@ -1,15 +1,17 @@
 /** What makes raftcached-serve.service a member of a token cluster. */
 import { chmodSync, chownSync, existsSync } from 'node:fs'
+import type { FlagName } from '../../../src/options/table.ts'
 import type { Token } from '../../../src/protocol/cluster/token.ts'
 import { readTokenFile, writeTokenFile } from '../../lib/credentials/key-file.ts'
+import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { type ListenPoint, parseListener } from '../../lib/local-service.ts'
 import type { GivenAddress } from '../../lib/peer-address.ts'
 import { idOf } from '../serve/process.ts'
-import { serviceOverrides } from '../takeover/addresses.ts'
-import { ENVIRONMENT_FILE, readText, writeText } from '../takeover/files.ts'
+import { environmentWith, serviceOverrides, serviceTokenPath } from '../takeover/environment.ts'
+import { ENVIRONMENT_FILE, writeText } from '../takeover/files.ts'
 import { CONFIG_FILE, type MemcachedConfig, readConfig } from '../takeover/memcached.ts'
-import { withVariable } from '../takeover/settings.ts'
+import type { OptionTexts } from '../takeover/settings.ts'
 import { propertyOf, SERVICE, SOCKET } from '../takeover/systemd.ts'
 
 /** Outside the data directory, so that a machine with a lost disk joins again. */
@@ -24,8 +26,10 @@ export async function serviceOptions(): Promise<MemcachedConfig> {
 
 /** null unless the service is set up as a member. */
 export async function serviceToken(): Promise<Token | null> {
-  const { cluster } = await serviceOverrides()
-  return cluster !== undefined && existsSync(cluster) ? readTokenFile(io.disk, cluster) : null
+  const cluster = await serviceTokenPath()
+  return cluster !== undefined && existsSync(cluster)
+    ? readTokenFile(io.disk, cluster, printWarning)
+    : null
 }
 
 /** Where the service's clients connect. */
@@ -44,12 +48,12 @@ export async function saveToken(token: Token): Promise<void> {
 export async function enterCluster(
   token: Token,
   { sip, sport }: GivenAddress,
-  cleared: readonly string[] = [],
+  cleared: readonly FlagName[] = [],
 ): Promise<void> {
   await writeText(TOKEN_FILE, null)
   await saveToken(token)
   await setVariables({
-    ...Object.fromEntries(['volatile_cache', ...cleared].map((name) => [name, ''])),
+    ...Object.fromEntries(['volatileCache', ...cleared].map((name) => [name, ''])),
     cluster: TOKEN_FILE,
     sip: sip ?? '',
     sport: String(sport ?? ''),
@@ -61,11 +65,6 @@ export async function forgetCluster(): Promise<void> {
   await writeText(TOKEN_FILE, null)
 }
 
-function setVariables(values: Readonly<Record<string, string>>): Promise<void> {
-  const before = readText(ENVIRONMENT_FILE) ?? ''
-  const text = Object.entries(values).reduce(
-    (text, [name, value]) => withVariable(text, name, value),
-    before,
-  )
-  return writeText(ENVIRONMENT_FILE, text)
+async function setVariables(settings: OptionTexts): Promise<void> {
+  await writeText(ENVIRONMENT_FILE, await environmentWith(settings))
 }

@@ -5,6 +5,8 @@
 
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
+import { addOptions } from '../../../src/options/parser.ts'
+import type { FlagsOf } from '../../../src/options/table.ts'
 import { parseDirectory } from '../../../src/options/values.ts'
 import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../../../src/protocol/cluster/status.ts'
@@ -16,10 +18,9 @@ import { programCommand } from '../../lib/command-line.ts'
 import { explainData } from '../../lib/data-errors.ts'
 import { io } from '../../lib/io.ts'
 import { advertised } from '../../lib/service.ts'
-import { type AddressFlags, addAddressFlags } from '../../lib/service-flags.ts'
 import { type LiveFlags, runLiveRestore } from './live-command.ts'
 
-interface RestoreFlags extends AddressFlags, LiveFlags {
+interface RestoreFlags extends FlagsOf<'restore'>, LiveFlags {
   readonly data?: readonly string[]
   readonly live?: boolean
 }
@@ -37,7 +38,7 @@ export function register(program: Command): void {
       'data directory to create, which must be empty or absent; repeat once per shard',
       collect,
     )
-  addAddressFlags(command)
+  addOptions(command, 'restore')
     .option('--live', 'copy items into a running cluster, leaving existing keys alone')
     .option('--key <key>', 'with --live: restore only this key; can be repeated', collect)
     .addOption(

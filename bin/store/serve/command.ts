@@ -2,39 +2,22 @@
 
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
-import { withHttp } from '../../../src/http/app.ts'
 import { EventLog } from '../../../src/http/events.ts'
-import { type Address, addressText, isWildcardAddress } from '../../../src/io/io.ts'
-import { socketAddress, throughSocket } from '../../../src/io/unix-address.ts'
+import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
+import { socketAddress } from '../../../src/io/unix-address.ts'
+import { idleTimeoutS, ignoredOptions, tcpAddresses } from '../../../src/options/memcached.ts'
 import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
-import { slabBytes } from '../../../src/server/keystore/slabs.ts'
-import { Server } from '../../../src/server/server.ts'
-import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
-import { VERSION } from '../../lib/environment.ts'
-import { assertFree, assertLocal, assertSocketPath, io, limitHeap } from '../../lib/io.ts'
+import { assertFree, assertLocal, assertSocketPath, io } from '../../lib/io.ts'
 import { ADMIN_SOCKET, isLocalService, publishAddress } from '../../lib/local-service.ts'
-import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
-import { reportOpenPorts } from '../../lib/reachability.ts'
-import {
-  connectionsFor,
-  failWith,
-  loadLogger,
-  runService,
-  runUntilStopped,
-} from '../../lib/service.ts'
-import { addSysexitsFlag } from '../../lib/service-manager.ts'
+import { runServer, stopGracefully } from '../../lib/run-server.ts'
+import { loadLogger, runService } from '../../lib/service.ts'
+import { addServiceOptions } from '../../lib/service-manager.ts'
 import { defaultDirectory, serverName } from '../../lib/standalone.ts'
-import { parseConfigFile } from './config-file.ts'
 import { serveEndpoints } from './endpoints.ts'
-import {
-  addServeOptions,
-  idleTimeoutS,
-  ignoredOptions,
-  type ServeFlags,
-  tcpAddresses,
-} from './options.ts'
+import type { ResolvedFlags } from './flags.ts'
+import { assertCompatible, assertHttpPort, flagWarnings, resolveFlags } from './flags.ts'
 import {
   becomeUser,
   idOf,
@@ -44,7 +27,7 @@ import {
   startInBackground,
   writePidFile,
 } from './process.ts'
-import { awaitJoinable, serveModeOf } from './role.ts'
+import { awaitJoinable, serveRoleOf } from './role.ts'
 
 const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
@@ -56,10 +39,8 @@ const EVICTION_IS_OFF =
   'the options differ from the stored setting evict, which applies: eviction stays off; add -M, or run raftcached config evict all'
 
 export function register(program: Command): void {
-  addServeOptions(addSysexitsFlag(program.command('serve')))
+  addServiceOptions(program.command('serve'), 'serve')
     .description("run a single durable server in place of memcached, with memcached's options")
-    .option('--config <path>', "read options from a file like Debian's /etc/memcached.conf")
-    .option('--check', 'validate the options and the files that they name, and exit')
     .addHelpText(
       'after',
       `
@@ -82,7 +63,7 @@ Examples:
     )
     .action((_, command: Command) =>
       runService('raftcached serve', async () => {
-        const flags = await withConfigFile(command)
+        const flags = await resolveFlags(command)
         if (flags.check) return check(flags)
         if (!flags.daemon || isInBackground) return reportingStart(() => serve(flags))
         process.stdout.write(`${await startInBackground(flags.logfile)}\n`)
@@ -90,55 +71,32 @@ Examples:
     )
 }
 
-async function withConfigFile(command: Command): Promise<ServeFlags> {
-  const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
-  const flags = command.opts<ServeFlags>()
-  const { config: path } = flags
-  const bytes = path === undefined ? null : await readSecretFile(io.disk, path, '--config')
-  const inFile = bytes && path ? parseConfigFile(bytes, path) : {}
-  const added = Object.entries(inFile).filter(([name]) => !isGiven(name))
-  const isChosen = (name: string) => isGiven(name) || name in inFile
-  return {
-    ...flags,
-    ...Object.fromEntries(added),
-    hasOwnLimit: isChosen('memoryLimit'),
-    givenPeer: {
-      sip: isGiven('sip') ? flags.sip : inFile.sip,
-      sport: isGiven('sport') ? flags.sport : inFile.sport,
-    },
-    hasOwnAddress: isChosen('listen') || isChosen('port'),
-    overridesAddress: ['listen', 'port', 'unixSocket'].some(isGiven),
-  }
-}
-
 /** Changes nothing, and works while another server holds the port and the data directory. */
-async function check(flags: ServeFlags): Promise<void> {
+async function check(flags: ResolvedFlags): Promise<void> {
   assertCompatible(flags)
   const listen = tcpAddresses(flags)
   assertHttpPort(flags, listen)
   await assertLocal(listen)
-  if (flags.unixSocket !== undefined) assertSocketPath(flags.unixSocket)
+  if (flags.socket !== undefined) assertSocketPath(flags.socket)
   if (flags.data !== undefined) await io.disk.list(resolve(flags.data))
   if (isRoot() && flags.user !== undefined) idOf('-u', flags.user)
   const logger = await loadLogger('serve')
-  const warning = cgroupWarning('-m', flags)
-  if (warning) logger.warn({}, warning)
+  for (const warning of await flagWarnings(flags)) logger.warn({}, warning)
   await watchTls(io, logger, flags)
   if (flags.authFile !== undefined) await watchUsers(io, logger, flags.authFile)
-  await serveModeOf(flags, listen, listen[0] ?? socketAddress(flags.unixSocket ?? ''), logger)
+  await serveRoleOf(flags, listen, listen[0] ?? socketAddress(flags.socket ?? ''), logger)
   process.stdout.write('the options are valid\n')
 }
 
 /** Starts the server. @returns the message that it logged. */
-async function serve(flags: ServeFlags): Promise<string> {
-  const { unixSocket, authFile, user } = flags
+async function serve(flags: ResolvedFlags): Promise<string> {
   assertCompatible(flags)
-  const configured = { addresses: tcpAddresses(flags), path: unixSocket && resolve(unixSocket) }
+  const configured = { addresses: tcpAddresses(flags), path: flags.socket && resolve(flags.socket) }
   const endpoints = await serveEndpoints(configured, flags)
   const { addresses: listen, path: socketPath, areSocketsKept } = endpoints
   // A member of a cluster waits for a late network instead, by being restarted.
   if (!flags.join) await assertLocal(listen)
-  const socket = socketPath === undefined ? null : { path: socketPath, mode: flags.unixMask }
+  const socket = socketPath === undefined ? null : { path: socketPath, mode: flags.socketMode }
   /** The Unix socket, if there is no TCP. */
   const path = listen.length === 0 ? (socketPath ?? null) : null
   const client = listen[0] ?? socketAddress(path ?? '')
@@ -149,7 +107,8 @@ async function serve(flags: ServeFlags): Promise<string> {
   // Load the program's files first: the user of -u may be unable to read them.
   const logger = new EventLog(await loadLogger(name, flags.verbose !== undefined), io.clock)
   const pageFiles = readPageFiles()
-  if (isRoot()) await becomeUser(user, directory)
+  const warnings = await flagWarnings(flags)
+  if (isRoot()) await becomeUser(flags.user, directory)
 
   if (endpoints.warning) logger.warn({}, endpoints.warning)
   const ignored = ignoredOptions(flags)
@@ -157,106 +116,56 @@ async function serve(flags: ServeFlags): Promise<string> {
   if (!flags.join && flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
   if ((flags.join || flags.cluster) && flags.volatileCache) logger.warn({}, VOLATILE_CACHE_ENDED)
-  const warning = cgroupWarning('-m', flags)
-  if (warning) logger.warn({}, warning)
-  const { hport = path === null ? undefined : 0, httpHost = [] } = flags
+  for (const warning of warnings) logger.warn({}, warning)
+  const { hip, hport } = flags
   assertHttpPort(flags, listen)
-  const httpFlags = { httpHost, ...(hport === undefined ? {} : { hport }) }
-  const limits = await connectionsFor(logger, { ...httpFlags, maxConnections: flags.connLimit })
-  const { tls, io: tcpIo } = await watchTls(io, logger, flags)
-  const users = authFile === undefined ? undefined : await watchUsers(io, logger, authFile)
-  const role = await serveModeOf(flags, listen, client, logger, directory)
-  const stop = () => void process.kill(process.pid, 'SIGTERM')
+  const role = await serveRoleOf(flags, listen, client, logger, directory)
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
-  process.on('SIGUSR1', stop)
+  process.on('SIGUSR1', stopGracefully)
 
-  const { clientMemory: clientMemoryBytes } = flags
-  limitHeap(slabBytes)
-  const { server, httpPort: port } = await runUntilStopped(directory, async () => {
-    await awaitJoinable(role, flags, users, logger, directory)
-    const server = await Server.start({
-      io,
+  const { server, httpPort: port } = await runServer(
+    path === null ? flags : { hport: 0, ...flags },
+    {
+      command: 'serve',
       logger,
-      directory,
-      client,
-      listen,
-      users,
-      allowAnonymous: flags.allowAnonymous,
-      closesWhenIsolated: flags.closeWhenIsolated,
-      tls,
-      version: VERSION,
-      ...(socket ? { socket } : {}),
-      adminSocket: isLocalService && path !== null ? ADMIN_SOCKET : undefined,
-      // The server stores its settings before it listens, so a start that must fail fails here.
-      beforeOpen: () =>
-        assertFree(hport ? [...listen, { host: flags.hip, port: hport }] : listen, socket?.path),
-      areSocketsKept,
-      ...role,
-      limits: {
-        memoryBytes: flags.memoryLimit,
-        diskReserveBytes: flags.diskReserve ?? null,
+      setup: {
+        ...role,
+        directory,
+        client,
+        listen,
+        ...(socket ? { socket } : {}),
+        adminSocket: isLocalService && path !== null ? ADMIN_SOCKET : undefined,
+        // The server stores its settings before it listens, so a start that must fail fails here.
+        beforeOpen: () =>
+          assertFree(hport ? [...listen, { host: hip, port: hport }] : listen, socket?.path),
+        areSocketsKept,
+        backlog: flags.listenBacklog,
+        idleTimeoutMs: 1_000 * idleTimeoutS(flags),
       },
-      connectionsMax: limits.connectionsMax,
-      backlog: flags.listenBacklog,
-      clientMemoryBytes,
-      idleTimeoutMs: 1_000 * idleTimeoutS(flags),
-      ...(flags.enableShutdown ? { onShutdown: stop } : {}),
-      onLeave: () => {
-        logger.info({ directory }, role.token ? 'removed from the cluster: stopping' : REMOVED)
-        stop()
+      http: {
+        host: hip,
+        pageFiles,
+        // A load balancer would redirect clients to the port at --sip.
+        isPrivate: flags.join !== undefined && hip !== flags.sip && !isWildcardAddress(hip),
       },
-      onFailure: failWith(logger, directory),
-    })
-    const running = await withHttp(server, {
-      logger,
-      events: logger,
-      tls,
-      client,
-      pageFiles,
-      flags: httpFlags,
-      host: flags.hip,
-      // A load balancer would redirect clients to the port at --sip.
-      isPrivate:
-        flags.join !== undefined && flags.hip !== flags.sip && !isWildcardAddress(flags.hip),
-      io: path === null ? tcpIo : throughSocket(io, client),
-      httpConnectionsMax: limits.httpConnectionsMax,
-      clientMemoryBytes,
-    })
-    // These files must exist when the service manager learns that the server is ready.
-    if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
-    if (isLocalService) publishAddress(logger, path ?? client)
-    return running
-  })
-  await reportOpenPorts(server, logger, [...listen, { host: flags.hip, port: port ?? 0 }])
+      removedMessage: role.token ? 'removed from the cluster: stopping' : REMOVED,
+      beforeStart: (users) => awaitJoinable(role, flags, users, logger, directory),
+      beforeReady: () => {
+        if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
+        if (isLocalService) publishAddress(logger, path ?? client)
+      },
+    },
+  )
   server.admin.verbosity = flags.verbose ?? 0
   const { eviction, startOptions } = server.replica?.raft.config ?? {}
   const isOff = role.standalone?.evicts === true && !flags.evict && !isEvicting(eviction)
   const whyOff = isOff && (startOptions?.isEvictionDeferred ? EVICTION_STAYS_OFF : EVICTION_IS_OFF)
   if (whyOff) logger.warn({ directory }, whyOff)
 
-  const page = port && `${tls ? 'https' : 'http'}://${addressText({ host: flags.hip, port })}`
+  const page =
+    port && `${flags.tlsCert ? 'https' : 'http'}://${addressText({ host: flags.hip, port })}`
   const where = [...listen.map(addressText), ...(socket ? [socket.path] : [])].join(', ')
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
-  return [message, whyOff, warning].filter(Boolean).join('\n')
-}
-
-function assertHttpPort({ hip, hport }: ServeFlags, listen: readonly Address[]): void {
-  if (!listen.some(({ host, port }) => host === hip && port === hport)) return
-  throw new Error(`--hport ${hport} is the port for clients: choose another`)
-}
-
-function assertCompatible(flags: ServeFlags): void {
-  const { disableEvictions, evict, cacheMode, volatileCache, whenFull } = flags
-  if (disableEvictions && whenFull === 'evict')
-    throw new Error('-M turns eviction off: remove either -M or --when-full evict')
-  const isNone = evict?.[0] === 'none'
-  if (disableEvictions && evict && !isNone)
-    throw new Error('-M turns eviction off: remove either -M or --evict')
-  if (!disableEvictions && !isNone) return
-  const off = disableEvictions ? '-M' : '--evict none'
-  if (cacheMode) throw new Error(`cache mode needs eviction: remove either ${off} or --cache-mode`)
-  if (volatileCache) {
-    throw new Error(`a volatile cache needs eviction: remove either ${off} or --volatile-cache`)
-  }
+  return [message, whyOff, ...warnings].filter(Boolean).join('\n')
 }

@@ -4,7 +4,7 @@ import { explain } from '../../../src/admin/explain.ts'
 import { inheritSockets } from '../../../src/io/inherited-sockets.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { type Endpoints, openBeyond, withInherited } from '../../lib/endpoints.ts'
-import type { ServeFlags } from './options.ts'
+import type { ResolvedFlags } from './flags.ts'
 
 export interface ServeEndpoints extends Endpoints {
   readonly areSocketsKept: boolean
@@ -15,12 +15,16 @@ export interface ServeEndpoints extends Endpoints {
 /** A conflict with the file of `--config` is no error, because other programs edit memcached's file. */
 export async function serveEndpoints(
   configured: Endpoints,
-  flags: ServeFlags,
+  flags: ResolvedFlags,
 ): Promise<ServeEndpoints> {
   const inherited = inheritSockets()
   try {
-    const endpoints = await withInherited(configured, flags.hasOwnAddress === true, inherited)
-    const isNarrowed = inherited && (flags.listen || flags.unixSocket)
+    const endpoints = await withInherited(
+      configured,
+      'listen' in flags.given || 'cport' in flags.given,
+      inherited,
+    )
+    const isNarrowed = inherited && (flags.listen || flags.socket)
     const open = isNarrowed ? await openBeyond(inherited, configured) : []
     const warning = `the service manager has opened ${open.map(addressText).join(', ')}, which the options do not name: correct ListenStream= in the socket unit, and restart that unit`
     return { ...endpoints, warning: open.length > 0 ? warning : null }

@@ -5,15 +5,17 @@ import { findIps } from '../../../src/io/find-ips.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
 import { type Address, addressText } from '../../../src/io/io.ts'
 import { isOwnAddress } from '../../../src/io/own-addresses.ts'
+import { parseConfigFile } from '../../../src/options/config-file.ts'
 import { STANDALONE } from '../../../src/options/defaults.ts'
+import { tcpAddresses } from '../../../src/options/memcached.ts'
+import { defaultsOf } from '../../../src/options/table.ts'
 import type { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { besideInherited, openBeyond } from '../../lib/endpoints.ts'
 import { io } from '../../lib/io.ts'
 import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
-import { createParser, optionsSetIn, parseConfigFile } from '../serve/config-file.ts'
-import { type ServeFlags, tcpAddresses } from '../serve/options.ts'
 import { idOf } from '../serve/process.ts'
+import { serviceOverrides } from './environment.ts'
 import { APPLIED_CONFIG, ENVIRONMENT_FILE, readText, SOCKET_DROP_IN, writeText } from './files.ts'
 import {
   assertIsService,
@@ -22,7 +24,6 @@ import {
   type MemcachedConfig,
   memcachedAt,
 } from './memcached.ts'
-import { variableIn } from './settings.ts'
 import { askStats } from './store.ts'
 import { isActive, propertyOf, reload, SERVICE, SOCKET, stopAlone, systemctl } from './systemd.ts'
 import { say, type Takeover } from './takeover.ts'
@@ -32,21 +33,6 @@ import { listenersOf, socketDropIn } from './units.ts'
 const CONFIG_COPY = '/etc/raftcached/memcached.conf.copy'
 const REMOVED_MARK = '/etc/raftcached/memcached.removed'
 const DEFAULT_CONFIG = '/usr/share/memcached/memcached.conf.default'
-/** The flag that each variable stands for. */
-const VARIABLE_FLAGS = {
-  listen: '-l',
-  cport: '-p',
-  unix_socket: '-s',
-  unix_mask: '-a',
-  hip: '--hip',
-  hport: '--hport',
-  memory_limit: '-m',
-  auth_file: '-Y',
-  sip: '--sip',
-  sport: '--sport',
-  cluster: '--cluster',
-  join: '--join',
-} as const
 
 /** Only a change counts, so an upgrade and a socket unit that was edited by hand move nothing. */
 export async function applyAddresses(): Promise<void> {
@@ -68,9 +54,9 @@ export async function applyAddresses(): Promise<void> {
 }
 
 export async function moveSocket(config: MemcachedConfig, file: Buffer): Promise<void> {
-  const { unixSocket, unixMask: mode = 0o700, user = 'root' } = config
+  const { socket, socketMode: mode, user = 'root' } = { ...defaultsOf('serve'), ...config }
   const listeners = await listenersFor(config)
-  const access = unixSocket ? { mode, uid: idOf('-u', user), gid: idOf('-g', user) } : null
+  const access = socket ? { mode, uid: idOf('-u', user), gid: idOf('-g', user) } : null
   await writeText(SOCKET_DROP_IN, socketDropIn(listeners, access))
   chmodSync(SOCKET_DROP_IN, 0o644)
   // A socket that is not active starts after this unit.
@@ -90,22 +76,22 @@ export async function moveSocket(config: MemcachedConfig, file: Buffer): Promise
 function areSameAddresses(a: MemcachedConfig, b: MemcachedConfig): boolean {
   const textOf = ({
     listen,
-    port = STANDALONE.port,
-    unixSocket,
-    unixMask,
+    cport: port = STANDALONE.port,
+    socket,
+    socketMode,
     user,
   }: MemcachedConfig): string =>
-    JSON.stringify(unixSocket ? [unixSocket, unixMask, user] : [listen, port])
+    JSON.stringify(socket ? [socket, socketMode, user] : [listen, port])
   return textOf(a) === textOf(b)
 }
 
 /** Without `-l`, memcached listens on all addresses. */
 async function listenersFor({
   listen,
-  port = STANDALONE.port,
-  unixSocket,
+  cport: port = STANDALONE.port,
+  socket,
 }: MemcachedConfig): Promise<ListenPoint[]> {
-  if (unixSocket) return [unixSocket]
+  if (socket) return [socket]
   const hasIpv6 = Boolean(readText('/proc/net/if_inet6'))
   const addresses = new Map<string, Address>()
   for (const each of listen ?? [{ host: '0.0.0.0' }, { host: '::' }]) {
@@ -125,37 +111,16 @@ async function listenersFor({
   })
 }
 
-/** What the variables and flags of the service set, of the options that other commands need. */
-export async function serviceOverrides(): Promise<MemcachedConfig> {
-  const files = (await propertyOf(SERVICE, 'EnvironmentFiles')).match(/^\/.*(?= \()/gm) ?? []
-  const environment = [
-    ...(await propertyOf(SERVICE, 'Environment')).split(' '),
-    ...files.map(readText),
-  ].join('\n')
-  const variables = Object.entries(VARIABLE_FLAGS).flatMap(([name, flag]) => {
-    const value = variableIn(environment, name)
-    return value ? [flag, value] : []
-  })
-  const [, line = ''] = /argv\[\]=(.*?) ;/.exec(await propertyOf(SERVICE, 'ExecStart')) ?? []
-  return { ...optionsIn(variables), ...optionsIn(line.split(' ')) }
-}
-
-function optionsIn(words: string[]): MemcachedConfig {
-  const command = createParser()
-  command.parseOptions(words)
-  return optionsSetIn(command)
-}
-
 /** The trial start cannot have memcached's addresses, so this makes the checks of the real start. */
 export async function assertMayListen(
   listeners: readonly ListenPoint[],
   config: MemcachedConfig,
   overrides: MemcachedConfig,
 ): Promise<void> {
-  const flags = { port: STANDALONE.port, ...config, ...overrides } as ServeFlags
+  const flags = { ...defaultsOf('serve'), ...config, ...overrides }
   const addresses = listeners.filter((each) => typeof each !== 'string')
   const inherited = { addresses, path: listeners.find((each) => typeof each === 'string') }
-  const configured = { addresses: tcpAddresses(flags), path: flags.unixSocket }
+  const configured = { addresses: tcpAddresses(flags), path: flags.socket }
   const all = await besideInherited(inherited, configured, true).catch(() => null)
   if (!all || (flags.listen && (await openBeyond(inherited, configured)).length > 0)) {
     throw new Error(

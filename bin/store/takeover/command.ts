@@ -3,7 +3,7 @@
  */
 
 import { type Command, Option } from 'commander'
-import { parsePrefixes } from '../serve/options.ts'
+import { parsePrefixes } from '../../../src/options/prefixes.ts'
 import { applyAddresses } from './addresses.ts'
 import { type ForwardFlags, takeOver } from './forward.ts'
 import { assertManagesServices, Takeover } from './takeover.ts'

@@ -3,7 +3,8 @@ import { chmodSync, existsSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { explain } from '../../../src/admin/explain.ts'
 import { addressText } from '../../../src/io/io.ts'
-import { MIB } from '../../../src/protocol/bytes.ts'
+import type { TypedLists } from '../../../src/options/prefixes.ts'
+import { variableOf } from '../../../src/options/table.ts'
 import { LIST_NAMES, prefixesOf } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { counted, sizeText } from '../../../src/protocol/words.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
@@ -17,10 +18,11 @@ import { io } from '../../lib/io.ts'
 import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
 import { peakMemoryBytes } from '../../lib/memory-limit.ts'
 import { surveyReport } from '../../lib/survey-report.ts'
-import { examineMemcached, httpAddressOf, serviceOverrides } from './addresses.ts'
+import { examineMemcached, httpAddressOf } from './addresses.ts'
+import { environmentWith, optionSources, serviceOverrides } from './environment.ts'
 import { APPLIED_CONFIG, ENVIRONMENT_FILE, readText, SOCKET_DROP_IN, writeText } from './files.ts'
 import { assertReplaceable, CONFIG_FILE, readConfig } from './memcached.ts'
-import { chosenLists, describeModes, type PrefixLists, withSettings } from './settings.ts'
+import { chosenLists, describeModes, resolveOptions, settingsFor } from './settings.ts'
 import { askStats, DATA_DIRECTORY, startStaged, storeAt } from './store.ts'
 import {
   assertInstalled,
@@ -41,7 +43,7 @@ import { reportSwitch, Transfer } from './transfer.ts'
 import { restoreMemcached } from './undo.ts'
 import { socketDropIn } from './units.ts'
 
-export interface ForwardFlags extends PrefixLists {
+export interface ForwardFlags extends TypedLists {
   readonly replace?: boolean
 }
 
@@ -49,7 +51,7 @@ interface Plan {
   readonly memcached: MemcachedPeer
   readonly listeners: readonly ListenPoint[]
   /** Returns the new text of serve.env, which may have been edited at the prompt. */
-  readonly environment: () => string
+  readonly environment: () => Promise<string>
 }
 
 export async function takeOver(takeover: Takeover, flags: ForwardFlags): Promise<void> {
@@ -106,24 +108,29 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
     )
   }
   const { memcached, listeners, overrides } = await examineMemcached(takeover, config)
-  const neededBytes = peakMemoryBytes(config.memoryLimit ?? 64 * MIB)
+  const sources = await optionSources(config)
+  const options = resolveOptions(sources)
+  const neededBytes = peakMemoryBytes(options.memoryLimit)
   if (neededBytes > totalmem()) {
+    const source = overrides.memoryLimit
+      ? `${variableOf('serve', 'memoryLimit')} in ${ENVIRONMENT_FILE}`
+      : `-m in ${CONFIG_FILE}`
     printWarning(
-      `a full server needs ${sizeText(neededBytes)} of memory, more than this machine has: lower -m in ${CONFIG_FILE}`,
+      `a full server needs ${sizeText(neededBytes)} of memory, more than this machine has: lower ${source}`,
     )
   }
 
   say(`Listing the keys of memcached at ${listeners.map(listenerText).join(', ')}`)
-  const before = readText(ENVIRONMENT_FILE) ?? ''
-  const chosen = chosenLists(flags, config, before)
+  const chosen = chosenLists(flags, options)
   const configured = prefixesOf(LIST_NAMES.flatMap((name) => chosen[name] ?? []))
   const found = await retrying(io, [memcached], () => survey(io, [memcached], configured))
   const recommendation = recommend(found, chosen)
-  const environment = (): string =>
-    withSettings(readText(ENVIRONMENT_FILE) ?? '', config, recommendation)
+  const environment = async (): Promise<string> =>
+    environmentWith(settingsFor(await optionSources(config), recommendation))
+  const planned = resolveOptions(sources, settingsFor(sources, recommendation))
   for (const line of surveyReport(found, recommendation)) say(line)
-  for (const line of describeModes(environment())) say(line)
-  const http = httpAddressOf(listeners, { ...config, ...overrides })
+  for (const line of describeModes(planned)) say(line)
+  const http = httpAddressOf(listeners, options)
   if (http)
     say(
       `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and access to all keys. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
@@ -148,7 +155,7 @@ async function configure(
 ): Promise<void> {
   const path = plan.listeners.find((each) => typeof each === 'string')
   const files = {
-    [ENVIRONMENT_FILE]: plan.environment(),
+    [ENVIRONMENT_FILE]: await plan.environment(),
     [APPLIED_CONFIG]: readText(CONFIG_FILE),
     [SOCKET_DROP_IN]: socketDropIn(plan.listeners, path === undefined ? null : statSync(path)),
   }

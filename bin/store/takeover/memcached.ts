@@ -2,14 +2,15 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { explain } from '../../../src/admin/explain.ts'
 import { throughSocket } from '../../../src/io/unix-address.ts'
-import { STANDALONE } from '../../../src/options/defaults.ts'
+import { parseConfigFile } from '../../../src/options/config-file.ts'
+import { tcpAddresses } from '../../../src/options/memcached.ts'
+import type { ServeFlags } from '../../../src/options/table.ts'
+import { defaultsOf } from '../../../src/options/table.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
 import { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { dialAddress, type ListenPoint } from '../../lib/local-service.ts'
-import { parseConfigFile } from '../serve/config-file.ts'
-import { type ServeFlags, tcpAddresses } from '../serve/options.ts'
 import { askStats } from './store.ts'
 import { MEMCACHED, propertyOf } from './systemd.ts'
 import { DROP_IN, type Takeover } from './takeover.ts'
@@ -30,8 +31,8 @@ export async function readConfig(): Promise<MemcachedConfig> {
 
 /** One of the places where memcached listens with this configuration. */
 export function firstListener(config: MemcachedConfig): ListenPoint {
-  const [first] = tcpAddresses({ port: STANDALONE.port, ...config } as ServeFlags)
-  return first ?? (config.unixSocket as string)
+  const [first] = tcpAddresses({ ...defaultsOf('serve'), ...config })
+  return first ?? (config.socket as string)
 }
 
 export function memcachedAt(takeover: Takeover, listener: ListenPoint): MemcachedPeer {

@@ -1,108 +1,106 @@
-/** Reads the operator's choice of keys, and records the settings of a takeover in serve.env. Pure. */
+/** Reads the operator's choice of keys, and chooses the settings that a takeover records in serve.env. Pure. */
+
+import type { Variables } from '../../../src/options/parser.ts'
+import { parseServeOptions } from '../../../src/options/parser.ts'
+import type { TypedLists } from '../../../src/options/prefixes.ts'
+import { intendedPrefixes } from '../../../src/options/prefixes.ts'
+import type { FlagName, ServeFlags } from '../../../src/options/table.ts'
+import { defaultsOf, variableOf } from '../../../src/options/table.ts'
+import type { ListName, PrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import {
   ALL_KEYS,
   describeList,
   LIST_NAMES,
-  type ListName,
-  type PrefixList,
-  parsePrefixList,
 } from '../../../src/protocol/cluster/eviction-settings.ts'
 import type { ChosenLists, Recommendation } from '../../../src/transfer/memcached/recommendation.ts'
-import { parsePrefixes, type ServeFlags } from '../serve/options.ts'
 
-export interface PrefixLists {
-  readonly keep?: readonly string[] | undefined
-  readonly except?: readonly string[] | undefined
-  readonly evict?: readonly string[] | undefined
+/** Where the service's options come from. Each source overrides the previous one. */
+export interface OptionSources {
+  /** The options in memcached.conf. */
+  readonly config: Partial<ServeFlags>
+  readonly variables: Variables
+  readonly args: readonly string[]
 }
 
-/**
- * Flags override the lists in serve.env, and those override the lists in memcached.conf.
- * @param environment The text of serve.env.
- */
-export function chosenLists(
-  typed: PrefixLists,
-  config: Partial<ServeFlags>,
-  environment: string,
-): ChosenLists {
-  if (config.disableEvictions) {
+/** The values of variables, by option. An empty text unsets the option. */
+export type OptionTexts = { [name in FlagName]?: string }
+
+/** The variables that must be assigned for these settings. */
+export function changedVariables(current: Variables, settings: OptionTexts): Variables {
+  const wanted = Object.entries(settings).map(
+    ([name, text]) => [variableOf('serve', name as FlagName), text] as const,
+  )
+  return Object.fromEntries(wanted.filter(([name, text]) => (current[name] ?? '') !== text))
+}
+
+/** The options of the server, once serve.env has these settings. */
+export function resolveOptions(
+  { config, variables, args }: OptionSources,
+  settings: OptionTexts = {},
+): ServeFlags {
+  const overrides = parseServeOptions(
+    { ...variables, ...changedVariables(variables, settings) },
+    args,
+  )
+  return { ...defaultsOf('serve'), ...config, ...overrides }
+}
+
+/** The command's flags override the lists of the service. */
+export function chosenLists(typed: TypedLists, options: Partial<ServeFlags>): ChosenLists {
+  if (options.disableEvictions) {
     if (!LIST_NAMES.some((name) => typed[name])) return { evict: [] }
     throw new Error('memcached runs with -M, so every key is kept: give no prefixes')
   }
   const listOf = (name: ListName): PrefixList | undefined => {
-    const text = variableIn(environment, name)
-    const texts = typed[name] ?? (text ? parsePrefixes(text) : config[name])
-    return texts && parsePrefixList(texts)
+    const texts = typed[name] ?? options[name]
+    return texts && intendedPrefixes(name, texts)
   }
   return { keep: listOf('keep'), except: listOf('except'), evict: listOf('evict') }
 }
 
-/** A mode that the operator has set stays, unless it would lose keys that are copied. @returns the new serve.env. */
-export function withSettings(
-  environment: string,
-  config: Partial<ServeFlags>,
+/** A mode that the operator has set stays, unless it would lose keys that are copied. */
+export function settingsFor(
+  sources: OptionSources,
   { lists, isVolatile }: Recommendation,
-): string {
-  let text = environment
-  const set = (name: string, value: string): void => {
-    text = withVariable(text, name, value)
+): OptionTexts {
+  const { config, variables } = sources
+  const options = resolveOptions(sources)
+  if (lists.evict.length === 0) {
+    // An earlier takeover may have set the modes, and they need eviction.
+    const evict = options.disableEvictions ? '' : 'none'
+    return { cacheMode: '', volatileCache: '', whenFull: '', evict }
   }
   const textOfList = (list: PrefixList = []): string =>
     list.map((word) => describeList([word])).join()
-  if (lists.evict.length === 0) {
-    // An earlier takeover may have set these, and they need eviction.
-    for (const name of ['cache_mode', 'volatile_cache', 'when_full']) set(name, '')
-    set('evict', config.disableEvictions ? '' : 'none')
-    return text
+  const settings: OptionTexts = {
+    keep: textOfList(lists.keep) || (config.keep ? 'none' : ''),
+    except: textOfList(lists.except) || (config.except ? 'none' : ''),
+    evict: lists.evict[0] === ALL_KEYS && !config.evict ? '' : textOfList(lists.evict),
   }
-  for (const name of ['keep', 'except'] as const)
-    set(name, textOfList(lists[name]) || (config[name] ? 'none' : ''))
-  set('evict', lists.evict[0] === ALL_KEYS && !config.evict ? '' : textOfList(lists.evict))
-  if (config.volatileCache && !isVolatile) {
+  const suggest = (name: keyof ServeFlags, text: string): void => {
+    if (options[name] === undefined && !variables[variableOf('serve', name)]) settings[name] = text
+  }
+  suggest('cacheMode', '1')
+  if (isVolatile) suggest('volatileCache', '1')
+  else settings.volatileCache = ''
+  suggest('whenFull', 'evict')
+  if (!isVolatile && resolveOptions(sources, settings).volatileCache) {
+    const source = config.volatileCache ? 'memcached.conf' : "the unit's ExecStart="
     throw new Error(
-      'a volatile cache would lose keys that may be sessions: remove --volatile-cache from memcached.conf',
+      `a volatile cache would lose keys that may be sessions: remove --volatile-cache from ${source}`,
     )
   }
-  const suggest = (name: string, configured: unknown, value: string): void => {
-    if (configured === undefined && !variableIn(text, name)) set(name, value)
-  }
-  suggest('cache_mode', config.cacheMode, '1')
-  if (isVolatile) suggest('volatile_cache', config.volatileCache, '1')
-  else set('volatile_cache', '')
-  suggest('when_full', config.whenFull, 'evict')
-  return text
+  return settings
 }
 
-/** What the modes in serve.env mean for the keys. */
-export function describeModes(environment: string): string[] {
+/** What the modes mean for the keys. */
+export function describeModes({ volatileCache, cacheMode, whenFull }: ServeFlags): string[] {
   const lines: string[] = []
-  if (variableIn(environment, 'volatile_cache') === '1') {
-    lines.push('Volatile cache: only kept keys survive a restart or a flush.')
-  } else if (variableIn(environment, 'cache_mode') === '1') {
+  if (volatileCache) lines.push('Volatile cache: only kept keys survive a restart or a flush.')
+  else if (cacheMode)
     lines.push('Cache mode: all keys survive a restart, and kept keys a flush too.')
-  }
-  if (variableIn(environment, 'when_full') === 'evict') {
+  if (whenFull === 'evict') {
     lines.push('If kept keys fill the memory, the least used are evicted (when-full evict).')
   }
   return lines
-}
-
-function assignments(name: string): RegExp {
-  return new RegExp(`^[ \\t]*RAFTCACHED_${name.toUpperCase()}[ \\t]*=(.*)$`, 'gm')
-}
-
-/** As systemd reads an `EnvironmentFile=`, except for values of several lines. */
-export function variableIn(environment: string, name: string): string {
-  const value = [...environment.matchAll(assignments(name))].at(-1)?.[1]?.trim() ?? ''
-  if (/^'.*'$/.test(value)) return value.slice(1, -1)
-  if (/^".*"$/.test(value)) return value.slice(1, -1).replace(/\\([\\"$`])/g, '$1')
-  return value.replace(/\\(.)/g, '$1')
-}
-
-export function withVariable(environment: string, name: string, value: string): string {
-  if (variableIn(environment, name) === value) return environment
-  const word = /^[\w:.,/-]*$/.test(value) ? value : `"${value.replace(/[\\"$`]/g, '\\$&')}"`
-  const line = `RAFTCACHED_${name.toUpperCase()}=${word}`
-  if (assignments(name).test(environment)) return environment.replace(assignments(name), () => line)
-  return `${environment}${/(^|\n)$/.test(environment) ? '' : '\n'}${line}\n`
 }

@@ -1,6 +1,7 @@
 /** A memcached on a private socket, whose items are in a file. A warm restart takes them to the real port. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { sleep } from '../../../src/io/io.ts'
+import { defaultsOf } from '../../../src/options/table.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import type { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import type { SlabLayout } from '../../../src/transfer/memcached/slabs.ts'
@@ -35,7 +36,7 @@ export async function stageMemcached(
   config: MemcachedConfig,
 ): Promise<StagedMemcached> {
   // A file system of its own: memcached would crash if its file could not grow to the limit.
-  const bytes = (config.memoryLimit ?? 64 * MIB) + EXTRA_BYTES
+  const bytes = (config.memoryLimit ?? defaultsOf('serve').memoryLimit) + EXTRA_BYTES
   const options = `size=${bytes},mode=700,uid=${idOf('-u', config.user ?? 'root')}`
   mkdirSync(MEMORY_DIRECTORY)
   await runProgram('mount', '-t', 'tmpfs', '-o', options, 'tmpfs', MEMORY_DIRECTORY)

@@ -1,5 +1,6 @@
 /** Reads and composes the text of systemd units. Pure. */
 
+import type { Variables } from '../../../src/options/parser.ts'
 import { textOf } from '../../../src/protocol/latin1.ts'
 import type { StatLines } from '../../../src/transfer/memcached/peer.ts'
 import { type ListenPoint, listenerText, parseListener } from '../../lib/local-service.ts'
@@ -62,4 +63,21 @@ export function riskySetting(dropIn: string): string | null {
 /** The text of a service and its drop-ins, without the dependencies on another unit. */
 export function withoutDependency(service: string, unit: string): string {
   return service.replace(/^(Requires|Wants|After)=.*$/gm, (line) => line.replace(unit, ''))
+}
+
+/** Reads `Environment=` as `systemctl show` prints it: an assignment with special characters is quoted. */
+export function parseEnvironmentProperty(text: string): Variables {
+  const words = [...text.matchAll(/"((?:\\.|[^\\"])*)"|\S+/g)].map(
+    ([plain, quoted]) => quoted?.replace(/\\(.)/g, '$1') ?? plain,
+  )
+  return Object.fromEntries(words.map((word) => word.split(/=(.*)/, 2)))
+}
+
+/** Reads the words of `ExecStart=` likewise, and expands their variables. */
+export function parseExecStart(text: string, variables: Variables): string[] {
+  const [, line = ''] = /argv\[\]=(.*?) ;/.exec(text) ?? []
+  return line.split(' ').flatMap((word) => {
+    if (/^\$\w+$/.test(word)) return variables[word.slice(1)]?.match(/\S+/g) ?? []
+    return word.replace(/\$\{(\w+)\}/g, (_, name) => variables[name] ?? '')
+  })
 }

@@ -17,6 +17,8 @@ import { isAdvisory } from '../../../src/admin/problems.ts'
 import { describeStatus } from '../../../src/admin/status-screen.ts'
 import type { Io } from '../../../src/io/io.ts'
 import { DEFAULT_RULES, PROXY_PORT } from '../../../src/options/defaults.ts'
+import type { CommandOption, UpOptions } from '../../../src/options/table.ts'
+import { optionsOf } from '../../../src/options/table.ts'
 import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
 import { type ClusterFlags, clusterWith, readCredentials } from '../../lib/cluster-flags.ts'
 import { watchKeys, watchTls } from '../../lib/credentials/security.ts'
@@ -25,7 +27,6 @@ import { LossyOutput } from '../../lib/lossy-output.ts'
 import { proxyArguments } from '../../lib/proxy-process.ts'
 import { reportReady } from '../../lib/service-manager.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
-import type { UpOptions } from './options.ts'
 import { mayOfferProxy, pagePortOf } from './page-address.ts'
 import { shardLayoutOf, votersMaxOf } from './shard-plan.ts'
 import { type ChildOptions, Supervisor } from './supervisor.ts'
@@ -78,7 +79,7 @@ export async function up(plain: Io, command: string, flags: UpOptions): Promise<
       return view?.follow(name, child) ?? child
     },
     say: (text) => (view ? view.events.reportProblem(text) : print(text)),
-    restart: options.restart,
+    restart: options.restart !== false,
     onFailure() {
       process.exitCode = 1
       stop()
@@ -202,16 +203,18 @@ function membersOf(
   isProxyOptional: boolean,
 ): ChildOptions[] {
   const { servers, data, cip, cport, sport, lbcport, lbsport, memoryLimit, diskReserve } = options
-  const { maxConnections, clientMemory, idleTimeout, enableShutdown, verbose, socket } = options
-  const { authFile, allowAnonymous, hport, lbhport = hport === 0 ? 0 : undefined } = options
-  const { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional } = options
+  const { maxConnections, clientMemory, idleTimeout, verbose, socket } = options
+  const { hport, lbhport = hport === 0 ? 0 : undefined } = options
   const { shards, copies } = shardLayoutOf(options)
   const member = (name: string, command: string, flags: FlagValues): ChildOptions => {
-    const security = { clusterKey, acceptPlain, tlsCert, tlsKey, tlsCa, tlsOptional }
-    const all = { cip, ...flags, data: `${data}/${name}`, ...security }
+    const all = { cip, ...flags, data: `${data}/${name}` }
     return { name, args: [command, ...argumentsOf(all)] }
   }
   const balancer = member(`lb-${lbcport}`, 'addlb', {
+    ...inherited(
+      options,
+      optionsOf('addlb').filter(({ group }) => group === 'security'),
+    ),
     cport: lbcport,
     sport: lbsport,
     hport: lbhport,
@@ -222,18 +225,11 @@ function membersOf(
   })
   const rest = Array.from({ length: servers }, (_, k) =>
     member(`srv-${cport + k}`, 'addsrv', {
+      ...inherited(options, optionsOf('addsrv')),
       cport: cport + k,
       sport: sport + k,
       lbport: lbsport,
       hport: hport && hport + k,
-      maxConnections,
-      idleTimeout,
-      clientMemory,
-      enableShutdown,
-      verbose,
-      authFile,
-      allowAnonymous,
-      closeWhenIsolated: options.closeWhenIsolated,
       maxVoters: votersMaxOf(options),
       // A client that is given 0.0.0.0 uses the host that it asked.
       advertiseCip: options.advertiseCip ?? cip,
@@ -257,6 +253,11 @@ function membersOf(
   // A load balancer waits before it bootstraps a cluster. Starting it first overlaps that delay
   // with the servers' startup, and not with their first requests.
   return [balancer, ...rest.map((server) => ({ ...server, after: balancer.name }))]
+}
+
+/** The values of the options that a member shares with `raftcached up`. */
+function inherited(flags: FlagValues, options: readonly CommandOption[]): FlagValues {
+  return Object.fromEntries(options.map(({ name }) => [name, flags[name]]))
 }
 
 /** @returns whether all servers are alive, and each shard has its intended number of voters. */

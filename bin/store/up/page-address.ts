@@ -3,7 +3,7 @@
 import { BALANCER_PORT, PORT_STEP } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'
 import { PROXY_PORT } from '../../../src/options/defaults.ts'
-import type { UpOptions } from './options.ts'
+import type { UpOptions } from '../../../src/options/table.ts'
 
 /**
  * Call it before the members start. A member whose default port is in use runs without HTTP, and

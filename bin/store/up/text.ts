@@ -2,10 +2,10 @@
 
 import { resolve } from 'node:path'
 import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
+import type { UpOptions } from '../../../src/options/table.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { shellWord } from '../../../src/protocol/words.ts'
 import { programCommand } from '../../lib/command-line.ts'
-import type { UpOptions } from './options.ts'
 import { describeSafety, shardLayoutOf } from './shard-plan.ts'
 
 export function greeting(options: UpOptions): string {

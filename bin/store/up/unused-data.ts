@@ -2,8 +2,8 @@
  * Finds server data that `raftcached up` would leave unused, because directories are named by port.
  */
 import type { Disk } from '../../../src/io/io.ts'
+import type { UpOptions } from '../../../src/options/table.ts'
 import { decodeIdentity } from '../../../src/server/log/identity.ts'
-import type { UpOptions } from './options.ts'
 
 const PORTS_MAX = 100
 

@@ -8,8 +8,10 @@
 import type { ClusterKeys } from '../../auth/cluster-keys.ts'
 import type { Io } from '../../io/io.ts'
 import { Balancer } from '../../lb/lb.ts'
-import { Server } from '../../server/server.ts'
+import { defaultsOf } from '../../options/table.ts'
+import type { Server } from '../../server/server.ts'
 import { Audit } from '../../server/service/audit.ts'
+import { startServer } from '../../server/start.ts'
 import { type FrontParts, frontOf } from '../app.ts'
 import { audited } from '../audited.ts'
 import type { PageFiles } from '../dashboard/files.ts'
@@ -22,8 +24,6 @@ import { shardedKeyRoutes } from './keys.ts'
 import type { NodePlan } from './ports.ts'
 import { shardedClusterRoutes } from './routes.ts'
 import { ClusterOfNodes, DELETED } from './view.ts'
-
-const REQUEST_TIMEOUT_MS = 2_000
 
 export interface NodeOptions {
   readonly io: Io
@@ -111,7 +111,13 @@ export class StoreNode {
     const { version, pageFiles, moveCommandFor } = this.#options
     const { http, client, peer } = plan.self
     const directory = `${this.#options.directory}/srv`
-    const server = await Server.start({
+    const flags = {
+      ...defaultsOf('addsrv'),
+      memoryLimit: memoryLimitBytes,
+      maxConnections: connectionsMax,
+      allowAnonymous: true, // nodes have no users
+    }
+    const server = await startServer(flags, {
       io,
       logger,
       version,
@@ -122,11 +128,7 @@ export class StoreNode {
       advertiseCip: http.host,
       advertiseSip: http.host,
       balancers: plan.balancers,
-      requestTimeoutMs: REQUEST_TIMEOUT_MS,
-      connectionsMax,
-      limits: { memoryBytes: memoryLimitBytes, diskReserveBytes: null },
       keys: this.#options.keys,
-      allowAnonymous: true, // nodes have no users
       onLeave: () => this.#leave(),
       onFailure,
     })

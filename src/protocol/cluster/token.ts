@@ -6,6 +6,8 @@ import { MEMBERS_MAX } from './status.ts'
 const PREFIX = 'raftcached'
 const VERSION = 1
 const FORM = /^raftcached(\d+)_([\w-]+)_([\da-f]{8})$/
+/** What a terminal, a chat or a word processor adds: blanks, quotation marks and invisible characters. */
+const PADDING = /[\s"'`“”„‘’\p{Cf}]/gu
 
 const TOKEN = {
   /** The cluster's ID, without a recovery suffix. */
@@ -23,7 +25,7 @@ export function encodeToken({ cluster, key, members }: Token): string {
 }
 
 export function looksLikeToken(text: string): boolean {
-  return /^[\s"']*raftcached\d+_/.test(text)
+  return /^raftcached\d+_/.test(text.replace(PADDING, ''))
 }
 
 /**
@@ -31,7 +33,7 @@ export function looksLikeToken(text: string): boolean {
  * @throws Error whose message contains no part of the token.
  */
 export function parseToken(text: string): Token {
-  const [, version, body = '', checksum] = FORM.exec(text.replace(/[\s"']/g, '')) ?? []
+  const [, version, body = '', checksum] = FORM.exec(text.replace(PADDING, '')) ?? []
   if (Number(version) > VERSION) {
     throw new Error('the token is from a later version: upgrade raftcached on this machine')
   }
@@ -56,4 +58,28 @@ export function peerAddressOf({ sip, sport }: { readonly sip: string; readonly s
 
 function checksumOf(body: string): string {
   return crc32(body).toString(16).padStart(8, '0')
+}
+
+/** Joins each token that a terminal has wrapped, whose other lines would pass for keys. Those become blank. */
+export function withTokensUnwrapped(wrapped: readonly string[]): string[] {
+  const lines = [...wrapped]
+  let start = -1
+  for (const [at, line] of wrapped.entries()) {
+    if (looksLikeToken(line)) start = at
+    const joined = start < 0 ? null : wrapped.slice(start, at + 1).join('')
+    if (joined === null || !isToken(joined)) continue
+    lines.fill('', start, at + 1)
+    lines[start] = joined
+    start = -1
+  }
+  return lines
+}
+
+export function isToken(text: string): boolean {
+  try {
+    parseToken(text)
+    return true
+  } catch {
+    return false
+  }
 }

@@ -5,6 +5,7 @@
  */
 
 import type { Io } from '../../io/io.ts'
+import type { ServerFlags } from '../../options/table.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
@@ -33,7 +34,7 @@ export interface ClientGatewayOptions {
   readonly io: Io
   readonly requestTimeoutMs: number
   readonly admission: Admission
-  readonly closesWhenIsolated?: boolean | undefined
+  readonly flags?: Partial<ServerFlags> | undefined
   /** Whether its clients reach no other member, and so cannot confirm reads. */
   readonly hasToken?: boolean
   readonly whyNoReplica: () => string
@@ -57,7 +58,7 @@ export class ClientGateway implements ClientStore {
   shards: ShardRouter | null = null
   readonly #options: ClientGatewayOptions
   #overlapView: ReplicaView | null = null
-  /** null while a leader is known, and without `closesWhenIsolated`. */
+  /** null while a leader is known, and without `--close-when-isolated`. */
   #leaderlessSinceMs: number | null = null
   /** Requests that are waiting for a replica. */
   readonly #waiting = new Set<() => void>()
@@ -94,8 +95,8 @@ export class ClientGateway implements ClientStore {
   }
 
   noteLeader(isKnown: boolean): void {
-    const { io, closesWhenIsolated } = this.#options
-    if (isKnown || !closesWhenIsolated) this.#leaderlessSinceMs = null
+    const { io, flags } = this.#options
+    if (isKnown || !flags?.closeWhenIsolated) this.#leaderlessSinceMs = null
     else this.#leaderlessSinceMs ??= io.clock.monotonicMs()
   }
 

@@ -56,7 +56,7 @@ export interface ClientStore {
   readonly requestTimeoutMs: number
   /** Why a request would have to wait for a leader; null if not. @param hash null without a key. */
   whyUnavailable(hash: number | null): string | null
-  /** Whether data commands and `version` reset their connections; see `closesWhenIsolated`. */
+  /** Whether data commands and `version` reset their connections, so that clients try another server. */
   readonly resetsConnections?: boolean
   /** Counts a request that timed out before it was submitted. */
   countTimeout(): void

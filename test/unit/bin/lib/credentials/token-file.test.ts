@@ -1,5 +1,6 @@
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { PassThrough, Readable } from 'node:stream'
 import { expect, onTestFinished, test } from 'vitest'
 import {
   addKey,
@@ -7,6 +8,7 @@ import {
   readTokenFile,
   writeTokenFile,
 } from '../../../../../bin/lib/credentials/key-file.ts'
+import { readTokenInput } from '../../../../../bin/store/machines/token-input.ts'
 import { encodeToken } from '../../../../../src/protocol/cluster/token.ts'
 import { io, makeDirectory } from '../../../../support/processes.ts'
 
@@ -28,11 +30,15 @@ test.each([
   ['by Notepad, with a comment', `\ufeff# production\r\n\r\n ${TEXT} \r\n`],
   ['by PowerShell', Buffer.from(`\ufeff${TEXT}\r\n`, 'utf16le')],
   ['in quotes', `"${TEXT}"\n`],
+  ['by a word processor', `\u200b“${TEXT}”\u00a0\n`],
+  ['in big-endian UTF-16', Buffer.from(`\ufeff${TEXT}\r\n`, 'utf16le').swap16()],
+  ['with the messages of invite', `The cluster has 1 machine.\n${TEXT}\nNext: join\n`],
   ['wrapped by a terminal', TEXT.replace(/.{50}/g, '$&\n')],
 ])('a token that was saved %s can be read, rotated and renewed', async (_, contents) => {
   const path = fileWith(contents)
   expect(await readTokenFile(io.disk, path)).toEqual(TOKEN)
   expect(await readKeyFile(io.disk, path)).toEqual([KEY])
+  expect(await readTokenInput(Readable.from([Buffer.from(contents)]), () => {})).toEqual(TOKEN)
   await addKey(io, path)
   const keys = await readKeyFile(io.disk, path)
   expect(keys).toEqual([KEY, expect.any(String)])
@@ -46,6 +52,38 @@ test("after a rotation, the token's own key is void", async () => {
   const path = fileWith(`${TEXT}\n${key}\n`)
   expect(await readKeyFile(io.disk, path)).toEqual([key])
   expect(await readTokenFile(io.disk, path)).toEqual({ ...TOKEN, key })
+})
+
+test.each([
+  ['a stray line', 'Connection to web1 closed.', 'line 2 is neither'],
+  [
+    'a line that passes for a key',
+    'https://wiki.example/operations/sessions',
+    "line 2 replaces the token's key",
+  ],
+  ['a second token', encodeToken(RENEWED), 'line 2 has a second token'],
+  [
+    'a second, wrapped token',
+    encodeToken(RENEWED).replace(/.{50}/g, '$&\n'),
+    'line 2 has a second token',
+  ],
+])('%s gets a warning, in a file and in a pipe that stays open', async (_, line, warning) => {
+  const [text, pipe] = [`${TEXT}\n${line}\n`, new PassThrough()]
+  const warnings: string[] = []
+  const warn = (each: string) => void warnings.push(each)
+  pipe.write(text)
+  expect((await readTokenFile(io.disk, fileWith(text), warn)).members).toEqual(TOKEN.members)
+  expect(await readTokenInput(pipe, warn)).toEqual(TOKEN)
+  expect(warnings).toEqual([
+    expect.stringContaining(warning),
+    expect.stringContaining('first token'),
+  ])
+})
+
+test("a damaged key does not bring the token's retired key back", async () => {
+  await expect(readKeyFile(io.disk, fileWith(`${TEXT}\n${KEY}2 # new\n`))).rejects.toThrow(
+    'not a key',
+  )
 })
 
 test('only its owner can read a new file', async () => {

@@ -1,6 +1,17 @@
 /** Which keys a takeover keeps, and what it writes into serve.env. */
 import { expect, test } from 'vitest'
-import { chosenLists, withSettings } from '../../../../../bin/store/takeover/settings.ts'
+import {
+  changedVariables,
+  chosenLists,
+  describeModes,
+  resolveOptions,
+  settingsFor,
+} from '../../../../../bin/store/takeover/settings.ts'
+import {
+  parseEnvironmentProperty,
+  parseExecStart,
+} from '../../../../../bin/store/takeover/units.ts'
+import { parseEnvironmentFile, withVariables } from '../../../../../src/options/environment-file.ts'
 import { recommend } from '../../../../../src/transfer/memcached/recommendation.ts'
 import { surveyOf } from '../../../../support/survey.ts'
 
@@ -9,9 +20,63 @@ const ID = 'a1'.repeat(13)
 const MODES = 'RAFTCACHED_CACHE_MODE=1\nRAFTCACHED_VOLATILE_CACHE=1\nRAFTCACHED_WHEN_FULL=evict\n'
 
 async function environmentFor(keys: string[], before = '', typed = {}, config = {}) {
-  const recommendation = recommend(await surveyOf(keys), chosenLists(typed, config, before))
-  return withSettings(before, config, recommendation)
+  const sources = sourcesOf(before, config)
+  const recommendation = recommend(
+    await surveyOf(keys),
+    chosenLists(typed, resolveOptions(sources)),
+  )
+  return withVariables(
+    before,
+    252,
+    changedVariables(sources.variables, settingsFor(sources, recommendation)),
+  )
 }
+
+function sourcesOf(environment: string, config = {}, args: string[] = []) {
+  return { config, variables: parseEnvironmentFile(environment, 252), args }
+}
+
+const optionsWith = (environment: string, config = {}) =>
+  resolveOptions(sourcesOf(environment, config))
+
+test.each(['1', 'true', '"Yes"', 'ON '])(
+  'RAFTCACHED_VOLATILE_CACHE=%s is described as a volatile cache',
+  (word) => {
+    const options = optionsWith(`RAFTCACHED_CACHE_MODE=1\nRAFTCACHED_VOLATILE_CACHE=${word}\n`)
+    expect(describeModes(options)).toEqual([expect.stringContaining('only kept keys survive')])
+  },
+)
+
+test('the modes of memcached.conf are described too', () => {
+  expect(
+    describeModes(optionsWith('RAFTCACHED_CACHE_MODE=1', { volatileCache: true })).join(),
+  ).toContain('Volatile')
+})
+
+test('the variable of -M counts like the flag', async () => {
+  const before = 'RAFTCACHED_DISABLE_EVICTIONS=yes\n'
+  expect(await environmentFor([PHP + ID], before)).toBe(before)
+})
+
+test("a volatile cache in the unit's command line is refused if it would lose sessions", async () => {
+  const recommendation = recommend(await surveyOf([ID]), {})
+  expect(() => settingsFor(sourcesOf('', {}, ['--volatile-cache']), recommendation)).toThrow(
+    'ExecStart=',
+  )
+})
+
+test("the unit's own variables and command line are read as systemd prints them", () => {
+  const variables = parseEnvironmentProperty('"RAFTCACHED_KEEP=a: \\"b=" "MORE=-c 7" SIZE=9')
+  const args = parseExecStart(
+    `{ path=raftcached ; argv[]=raftcached serve --sysexits $MORE -m \${SIZE} ; pid=0 }`,
+    variables,
+  )
+  expect(resolveOptions({ config: {}, variables, args })).toMatchObject({
+    keep: ['a:', '"b='],
+    maxConnections: 7,
+    memoryLimit: 9 * 2 ** 20,
+  })
+})
 
 test('well-known sessions are kept, and their locks are not', async () => {
   expect(await environmentFor([PHP + ID], '# no line ending')).toBe(
@@ -30,8 +95,8 @@ test('the volatile cache of an earlier takeover ends if other keys may be sessio
 test('existing settings override the survey, and flags override both', async () => {
   const before =
     'RAFTCACHED_KEEP="a: b:"\r\nRAFTCACHED_CACHE_MODE=0\r\nRAFTCACHED_VOLATILE_CACHE=0\r\nRAFTCACHED_WHEN_FULL=refuse\r\n'
-  expect(chosenLists({}, { keep: ['d:'] }, before).keep).toEqual(['a:', 'b:'])
-  expect(chosenLists({}, { keep: ['d:'] }, '').keep).toEqual(['d:'])
+  expect(chosenLists({}, optionsWith(before, { keep: ['d:'] })).keep).toEqual(['a:', 'b:'])
+  expect(chosenLists({}, optionsWith('', { keep: ['d:'] })).keep).toEqual(['d:'])
   expect(await environmentFor([], before, { keep: ['c:'] })).toBe(before.replace('"a: b:"', 'c:'))
 })
 
@@ -39,7 +104,7 @@ test('a prefix with special characters is quoted, and read back', async () => {
   const keep = ['a"$&\\#é']
   const environment = await environmentFor([], 'RAFTCACHED_KEEP=old\n', { keep })
   expect(environment).toBe(`RAFTCACHED_KEEP="a\\"\\$&\\\\#é"\n${MODES}`)
-  expect(chosenLists({}, {}, environment)).toEqual(chosenLists({ keep }, {}, ''))
+  expect(chosenLists({}, optionsWith(environment))).toEqual(chosenLists({ keep }, {}))
 })
 
 test('with -M, no mode is set', async () => {

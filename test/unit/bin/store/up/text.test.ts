@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest'
 import { isComplete } from '../../../../../bin/store/up/cluster.ts'
-import type { UpOptions } from '../../../../../bin/store/up/options.ts'
 import {
   describeMembers,
   describeStartup,
   examples,
   greeting,
 } from '../../../../../bin/store/up/text.ts'
+import type { UpOptions } from '../../../../../src/options/table.ts'
 import type { ShardStatus } from '../../../../../src/protocol/cluster/status.ts'
 import { member, status } from '../../../../support/bin/sightings.ts'
 

@@ -1,32 +1,28 @@
 /** memcached's options and memcached.conf, as `raftcached serve` reads them. */
 import { Command } from 'commander'
 import { describe, expect, test } from 'vitest'
-import { parseConfigFile } from '../../../../bin/store/serve/config-file.ts'
-import {
-  addServeOptions,
-  idleTimeoutS,
-  ignoredOptions,
-  type ServeFlags,
-  tcpAddresses,
-} from '../../../../bin/store/serve/options.ts'
-import { addressText } from '../../../../src/io/io.ts'
+import { addressText } from '../../../src/io/io.ts'
+import { parseConfigFile } from '../../../src/options/config-file.ts'
+import { idleTimeoutS, ignoredOptions, tcpAddresses } from '../../../src/options/memcached.ts'
+import { addOptions } from '../../../src/options/parser.ts'
+import type { ServeFlags } from '../../../src/options/table.ts'
 
 const MIB = 1024 * 1024
 
 function parse(line: string): ServeFlags {
-  const command = addServeOptions(new Command()).exitOverride()
+  const command = addOptions(new Command(), 'serve').exitOverride()
   command.configureOutput({ outputError: () => {} })
   return command.parse(line.split(' ').filter(Boolean), { from: 'user' }).opts()
 }
 
 describe('options', () => {
   test.each([
-    ['', { port: 11_211, memoryLimit: 64 * MIB, connLimit: 1024, unixMask: 0o700 }],
-    ['-m128 -p11212 -c 10', { memoryLimit: 128 * MIB, port: 11_212, connLimit: 10 }],
+    ['', { cport: 11_211, memoryLimit: 64 * MIB, maxConnections: 1024, socketMode: 0o700 }],
+    ['-m128 -p11212 -c 10', { memoryLimit: 128 * MIB, cport: 11_212, maxConnections: 10 }],
     ['-dMm 100000', { daemon: true, disableEvictions: true, memoryLimit: 100_000 * MIB }],
     ['--memory-limit=2g --max-item-size=2m', { memoryLimit: 2048 * MIB, maxItemSize: 2 * MIB }],
     ['-I 2097152 -vv -v -U 0', { maxItemSize: 2 * MIB, verbose: 3 }],
-    ['-s /run/m.sock -a 0766', { unixSocket: '/run/m.sock', unixMask: 0o766 }],
+    ['-s /run/m.sock -a 0766', { socket: '/run/m.sock', socketMode: 0o766 }],
     ['-u memcache -P m.pid -Y users', { user: 'memcache', pidfile: 'm.pid', authFile: 'users' }],
     ['--keep a: b: --keep c:,d: -M', { keep: ['a:', 'b:', 'c:', 'd:'] }],
   ])('%s', (line, flags) => {
@@ -97,9 +93,9 @@ logfile /var/log/memcached.log
     ['--keep app#sess: # the sessions', { keep: ['app#sess:'] }],
     ['--keep app:# the sessions', { keep: ['app:'] }],
     ['--keep app: #sess:', { keep: ['app:'] }],
-    ['-c 64#connections', { connLimit: 64 }],
+    ['-c 64#connections', { maxConnections: 64 }],
     ['-l 127.0.0.1#local', { listen: [{ host: '127.0.0.1' }] }],
-    ['--keep app#sess: -c 64#connections', { keep: ['app#sess:'], connLimit: 64 }],
+    ['--keep app#sess: -c 64#connections', { keep: ['app#sess:'], maxConnections: 64 }],
     ['-b 3000 --no-cache-mode', { listenBacklog: 3_000, cacheMode: false }],
   ])('reads %j', (line, options) => {
     expect(read(line)).toEqual(options)

@@ -7,9 +7,10 @@
  * A `#` within a word is part of it, as in `--keep app#sess:`, unless a space follows or the line is
  * then invalid, as in `-m 64#megabytes`.
  */
-import { Command, type OptionValues } from 'commander'
-import { linesOf } from '../../../src/options/text-file.ts'
-import { addServeOptions } from './options.ts'
+import type { Command } from 'commander'
+import { createServeParser, givenOptions } from './parser.ts'
+import type { ServeFlags } from './table.ts'
+import { linesOf } from './text-file.ts'
 
 /** Quoted text, an escaped character, or any other character. */
 const TOKEN = /"([^"]*)"|'([^']*)'|\\(.)|(.)/gsu
@@ -17,8 +18,8 @@ const TOKEN = /"([^"]*)"|'([^']*)'|\\(.)|(.)/gsu
 const HASHES_MAX = 100
 
 /** @returns the options that the file sets. @throws Error that names the first invalid line. */
-export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
-  const command = createParser()
+export function parseConfigFile(bytes: Buffer, path: string): Partial<ServeFlags> {
+  const command = createServeParser()
   for (const [at, line] of linesOf(withoutInvalidUtf8(bytes), path).entries()) {
     try {
       parseLine(command, wordsOf(line, hashesToKeep(line)))
@@ -27,24 +28,15 @@ export function parseConfigFile(bytes: Buffer, path: string): OptionValues {
       throw new Error(`${path}: line ${at + 1}: ${why}`)
     }
   }
-  return optionsSetIn(command)
-}
-
-export function optionsSetIn(command: Command): OptionValues {
-  const isSet = (name: string) => name !== 'daemon' && command.getOptionValueSource(name) === 'cli'
-  return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => isSet(name)))
-}
-
-export function createParser(): Command {
-  const command = addServeOptions(new Command().helpOption(false))
-  return command.exitOverride().configureOutput({ outputError: () => {} })
+  const { daemon: _, ...options } = givenOptions(command)
+  return options
 }
 
 /** The greatest number of `#` within words with which the line is valid. */
 function hashesToKeep(line: string): number {
   for (let count = Math.min(line.match(/(?<=\S)#/g)?.length ?? 0, HASHES_MAX); count > 0; count--) {
     try {
-      parseLine(createParser(), wordsOf(line, count))
+      parseLine(createServeParser(), wordsOf(line, count))
       return count
     } catch {
       // the last of them may begin a comment

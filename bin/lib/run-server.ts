@@ -1,0 +1,91 @@
+/** Runs the process of `serve` or `addsrv`: a server, its credentials and its HTTP port. */
+
+import type { Users } from '../../src/auth/users.ts'
+import type { ServerParts } from '../../src/http/app.ts'
+import { withHttp } from '../../src/http/app.ts'
+import type { EventLog } from '../../src/http/events.ts'
+import { limitHeap } from '../../src/io/heap.ts'
+import { throughSocket } from '../../src/io/unix-address.ts'
+import type { ServerFlags } from '../../src/options/table.ts'
+import { slabBytes } from '../../src/server/keystore/slabs.ts'
+import type { Server } from '../../src/server/server.ts'
+import type { ServerSetup } from '../../src/server/start.ts'
+import { startServer } from '../../src/server/start.ts'
+import { moveCommandFor } from './command-line.ts'
+import { watchTls, watchUsers } from './credentials/security.ts'
+import { VERSION } from './environment.ts'
+import { io } from './io.ts'
+import { reportOpenPorts } from './reachability.ts'
+import { connectionsFor, failWith, runUntilStopped } from './service.ts'
+
+/** What differs between the two commands. */
+export interface ServerProcess {
+  readonly command: 'serve' | 'addsrv'
+  readonly logger: EventLog
+  readonly setup: Omit<ServerSetup, 'io' | 'logger' | 'onLeave' | 'onFailure'>
+  readonly http: Pick<ServerParts, 'pageFiles' | 'isPrivate'> & { readonly host: string }
+  /** Logged when the server has been removed from its cluster. */
+  readonly removedMessage: string
+  /** Waits for whatever the start needs. A signal ends the wait. */
+  readonly beforeStart?: (users: Users | undefined) => Promise<void>
+  /** Runs before the service manager learns that the server is ready. */
+  readonly beforeReady?: () => void
+}
+
+export interface StartedServer {
+  readonly server: Server
+  /** 0 without HTTP. */
+  readonly httpPort: number
+}
+
+export async function runServer(
+  flags: ServerFlags,
+  { command, logger, setup, http, removedMessage, beforeStart, beforeReady }: ServerProcess,
+): Promise<StartedServer> {
+  const { directory, client, listen = [client] } = setup
+  const { connectionsMax, httpConnectionsMax } = await connectionsFor(command, logger, flags)
+  const { tls, io: tcpIo } = await watchTls(io, logger, flags)
+  const users =
+    flags.authFile === undefined ? undefined : await watchUsers(io, logger, flags.authFile)
+  limitHeap(slabBytes)
+  const { server, httpPort = 0 } = await runUntilStopped(directory, async () => {
+    await beforeStart?.(users)
+    const server = await startServer(
+      { ...flags, maxConnections: connectionsMax },
+      {
+        ...setup,
+        io,
+        logger,
+        users,
+        tls,
+        version: VERSION,
+        moveCommand: moveCommandFor(directory),
+        ...(flags.enableShutdown ? { onShutdown: stopGracefully } : {}),
+        onLeave: () => {
+          logger.info({ directory }, removedMessage)
+          stopGracefully()
+        },
+        onFailure: failWith(logger, directory),
+      },
+    )
+    const running = await withHttp(server, {
+      ...http,
+      io: listen.length > 0 ? tcpIo : throughSocket(io, client),
+      logger,
+      events: logger,
+      tls,
+      client,
+      flags,
+      httpConnectionsMax,
+      clientMemoryBytes: flags.clientMemory,
+    })
+    beforeReady?.()
+    return running
+  })
+  await reportOpenPorts(server, logger, [...listen, { host: http.host, port: httpPort }])
+  return { server, httpPort }
+}
+
+export function stopGracefully(): void {
+  process.kill(process.pid, 'SIGTERM')
+}

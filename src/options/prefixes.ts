@@ -1,0 +1,62 @@
+/** The key prefixes of `--keep`, `--except` and `--evict`. Pure. */
+
+import { InvalidArgumentError } from 'commander'
+import type { ListName, PrefixList } from '../protocol/cluster/eviction-settings.ts'
+import {
+  ALL_KEYS,
+  describeList,
+  LIST_NAMES,
+  parsePrefixList,
+  unionOf,
+  whyNoPrefixList,
+} from '../protocol/cluster/eviction-settings.ts'
+
+/** Splits lists, so that one value, such as a variable's, can name several prefixes. */
+export function parsePrefixes(text: string, before: readonly string[] = []): string[] {
+  const words = text.split(/[,\s]+/).filter(Boolean)
+  if (words.length === 0) throw new InvalidArgumentError('a prefix is like session:.')
+  const texts = [...before, ...words]
+  try {
+    parsePrefixList(texts)
+  } catch (error) {
+    throw new InvalidArgumentError(`${(error as Error).message}.`)
+  }
+  return texts
+}
+
+/** One or more words between quotation marks, which may begin or end a JSON list. */
+const QUOTED_WORDS = /(?<=^| )\[?["'“”„‘’]+(.*?)["'“”‘’]+\]?(?= |$)/g
+
+/**
+ * The list that the operator meant. Compose's lists and Docker's `--env-file` leave quotation marks
+ * in a value, so the prefixes are read without them. Every list that is valid with the marks stays
+ * valid, and `keep` still protects the keys that really begin with a mark.
+ */
+export function intendedPrefixes(name: ListName, texts: readonly string[]): PrefixList {
+  const literal = parsePrefixList(texts)
+  if (!hasQuotedPrefix(texts)) return literal
+  const words = texts
+    .join(' ')
+    .replace(QUOTED_WORDS, '$1')
+    .split(' ')
+    .map((word) => (word === '*' ? ALL_KEYS : word.replace(/\*+$/, '')))
+  const bare = words.filter(Boolean).flatMap((word) => parsePrefixList([word]))
+  const candidates = [unionOf(bare, name === 'keep' ? literal : []), unionOf(bare, [])]
+  return candidates.find((list) => list.length > 0 && whyNoPrefixList(list) === null) ?? literal
+}
+
+export type TypedLists = { readonly [name in ListName]?: readonly string[] | undefined }
+
+/** A warning for each list that has quotation marks. */
+export function prefixWarnings(lists: TypedLists): string[] {
+  return LIST_NAMES.flatMap((name) => {
+    const texts = lists[name]
+    if (!texts || !hasQuotedPrefix(texts)) return []
+    const intended = describeList(intendedPrefixes(name, texts))
+    return `the value of --${name} contains quotation marks, and is read as the prefixes ${intended}; remove the marks, which only a shell and systemd need`
+  })
+}
+
+function hasQuotedPrefix(texts: readonly string[]): boolean {
+  return texts.join(' ').search(QUOTED_WORDS) >= 0
+}

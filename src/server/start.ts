@@ -1,0 +1,85 @@
+/** Starts a server from its flags. `serve`, `addsrv`, `node` and the embedded server all start here. */
+
+import type { Address } from '../io/io.ts'
+import { PEER_PORT, STANDALONE } from '../options/defaults.ts'
+import { intendedPrefixes } from '../options/prefixes.ts'
+import type { ServeFlags, ServerFlags } from '../options/table.ts'
+import type { StartOptions } from '../protocol/cluster/start-options.ts'
+import type { ServerOptions } from './options.ts'
+import { Server } from './server.ts'
+import { STANDALONE_TIMING } from './standalone.ts'
+
+/** Recorded in the configuration but never opened: the default of `raftcached addsrv`. */
+const UNUSED_PEER: Address = { host: STANDALONE.host, port: PEER_PORT }
+
+/** Whether a server runs alone, or how it finds its cluster. */
+export type ServerRole = Pick<
+  ServerOptions,
+  | 'standalone'
+  | 'startOptions'
+  | 'isOnlyAddress'
+  | 'timing'
+  | 'peer'
+  | 'advertiseCip'
+  | 'advertiseSip'
+  | 'balancers'
+  | 'keys'
+  | 'token'
+>
+
+/** What the caller has opened or chosen, beyond the flags. */
+export type ServerSetup = Omit<
+  ServerOptions,
+  | 'flags'
+  | 'zone'
+  | 'requestTimeoutMs'
+  | 'membership'
+  | 'segmentBytes'
+  | 'scrubIntervalMs'
+  | 'limits'
+  | 'connectionsMax'
+  | 'clientMemoryBytes'
+  | 'allowAnonymous'
+>
+
+export function startServer(flags: ServerFlags, setup: ServerSetup): Promise<Server> {
+  return Server.start({
+    ...setup,
+    flags,
+    ...(flags.zone === undefined ? {} : { zone: flags.zone }),
+    requestTimeoutMs: flags.requestTimeout,
+    membership: { evictAfterMs: flags.evictAfter, votersMax: flags.maxVoters },
+    segmentBytes: flags.segmentBytes,
+    scrubIntervalMs: flags.scrubInterval,
+    limits: { memoryBytes: flags.memoryLimit, diskReserveBytes: flags.diskReserve ?? null },
+    connectionsMax: flags.maxConnections,
+    clientMemoryBytes: flags.clientMemory,
+    allowAnonymous: flags.allowAnonymous,
+  })
+}
+
+export function standaloneRole(client: Address, given: Partial<ServeFlags>): ServerRole {
+  return {
+    standalone: startOptionsOf(given),
+    timing: STANDALONE_TIMING,
+    peer: UNUSED_PEER,
+    advertiseCip: client.host,
+    advertiseSip: UNUSED_PEER.host,
+    balancers: [],
+  }
+}
+
+/** @param given Without the defaults, because only a given option changes a stored setting. */
+export function startOptionsOf(given: Partial<ServeFlags>): StartOptions {
+  return {
+    itemSizeMax: given.maxItemSize,
+    evicts: !given.disableEvictions,
+    ownLimitBytes: given.memoryLimit,
+    evict: given.evict && intendedPrefixes('evict', given.evict),
+    keep: given.keep && intendedPrefixes('keep', given.keep),
+    except: given.except && intendedPrefixes('except', given.except),
+    isVolatile: given.volatileCache,
+    isCacheMode: given.cacheMode,
+    whenFull: given.whenFull,
+  }
+}

@@ -1,0 +1,114 @@
+/** The table of options, and the warnings that derive from it. */
+import { Command } from 'commander'
+import { expect, test } from 'vitest'
+import { loadClientVariables } from '../../../bin/lib/environment-warnings.ts'
+import { storeProgram } from '../../../bin/store/program.ts'
+import { MISSING_OPTIONS } from '../../../src/options/differences.ts'
+import { addOptions, parseServeOptions } from '../../../src/options/parser.ts'
+import { intendedPrefixes, parsePrefixes, prefixWarnings } from '../../../src/options/prefixes.ts'
+import type { OptionCommand, ServiceCommand } from '../../../src/options/row.ts'
+import { SERVICE_COMMANDS } from '../../../src/options/row.ts'
+import { optionsOf } from '../../../src/options/table.ts'
+import { variableWarnings } from '../../../src/options/variable-warnings.ts'
+import { describeList } from '../../../src/protocol/cluster/eviction-settings.ts'
+
+const namesOf = (command: OptionCommand) => optionsOf(command).map(({ name }) => name)
+const warningsOf = (command: ServiceCommand, assignment: string) => {
+  const [name, value] = assignment.split('=')
+  return variableWarnings(command, { [`RAFTCACHED_${name}`]: value }, loadClientVariables)
+}
+
+test.each([
+  ['serve', 'addsrv'],
+  ['addsrv', 'serve'],
+] as const)('%s lacks only the declared options of %s', (command, other) => {
+  const missing = namesOf(other).filter((name) => !namesOf(command).includes(name))
+  expect(missing.sort()).toEqual(MISSING_OPTIONS[command].flatMap(({ names }) => names).sort())
+})
+
+test.each(SERVICE_COMMANDS)('every option of %s comes from the table', async (name) => {
+  const flagsOf = (command?: Command) => command?.options.map(({ flags }) => flags)
+  expect(flagsOf((await storeProgram(name)).commands[0])).toEqual(
+    flagsOf(addOptions(new Command(), name)),
+  )
+})
+
+test.each([
+  ['serve', 'KEEPS=secret', 'serve --help'],
+  ['serve', 'TOKEN=secret', 'serve --help'],
+  ['serve', 'PORT=11212', 'use RAFTCACHED_CPORT'],
+  ['serve', 'MAX_CONNECTIONS=9', 'use RAFTCACHED_CONN_LIMIT'],
+  ['serve', 'CIP=0.0.0.0', 'use --listen'],
+  ['serve', 'REQUEST_TIMEOUT=5s', 'invalid'],
+  ['serve', 'TLS_OPTIONAL=secret', 'invalid'],
+  ['serve', 'DATA="/secret"', 'quotation marks'],
+  ['addsrv', 'KEEP=secret', 'raftcached config'],
+  ['node', 'MEMORY_LIMIT=1g', 'node --help'],
+] as const)('%s warns once of %s', async (command, assignment, advice) => {
+  const warnings = await warningsOf(command, assignment)
+  expect(warnings).toEqual([expect.stringContaining(advice)])
+  expect(warnings[0]).toContain(`RAFTCACHED_${assignment.split('=')[0]}`)
+  expect(warnings[0]).not.toContain('secret')
+})
+
+test.each([
+  'KEEP=a:',
+  'KEEPS=',
+  'THREADS=4',
+  'SERVER=a:1',
+  'LB=a:1',
+  'TIMEOUT=9',
+  'JSON=1',
+  'BACKUP_KEEP=3',
+  'HISTORY=a',
+  'HEALTH_FILE=a',
+  'PORT=tcp://10.0.0.1:11211',
+  'SERVICE_HOST=a',
+  'LB_SERVICE_PORT_HTTP=1',
+  'PORT_11211_TCP_ADDR=a',
+  'LB_PORT=udp://a:1',
+])('serve does not warn of %s', async (assignment) => {
+  expect(await warningsOf('serve', assignment)).toEqual([])
+})
+
+test('an invalid variable that a release ignored leaves the default', () => {
+  expect(parseServeOptions({ RAFTCACHED_MAX_VOTERS: '4', RAFTCACHED_EVICT_AFTER: '9000' })).toEqual(
+    { evictAfter: 9_000 },
+  )
+  expect(() => parseServeOptions({}, ['--max-voters', '4'])).toThrow('odd')
+})
+
+test.each([
+  ['"a:"', 'a:'],
+  ["'a:'", 'a:'],
+  ['“a:”', 'a:'],
+  ['"a:,b: c:"', 'a: b: c:'],
+  ['"a:","b:"', 'a: b:'],
+  ['["a:", "b:"]', 'a: b:'],
+  ['" a: "', 'a:'],
+  ['"a:*"', 'a:'],
+  ['"all"', 'all'],
+  ['"none"', '"none"'],
+  ['""', '""'],
+  ['"a:', '"a:'],
+  ['{"a"', '{"a"'],
+])('the prefixes %s are read as %s', (text, intended) => {
+  expect(describeList(intendedPrefixes('except', parsePrefixes(text)))).toBe(intended)
+})
+
+test('keys that really begin with a quotation mark stay kept, and the operator is warned', () => {
+  expect(describeList(intendedPrefixes('keep', ['"a:"']))).toBe('a: "a:"')
+  expect(prefixWarnings({ keep: ['"a:"'], except: ['b:'] })).toEqual([
+    expect.stringContaining('--keep'),
+  ])
+})
+
+test('a full list of quoted prefixes stays valid', () => {
+  const prefixes = Array.from({ length: 32 }, (_, at) => `p${at}:`)
+  expect(
+    intendedPrefixes(
+      'keep',
+      prefixes.map((each) => `"${each}"`),
+    ),
+  ).toEqual(prefixes)
+})
