@@ -15,9 +15,12 @@ import { defaultsOf, optionsOf } from '../../../src/options/table.ts'
 import { ROOT } from '../../support/root.ts'
 
 const FILE = join(ROOT, 'test/testdata/release/4312e6b/options.jsonl')
-const VALUES = ['0', '3', '770', '70000', '2m', 'a:1', 'A:1,[::1]:2', '/a', 'modern']
+const VALUES = ['0', '3', '770', '70000', '2m', 'a:1', 'A:1,[::1]:2', '/a', 'modern', 'read']
 const SWITCH_WORDS = ['1', 'Yes', '0', 'off']
-const REQUIRED = { SOCKET_ADDRESS: 'a:8080', VIEW: 'a:8080' }
+const REQUIRED: Record<string, Record<string, string>> = {
+  'store node': { SOCKET_ADDRESS: 'a:8080', VIEW: 'a:8080' },
+  'store recover': { RAFTCACHED_DATA: 'a' },
+}
 
 /** The text that was given, and the resulting value. A text that the release refused is absent. */
 type Results = Record<string, unknown>
@@ -40,7 +43,8 @@ async function resolved(
   args: string[],
   variables = {},
 ) {
-  for (const [name, value] of Object.entries({ ...REQUIRED, ...variables })) vi.stubEnv(name, value)
+  for (const [name, value] of Object.entries({ ...REQUIRED[path], ...variables }))
+    vi.stubEnv(name, value)
   const [first, name = ''] = path.split(' ')
   const program = first === 'client' ? programs.clientProgram() : await programs.storeProgram(name)
   const command = program.commands.find((each) => each.name() === (name || 'get')) as Command
