@@ -3,6 +3,7 @@
 import { withLogin } from '../client/login.ts'
 import { withClusterKey } from '../client/relay.ts'
 import type { Io, SharedKey } from '../io/io.ts'
+import { DEFAULT_RULES } from '../options/defaults.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../protocol/cluster/token.ts'
@@ -132,7 +133,7 @@ export async function awaitSettled(
 }
 
 function whyUnsettled(
-  { members, leader, server }: ClusterStatus,
+  { members, leader, server, membershipRules = DEFAULT_RULES }: ClusterStatus,
   joiner: string | null,
 ): string | null {
   if (leader !== server) return 'the leader has changed'
@@ -147,9 +148,15 @@ function whyUnsettled(
   if (!own.lastIndex) return `copying the cluster's data, up to log entry ${leading?.lastIndex}`
   if (lag > LAG_MAX) return `copying the cluster's data: ${lag} log entries to go`
   const liveCount = members.filter(isAnswering).length
-  if (liveCount < 3 || voters.filter(isAnswering).length >= 5) return null
+  const { votersMax, evictAfterMs } = membershipRules
+  if (liveCount < 3 || voters.filter(isAnswering).length >= votersMax) return null
   const dead = voters.find((member) => !isAnswering(member))
-  if (dead) return `${dead.sip} does not answer, and is replaced after 30 s`
+  if (dead) {
+    const isDueSoon = evictAfterMs - (dead.lastHeardMsAgo ?? 0) <= DEFAULT_RULES.evictAfterMs
+    return isDueSoon
+      ? `${dead.sip} does not answer, and is replaced after ${Math.ceil(evictAfterMs / 1_000)} s`
+      : null
+  }
   return own.voter && voters.length >= 3 ? null : 'this server is about to become a voter'
 }
 

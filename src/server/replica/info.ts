@@ -1,6 +1,7 @@
 /** A read-only view of a replica, for status reports and metrics. */
 
 import type { Durations } from '../../io/durations.ts'
+import { DEFAULT_RULES } from '../../options/defaults.ts'
 import { pooledBytes } from '../../protocol/buffer-pool.ts'
 import { type BackupStatus, backupStatusOf } from '../../protocol/cluster/backup-record.ts'
 import type { Report, ReshardingPlan } from '../../protocol/cluster/balancer.ts'
@@ -13,6 +14,7 @@ import type { DiskFacts } from '../limits/disk-watch.ts'
 import { filesLost } from '../log/file-watch.ts'
 import { LeaderHistory } from '../members/leader-history.ts'
 import { lostServerStatuses } from '../members/losses.ts'
+import type { MembershipRules } from '../members/membership.ts'
 import { SILENT_MS } from '../members/membership.ts'
 import type { Parts } from './parts.ts'
 
@@ -135,9 +137,11 @@ export class ReplicaInfo {
     const cluster = parts.options.clusterId
     const { leaderId } = raft
     const { backup } = this
-    const hasToken = parts.options.membership?.hasToken
+    const { hasToken, votersMax, evictAfterMs }: MembershipRules =
+      parts.options.membership ?? DEFAULT_RULES
     const lostServers = lostServerStatuses(raft.config, parts.clocks.unixMs, hasToken)
     return {
+      ...(hasToken && { membershipRules: { votersMax, evictAfterMs } }),
       cluster,
       leader: leaderId,
       whyNoLeader: leaderId === null ? 'none is known here' : null,

@@ -1,6 +1,9 @@
 /** Token clusters: scripted scenarios, and fixed seeds. */
 
 import { expect, test } from 'vitest'
+import { accessByKey, awaitSettled } from '../../../src/admin/machines.ts'
+import { keyOf } from '../../../src/auth/cluster-keys.ts'
+import type { MembershipRules } from '../../../src/server/members/membership.ts'
 import { voterCount } from '../../../src/server/raft/config.ts'
 import { whyIncomplete } from '../harness/checks/convergence.ts'
 import { DATA } from '../harness/clusters/processes.ts'
@@ -9,11 +12,12 @@ import { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 import type { DeploymentPlan } from '../harness/deployment/deployment-plan.ts'
 import { STEPS, type StepName } from '../harness/deployment/steps.ts'
+import { Host } from '../harness/environment/host.ts'
 import { nthSeed, simulate } from '../harness/plans/presets.ts'
 import { waitUntil } from '../harness/runs/driver.ts'
 
 /** All machines have the first token, which names only the first of them. */
-async function grown(count: number) {
+async function grown(count: number, membership?: MembershipRules) {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
   const { world, network } = cluster
   const machines = Array.from(
@@ -28,13 +32,15 @@ async function grown(count: number) {
   const token = { cluster: first.group ?? '', key: 'key 1', members: [first.address] }
   for (const machine of machines) {
     machine.token = token
+    machine.membership = membership
     machine.kill(machine === first ? 0 : 200)
   }
   await cluster.pass(3_000)
-  if (count > 2) await waitUntil(world, () => whyIncomplete(machines), { timeoutMs: 3_000 })
+  if (count > 2 && !membership)
+    await waitUntil(world, () => whyIncomplete(machines), { timeoutMs: 3_000 })
   await cluster.pass(100)
   expect(first.replica?.raft.config.members).toHaveLength(count)
-  return { cluster, first, second }
+  return { cluster, first, second, machines }
 }
 
 test('the first machine joins again after a lost disk, although its token names no other', async () => {
@@ -44,6 +50,31 @@ test('the first machine joins again after a lost disk, although its token names 
   const raft = first.replica?.raft
   expect(raft && [raft.isVoter, voterCount(raft.config)]).toEqual([true, 3])
 })
+
+test.each(['are enough', 'include a dead one that is replaced late'])(
+  'a join ends as a standby if the voters %s',
+  async (state) => {
+    const { cluster, machines } = await grown(4, { votersMax: 3, evictAfterMs: 600_000 })
+    const standby = machines.find(({ replica }) => !replica?.raft.isVoter)
+    const follower = machines.find(
+      (each) => each !== standby && each.replica?.raft.role === 'follower',
+    )
+    if (state !== 'are enough') follower?.kill(1e9)
+    await cluster.pass(2_000)
+    const operator = new Host(cluster.world, cluster.network, 'operator').boot()
+    const access = accessByKey(
+      operator,
+      keyOf('key 1'),
+      machines.map(({ address }) => address),
+    )
+    const settled = awaitSettled(access, standby?.id ?? '', () => {}).then(
+      ({ members }) => members.map(({ voter }) => voter),
+      String,
+    )
+    await cluster.pass(50_000)
+    expect(await settled).toEqual([true, true, true, false])
+  },
+)
 
 test.each(['growth off', 'shard-count 2'])('%s is refused', async (request) => {
   const { cluster, first } = await grown(2)

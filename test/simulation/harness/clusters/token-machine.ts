@@ -5,6 +5,7 @@ import { replaceFile } from '../../../../src/io/replace-file.ts'
 import type { StartOptions } from '../../../../src/protocol/cluster/start-options.ts'
 import type { Token } from '../../../../src/protocol/cluster/token.ts'
 import { identityIn } from '../../../../src/server/log/identity.ts'
+import type { MembershipRules } from '../../../../src/server/members/membership.ts'
 import { recover } from '../../../../src/server/offline/recover.ts'
 import { voterCount } from '../../../../src/server/raft/config.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
@@ -35,6 +36,8 @@ export class Machine extends ServerProcess {
   /** While it is true, nothing restarts the server. */
   isOff = false
   startOptions: StartOptions = { evicts: false }
+  /** `--max-voters` and `--evict-after`, if they are given. */
+  membership: MembershipRules | undefined
   /** Oldest first. */
   readonly images: Image[] = []
 
@@ -89,7 +92,13 @@ export class Machine extends ServerProcess {
   async #prepare(io: Io, token: Token): Promise<void> {
     const keys = new ClusterKeys([token.key])
     const peer = { host: this.host.name, port: this.peerPort }
-    this.overrides = { token, keys, peer, isOnlyAddress: true }
+    this.overrides = {
+      token,
+      keys,
+      peer,
+      isOnlyAddress: true,
+      ...(this.membership && { membership: this.membership }),
+    }
     if ((await identityIn(io.disk, DATA))?.clusterId) return
     const settings = { memoryBytes: Number.POSITIVE_INFINITY, memorySource: '', users: undefined }
     await retryJoinCheck({ io, token, keys, peer, sip: peer.host, ...settings }, this.logger())
