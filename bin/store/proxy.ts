@@ -79,9 +79,10 @@ async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
 async function upstreamIo(flags: ProxyFlags): Promise<Io> {
   const { upstreamTlsCa: tlsCa, upstreamTlsCert: tlsCert, upstreamTlsKey: tlsKey } = flags
   const given = { ...(tlsCa && { tlsCa }), ...(tlsCert && { tlsCert }), ...(tlsKey && { tlsKey }) }
-  const tls = await readClientTls(io.disk, { ...given, tls: flags.upstreamTls ?? false }).catch(
-    ({ message }: Error) =>
-      Promise.reject(new Error(message.replaceAll('--tls', '--upstream-tls'))),
+  const tls = await readClientTls(
+    io.disk,
+    { ...given, tls: flags.upstreamTls ?? false },
+    '--upstream-tls',
   )
   return withTls(io, tls && (() => tls))
 }

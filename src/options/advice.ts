@@ -1,5 +1,7 @@
 /** Advice as data, and its text for each kind of server; see docs/internals/architecture.md. Pure. */
+
 import { shellWord } from '../protocol/words.ts'
+import { flagOf, optionNamed, type ServerFlags } from './table.ts'
 
 /**
  * `standalone` is `serve` alone, and `token` is `serve --cluster`. A `dedicated` server has load
@@ -8,18 +10,12 @@ import { shellWord } from '../protocol/words.ts'
 export const SERVER_KINDS = ['standalone', 'token', 'dedicated'] as const
 export type ServerKind = (typeof SERVER_KINDS)[number]
 
-/** The options that `serve` and `addsrv` spell differently. */
-const SPELLINGS = {
-  memoryLimit: { serve: '-m', addsrv: '--memory-limit' },
-  maxConnections: { serve: '-c', addsrv: '--max-connections (-c for raftcached serve)' },
-} as const
-
 export type Advice =
   | string
   /** A subcommand of `raftcached`, and its arguments. */
   | { readonly command: readonly string[] }
   /** An option of the server, by its name. */
-  | { readonly option: keyof typeof SPELLINGS }
+  | { readonly option: keyof ServerFlags }
   | { readonly parts: readonly Advice[] }
   | ({ readonly otherwise: Advice } & { readonly [Kind in ServerKind]?: Advice })
 
@@ -38,7 +34,15 @@ export const CONNECTIONS_OPTION: Advice = { option: 'maxConnections' }
 export function renderAdvice(advice: Advice, kind: ServerKind): string {
   if (typeof advice === 'string') return advice
   if ('command' in advice) return ['raftcached', ...advice.command.map(shellWord)].join(' ')
-  if ('option' in advice) return SPELLINGS[advice.option][kind === 'dedicated' ? 'addsrv' : 'serve']
+  if ('option' in advice) return spellingOf(advice.option, kind)
   if ('parts' in advice) return advice.parts.map((part) => renderAdvice(part, kind)).join('')
   return renderAdvice(advice[kind] ?? advice.otherwise, kind)
+}
+
+function spellingOf(name: keyof ServerFlags, kind: ServerKind): string {
+  const ofServe = flagOf('serve', name)
+  if (kind !== 'dedicated') return ofServe
+  const { long } = optionNamed('addsrv', name)
+  const isShared = optionNamed('serve', name).long === long
+  return isShared ? long : `${long} (${ofServe} for raftcached serve)`
 }

@@ -803,7 +803,7 @@ export function variableOf(command: OptionCommand, name: FlagName): string {
   return optionNamed(command, name).variable ?? violated('an option without a variable', { name })
 }
 
-function optionNamed(command: OptionCommand, name: FlagName): CommandOption {
+export function optionNamed(command: OptionCommand, name: FlagName): CommandOption {
   const option = optionsOf(command).find((each) => each.name === name)
   return option ?? violated('an option that the command lacks', { command, name })
 }

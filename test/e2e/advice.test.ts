@@ -332,7 +332,7 @@ longTest(
     await cluster.killServer(cluster.servers.find((server) => server !== leader) as ServerProcess)
     const { text, advice, server } = await operator.find('serverLost')
     const command = quote(text, /raftcached [^"]+/)
-    expect(command).toBe(`${quote(advice, /raftcached [^.]+/)} ${server}`)
+    expect(command).toBe(quote(advice, /raftcached [^.]+/).replace('ID', `${server}`))
     await operator.run(command, ...operator.at)
     await operator.awaitHealth()
     await expectSessions(leader.cport)

@@ -1,4 +1,5 @@
 /** Every command and flag in a message exists, and suits the kind of server that the message is about. */
+
 import { expect, test } from 'vitest'
 import { diagnoseSelf } from '../../src/admin/monitor.ts'
 import { overviewOf } from '../../src/admin/overview.ts'
@@ -7,6 +8,8 @@ import { drawScreen } from '../../src/admin/status-screen.ts'
 import { withResolvedHosts } from '../../src/client/reachable-members.ts'
 import { verdictOf } from '../../src/http/dashboard/verdict.ts'
 import { renderAdvice, SERVER_KINDS, type ServerKind } from '../../src/options/advice.ts'
+import { SERVICE_COMMANDS } from '../../src/options/row.ts'
+import { optionsOf } from '../../src/options/table.ts'
 import { noted } from '../../src/protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
 import { lostServerStatuses } from '../../src/server/members/losses.ts'
@@ -34,9 +37,10 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^src\/(admin\/memory-problems|server\/replica\/admin)/, ['serve']],
   [/^src\/server\/(standalone|token)/, ['serve']],
   [/^src\/(admin|auth|http|page|protocol|server)\//, SERVERS],
+  [/^src\/options\/(memcached|config-file|prefixes)/, ['serve']],
   [/^src\/lb\//, ['addlb']],
   [/^src\/proxy\//, ['proxy']],
-  [/^bin\/lib\/(data-errors|memory-limit|reachability)/, SERVERS],
+  [/^bin\/lib\/(service\.|run-server|data-errors|memory-limit|reachability)/, SERVERS],
   // It also speaks of the options in memcached.conf.
   [/^bin\/store\/takeover\//, []],
   ...COMMAND_NAMES.map((name) => [new RegExp(`^bin/(store/)?${name}[./]`), [name]] as const),
@@ -77,6 +81,14 @@ test.each([
   const faults = stringsInCode(source).flatMap((text) => messageFaults(text, SERVERS))
   expect(faults).toContainEqual(expect.stringContaining(fault))
 })
+
+test.each(SERVICE_COMMANDS)(
+  'the help of each option of %s names only flags that it takes',
+  (command) => {
+    const texts = optionsOf(command).flatMap(({ help }) => help ?? [])
+    expect(texts.flatMap((text) => messageFaults(text, [command]))).toEqual([])
+  },
+)
 
 test.each(SERVER_KINDS)('the advice on every problem suits a %s server', (kind) => {
   for (const [code, problem] of Object.entries(PROBLEMS)) {

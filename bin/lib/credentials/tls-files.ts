@@ -10,19 +10,26 @@ export function tlsPaths({ tlsCert, tlsKey, tlsCa }: TlsFlags): string[] {
   return [tlsCert, tlsKey, tlsCa].filter((path) => path !== undefined)
 }
 
-/** @throws Error with a one-line message that names the file. */
-export async function readCertificates(disk: Disk, flags: TlsFlags): Promise<Certificates> {
+/**
+ * @param stem How the names of the flags begin, for messages.
+ * @throws Error with a one-line message that names the file.
+ */
+export async function readCertificates(
+  disk: Disk,
+  flags: TlsFlags,
+  stem = '--tls',
+): Promise<Certificates> {
   const { tlsCert, tlsKey } = flags
   if (tlsCert === undefined || tlsKey === undefined) {
-    throw new Error('TLS needs a certificate and its key: give both --tls-cert and --tls-key')
+    throw new Error(`TLS needs a certificate and its key: give both ${stem}-cert and ${stem}-key`)
   }
-  const cert = await readPem(disk, tlsCert, '--tls-cert')
-  const key = await readSecretFile(disk, tlsKey, '--tls-key')
+  const cert = await readPem(disk, tlsCert, `${stem}-cert`)
+  const key = await readSecretFile(disk, tlsKey, `${stem}-key`)
   const fits = matchesKey(cert, key)
   if (fits === null) throw new Error(`${tlsKey} has no private key in PEM without a passphrase`)
   if (!fits) throw new Error(`${tlsKey} is not the key of the first certificate in ${tlsCert}`)
   const expiresMs = Math.min(...certificatesIn(cert).map(({ validTo }) => Date.parse(validTo)))
-  const certificates = { cert, key, expiresMs, ...(await readAuthority(disk, flags)) }
+  const certificates = { cert, key, expiresMs, ...(await readAuthority(disk, flags, stem)) }
   try {
     contextFor(certificates)
   } catch (error) {
@@ -35,14 +42,19 @@ export async function readCertificates(disk: Disk, flags: TlsFlags): Promise<Cer
 export async function readClientTls(
   disk: Disk,
   flags: TlsFlags & { readonly tls?: boolean },
+  stem = '--tls',
 ): Promise<ClientTls | null> {
   if (flags.tlsCert !== undefined || flags.tlsKey !== undefined)
-    return readCertificates(disk, flags)
-  return flags.tls || flags.tlsCa !== undefined ? readAuthority(disk, flags) : null
+    return readCertificates(disk, flags, stem)
+  return flags.tls || flags.tlsCa !== undefined ? readAuthority(disk, flags, stem) : null
 }
 
-async function readAuthority(disk: Disk, { tlsCa }: TlsFlags): Promise<{ ca?: Buffer }> {
-  return tlsCa === undefined ? {} : { ca: await readPem(disk, tlsCa, '--tls-ca') }
+async function readAuthority(
+  disk: Disk,
+  { tlsCa }: TlsFlags,
+  stem: string,
+): Promise<{ ca?: Buffer }> {
+  return tlsCa === undefined ? {} : { ca: await readPem(disk, tlsCa, `${stem}-ca`) }
 }
 
 async function readPem(disk: Disk, path: string, flag: string): Promise<Buffer> {
