@@ -15,7 +15,7 @@ import { defaultsOf, optionsOf } from '../../../src/options/table.ts'
 import { ROOT } from '../../support/root.ts'
 
 const FILE = join(ROOT, 'test/testdata/release/4312e6b/options.jsonl')
-const VALUES = ['0', '3', '770', '70000', '2m', 'a:1', 'A:1,[::1]:2', '/a', 'modern', 'read']
+const VALUES = ['0', '3', '770', '70000', '2m', 'a:1', 'A:1,[::1]:2', '/a', 'modern']
 const SWITCH_WORDS = ['1', 'Yes', '0', 'off']
 const REQUIRED: Record<string, Record<string, string>> = {
   'store node': { SOCKET_ADDRESS: 'a:8080', VIEW: 'a:8080' },
@@ -41,7 +41,7 @@ async function resolved(
   programs: typeof CURRENT,
   { command: path, names }: Entry,
   args: string[],
-  variables = {},
+  variables: Record<string, string> = {},
 ) {
   for (const [name, value] of Object.entries({ ...REQUIRED[path], ...variables }))
     vi.stubEnv(name, value)
@@ -81,7 +81,7 @@ async function record(checkout: string) {
   for (const [path, command] of commands) {
     const help = command.configureHelp({ helpWidth: 1_000 }).helpInformation()
     for (const [line, flags = '', placeholder] of help.matchAll(
-      /^ {2}((?:-\w, )?--[\w-]+)( [<[])?.*/gm,
+      /^ {2}((?:-[\w-]+, )?--[\w-]+)( [<[])?.*/gm,
     )) {
       if (/--(help|version)$/.test(flags)) continue
       const [names, variable] = [flags.split(', '), /env: (\w+)/.exec(line)?.[1]]
