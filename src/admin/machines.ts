@@ -2,7 +2,7 @@
 
 import { withLogin } from '../client/login.ts'
 import { withClusterKey } from '../client/relay.ts'
-import type { Io, SharedKey } from '../io/io.ts'
+import { type Io, type SharedKey, sleep } from '../io/io.ts'
 import { DEFAULT_RULES } from '../options/defaults.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
@@ -93,7 +93,7 @@ export async function outlastBurst(
 ): Promise<ClusterStatus> {
   let latest = status
   for (let left = BURST.retries; left > 0 && mayRecoverSoon(latest); left--) {
-    await new Promise<void>((resolve) => cluster.io.timers.after(BURST.pauseMs, resolve))
+    await sleep(cluster.io.timers, BURST.pauseMs)
     const next = await leaderStatus(cluster).catch(() => null)
     if (!next || next.leader !== next.server) break
     latest = next

@@ -90,11 +90,15 @@ export function unfitAmong(
 }
 
 function unfitnessOf(member: MemberOverview, observation: Observation): UnfitMember | null {
+  // This comes first, because a follower that cannot store entries also seems silent to its leader.
+  if (isDiskFull(member)) return { member, cause: 'diskFull', text: 'is out of disk space' }
   if (member.alive !== true || isUnresponsive(member, observation))
     return { member, cause: 'unresponsive', text: 'does not answer' }
-  if (isDiskFull(member)) return { member, cause: 'diskFull', text: 'is out of disk space' }
   const fault = faultsOf(member).find(({ code }) => !HARMLESS.includes(code))
   if (fault) return { member, cause: 'unhealthy', text: `is unhealthy (${fault.text})` }
+  // A new leader reports every member as just heard, even the dead leader before it.
+  if (member.lastIndex === 0)
+    return { member, cause: 'behind', text: 'has acknowledged no entry to the leader yet' }
   if (!isFarBehind(member, observation)) return null
   const lag = describeLag(member.lag ?? 0, member.lagBytes)
   return { member, cause: 'behind', text: `is ${lag} behind the leader` }

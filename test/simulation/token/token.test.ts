@@ -1,7 +1,12 @@
 /** Token clusters: scripted scenarios, and fixed seeds. */
 
 import { expect, test } from 'vitest'
-import { accessByKey, awaitSettled } from '../../../src/admin/machines.ts'
+import {
+  accessByKey,
+  awaitSettled,
+  describeTolerance,
+  whyCannotLeave,
+} from '../../../src/admin/machines.ts'
 import { keyOf } from '../../../src/auth/cluster-keys.ts'
 import type { MembershipRules } from '../../../src/server/members/membership.ts'
 import { voterCount } from '../../../src/server/raft/config.ts'
@@ -17,12 +22,12 @@ import { nthSeed, simulate } from '../harness/plans/presets.ts'
 import { waitUntil } from '../harness/runs/driver.ts'
 
 /** All machines have the first token, which names only the first of them. */
-async function grown(count: number, membership?: MembershipRules) {
+async function grown(count: number, membership?: MembershipRules, settings = SETTINGS) {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
   const { world, network } = cluster
   const machines = Array.from(
     { length: count },
-    (_, at) => new Machine(world, network, `m${at + 1}`, [], SETTINGS, () => {}),
+    (_, at) => new Machine(world, network, `m${at + 1}`, [], settings, () => {}),
   )
   const [first, second] = machines as [Machine, Machine]
   first.startAfter(0)
@@ -75,6 +80,23 @@ test.each(['are enough', 'include a dead one that is replaced late'])(
     expect(await settled).toEqual([true, true, true, false])
   },
 )
+
+test('while a voter has a full disk, no machine may fail, and no other voter may leave', async () => {
+  const limits = { ...SETTINGS.limits, diskReserveBytes: null }
+  const { cluster, first, second } = await grown(3, undefined, { ...SETTINGS, limits })
+  const status = () => first.replica?.info.status() ?? expect.unreachable()
+  second.host.disk.isTakenByOthers = true
+  await cluster.pass(3_000)
+  expect(describeTolerance(status())).toContain('no machine may fail now.\nNext: free space on m2')
+  // The follower cannot store this write, and so seems silent from now on.
+  await cluster.ask(set('large', 'v'.repeat(100_000)), first)
+  await cluster.pass(3_000)
+  expect(whyCannotLeave(status(), first.address.id)).toMatch(/^m2 is out of disk space/)
+  expect(whyCannotLeave(status(), second.address.id)).toBe(null)
+  second.host.disk.isTakenByOthers = false
+  await cluster.pass(15_000)
+  expect(describeTolerance(status())).toContain('1 machine may fail now.')
+})
 
 test.each(['growth off', 'shard-count 2'])('%s is refused', async (request) => {
   const { cluster, first } = await grown(2)

@@ -73,6 +73,12 @@ test('no voter may fail without a leader', () => {
   expect(overviewOf(observationFrom(status({ leader: null }))).mayFail).toBe(0)
 })
 
+test('a voter that has not answered a new leader yet does not count, however short the log', () => {
+  const positions = [{ lastIndex: 9 }, { lastIndex: 9 }, { lastIndex: 0 }]
+  const members = positions.map((position, at) => member(at + 1, position))
+  expect(describeTolerance(status({ members }))).toContain('no machine may fail now')
+})
+
 test('the weakest shard decides', () => {
   const { members } = leaderStatusOf('fit fit fit fit fit full')
   const shards = [0, 1].map((shard) => {

@@ -30,3 +30,11 @@ export const BREAKAGES = {
 } satisfies Record<string, Break>
 
 export type Breakage = keyof typeof BREAKAGES
+
+/** A leader notices these. A half-open network can stay hidden until another machine leads. */
+export const VISIBLE_BREAKAGES: readonly Breakage[] = [
+  'dead',
+  'paused',
+  'out of space',
+  'with a hung disk',
+]

@@ -2,6 +2,8 @@
  * A seed of a deployment that the README recommends. A standalone server starts, and may grow into a token
  * cluster. The operator then takes the plan's steps, and after each the site must become healthy by itself.
  */
+
+import { describeTolerance } from '../../../../src/admin/machines.ts'
 import { totalOf } from '../../../../src/server/keystore/merged-items.ts'
 import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
@@ -10,7 +12,7 @@ import { TIMINGS } from '../clusters/processes.ts'
 import type { Machine } from '../clusters/token-machine.ts'
 import type { OnTrace } from '../environment/world.ts'
 import type { SimulationResult } from '../runs/driver.ts'
-import { BREAKAGES, type Breakage } from './breakages.ts'
+import { BREAKAGES, type Breakage, VISIBLE_BREAKAGES } from './breakages.ts'
 import { pickDispensable } from './changes.ts'
 import type { DeploymentPlan } from './deployment-plan.ts'
 import { Site } from './site.ts'
@@ -128,5 +130,16 @@ export class DeploymentRun {
     BREAKAGES[breakage](site, machine)
     await world.runFor(1_500)
     await site.checkServing(`the others serve while one machine is ${breakage}`)
+    if (VISIBLE_BREAKAGES.includes(breakage)) await this.#checkTolerance()
+  }
+
+  /** Destroys as many healthy machines as `raftcached invite` says may fail. */
+  async #checkTolerance(): Promise<void> {
+    const site = this.#site
+    const status = site.leader?.replica?.info.status()
+    if (!status) return
+    const count = Number(/(\d+) machines? may fail/.exec(describeTolerance(status))?.[1] ?? 0)
+    for (let left = count; left > 0; left--) site.destroy(site.world.pick(site.machines))
+    await site.checkServing('the others serve after the promised number of machines has failed')
   }
 }

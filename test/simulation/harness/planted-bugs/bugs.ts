@@ -46,6 +46,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/members/membership.js', 'if (members.length > 2)', 'if (true)']],
   },
   {
+    name: 'token-unfit-voter-counts',
+    what: 'a voter that cannot store writes counts toward the machines that may fail',
+    edits: [['admin/tolerance.js', 'spareVoters(voters.length, unfit.length)', 'spare']],
+  },
+  {
     name: 'token-recovery-ignored',
     what: 'old members go on serving after a recovery',
     edits: [
