@@ -3,6 +3,7 @@ import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { ask } from '../../src/client/balancer-client.ts'
 import type { Address, Io } from '../../src/io/io.ts'
+import { parseStats } from '../../src/protocol/memcached/stat-lines.ts'
 
 const PROBE_MS = 1_000
 
@@ -17,7 +18,7 @@ export async function isOnlyStandalone(
 ): Promise<boolean> {
   if (!(await isRefused(io, balancer))) return false
   const lines = await ask(io, server, 'stats', 'server', PROBE_MS).catch((): string[] => [])
-  return lines.includes('STAT load_balancers -')
+  return parseStats(lines).get('load_balancers') === '-'
 }
 
 export function isRefused({ network, timers }: Io, address: Address): Promise<boolean> {

@@ -23,6 +23,7 @@ import {
 } from '../../src/protocol/cluster/eviction-settings.ts'
 import { SETTINGS, type Setting } from '../../src/protocol/cluster/settings.ts'
 import { OLDEST_PEER_PROTOCOL } from '../../src/protocol/cluster/versions.ts'
+import { parseStats, type StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
@@ -113,7 +114,9 @@ function entryOf(setting: Setting): Entry {
 
 function prefixSetting(name: ListName): Entry {
   const storedList = async (cluster: ClusterAccess): Promise<PrefixList> => {
-    const [value] = await askAllLeaders(cluster, 'stats settings', (lines) => valueIn(lines, entry))
+    const [value] = await askAllLeaders(cluster, 'stats settings', (lines) =>
+      valueIn(parseStats(lines), entry),
+    )
     return listOfStat(value)
   }
   const entry: Entry = {
@@ -142,8 +145,9 @@ function prefixSetting(name: ListName): Entry {
 
 async function warnIfStillEvicting(cluster: ClusterAccess): Promise<void> {
   const [stillEvicts] = await askAllLeaders(cluster, 'stats settings', (lines) => {
+    const stats = parseStats(lines)
     return (
-      !valueIn(lines, entryNamed('evict')) && valueIn(lines, entryNamed('when-full')) === 'evict'
+      !valueIn(stats, entryNamed('evict')) && valueIn(stats, entryNamed('when-full')) === 'evict'
     )
   })
   if (stillEvicts) printWarning(STILL_EVICTS)
@@ -172,8 +176,8 @@ function entryNamed(name: string): Entry {
 /** @param only The setting to print; all of them by default. */
 async function printConfig(cluster: ClusterAccess, only?: string): Promise<void> {
   const names = only ? [only] : SETTING_NAMES
-  const replies = await askAllLeaders(cluster, 'stats settings', (lines) => lines)
-  const shards = replies.map((lines) => names.map((name) => valueIn(lines, entryNamed(name))))
+  const replies = await askAllLeaders(cluster, 'stats settings', parseStats)
+  const shards = replies.map((stats) => names.map((name) => valueIn(stats, entryNamed(name))))
   await printing(async (out) => {
     for (const [at, name] of names.entries()) {
       const values = shards.map((told) => told[at] ?? '')
@@ -182,7 +186,7 @@ async function printConfig(cluster: ClusterAccess, only?: string): Promise<void>
       // A change is in progress, or was abandoned.
       else for (const [shard, value] of values.entries()) out.line(lineOf(name, value, shard))
     }
-    if (!only && replies[0]?.includes('STAT volatile_cache on')) out.line(VOLATILE_CACHE)
+    if (!only && replies[0]?.get('volatile_cache') === 'on') out.line(VOLATILE_CACHE)
   })
 }
 
@@ -203,10 +207,9 @@ function lineOf(name: string, value: string, shard?: number): string {
   return printableMessage(`${name}${where}: ${entryNamed(name).describe(value)}`)
 }
 
-function valueIn(lines: readonly string[], { stat, unset }: Entry): string {
-  const prefix = `STAT ${stat} `
-  const line = lines.find((candidate) => candidate.startsWith(prefix))
-  if (!line && unset !== undefined) return unset
-  if (!line) throw new Error(`the leader does not report ${stat}: it may run an older version`)
-  return line.slice(prefix.length)
+function valueIn(stats: StatLines, { stat, unset }: Entry): string {
+  const value = stats.get(stat) ?? unset
+  if (value === undefined)
+    throw new Error(`the leader does not report ${stat}: it may run an older version`)
+  return value
 }

@@ -8,6 +8,7 @@ import { LoginError } from '../client/login.ts'
 import { type Address, type Io, sleep, TlsError } from '../io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
+import { parseStats, type StatLines } from '../protocol/memcached/stat-lines.ts'
 import type { ClusterAccess } from './cluster.ts'
 import { ioForMembers } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
@@ -141,12 +142,8 @@ async function askStats(io: Io, member: MemberStatus, request = 'stats'): Promis
   return { atMs: io.clock.monotonicMs(), stats: readStats(lines) }
 }
 
-export function readStats(lines: readonly string[]): ReadonlyMap<string, string> {
-  const stats = new Map<string, string>()
-  for (const line of lines) {
-    const [, name, value] = /^STAT (\S+) (.*)$/.exec(line) ?? []
-    if (name !== undefined && value !== undefined) stats.set(name, value)
-  }
+export function readStats(lines: readonly string[]): StatLines {
+  const stats = parseStats(lines)
   if (stats.size === 0) throw new Error('its reply has no statistics')
   return stats
 }

@@ -12,6 +12,7 @@ import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { ALL } from '../protocol/commands/flush-lines.ts'
 import { REFUSED_FLAG } from '../protocol/commands/refused-sets.ts'
 import { errorReplyOf, isTooOld } from '../protocol/memcached/error-replies.ts'
+import { parseStats } from '../protocol/memcached/stat-lines.ts'
 import { UINT64_MAX, UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { CountOptions, Item, Value, WriteOptions } from './api.ts'
 import { StoreError } from './errors.ts'
@@ -131,14 +132,7 @@ const readItems: ReplyReader = (line, items) =>
 
 const readStatistics: ReplyReader = (line, _, statistics) => {
   if (line !== 'END' && line !== 'RESET') return UNEXPECTED
-  return new Map(
-    statistics.map((text) => {
-      const nameEnd = text.indexOf(' ', 5)
-      return nameEnd === -1
-        ? [text.slice(5), '']
-        : [text.slice(5, nameEnd), text.slice(nameEnd + 1)]
-    }),
-  )
+  return parseStats(statistics)
 }
 
 function itemOf({ value, flags, casUnique }: RawItem): Item {

@@ -5,6 +5,8 @@
  *
  * Source: pkg/exporter/exporter.go of github.com/prometheus/memcached_exporter.
  */
+
+import { parseStats } from '../protocol/memcached/stat-lines.ts'
 import type { Exposition, MetricSample } from './exposition.ts'
 
 export type StatsReply = (words: readonly string[]) => string | Iterator<string, unknown>
@@ -75,8 +77,8 @@ const SLABS: readonly Row[] = [
 const COMMANDS = 'Requests by command and outcome.'
 
 export function writeMemcached(out: Exposition, reply: StatsReply): void {
-  const slabs = parseStats(reply(['slabs']))
-  const general = new Map([...slabs, ...parseStats(reply([]))])
+  const slabs = statsIn(reply(['slabs']))
+  const general = new Map([...slabs, ...statsIn(reply([]))])
   out.gauge('memcached_up', 'Whether this server is up.', 1)
   const version = general.get('version')
   if (version !== undefined) {
@@ -91,7 +93,7 @@ export function writeMemcached(out: Exposition, reply: StatsReply): void {
     ...commands(general, ['cas_misses', 'cas_hits', 'cas_badval']),
     ...sample(general, 'cmd_flush', { command: 'flush', status: 'hit' }),
   ])
-  writeSlabs(out, byClass([...parseStats(reply(['items'])), ...slabs]))
+  writeSlabs(out, byClass([...statsIn(reply(['items'])), ...slabs]))
 }
 
 function writeSlabs(out: Exposition, classes: ReadonlyMap<string, Stats>): void {
@@ -126,9 +128,8 @@ function sample(stats: Stats, stat: string, labels: MetricSample[0]): MetricSamp
 }
 
 /** Only replies about connections are streamed, and those are not needed here. */
-function parseStats(reply: ReturnType<StatsReply>): Map<string, string> {
-  const lines = typeof reply === 'string' ? reply.matchAll(/^STAT (\S+) (.*)\r$/gm) : []
-  return new Map([...lines].map(([, name = '', value = '']) => [name, value]))
+function statsIn(reply: ReturnType<StatsReply>): Stats {
+  return parseStats(typeof reply === 'string' ? reply.split('\r\n') : [])
 }
 
 /** Groups statistics such as `items:1:number` and `1:used_chunks` by slab class. */

@@ -3,8 +3,9 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { SERVICE_DIRECTORY } from '../../../src/admin/single-server.ts'
+import type { StatLines } from '../../../src/protocol/memcached/stat-lines.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
-import { ClusterPeer, type Peer, type StatLines } from '../../../src/transfer/memcached/peer.ts'
+import { ClusterPeer, type Peer } from '../../../src/transfer/memcached/peer.ts'
 import {
   listsIn,
   type Selection,

@@ -2,7 +2,7 @@
 
 import type { Variables } from '../../../src/options/parser.ts'
 import { textOf } from '../../../src/protocol/latin1.ts'
-import type { StatLines } from '../../../src/transfer/memcached/peer.ts'
+import type { StatLines } from '../../../src/protocol/memcached/stat-lines.ts'
 import { type ListenPoint, listenerText, parseListener } from '../../lib/local-service.ts'
 
 export interface SocketAccess {

@@ -1,4 +1,6 @@
 /** The reply to `stats recent`: a server's recent history in JSON, for the web page. Pure. */
+
+import { parseStat } from '../memcached/stat-lines.ts'
 import {
   type Check,
   fieldsOf,
@@ -22,7 +24,6 @@ export const LEADER_PERIODS_MAX = 32
 export const SECONDS_MAX = 15 * 60
 export const EVENTS_MAX = 100
 const NAMES_MAX = 64
-const START = 'STAT recent '
 
 /** Sums over the last `spanMs`. `reads` and `writes` count the latencies in `readUs` and `writeUs`. */
 export const CACHE_COUNTS = [
@@ -83,11 +84,11 @@ export type Recent = Shaped<typeof RECENT>
 
 /** The complete reply as a latin1 string. */
 export function recentReply(recent: Recent): string {
-  return `${START}${Buffer.from(JSON.stringify(recent)).toString('latin1')}\r\nEND\r\n`
+  return `STAT recent ${Buffer.from(JSON.stringify(recent)).toString('latin1')}\r\nEND\r\n`
 }
 
 /** @returns null for any other reply, such as that of an older server. */
 export function readRecent([line = '']: readonly string[]): Recent | null {
-  const object = parseObject(Buffer.from(line.slice(START.length), 'latin1').toString())
+  const object = parseObject(Buffer.from(parseStat(line)?.[1] ?? '', 'latin1').toString())
   return hasShape(object, RECENT) ? object : null
 }

@@ -1,4 +1,6 @@
 /** The reply to `stats usage`: what a server's shard stores, by key prefix. Pure. */
+
+import { parseStat } from '../memcached/stat-lines.ts'
 import {
   hasShape,
   isBoolean,
@@ -44,15 +46,14 @@ const USAGE = {
 /** On the wire, keys and prefixes are escaped as in escaped-key.ts. */
 export type Usage = Shaped<typeof USAGE>
 
-const START = 'STAT usage '
-
 export function usageReply(usage: Usage): string {
-  return `${START}${JSON.stringify(usage)}\r\nEND\r\n`
+  return `STAT usage ${JSON.stringify(usage)}\r\nEND\r\n`
 }
 
 /** @returns null for any other reply, such as that of an older server. */
 export function readUsage(line: string): Usage | null {
-  const object = line.startsWith(START) ? parseObject(line.slice(START.length)) : null
+  const [name, value = ''] = parseStat(line) ?? []
+  const object = name === 'usage' ? parseObject(value) : null
   return hasShape(object, USAGE) ? object : null
 }
 

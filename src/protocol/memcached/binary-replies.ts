@@ -11,6 +11,7 @@
 import { KEY_BYTES_MAX } from '../bounds.ts'
 import { type CasUnique, highWordOf, lowWordOf, parseCas } from '../cas-unique.ts'
 import { errorLine, type ReplyError } from './replies.ts'
+import { parseStat } from './stat-lines.ts'
 
 export const HEADER_BYTES = 24
 /** The extras of a get reply: the item's flags. */
@@ -177,9 +178,11 @@ export function endPacket(packet: Packet): string {
 
 /** @param text Complete `STAT` lines of the text protocol, without the final `END`. */
 export function statPackets(packet: Packet, text: string): string {
-  const lines = text.matchAll(/^STAT (\S+) (.*)\r\n/gm)
-  return [...lines]
-    .map(([, key = '', value = '']) => packetText(packet, STATUS.success, { key, value }))
+  return text
+    .split('\r\n')
+    .map(parseStat)
+    .filter((stat) => stat !== null)
+    .map(([key, value]) => packetText(packet, STATUS.success, { key, value }))
     .join('')
 }
 

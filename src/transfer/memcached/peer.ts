@@ -8,6 +8,7 @@ import { LoginError } from '../../client/login.ts'
 import { type Address, addressText, type Io, sleep } from '../../io/io.ts'
 import { NO_BYTES } from '../../protocol/bytes.ts'
 import { needsBase64 } from '../../protocol/commands/commands.ts'
+import { parseStat, type StatLines } from '../../protocol/memcached/stat-lines.ts'
 import { MemcachedLink, PassingError } from './link.ts'
 import { type DumpedItem, listItems } from './listing.ts'
 import {
@@ -31,8 +32,6 @@ const CONDITIONAL_DELETE_SINCE = '1.6.13'
 /** memcached reads an expiry as a signed 32-bit number, which ends in January 2038. */
 const MEMCACHED_EXPIRY_S_MAX = 2 ** 31 - 1
 const CRAWL = { everyMs: 5_000, pollMs: 20, waitMsMax: 300_000 } as const
-
-export type StatLines = ReadonlyMap<string, string>
 
 export interface PeerFacts {
   /** Changes when a memcached restarts or is flushed, or when another cluster answers. */
@@ -98,9 +97,9 @@ export abstract class Peer {
     link.send([`stats ${group}`.trimEnd(), '\r\n'])
     const stats = new Map<string, string>()
     for (let line = await link.line(); line !== 'END'; line = await link.line()) {
-      const [, name, value = ''] = /^STAT (\S+) (.*)$/.exec(line) ?? []
-      if (name === undefined) throw noStats(link, line)
-      stats.set(name, value)
+      const stat = parseStat(line)
+      if (!stat) throw noStats(link, line)
+      stats.set(...stat)
     }
     return stats
   }

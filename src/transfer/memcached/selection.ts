@@ -10,9 +10,9 @@ import {
   prefixesOf,
   withoutPrefixes,
 } from '../../protocol/cluster/eviction-settings.ts'
+import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
 import { isKnownCache, isSessionLock, mustSurvive } from '../../protocol/possible-sessions.ts'
 import { EvictionRule } from '../../server/keystore/evictable.ts'
-import type { StatLines } from './peer.ts'
 
 export interface Selection {
   /** They identify the copy, as latin1 strings. Every selected key has one, unless `hasOthers`. */

@@ -3,11 +3,12 @@
 import type { Io } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/known-keys.ts'
+import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
 import { mustSurvive } from '../../protocol/possible-sessions.ts'
 import type { SampledItem } from '../../server/keystore/item-store.ts'
 import { groupByPrefix } from '../../server/keystore/prefix-groups.ts'
 import type { DumpedItem } from './listing.ts'
-import type { Peer, StatLines } from './peer.ts'
+import type { Peer } from './peer.ts'
 
 /** Keys that match no pattern are grouped by a sample of this size. */
 const SAMPLE_ITEMS = 10_000
