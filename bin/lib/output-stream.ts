@@ -3,6 +3,7 @@ import fs from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { promisify } from 'node:util'
+import { type BackoffRange, retryDelayMs } from '../../src/protocol/backoff.ts'
 import { cantWrite } from '../../src/transfer/errors.ts'
 import { destinationOf, type OutputDestination } from './destination.ts'
 
@@ -10,8 +11,8 @@ import { destinationOf, type OutputDestination } from './destination.ts'
 export const PIPE = '-'
 
 const STDOUT_FD = 1
-/** The longest wait before a full pipe is tried again. */
-const RETRY_MS_MAX = 100
+/** The wait before a full pipe is tried again. */
+const RETRY: BackoffRange = { firstMs: 1, maxMs: 100 }
 
 export interface OutputStream {
   /** For messages. */
@@ -75,14 +76,13 @@ async function openExisting(path: string): Promise<number> {
 }
 
 async function writeAll(fd: number, chunk: Buffer): Promise<void> {
-  for (let offset = 0, retryMs = 1; offset < chunk.length; ) {
+  for (let offset = 0, retryCount = 0; offset < chunk.length; ) {
     try {
       offset += fs.writeSync(fd, chunk, offset)
-      retryMs = 1
+      retryCount = 0
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
-      await sleep(retryMs)
-      retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)
+      await sleep(retryDelayMs(RETRY, retryCount++))
     }
   }
 }

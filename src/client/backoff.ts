@@ -1,13 +1,13 @@
-/** Capped exponential backoff, with jitter so that clients do not retry in lockstep. */
+/** The backoff of clients, with jitter so that they do not retry in lockstep. */
 import type { Random } from '../io/io.ts'
+import { type BackoffRange, retryDelayMs } from '../protocol/backoff.ts'
 
-const INITIAL_MS = 20
-const MAX_MS = 1_000
+const RETRY: BackoffRange = { firstMs: 20, maxMs: 1_000 }
 const QUICK_STEPS_MAX = 4
 
 /** @param failureCount How many attempts have failed; at least 1. */
 export function backoffMs(failureCount: number, random: Random): number {
-  const limitMs = Math.min(INITIAL_MS * 2 ** (failureCount - 1), MAX_MS)
+  const limitMs = retryDelayMs(RETRY, failureCount - 1)
   return limitMs * (0.5 + random.float() / 2)
 }
 

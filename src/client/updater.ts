@@ -10,6 +10,7 @@
  * a second or two, and an item that is updated more often than that never expires.
  */
 import type { Io } from '../io/io.ts'
+import { type BackoffRange, retryDelayMs } from '../protocol/backoff.ts'
 import { type Change, type Item, UPDATE_ATTEMPTS_MAX, type Value } from './api.ts'
 import { StoreError } from './errors.ts'
 import { onAbort } from './on-abort.ts'
@@ -31,8 +32,7 @@ export interface UpdateCalls {
 
 export type CasOutcome = 'stored' | 'exists' | 'notFound' | 'tooOld'
 
-const PAUSE_MS_FIRST = 1
-const PAUSE_MS_MAX = 50
+const PAUSE: BackoffRange = { firstMs: 1, maxMs: 50 }
 
 export class Updater {
   readonly #io: Io
@@ -109,7 +109,7 @@ export class Updater {
 
   /** Waits for a random time, or until the signal is aborted, which then fails the next call. */
   #pause(count: number, signal: AbortSignal | undefined): Promise<void> {
-    const wholeMs = Math.min(PAUSE_MS_FIRST * 2 ** count, PAUSE_MS_MAX)
+    const wholeMs = retryDelayMs(PAUSE, count)
     return new Promise((resolve) => {
       const end = () => {
         timer.cancel()

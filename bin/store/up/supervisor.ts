@@ -1,14 +1,14 @@
 /** Starts the processes of a local cluster, restarts those that crash or hang, and stops them. */
 import type { ChildProcess } from 'node:child_process'
 import type { Io } from '../../../src/io/io.ts'
+import { type BackoffRange, retryDelayMs } from '../../../src/protocol/backoff.ts'
 import { EXIT_CONFIG } from '../../lib/launch.ts'
 import { watchForHang } from '../../lib/watchdog.ts'
 
 /** A member sends this to its parent once it has bound its ports and loaded its data. */
 export const STARTED = 'started'
 
-const RESTART_MS = 1_000
-const RESTART_MS_MAX = 30_000
+const RESTART: BackoffRange = { firstMs: 1_000, maxMs: 30_000 }
 /** After a member has run for this long, its restart backoff is reset. */
 const STEADY_MS = 60_000
 const STOP_MS = 10_000
@@ -37,7 +37,7 @@ interface Member extends ChildOptions {
   process: ChildProcess | null
   /** Whether it has ever started, which proves its flags valid and its ports and data free. */
   hasStarted: boolean
-  restartMs: number
+  restartCount: number
 }
 
 export class Supervisor {
@@ -52,7 +52,7 @@ export class Supervisor {
       ...member,
       process: null,
       hasStarted: false,
-      restartMs: RESTART_MS,
+      restartCount: 0,
     }))
   }
 
@@ -147,10 +147,10 @@ export class Supervisor {
       say(`${member.name} ${how}`)
     } else {
       const isSteady = io.clock.monotonicMs() - startedMs > STEADY_MS
-      member.restartMs = isSteady ? RESTART_MS : member.restartMs
-      say(`${member.name} ${how}: starting it again in ${member.restartMs / 1000} s`)
-      io.timers.after(member.restartMs, () => this.#run(member))
-      member.restartMs = Math.min(2 * member.restartMs, RESTART_MS_MAX)
+      if (isSteady) member.restartCount = 0
+      const delayMs = retryDelayMs(RESTART, member.restartCount++)
+      say(`${member.name} ${how}: starting it again in ${delayMs / 1000} s`)
+      io.timers.after(delayMs, () => this.#run(member))
     }
   }
 

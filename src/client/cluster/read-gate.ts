@@ -10,6 +10,7 @@
  * tells who must confirm that read, whatever was expected when it was sent.
  */
 import type { Io } from '../../io/io.ts'
+import { type BackoffRange, retryDelayMs } from '../../protocol/backoff.ts'
 import {
   type Confirmer,
   confirmReadsRequest,
@@ -33,7 +34,7 @@ const RENEW_MS = 1_000
 /** How soon to look again for connections to the voters. */
 const CONNECTING_MS = 20
 /** How long the server confirms reads after a fallback. Consecutive fallbacks double it. */
-const FALLBACK_MS = { least: 250, most: 30_000 } as const
+const FALLBACK: BackoffRange = { firstMs: 250, maxMs: 30_000 }
 
 /** The reads that were answered, by who confirmed them, and the replies that were discarded. */
 export class ReadCounts {
@@ -166,8 +167,7 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
 
   #fallBack(nowMs: number): void {
     if (!this.#probes || this.#hasFallenBack) return
-    const { least, most } = FALLBACK_MS
-    this.#renewAtMs = nowMs + Math.min(most, least * 2 ** this.#fallbackCount++)
+    this.#renewAtMs = nowMs + retryDelayMs(FALLBACK, this.#fallbackCount++)
     this.#longWaitCount = 0
     this.#request('server', nowMs)
     this.#discardHeld()

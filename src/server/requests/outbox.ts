@@ -6,6 +6,7 @@
  * outcome is unknown only if the write times out or the session expires.
  */
 
+import { type BackoffRange, retryDelayMs } from '../../protocol/backoff.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { MOVED_REPLY } from '../../protocol/commands/migration-lines.ts'
 import { GAP, NO_SESSION, OPEN, VOID, VOIDED } from '../../protocol/commands/session-lines.ts'
@@ -28,7 +29,7 @@ const RETRY_MS = 20
 /** The send window after a refusal or a timeout. It doubles with each completed batch. */
 const BURST_BYTES = 256 * 1024
 /** Resend timeout, with backoff. A closed connection causes most resends, so it can be long. */
-const TIMEOUT_MS = { min: 2_000, max: 16_000 } as const
+const TIMEOUT: BackoffRange = { firstMs: 2_000, maxMs: 16_000 }
 const SLOW_BYTES_PER_MS = 200
 /** Maximum number of unanswered batches, including those that no client waits for. */
 const RUNS_MAX = 20_000
@@ -117,7 +118,7 @@ export class Outbox<T extends Outgoing> {
   #answerDueMs = Number.POSITIVE_INFINITY
   /** The value of `#heardRun` when `#answerDueMs` was set. */
   #timedRun = 0
-  #timeoutMs: number = TIMEOUT_MS.min
+  #timeoutCount = 0
 
   constructor(options: OutboxOptions<T>) {
     this.#options = options
@@ -185,10 +186,10 @@ export class Outbox<T extends Outgoing> {
     const isLost = this.#isLost || isLate
     const isAnyMissing = isLost || this.#isAnyMissing
     if (isLate) {
-      this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS.max)
+      this.#timeoutCount++
       this.#burstBytes = BURST_BYTES
     }
-    if (term !== this.#term) this.#timeoutMs = TIMEOUT_MS.min
+    if (term !== this.#term) this.#timeoutCount = 0
     this.#mustResend = false
     this.#isAnyMissing = false
     this.#to = leaderId
@@ -434,7 +435,7 @@ export class Outbox<T extends Outgoing> {
   }
 
   #heard(nowMs: number): void {
-    this.#timeoutMs = TIMEOUT_MS.min
+    this.#timeoutCount = 0
     this.#awaitAnswer(nowMs)
   }
 
@@ -443,7 +444,8 @@ export class Outbox<T extends Outgoing> {
     // Allow for a slow link, but not for batches that the send window holds back.
     const oldestBytes = this.#runs.get(this.#timedRun + 1)?.bytes ?? 0
     const bytes = Math.min(this.#runBytes, oldestBytes + this.#burstBytes)
-    this.#answerDueMs = nowMs + this.#timeoutMs + bytes / SLOW_BYTES_PER_MS
+    this.#answerDueMs =
+      nowMs + retryDelayMs(TIMEOUT, this.#timeoutCount) + bytes / SLOW_BYTES_PER_MS
   }
 
   /** Schedules a batch to be resent after the retry delay. */

@@ -8,6 +8,7 @@
  */
 
 import type { Clock, Timers } from '../../io/io.ts'
+import { type BackoffRange, retryDelayMs } from '../../protocol/backoff.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
@@ -31,7 +32,7 @@ const PARTS = 8
 /** Delay before a failed step is repeated. */
 const RETRY_MS = 50
 /** Delay before a failed delayed flush is repeated. It doubles with each failure. */
-const RESCAN_MS = { least: 500, most: 30_000 } as const
+const RESCAN: BackoffRange = { firstMs: 500, maxMs: 30_000 }
 /**
  * A numbered flush gets "outcome unknown" after this long, and its sender repeats it. Other clients
  * of a proxy share its connection, and must not wait for the whole scan.
@@ -116,7 +117,7 @@ export class CacheFlushes {
       const isComplete = scan.failure === null && replica === this.#options.replica()
       if (isComplete && replica.proposeInternal(flushedLine(dueMs), 1)) this.#failureCount = 0
       else {
-        const pauseMs = Math.min(RESCAN_MS.most, RESCAN_MS.least * 2 ** this.#failureCount++)
+        const pauseMs = retryDelayMs(RESCAN, this.#failureCount++)
         this.#retryAtMs = this.#nowMs + pauseMs
         this.#delayed = ''
       }

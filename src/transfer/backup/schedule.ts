@@ -1,5 +1,6 @@
 /** Decides when `raftcached backup --every` runs. */
 import { type Io, sleep } from '../../io/io.ts'
+import { retryDelayMs } from '../../protocol/backoff.ts'
 
 /** The wait after a failure. It doubles with each further one, up to the interval. */
 const RETRY_MS = 10_000
@@ -29,14 +30,13 @@ export async function runSchedule(
   const lastMs = await newestMs()
   const ageMs = lastMs === null ? null : clock.wallMs() - lastMs
   if (ageMs !== null && ageMs >= -AHEAD_MS_MAX) await wait(everyMs - Math.max(0, ageMs))
-  for (let retryMs = RETRY_MS; ; ) {
+  for (let retryCount = 0; ; ) {
     const startMs = clock.monotonicMs()
     if (await backUp()) {
-      retryMs = RETRY_MS
+      retryCount = 0
       await wait(startMs + everyMs - clock.monotonicMs())
     } else {
-      await wait(Math.min(retryMs, everyMs))
-      retryMs = Math.min(2 * retryMs, everyMs)
+      await wait(retryDelayMs({ firstMs: RETRY_MS, maxMs: everyMs }, retryCount++))
     }
   }
 }

@@ -5,6 +5,7 @@
 
 import type { Io, Timer } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
+import { type BackoffRange, retryDelayMs } from '../../../protocol/backoff.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import { type HashRange, overlap } from '../../../protocol/cluster/hash-ranges.ts'
 import { settingsOf } from '../../../protocol/cluster/settings.ts'
@@ -41,8 +42,7 @@ import { assertTransition } from './transition.ts'
 /** Delay before a refused pull is retried. */
 const RETRY_MS = 50
 /** How long a pull may be silent before another server is tried. Doubles with each attempt. */
-const TIMEOUT_MS = 500
-const TIMEOUT_MS_MAX = 4_000
+const TIMEOUT: BackoffRange = { firstMs: 500, maxMs: 4_000 }
 /** How many items are deleted before waiting for the deletions to be applied. */
 const WIPED_AT_ONCE = 4 * WIPED_MAX
 /** How often to check whether they have been applied. */
@@ -289,7 +289,7 @@ export class Migrator {
     const to = askedCount === 0 ? (pull.to ?? leader ?? next) : next
     if (to === undefined) return
     const isSent = send({ type: 'pull', from: self, to, gift: outgoing.id, after }) !== null
-    const timeoutMs = Math.min(TIMEOUT_MS * 2 ** askedCount, TIMEOUT_MS_MAX)
+    const timeoutMs = retryDelayMs(TIMEOUT, askedCount)
     this.#imports.sendAgain(pull, to, isSent ? nowMs + timeoutMs : 0)
     pull.request.askedCount++
     flush()
@@ -297,7 +297,7 @@ export class Migrator {
 
   /** A long message from `id` is still arriving. */
   receiving(id: ServerId): void {
-    this.#imports.postpone(id, this.#options.io.clock.monotonicMs() + TIMEOUT_MS)
+    this.#imports.postpone(id, this.#options.io.clock.monotonicMs() + TIMEOUT.firstMs)
   }
 
   /** Server `id` will not respond to the pending pull. */
