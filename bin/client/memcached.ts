@@ -4,6 +4,7 @@
 
 import { resolve } from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
+import { describeSpan } from '../../src/admin/format.ts'
 import { StoreError } from '../../src/client/errors.ts'
 import type { Address, Io } from '../../src/io/io.ts'
 import { socketAddress, throughSocket } from '../../src/io/unix-address.ts'
@@ -155,10 +156,7 @@ async function copy(
       return void printJson({ pass: passCount, keys, stored, deleted, refused, behindMs })
     const refusals = refused > 0 ? `, ${refused} REFUSED (${result.refusal?.why})` : ''
     const changes = `the last pass stored ${stored}, deleted ${deleted}${refusals}`
-    show(
-      `${(behindMs / 1000).toFixed(1)} s behind: ${counted(keys, 'key')}; ${changes}`,
-      passCount <= 2,
-    )
+    show(`${describeSpan(behindMs)} behind: ${counted(keys, 'key')}; ${changes}`, passCount <= 2)
   }
   try {
     const copied = await new Copy({

@@ -19,7 +19,7 @@ import {
 import { listed } from '../protocol/words.ts'
 import { backupOf, backupProblems } from './backup-status.ts'
 import { accessOf } from './differences.ts'
-import { describeAgo, describeLag, describeSpan, shortSizeText, uptimeText } from './format.ts'
+import { describeAgo, describeLag, describeSpan, secondsText, shortSizeText } from './format.ts'
 import { connectionsOf, isDiskFull, isDiskLow, mayBeStuck } from './gauges.ts'
 import { memberConditions, processConditions } from './legacy-status.ts'
 import { recoveryAdvice } from './machines.ts'
@@ -331,7 +331,7 @@ function certificateProblems(observation: Observation): ProblemDraft[] {
     if (those.length === 0) return []
     const whose = `the TLS certificate of ${listed(those.map(({ name }) => name))}`
     if (isExpired) return problem('certificateExpired', `${whose} has expired`)
-    const left = uptimeText(Math.min(...those.map(({ leftS }) => leftS)))
+    const left = secondsText(Math.min(...those.map(({ leftS }) => leftS)))
     return problem('certificateExpiring', `${whose} expires in ${left}`)
   })
 }

@@ -1,4 +1,6 @@
 /** Formats sizes, counts, durations and hash ranges for people. Pure. */
+
+import { spanText } from '../page/words.ts'
 import { HASHES, type HashRange, widthOf } from '../protocol/cluster/hash-ranges.ts'
 
 export function limitText(bytes: number): string {
@@ -10,19 +12,19 @@ export function describeAgo(ms: number | null): string {
   return `${describeSpan(ms)} ago`
 }
 
-/** A time as one word, such as `5min`. */
-export function uptimeText(seconds: number): string {
-  if (seconds < 120) return `${seconds}s`
-  if (seconds < 2 * 3_600) return `${Math.floor(seconds / 60)}min`
-  return seconds < 48 * 3_600
-    ? `${Math.floor(seconds / 3_600)}h`
-    : `${Math.floor(seconds / 86_400)}d`
+/** A duration that is known in whole seconds, in the format of the web page. */
+export function secondsText(seconds: number): string {
+  return spanText(1_000 * seconds)
 }
 
+/** Like `secondsText`, with tenths below ten seconds. */
 export function describeSpan(ms: number): string {
-  const seconds = ms / 1_000
-  if (seconds < 100) return `${seconds.toFixed(1)} s`
-  return seconds < 6_000 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3_600)} h`
+  return ms < 10_000 ? `${(ms / 1_000).toFixed(1)} s` : spanText(ms)
+}
+
+/** A measured interruption of service, where hundredths of a second matter. */
+export function pauseText(ms: number): string {
+  return `${(ms / 1_000).toFixed(2)} s`
 }
 
 /** A size in powers of 1024, as `df -h` shows it: at most five characters. */

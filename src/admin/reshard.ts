@@ -4,6 +4,7 @@ import { MIB } from '../protocol/bytes.ts'
 import { HASHES, widthOf } from '../protocol/cluster/hash-ranges.ts'
 import { askFirstShard, waitUntil, whyNotDone } from './ask-leader.ts'
 import type { ClusterAccess } from './cluster.ts'
+import { secondsText } from './format.ts'
 import { reshardingStage } from './legacy-status.ts'
 import type { Observation } from './observation.ts'
 import { overviewOf, shardsOf } from './overview.ts'
@@ -99,7 +100,7 @@ export function describeResharding(observation: Observation, count: number): str
   const keys = Math.round(movedKeys).toLocaleString('en-US')
   const mebibytes = Math.ceil(movedBytes / MIB).toLocaleString('en-US')
   const live = members.filter(({ alive }) => alive === true).length
-  const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} ${keys === '1' ? 'key moves' : 'keys move'}, ${mebibytes} MiB, in ${duration(seconds)} or more`
+  const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} ${keys === '1' ? 'key moves' : 'keys move'}, ${mebibytes} MiB, in ${secondsText(Math.max(1, seconds))} or more`
   const [least, most] = [Math.floor(live / count), Math.ceil(live / count)]
   const servers = least === most ? `${least}` : `${least} or ${most}`
   const each = `  each shard: ${(100 / count).toFixed(1)} % of the keys, servers: ${servers}`
@@ -109,8 +110,4 @@ export function describeResharding(observation: Observation, count: number): str
   // The leader will reject this request, so omit the details.
   const areTooFew = least < (isSingle ? 1 : 2)
   return areTooFew ? head : [head, each, ...ends].join('\n')
-}
-
-function duration(seconds: number): string {
-  return seconds < 120 ? `${Math.max(1, seconds)} s` : `${Math.round(seconds / 60)} min`
 }

@@ -12,7 +12,7 @@ import {
 import { unescapeKey } from '../protocol/escaped-key.ts'
 import { bytesOf } from '../protocol/latin1.ts'
 import { printableKey } from '../protocol/printable.ts'
-import { describeAgo, describeSpan, shortCountText, shortSizeText, uptimeText } from './format.ts'
+import { describeAgo, describeSpan, secondsText, shortCountText, shortSizeText } from './format.ts'
 import type { MemberStats } from './member-stats.ts'
 import type { Overview } from './overview.ts'
 import { SERVICE_DIRECTORY, type SingleServer } from './single-server.ts'
@@ -211,7 +211,7 @@ function clients({ connections, readsPerSecond, writesPerSecond }: MemberStats):
 function version({ version, nodeVersion, uptimeS }: MemberStats): ViewTopic | null {
   if (version === null) return null
   const runtime = nodeVersion === null ? '' : ` on Node.js ${nodeVersion}`
-  const uptime = uptimeS === null ? '' : `, up ${uptimeText(uptimeS)}`
+  const uptime = uptimeS === null ? '' : `, up ${secondsText(uptimeS)}`
   return topic('Version', `${version}${runtime}${uptime}`)
 }
 

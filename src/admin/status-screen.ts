@@ -12,7 +12,7 @@ import { printable, printableMessage } from '../protocol/printable.ts'
 import { counted } from '../protocol/words.ts'
 import { describeBackup } from './backup-status.ts'
 import { besides, byVersion } from './differences.ts'
-import { describeSpan, limitText, shortCountText, shortSizeText, uptimeText } from './format.ts'
+import { describeSpan, limitText, secondsText, shortCountText, shortSizeText } from './format.ts'
 import { isDiskLow } from './gauges.ts'
 import { observationFrom } from './observation.ts'
 import { clientAddressText, isLagging, type MemberOverview, votesOf } from './observed-shard.ts'
@@ -156,7 +156,7 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
     ),
     overview.backup ? describeBackup(overview.backup) : null,
     ...byVersion(members).map(([version, those]) => {
-      return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, uptimeText)}`).join(', ')}`
+      return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, secondsText)}`).join(', ')}`
     }),
     describeRuntimes(members),
     balancers.length === 0 ? null : `load balancer: ${balancers.map(describeBalancer).join(', ')}`,

@@ -1,4 +1,4 @@
-/** Formats numbers and times for display. Pure. */
+/** Formats numbers and times for display. Pure: the commands use it too. */
 
 export function countText(count: number): string {
   return Math.round(count).toLocaleString('en-US')

@@ -280,5 +280,5 @@ test('a dead member is reported first, with a warning not to stop another', {
     ),
   })
   cluster.startServer(victim)
-  expect(await status('--wait', '--check')).toMatch(/\nversion \S+: [0-9a-f]{8} up \d+s, /)
+  expect(await status('--wait', '--check')).toMatch(/\nversion \S+: [0-9a-f]{8} up \d+ s, /)
 })

@@ -58,7 +58,14 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/protocol',
     'src/io',
   ],
-  'src/admin': ['src/options', 'src/client', 'src/protocol', 'src/io', 'src/page/snapshot.ts'],
+  'src/admin': [
+    'src/options',
+    'src/client',
+    'src/protocol',
+    'src/io',
+    'src/page/snapshot.ts',
+    'src/page/words.ts',
+  ],
   'src/transfer': [
     'src/admin',
     'src/client',

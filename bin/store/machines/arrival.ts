@@ -9,6 +9,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
+import { pauseText } from '../../../src/admin/format.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
 import {
   describeList,
@@ -132,7 +133,7 @@ export async function arriveFromServer(
     rmSync(variables, { force: true })
     await restartService()
   }
-  say(`Clients waited for at most ${((io.clock.monotonicMs() - pausedMs) / 1000).toFixed(2)} s.`)
+  say(`Clients waited for at most ${pauseText(io.clock.monotonicMs() - pausedMs)}.`)
 }
 
 async function openSocket(): Promise<void> {

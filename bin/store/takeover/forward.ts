@@ -2,6 +2,7 @@
 import { chmodSync, existsSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { explain } from '../../../src/admin/explain.ts'
+import { pauseText } from '../../../src/admin/format.ts'
 import { addressText } from '../../../src/io/io.ts'
 import type { TypedLists } from '../../../src/options/prefixes.ts'
 import { variableOf } from '../../../src/options/table.ts'
@@ -214,7 +215,7 @@ async function copyAndSwitch(takeover: Takeover, plan: Plan, onStop: () => void)
   if (keyCount === null) throw new Error('the server lacks the copied keys')
   say(`raftcached has replaced memcached, with ${counted(keyCount, 'key')}.`)
   reportSwitch(times)
-  say(`New connections then waited for at most ${(waitedMs / 1000).toFixed(2)} s.`)
+  say(`New connections then waited for at most ${pauseText(waitedMs)}.`)
   say(`The settings are in ${ENVIRONMENT_FILE}. To go back, run raftcached takeover --undo`)
 }
 

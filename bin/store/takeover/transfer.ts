@@ -1,4 +1,6 @@
 /** Copies the kept keys from one server to the other, around a switch of the port. */
+
+import { pauseText } from '../../../src/admin/format.ts'
 import { textOf } from '../../../src/protocol/latin1.ts'
 import { counted } from '../../../src/protocol/words.ts'
 import { Copy } from '../../../src/transfer/memcached/copy.ts'
@@ -147,8 +149,7 @@ export class Transfer {
 }
 
 export function reportSwitch({ lastPassMs, closingMs, closedMs, openedMs }: SwitchTimes): void {
-  const seconds = (ms: number) => `${(ms / 1000).toFixed(2)} s`
   const [from, to] = [lastPassMs, closedMs].map((ms) => new Date(ms).toISOString())
-  say(`The port was closed for at most ${seconds(openedMs - closingMs)}.`)
-  say(`Writes from ${from} to ${to} (${seconds(closedMs - lastPassMs)}) may be lost.`)
+  say(`The port was closed for at most ${pauseText(openedMs - closingMs)}.`)
+  say(`Writes from ${from} to ${to} (${pauseText(closedMs - lastPassMs)}) may be lost.`)
 }

@@ -33,7 +33,7 @@ test('a certificate is reported from 14 days before its expiry', async () => {
   }
   const whose = 'the TLS certificate of 00000002 and lb:5002'
   expect(problemsAfter(15.5)).toEqual([])
-  expect(problemsAfter(16.5)).toEqual([`certificateExpiring: ${whose} expires in 13d`])
+  expect(problemsAfter(16.5)).toEqual([`certificateExpiring: ${whose} expires in 13 days`])
   expect(problemsAfter(30.5)).toEqual([`certificateExpired: ${whose} has expired`])
 })
 

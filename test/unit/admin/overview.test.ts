@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { shortCountText, shortSizeText, uptimeText } from '../../../src/admin/format.ts'
+import { secondsText, shortCountText, shortSizeText } from '../../../src/admin/format.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import {
@@ -202,7 +202,7 @@ describe('problems', () => {
       {
         kind: 'silent',
         server: '00000002',
-        text: 'server 00000002, 10.0.0.1:7002, does not answer: last heard 12.3 s ago',
+        text: 'server 00000002, 10.0.0.1:7002, does not answer: last heard 12 s ago',
       },
       {
         kind: 'condition',
@@ -457,7 +457,13 @@ test('sizes and counts are rounded down and abbreviated', () => {
     '1.9G',
     '1000T',
   ])
-  expect([0, 119, 120, 7_200, 172_800].map(uptimeText)).toEqual(['0s', '119s', '2min', '2h', '2d'])
+  expect([0, 119, 120, 7_200, 172_800].map(secondsText)).toEqual([
+    '0 s',
+    '119 s',
+    '2 min',
+    '2 h',
+    '2 days',
+  ])
   const counts = [0, 0.4, 99_999, 100_000, 999_999, 1_234_567, 999_999_999, 5e9]
   expect(counts.map(shortCountText)).toEqual([
     '0',

@@ -87,7 +87,7 @@ last backup  10 min ago
 hit rate     99.9 % of 10,000 reads so far
 evictions    7 so far, including 1 kept item
 
-version      0.4.0 on Node.js 24.1.0, up 5min
+version      0.4.0 on Node.js 24.1.0, up 5 min
 machines     one, so there is no failover
              to add two more, run this on its machine, as its user
                raftcached invite --cluster cluster.token
@@ -173,7 +173,7 @@ test('a user with a prefix is shown the prefixes that apply to it', () => {
 
 test('a server of version 0.4 shows its volatile cache, and needs an upgrade to invite', () => {
   const screen = screenOf(seen({ volatile_cache: 'on' }, {}, {}))
-  expect(screen).toMatch(/loses the cache.*0\.4\.0, up 5min.*upgrade this server/s)
+  expect(screen).toMatch(/loses the cache.*0\.4\.0, up 5 min.*upgrade this server/s)
   expect(screen).not.toMatch(/null|undefined|sudo/)
 })
 

@@ -61,7 +61,7 @@ cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
 
   server    role       clients        position  behind   heard
   00000001  leader     10.0.0.1:7001      1000       0   0.1 s
-  00000002  dead       10.0.0.1:7002      1000       0  12.0 s
+  00000002  dead       10.0.0.1:7002      1000       0    12 s
   00000003  learner    10.0.0.1:7003       400     600   0.1 s  catching up
   00000004  no member  10.0.0.1:7004      1000       ?  10 min
 
@@ -82,8 +82,8 @@ test('versions and uptimes are shown, and differences between servers follow the
 - server 00000002, 10.0.0.1:7002, has a lower --memory-limit, 256M instead of
   2.0G: while it is the leader, that limit applies to the cluster
 - versions differ: 00000001, 00000003 version 0.2.0; 00000002 an older version`)
-  expect(drawn).toContain('\nversion 0.2.0: 00000001 up 59s, 00000003 up 59s\n')
-  expect(drawn).toContain('\nan older version: 00000002 up 4d\n')
+  expect(drawn).toContain('\nversion 0.2.0: 00000001 up 59 s, 00000003 up 59 s\n')
+  expect(drawn).toContain('\nan older version: 00000002 up 4 days\n')
 })
 
 test('untrusted text cannot add lines or control the terminal', () => {
