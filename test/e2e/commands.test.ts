@@ -423,7 +423,7 @@ describe('a server on its own', () => {
         log += chunk
       })
       await eventually('the server', () => log.includes('for clients at'))
-      expect(log).toMatch(/--max-connections 10000 needs \d+ open files, and .* may have 500:/)
+      expect(log).toMatch(/a limit of 10000 connections needs \d+ open files, and .* may have 500:/)
       expect(log).toContain(`accepting ${granted} connections`)
     },
   )
