@@ -40,6 +40,7 @@ export function logProblems(
   timers: Timers,
   logger: Logger,
   check: () => readonly Problem[] | null,
+  ownStatus: () => ClusterStatus,
 ): void {
   const logged = new Map<string, Problem>()
   let last = new Map<string, Problem>()
@@ -52,8 +53,10 @@ export function logProblems(
     const cleared = [...logged].filter(([key]) => !now.has(key) && !last.has(key))
     for (const [key, problem] of [...appeared, ...cleared].slice(0, LINES_PER_CHECK_MAX)) {
       const { code, severity, summary, text, advice, commands = [] } = problem
-      if (logged.delete(key)) logger.info({ code }, `problem cleared: ${summary}`)
-      else {
+      if (logged.delete(key)) {
+        const outcome = mayPersist(problem, ownStatus()) ? 'no longer monitored here' : 'cleared'
+        logger.info({ code }, `problem ${outcome}: ${summary}`)
+      } else {
         logged.set(key, problem)
         logger.warn(
           { code, severity },
@@ -65,4 +68,15 @@ export function logProblems(
     timers.after(CHECK_INTERVAL_MS, run)
   }
   timers.after(CHECK_INTERVAL_MS, run)
+}
+
+/** Whether the problem is of a member whose state this server does not know, as after it ceases to lead. */
+function mayPersist(
+  { code, server }: Problem,
+  { members, lostServers = [] }: ClusterStatus,
+): boolean {
+  // Every member reads the lost servers from its configuration.
+  if (code === 'serverLost') return false
+  const unheard = [...members.filter(({ alive }) => alive !== true), ...lostServers]
+  return unheard.some(({ id }) => id === server)
 }

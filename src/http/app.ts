@@ -142,7 +142,12 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     return { asked: [reachable(client)], whom: 'server', io: servers, servers, login }
   }
   const { observed, status } = sharedStatus(io, clusterFor)
-  logProblems(io.timers, events, () => (server.isStopped ? null : diagnoseSelf(reports)))
+  logProblems(
+    io.timers,
+    events,
+    () => (server.isStopped ? null : diagnoseSelf(reports)),
+    () => reports.status(),
+  )
   const watchers = new Watchers({
     io,
     users,

@@ -102,13 +102,21 @@ test('a process that refuses the login does not revive the dead member that had 
 })
 
 /** The lines that are logged at each check, if the checks find these problems. */
-function logged(checks: readonly (readonly Problem[])[]): string[][] {
+function logged(
+  checks: readonly (readonly Problem[])[],
+  own: ClusterStatus = status(),
+): string[][] {
   const due: (() => void)[] = []
   const timers = { after: (_: number, run: () => void) => due.push(run) } as unknown as Timers
   const lines: string[] = []
   const log = (_: object, line: string) => void lines.push(line)
   const left = [...checks]
-  logProblems(timers, { info: log, warn: log, error: log }, () => left.shift() ?? null)
+  logProblems(
+    timers,
+    { info: log, warn: log, error: log },
+    () => left.shift() ?? null,
+    () => own,
+  )
   return checks.map(() => {
     due.pop()?.()
     return lines.splice(0)
@@ -130,6 +138,21 @@ test('the log has one line when a problem appears and one when it clears, howeve
     [],
     ['problem cleared: Server a has a slow disk'],
     [],
+  ])
+})
+
+const LOST = { id: IDS[2], cip: '127.0.0.1', cport: 7003, removedMsAgo: 0 }
+
+test.each([
+  ['serverUnreachable', 'cleared', { members: [member(3)] }],
+  ['serverUnreachable', 'no longer monitored', { members: [member(3, { alive: null })] }],
+  ['serverUnreachable', 'no longer monitored', { members: [], lostServers: [LOST] }],
+  ['diskSlow', 'no longer monitored', { members: [member(3, { alive: false })] }],
+  ['serverLost', 'cleared', { members: [member(3, { alive: null })] }],
+] as const)('the end of %s is logged as "%s" (%#)', (code, outcome, differs) => {
+  const found = [renderProblem(problem(code, '', { server: IDS[2] }), 'dedicated')]
+  expect(logged([found, found, [], []], status(differs)).at(-1)).toEqual([
+    expect.stringContaining(`problem ${outcome}`),
   ])
 })
 
