@@ -24,8 +24,14 @@ export function parsePrefixes(text: string, before: readonly string[] = []): str
   return texts
 }
 
+/** A quotation mark, which may have been escaped for a shell. */
+const MARK = /\\?["'`“”„‘’«»]/.source
+const OPENING = String.raw`(?:(?:${MARK})?\[ ?)?(?:${MARK})+`
+const CLOSING = String.raw`(?:${MARK})+(?: ?\](?:${MARK})?)?`
 /** One or more words between quotation marks, which may begin or end a JSON list. */
-const QUOTED_WORDS = /(?<=^| )\[?["'“”„‘’]+(.*?)["'“”‘’]+\]?(?= |$)/g
+const QUOTED_WORDS = new RegExp(`(?<=^| )${OPENING}(.*?)${CLOSING}(?= |$)`, 'g')
+/** Also matches a mark without a partner, which stays part of its prefix. */
+const OUTER_MARK = new RegExp(`^${OPENING}|${CLOSING}$`)
 
 /**
  * The list that the operator meant. Compose's lists and Docker's `--env-file` leave quotation marks
@@ -51,7 +57,7 @@ export type TypedLists = { readonly [name in ListName]?: readonly string[] | und
 export function prefixWarnings(lists: TypedLists): string[] {
   return LIST_NAMES.flatMap((name) => {
     const texts = lists[name]
-    if (!texts || !hasQuotedPrefix(texts)) return []
+    if (!texts?.some((text) => OUTER_MARK.test(text))) return []
     const intended = describeList(intendedPrefixes(name, texts))
     return `the value of --${name} contains quotation marks, and is read as the prefixes ${intended}; remove the marks, which only a shell and systemd need`
   })

@@ -85,6 +85,12 @@ test.each([
   ['"a:,b: c:"', 'a: b: c:'],
   ['"a:","b:"', 'a: b:'],
   ['["a:", "b:"]', 'a: b:'],
+  ['[ "a:", "b:" ]', 'a: b:'],
+  [`'["a:","b:"]'`, 'a: b:'],
+  ['\\"a:\\"', 'a:'],
+  ['`a:`', 'a:'],
+  ['«a:»', 'a:'],
+  ['"[a]"', '[a]'],
   ['" a: "', 'a:'],
   ['"a:*"', 'a:'],
   ['"all"', 'all'],
@@ -101,6 +107,10 @@ test('keys that really begin with a quotation mark stay kept, and the operator i
   expect(prefixWarnings({ keep: ['"a:"'], except: ['b:'] })).toEqual([
     expect.stringContaining('--keep'),
   ])
+})
+
+test.each(['"a:', 'a:"'])('the unmatched quotation mark in %s gets a warning', (text) => {
+  expect(prefixWarnings({ keep: [text] })).toEqual([expect.stringContaining(text)])
 })
 
 test('a full list of quoted prefixes stays valid', () => {
