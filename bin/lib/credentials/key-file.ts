@@ -64,7 +64,8 @@ export function parseKeyFile(bytes: Buffer, path: string, warn: Warn = () => {})
 
 /** If such a line were ignored, the token's key would apply again, which a rotation may have retired. */
 function mayBeDamagedKey(line: string): boolean {
-  return KEY_FRAGMENT.test(line) || PLACEHOLDER.test(line)
+  const words = line.split(/\s+/).filter((word) => !isToken(word))
+  return words.some((word) => KEY_FRAGMENT.test(word)) || PLACEHOLDER.test(line)
 }
 
 function whyInvalid(text: string): string | null {

@@ -61,6 +61,7 @@ test.each([
     'https://wiki.example/operations/sessions',
     "line 2 replaces the token's key",
   ],
+  ['a command with the token', `sudo raftcached join ${TEXT}`, 'line 2 is neither'],
   ['a second token', encodeToken(RENEWED), 'line 2 has a second token'],
   [
     'a second, wrapped token',
