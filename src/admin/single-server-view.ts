@@ -31,7 +31,7 @@ export function singleServerView(overview: Overview, flags = ''): SingleServerVi
       topics: [restart(server, overview), data(server, member), backup(overview, flags)],
     },
     { title: 'Activity', topics: [hitRate(server), evictions(server, member), clients(member)] },
-    { title: 'Server', topics: [version(member), machines(server, flags)] },
+    { title: 'Server', topics: [version(member), machines(server, overview, flags)] },
   ]
   return {
     name: `server ${member.id}${server.address === null ? '' : ` at ${server.address}`}`,
@@ -215,12 +215,21 @@ function version({ version, nodeVersion, uptimeS }: MemberStats): ViewTopic | nu
   return topic('Version', `${version}${runtime}${uptime}`)
 }
 
-function machines({ canInvite, dataDirectory }: SingleServer, flags: string): ViewTopic {
+function machines(
+  { canInvite, dataDirectory }: SingleServer,
+  { hasToken }: Overview,
+  flags: string,
+): ViewTopic {
   const advising = (...note: Phrase) => topic('Machines', 'one, so there is no failover', note)
   if (!canInvite)
     return advising('to add machines, upgrade this server, then run raftcached invite')
   // Without --cluster, the command would restart the service, which is another server.
   if (dataDirectory !== null && dataDirectory !== SERVICE_DIRECTORY) {
+    if (hasToken) {
+      return advising('to add two more, copy its token file to them, and run', {
+        literal: 'raftcached serve --cluster FILE',
+      })
+    }
     return {
       ...advising('to add two more, run this on its machine, as its user'),
       command: withFlags('raftcached invite --cluster cluster.token', flags),

@@ -201,3 +201,9 @@ test.each([
 ])('the commands of the page reach a server with %j', (settings, flag) => {
   expect(serverFlagOf(overviewOf(seen(settings)))).toBe(flag)
 })
+
+test('a server that has a token is not offered a new token file, which invite would refuse', () => {
+  const screen = screenOf(seen({ data_directory: '/data' }, {}, { hasToken: true }))
+  expect(screen).not.toContain('cluster.token')
+  expect(screen).toContain('raftcached serve --cluster FILE')
+})
