@@ -13,7 +13,7 @@ import { commandPath, kill, makeDirectory } from '../../support/processes.ts'
 import { type ProxyProcess, startProxy } from '../../support/proxy.ts'
 import { ROOT } from '../../support/root.ts'
 import { PYTHON } from '../clients/libraries.ts'
-import { blocksOf, commandsOf, type Ports, readPage, withPorts } from './pages.ts'
+import { blocksOf, commandsOf, type Ports, printedBy, readPage, withPorts } from './pages.ts'
 import { Script } from './script.ts'
 
 const guide = (name: string): string => `docs/guides/${name}`
@@ -168,12 +168,9 @@ describe('docs', () => {
   })
 
   test.each(PROGRAMS)('a program of %s prints what its comments say', async (_, code) => {
-    const lines = [...code.matchAll(/console\.log\(.*\) \/\/ (.*)$/gm)].map(
-      ([, text]) => `${text}\n`,
-    )
-    expect(lines).not.toEqual([])
+    expect(printedBy(code)).not.toBe('')
     const script = start(process.execPath, ['--input-type=module', '--eval', withAllPorts(code)])
-    expect(await script.end()).toBe(lines.join(''))
+    expect(await script.end()).toBe(printedBy(code))
   })
 
   for (const { language, command, probe, program } of FRAMEWORKS) {

@@ -15,9 +15,13 @@ export function readPage(page: string): string {
 }
 
 /** The contents of the fenced blocks whose info string is exactly `info`. */
-export function blocksOf(info: string, page: string): string[] {
+export function blocksIn(info: string, markdown: string): string[] {
   const fenced = new RegExp(`^\`\`\`${info}\\n([\\s\\S]*?)^\`\`\`$`, 'gm')
-  return [...readPage(page).matchAll(fenced)].map(([, code = '']) => code)
+  return [...markdown.matchAll(fenced)].map(([, code = '']) => code)
+}
+
+export function blocksOf(info: string, page: string): string[] {
+  return blocksIn(info, readPage(page))
 }
 
 /** The lines of those blocks, without comments. */
@@ -26,6 +30,13 @@ export function commandsOf(info: string, page: string): string[] {
     .flatMap((block) => block.replaceAll('\\\n', '').trim().split('\n'))
     .filter((line) => !line.startsWith('#'))
     .map((line) => line.replace(/ +# .*/, ''))
+}
+
+/** The output that the comments of a `js` block promise. */
+export function printedBy(code: string): string {
+  return [...code.matchAll(/console\.log\(.*\) \/\/ (.*)$/gm)]
+    .map(([, text]) => `${text}\n`)
+    .join('')
 }
 
 export function withPorts(text: string, { balancer, clients, http }: Ports): string {

@@ -80,13 +80,19 @@ function stepsOfBlock(block: string, endsInError: boolean): Step[] {
   })
 }
 
-/** The page's commands, with the output that the page shows. */
-export function stepsOf(page: string): Step[] {
-  return [...read(page).matchAll(PART)].flatMap(([, hidden, error, block = '']) =>
-    hidden === undefined
-      ? stepsOfBlock(block, error !== undefined)
-      : [{ command: hidden, output: '', isHidden: true, mustFail: false }],
+export function hiddenStep(command: string): Step {
+  return { command, output: '', isHidden: true, mustFail: false }
+}
+
+/** The commands in a part of a page, with the output that the page shows. */
+export function stepsIn(markdown: string): Step[] {
+  return [...markdown.matchAll(PART)].flatMap(([, hidden, error, block = '']) =>
+    hidden === undefined ? stepsOfBlock(block, error !== undefined) : [hiddenStep(hidden)],
   )
+}
+
+export function stepsOf(page: string): Step[] {
+  return stepsIn(read(page))
 }
 
 /** Imitates the tarball, because advice names commands by how they are installed. The prelude mounts dist. */
@@ -105,8 +111,10 @@ function install(directory: string): void {
 }
 
 /** The page's commands, with the output that they have now. @throws at an unexpected exit status. */
-export async function runPage(page: string): Promise<Step[]> {
-  const steps = stepsOf(page)
+export async function runPage(
+  page: string,
+  steps: readonly Step[] = stepsOf(page),
+): Promise<Step[]> {
   const directory = makeDirectory()
   const home = join(directory, 'home')
   const fileOf = (at: number): string => join(directory, `${at}.out`)
