@@ -43,11 +43,16 @@ export async function runService(name: string, run: () => Promise<void>): Promis
 function isBadSetting(error: unknown): boolean {
   if (error instanceof SettingError) return true
   const { code = '', syscall, cause } = error as NodeJS.ErrnoException
-  if (code === 'ENOTDIR' || (code === 'EEXIST' && syscall === 'mkdir')) return true
+  if (isNoDirectory(error) || isNoDirectory(cause)) return true
   if (code === 'EACCES' && (syscall === 'listen' || syscall === 'bind')) return true
   const { code: causeCode = '' } = (cause ?? {}) as NodeJS.ErrnoException
   const transient = uptime() < BOOT_S ? [...TRANSIENT, ...TRANSIENT_AT_BOOT] : TRANSIENT
   return !isConfigured && !transient.includes(code) && !transient.includes(causeCode)
+}
+
+function isNoDirectory(error: unknown): boolean {
+  const { code, syscall } = (error ?? {}) as NodeJS.ErrnoException
+  return code === 'ENOTDIR' || (code === 'EEXIST' && syscall === 'mkdir')
 }
 
 /** File descriptors reserved for everything except clients: logs, peers and backups. */

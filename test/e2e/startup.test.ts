@@ -12,6 +12,7 @@ import {
 } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { environmentWithout } from '../../bin/lib/environment.ts'
 import { eventually } from '../support/eventually.ts'
 import { commandPath, kill } from '../support/processes.ts'
 import { ROOT } from '../support/root.ts'
@@ -85,7 +86,10 @@ test('lines for the journal have a priority, unless the stream is redirected', (
   const outputOf = (isJournal: boolean) => {
     const fd = openSync(at('journal'), 'w')
     const { dev, ino } = fstatSync(fd)
-    const env = { ...process.env, JOURNAL_STREAM: `${dev}:${isJournal ? ino : 1}` }
+    const env = {
+      ...environmentWithout(process.env),
+      JOURNAL_STREAM: `${dev}:${isJournal ? ino : 1}`,
+    }
     const args = [commandPath('store'), ...served.args('-t', '4', '-Y', at('none'))]
     spawnSync(process.execPath, args, { env, stdio: ['ignore', 'ignore', fd] })
     closeSync(fd)
