@@ -6,6 +6,7 @@ import { Argument, type Command, Option } from 'commander'
 import { askAllLeaders, changeAllShards, withEndMarker } from '../../src/admin/ask-leader.ts'
 import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
+import { hasQuotedPrefix } from '../../src/options/prefixes.ts'
 import { parseCount, parseItemSize } from '../../src/options/values.ts'
 import {
   ALL_KEYS,
@@ -130,6 +131,10 @@ function prefixSetting(name: ListName): Entry {
         )
       const joined = texts.find((text) => text.includes(','))
       if (joined) printWarning(`"${joined}" is one prefix: separate several with spaces`)
+      if (!remove && hasQuotedPrefix(texts))
+        printWarning(
+          'the quotation marks are part of the prefixes: omit them unless the keys have them',
+        )
       const absent = remove ? withoutPrefixes(prefixes, await storedList(cluster)) : []
       if (absent.length > 0) printWarning(`${name} does not list ${shellWordsOf(absent)}`)
       const how = add ? 'add' : remove ? 'remove' : 'replace'

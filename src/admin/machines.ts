@@ -73,7 +73,7 @@ export function describeTolerance(status: ClusterStatus): string {
     const { member, cause, text } = unfit[0]
     return `${tolerance}\nNext: ${REMEDIES[cause]} ${member.sip}, which ${text}.`
   }
-  if (members.length >= 3) return `${tolerance}\nNext: check it with raftcached status`
+  if (members.length >= 3) return `${tolerance}\nNext: check it with raftcached status on a member`
   return `${tolerance}\nNext: run raftcached join TOKEN on ${counted(3 - members.length, 'more machine')}; raftcached invite prints the token.`
 }
 

@@ -54,15 +54,18 @@ export function intendedPrefixes(name: ListName, texts: readonly string[]): Pref
 export type TypedLists = { readonly [name in ListName]?: readonly string[] | undefined }
 
 /** A warning for each list that has quotation marks. */
-export function prefixWarnings(lists: TypedLists): string[] {
+export function prefixWarnings(lists: TypedLists, isMember = false): string[] {
   return LIST_NAMES.flatMap((name) => {
     const texts = lists[name]
     if (!texts?.some((text) => OUTER_MARK.test(text))) return []
+    if (isMember) {
+      return `the value of --${name} contains quotation marks, and a member's options do not change the cluster's list: remove the marks, and correct the list with raftcached config ${name}`
+    }
     const intended = describeList(intendedPrefixes(name, texts))
     return `the value of --${name} contains quotation marks, and is read as the prefixes ${intended}; remove the marks, which only a shell and systemd need`
   })
 }
 
-function hasQuotedPrefix(texts: readonly string[]): boolean {
+export function hasQuotedPrefix(texts: readonly string[]): boolean {
   return texts.join(' ').search(QUOTED_WORDS) >= 0
 }

@@ -40,7 +40,7 @@ export async function flagWarnings(flags: ResolvedFlags): Promise<string[]> {
   const isWithoutTls = flags.given.tlsOptional && !flags.tlsOptional
   return [
     ...(await environmentWarnings('serve')),
-    ...prefixWarnings(flags),
+    ...prefixWarnings(flags, Boolean(flags.cluster ?? flags.join)),
     isWithoutTls
       ? '--tls-optional has no effect without a certificate: add --tls-cert and --tls-key'
       : null,

@@ -32,7 +32,9 @@ export async function serviceOverrides(): Promise<MemcachedConfig> {
   try {
     return parseServeOptions(variables, args)
   } catch (error) {
-    throw new Error(`correct ${ENVIRONMENT_FILE}: ${explain(error).replace(/^error: |\.$/g, '')}`)
+    throw new Error(
+      `correct ${ENVIRONMENT_FILE} or the drop-ins of ${SERVICE}: ${explain(error).replace(/^error: |\.$/g, '')}`,
+    )
   }
 }
 

@@ -5,7 +5,9 @@ import { explain } from '../../../src/admin/explain.ts'
 import { pauseText } from '../../../src/admin/format.ts'
 import { addressText } from '../../../src/io/io.ts'
 import type { TypedLists } from '../../../src/options/prefixes.ts'
+import { prefixWarnings } from '../../../src/options/prefixes.ts'
 import { variableOf } from '../../../src/options/table.ts'
+import { variableWarnings } from '../../../src/options/variable-warnings.ts'
 import { LIST_NAMES, prefixesOf } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { counted, sizeText } from '../../../src/protocol/words.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
@@ -124,7 +126,8 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
   say(`Listing the keys of memcached at ${listeners.map(listenerText).join(', ')}`)
   const chosen = chosenLists(flags, options)
   const configured = prefixesOf(LIST_NAMES.flatMap((name) => chosen[name] ?? []))
-  const found = await retrying(io, [memcached], () => survey(io, [memcached], configured))
+  const surveyed = await retrying(io, [memcached], () => survey(io, [memcached], configured))
+  const found = { ...surveyed, limitBytes: options.memoryLimit }
   const recommendation = recommend(found, chosen)
   const environment = async (): Promise<string> =>
     environmentWith(settingsFor(await optionSources(config), recommendation))
@@ -136,7 +139,13 @@ async function makePlan(takeover: Takeover, flags: ForwardFlags): Promise<Plan> 
     say(
       `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and access to all keys. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
     )
-  for (const warning of recommendation.warnings) printWarning(warning)
+  const ignored = await variableWarnings('serve', sources.variables, async () => [])
+  for (const warning of [
+    ...ignored,
+    ...prefixWarnings({ ...options, ...flags }),
+    ...recommendation.warnings,
+  ])
+    printWarning(warning)
   const losesSessions = recommendation.rows.some(
     ({ known, fate }) => known?.use === 'session' && fate === 'cache',
   )

@@ -3,7 +3,7 @@
 import type { Variables } from '../../../src/options/parser.ts'
 import { parseServeOptions } from '../../../src/options/parser.ts'
 import type { TypedLists } from '../../../src/options/prefixes.ts'
-import { intendedPrefixes } from '../../../src/options/prefixes.ts'
+import { hasQuotedPrefix, intendedPrefixes } from '../../../src/options/prefixes.ts'
 import type { FlagName, ServeFlags } from '../../../src/options/table.ts'
 import { defaultsOf, variableOf } from '../../../src/options/table.ts'
 import type { ListName, PrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
@@ -76,6 +76,12 @@ export function settingsFor(
     keep: textOfList(lists.keep) || (config.keep ? 'none' : ''),
     except: textOfList(lists.except) || (config.except ? 'none' : ''),
     evict: lists.evict[0] === ALL_KEYS && !config.evict ? '' : textOfList(lists.evict),
+  }
+  // The operator's own spelling stays where it was written.
+  const own = chosenLists({}, options)
+  for (const name of LIST_NAMES) {
+    if (hasQuotedPrefix(options[name] ?? []) && String(own[name]) === String(lists[name]))
+      delete settings[name]
   }
   const suggest = (name: keyof ServeFlags, text: string): void => {
     if (options[name] === undefined && !variables[variableOf('serve', name)]) settings[name] = text

@@ -113,6 +113,10 @@ test.each(['"a:', 'a:"'])('the unmatched quotation mark in %s gets a warning', (
   expect(prefixWarnings({ keep: [text] })).toEqual([expect.stringContaining(text)])
 })
 
+test('a member is told that its options do not correct the stored list', () => {
+  expect(prefixWarnings({ keep: ['"a:"'] }, true).join()).toContain('raftcached config keep')
+})
+
 test('a full list of quoted prefixes stays valid', () => {
   const prefixes = Array.from({ length: 32 }, (_, at) => `p${at}:`)
   expect(

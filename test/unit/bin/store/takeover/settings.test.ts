@@ -107,6 +107,11 @@ test('a prefix with special characters is quoted, and read back', async () => {
   expect(chosenLists({}, optionsWith(environment))).toEqual(chosenLists({ keep }, {}))
 })
 
+test('a list in quotation marks is not written again', async () => {
+  const before = `RAFTCACHED_KEEP='"a: b:"'\n`
+  expect(await environmentFor([], before)).toBe(before + MODES)
+})
+
 test('with -M, no mode is set', async () => {
   const config = { disableEvictions: true }
   expect(await environmentFor([PHP + ID], '', {}, config)).toBe('')
