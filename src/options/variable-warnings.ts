@@ -36,6 +36,8 @@ export async function variableWarnings(
     const option = SERVICE_COMMANDS.flatMap(optionsOf).find(
       ({ long }) => variableOfFlag(long) === name,
     )
+    // A process without a proxy already does what this value asks for.
+    if (option?.name === 'proxy' && value === '0') continue
     if (!option) clientVariables ??= await loadClientVariables()
     if (!option && clientVariables?.includes(name)) continue
     const advice =

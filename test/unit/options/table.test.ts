@@ -55,6 +55,7 @@ test.each([
   'KEEP=a:',
   'KEEPS=',
   'THREADS=4',
+  'PROXY=0',
   'SERVER=a:1',
   'LB=a:1',
   'TIMEOUT=9',
