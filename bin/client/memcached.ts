@@ -24,9 +24,9 @@ import {
 } from '../../src/transfer/memcached/selection.ts'
 import { CopyState } from '../../src/transfer/memcached/state.ts'
 import { type MemcachedSurvey, survey } from '../../src/transfer/memcached/survey.ts'
+import { surveyReport } from '../../src/transfer/memcached/survey-report.ts'
 import { beforeSuspension } from '../lib/signals.ts'
 import { defaultDirectory, serverName } from '../lib/standalone.ts'
-import { surveyReport } from '../lib/survey-report.ts'
 import { type ClientFlags, withClient } from './connection.ts'
 import { EXIT, UsageError } from './outcome.ts'
 

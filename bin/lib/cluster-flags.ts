@@ -1,10 +1,10 @@
 /** The flags that select a command's cluster and credentials. */
 
 import type { Command } from 'commander'
-import type { ClusterAccess } from '../../src/admin/cluster.ts'
-import { type Login, withLogin } from '../../src/client/login.ts'
+import type { ClientSecurity, ClusterAccess } from '../../src/admin/cluster.ts'
+import { withLogin } from '../../src/client/login.ts'
 import { withTls } from '../../src/client/tls.ts'
-import type { Address, ClientTls, Disk, Io } from '../../src/io/io.ts'
+import type { Address, Disk, Io } from '../../src/io/io.ts'
 import { addressText } from '../../src/io/io.ts'
 import { socketPathOf, throughSocket } from '../../src/io/unix-address.ts'
 import { STANDALONE } from '../../src/options/defaults.ts'
@@ -79,11 +79,6 @@ export function warnAbout(path: string | undefined, what?: string): void {
 
 export async function clusterOf(plain: Io, flags: ClusterFlags): Promise<ClusterAccess> {
   return clusterWith(plain, flags, await readCredentials(plain.disk, flags, printWarning))
-}
-
-export interface ClientSecurity {
-  readonly login: Login | null
-  readonly tls: ClientTls | null
 }
 
 export async function readCredentials(

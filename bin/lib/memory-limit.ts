@@ -3,11 +3,13 @@
 import { totalmem } from 'node:os'
 import { MIB } from '../../src/protocol/bytes.ts'
 import { clientMemoryFor } from '../../src/server/limits/client-memory.ts'
+import {
+  PEAK_BASE_BYTES,
+  PEAK_FACTOR,
+  peakMemoryBytes,
+} from '../../src/server/limits/peak-memory.ts'
 import { machineMemoryBytes } from './io.ts'
 
-/** The formula of docs/guides/size.md. */
-const PEAK_FACTOR = 1.6
-const PEAK_BASE_BYTES = 130 * MIB
 /** The default in a cgroup is lower, because earlier versions need this much in the same cluster. */
 const DEFAULT_FACTOR = 3
 const DEFAULT_BASE_BYTES = 128 * MIB
@@ -16,12 +18,6 @@ export interface MemoryFlags {
   /** Infinity for no limit. */
   readonly memoryLimit: number
   readonly clientMemory?: number | undefined
-}
-
-/** The most resident memory that a server with this limit needs. */
-export function peakMemoryBytes(limitBytes: number, clientBytes = 0): number {
-  const extraBytes = Math.max(0, clientBytes - clientMemoryFor(limitBytes))
-  return PEAK_FACTOR * limitBytes + PEAK_BASE_BYTES + extraBytes
 }
 
 /**

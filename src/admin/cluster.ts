@@ -2,7 +2,7 @@
 import type { ProcessKind } from '../client/balancer-client.ts'
 import { type Login, withLogin } from '../client/login.ts'
 import { withRelay } from '../client/relay.ts'
-import type { Address, Io } from '../io/io.ts'
+import type { Address, ClientTls, Io } from '../io/io.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 
 export interface ClusterAccess {
@@ -32,4 +32,9 @@ export function ioForMembers(
       ? servers.network.connect(via, handler)
       : network.connect(remote, handler)
   return { ...servers, network: { ...network, connect } }
+}
+
+export interface ClientSecurity {
+  readonly login: Login | null
+  readonly tls: ClientTls | null
 }

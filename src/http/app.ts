@@ -10,6 +10,7 @@ import { withLogin } from '../client/login.ts'
 import { type Address, addressText, type Io, isWildcardAddress, type ServerTls } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import type { Balancer } from '../lb/lb.ts'
+import { PORT_STEP } from '../options/defaults.ts'
 import { CLIENT_MEMORY_BYTES } from '../server/limits/client-memory.ts'
 import { whyNoVote } from '../server/members/readiness.ts'
 import type { Server } from '../server/server.ts'
@@ -32,8 +33,6 @@ import { sharedPerPrefix } from './shared.ts'
 import { watchRoute } from './watch.ts'
 import { Watchers } from './watchers.ts'
 
-/** Offset of the default HTTP port from the client port. */
-export const PORT_STEP = 1_000
 export const BALANCER_PORT = 8_000
 /** How long an observation is cached for all callers. */
 const SHARED_MS = 500

@@ -1,7 +1,8 @@
 /** The HTTP port of a proxy: its metrics and probes. */
+import { PORT_STEP } from '../options/defaults.ts'
 import type { ProxyServer } from '../proxy/proxy.ts'
 import { CLIENT_MEMORY_BYTES } from '../server/limits/client-memory.ts'
-import { type ListenParts, listen, PORT_STEP } from './app.ts'
+import { type ListenParts, listen } from './app.ts'
 import { Exposition } from './exposition.ts'
 import { answerReady, LIVE, ready } from './health.ts'
 import { metricsRoute } from './metrics.ts'

@@ -26,3 +26,6 @@ export const DISCOVER_POLICIES = ['leader', 'round-robin', 'least-requests'] as 
 export type DiscoverPolicy = (typeof DISCOVER_POLICIES)[number]
 
 export const DEFAULT_RULES = { evictAfterMs: 30_000, votersMax: 5 }
+
+/** Offset of the default HTTP port from the client port. */
+export const PORT_STEP = 1_000

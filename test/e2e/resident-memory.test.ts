@@ -6,7 +6,7 @@ import { withCluster } from '../../bench/cache/cluster.ts'
 import { measureResident, memoryOf, serverPids } from '../../bench/cache/resident.ts'
 import { ask } from '../../bench/systems/programs.ts'
 import { startServe } from '../../bench/systems/serve.ts'
-import { peakMemoryBytes } from '../../bin/lib/memory-limit.ts'
+import { peakMemoryBytes } from '../../src/server/limits/peak-memory.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestStandalone } from '../support/standalone.ts'
 

@@ -1,5 +1,5 @@
 /**
- * Imports point one way: bin -> http | transfer -> admin | lb | proxy -> server -> client | auth | options -> protocol, io. Raft
+ * Imports point one way: bin -> procedures -> http | transfer -> admin | lb | proxy -> server -> client | auth | options -> protocol, io. Raft
  * imports only itself, and only src/io touches the outside world, so that all decision logic can
  * run in the simulator.
  */
@@ -43,7 +43,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'fs-native-extensions',
   ],
   'src/options': ['src/protocol', 'src/io', 'commander'],
-  'src/auth': ['src/protocol', 'src/io', 'node:crypto'],
+  'src/auth': ['src/options/text-file.ts', 'src/protocol', 'src/io', 'node:crypto'],
   'src/lb': ['src/options', 'src/auth', 'src/protocol', 'src/io'],
   'src/server': ['src/options', 'src/auth', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
   'src/client': ['src/protocol', 'src/io'],
@@ -77,6 +77,17 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:string_decoder',
     'node:zlib',
   ],
+  'src/procedures': [
+    'src/transfer',
+    'src/admin',
+    'src/auth',
+    'src/client',
+    'src/options',
+    'src/server',
+    'src/protocol',
+    'src/io',
+    'node:path',
+  ],
   'src/http': [
     'src/options',
     'src/admin',
@@ -92,6 +103,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/page': [],
   bin: [
+    'src/procedures',
     'src/options',
     'src/transfer',
     'src/auth',

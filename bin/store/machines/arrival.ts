@@ -8,9 +8,11 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
-import type { ClusterAccess } from '../../../src/admin/cluster.ts'
+import type { ClientSecurity, ClusterAccess } from '../../../src/admin/cluster.ts'
 import { pauseText } from '../../../src/admin/format.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
+import { listenerText } from '../../../src/io/listen-points.ts'
+import { socketDropIn } from '../../../src/procedures/units.ts'
 import {
   describeList,
   type EvictionLists,
@@ -19,10 +21,8 @@ import {
 import { counted, shellWord } from '../../../src/protocol/words.ts'
 import type { Peer } from '../../../src/transfer/memcached/peer.ts'
 import { listsIn, selectForJoin, selectKept } from '../../../src/transfer/memcached/selection.ts'
-import type { ClientSecurity } from '../../lib/cluster-flags.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
-import { listenerText } from '../../lib/local-service.ts'
 import { examineMemcached, moveSocket } from '../takeover/addresses.ts'
 import { APPLIED_CONFIG, readText, SOCKET_DROP_IN, writeText } from '../takeover/files.ts'
 import { assertReplaceable, CONFIG_FILE, readConfig } from '../takeover/memcached.ts'
@@ -41,7 +41,6 @@ import {
 } from '../takeover/systemd.ts'
 import { say, type Takeover, WORK_DIRECTORY } from '../takeover/takeover.ts'
 import { reportSwitch, Transfer } from '../takeover/transfer.ts'
-import { socketDropIn } from '../takeover/units.ts'
 import { serviceListener, serviceOptions } from './service.ts'
 
 /** It outlasts the command: a new copy would bring back the keys that were deleted since the first. */

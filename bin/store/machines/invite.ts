@@ -4,6 +4,7 @@ import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { describeTolerance, tokenOf } from '../../../src/admin/machines.ts'
 import { readStats } from '../../../src/admin/observe.ts'
+import { KEY_BYTES } from '../../../src/auth/key-lines.ts'
 import { askBalancers } from '../../../src/client/balancer-client.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
 import { addressText } from '../../../src/io/io.ts'
@@ -17,7 +18,7 @@ import {
   clusterOf,
   readCredentials,
 } from '../../lib/cluster-flags.ts'
-import { KEY_BYTES, readTokenFile, writeTokenFile } from '../../lib/credentials/key-file.ts'
+import { readTokenFile, writeTokenFile } from '../../lib/credentials/key-file.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'

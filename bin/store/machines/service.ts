@@ -1,17 +1,17 @@
 /** What makes raftcached-serve.service a member of a token cluster. */
 import { chmodSync, chownSync, existsSync } from 'node:fs'
+import { type ListenPoint, parseListener } from '../../../src/io/listen-points.ts'
 import type { FlagName } from '../../../src/options/table.ts'
+import type { OptionTexts } from '../../../src/procedures/settings.ts'
 import type { Token } from '../../../src/protocol/cluster/token.ts'
 import { readTokenFile, writeTokenFile } from '../../lib/credentials/key-file.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
-import { type ListenPoint, parseListener } from '../../lib/local-service.ts'
 import type { GivenAddress } from '../../lib/peer-address.ts'
 import { idOf } from '../serve/process.ts'
 import { environmentWith, serviceOverrides, serviceTokenPath } from '../takeover/environment.ts'
 import { ENVIRONMENT_FILE, writeText } from '../takeover/files.ts'
 import { CONFIG_FILE, type MemcachedConfig, readConfig } from '../takeover/memcached.ts'
-import type { OptionTexts } from '../takeover/settings.ts'
 import { propertyOf, SERVICE, SOCKET } from '../takeover/systemd.ts'
 
 /** Outside the data directory, so that a machine with a lost disk joins again. */

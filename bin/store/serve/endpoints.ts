@@ -1,9 +1,11 @@
 /** Where `raftcached serve` accepts clients, given its options and the sockets from systemd. */
 
 import { explain } from '../../../src/admin/explain.ts'
+import { type Endpoints, openBeyond } from '../../../src/io/endpoints.ts'
 import { inheritSockets } from '../../../src/io/inherited-sockets.ts'
 import { addressText } from '../../../src/io/io.ts'
-import { type Endpoints, openBeyond, withInherited } from '../../lib/endpoints.ts'
+import { withInherited } from '../../lib/endpoints.ts'
+import { io } from '../../lib/io.ts'
 import type { ResolvedFlags } from './flags.ts'
 
 export interface ServeEndpoints extends Endpoints {
@@ -25,7 +27,7 @@ export async function serveEndpoints(
       inherited,
     )
     const isNarrowed = inherited && (flags.listen || flags.socket)
-    const open = isNarrowed ? await openBeyond(inherited, configured) : []
+    const open = isNarrowed ? await openBeyond(io, inherited, configured) : []
     const warning = `the service manager has opened ${open.map(addressText).join(', ')}, which the options do not name: correct ListenStream= in the socket unit, and restart that unit`
     return { ...endpoints, warning: open.length > 0 ? warning : null }
   } catch (error) {

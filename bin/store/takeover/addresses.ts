@@ -1,19 +1,19 @@
 /** Keeps the socket unit at the addresses of memcached.conf, as raftcached-addresses.service. */
 import { chmodSync, existsSync, readFileSync } from 'node:fs'
-import { PORT_STEP } from '../../../src/http/app.ts'
+import { besideInherited, openBeyond } from '../../../src/io/endpoints.ts'
 import { findIps } from '../../../src/io/find-ips.ts'
 import { assertFree } from '../../../src/io/free-addresses.ts'
 import { type Address, addressText } from '../../../src/io/io.ts'
+import { type ListenPoint, listenerText } from '../../../src/io/listen-points.ts'
 import { isOwnAddress } from '../../../src/io/own-addresses.ts'
 import { parseConfigFile } from '../../../src/options/config-file.ts'
-import { STANDALONE } from '../../../src/options/defaults.ts'
+import { PORT_STEP, STANDALONE } from '../../../src/options/defaults.ts'
 import { tcpAddresses } from '../../../src/options/memcached.ts'
 import { defaultsOf } from '../../../src/options/table.ts'
+import { listenersOf, socketDropIn } from '../../../src/procedures/units.ts'
 import type { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
-import { besideInherited, openBeyond } from '../../lib/endpoints.ts'
 import { io } from '../../lib/io.ts'
-import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
 import { idOf } from '../serve/process.ts'
 import { serviceOverrides } from './environment.ts'
 import { APPLIED_CONFIG, ENVIRONMENT_FILE, readText, SOCKET_DROP_IN, writeText } from './files.ts'
@@ -27,7 +27,6 @@ import {
 import { askStats } from './store.ts'
 import { isActive, propertyOf, reload, SERVICE, SOCKET, stopAlone, systemctl } from './systemd.ts'
 import { say, type Takeover } from './takeover.ts'
-import { listenersOf, socketDropIn } from './units.ts'
 
 /** What the service reads; see its unit for when the copy is refreshed. */
 const CONFIG_COPY = '/etc/raftcached/memcached.conf.copy'
@@ -121,8 +120,8 @@ export async function assertMayListen(
   const addresses = listeners.filter((each) => typeof each !== 'string')
   const inherited = { addresses, path: listeners.find((each) => typeof each === 'string') }
   const configured = { addresses: tcpAddresses(flags), path: flags.socket }
-  const all = await besideInherited(inherited, configured, true).catch(() => null)
-  if (!all || (flags.listen && (await openBeyond(inherited, configured)).length > 0)) {
+  const all = await besideInherited(io, inherited, configured, true).catch(() => null)
+  if (!all || (flags.listen && (await openBeyond(io, inherited, configured)).length > 0)) {
     throw new Error(
       `memcached listens at ${listeners.map(listenerText).join(', ')}, but the options have changed since: restore the addresses in ${CONFIG_FILE} or ${ENVIRONMENT_FILE}, and change them after the takeover`,
     )

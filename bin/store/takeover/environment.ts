@@ -5,12 +5,12 @@ import { parseEnvironmentFile, withVariables } from '../../../src/options/enviro
 import type { Variables } from '../../../src/options/parser.ts'
 import { parseServeOptions } from '../../../src/options/parser.ts'
 import { variableOf } from '../../../src/options/table.ts'
+import type { OptionSources, OptionTexts } from '../../../src/procedures/settings.ts'
+import { changedVariables } from '../../../src/procedures/settings.ts'
+import { parseEnvironmentProperty, parseExecStart } from '../../../src/procedures/units.ts'
 import { ENVIRONMENT_FILE, readText } from './files.ts'
 import type { MemcachedConfig } from './memcached.ts'
-import type { OptionSources, OptionTexts } from './settings.ts'
-import { changedVariables } from './settings.ts'
 import { propertyOf, SERVICE, systemctl } from './systemd.ts'
-import { parseEnvironmentProperty, parseExecStart } from './units.ts'
 
 async function serviceVariables(): Promise<Variables> {
   const files = (await propertyOf(SERVICE, 'EnvironmentFiles')).match(/^\/.*(?= \()/gm) ?? []

@@ -4,28 +4,34 @@ import { totalmem } from 'node:os'
 import { explain } from '../../../src/admin/explain.ts'
 import { pauseText } from '../../../src/admin/format.ts'
 import { addressText } from '../../../src/io/io.ts'
+import { type ListenPoint, listenerText } from '../../../src/io/listen-points.ts'
 import type { TypedLists } from '../../../src/options/prefixes.ts'
 import { prefixWarnings } from '../../../src/options/prefixes.ts'
 import { variableOf } from '../../../src/options/table.ts'
 import { variableWarnings } from '../../../src/options/variable-warnings.ts'
+import {
+  chosenLists,
+  describeModes,
+  resolveOptions,
+  settingsFor,
+} from '../../../src/procedures/settings.ts'
+import { socketDropIn } from '../../../src/procedures/units.ts'
 import { LIST_NAMES, prefixesOf } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { counted, sizeText } from '../../../src/protocol/words.ts'
+import { peakMemoryBytes } from '../../../src/server/limits/peak-memory.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
 import type { MemcachedPeer, Peer } from '../../../src/transfer/memcached/peer.ts'
 import { recommend } from '../../../src/transfer/memcached/recommendation.ts'
 import type { Selection } from '../../../src/transfer/memcached/selection.ts'
 import { listsIn, selectKept, selectSurviving } from '../../../src/transfer/memcached/selection.ts'
 import { survey } from '../../../src/transfer/memcached/survey.ts'
+import { surveyReport } from '../../../src/transfer/memcached/survey-report.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
-import { type ListenPoint, listenerText } from '../../lib/local-service.ts'
-import { peakMemoryBytes } from '../../lib/memory-limit.ts'
-import { surveyReport } from '../../lib/survey-report.ts'
 import { examineMemcached, httpAddressOf } from './addresses.ts'
 import { environmentWith, optionSources, serviceOverrides } from './environment.ts'
 import { APPLIED_CONFIG, ENVIRONMENT_FILE, readText, SOCKET_DROP_IN, writeText } from './files.ts'
 import { assertReplaceable, CONFIG_FILE, readConfig } from './memcached.ts'
-import { chosenLists, describeModes, resolveOptions, settingsFor } from './settings.ts'
 import { askStats, DATA_DIRECTORY, startStaged, storeAt } from './store.ts'
 import {
   assertInstalled,
@@ -44,7 +50,6 @@ import {
 import { say, type Takeover } from './takeover.ts'
 import { reportSwitch, Transfer } from './transfer.ts'
 import { restoreMemcached } from './undo.ts'
-import { socketDropIn } from './units.ts'
 
 export interface ForwardFlags extends TypedLists {
   readonly replace?: boolean

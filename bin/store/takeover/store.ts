@@ -1,8 +1,10 @@
 /** The raftcached server of a takeover: on memcached's addresses, or staged on a private socket. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
-import type { ClusterAccess } from '../../../src/admin/cluster.ts'
+import type { ClientSecurity, ClusterAccess } from '../../../src/admin/cluster.ts'
 import { SERVICE_DIRECTORY } from '../../../src/admin/single-server.ts'
+import { dialAddress, type ListenPoint } from '../../../src/io/listen-points.ts'
+import { withoutDependency } from '../../../src/procedures/units.ts'
 import type { StatLines } from '../../../src/protocol/memcached/stat-lines.ts'
 import { retrying } from '../../../src/transfer/memcached/copy.ts'
 import { ClusterPeer, type Peer } from '../../../src/transfer/memcached/peer.ts'
@@ -11,12 +13,10 @@ import {
   type Selection,
   selectSurviving,
 } from '../../../src/transfer/memcached/selection.ts'
-import { type ClientSecurity, clusterWith } from '../../lib/cluster-flags.ts'
+import { clusterWith } from '../../lib/cluster-flags.ts'
 import { io } from '../../lib/io.ts'
-import { dialAddress, type ListenPoint } from '../../lib/local-service.ts'
 import { ADDRESSES, reload, SERVICE, SOCKET, STAGED, stopTemporary, systemctl } from './systemd.ts'
 import { type Takeover, WORK_DIRECTORY } from './takeover.ts'
-import { withoutDependency } from './units.ts'
 
 export const DATA_DIRECTORY = SERVICE_DIRECTORY
 export const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'

@@ -1,8 +1,8 @@
 /** Determines the ports of `raftcached up` that it uses only if they are free: page and proxy. */
 
-import { BALANCER_PORT, PORT_STEP } from '../../../src/http/app.ts'
+import { BALANCER_PORT } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'
-import { PROXY_PORT } from '../../../src/options/defaults.ts'
+import { PORT_STEP, PROXY_PORT } from '../../../src/options/defaults.ts'
 import type { UpOptions } from '../../../src/options/table.ts'
 
 /**

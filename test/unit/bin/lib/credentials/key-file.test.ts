@@ -1,11 +1,12 @@
 import { chmodSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { addKey, parseKeyFile, readKeyFile } from '../../../../../bin/lib/credentials/key-file.ts'
+import { addKey, readKeyFile } from '../../../../../bin/lib/credentials/key-file.ts'
 import {
   describeKeyMismatches,
   describePeerTransports,
 } from '../../../../../src/admin/peer-security.ts'
+import { parseKeyFile } from '../../../../../src/auth/key-lines.ts'
 import { io, makeDirectory } from '../../../../support/processes.ts'
 
 const KEY = '5f0c9e1d7b3a48c2a6e4d8f1903b7c25'

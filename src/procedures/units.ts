@@ -1,9 +1,8 @@
 /** Reads and composes the text of systemd units. Pure. */
-
-import type { Variables } from '../../../src/options/parser.ts'
-import { textOf } from '../../../src/protocol/latin1.ts'
-import type { StatLines } from '../../../src/protocol/memcached/stat-lines.ts'
-import { type ListenPoint, listenerText, parseListener } from '../../lib/local-service.ts'
+import { type ListenPoint, listenerText, parseListener } from '../io/listen-points.ts'
+import type { Variables } from '../options/parser.ts'
+import { textOf } from '../protocol/latin1.ts'
+import type { StatLines } from '../protocol/memcached/stat-lines.ts'
 
 export interface SocketAccess {
   readonly mode: number

@@ -1,9 +1,8 @@
 /** What the dry run and the takeover print about memcached's keys. Pure. */
-
-import { textOf } from '../../src/protocol/latin1.ts'
-import { counted, sizeText } from '../../src/protocol/words.ts'
-import type { Fate, Recommendation } from '../../src/transfer/memcached/recommendation.ts'
-import type { MemcachedSurvey, SurveyedPrefix } from '../../src/transfer/memcached/survey.ts'
+import { textOf } from '../../protocol/latin1.ts'
+import { counted, sizeText } from '../../protocol/words.ts'
+import type { Fate, Recommendation } from './recommendation.ts'
+import type { MemcachedSurvey, SurveyedPrefix } from './survey.ts'
 
 /** Smaller groups of cached items are omitted. */
 const ROWS_MAX = 30

@@ -1,18 +1,13 @@
 /** Reads the operator's choice of keys, and chooses the settings that a takeover records in serve.env. Pure. */
-
-import type { Variables } from '../../../src/options/parser.ts'
-import { parseServeOptions } from '../../../src/options/parser.ts'
-import type { TypedLists } from '../../../src/options/prefixes.ts'
-import { hasQuotedPrefix, intendedPrefixes } from '../../../src/options/prefixes.ts'
-import type { FlagName, ServeFlags } from '../../../src/options/table.ts'
-import { defaultsOf, variableOf } from '../../../src/options/table.ts'
-import type { ListName, PrefixList } from '../../../src/protocol/cluster/eviction-settings.ts'
-import {
-  ALL_KEYS,
-  describeList,
-  LIST_NAMES,
-} from '../../../src/protocol/cluster/eviction-settings.ts'
-import type { ChosenLists, Recommendation } from '../../../src/transfer/memcached/recommendation.ts'
+import type { Variables } from '../options/parser.ts'
+import { parseServeOptions } from '../options/parser.ts'
+import type { TypedLists } from '../options/prefixes.ts'
+import { hasQuotedPrefix, intendedPrefixes } from '../options/prefixes.ts'
+import type { FlagName, ServeFlags } from '../options/table.ts'
+import { defaultsOf, variableOf } from '../options/table.ts'
+import type { ListName, PrefixList } from '../protocol/cluster/eviction-settings.ts'
+import { ALL_KEYS, describeList, LIST_NAMES } from '../protocol/cluster/eviction-settings.ts'
+import type { ChosenLists, Recommendation } from '../transfer/memcached/recommendation.ts'
 
 /** Where the service's options come from. Each source overrides the previous one. */
 export interface OptionSources {

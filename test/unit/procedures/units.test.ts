@@ -1,6 +1,6 @@
 /** The unit files that a takeover reads and writes. */
 import { expect, test } from 'vitest'
-import { listenersOf, riskySetting, socketDropIn } from '../../../../../bin/store/takeover/units.ts'
+import { listenersOf, riskySetting, socketDropIn } from '../../../src/procedures/units.ts'
 
 test("the socket listens on each of memcached's addresses", () => {
   const connections = new Map([

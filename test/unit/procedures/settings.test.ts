@@ -1,19 +1,16 @@
 /** Which keys a takeover keeps, and what it writes into serve.env. */
 import { expect, test } from 'vitest'
+import { parseEnvironmentFile, withVariables } from '../../../src/options/environment-file.ts'
 import {
   changedVariables,
   chosenLists,
   describeModes,
   resolveOptions,
   settingsFor,
-} from '../../../../../bin/store/takeover/settings.ts'
-import {
-  parseEnvironmentProperty,
-  parseExecStart,
-} from '../../../../../bin/store/takeover/units.ts'
-import { parseEnvironmentFile, withVariables } from '../../../../../src/options/environment-file.ts'
-import { recommend } from '../../../../../src/transfer/memcached/recommendation.ts'
-import { surveyOf } from '../../../../support/survey.ts'
+} from '../../../src/procedures/settings.ts'
+import { parseEnvironmentProperty, parseExecStart } from '../../../src/procedures/units.ts'
+import { recommend } from '../../../src/transfer/memcached/recommendation.ts'
+import { surveyOf } from '../../support/survey.ts'
 
 const PHP = 'memc.sess.key.'
 const ID = 'a1'.repeat(13)
