@@ -9,10 +9,12 @@ import {
   type Io,
   type StreamHandler,
 } from '../../src/io/io.ts'
+import { describeUnfinished, readJournal } from '../../src/procedures/journal.ts'
+import { SERVICE } from '../../src/procedures/names.ts'
+import { describeStoppedService } from '../../src/procedures/stopped.ts'
 
-const UNIT = 'raftcached-serve.service'
 /** Exists while the service is enabled. */
-const UNIT_LINK = `/etc/systemd/system/multi-user.target.wants/${UNIT}`
+const UNIT_LINK = `/etc/systemd/system/multi-user.target.wants/${SERVICE}`
 
 /** @returns null if this machine does not use the service. */
 export async function whyServiceStopped(
@@ -20,17 +22,20 @@ export async function whyServiceStopped(
   directory = SERVICE_DIRECTORY,
   isEnabled = existsSync(UNIT_LINK),
 ): Promise<string | null> {
+  const unfinished = await whatIsUnfinished(disk)
+  if (unfinished) return `the server does not answer, and ${unfinished}`
   if (!existsSync(directory)) return null
   const { REMOVED_MARKER, whySuperseded } = await import('../../src/server/token/directory.ts')
-  if (existsSync(`${directory}/${REMOVED_MARKER}`)) {
-    return 'this machine is no longer in its cluster: to add it again, run sudo raftcached join TOKEN; raftcached invite on a member prints the token'
-  }
-  if (!isEnabled) return null
+  const isRemoved = existsSync(`${directory}/${REMOVED_MARKER}`)
   // Only root can read the directory. Other users are referred to the journal.
   const superseded = await whySuperseded(disk, directory).catch(() => null)
-  return superseded
-    ? `${UNIT} has stopped: ${superseded}`
-    : `${UNIT} is not running: see why with sudo journalctl --unit ${UNIT}, and start it with sudo systemctl start ${UNIT}`
+  return describeStoppedService(isEnabled, { isRemoved, superseded })
+}
+
+/** @returns null unless a takeover, an undo, an invite, a join or a leave is unfinished on this machine. */
+export async function whatIsUnfinished(disk: Disk): Promise<string | null> {
+  const journal = await readJournal(disk).catch(() => null)
+  return journal && describeUnfinished(journal)
 }
 
 /**

@@ -7,7 +7,7 @@ import { reportFailure } from '../lib/errors.ts'
 const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): void }>>([
   ['up', () => import('./up/command.ts')],
   ['serve', () => import('./serve/command.ts')],
-  ['takeover', () => import('./takeover/command.ts')],
+  ['takeover', () => import('./takeover.ts')],
   ['invite', () => import('./machines/invite.ts')],
   ['join', () => import('./machines/join.ts')],
   ['leave', () => import('./machines/leave.ts')],

@@ -1,7 +1,10 @@
 /** The IP addresses of this machine. */
 import dgram from 'node:dgram'
 import { networkInterfaces } from 'node:os'
+import { assertFree } from './free-addresses.ts'
+import type { Io } from './io.ts'
 import { type Address, isLoopback, isWildcardAddress } from './io.ts'
+import type { HostNetwork } from './service-host.ts'
 
 /** Bridges to the containers and virtual machines on this machine. */
 const INNER = /^(docker|br-|veth|virbr|lxcbr|lxdbr|incusbr|cni|podman|flannel)/
@@ -34,4 +37,8 @@ export function addressTowards({ host, port }: Address): Promise<string | null> 
     socket.on('error', () => end(null)).on('connect', () => end(socket.address().address))
     socket.connect(port, host)
   })
+}
+
+export function createHostNetwork(io: Io): HostNetwork {
+  return { io, isOwnAddress, likelyAddresses, addressTowards, assertFree }
 }

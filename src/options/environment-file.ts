@@ -27,18 +27,23 @@ export function parseEnvironmentFile(text: string, systemdVersion: number): Vari
 }
 
 /**
- * Replaces the assignments of these variables, or appends new ones. All other text stays.
+ * Replaces the assignments of these variables, or appends new ones. null removes a variable. All other text stays.
  * @throws Error if systemd would not find an appended line.
  */
 export function withVariables(
   before: string,
   systemdVersion: number,
-  variables: Variables,
+  variables: Readonly<Record<string, string | null | undefined>>,
 ): string {
   let text = before
   for (const [name, value = ''] of Object.entries(variables)) {
-    const word = /^[\w:.,/-]*$/.test(value) ? value : `"${value.replace(/[\\"$`]/g, '\\$&')}"`
     const found = assignmentsIn(text, systemdVersion).filter((each) => each.name === name)
+    if (value === null) {
+      for (const { start, end } of found.toReversed())
+        text = text.slice(0, start) + text.slice(end).replace(/^\r?\n/, '')
+      continue
+    }
+    const word = /^[\w:.,/-]*$/.test(value) ? value : `"${value.replace(/[\\"$`]/g, '\\$&')}"`
     for (const { start, end } of found.toReversed()) {
       text = `${text.slice(0, start)}${name}=${word}${text.slice(end)}`
     }

@@ -69,3 +69,11 @@ export function prefixWarnings(lists: TypedLists, isMember = false): string[] {
 export function hasQuotedPrefix(texts: readonly string[]): boolean {
   return texts.join(' ').search(QUOTED_WORDS) >= 0
 }
+
+/** Adds prefixes to a list, both as an operator types them. */
+export function wordsWithPrefixes(
+  list: readonly string[] | undefined,
+  added: readonly string[],
+): string[] {
+  return describeList(unionOf(parsePrefixList(list ?? []), parsePrefixList(added))).split(' ')
+}

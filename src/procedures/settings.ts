@@ -105,3 +105,12 @@ export function describeModes({ volatileCache, cacheMode, whenFull }: ServeFlags
   }
   return lines
 }
+
+export function isClosedToPlainClients({
+  authFile,
+  tlsCert,
+  tlsOptional,
+  socket,
+}: Partial<ServeFlags>): boolean {
+  return authFile !== undefined || (tlsCert !== undefined && !tlsOptional && socket === undefined)
+}

@@ -1,14 +1,9 @@
 /** Reads and composes the text of systemd units. Pure. */
 import { type ListenPoint, listenerText, parseListener } from '../io/listen-points.ts'
+import type { FileAccess } from '../io/service-host.ts'
 import type { Variables } from '../options/parser.ts'
 import { textOf } from '../protocol/latin1.ts'
 import type { StatLines } from '../protocol/memcached/stat-lines.ts'
-
-export interface SocketAccess {
-  readonly mode: number
-  readonly uid: number
-  readonly gid: number
-}
 
 /** The settings of a drop-in for memcached that are harmless to raftcached. */
 const HARMLESS =
@@ -29,10 +24,7 @@ export function listenersOf(settings: StatLines, connections: StatLines): Listen
  * A drop-in that makes the socket unit listen where memcached does.
  * @param access Of the Unix socket, if there is one.
  */
-export function socketDropIn(
-  listeners: readonly ListenPoint[],
-  access: SocketAccess | null,
-): string {
+export function socketDropIn(listeners: readonly ListenPoint[], access: FileAccess | null): string {
   const lines = [
     "# Written by raftcached takeover: memcached's addresses.",
     '[Socket]',
@@ -64,18 +56,9 @@ export function withoutDependency(service: string, unit: string): string {
   return service.replace(/^(Requires|Wants|After)=.*$/gm, (line) => line.replace(unit, ''))
 }
 
-/** Reads `Environment=` as `systemctl show` prints it: an assignment with special characters is quoted. */
-export function parseEnvironmentProperty(text: string): Variables {
-  const words = [...text.matchAll(/"((?:\\.|[^\\"])*)"|\S+/g)].map(
-    ([plain, quoted]) => quoted?.replace(/\\(.)/g, '$1') ?? plain,
-  )
-  return Object.fromEntries(words.map((word) => word.split(/=(.*)/, 2)))
-}
-
-/** Reads the words of `ExecStart=` likewise, and expands their variables. */
-export function parseExecStart(text: string, variables: Variables): string[] {
-  const [, line = ''] = /argv\[\]=(.*?) ;/.exec(text) ?? []
-  return line.split(' ').flatMap((word) => {
+/** Expands the variables in the words of `ExecStart=`. */
+export function expandCommand(words: readonly string[], variables: Variables): string[] {
+  return words.flatMap((word) => {
     if (/^\$\w+$/.test(word)) return variables[word.slice(1)]?.match(/\S+/g) ?? []
     return word.replace(/\$\{(\w+)\}/g, (_, name) => variables[name] ?? '')
   })

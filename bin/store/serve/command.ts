@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { EventLog } from '../../../src/http/events.ts'
 import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
+import { idOf } from '../../../src/io/run-program.ts'
 import { socketAddress } from '../../../src/io/unix-address.ts'
 import { idleTimeoutS, ignoredOptions, tcpAddresses } from '../../../src/options/memcached.ts'
 import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
@@ -20,7 +21,6 @@ import type { ResolvedFlags } from './flags.ts'
 import { assertCompatible, assertHttpPort, flagWarnings, resolveFlags } from './flags.ts'
 import {
   becomeUser,
-  idOf,
   isInBackground,
   isRoot,
   reportingStart,

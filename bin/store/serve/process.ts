@@ -1,10 +1,11 @@
 /** The process options of memcached: `-d`, `-u` and `-P`. */
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { explain } from '../../../src/admin/explain.ts'
 import type { Logger } from '../../../src/io/logger.ts'
+import { idOf } from '../../../src/io/run-program.ts'
 import { assertNoStream } from '../../lib/destination.ts'
 import { io } from '../../lib/io.ts'
 import { isLocalService } from '../../lib/local-service.ts'
@@ -150,14 +151,6 @@ function asUser(uid: number, act: () => void): void {
   } finally {
     process.seteuid?.(0)
   }
-}
-
-/** Node cannot look up other users; `id` knows every source of them, such as LDAP. */
-export function idOf(flag: '-u' | '-g', name: string): number {
-  const { stdout, error } = spawnSync('id', [flag, '--', name], { encoding: 'utf8' })
-  if (error) throw new Error(`-u needs the program id (${error.message}): install it, or remove -u`)
-  if (!/^\d+\n$/.test(stdout)) throw new Error(`there is no user ${name}: create it, or change -u`)
-  return Number(stdout)
 }
 
 /** Writes the file, and removes it on exit. As in memcached, a failure is only logged. */

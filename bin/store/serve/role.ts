@@ -3,14 +3,15 @@
 import type { Users } from '../../../src/auth/users.ts'
 import { type Address, isWildcardAddress } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
+import { createHostNetwork } from '../../../src/io/own-addresses.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
 import type { ServerRole } from '../../../src/server/start.ts'
 import { standaloneRole, startOptionsOf } from '../../../src/server/start.ts'
 import { retryJoinCheck } from '../../../src/server/token/join-checks.ts'
+import { addressToBind, memberAddress } from '../../../src/server/token/peer-address.ts'
 import { readTokenFile } from '../../lib/credentials/key-file.ts'
 import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
-import { addressToBind, memberAddress } from '../../lib/peer-address.ts'
 import { warnOfLoopbackName } from '../../lib/reachability.ts'
 import type { ResolvedFlags } from './flags.ts'
 
@@ -62,12 +63,13 @@ async function tokenRole(
   }
   const token = await readTokenFile(io.disk, path)
   const identity = directory === undefined ? null : await identityIn(io.disk, directory)
-  const address = await memberAddress(flags.given, token, identity?.serverId)
+  const network = createHostNetwork(io)
+  const address = await memberAddress(network, flags.given, token, identity?.serverId)
   return {
     token,
     isOnlyAddress: true,
     startOptions: startOptionsOf(flags.given),
-    peer: await addressToBind(address),
+    peer: await addressToBind(network, address),
     advertiseCip: client.host,
     advertiseSip: address.host,
     balancers: [],

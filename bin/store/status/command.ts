@@ -1,4 +1,6 @@
 import type { Command } from 'commander'
+import { isOwnAddress } from '../../../src/io/own-addresses.ts'
+import { socketPathOf } from '../../../src/io/unix-address.ts'
 import { parseCount } from '../../../src/options/values.ts'
 import {
   addClusterFlags,
@@ -6,7 +8,10 @@ import {
   clusterOf,
   typedClusterFlags,
 } from '../../lib/cluster-flags.ts'
+import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
+import { printing } from '../../lib/output.ts'
+import { whatIsUnfinished } from '../../lib/stopped-service.ts'
 import { type StatusFlags, showStatus } from './show.ts'
 
 export function register(program: Command): void {
@@ -38,10 +43,26 @@ Examples:
   raftcached status --json | jq '.problems[].text'
   for host in a b c; do ssh $host systemctl restart raftcached && raftcached status --wait || break; done`,
     )
-    .action(async (flags: ClusterFlags & StatusFlags, command: Command) =>
-      showStatus(await clusterOf(io, flags), {
+    .action(async (flags: ClusterFlags & StatusFlags, command: Command) => {
+      await reportUnfinished(flags)
+      await showStatus(await clusterOf(io, flags), {
         ...flags,
         clusterFlags: typedClusterFlags(command),
-      }),
-    )
+      })
+    })
+}
+
+/** Only the local server's status has to do with this machine's procedures. */
+async function reportUnfinished({
+  server,
+  lb,
+  json,
+  check,
+}: ClusterFlags & StatusFlags): Promise<void> {
+  const isLocal = server ? socketPathOf(server) !== null || isOwnAddress(server.host) : !lb
+  const unfinished = isLocal ? await whatIsUnfinished(io.disk) : null
+  if (unfinished === null) return
+  if (json) printWarning(unfinished)
+  else await printing(async (out) => out.line(`! ${unfinished}`))
+  if (check) process.exitCode = 1
 }

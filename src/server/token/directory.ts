@@ -56,6 +56,13 @@ export async function prepareDirectory(
   }
 }
 
+/** Whether a name in a data directory belongs to the data that a join sets aside. */
+export function isServerFile(name: string): boolean {
+  return (
+    !['lock', 'lost+found', SET_ASIDE_MARKER].includes(name) && !name.startsWith(SET_ASIDE_PREFIX)
+  )
+}
+
 /** The marker goes last, so that the next start completes an interrupted move. */
 async function setAsideIfMarked(disk: Disk, directory: string): Promise<void> {
   const name = await disk.readFile(`${directory}/${SET_ASIDE_MARKER}`)
@@ -63,9 +70,7 @@ async function setAsideIfMarked(disk: Disk, directory: string): Promise<void> {
   const aside = `${directory}/${name}`
   await disk.makeDirectory(aside)
   for (const file of await disk.list(directory)) {
-    const stays =
-      ['lock', 'lost+found', SET_ASIDE_MARKER].includes(file) || file.startsWith(SET_ASIDE_PREFIX)
-    if (!stays) await disk.rename(`${directory}/${file}`, `${aside}/${file}`)
+    if (isServerFile(file)) await disk.rename(`${directory}/${file}`, `${aside}/${file}`)
   }
   await disk.syncDirectory(aside)
   await disk.syncDirectory(directory)

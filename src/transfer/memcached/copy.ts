@@ -42,6 +42,8 @@ export interface CopyTask {
   readonly state: CopyState
   /** Whether to go on until `signal`, and then make a last pass. */
   readonly follows: boolean
+  /** Whether a resumed copy accepts a source that has restarted. The copies of its lost items are then deleted. */
+  readonly followsRestart?: boolean
   /** What to do if the target has selected keys, and no interrupted copy explains them. */
   readonly ifOccupied: 'refuse' | 'replace' | 'resume' | 'add'
   readonly signal: AbortSignal
@@ -262,7 +264,11 @@ export class Copy {
       )
     }
     if (isRepeated && (!state.isFinished || ifOccupied === 'resume')) {
-      assertSameCopy(header, peers, path)
+      if (!this.#task.followsRestart) assertSameCopy(header, peers, path)
+      // A new process reuses CAS uniques.
+      if (String(header.peers) !== String(peers)) {
+        for (const record of state.records.values()) record.sourceUnique = '0'
+      }
       if (String(header.prefixes) !== String(selection.prefixes)) {
         const advice = 'give the same prefixes, or remove it to start over'
         throw new StoreError('invalid', `${path} belongs to a copy of other keys: ${advice}`)
@@ -277,7 +283,7 @@ export class Copy {
         })
       }
       this.#isResumed = true
-      return state.rewrite(header)
+      return state.rewrite({ ...header, peers })
     }
     if (ifOccupied !== 'add') await this.#emptyTarget()
     const copy = Math.floor(io.random.float() * UNIQUES.copyCount)

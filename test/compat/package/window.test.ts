@@ -1,10 +1,10 @@
 /** The copy and the switch of a takeover, with 100,000 sessions, at full speed and without systemd. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { expect, onTestFinished } from 'vitest'
-import { awaitMemcached, memcachedAt } from '../../../bin/store/takeover/memcached.ts'
-import { storeAt, survivingKeysOf } from '../../../bin/store/takeover/store.ts'
-import type { Takeover } from '../../../bin/store/takeover/takeover.ts'
-import { reportSwitch, Transfer } from '../../../bin/store/takeover/transfer.ts'
+import { createRun } from '../../../bin/lib/terminal-operator.ts'
+import { awaitMemcached } from '../../../src/procedures/memcached.ts'
+import { reportSwitch, switchServers } from '../../../src/procedures/switch.ts'
+import { survivingKeysOf, Transfer } from '../../../src/procedures/transfer.ts'
 import { longTest } from '../../support/long.ts'
 import { kill } from '../../support/processes.ts'
 import { TestStandalone } from '../../support/standalone.ts'
@@ -21,14 +21,11 @@ longTest('no session from before the reported window is lost', async ({ skip }) 
   const flags = ['-u', 'root', '-m', '256', '-l', address.host, '-p', `${address.port}`]
   const memcached: ChildProcess = spawn('memcached', flags)
   onTestFinished(() => kill(memcached))
-  const takeover = {
-    signal: new AbortController().signal,
-    defer: (cleanup: () => void) => onTestFinished(cleanup),
-    makeDirectory: () => served.directory,
-  } as unknown as Takeover
+  const run = createRun()
+  onTestFinished(() => run.closeAll())
 
-  const application = memcachedAt(takeover, address)
-  await awaitMemcached(application)
+  const application = run.memcachedAt(address)
+  await awaitMemcached(run.io, application)
   const acknowledgedMs = new Map<string, number>()
   const write = async (count: number) => {
     const keys = Array.from({ length: count }, (_, at) => `_session_id:${acknowledgedMs.size + at}`)
@@ -41,19 +38,23 @@ longTest('no session from before the reported window is lost', async ({ skip }) 
     for (;;) await write(5).then(() => new Promise((resolve) => setTimeout(resolve, 10)))
   })().catch(() => {})
 
-  const target = storeAt(takeover, { ...address, port: served.port })
+  const target = run.storeAt({ ...address, port: served.port })
   const sides = {
-    source: memcachedAt(takeover, address),
+    source: run.memcachedAt(address),
     target,
-    selection: await survivingKeysOf(target),
+    selection: await survivingKeysOf(run, target),
+    statePath: `${served.directory}/copy/state`,
   }
-  const transfer = await Transfer.start(takeover, sides)
+  const transfer = await Transfer.start(run, sides)
   await transfer.assertComplete()
-  const times = await transfer.switchOver(
+  const times = await switchServers(
+    run,
+    transfer,
     () => kill(memcached),
     async () => {},
   )
-  reportSwitch(times)
+  const loss = { lossFromMs: times.lastPassMs, lossToMs: times.closedMs }
+  reportSwitch(run, { procedure: 'takeover', origin: 'memcached', ...loss }, times)
   await writing
 
   await target.list([''], ({ key }) => acknowledgedMs.delete(key))

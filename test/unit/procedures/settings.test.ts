@@ -1,5 +1,6 @@
 /** Which keys a takeover keeps, and what it writes into serve.env. */
 import { expect, test } from 'vitest'
+import { parseUnitState } from '../../../src/io/unit-state.ts'
 import { parseEnvironmentFile, withVariables } from '../../../src/options/environment-file.ts'
 import {
   changedVariables,
@@ -8,7 +9,7 @@ import {
   resolveOptions,
   settingsFor,
 } from '../../../src/procedures/settings.ts'
-import { parseEnvironmentProperty, parseExecStart } from '../../../src/procedures/units.ts'
+import { expandCommand } from '../../../src/procedures/units.ts'
 import { recommend } from '../../../src/transfer/memcached/recommendation.ts'
 import { surveyOf } from '../../support/survey.ts'
 
@@ -63,9 +64,13 @@ test("a volatile cache in the unit's command line is refused if it would lose se
 })
 
 test("the unit's own variables and command line are read as systemd prints them", () => {
-  const variables = parseEnvironmentProperty('"RAFTCACHED_KEEP=a: \\"b=" "MORE=-c 7" SIZE=9')
-  const args = parseExecStart(
-    `{ path=raftcached ; argv[]=raftcached serve --sysexits $MORE -m \${SIZE} ; pid=0 }`,
+  const variables = parseUnitState(
+    'Environment="RAFTCACHED_KEEP=a: \\"b=" "MORE=-c 7" SIZE=9',
+  ).environment
+  const args = expandCommand(
+    parseUnitState(
+      `ExecStart={ path=raftcached ; argv[]=raftcached serve --sysexits $MORE -m \${SIZE} ; pid=0 }`,
+    ).command,
     variables,
   )
   expect(resolveOptions({ config: {}, variables, args })).toMatchObject({

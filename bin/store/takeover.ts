@@ -1,15 +1,15 @@
 /**
- * `raftcached takeover`: replaces the machine's memcached service; see docs/internals/takeover.md.
+ * `raftcached takeover`: replaces the machine's memcached service; see docs/internals/procedures.md.
  */
-
 import { type Command, Option } from 'commander'
-import { parsePrefixes } from '../../../src/options/prefixes.ts'
-import { applyAddresses } from './addresses.ts'
-import { type ForwardFlags, takeOver } from './forward.ts'
-import { assertManagesServices, Takeover } from './takeover.ts'
-import { undoTakeover } from './undo.ts'
+import { parsePrefixes } from '../../src/options/prefixes.ts'
+import { applyAddresses } from '../../src/procedures/socket-addresses.ts'
+import { takeOver } from '../../src/procedures/takeover.ts'
+import type { TakeoverRequest } from '../../src/procedures/takeover-plan.ts'
+import { undoTakeover } from '../../src/procedures/undo.ts'
+import { assertManagesServices, createRun, withSignalsDeferred } from '../lib/terminal-operator.ts'
 
-interface TakeoverFlags extends ForwardFlags {
+interface TakeoverFlags extends TakeoverRequest {
   readonly yes?: boolean
   readonly undo?: boolean
   readonly applyAddresses?: boolean
@@ -36,23 +36,24 @@ export function register(program: Command): void {
 Run it as root, on a machine with systemd and the memcached package of Debian or Ubuntu. It copies
 the kept keys and possible sessions while memcached serves, and then moves the port to
 raftcached-serve.service, which also answers to the name memcached.service.
-If a step fails, memcached stays in service or returns.
+If a step fails, memcached stays in service or returns. If the command is interrupted, run it again.
+On a machine that raftcached already serves, it only adds the prefixes of --keep.
 
 Examples:
   raftcached takeover
   raftcached takeover --keep _session_id: --yes
   raftcached takeover --undo`,
     )
-    .action(run)
+    .action(act)
 }
 
-async function run(flags: TakeoverFlags): Promise<void> {
+async function act(flags: TakeoverFlags): Promise<void> {
   if (flags.undo && (flags.keep || flags.except || flags.evict || flags.replace)) {
     throw new Error('--undo copies the keys that the server keeps: give no other flag than --yes')
   }
   assertManagesServices('use raftcached client import --from-memcached instead')
-  if (flags.applyAddresses) return applyAddresses()
-  await Takeover.run(flags.yes === true, (takeover) =>
-    flags.undo ? undoTakeover(takeover) : takeOver(takeover, flags),
+  if (flags.applyAddresses) return applyAddresses(createRun())
+  await withSignalsDeferred({ asks: !flags.yes }, (run) =>
+    flags.undo ? undoTakeover(run) : takeOver(run, flags),
   )
 }

@@ -1,13 +1,12 @@
 /** Chooses the address at which the other machines of a token cluster reach this one. */
-
-import { findIps } from '../../src/io/find-ips.ts'
-import { type Address, isLoopback, isWildcardAddress } from '../../src/io/io.ts'
-import { addressTowards, isOwnAddress, likelyAddresses } from '../../src/io/own-addresses.ts'
-import { PEER_PORT } from '../../src/options/defaults.ts'
-import { parseAddress, parseHost } from '../../src/options/values.ts'
-import { isName } from '../../src/protocol/cluster/shape.ts'
-import type { Token } from '../../src/protocol/cluster/token.ts'
-import { io } from './io.ts'
+import { findIps } from '../../io/find-ips.ts'
+import type { Address } from '../../io/io.ts'
+import { isLoopback, isWildcardAddress } from '../../io/io.ts'
+import type { HostNetwork } from '../../io/service-host.ts'
+import { PEER_PORT } from '../../options/defaults.ts'
+import { parseAddress, parseHost } from '../../options/values.ts'
+import { isName } from '../../protocol/cluster/shape.ts'
+import type { Token } from '../../protocol/cluster/token.ts'
 
 export interface GivenAddress {
   readonly sip?: string | undefined
@@ -22,9 +21,13 @@ export function parsePeerAddress(text: string): GivenAddress {
 }
 
 /** For the first member. @throws Error if the choice is not obvious. */
-export async function firstPeerAddress({ sip, sport = PEER_PORT }: GivenAddress): Promise<Address> {
-  const [host, ...others] = sip === undefined ? likelyAddresses() : [sip]
-  if (host !== undefined && others.length === 0) return assertAdvertisable({ host, port: sport })
+export async function firstPeerAddress(
+  network: HostNetwork,
+  { sip, sport = PEER_PORT }: GivenAddress,
+): Promise<Address> {
+  const [host, ...others] = sip === undefined ? network.likelyAddresses() : [sip]
+  if (host !== undefined && others.length === 0)
+    return assertAdvertisable(network, { host, port: sport })
   const found = host ? `several addresses (${[host, ...others].join(', ')})` : 'no network address'
   throw new Error(
     `this machine has ${found}: name the one that the other machines reach with --address`,
@@ -33,17 +36,19 @@ export async function firstPeerAddress({ sip, sport = PEER_PORT }: GivenAddress)
 
 /** For any member: the given address, its own in the token, or else the one that leads to the others. */
 export async function memberAddress(
+  network: HostNetwork,
   given: GivenAddress,
   { members }: Token,
   serverId?: string,
 ): Promise<Address> {
   const own = members.find(({ id }) => id === serverId)
   const port = given.sport ?? own?.sport ?? PEER_PORT
-  if (given.sip !== undefined) return assertAdvertisable({ host: given.sip, port })
-  if (own && (await findIps(io, own.sip)).some(isOwnAddress)) return { host: own.sip, port }
+  if (given.sip !== undefined) return assertAdvertisable(network, { host: given.sip, port })
+  if (own && (await findIps(network.io, own.sip)).some((ip) => network.isOwnAddress(ip)))
+    return { host: own.sip, port }
   for (const { sip, sport } of members.filter((member) => member !== own)) {
-    const [ip] = await findIps(io, sip)
-    const host = ip && (await addressTowards({ host: ip, port: sport }))
+    const [ip] = await findIps(network.io, sip)
+    const host = ip && (await network.addressTowards({ host: ip, port: sport }))
     if (host) return { host, port }
   }
   if (own) return { host: own.sip, port }
@@ -53,17 +58,20 @@ export async function memberAddress(
 }
 
 /** Behind NAT, or while the network is not up yet, the machine lacks the address that it advertises. */
-export async function addressToBind({ host, port }: Address): Promise<Address> {
-  const isOwn = (await findIps(io, host)).some(isOwnAddress)
+export async function addressToBind(
+  network: HostNetwork,
+  { host, port }: Address,
+): Promise<Address> {
+  const isOwn = (await findIps(network.io, host)).some((ip) => network.isOwnAddress(ip))
   return { host: isOwn ? host : host.includes(':') ? '::' : '0.0.0.0', port }
 }
 
-async function assertAdvertisable(address: Address): Promise<Address> {
+async function assertAdvertisable(network: HostNetwork, address: Address): Promise<Address> {
   const { host } = address
   const advice = "give this machine's IP address"
   if (isWildcardAddress(host) || !isName(host))
     throw new Error(`other machines cannot connect to ${host}: ${advice}`)
-  const ips = await findIps(io, host)
+  const ips = await findIps(network.io, host)
   if (ips.length === 0)
     throw Object.assign(new Error(`${host} does not resolve: ${advice}`), { code: 'EAI_AGAIN' })
   if (isLoopback(host) || !ips.every(isLoopback)) return address

@@ -1,14 +1,16 @@
 /** Copies the kept keys from one server to the other, around a switch of the port. */
-
-import { pauseText } from '../../../src/admin/format.ts'
-import { textOf } from '../../../src/protocol/latin1.ts'
-import { counted } from '../../../src/protocol/words.ts'
-import { Copy } from '../../../src/transfer/memcached/copy.ts'
-import type { Peer } from '../../../src/transfer/memcached/peer.ts'
-import type { Selection } from '../../../src/transfer/memcached/selection.ts'
-import { CopyState } from '../../../src/transfer/memcached/state.ts'
-import { io } from '../../lib/io.ts'
-import { say, type Takeover } from './takeover.ts'
+import { dirname } from 'node:path'
+import type { Io } from '../io/io.ts'
+import { textOf } from '../protocol/latin1.ts'
+import { counted } from '../protocol/words.ts'
+import { Copy } from '../transfer/memcached/copy.ts'
+import type { Peer } from '../transfer/memcached/peer.ts'
+import type { Selection } from '../transfer/memcached/selection.ts'
+import { listsIn, selectSurviving } from '../transfer/memcached/selection.ts'
+import { CopyState } from '../transfer/memcached/state.ts'
+import { WORK_DIRECTORY } from './names.ts'
+import type { Operator, ProcedureRun } from './run.ts'
+import { makeWorkDirectory } from './temporaries.ts'
 
 const PROGRESS_MS = 2_000
 const LAST_PASSES_MAX = 5
@@ -16,14 +18,6 @@ const LAST_PASSES_MAX = 5
 const PASS_GAIN = 0.8
 /** The application may delete this many keys, or half of them, between a switch and its check. */
 const DELETED_MAX = 10
-
-/** Unix milliseconds. The port was closed for no longer than from `closingMs` to `openedMs`. */
-export interface SwitchTimes {
-  readonly lastPassMs: number
-  readonly closingMs: number
-  readonly closedMs: number
-  readonly openedMs: number
-}
 
 export interface Sides {
   readonly source: Peer
@@ -36,43 +30,48 @@ export interface Sides {
 export class Transfer {
   readonly #copy: Copy
   readonly #target: Peer
-  /** Ends the effect of signals. */
-  readonly #detach: () => void
+  readonly #io: Io
+  readonly #operator: Operator
   #keyCount = 0
 
-  private constructor(copy: Copy, target: Peer, detach: () => void) {
-    this.#detach = detach
+  private constructor({ io, operator }: ProcedureRun, copy: Copy, target: Peer) {
+    this.#io = io
+    this.#operator = operator
     this.#copy = copy
     this.#target = target
   }
 
   /** Copies all selected keys once. A key that the target already has is left alone. */
   static async start(
-    takeover: Takeover,
+    run: ProcedureRun,
     { source, target, selection, statePath }: Sides,
-    signal = takeover.signal,
   ): Promise<Transfer> {
-    const state = await CopyState.open(io.disk, statePath ?? `${takeover.makeDirectory()}/state`)
-    takeover.defer(() => state.close())
+    const {
+      host,
+      io,
+      operator: { say },
+    } = run
+    const path = statePath ?? `${WORK_DIRECTORY}/private-${io.random.hex(8)}/state`
+    if (statePath === undefined) await makeWorkDirectory(host)
+    await host.makeDirectory(dirname(path), 0o700)
+    const state = run.using(await CopyState.open(io.disk, path))
     let shownMs = io.clock.monotonicMs()
     const onProgress = (doneCount: number, totalCount: number): void => {
+      run.assertNotInterrupted()
       if (io.clock.monotonicMs() < shownMs + PROGRESS_MS) return
       shownMs = io.clock.monotonicMs()
       say(`  copied ${doneCount} of ${counted(totalCount, 'key')}`)
     }
-    const controller = new AbortController()
-    const abort = () => controller.abort()
-    if (signal.aborted) abort()
-    signal.addEventListener('abort', abort)
     const task = { io, sources: [source], target, selection, state, onProgress }
     const copy = new Copy({
       ...task,
-      signal: controller.signal,
+      signal: new AbortController().signal, // `onProgress` ends an interrupted pass
+      followsRestart: true,
       follows: false,
       ifOccupied: 'add',
       onNote: (text) => say(`  ${text}`),
     })
-    const transfer = new Transfer(copy, target, () => signal.removeEventListener('abort', abort))
+    const transfer = new Transfer(run, copy, target)
     await copy.begin()
     await transfer.#pass()
     // The second pass finds the items that the first listing has missed.
@@ -84,15 +83,14 @@ export class Transfer {
   async assertComplete(): Promise<void> {
     const { missingCount, evictionCount } = await this.#copy.count()
     if (evictionCount > 0)
-      say(`  ${counted(evictionCount, 'item')} evicted at the source meanwhile`)
+      this.#operator.say(`  ${counted(evictionCount, 'item')} evicted at the source meanwhile`)
     if (missingCount === 0) return
     const what = `${this.#target.name} has no room for ${counted(missingCount, 'key')}`
     throw new Error(`${what}: ${this.#memoryAdvice}`)
   }
 
-  /** Makes a last pass, from a source that accepts no more writes. It ignores signals. */
+  /** Makes a last pass, from a source that accepts no more writes. */
   async finish(): Promise<void> {
-    this.#detach()
     await this.#pass(true)
   }
 
@@ -101,25 +99,17 @@ export class Transfer {
     return this.#keyCount
   }
 
-  /** Makes passes until they get no shorter, and then moves the port at once. It ignores signals. */
-  async switchOver(
-    close: () => Promise<unknown>,
-    open: () => Promise<unknown>,
-  ): Promise<SwitchTimes> {
-    this.#detach()
+  /** Makes passes until they get no shorter. @returns when the last began, in Unix milliseconds. */
+  async converge(): Promise<number> {
     let lastPassMs = 0
     let previousMs = Number.POSITIVE_INFINITY
     for (let left = LAST_PASSES_MAX; left > 0; left--) {
       lastPassMs = await this.#pass(true)
-      const durationMs = io.clock.wallMs() - lastPassMs
+      const durationMs = this.#io.clock.wallMs() - lastPassMs
       if (durationMs > PASS_GAIN * previousMs) break
       previousMs = durationMs
     }
-    const closingMs = io.clock.wallMs()
-    await close()
-    const closedMs = io.clock.wallMs()
-    await open()
-    return { lastPassMs, closingMs, closedMs, openedMs: io.clock.wallMs() }
+    return lastPassMs
   }
 
   /**
@@ -148,8 +138,7 @@ export class Transfer {
   }
 }
 
-export function reportSwitch({ lastPassMs, closingMs, closedMs, openedMs }: SwitchTimes): void {
-  const [from, to] = [lastPassMs, closedMs].map((ms) => new Date(ms).toISOString())
-  say(`The port was closed for at most ${pauseText(openedMs - closingMs)}.`)
-  say(`Writes from ${from} to ${to} (${pauseText(closedMs - lastPassMs)}) may be lost.`)
+/** The keys that go back to memcached. */
+export async function survivingKeysOf(run: ProcedureRun, store: Peer): Promise<Selection> {
+  return selectSurviving(listsIn(await run.askStats(store, 'settings')))
 }

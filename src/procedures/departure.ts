@@ -1,8 +1,7 @@
 /** Takes the local server out of its token cluster, for `leave` and for an undo. */
-
-import { waitUntil } from '../../../src/admin/ask-leader.ts'
-import type { ClusterAccess } from '../../../src/admin/cluster.ts'
-import { fetchStatus } from '../../../src/admin/fetch-status.ts'
+import { waitUntil } from '../admin/ask-leader.ts'
+import type { ClusterAccess } from '../admin/cluster.ts'
+import { fetchStatus } from '../admin/fetch-status.ts'
 import {
   accessByKey,
   describeTolerance,
@@ -12,36 +11,41 @@ import {
   removeMember,
   tokenOf,
   whyCannotLeave,
-} from '../../../src/admin/machines.ts'
-import { keyOf } from '../../../src/auth/cluster-keys.ts'
-import { originOf } from '../../../src/protocol/cluster/cluster-id.ts'
-import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
-import type { Token } from '../../../src/protocol/cluster/token.ts'
-import { io } from '../../lib/io.ts'
-import { printProgress } from '../../lib/output.ts'
+} from '../admin/machines.ts'
+import { keyOf } from '../auth/cluster-keys.ts'
+import { originOf } from '../protocol/cluster/cluster-id.ts'
+import type { ClusterStatus } from '../protocol/cluster/status.ts'
+import type { Token } from '../protocol/cluster/token.ts'
+import type { ProcedureRun } from './run.ts'
+import { serviceAccess } from './service.ts'
+import type { HostState } from './state.ts'
 
 /** Long enough for an election. */
 const LEADER_MS = 4_000
 
 export interface Departure {
-  readonly cluster: string
   readonly isLast: boolean
+  /** With the present members. */
+  readonly token: Token
+  /** Reaches the other members. */
+  readonly others: ClusterAccess
   /** The server then stops, unless it is the last. @returns what the others tolerate; null if there are none. */
   leave(): Promise<string | null>
 }
 
-/** Changes nothing. @returns null without a token. @throws Error if the server cannot leave now. */
+/** Changes nothing. @throws Error if the server cannot leave now. */
 export async function planDeparture(
+  run: ProcedureRun,
   local: ClusterAccess,
-  token: Token | null,
-): Promise<Departure | null> {
-  if (!token) return null
+  token: Token,
+): Promise<Departure> {
   const { server = '', members } = await memberStatus(local, token)
-  return planRemoval(server, { ...token, members })
+  return planRemoval(run, server, { ...token, members })
 }
 
 /** The same for a server that need not run. @param superseded Why its data is outdated, if it is. */
-export async function planRemoval(
+async function planRemoval(
+  { io, operator }: ProcedureRun,
   id: string,
   token: Token,
   superseded: string | null = null,
@@ -60,13 +64,26 @@ export async function planRemoval(
   const others = tokenOf(status, token.key).members.filter((member) => member.id !== id)
   const isLast = others.length === 0
   return {
-    cluster: token.cluster,
+    token: tokenOf(status, token.key),
+    others: accessByKey(io, key, others),
     isLast,
     leave: async () =>
       isLast
         ? null
-        : describeTolerance(await removeMember(accessByKey(io, key, others), id, printProgress)),
+        : describeTolerance(await removeMember(accessByKey(io, key, others), id, operator.note)),
   }
+}
+
+/** The same for the service, which may have stopped, or have been removed already. */
+export async function planServiceDeparture(
+  run: ProcedureRun,
+  state: HostState,
+  token: Token,
+): Promise<Departure> {
+  const { journal, isServiceActive, data } = state
+  if (isServiceActive && !journal && !data.isRemoved)
+    return planDeparture(run, await serviceAccess(run), token)
+  return planRemoval(run, data.serverId ?? '-', token, data.superseded)
 }
 
 /** Outlasts an election. @returns the leader's status. */

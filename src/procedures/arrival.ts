@@ -1,0 +1,176 @@
+/** The three ways in which a joining machine hands its port to the new member, and brings its sessions along. */
+import { pauseText } from '../admin/format.ts'
+import { listenerText } from '../io/listen-points.ts'
+import type { EvictionLists } from '../protocol/cluster/eviction-settings.ts'
+import { describeList, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
+import type { Token } from '../protocol/cluster/token.ts'
+import { counted, shellWord } from '../protocol/words.ts'
+import type { GivenAddress } from '../server/token/peer-address.ts'
+import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
+import { listsIn, selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
+import { markDataAside } from './data.ts'
+import { accessByToken, addressOptions, enterCluster } from './membership.ts'
+import { assertReplaceable, examineMemcached } from './memcached.ts'
+import {
+  CONFIG_FILE,
+  COPIED_FROM_FILE,
+  JOIN_DIRECTORY,
+  MEMCACHED,
+  SERVICE,
+  SOCKET_DROP_IN,
+  STAGED_SOCKET,
+} from './names.ts'
+import { beginProcedure } from './progress.ts'
+import type { ProcedureRun } from './run.ts'
+import { serviceAccess, serviceListener } from './service.ts'
+import { readConfig, serviceOptions } from './service-options.ts'
+import type { OptionTexts } from './settings.ts'
+import { adoptListeners, moveSocket } from './socket-addresses.ts'
+import type { DataState, HostState } from './state.ts'
+import { isDataOf } from './state.ts'
+import type { SwitchTimes } from './switch.ts'
+import { switchServers, switchToRaftcached } from './switch.ts'
+import { closePort, guardPort, reopenPort } from './temporaries.ts'
+import { Transfer } from './transfer.ts'
+
+/** The cluster's settings replace these. */
+const OWN_SETTINGS: OptionTexts = { keep: '', except: '', evict: '', cacheMode: '', whenFull: '' }
+
+/** A machine that the cluster would admit. */
+export interface Admitted {
+  /** With the present members, and the leader first. */
+  readonly token: Token
+  /** The leader's cluster ID, which a recovery changes. */
+  readonly clusterId: string | null
+  readonly given: GivenAddress
+}
+
+export async function arriveEmpty(
+  run: ProcedureRun,
+  state: HostState,
+  admitted: Admitted,
+): Promise<void> {
+  const { host } = run
+  const { token, data } = state
+  await beginProcedure(run, { procedure: 'join', origin: 'none' })
+  const config = await host.readFile(CONFIG_FILE)
+  if (config && !(await host.stat(SOCKET_DROP_IN)))
+    await moveSocket(run, await serviceOptions(host), config)
+  const listener = await serviceListener(host)
+  await host.assertFree(typeof listener === 'string' ? [] : [listener]).catch(() => {
+    throw new Error(
+      `a process other than ${MEMCACHED} holds ${listenerText(listener)}: stop it, and copy its sessions later with raftcached client import --from-memcached HOST:PORT`,
+    )
+  })
+  const mayResume =
+    token && data.clusterId === admitted.clusterId && !data.isRemoved && !data.superseded
+  await enter(run, admitted, mayResume ? null : data)
+}
+
+/** As in a takeover, the writes of the last moments can be lost. */
+export async function arriveFromMemcached(
+  run: ProcedureRun,
+  { data }: HostState,
+  admitted: Admitted,
+): Promise<SwitchTimes> {
+  const { host } = run
+  await assertReplaceable(host)
+  const { peer, listeners } = await examineMemcached(run, await readConfig(host))
+  await beginProcedure(run, { procedure: 'join', origin: 'memcached' })
+  const transfer = (await mayCopy(run, admitted, false))
+    ? await startCopy(run, admitted, peer, null)
+    : null
+  await adoptListeners(host, listeners)
+  await enter(run, admitted, data)
+  const times = await switchToRaftcached(run, transfer)
+  if (transfer) reportCopy(run, transfer)
+  return times
+}
+
+/**
+ * No acknowledged write is lost: for the last pass, the server restarts on a private socket, while its
+ * clients wait in the backlog.
+ */
+export async function arriveFromServer(
+  run: ProcedureRun,
+  { data }: HostState,
+  admitted: Admitted,
+): Promise<void> {
+  const { host } = run
+  await host.start(SERVICE)
+  const access = { ...(await serviceAccess(run)) }
+  const source = run.using(new ClusterPeer(access))
+  const lists = listsIn(await run.askStats(source, 'settings'))
+  await beginProcedure(run, { procedure: 'join', origin: 'standalone' })
+  const isCopied = await mayCopy(run, admitted, isDataOf(data, admitted.token))
+  const transfer = isCopied ? await startCopy(run, admitted, source, lists) : null
+  await guardPort(host)
+  const close = async (): Promise<void> => {
+    source.close()
+    if (!transfer) return
+    await closePort(host)
+    Object.assign(access, run.accessAt(STAGED_SOCKET))
+    await transfer.finish()
+    source.close()
+    reportCopy(run, transfer)
+  }
+  const { closingMs, openedMs } = await switchServers(run, null, close, async () => {
+    await enter(run, admitted, data)
+    await reopenPort(host)
+  })
+  run.operator.say(`Clients waited for at most ${pauseText(openedMs - closingMs)}.`)
+}
+
+/** Makes the next start of the service that of a member. @param earlier Data that the member must not use. */
+async function enter(
+  run: ProcedureRun,
+  { token, given }: Admitted,
+  earlier: DataState | null,
+): Promise<void> {
+  if (earlier?.hasFiles) await markDataAside(run, earlier)
+  await enterCluster(run.host, token, { ...OWN_SETTINGS, ...addressOptions(given) })
+}
+
+/** A copy of the cluster's own sessions would undo the logouts since then. */
+async function mayCopy(
+  { host, operator }: ProcedureRun,
+  { token }: Admitted,
+  isClusterData: boolean,
+): Promise<boolean> {
+  const copiedFrom = (await host.readFile(COPIED_FROM_FILE))?.toString()
+  if (!isClusterData && copiedFrom !== token.cluster) return true
+  operator.say(
+    "This machine's items came from the cluster, and may be outdated, so they are not copied.",
+  )
+  return false
+}
+
+/** @param ownLists Those of a source that is a raftcached server. */
+async function startCopy(
+  run: ProcedureRun,
+  { token }: Admitted,
+  source: Peer,
+  ownLists: EvictionLists | null,
+): Promise<Transfer> {
+  const target = run.using(new ClusterPeer(accessByToken(run.io, token)))
+  const lists = listsIn(await run.askStats(target, 'settings'))
+  const kept = selectKept(lists)
+  for (const word of ownLists?.keep ?? []) {
+    if (prefixesOf([word]).every(kept.includes)) continue
+    run.operator.warn(
+      `the cluster can evict ${describeList([word])}, which this server keeps: run raftcached config keep --add ${shellWord(describeList([word]))}`,
+    )
+  }
+  run.operator.say('Copying the sessions to the cluster; a key that the cluster has wins')
+  const selection = selectForJoin(lists, ownLists)
+  return Transfer.start(run, {
+    source,
+    target,
+    selection,
+    statePath: `${JOIN_DIRECTORY}/${token.cluster}`,
+  })
+}
+
+function reportCopy({ operator }: ProcedureRun, { keyCount }: Transfer): void {
+  operator.say(`This machine has brought ${counted(keyCount, 'key')} along.`)
+}

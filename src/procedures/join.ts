@@ -1,0 +1,168 @@
+/** `raftcached join`: makes this machine's service a member of a token cluster; see docs/internals/token-clusters.md. */
+import { awaitSettled, describeTolerance, tokenOf } from '../admin/machines.ts'
+import type { ServiceHost } from '../io/service-host.ts'
+import type { Token } from '../protocol/cluster/token.ts'
+import { memberAddress } from '../server/token/peer-address.ts'
+import type { MemberRequest } from './admission.ts'
+import { checkAdmission, isAtAddress, moveMember } from './admission.ts'
+import type { Admitted } from './arrival.ts'
+import { arriveEmpty, arriveFromMemcached, arriveFromServer } from './arrival.ts'
+import { renewKey } from './key-renewal.ts'
+import { accessByToken, describeServerLists, saveToken } from './membership.ts'
+import { COPIED_FROM_FILE, ENVIRONMENT_FILE, JOIN_DIRECTORY, SERVICE } from './names.ts'
+import { runProcedure } from './procedure.ts'
+import { beginProcedure, finishProcedure, startBoundUnits } from './progress.ts'
+import type { ProcedureRun } from './run.ts'
+import { assertInstalled, putInService, serviceListeners, stopService } from './service.ts'
+import { serviceOptions } from './service-options.ts'
+import type { HostState } from './state.ts'
+import { hasJoined, hasLeftMemcached } from './state.ts'
+import { prepared } from './steps.ts'
+import type { SwitchTimes } from './switch.ts'
+import { reportSwitch } from './switch.ts'
+
+const PROGRESS_MS = 2_000
+
+export interface JoinRequest extends MemberRequest {
+  readonly token: Token
+}
+
+type JoinStep =
+  | 'accept'
+  | 'test'
+  | 'fromMemcached'
+  | 'fromServer'
+  | 'fromNothing'
+  | 'start'
+  | 'renew'
+  | 'move'
+  | 'settle'
+  | 'finish'
+
+const ARRIVALS = ['fromMemcached', 'fromServer', 'fromNothing'] as const
+
+/** Until the old server has given up the port, it has the sessions, and a rerun resumes their copy. Pure. */
+export function joinRoute(state: HostState, taken: ReadonlySet<JoinStep>): JoinStep[] {
+  const { journal, token, data } = state
+  if (taken.has('finish')) return []
+  if (ARRIVALS.some((step) => taken.has(step))) return ['start', 'settle', 'finish']
+  const asMember = ['renew', 'move', 'settle', 'finish'] as const
+  if (taken.has('start') || taken.has('renew')) return [...asMember]
+  if (state.isMemcachedActive) return ['accept', 'test', 'fromMemcached']
+  const mayStart = token !== null && (data.isMarkedAside || !(data.isRemoved || data.superseded))
+  if (mayStart && journal && journal.origin !== 'none') return ['accept', 'start']
+  if (mayStart && hasJoined(state) && state.isServiceActive)
+    return ['accept', journal ? 'start' : 'renew']
+  // An interrupted rollback may have left the old server stopped.
+  const hasServer = state.isSocketActive || journal?.origin === 'standalone'
+  return ['accept', 'test', !token && hasServer ? 'fromServer' : 'fromNothing']
+}
+
+export function joinCluster(run: ProcedureRun, request: JoinRequest): Promise<void> {
+  let admitted: Admitted | undefined
+  let times: SwitchTimes | undefined
+  return runProcedure<JoinStep>(run, {
+    name: 'join',
+    route: joinRoute,
+    steps: {
+      accept: (state) => assertMayJoin(run.host, state, request.token),
+      async test(state) {
+        admitted = await testAdmission(run, state, request)
+      },
+      async fromMemcached(state) {
+        times = await arriveFromMemcached(run, state, prepared(admitted))
+      },
+      fromServer: (state) => arriveFromServer(run, state, prepared(admitted)),
+      fromNothing: (state) => arriveEmpty(run, state, prepared(admitted)),
+      async start(state) {
+        reportSwitch(run, state.journal, times)
+        run.operator.say('Starting the server as a member')
+        // An interrupted command has not restarted the old server.
+        if (state.isServiceActive && state.data.isMarkedAside) await run.host.restart(SERVICE)
+        await putInService(run.host, state)
+        await startBoundUnits(run.host)
+      },
+      renew: (state) => renewKey(run, state, request.token),
+      move: (state) => moveMember(run, 'join', state, request),
+      settle: (state) => settle(run, state, request.token),
+      finish: () => finishProcedure(run),
+    },
+    describeFailure(why, state) {
+      const { origin, variables } = state.journal ?? {}
+      if (origin === 'memcached')
+        return `${why}; memcached is ${hasLeftMemcached(state) ? 'back in service' : 'unchanged'}`
+      if (origin === 'member' && variables) return `${why}; the server keeps its earlier address`
+      return origin === 'standalone' ? `${why}; the server goes on alone, with its items` : why
+    },
+  })
+}
+
+async function assertMayJoin(
+  host: ServiceHost,
+  { token: known }: HostState,
+  token: Token,
+): Promise<void> {
+  await assertInstalled(host)
+  if ((await serviceOptions(host)).join)
+    throw new Error('this server belongs to a cluster with a load balancer: remove it there first')
+  if (known && known.cluster !== token.cluster) {
+    throw new Error(
+      'this machine is in another cluster, as after its own raftcached invite: run raftcached leave here, and then join again',
+    )
+  }
+}
+
+async function testAdmission(
+  run: ProcedureRun,
+  state: HostState,
+  request: JoinRequest,
+): Promise<Admitted> {
+  const { host } = run
+  const { token } = request
+  // A server that waits for its cluster holds the peer port.
+  if (state.token && !state.isMemcachedActive) {
+    await beginProcedure(run, { procedure: 'join', origin: 'none' })
+    await stopService(host)
+  }
+  const given = request.address ?? (await serviceOptions(host))
+  const leader = await checkAdmission(run, token, await memberAddress(host, given, token), request)
+  const members = leader.members.toSorted(
+    (a, b) => Number(b.id === leader.server) - Number(a.id === leader.server),
+  )
+  return { token: { ...token, members }, clusterId: leader.cluster, given }
+}
+
+async function settle(
+  { host, io, operator }: ProcedureRun,
+  { journal, token, data }: HostState,
+  offered: Token,
+): Promise<void> {
+  if (!token)
+    throw new Error(
+      `${SERVICE} does not read ${ENVIRONMENT_FILE}: install the unit of this version`,
+    )
+  let nextMs = 0
+  const show = (line: string): void => {
+    if (operator.signal.aborted) throw new Error('interrupted')
+    if (line.startsWith('copying') && io.clock.monotonicMs() < nextMs) return
+    nextMs = io.clock.monotonicMs() + PROGRESS_MS
+    operator.say(`  ${line}`)
+  }
+  const more = offered.members.filter(
+    (member) => !token.members.some((each) => isAtAddress(each, member)),
+  )
+  const cluster = accessByToken(io, { ...token, members: [...token.members, ...more] })
+  const status = await awaitSettled(cluster, data.serverId ?? '', show)
+  await saveToken(host, tokenOf(status, token.key))
+  await host.remove(COPIED_FROM_FILE)
+  await host.remove(JOIN_DIRECTORY)
+  const outcome = journal
+    ? 'This machine has joined the cluster.'
+    : 'This machine is already a member.'
+  const lines = [
+    outcome,
+    describeServerLists(await serviceListeners(host)),
+    describeTolerance(status),
+  ]
+  operator.say(lines.filter(Boolean).join('\n'))
+}

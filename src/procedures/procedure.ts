@@ -1,0 +1,112 @@
+/**
+ * Runs a takeover, an undo, an invite, a join or a leave; see docs/internals/procedures.md.
+ *
+ * A command first removes what a killed command has left in /run, and then takes its steps. A rerun
+ * is no special case, because the steps follow from the machine's state. A failure is rolled back.
+ */
+import { explain } from '../admin/explain.ts'
+import { sleep } from '../io/io.ts'
+import type { Journal, ProcedureName } from './journal.ts'
+import { describeInterrupted, readJournal } from './journal.ts'
+import { LOCK_FILE, WORK_DIRECTORY } from './names.ts'
+import { finishProcedure } from './progress.ts'
+import { isIrreversible, rollBack } from './rollback.ts'
+import type { ProcedureRun } from './run.ts'
+import { awaitJobs } from './service.ts'
+import type { HostState } from './state.ts'
+import { isServiceServing, observeHost } from './state.ts'
+import type { StepPlan } from './steps.ts'
+import { takeSteps } from './steps.ts'
+import { removeTemporaries } from './temporaries.ts'
+
+/** Long enough for the last call of a killed command to end. */
+const SETTLE_MS = 1_000
+
+export interface Procedure<Step extends string> extends StepPlan<Step> {
+  readonly name: ProcedureName
+  /** The command's error, once the old server has the port. @param state As the failure has left the machine. */
+  readonly describeFailure?: (why: string, state: HostState) => string
+}
+
+export async function runProcedure<Step extends string>(
+  run: ProcedureRun,
+  procedure: Procedure<Step>,
+): Promise<void> {
+  const { host, io } = run
+  const lock = await io.disk.lock(LOCK_FILE)
+  if (!lock)
+    throw new Error('another takeover, invite, join or leave is running: wait for it to end')
+  try {
+    if (await host.stat(WORK_DIRECTORY)) {
+      await sleep(io.timers, SETTLE_MS)
+      await removeTemporaries(host)
+    }
+    const journal = await readJournal(host)
+    if (journal) await awaitJobs(host)
+    if (journal && journal.procedure !== procedure.name)
+      await supersede(run, journal, procedure.name)
+    await takeSteps(run, procedure).catch((error) => fail(run, procedure, error))
+  } finally {
+    await cleanUp(run)
+    await lock.release()
+  }
+}
+
+/** What a command does about another, unfinished procedure. Pure. */
+export function successionOf(
+  name: ProcedureName,
+  unfinished: Journal,
+  state: HostState,
+): 'rollBack' | 'replace' | 'refuse' {
+  const { procedure, isLast } = unfinished
+  if (procedure === 'undo') return state.hasAlias && isServiceServing(state) ? 'rollBack' : 'refuse'
+  if (procedure === 'leave')
+    return name === 'undo' || (name === 'join' && !isLast) ? 'replace' : 'refuse'
+  if (state.isMemcachedActive) return 'rollBack'
+  if (procedure === 'takeover') return name === 'undo' ? 'rollBack' : 'refuse'
+  if (name !== 'undo' && name !== 'leave') return 'refuse'
+  return isIrreversible(state) ? 'replace' : 'rollBack'
+}
+
+async function supersede(
+  run: ProcedureRun,
+  unfinished: Journal,
+  name: ProcedureName,
+): Promise<void> {
+  const succession = successionOf(name, unfinished, await observeHost(run.host))
+  if (succession === 'refuse') throw new Error(describeInterrupted(unfinished))
+  if (succession === 'rollBack') {
+    await run.operator.confirm(`Roll back the unfinished ${unfinished.procedure} first?`)
+    run.operator.note(`Rolling back the unfinished ${unfinished.procedure}`)
+    run.hasRolledBackOther = await rollBack(run)
+    run.ignoresSignals = false
+  }
+  await finishProcedure(run)
+}
+
+async function fail<Step extends string>(
+  run: ProcedureRun,
+  { describeFailure }: Procedure<Step>,
+  error: unknown,
+): Promise<never> {
+  const why = explain(error)
+  const unfinished = (more: string): Error => new Error(`${why}; ${more}: run the command again`)
+  const onFailure = (next: unknown): never => {
+    throw explain(next) === why
+      ? error
+      : unfinished(`the rollback has failed too (${explain(next)})`)
+  }
+  await cleanUp(run)
+  const state = await observeHost(run.host).catch(onFailure)
+  if (state.journal && !(await rollBack(run).catch(onFailure))) {
+    throw unfinished(`the ${state.journal.procedure} is unfinished`)
+  }
+  throw new Error(describeFailure?.(why, state) ?? why)
+}
+
+async function cleanUp(run: ProcedureRun): Promise<void> {
+  await run.closeAll()
+  await removeTemporaries(run.host).catch((error) =>
+    run.operator.warn(`the cleanup is incomplete: ${explain(error)}`),
+  )
+}

@@ -1,0 +1,150 @@
+/**
+ * Moves the port from one server to the other. Nothing is observed or recorded while the port is
+ * closed, and signals are ignored.
+ */
+import { pauseText } from '../admin/format.ts'
+import type { ListenPoint } from '../io/listen-points.ts'
+import { counted } from '../protocol/words.ts'
+import type { Peer } from '../transfer/memcached/peer.ts'
+import type { Selection } from '../transfer/memcached/selection.ts'
+import type { Journal } from './journal.ts'
+import { updateJournal } from './journal.ts'
+import { awaitMemcached, enableMemcached, firstListener } from './memcached.ts'
+import { CONFIG_FILE, HOLD_FILE, MEMCACHED, SERVICE, SOCKET, WRAPPER } from './names.ts'
+import type { ProcedureRun } from './run.ts'
+import { openSocket } from './service.ts'
+import { readConfig } from './service-options.ts'
+import { awaitMemoryFile, stageMemcached } from './staged-memcached.ts'
+import { holdMemcached, overrideService, STOP_AT_ONCE } from './temporaries.ts'
+import { Transfer } from './transfer.ts'
+
+/** Unix milliseconds. The port was closed for no longer than from `closingMs` to `openedMs`. */
+export interface SwitchTimes {
+  readonly lastPassMs: number
+  readonly closingMs: number
+  readonly closedMs: number
+  readonly openedMs: number
+}
+
+export async function switchServers(
+  run: ProcedureRun,
+  transfer: Transfer | null,
+  close: () => Promise<void>,
+  open: () => Promise<void>,
+): Promise<SwitchTimes> {
+  const { clock } = run.io
+  const lastPassMs = (await transfer?.converge()) ?? clock.wallMs()
+  run.assertNotInterrupted()
+  run.ignoresSignals = true
+  const closingMs = clock.wallMs()
+  await close()
+  const closedMs = clock.wallMs()
+  await open()
+  return { lastPassMs, closingMs, closedMs, openedMs: clock.wallMs() }
+}
+
+/** Lets a later command report the writes that a switch may lose. */
+export async function recordingLoss(
+  { host, io }: ProcedureRun,
+  work: () => Promise<SwitchTimes>,
+): Promise<SwitchTimes> {
+  await updateJournal(host, { lossFromMs: io.clock.wallMs(), lossToMs: undefined })
+  const times = await work()
+  await updateJournal(host, { lossFromMs: times.lastPassMs, lossToMs: times.closedMs })
+  return times
+}
+
+export async function switchToRaftcached(
+  run: ProcedureRun,
+  transfer: Transfer | null,
+): Promise<SwitchTimes> {
+  const { host } = run
+  await overrideService(host, MEMCACHED, ...STOP_AT_ONCE)
+  await host.reload()
+  const close = async (): Promise<void> => {
+    await holdMemcached(host)
+    await host.stop(MEMCACHED)
+  }
+  return recordingLoss(run, async () => {
+    const times = await switchServers(run, transfer, close, () => openSocket(host))
+    await host.start(SERVICE, 'queued')
+    return times
+  })
+}
+
+/** A memcached on a private socket that has the keys. It restarts on its port with the same memory. */
+export interface FilledMemcached {
+  readonly transfer: Transfer
+  readonly warmConfig: string
+  readonly listener: ListenPoint
+}
+
+export async function fillMemcached(
+  run: ProcedureRun,
+  source: Peer,
+  selection: Selection,
+): Promise<FilledMemcached> {
+  const config = await readConfig(run.host)
+  run.operator.say(`Starting memcached with the options of ${CONFIG_FILE}`)
+  const { peer: target, warmConfig } = await stageMemcached(run, config)
+  run.operator.say('Copying the kept keys, and those that may be sessions')
+  const transfer = await Transfer.start(run, { source, target, selection })
+  await transfer.assertComplete()
+  return { transfer, warmConfig, listener: firstListener(config) }
+}
+
+/** @param leave Takes a member out of its cluster, just before the server stops. */
+export async function switchToMemcached(
+  run: ProcedureRun,
+  { transfer, warmConfig, listener }: FilledMemcached,
+  leave?: () => Promise<void>,
+): Promise<SwitchTimes> {
+  const { host, io } = run
+  run.ignoresSignals = true
+  await holdMemcached(host)
+  await overrideService(host, SERVICE, ...STOP_AT_ONCE)
+  await overrideService(host, MEMCACHED, 'ExecStart=', `ExecStart=${WRAPPER} ${warmConfig}`)
+  await enableMemcached(host)
+  const memcached = run.memcachedAt(listener)
+  const giveUp = async (error: Error): Promise<never> => {
+    await holdMemcached(host)
+    await host.stop(MEMCACHED)
+    throw error
+  }
+  const close = async (): Promise<void> => {
+    await host.stop(SOCKET)
+    await leave?.()
+    await host.stop(SERVICE)
+  }
+  const times = await switchServers(run, transfer, close, async () => {
+    await awaitMemoryFile(host)
+    await host.remove(HOLD_FILE)
+    await host.start(MEMCACHED)
+    await awaitMemcached(io, memcached).catch(giveUp)
+  })
+  // memcached accepts writes by now, so only the proof that it is empty is a reason to go back.
+  const keyCount = await transfer.countAt(memcached).catch(() => undefined)
+  if (keyCount === null && (await run.askStats(memcached, '')).get('cmd_flush') === '0') {
+    await giveUp(new Error('memcached has not loaded the copied keys'))
+  }
+  const keys =
+    keyCount === undefined
+      ? 'but its keys cannot be listed now'
+      : `with ${counted(keyCount ?? 0, 'key')}`
+  run.operator.say(`memcached is back in service, ${keys}.`)
+  return times
+}
+
+/** @param times Absent if an earlier command made the switch, or if it has failed. */
+export function reportSwitch(
+  { io, operator }: ProcedureRun,
+  journal: Journal | null,
+  times?: SwitchTimes,
+): void {
+  if (times)
+    operator.say(`The port was closed for at most ${pauseText(times.openedMs - times.closingMs)}.`)
+  const { lossFromMs, lossToMs = io.clock.wallMs() } = journal ?? {}
+  if (lossFromMs === undefined) return
+  const [from, to] = [lossFromMs, lossToMs].map((ms) => new Date(ms).toISOString())
+  operator.say(`Writes from ${from} to ${to} (${pauseText(lossToMs - lossFromMs)}) may be lost.`)
+}

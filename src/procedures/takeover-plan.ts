@@ -1,0 +1,131 @@
+/** Checks a machine before a takeover, and shows which keys would be kept. It changes nothing. */
+import { addressText } from '../io/io.ts'
+import { listenerText } from '../io/listen-points.ts'
+import type { ServiceHost } from '../io/service-host.ts'
+import type { TypedLists } from '../options/prefixes.ts'
+import { prefixWarnings, wordsWithPrefixes } from '../options/prefixes.ts'
+import { variableOf } from '../options/table.ts'
+import { variableWarnings } from '../options/variable-warnings.ts'
+import { LIST_NAMES, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
+import { sizeText } from '../protocol/words.ts'
+import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
+import { retrying } from '../transfer/memcached/copy.ts'
+import type { Recommendation } from '../transfer/memcached/recommendation.ts'
+import { recommend } from '../transfer/memcached/recommendation.ts'
+import { survey } from '../transfer/memcached/survey.ts'
+import { surveyReport } from '../transfer/memcached/survey-report.ts'
+import { dataFiles } from './data.ts'
+import type { RunningMemcached } from './memcached.ts'
+import { assertReplaceable, examineMemcached } from './memcached.ts'
+import {
+  CONFIG_FILE,
+  DATA_DIRECTORY,
+  ENVIRONMENT_FILE,
+  MEMCACHED,
+  SERVICE,
+  SOCKET,
+} from './names.ts'
+import type { ProcedureRun } from './run.ts'
+import { assertInstalled } from './service.ts'
+import type { MemcachedConfig } from './service-options.ts'
+import { optionSources, readConfig, serviceOverrides } from './service-options.ts'
+import { chosenLists, describeModes, resolveOptions, settingsFor } from './settings.ts'
+import { httpAddressOf } from './socket-addresses.ts'
+import type { HostState } from './state.ts'
+
+export interface TakeoverRequest extends TypedLists {
+  readonly replace?: boolean
+}
+
+export interface TakeoverPlan extends RunningMemcached {
+  readonly config: MemcachedConfig
+  readonly recommendation: Recommendation
+}
+
+export async function planTakeover(
+  run: ProcedureRun,
+  state: HostState,
+  flags: TakeoverRequest,
+): Promise<TakeoverPlan> {
+  const {
+    host,
+    io,
+    operator: { say, warn },
+  } = run
+  await assertMayTakeOver(host, state, flags)
+  const config = await readConfig(host)
+  const { peer: memcached, listeners } = await examineMemcached(run, config)
+  const sources = await optionSources(host, config)
+  const options = resolveOptions(sources)
+  const neededBytes = peakMemoryBytes(options.memoryLimit)
+  if (neededBytes > host.memoryBytes) {
+    const source = (await serviceOverrides(host)).memoryLimit
+      ? `${variableOf('serve', 'memoryLimit')} in ${ENVIRONMENT_FILE}`
+      : `-m in ${CONFIG_FILE}`
+    warn(
+      `a full server needs ${sizeText(neededBytes)} of memory, more than this machine has: lower ${source}`,
+    )
+  }
+
+  say(`Listing the keys of memcached at ${listeners.map(listenerText).join(', ')}`)
+  // A rerun adds to the prefixes that the interrupted run has recorded.
+  const earlier = state.journal ? options.keep : []
+  const keep = flags.keep && wordsWithPrefixes(earlier, flags.keep)
+  const chosen = chosenLists({ ...flags, keep }, options)
+  const configured = prefixesOf(LIST_NAMES.flatMap((name) => chosen[name] ?? []))
+  const surveyed = await retrying(io, [memcached], () => survey(io, [memcached], configured))
+  const found = { ...surveyed, limitBytes: options.memoryLimit }
+  const recommendation = recommend(found, chosen)
+  const planned = resolveOptions(sources, settingsFor(sources, recommendation))
+  for (const line of surveyReport(found, recommendation)) say(line)
+  for (const line of describeModes(planned)) say(line)
+  const http = httpAddressOf(listeners, options)
+  if (http)
+    say(
+      `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and access to all keys. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
+    )
+  const ignored = await variableWarnings('serve', sources.variables, async () => [])
+  for (const warning of [
+    ...ignored,
+    ...prefixWarnings({ ...options, ...flags }),
+    ...recommendation.warnings,
+  ])
+    warn(warning)
+  const losesSessions = recommendation.rows.some(
+    ({ known, fate }) => known?.use === 'session' && fate === 'cache',
+  )
+  if (losesSessions && !LIST_NAMES.some((name) => flags[name])) {
+    throw new Error(
+      `with the prefixes in ${ENVIRONMENT_FILE}, sessions would be lost: correct them, or choose the keys with --keep`,
+    )
+  }
+  return { peer: memcached, listeners, config, recommendation }
+}
+
+async function assertMayTakeOver(
+  host: ServiceHost,
+  state: HostState,
+  { replace }: TakeoverRequest,
+): Promise<void> {
+  await assertInstalled(host)
+  if ((await serviceOverrides(host)).cluster)
+    throw new Error('this machine belongs to a cluster: run raftcached join with a current token')
+  if (state.isServiceActive || state.isSocketActive) {
+    throw new Error(
+      `${state.isServiceActive ? SERVICE : SOCKET} is in use beside memcached: stop it first`,
+    )
+  }
+  // The data of an interrupted takeover is only a copy.
+  const hasData = !state.journal && (await dataFiles(host)).length > 0
+  if (!state.isMemcachedActive) {
+    const data = hasData ? `with the items in ${DATA_DIRECTORY}` : 'empty'
+    throw new Error(
+      `${MEMCACHED} is not running: start it, or start raftcached ${data} by systemctl enable --now ${SERVICE} ${SOCKET}`,
+    )
+  }
+  await assertReplaceable(host)
+  if (hasData && !replace)
+    throw new Error(
+      `${DATA_DIRECTORY} has earlier data: add --replace to delete it, or move it away`,
+    )
+}

@@ -1,0 +1,100 @@
+/** A takeover of a machine that raftcached already serves. It can only add kept prefixes. */
+import { changeEviction } from '../admin/change-eviction.ts'
+import { wordsWithPrefixes } from '../options/prefixes.ts'
+import type { EvictionLists, ListName, PrefixList } from '../protocol/cluster/eviction-settings.ts'
+import {
+  ALL_KEYS,
+  coversPrefix,
+  describeList,
+  LIST_NAMES,
+  prefixesOf,
+  shellWordsOf,
+} from '../protocol/cluster/eviction-settings.ts'
+import { ClusterPeer } from '../transfer/memcached/peer.ts'
+import type { ChosenLists } from '../transfer/memcached/recommendation.ts'
+import { listsIn } from '../transfer/memcached/selection.ts'
+import { accessByToken } from './membership.ts'
+import { DATA_DIRECTORY, SERVICE } from './names.ts'
+import type { ProcedureRun } from './run.ts'
+import { serviceAccess } from './service.ts'
+import { serviceOptions, setServiceOptions } from './service-options.ts'
+import { chosenLists, isClosedToPlainClients } from './settings.ts'
+import type { HostState } from './state.ts'
+import type { TakeoverRequest } from './takeover-plan.ts'
+
+const CHANGE_MS = 10_000
+
+export async function repeatTakeover(
+  run: ProcedureRun,
+  state: HostState,
+  request: TakeoverRequest,
+): Promise<void> {
+  const { host, operator } = run
+  if (!state.isServiceActive) {
+    throw new Error(
+      `raftcached has replaced memcached, but is not running: start ${SERVICE}, or add --undo`,
+    )
+  }
+  if (request.replace)
+    operator.warn(`--replace deletes nothing, because the data in ${DATA_DIRECTORY} is in use`)
+  const unchanged = 'raftcached has already replaced memcached, and nothing more has to change.'
+  if (!LIST_NAMES.some((name) => request[name])) return operator.say(unchanged)
+  const options = await serviceOptions(host)
+  const [wanted, configured] = [chosenLists(request, {}), chosenLists({}, options)]
+  // This command has no credentials, so it can compare a secured server only with its options.
+  const isSecured = !state.token && isClosedToPlainClients(options)
+  const cluster = state.token ? accessByToken(run.io, state.token) : await serviceAccess(run)
+  const stored = isSecured
+    ? {
+        evict: configured.evict ?? [ALL_KEYS],
+        keep: configured.keep ?? [],
+        except: configured.except,
+      }
+    : listsIn(await run.askStats(run.using(new ClusterPeer(cluster)), 'settings'))
+  const prefixes = prefixesToAdd(wanted, configured, stored)
+  if (prefixes.length === 0) return operator.say(unchanged)
+  // A member's options do not record what was added, so a rerun could not tell what was removed.
+  if (state.token || options.join || isSecured)
+    throw notApplied('keep', `--add ${shellWordsOf(prefixes)}`)
+  await changeEviction(cluster, { name: 'keep', how: 'add', prefixes }, CHANGE_MS, operator.note)
+  await setServiceOptions(host, {
+    keep: wordsWithPrefixes(options.keep, describeList(prefixes).split(' ')).join(),
+  })
+  operator.say(
+    `raftcached has already replaced memcached, and now also keeps ${describeList(prefixes)}`,
+  )
+}
+
+/**
+ * Pure.
+ * @param configured The lists in the service's options. @param stored The lists in force.
+ * @throws Error that names the command for a list which would make keys evictable, or undo `raftcached config`.
+ */
+export function prefixesToAdd(
+  wanted: ChosenLists,
+  configured: ChosenLists,
+  stored: EvictionLists,
+): PrefixList {
+  const missingFrom = (list: PrefixList, words: PrefixList = []): PrefixList =>
+    words.filter((word) => !coversPrefix(list, prefixesOf([word])[0] as string))
+  const { evict = stored.evict, keep = [] } = wanted
+  const { except: excepted = [] } = stored
+  for (const name of ['keep', 'except'] as const) {
+    if (wanted[name]?.length === 0 && stored[name]?.length) throw notApplied(name, 'none')
+  }
+  if (String(evict.toSorted()) !== String(stored.evict.toSorted()))
+    throw notApplied('evict', shellWordsOf(evict))
+  const except = missingFrom(excepted, wanted.except)
+  if (except.length > 0) throw notApplied('except', `--add ${shellWordsOf(except)}`)
+  const blocking = excepted.filter((word) => missingFrom([word], keep).length < keep.length)
+  if (blocking.length > 0) throw notApplied('keep', `--remove ${shellWordsOf(blocking)}`, 'except')
+  const added = missingFrom(stored.keep, keep)
+  if (missingFrom(configured.keep ?? [], added).length === added.length) return added
+  throw notApplied('keep', `--add ${shellWordsOf(added)}`)
+}
+
+function notApplied(flag: ListName, words: string, setting: ListName = flag): Error {
+  return new Error(
+    `raftcached has already replaced memcached, and --${flag} differs from the stored setting, which stays: to change it, run raftcached config ${setting} ${words}`,
+  )
+}
