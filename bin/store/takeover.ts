@@ -37,7 +37,7 @@ Run it as root, on a machine with systemd and the memcached package of Debian or
 the kept keys and possible sessions while memcached serves, and then moves the port to
 raftcached-serve.service, which also answers to the name memcached.service.
 If a step fails, memcached stays in service or returns. If the command is interrupted, run it again.
-On a machine that raftcached already serves, it only adds the prefixes of --keep.
+After a takeover, the command only adds the prefixes of --keep.
 
 Examples:
   raftcached takeover

@@ -114,6 +114,6 @@ export async function stopLocalBackups({ host, operator }: ProcedureRun): Promis
   await host.stop(BACKUPS)
   await host.disable(BACKUPS)
   operator.say(
-    `${BACKUPS} is disabled, and its files stay: enable it wherever raftcached still runs.`,
+    `${BACKUPS} is disabled, and its files stay: enable it on a machine that has a server.`,
   )
 }

@@ -35,14 +35,15 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^src\/http\/dashboard\/server-flag|^bin\/store\/up\/text/, ['status']],
   // Only `serve` has a volatile cache.
   [/^src\/(admin\/memory-problems|server\/replica\/admin)/, ['serve']],
+  [/^src\/server\/token\/peer-address/, ['invite', 'join']],
   [/^src\/server\/(standalone|token)/, ['serve']],
   [/^src\/(admin|auth|http|page|protocol|server)\//, SERVERS],
   [/^src\/options\/(memcached|config-file|prefixes)/, ['serve']],
   [/^src\/lb\//, ['addlb']],
   [/^src\/proxy\//, ['proxy']],
   [/^bin\/lib\/(service\.|run-server|data-errors|memory-limit|reachability)/, SERVERS],
-  // It also speaks of the options in memcached.conf.
-  [/^bin\/store\/takeover\//, []],
+  [/^src\/procedures\/invite/, ['invite']],
+  [/^src\/procedures\/leave/, ['leave']],
   ...COMMAND_NAMES.map((name) => [new RegExp(`^bin/(store/)?${name}[./]`), [name]] as const),
 ]
 
