@@ -74,7 +74,12 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'compat/examples/rollouts',
   ],
   operation: ['e2e/serve', 'simulation/diagnosis', 'simulation/backup-and-restore'],
-  deployment: ['compat/examples/deploy', 'e2e/startup', 'compat/package/takeover'],
+  deployment: [
+    'compat/examples/deploy',
+    'e2e/startup',
+    'compat/package/takeover',
+    'compat/package/join',
+  ],
   applications: ['compat/clients/proxy', 'compat/page/single-server', 'compat/copy/side-effects'],
   releases: ['compat/release/data', 'compat/release/a38a0b3', 'compat/release/4312e6b'],
   simulator: ['simulation/planted-bugs'],

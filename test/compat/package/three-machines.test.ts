@@ -180,14 +180,11 @@ function defineTests() {
       expect.stringMatching(/interrupted: run the same command/),
     ])
     await expectSessions([web3])
-    // After a kill in the last pass, clients wait until the command is repeated.
-    await visitors.drain(web3)
+    // After a kill in the last pass, the server returns to its port by itself.
     await web3.run(`raftcached join ${await invite(web2)} &
       until [ -e /run/raftcached-serve/staged.sock ]; do kill -0 $!; sleep 0.01; done; kill -9 $!`)
-    const joining = joinTo(web2, web3)
-    await eventually('the port', async () => (await web3.page('probe', '')) === '', SETTLE_MS)
-    visitors.open(web3)
-    const repeated = await joining
+    await expectSessions([web3])
+    const repeated = await joinTo(web2, web3)
     expect(repeated).toMatch(ONE_MAY_FAIL)
     expect(repeated).not.toContain('may be lost')
     await web3.run('ls /var/lib/raftcached-serve/before-join-*/identity')

@@ -3,10 +3,10 @@ import { writeFileSync } from 'node:fs'
 import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { BridgedMachine } from './bridged-machine.ts'
 import { buildPackages } from './build.ts'
 import { Container } from './container.ts'
 import { execute } from './debian.ts'
-import { type Bridge, Namespace } from './network.ts'
 
 /** The test is in another network namespace, but can reach a file. */
 const SITE_SOCKET = '/srv/site'
@@ -47,39 +47,7 @@ export async function buildImage(directory: string): Promise<Container> {
   return image
 }
 
-export class WebMachine extends Container {
-  readonly name: string
-  readonly address: string
-  readonly network: Namespace
-  readonly #bridge: Bridge
-
-  constructor(directory: string, bridge: Bridge, number: number) {
-    const [name, network] = [`web${number}`, new Namespace()]
-    super(join(directory, name), network.path)
-    this.name = name
-    this.address = `10.0.0.${number}`
-    this.network = network
-    this.#bridge = bridge
-  }
-
-  async install(image: Container): Promise<void> {
-    await this.copyFrom(image)
-    await this.#bridge.addCable(this.name, this.network, this.address)
-    await this.start()
-    // Debian's installer writes this line.
-    await this.run(`echo 127.0.1.1 ${this.name} >> /etc/hosts; dpkg -i /root/raftcached_*.deb`)
-  }
-
-  override async start(): Promise<void> {
-    await this.#bridge.plug(this.name)
-    await super.start()
-  }
-
-  /** A dead machine is silent: it resets no connection. */
-  override async kill(): Promise<void> {
-    await this.#bridge.unplug(this.name).finally(() => super.kill())
-  }
-
+export class WebMachine extends BridgedMachine {
   /** @returns the name of the user who is logged in, or ''. */
   async page(session: string, query: string): Promise<string> {
     const request = {

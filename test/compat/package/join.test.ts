@@ -1,0 +1,22 @@
+/** One invite, join and leave on machines with systemd and the .deb, for CI. */
+import { describe, expect, test } from 'vitest'
+import { canBootWith } from './debian.ts'
+import { useFleet } from './fleet.ts'
+
+describe.skipIf(!canBootWith('systemd-nspawn'))('two Debian machines', () => {
+  const boot = useFleet()
+
+  test('share their sessions after a join, which outlast a leave', {
+    timeout: 600_000,
+  }, async () => {
+    const machines = await Promise.all([boot(), boot()])
+    const [first, second] = machines
+    await first.run('raftcached takeover --yes')
+    expect(await second.joinTo(first)).toContain('The cluster has 2 machines')
+    for (const machine of machines) await machine.expectSessions('raftcached', machines)
+
+    expect(await first.run('raftcached leave')).toContain('The cluster has 1 machine')
+    expect(await first.run("systemctl list-units --no-legend 'raftcached-serve*'")).toBe('')
+    await second.expectSessions('raftcached', machines)
+  })
+})
