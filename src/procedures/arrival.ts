@@ -9,11 +9,12 @@ import type { GivenAddress } from '../server/token/peer-address.ts'
 import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
 import { listsIn, selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
 import { markDataAside } from './data.ts'
-import { accessByToken, addressOptions, enterCluster } from './membership.ts'
+import { accessByToken, prepareMembership } from './membership.ts'
 import { assertReplaceable, examineMemcached } from './memcached.ts'
 import {
   CONFIG_FILE,
   COPIED_FROM_FILE,
+  GUARD,
   JOIN_DIRECTORY,
   MEMCACHED,
   SERVICE,
@@ -23,7 +24,7 @@ import {
 import { beginProcedure } from './progress.ts'
 import type { ProcedureRun } from './run.ts'
 import { serviceAccess, serviceListener } from './service.ts'
-import { readConfig, serviceOptions } from './service-options.ts'
+import { readConfig, serviceOptions, setServiceOptions } from './service-options.ts'
 import type { OptionTexts } from './settings.ts'
 import { adoptListeners, moveSocket } from './socket-addresses.ts'
 import type { DataState, HostState } from './state.ts'
@@ -64,7 +65,8 @@ export async function arriveEmpty(
   })
   const mayResume =
     token && data.clusterId === admitted.clusterId && !data.isRemoved && !data.superseded
-  await enter(run, admitted, mayResume ? null : data)
+  const options = await prepareMembership(host, admitted.token, admitted.given)
+  await enter(run, options, mayResume ? null : data)
 }
 
 /** As in a takeover, the writes of the last moments can be lost. */
@@ -81,7 +83,8 @@ export async function arriveFromMemcached(
     ? await startCopy(run, admitted, peer, null)
     : null
   await adoptListeners(host, listeners)
-  await enter(run, admitted, data)
+  const options = await prepareMembership(host, admitted.token, admitted.given)
+  await enter(run, options, data)
   const times = await switchToRaftcached(run, transfer)
   if (transfer) reportCopy(run, transfer)
   return times
@@ -104,6 +107,7 @@ export async function arriveFromServer(
   await beginProcedure(run, { procedure: 'join', origin: 'standalone' })
   const isCopied = await mayCopy(run, admitted, isDataOf(data, admitted.token))
   const transfer = isCopied ? await startCopy(run, admitted, source, lists) : null
+  const options = await prepareMembership(host, admitted.token, admitted.given)
   await guardPort(host)
   const close = async (): Promise<void> => {
     source.close()
@@ -115,20 +119,21 @@ export async function arriveFromServer(
     reportCopy(run, transfer)
   }
   const { closingMs, openedMs } = await switchServers(run, null, close, async () => {
-    await enter(run, admitted, data)
+    await enter(run, options, data)
     await reopenPort(host)
   })
+  await host.stop(GUARD)
   run.operator.say(`Clients waited for at most ${pauseText(openedMs - closingMs)}.`)
 }
 
 /** Makes the next start of the service that of a member. @param earlier Data that the member must not use. */
 async function enter(
   run: ProcedureRun,
-  { token, given }: Admitted,
+  options: OptionTexts,
   earlier: DataState | null,
 ): Promise<void> {
   if (earlier?.hasFiles) await markDataAside(run, earlier)
-  await enterCluster(run.host, token, { ...OWN_SETTINGS, ...addressOptions(given) })
+  await setServiceOptions(run.host, { ...OWN_SETTINGS, ...options })
 }
 
 /** A copy of the cluster's own sessions would undo the logouts since then. */

@@ -18,10 +18,9 @@ import { isAtAddress, moveMember } from './admission.ts'
 import { SET_ASIDE_FILE } from './data.ts'
 import { awaitLeader, memberStatus } from './departure.ts'
 import {
-  addressOptions,
   changeSetting,
   describeServerLists,
-  enterCluster,
+  prepareMembership,
   saveToken,
   serviceToken,
 } from './membership.ts'
@@ -30,7 +29,7 @@ import { runProcedure } from './procedure.ts'
 import { beginProcedure, finishProcedure } from './progress.ts'
 import type { ProcedureRun } from './run.ts'
 import { awaitService, serviceAccess, serviceListeners } from './service.ts'
-import { serviceOptions } from './service-options.ts'
+import { serviceOptions, setServiceOptions } from './service-options.ts'
 import type { HostState } from './state.ts'
 import { prepared } from './steps.ts'
 import { describeStoppedService } from './stopped.ts'
@@ -121,7 +120,7 @@ async function enter(
   await beginProcedure(run, { procedure: 'invite', origin: 'standalone' })
   await allowGrowth(run, local, token)
   await host.remove(SET_ASIDE_FILE)
-  await enterCluster(host, token, addressOptions(given))
+  await setServiceOptions(host, await prepareMembership(host, token, given))
 }
 
 /** The file of `--cluster`. */

@@ -48,15 +48,15 @@ export function addressOptions({ sip, sport }: GivenAddress): OptionTexts {
   return { sip: sip ?? '', sport: String(sport ?? '') }
 }
 
-/** The last write makes the next start that of a member. */
-export async function enterCluster(
+/** Saves the token, which has no effect yet. @returns the options that make the service a member. */
+export async function prepareMembership(
   host: ServiceHost,
   token: Token,
-  settings: OptionTexts,
-): Promise<void> {
+  given: GivenAddress,
+): Promise<OptionTexts> {
   await saveToken(host, token)
   const cluster = (await serviceTokenPath(host)) ?? TOKEN_FILE
-  await setServiceOptions(host, { volatileCache: '', ...settings, cluster })
+  return { volatileCache: '', ...addressOptions(given), cluster }
 }
 
 export async function forgetCluster(host: ServiceHost): Promise<void> {

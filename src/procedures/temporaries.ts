@@ -75,7 +75,6 @@ export async function closePort(host: ServiceHost): Promise<void> {
 export async function reopenPort(host: ServiceHost): Promise<void> {
   await host.remove(PRIVATE_VARIABLES)
   await host.restart(SERVICE)
-  await host.stop(GUARD)
 }
 
 /** memcached stays held if a switch has left no server running, because it would start empty. */
