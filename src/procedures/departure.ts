@@ -17,8 +17,9 @@ import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import type { ProcedureRun } from './run.ts'
-import { serviceAccess } from './service.ts'
+import { serviceAccess, stopService } from './service.ts'
 import type { HostState } from './state.ts'
+import { hasJoined, observeHost } from './state.ts'
 
 /** Long enough for an election. */
 const LEADER_MS = 4_000
@@ -83,7 +84,15 @@ export async function planServiceDeparture(
   const { journal, isServiceActive, data } = state
   if (isServiceActive && !journal && !data.isRemoved)
     return planDeparture(run, await serviceAccess(run), token)
-  return planRemoval(run, data.serverId ?? '-', token, data.superseded)
+  const departure = await planRemoval(run, data.serverId ?? '-', token, data.superseded)
+  if (hasJoined(state)) return departure
+  // A server that waits for its cluster can join until it has stopped, and its ID is known only then.
+  const leave = async (): Promise<string | null> => {
+    await stopService(run.host)
+    const { serverId } = (await observeHost(run.host)).data
+    return (await planRemoval(run, serverId ?? '-', token)).leave()
+  }
+  return { ...departure, leave }
 }
 
 /** Outlasts an election. @returns the leader's status. */

@@ -8,6 +8,7 @@ import { explain } from '../admin/explain.ts'
 import { sleep } from '../io/io.ts'
 import type { Journal, ProcedureName } from './journal.ts'
 import { describeInterrupted, readJournal } from './journal.ts'
+import { forgetCluster } from './membership.ts'
 import { LOCK_FILE, WORK_DIRECTORY } from './names.ts'
 import { finishProcedure } from './progress.ts'
 import { isIrreversible, rollBack } from './rollback.ts'
@@ -73,7 +74,8 @@ async function supersede(
   unfinished: Journal,
   name: ProcedureName,
 ): Promise<void> {
-  const succession = successionOf(name, unfinished, await observeHost(run.host))
+  const state = await observeHost(run.host)
+  const succession = successionOf(name, unfinished, state)
   if (succession === 'refuse') throw new Error(describeInterrupted(unfinished))
   if (succession === 'rollBack') {
     await run.operator.confirm(`Roll back the unfinished ${unfinished.procedure} first?`)
@@ -81,6 +83,8 @@ async function supersede(
     run.hasRolledBackOther = await rollBack(run)
     run.ignoresSignals = false
   }
+  // The token file may remain, although serve.env no longer names that file.
+  if (unfinished.procedure === 'leave' && !state.token) await forgetCluster(run.host)
   await finishProcedure(run)
 }
 

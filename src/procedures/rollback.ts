@@ -122,12 +122,15 @@ async function restoreMemcached(run: ProcedureRun, state: HostState): Promise<vo
   await removeOverride(host, MEMCACHED)
   // On a full disk memcached must run nevertheless.
   await enableMemcached(host).catch(() => host.reload())
+  // The copy undoes a logout that reaches memcached before the session does.
+  const lossFromMs = run.io.clock.wallMs()
   await host.start(MEMCACHED)
   await copyIntoRunning(run, state).catch((error) => {
     throw new Error(
       `${MEMCACHED} is started, but the keys were not copied into it: ${explain(error)}`,
     )
   })
+  reportSwitch(run, { lossFromMs })
 }
 
 async function copyIntoRunning(run: ProcedureRun, state: HostState): Promise<void> {

@@ -138,7 +138,7 @@ export async function switchToMemcached(
 /** @param times Absent if an earlier command made the switch, or if it has failed. */
 export function reportSwitch(
   { io, operator }: ProcedureRun,
-  journal: Journal | null,
+  journal: Partial<Journal> | null,
   times?: SwitchTimes,
 ): void {
   if (times)

@@ -86,6 +86,7 @@ export function undoTakeover(run: ProcedureRun): Promise<void> {
         reportSwitch(run, state.journal, times)
         if (state.token || state.journal?.origin === 'member') await forgetCluster(host)
         await stopLocalBackups(run)
+        await host.syncUnits()
         if (tolerance)
           operator.say(
             `This machine has left its cluster, and shares no sessions with it any more.\n${tolerance}`,
