@@ -82,6 +82,11 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   ],
   applications: ['compat/clients/proxy', 'compat/page/single-server', 'compat/copy/side-effects'],
   releases: ['compat/release/data', 'compat/release/a38a0b3', 'compat/release/4312e6b'],
+  procedures: [
+    'simulation/procedures/host-contract',
+    'simulation/procedures/sweep',
+    'simulation/procedures/rules',
+  ],
   simulator: ['simulation/planted-bugs'],
 }
 

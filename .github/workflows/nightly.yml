@@ -24,7 +24,8 @@ jobs:
         run: |
           first=$((GITHUB_RUN_NUMBER * 100000))
           last=$((first + 99999))
-          npm run sim -- --seeds "$first-$last" --minutes 120
+          npm run sim -- --seeds "$first-$last" --minutes 110
+          npm run sim -- --seeds "$first-$last" --minutes 10 --procedures
 
   all:
     runs-on: ubuntu-latest

@@ -3,6 +3,7 @@
  * npm run sim -- --shards           runs only the sharded seeds
  * npm run sim -- --token            runs only the seeds of a preset; --help lists the presets
  * npm run sim -- --readme           runs only the deployments that the README recommends
+ * npm run sim -- --procedures       runs the procedures, whose range counts from their first seed
  * npm run sim -- --minutes 40       sets a time limit; without --seeds, runs until then
  * npm run sim -- --seed 17 --trace  replays one seed and prints its plan and every event
  * npm run sim -- --bug NAME         plants a bug, and looks for it with seeds or its scenario
@@ -21,6 +22,7 @@ import { describePlan } from './plans/plan.ts'
 import {
   type PlanFilter,
   PRESETS,
+  PROCEDURE_SEEDS,
   type Preset,
   planOf,
   presetOf,
@@ -38,6 +40,7 @@ interface Flags {
   readonly seeds?: string
   readonly shards?: boolean
   readonly readme?: boolean
+  readonly procedures?: boolean
   readonly workers?: number
   readonly keepGoing?: boolean
   readonly minutes?: number
@@ -100,10 +103,13 @@ async function main(): Promise<number> {
   const { minutes, seeds = minutes === undefined ? '1-200' : '1-1000000000' } = flags
   if (!/^\d+(-\d+)?$/.test(seeds)) program.error('--seeds takes a range, such as 1-500')
   if (minutes !== undefined && !(minutes > 0)) program.error('--minutes takes a number above 0')
-  const [first = 1, last = first] = seeds.split('-').map(Number)
+  const seedOf = (text: string): number =>
+    flags.procedures ? PROCEDURE_SEEDS + (Number(text) % PROCEDURE_SEEDS) : Number(text)
+  const [first = 1, last = first] = seeds.split('-').map(seedOf)
   const named = PRESETS.filter(
     ({ name, isInReadme }) => name in flags || (flags.readme && isInReadme),
   )
+  if (flags.procedures && named.length > 1) program.error('--procedures takes no other preset')
   const presets = named.length > 0 ? named : PRESETS
   const seedsOf = (some: readonly Preset[]): Generator<number> => {
     const isWanted: PlanFilter = ({ seed, topology }) =>
@@ -144,7 +150,8 @@ async function checkSeeds(
   const { results, failures } = await runSeeds(families, { ...options, onFailure })
   print(describeTotals(results))
   const samples = results.map(({ seed, faults }) => ({ plan: planOf(seed), injected: faults }))
-  print(describeMissing(missingPairs(samples)))
+  // The table of faults does not apply to the procedures.
+  print(describeMissing(missingPairs(samples.filter(({ plan }) => plan.seed < PROCEDURE_SEEDS))))
   print(describeTimes(results))
   print(`${results.length} seeds in ${((performance.now() - startMs) / 1000).toFixed(1)} s`)
   const undecided = results.filter(({ isUndecided }) => isUndecided).map(({ seed }) => seed)

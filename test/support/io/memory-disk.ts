@@ -239,6 +239,36 @@ export class MemoryDisk implements Disk {
     directory.durable.set(basename(path), inode)
   }
 
+  /** Creates a directory and its parents, likewise. */
+  putDirectory(path: string): void {
+    for (let made = path; made !== '.' && made !== '/'; made = dirname(made)) {
+      if (!this.#directories.has(made)) this.#directories.set(made, emptyDirectory())
+    }
+  }
+
+  /** Renames a directory with all its contents, likewise. @param to null removes the directory. */
+  moveDirectory(from: string, to: string | null): void {
+    for (const [path, directory] of [...this.#directories]) {
+      if (path !== from && !path.startsWith(`${from}/`)) continue
+      this.#directories.delete(path)
+      if (to !== null) this.#directories.set(to + path.slice(from.length), directory)
+    }
+  }
+
+  kindOf(path: string): 'file' | 'directory' | null {
+    if (this.#directories.has(path)) return 'directory'
+    return this.#directories.get(dirname(path))?.readable.has(basename(path)) ? 'file' : null
+  }
+
+  /** Unlike `list`, includes the subdirectories. */
+  namesIn(path: string): string[] {
+    const children = [...this.#directories.keys()].filter(
+      (each) => each.startsWith(path) && dirname(each) === path,
+    )
+    const files = this.#directories.get(path)?.readable.keys() ?? []
+    return [...files, ...children.map((each) => basename(each))].sort()
+  }
+
   /** The readable contents of a file. */
   bytes(path: string): Buffer {
     const { readable } = this.#inode(path)
@@ -264,11 +294,7 @@ export class MemoryDisk implements Disk {
   // ---------------------------------------------------------------- Disk
 
   makeDirectory(path: string): Promise<void> {
-    return this.#mutate({ kind: 'makeDirectory', path }, () => {
-      for (let made = path; made !== '.' && made !== '/'; made = dirname(made)) {
-        if (!this.#directories.has(made)) this.#directories.set(made, emptyDirectory())
-      }
-    })
+    return this.#mutate({ kind: 'makeDirectory', path }, () => this.putDirectory(path))
   }
 
   async list(path: string): Promise<string[]> {

@@ -156,7 +156,12 @@ const ROWS = {
 export type FaultName = keyof typeof ROWS
 
 /** What a run counts: faults, the operator's actions, and bursts of noisy-neighbours.ts. */
-export type FaultKind = FaultName | Action | 'greedy clients' | 'stalled clients'
+export type FaultKind =
+  | FaultName
+  | Action
+  | 'greedy clients'
+  | 'stalled clients'
+  | `${'failure' | 'kill' | 'reboot'} in a procedure`
 
 export const FAULTS: Readonly<Record<FaultName, Fault>> = ROWS
 

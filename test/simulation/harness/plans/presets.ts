@@ -3,6 +3,11 @@ import { Dice } from '../../../support/random.ts'
 import { drawStandalonePlan, drawTokenPlan } from '../deployment/deployment-plan.ts'
 import { DeploymentRun } from '../deployment/deployment-run.ts'
 import type { OnTrace } from '../environment/world.ts'
+import {
+  drawProcedurePlan,
+  type ProcedurePlan,
+  runProcedurePlan,
+} from '../procedures/procedure-seeds.ts'
 import type { SimulationResult } from '../runs/driver.ts'
 import { drawFollowerPlan, FollowerRun } from '../runs/follower-run.ts'
 import { GeneralRun } from '../runs/general-run.ts'
@@ -24,6 +29,17 @@ export interface Preset<P extends Plan = Plan> {
   readonly isInReadme?: boolean
   drawPlan(dice: Dice): Drawn<P>
   run(plan: P, onTrace: OnTrace): Promise<SimulationResult>
+}
+
+/** The preset of the procedures has all seeds from here on, and no others. */
+export const PROCEDURE_SEEDS = 1e12
+
+const PROCEDURES: Preset<ProcedurePlan> = {
+  name: 'procedures',
+  what: 'an interrupted takeover, undo, invite, join or leave',
+  seeds: { modulus: 1, remainders: [] },
+  drawPlan: drawProcedurePlan,
+  run: runProcedurePlan,
 }
 
 /** The README's deployments have the even seeds. */
@@ -84,6 +100,7 @@ export const PRESETS: readonly Preset[] = [
     seeds: { modulus: 64, remainders: [63] },
     ...runBy(RollbackRun, drawRollbackPlan),
   },
+  PROCEDURES,
 ]
 
 /** Pairs a kind of run with the function that draws its kind of plan. */
@@ -95,6 +112,7 @@ function runBy<P extends Plan>(
 }
 
 export function presetOf(seed: number): Preset {
+  if (seed >= PROCEDURE_SEEDS) return PROCEDURES
   const preset = PRESETS.find(({ seeds }) => seeds.remainders.includes(seed % seeds.modulus))
   if (!preset) throw new Error(`no preset has the seed ${seed}`)
   return preset

@@ -34,7 +34,65 @@ function halfWorking(title: string): Scenario {
   return ['simulation/half-working-disks.test.ts', title]
 }
 
+function procedureRule(title: string): Scenario {
+  return ['simulation/procedures/rules.test.ts', title]
+}
+
 export const PLANTED_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'procedures-no-guard',
+    what: 'nothing reopens the port after a join is killed in its last pass',
+    edits: [
+      [
+        'procedures/temporaries.js',
+        'await host.startGuard(GUARD, PRIVATE_VARIABLES, SERVICE);',
+        '',
+      ],
+    ],
+    scenario: procedureRule('the guard reopens the port of a killed join'),
+  },
+  {
+    name: 'procedures-stale-copy',
+    what: 'a takeover serves its earlier copy after a reboot has restarted memcached',
+    edits: [
+      [
+        'procedures/takeover.js',
+        'state.journal && hasLeftMemcached(state)',
+        'state.journal?.lossFromMs',
+      ],
+    ],
+    scenario: procedureRule('a takeover discards its copy after a reboot'),
+  },
+  {
+    name: 'procedures-restart-not-followed',
+    what: 'a join cannot resume its copy from a memcached that has restarted',
+    edits: [['procedures/transfer.js', 'followsRestart: true', 'followsRestart: false']],
+    scenario: procedureRule('a join follows a memcached that has restarted'),
+  },
+  {
+    name: 'procedures-hold-dropped',
+    what: 'a rerun forgets that the switch has stopped memcached',
+    edits: [['procedures/temporaries.js', 'const staysHeld = ', 'const staysHeld = false && ']],
+    scenario: procedureRule('a takeover that is killed with the port closed keeps its copy'),
+  },
+  {
+    name: 'procedures-join-not-rolled-back',
+    what: 'a failed join does not restore the old server',
+    edits: [
+      [
+        'procedures/rollback.js',
+        'function isIrreversible(state) {',
+        "function isIrreversible(state) { if (state.journal?.procedure === 'join') return true;",
+      ],
+    ],
+    scenario: procedureRule('a join whose member cannot start restores memcached'),
+  },
+  {
+    name: 'procedures-key-not-renewed',
+    what: 'a join discards the current token after a missed key rotation',
+    edits: [['procedures/key-renewal.js', 'return !canTalk && ', 'return false && ']],
+    scenario: procedureRule('a join renews an outdated key'),
+  },
   {
     name: 'token-demoted-deadlock',
     what: 'a demoted voter does not campaign, although it may have the only copy of its demotion',

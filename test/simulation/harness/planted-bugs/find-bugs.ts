@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { planOf, seedsWhere } from '../plans/presets.ts'
 import { COMPILED, runSeeds } from '../runs/run-seeds.ts'
 import { type PlantedBug, plant, type Scenario } from './bugs.ts'
-import { plansToFind } from './fitting-plans.ts'
+import { firstSeedToFind, plansToFind } from './fitting-plans.ts'
 
 /** A bug without a scenario must be found within this many seeds. */
 const BUG_SEEDS_MAX = 2_000
@@ -126,7 +126,10 @@ function* seedsToFind(bug: PlantedBug, count: number): Generator<number> {
   const isFitting = plansToFind(bug)
   const recorded = findingSeeds[bug.name]
   if (recorded !== undefined && isFitting(planOf(recorded))) yield recorded
-  yield* seedsWhere((plan) => plan.seed !== recorded && isFitting(plan), { count })
+  yield* seedsWhere((plan) => plan.seed !== recorded && isFitting(plan), {
+    first: firstSeedToFind(bug),
+    count,
+  })
 }
 
 /** A scenario finds a bug if it fails with the bug and passes without it. */

@@ -1,5 +1,5 @@
 /** Chooses, by a planted bug's name, the cheapest plans in which the bug can show. */
-import { inPreset, type PlanFilter, PRESETS } from '../plans/presets.ts'
+import { inPreset, type PlanFilter, PRESETS, PROCEDURE_SEEDS } from '../plans/presets.ts'
 import type { PlantedBug } from './bugs.ts'
 
 const SHARDED: PlanFilter = ({ topology }) => topology.shards > 1
@@ -60,6 +60,10 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^(sets-miscounted|memory-too-soon|room-over-entries)/, CHEAP, has('bulk writer')],
   ...PRESETS.map(({ name }) => [new RegExp(`^${name}-`), inPreset(name)] as const),
 ]
+
+export function firstSeedToFind({ name }: PlantedBug): number {
+  return name.startsWith('procedures-') ? PROCEDURE_SEEDS : 1
+}
 
 export function plansToFind({ name }: PlantedBug): PlanFilter {
   const [, ...needs] = FITTING_PLANS.find(([pattern]) => pattern.test(name)) ?? [

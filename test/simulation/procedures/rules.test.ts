@@ -1,0 +1,38 @@
+/** The interruptions at which one rule of the procedures decides. The planted bugs name these tests. */
+import { expect, test } from 'vitest'
+import type { Interruption } from '../harness/procedures/command.ts'
+import type { Obstacle, ScenarioName } from '../harness/procedures/scenarios.ts'
+import { sweepPointsOf, violationWith } from '../harness/procedures/sweep.ts'
+
+/** Interrupts the last call that matches. */
+async function expectSafe(
+  name: ScenarioName,
+  kind: Interruption['kind'],
+  call: RegExp,
+  obstacle?: Obstacle,
+): Promise<void> {
+  const points = await sweepPointsOf(name, obstacle)
+  const interruption = points.findLast((point) => point.kind === kind && call.test(point.text))
+  if (!interruption) throw new ReferenceError(`no call matches ${call}`)
+  expect(await violationWith(name, { interruption, obstacle })).toBeNull()
+}
+
+test('the guard reopens the port of a killed join', () =>
+  expectSafe('join from a server', 'kill', /^writeFile .*set-aside/))
+
+test('a takeover discards its copy after a reboot', () =>
+  expectSafe('takeover', 'reboot', /^stop memcached/))
+
+test('a join follows a memcached that has restarted', () =>
+  expectSafe('join from memcached', 'reboot', /^stop memcached/))
+
+test('a takeover that is killed with the port closed keeps its copy', () =>
+  expectSafe('takeover', 'kill', /^enable/))
+
+test('a join whose member cannot start restores memcached', async () => {
+  expect(await violationWith('join from memcached', { obstacle: 'a member' })).toBeNull()
+})
+
+test('a join renews an outdated key', async () => {
+  expect(await violationWith('join after a missed key rotation', {})).toBeNull()
+})
