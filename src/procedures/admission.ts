@@ -14,6 +14,7 @@ import { checkJoin } from '../server/token/join-checks.ts'
 import type { GivenAddress } from '../server/token/peer-address.ts'
 import { addressToBind, memberAddress } from '../server/token/peer-address.ts'
 import { memberStatus } from './departure.ts'
+import { updateJournal } from './journal.ts'
 import { accessByToken, addressOptions, saveToken } from './membership.ts'
 import { CONFIG_FILE, ENVIRONMENT_FILE, SERVICE } from './names.ts'
 import { beginProcedure, finishProcedure } from './progress.ts'
@@ -119,6 +120,8 @@ export async function moveMember(
   }
   await waitUntil(cluster, whyNotMoved, MOVE_MS, operator.note)
   await saveToken(host, current)
+  // The move is complete, so no later failure reverts it.
+  await updateJournal(host, { variables: undefined })
 }
 
 /** The local server knows the present members, but may require credentials that the key does not. */

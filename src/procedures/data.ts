@@ -1,12 +1,14 @@
 /** Deletes the service's data, sets it aside, and brings it back. */
+import type { Io } from '../io/io.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import {
+  INTERRUPTED_PREFIX,
   isServerFile,
   REMOVED_MARKER,
   SET_ASIDE_MARKER,
   SET_ASIDE_PREFIX,
 } from '../server/token/directory.ts'
-import { updateJournal } from './journal.ts'
+import { readJournal, updateJournal } from './journal.ts'
 import { DATA_DIRECTORY, WORLD_READABLE } from './names.ts'
 import type { ProcedureRun } from './run.ts'
 import type { DataState } from './state.ts'
@@ -15,12 +17,31 @@ export const REMOVED_FILE = `${DATA_DIRECTORY}/${REMOVED_MARKER}`
 export const SET_ASIDE_FILE = `${DATA_DIRECTORY}/${SET_ASIDE_MARKER}`
 
 export async function dataFiles(host: ServiceHost): Promise<string[]> {
-  return (await host.list(DATA_DIRECTORY)).filter((name) => name !== 'lost+found')
+  return (await host.list(DATA_DIRECTORY)).filter(
+    (name) => name !== 'lost+found' && !name.startsWith(INTERRUPTED_PREFIX),
+  )
 }
 
-/** The directory itself stays, because it may be a mount point or a link. */
-export async function deleteData(host: ServiceHost): Promise<void> {
-  for (const name of await dataFiles(host)) await host.remove(`${DATA_DIRECTORY}/${name}`)
+/**
+ * Empties the directory, which itself stays, because it may be a mount point or a link. The data of a
+ * takeover that has reached its switch may be the only copy of some items, so it is only moved.
+ */
+export async function discardData(host: ServiceHost, say: (line: string) => void): Promise<void> {
+  const { lossFromMs } = (await readJournal(host)) ?? {}
+  const names = await dataFiles(host)
+  if (lossFromMs === undefined) {
+    for (const name of names) await host.remove(`${DATA_DIRECTORY}/${name}`)
+    return
+  }
+  const aside = `${DATA_DIRECTORY}/${INTERRUPTED_PREFIX}${timeInName(host.io)}`
+  await host.makeDirectory(aside, 0o700)
+  for (const name of names) await host.rename(`${DATA_DIRECTORY}/${name}`, `${aside}/${name}`)
+  await updateJournal(host, { lossFromMs: undefined })
+  say(`The outdated data of the interrupted takeover is in ${aside}, and can be deleted.`)
+}
+
+function timeInName({ clock }: Io): string {
+  return new Date(clock.wallMs()).toISOString().replace(/[-:]|\.\d+/g, '')
 }
 
 /** The server moves the data itself, because socket activation may start it at any moment. */
@@ -28,8 +49,8 @@ export async function markDataAside(
   { host, io, operator }: ProcedureRun,
   { superseded }: DataState,
 ): Promise<void> {
-  const time = new Date(io.clock.wallMs()).toISOString().replace(/[-:]|\.\d+/g, '')
-  const name = (await host.readFile(SET_ASIDE_FILE))?.toString() ?? `${SET_ASIDE_PREFIX}${time}`
+  const name =
+    (await host.readFile(SET_ASIDE_FILE))?.toString() ?? `${SET_ASIDE_PREFIX}${timeInName(io)}`
   await updateJournal(host, { setAside: name })
   await host.writeFile(SET_ASIDE_FILE, name, WORLD_READABLE)
   const worth = superseded ? 'may have writes that the cluster lacks' : 'can be deleted'

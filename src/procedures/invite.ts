@@ -68,6 +68,7 @@ export async function inviteMachines(
       enter: (state) => enter(run, state, request),
       async restart() {
         if ((await localStatus(await serviceAccess(run))).hasToken) return
+        run.hasBegun = true
         await host.restart(SERVICE).catch(() => {
           throw new Error(`the server cannot start as a member: see journalctl --unit ${SERVICE}`)
         })

@@ -75,6 +75,7 @@ export function joinCluster(run: ProcedureRun, request: JoinRequest): Promise<vo
       fromServer: (state) => arriveFromServer(run, state, prepared(admitted)),
       fromNothing: (state) => arriveEmpty(run, state, prepared(admitted)),
       async start(state) {
+        run.hasBegun = true
         reportSwitch(run, state.journal, times)
         run.operator.say('Starting the server as a member')
         // An interrupted command has not restarted the old server.
@@ -156,9 +157,10 @@ async function settle(
   await saveToken(host, tokenOf(status, token.key))
   await host.remove(COPIED_FROM_FILE)
   await host.remove(JOIN_DIRECTORY)
-  const outcome = journal
-    ? 'This machine has joined the cluster.'
-    : 'This machine is already a member.'
+  const outcome =
+    journal && journal.origin !== 'member'
+      ? 'This machine has joined the cluster.'
+      : 'This machine is already a member.'
   const lines = [
     outcome,
     describeServerLists(await serviceListeners(host)),

@@ -60,8 +60,14 @@ export async function prepareMembership(
 }
 
 export async function forgetCluster(host: ServiceHost): Promise<void> {
-  await host.remove(JOIN_DIRECTORY)
+  const token = await serviceToken(host)
+  if (token) await host.remove(`${JOIN_DIRECTORY}/${token.cluster}`)
   await setServiceOptions(host, { cluster: '', ...addressOptions({}) })
+  if ((await serviceTokenPath(host)) !== undefined) {
+    throw new Error(
+      `a drop-in of ${SERVICE} still names the token: remove --cluster or its variable there, and run systemctl daemon-reload`,
+    )
+  }
   await host.remove(TOKEN_FILE)
 }
 

@@ -7,7 +7,7 @@
 import { explain } from '../admin/explain.ts'
 import { sleep } from '../io/io.ts'
 import type { Journal, ProcedureName } from './journal.ts'
-import { describeInterrupted, readJournal } from './journal.ts'
+import { describeInterrupted, readJournal, updateJournal } from './journal.ts'
 import { forgetCluster } from './membership.ts'
 import { LOCK_FILE, WORK_DIRECTORY } from './names.ts'
 import { finishProcedure } from './progress.ts'
@@ -44,9 +44,15 @@ export async function runProcedure<Step extends string>(
     }
     const journal = await readJournal(host)
     if (journal) await awaitJobs(host)
-    if (journal && journal.procedure !== procedure.name)
-      await supersede(run, journal, procedure.name)
-    await takeSteps(run, procedure).catch((error) => fail(run, procedure, error))
+    const replaced =
+      journal && journal.procedure !== procedure.name
+        ? await supersede(run, journal, procedure.name)
+        : null
+    await takeSteps(run, procedure).catch(async (error) => {
+      if (!replaced || run.hasBegun) return fail(run, procedure, error)
+      await updateJournal(host, replaced)
+      throw error
+    })
   } finally {
     await cleanUp(run)
     await lock.release()
@@ -64,16 +70,21 @@ export function successionOf(
   if (procedure === 'leave')
     return name === 'undo' || (name === 'join' && !isLast) ? 'replace' : 'refuse'
   if (state.isMemcachedActive) return 'rollBack'
-  if (procedure === 'takeover') return name === 'undo' ? 'rollBack' : 'refuse'
+  // The new server may have served for weeks since, so only a command with its own checks may end that.
+  if (procedure === 'takeover' && name !== 'undo') return 'refuse'
+  if (procedure === 'takeover') return state.hasAlias ? 'replace' : 'rollBack'
+  if (isServiceServing(state) && !state.token) return 'rollBack'
   if (name !== 'undo' && name !== 'leave') return 'refuse'
-  return isIrreversible(state) ? 'replace' : 'rollBack'
+  const hasInvited = procedure === 'invite' && isServiceServing(state)
+  return hasInvited || isIrreversible(state) ? 'replace' : 'rollBack'
 }
 
+/** @returns the journal that has to return if this command is refused. */
 async function supersede(
   run: ProcedureRun,
   unfinished: Journal,
   name: ProcedureName,
-): Promise<void> {
+): Promise<Journal | null> {
   const state = await observeHost(run.host)
   const succession = successionOf(name, unfinished, state)
   if (succession === 'refuse') throw new Error(describeInterrupted(unfinished))
@@ -86,6 +97,7 @@ async function supersede(
   // The token file may remain, although serve.env no longer names that file.
   if (unfinished.procedure === 'leave' && !state.token) await forgetCluster(run.host)
   await finishProcedure(run)
+  return succession === 'replace' ? unfinished : null
 }
 
 async function fail<Step extends string>(
@@ -102,7 +114,9 @@ async function fail<Step extends string>(
   }
   await cleanUp(run)
   const state = await observeHost(run.host).catch(onFailure)
-  if (state.journal && !(await rollBack(run).catch(onFailure))) {
+  // A rerun that was refused or cancelled leaves a working server alone.
+  const mayRollBack = run.hasBegun || !(state.isMemcachedActive || isServiceServing(state))
+  if (state.journal && !(mayRollBack && (await rollBack(run).catch(onFailure)))) {
     throw unfinished(`the ${state.journal.procedure} is unfinished`)
   }
   throw new Error(describeFailure?.(why, state) ?? why)

@@ -7,7 +7,9 @@ import type { ProcedureRun } from './run.ts'
 import { removeTemporaries } from './temporaries.ts'
 
 /** A rerun keeps what the journal knows about the time before the first run. */
-export async function beginProcedure({ host }: ProcedureRun, journal: Journal): Promise<void> {
+export async function beginProcedure(run: ProcedureRun, journal: Journal): Promise<void> {
+  const { host } = run
+  run.hasBegun = true
   const { boundUnits: earlier = [] } = (await readJournal(host)) ?? {}
   const boundUnits = [...new Set([...earlier, ...(await runningBoundUnits(host))])]
   await updateJournal(host, { ...journal, boundUnits })

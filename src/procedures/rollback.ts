@@ -2,8 +2,9 @@
 import { explain } from '../admin/explain.ts'
 import { ClusterPeer } from '../transfer/memcached/peer.ts'
 import { CopyState } from '../transfer/memcached/state.ts'
-import { deleteData, REMOVED_FILE, restoreData, SET_ASIDE_FILE } from './data.ts'
+import { discardData, REMOVED_FILE, restoreData, SET_ASIDE_FILE } from './data.ts'
 import type { Journal } from './journal.ts'
+import { updateJournal } from './journal.ts'
 import { accessByToken, changeSetting } from './membership.ts'
 import { awaitMemcached, enableMemcached, firstListener } from './memcached.ts'
 import {
@@ -81,7 +82,7 @@ async function restoreSettings(run: ProcedureRun, { journal }: HostState): Promi
   if (procedure === 'takeover') {
     await run.closeAll()
     await removeTemporaries(host)
-    await deleteData(host)
+    await discardData(host, run.operator.say)
   }
   await writeVariables(host, variables)
   if ((await serviceTokenPath(host)) === undefined) await host.remove(TOKEN_FILE)
@@ -113,7 +114,8 @@ async function restoreMemcached(run: ProcedureRun, state: HostState): Promise<vo
   reportSwitch(run, state.journal)
   try {
     const { source, selection } = await keysOfMemcached(run, state)
-    return void (await switchToMemcached(run, await fillMemcached(run, source, selection)))
+    await switchToMemcached(run, await fillMemcached(run, source, selection))
+    return await updateJournal(host, { lossFromMs: undefined })
   } catch (error) {
     if ((await observeHost(host)).isMemcachedActive) return
     operator.say(`memcached cannot start with the keys: ${explain(error)}`)
@@ -130,7 +132,7 @@ async function restoreMemcached(run: ProcedureRun, state: HostState): Promise<vo
       `${MEMCACHED} is started, but the keys were not copied into it: ${explain(error)}`,
     )
   })
-  reportSwitch(run, { lossFromMs })
+  reportSwitch(run, { lossFromMs, lossToMs: run.io.clock.wallMs() })
 }
 
 async function copyIntoRunning(run: ProcedureRun, state: HostState): Promise<void> {

@@ -35,6 +35,8 @@ export class ProcedureRun {
   readonly security: ClientSecurity
   /** Whether a switch or a rollback has begun. Neither is interrupted. */
   ignoresSignals = false
+  /** Whether this command has begun to change the machine, and so must clean up after a failure. */
+  hasBegun = false
   /** Whether this command has rolled back another, unfinished procedure. */
   hasRolledBackOther = false
   readonly #opened: Closable[] = []

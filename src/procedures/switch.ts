@@ -147,4 +147,6 @@ export function reportSwitch(
   if (lossFromMs === undefined) return
   const [from, to] = [lossFromMs, lossToMs].map((ms) => new Date(ms).toISOString())
   operator.say(`Writes from ${from} to ${to} (${pauseText(lossToMs - lossFromMs)}) may be lost.`)
+  if (journal?.lossToMs === undefined)
+    operator.say('That period ended when the old server stopped, which was not recorded.')
 }

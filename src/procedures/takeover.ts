@@ -4,7 +4,7 @@ import { counted } from '../protocol/words.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
 import { listsIn, selectKept, selectSurviving } from '../transfer/memcached/selection.ts'
-import { deleteData } from './data.ts'
+import { discardData } from './data.ts'
 import { CONFIG_FILE, ENVIRONMENT_FILE, MEMCACHED, SERVICE } from './names.ts'
 import { runProcedure } from './procedure.ts'
 import { beginProcedure, finishProcedure } from './progress.ts'
@@ -68,8 +68,9 @@ export function takeOver(run: ProcedureRun, request: TakeoverRequest): Promise<v
         startedMs = io.clock.wallMs()
       },
       async verify(state) {
-        const keyCount = await verify(run, state, transfer)
-        operator.say(`raftcached has replaced memcached, with ${counted(keyCount, 'key')}.`)
+        // After an interruption, the server may have been in use for long, and may require a login.
+        const keys = transfer ? `, with ${counted(await verify(run, state, transfer), 'key')}` : ''
+        operator.say(`raftcached has replaced memcached${keys}.`)
         reportSwitch(run, state.journal, times)
         if (times)
           operator.say(
@@ -99,7 +100,7 @@ async function configure(
   // serve.env may have been edited at the prompt.
   const settings = settingsFor(await optionSources(host, config), recommendation)
   await beginProcedure(run, { procedure: 'takeover', origin: 'memcached' })
-  await deleteData(host)
+  await discardData(host, run.operator.say)
   await setServiceOptions(host, settings)
   await adoptListeners(host, listeners)
 }
@@ -121,18 +122,16 @@ async function copyToStaged(run: ProcedureRun, { peer: source }: TakeoverPlan): 
   return transfer
 }
 
-/** @param transfer Absent if an earlier command made the copy. @returns the number of keys. */
+/** @returns the number of keys. */
 async function verify(
   run: ProcedureRun,
   { hasAlias }: HostState,
-  transfer: Transfer | undefined,
+  transfer: Transfer,
 ): Promise<number> {
   if (!hasAlias) throw new Error(`${MEMCACHED} has not become a name of ${SERVICE}`)
   const stores = (await serviceListeners(run.host)).map((listener) => run.storeAt(listener))
   for (const store of stores) await assertWritable(run, store)
-  const first = stores[0] as Peer
-  if (!transfer) return Number((await run.askStats(first, '')).get('curr_items'))
-  const keyCount = await transfer.countAt(first)
+  const keyCount = await transfer.countAt(stores[0] as Peer)
   if (keyCount === null) throw new Error('the server lacks the copied keys')
   return keyCount
 }

@@ -49,6 +49,7 @@ export function undoRoute(
 export function undoTakeover(run: ProcedureRun): Promise<void> {
   const { host, operator } = run
   let departure: Departure | null = null
+  let isDeclined = false
   let filled: FilledMemcached | undefined
   let times: SwitchTimes | undefined
   let tolerance: string | null = null
@@ -63,7 +64,9 @@ export function undoTakeover(run: ProcedureRun): Promise<void> {
         if (run.hasRolledBackOther && state.isMemcachedActive)
           return operator.say('memcached is in service.')
         await assertMayUndo(host, state)
+        isDeclined = true
         await operator.confirm('Put memcached back? It loses all items at its next restart.')
+        isDeclined = false
       },
       async copy(state) {
         await beginProcedure(run, {
@@ -96,7 +99,7 @@ export function undoTakeover(run: ProcedureRun): Promise<void> {
       finish: () => finishProcedure(run),
     },
     describeFailure(why, { journal, hasAlias }) {
-      if (!journal) return why
+      if (!journal && (!hasAlias || isDeclined || why.includes(WITHOUT_KEYS))) return why
       return hasAlias
         ? `${why}; nothing is undone. ${WITHOUT_KEYS}`
         : `${why}; raftcached has been restarted, and stays in service`

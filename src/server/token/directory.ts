@@ -11,6 +11,8 @@ export const REMOVED_MARKER = 'removed'
 /** The next start moves the data to the subdirectory that this file names. */
 export const SET_ASIDE_MARKER = 'set-aside'
 export const SET_ASIDE_PREFIX = 'before-join-'
+/** Begins the name of a subdirectory that belongs to root. */
+export const INTERRUPTED_PREFIX = 'interrupted-takeover-'
 
 export const REJOIN_ADVICE =
   'run raftcached join with a current token, which sets the data aside, or start with an empty data directory'
@@ -59,7 +61,8 @@ export async function prepareDirectory(
 /** Whether a name in a data directory belongs to the data that a join sets aside. */
 export function isServerFile(name: string): boolean {
   return (
-    !['lock', 'lost+found', SET_ASIDE_MARKER].includes(name) && !name.startsWith(SET_ASIDE_PREFIX)
+    !['lock', 'lost+found', SET_ASIDE_MARKER].includes(name) &&
+    ![SET_ASIDE_PREFIX, INTERRUPTED_PREFIX].some((prefix) => name.startsWith(prefix))
   )
 }
 

@@ -3,6 +3,8 @@ import { expect, test } from 'vitest'
 import { parseListener } from '../../../src/io/listen-points.ts'
 import { replacesKeys } from '../../../src/procedures/key-renewal.ts'
 import { describeServerLists } from '../../../src/procedures/membership.ts'
+import { successionOf } from '../../../src/procedures/procedure.ts'
+import type { HostState } from '../../../src/procedures/state.ts'
 import { prefixesToAdd } from '../../../src/procedures/takeover-repeat.ts'
 
 /** `raftcached config` has removed b:, and added c:. */
@@ -46,3 +48,23 @@ test.each([
   const advice = describeServerLists(listeners.split(' ').map(parseListener))
   expect(advice?.match(/here (\S+),/)?.[1]).toBe(address)
 })
+
+test.each([
+  ['undo', 'takeover', 'memcached'],
+  ['undo', 'invite', 'standalone'],
+  ['leave', 'invite', 'standalone'],
+] as const)(
+  '%s does not roll back a forgotten %s whose server is in use',
+  (name, procedure, origin) => {
+    const journal = { procedure, origin }
+    const token = procedure === 'invite' ? {} : null
+    const state = {
+      journal,
+      token,
+      hasAlias: true,
+      isServiceActive: true,
+      isSocketActive: true,
+    } as HostState
+    expect(successionOf(name, journal, state)).toBe('replace')
+  },
+)

@@ -1,0 +1,27 @@
+/** A takeover that was interrupted long ago may have data that nothing else has. */
+import { expect, test } from 'vitest'
+import { World } from '../harness/environment/world.ts'
+import { PROCEDURE_SCENARIOS } from '../harness/procedures/scenarios.ts'
+import { sweepPointsOf } from '../harness/procedures/sweep.ts'
+import { ProcedureTrial } from '../harness/procedures/trial.ts'
+
+async function interrupted(kind: string, call: RegExp) {
+  const points = await sweepPointsOf('takeover')
+  const trial = await ProcedureTrial.begin(new World(1), PROCEDURE_SCENARIOS.takeover)
+  const interruption = points.findLast((point) => point.kind === kind && call.test(point.text))
+  expect((await trial.attempt({ interruption })).end).toBe(kind)
+  return { trial, failures: points.filter((point) => point.kind === 'failure') }
+}
+
+test('a rerun that fails leaves the working server alone', async () => {
+  const { trial, failures } = await interrupted('kill', /^remove .*unfinished/)
+  for (const interruption of failures.slice(0, 12))
+    expect((await trial.attempt({ interruption })).output).not.toContain('memcached returns')
+  await trial.finish()
+})
+
+test('a rerun keeps the data of a takeover that has reached its switch', async () => {
+  const { trial } = await interrupted('reboot', /^stop memcached/)
+  expect((await trial.attempt({})).output).toContain('/interrupted-takeover-')
+  await trial.finish()
+})
