@@ -1,8 +1,10 @@
 /** The interruptions at which one rule of the procedures decides. The planted bugs name these tests. */
 import { expect, test } from 'vitest'
+import { PROCEDURE_SEEDS } from '../harness/plans/presets.ts'
 import type { Interruption } from '../harness/procedures/command.ts'
 import type { Obstacle, ScenarioName } from '../harness/procedures/scenarios.ts'
 import { sweepPointsOf, violationWith } from '../harness/procedures/sweep.ts'
+import { cleanResults } from '../harness/runs/clean-results.ts'
 
 /** Interrupts the last call that matches. */
 async function expectSafe(
@@ -35,4 +37,15 @@ test('a join whose member cannot start restores memcached', async () => {
 
 test('a join renews an outdated key', async () => {
   expect(await violationWith('join after a missed key rotation', {})).toBeNull()
+})
+
+test('the backups stay disabled if a reboot follows an undo', () =>
+  expectSafe('undo of a standalone server', 'reboot', /^units/))
+
+test.each([
+  ['an undo removes a server that joins meanwhile', 46],
+  ['a rollback into an empty memcached reports that it may undo logouts', 216],
+  ['an undo removes the token that an interrupted leave has left', 254],
+])('%s', async (_, seed) => {
+  await cleanResults(PROCEDURE_SEEDS + seed, 1)
 })
