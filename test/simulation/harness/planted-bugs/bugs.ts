@@ -53,14 +53,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'procedures-stale-copy',
-    what: 'a takeover serves its earlier copy after a reboot has restarted memcached',
-    edits: [
-      [
-        'procedures/takeover.js',
-        'state.journal && hasLeftMemcached(state)',
-        'state.journal?.lossFromMs',
-      ],
-    ],
+    what: 'a takeover keeps its earlier copy after a reboot has restarted memcached',
+    edits: [['procedures/takeover.js', 'await discardData(host, run.operator.say);', '']],
     scenario: procedureRule('a takeover discards its copy after a reboot'),
   },
   {
