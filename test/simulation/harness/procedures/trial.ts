@@ -69,6 +69,9 @@ export class ProcedureTrial {
         machines.filter(({ ip }) => (ip === leader?.sip) === (scenario.from === 'leader')),
       )
     }
+    // A join would stop a server that is still starting, instead of renewing its key.
+    if (scenario.from === 'outdated key')
+      await completeIn(world, 'a start', () => machine.manager.start(SERVICE))
     const trial = new ProcedureTrial(
       scenario,
       machine,
