@@ -1,11 +1,11 @@
 /** Tests whether this machine could be a member at an address, and moves a member to another address. */
 import { waitUntil } from '../admin/ask-leader.ts'
 import { explain } from '../admin/explain.ts'
-import { leaderStatus, tokenOf } from '../admin/machines.ts'
+import { awaitSettled, leaderStatus, tokenOf } from '../admin/machines.ts'
 import { ClusterKeys } from '../auth/cluster-keys.ts'
 import type { Users } from '../auth/users.ts'
 import type { Address } from '../io/io.ts'
-import { addressText } from '../io/io.ts'
+import { addressText, isWildcardAddress } from '../io/io.ts'
 import { defaultsOf, variableOf } from '../options/table.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 import type { Token } from '../protocol/cluster/token.ts'
@@ -97,11 +97,17 @@ export async function moveMember(
   const address = await memberAddress(host, given, token, id)
   const moved = { id, sip: address.host, sport: address.port }
   const others = token.members.filter((member) => member !== own)
+  const bound = await addressToBind(host, address)
   // The running server may hold the port on all addresses.
-  const isTestable = await host.assertFree([await addressToBind(host, address)]).then(
+  const isTestable = await host.assertFree([bound]).then(
     () => true,
     () => false,
   )
+  if (others.length > 0 && !isTestable && isWildcardAddress(bound.host) && !isResumed) {
+    throw new Error(
+      `this machine does not have the address ${address.host}: give its own address in --address; behind NAT, set ${variableOf('serve', 'sip')} in ${ENVIRONMENT_FILE}, and restart ${SERVICE}`,
+    )
+  }
   if (status.leader && others.length > 0 && isTestable)
     await checkAdmission(run, token, address, request)
   // A rollback of the move must not undo the arrival before it.
@@ -119,6 +125,8 @@ export async function moveMember(
     return isAtAddress(member, moved) ? null : 'the leader does not know the new address'
   }
   await waitUntil(cluster, whyNotMoved, MOVE_MS, operator.note)
+  // The leader lists any address that a member announces, even one at which nothing answers.
+  if (others.length > 0) await awaitSettled(cluster, id, operator.note)
   await saveToken(host, current)
   // The move is complete, so no later failure reverts it.
   await updateJournal(host, { variables: undefined })

@@ -1,4 +1,5 @@
 /** The three ways in which a joining machine hands its port to the new member, and brings its sessions along. */
+import { explain } from '../admin/explain.ts'
 import { pauseText } from '../admin/format.ts'
 import { listenerText } from '../io/listen-points.ts'
 import type { EvictionLists } from '../protocol/cluster/eviction-settings.ts'
@@ -120,7 +121,9 @@ export async function arriveFromServer(
   }
   const { closingMs, openedMs } = await switchServers(run, null, close, async () => {
     await enter(run, options, data)
-    await reopenPort(host)
+    await reopenPort(host).catch((error) => {
+      throw new Error(`${explain(error)}: see journalctl --unit ${SERVICE}`)
+    })
   })
   await host.stop(GUARD)
   run.operator.say(`Clients waited for at most ${pauseText(openedMs - closingMs)}.`)

@@ -53,7 +53,9 @@ export async function markDataAside(
     (await host.readFile(SET_ASIDE_FILE))?.toString() ?? `${SET_ASIDE_PREFIX}${timeInName(io)}`
   await updateJournal(host, { setAside: name })
   await host.writeFile(SET_ASIDE_FILE, name, WORLD_READABLE)
-  const worth = superseded ? 'may have writes that the cluster lacks' : 'can be deleted'
+  const worth = superseded
+    ? 'may have writes that the cluster lacks'
+    : 'can be deleted after the join'
   operator.say(`The earlier data moves to ${DATA_DIRECTORY}/${name}, and ${worth}.`)
 }
 

@@ -18,6 +18,7 @@ import type { HostState } from './state.ts'
 import { isServiceServing, observeHost } from './state.ts'
 import type { StepPlan } from './steps.ts'
 import { takeSteps } from './steps.ts'
+import { reportSwitch } from './switch.ts'
 import { removeTemporaries } from './temporaries.ts'
 
 /** Long enough for the last call of a killed command to end. */
@@ -94,6 +95,7 @@ async function supersede(
     run.hasRolledBackOther = await rollBack(run)
     run.ignoresSignals = false
   }
+  if (succession === 'replace') reportSwitch(run, unfinished)
   // The token file may remain, although serve.env no longer names that file.
   if (unfinished.procedure === 'leave' && !state.token) await forgetCluster(run.host)
   await finishProcedure(run)

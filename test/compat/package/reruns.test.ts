@@ -49,6 +49,11 @@ function defineTests() {
     await second.network.ip('address add 10.0.0.200/24 dev eth0')
     await expectMove(second, '10.0.0.200', 6001)
     await expectMove(first, first.address, 6003)
+    await expectFailure(
+      second,
+      `raftcached invite --address ${first.address}`,
+      'does not have the address',
+    )
     for (const machine of machines) await machine.expectSessions('raftcached', machines)
   })
 
