@@ -1,4 +1,6 @@
 /** A container on a bridge, with memcached and the .deb. */
+import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Container } from './container.ts'
 import { type Bridge, Namespace } from './network.ts'
@@ -25,6 +27,14 @@ export class BridgedMachine extends Container {
     await this.start()
     // Debian's installer writes this line.
     await this.run(`echo 127.0.1.1 ${this.name} >> /etc/hosts; dpkg -i /root/${deb}`)
+  }
+
+  /** Boots a copy of another machine's disk, with a machine ID of its own, as a cloud does. */
+  async bootFrom(image: Container): Promise<void> {
+    await this.copyFrom(image)
+    writeFileSync(join(this.root, 'etc/machine-id'), `${randomBytes(16).toString('hex')}\n`)
+    await this.#bridge.addCable(this.name, this.network, this.address)
+    await this.start()
   }
 
   override async start(): Promise<void> {

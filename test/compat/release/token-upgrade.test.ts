@@ -1,5 +1,5 @@
 /** Token clusters in which machines of release 4312e6b meet machines of this version. */
-import { copyFileSync } from 'node:fs'
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
@@ -87,6 +87,7 @@ test(
       await prepare('release'),
     ] as const
     const sessions = await form(...machines)
+    const token = readFileSync(tokenOf(machines[0]))
     for (const machine of machines) {
       const others = machines.filter((other) => other !== machine)
       let isUpgrading = true
@@ -99,7 +100,13 @@ test(
       await Promise.all([upgraded, write()])
     }
     await eventually('the new protocol', () => machines.some(({ log }) => log.includes(UPGRADED)))
-    for (const { port } of machines) expect(await missingItems(port, sessions)).toEqual([])
+    // The release has written this token.
+    const joining = await prepare('current')
+    writeFileSync(tokenOf(joining), token)
+    await startMember(joining)
+    await awaitVoters(joining, 4)
+    for (const { port } of [...machines, joining])
+      expect(await missingItems(port, sessions)).toEqual([])
   },
   TEST_MS,
 )
