@@ -1,5 +1,6 @@
 # Scrapes the metrics of one cluster. A second cluster needs its own jobs with a different `cluster`
 # label, which the alerts and the dashboard use to distinguish clusters.
+# For a token cluster or a single server, use prometheus-serve.yml instead.
 
 global:
   scrape_interval: 15s

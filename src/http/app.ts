@@ -27,6 +27,7 @@ import { answerReady, LIVE, quorumRoute, ready, readyRoute, statusRoute } from '
 import { keyListRoute } from './key-list.ts'
 import { keyRoutes, redirects } from './keys.ts'
 import { balancerMetricsText, metricsRoute, metricsText, problemMetricsText } from './metrics.ts'
+import { MetricsPort } from './metrics-port.ts'
 import { OPENAPI } from './openapi.ts'
 import type { HttpRoute } from './routes.ts'
 import { sharedPerPrefix } from './shared.ts'
@@ -43,6 +44,7 @@ export interface HttpFlags {
   /** 0 disables HTTP. */
   readonly hport?: number
   readonly httpHost?: readonly string[]
+  readonly metricsAddress?: Address
 }
 
 interface Parts {
@@ -69,14 +71,22 @@ export interface ServerParts extends Parts {
 /** Starts HTTP for a server, and stops the server if that fails. */
 export async function withHttp(server: Server, parts: ServerParts) {
   try {
-    const front = await serveHttp(server, parts)
+    const {
+      io: { timers },
+      tls,
+      logger,
+      flags: { metricsAddress: address },
+    } = parts
+    const served = frontOf(server, parts)
+    const front = await listen(parts, parts.client.port + PORT_STEP, served)
+    const metrics = address && new MetricsPort({ ...served, timers, tls, address }, logger)
     if (front) {
       if (!parts.isPrivate) server.httpPort = front.address.port
       server.drainOthers = () => front.drain()
     }
     const stop = async () => {
       await server.stop()
-      await front?.stop()
+      await Promise.all([front?.stop(), metrics?.stop()])
     }
     return { server, stop, httpPort: front?.address.port }
   } catch (error) {
@@ -123,11 +133,6 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
     await balancer.stop()
     throw error
   }
-}
-
-/** @returns null if HTTP is disabled, or if the default port is in use. */
-function serveHttp(server: Server, parts: ServerParts): Promise<HttpFront | null> {
-  return listen(parts, parts.client.port + PORT_STEP, frontOf(server, parts))
 }
 
 /** A server's routes and access rules. */
@@ -209,7 +214,7 @@ export function serverRoutes(options: ServerRoutesOptions): HttpRoute[] {
 export type ListenParts = Omit<Parts, 'events' | 'pageFiles'>
 export type FrontParts = Omit<FrontOptions, 'timers' | 'address' | 'connectionsMax'>
 
-/** @param defaultPort Used without `--hport`. */
+/** @param defaultPort Used without `--hport`. @returns null if HTTP is disabled, or if the default port is in use. */
 export async function listen(
   parts: ListenParts,
   defaultPort: number,

@@ -480,6 +480,13 @@ const OPTIONS = {
       addlb: { help: 'port for HTTP; 0 disables HTTP (default: 8000)' },
     },
   },
+  metricsAddress: {
+    flags: '--metrics-address <host:port>',
+    help: 'also serve /metrics, and no item, at this address, such as 0.0.0.0:9150',
+    parse: parseAddress,
+    group: 'http',
+    commands: SERVERS,
+  },
   lbhport: {
     flags: '--lbhport <port>',
     help: "load balancer's port for HTTP (default: 8000)",

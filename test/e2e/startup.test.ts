@@ -10,6 +10,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { createServer } from 'node:net'
 import { delimiter, join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { environmentWithout } from '../../bin/lib/environment.ts'
@@ -80,6 +81,29 @@ test('with --sysexits a bad setting exits with 78, and a port that is in use wit
   }
   await served.start()
   expect((await tryCli('store', served.args('--sysexits', '--data', at('other')))).code).toBe(1)
+})
+
+test('the port for metrics opens once it is free, and leads to no item', async () => {
+  const port = served.port + 2
+  const blocker = createServer().listen(port, '127.0.0.1')
+  await served.start('--metrics-address', `127.0.0.1:${port}`)
+  await eventually('the warning', () => served.log.includes('cannot be opened yet'))
+  blocker.close()
+  const fetchAt = (port: number, path: string, init?: RequestInit) =>
+    fetch(`http://127.0.0.1:${port}${path}`, init)
+  expect((await fetchAt(served.port + 1, '/v1/keys/secret', { method: 'PUT', body: 'a' })).ok).toBe(
+    true,
+  )
+  await eventually('the port', () => served.log.includes('metrics at'))
+  const metrics = await (await fetchAt(port, '/metrics')).text()
+  expect(metrics).toContain('memcached_current_items 1')
+  expect(metrics).not.toContain('secret')
+  for (const path of ['/', '/v1/keys/secret', '/v1/keys', '/v1/status', '/v1/overview']) {
+    expect(
+      [(await fetchAt(served.port + 1, path)).status, (await fetchAt(port, path)).status],
+      path,
+    ).toEqual([200, 404])
+  }
 })
 
 test('lines for the journal have a priority, unless the stream is redirected', () => {

@@ -284,7 +284,8 @@ test.skipIf(!has('docker-compose'))('Compose accepts its files', async () => {
 
 describe.skipIf(!has('promtool'))('Prometheus', () => {
   test('accepts its configuration and the rules', async () => {
-    expect(await outputOf('promtool', 'check', 'config', 'prometheus.yml')).toContain('SUCCESS')
+    for (const file of ['prometheus.yml', 'prometheus-serve.yml'])
+      expect(await outputOf('promtool', 'check', 'config', file)).toContain('SUCCESS')
   })
 
   test('alerts when it should', async () => {

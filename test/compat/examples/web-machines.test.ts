@@ -61,7 +61,7 @@ longDescribe('the guides', () => {
           'serve',
           ...stepsIn(sectionOf('manage-members', 'Transfer leadership')),
           onEachMachine(addSettings('serve.env', settings), RESTART),
-          'curl --fail 10.0.0.2:12211/metrics',
+          'curl --fail 10.0.0.2:9150/metrics',
         ])
       },
     )

@@ -1,0 +1,54 @@
+/** The port of `--metrics-address`, which other machines may reach, because no route leads to an item. */
+import { explain } from '../admin/explain.ts'
+import type { Timer } from '../io/io.ts'
+import { addressText } from '../io/io.ts'
+import type { Logger } from '../io/logger.ts'
+import type { FrontOptions } from './front.ts'
+import { HttpFront } from './front.ts'
+
+/** These connections come out of the file descriptors that a server reserves for itself. */
+const SCRAPERS_MAX = 32
+const RETRY_MS = 1_000
+
+/** The address may appear after the start, and the store must not depend on it, so a failure is retried. */
+export class MetricsPort {
+  readonly #options: FrontOptions
+  readonly #logger: Logger
+  #opening: Promise<HttpFront | null>
+  #retry: Timer | null = null
+  #isStopped = false
+
+  /** @param options Those of the server's HTTP port, whose TLS and users apply here too. */
+  constructor(options: Omit<FrontOptions, 'connectionsMax'>, logger: Logger) {
+    const routes = options.routes.filter(({ path }) => path === '/metrics')
+    this.#options = { ...options, routes, origins: () => [], connectionsMax: SCRAPERS_MAX }
+    this.#logger = logger
+    this.#opening = this.#open()
+  }
+
+  async #open(): Promise<HttpFront | null> {
+    const { address, timers } = this.#options
+    try {
+      const front = await HttpFront.start(this.#options)
+      this.#logger.info({}, `metrics at ${addressText(address)}`)
+      return front
+    } catch (error) {
+      if (this.#isStopped) return null
+      if (!this.#retry)
+        this.#logger.warn(
+          {},
+          `--metrics-address cannot be opened yet, and is retried: ${explain(error)}`,
+        )
+      this.#retry = timers.after(RETRY_MS, () => {
+        this.#opening = this.#open()
+      })
+      return null
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#retry?.cancel()
+    await (await this.#opening)?.stop()
+  }
+}
