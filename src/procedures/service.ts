@@ -17,6 +17,7 @@ import { removeOverride } from './temporaries.ts'
 const START_MS = 60_000
 /** How long a command waits for the starts of a boot. */
 const JOBS_MS = 10_000
+const STOPS_MAX = 5
 const POLL_MS = 100
 /** A server that exits this often will not start. */
 const RESTARTS_MAX = 2
@@ -47,9 +48,15 @@ export async function serviceAccess(run: ProcedureRun): Promise<ClusterAccess> {
   return run.accessAt(await serviceListener(run.host))
 }
 
+/** A service that restarts between the two stops starts its socket again. */
 export async function stopService(host: ServiceHost): Promise<void> {
-  await host.stop(SOCKET)
-  await host.stop(SERVICE)
+  for (let left = STOPS_MAX; left > 0; left--) {
+    await host.stop(SOCKET)
+    await host.stop(SERVICE)
+    const [{ activeState }] = await host.units(SOCKET)
+    if (activeState !== 'active') return
+  }
+  throw new Error(`${SOCKET} starts again after each stop: stop the unit that requires it`)
 }
 
 /**
