@@ -290,10 +290,13 @@ export class Server {
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
+    // The clients of a token cluster know no other server, so they are served during this wait.
+    const hasToken = this.#options.token !== undefined
+    if (hasToken) await this.#member.replica?.admin.transferVote()
     await this.#clients.close()
     await (this.#isOnlyAddress ? this.#clients.linger() : this.#clients.serveReceived())
     await this.#moving
-    await this.#member.replica?.admin.transferVote()
+    if (!hasToken) await this.#member.replica?.admin.transferVote()
     await this.#member.retire()
     await this.#member.replica?.admin.transferLeadership()
     const drainMs = this.#isOnlyAddress ? this.#options.requestTimeoutMs + LAST_REPLY_MS : undefined

@@ -42,6 +42,8 @@ export interface DiskConditionsOptions {
   readonly itemLimitBytes: () => number
   /** The size of the items if any may be evicted; otherwise 0. */
   readonly cacheBytes: () => number
+  /** Whether a server would have to pass leadership on at once. */
+  readonly isStopping: (id: ServerId) => boolean
   readonly send: (message: PeerMessage) => void
   /** Called when this server starts a leadership transfer. */
   readonly onLeadershipTransfer: () => void
@@ -201,6 +203,7 @@ export class DiskConditions {
     if (!isFull && !isSlow) return
     const { stableIndex } = raft.log
     const isEligible = (id: ServerId) => {
+      if (this.#options.isStopping(id)) return false
       const isAhead = (raft.progressOf(id)?.matchIndex ?? 0) > stableIndex
       if (room === 'enough' && !isSlow && this.#isTooSmall(id)) return false
       if (this.isHealthy(id)) return isFull || isAhead
@@ -254,12 +257,15 @@ export class DiskConditions {
   }
 
   /**
-   * Transfers leadership, preferably to a voter with a healthy disk.
+   * Transfers leadership, preferably to a voter that is not stopping and has a healthy disk.
    * @returns false if there is no eligible voter.
    */
   transferLeadership(): boolean {
+    const isStaying = (id: ServerId): boolean => !this.#options.isStopping(id)
     return (
-      this.#raft.transferLeadership((id) => this.isHealthy(id)) || this.#raft.transferLeadership()
+      this.#raft.transferLeadership((id) => isStaying(id) && this.isHealthy(id)) ||
+      this.#raft.transferLeadership(isStaying) ||
+      this.#raft.transferLeadership()
     )
   }
 }

@@ -6,29 +6,21 @@ import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import { type Census, fullSizeOf, withLoss, withoutResolvedLosses } from './losses.ts'
 import type { MembershipDecision } from './membership.ts'
+import type { StoppedMembers } from './stopped-members.ts'
 
 export interface LossTrackerOptions {
   readonly raft: Raft<LogEntry>
   readonly census: () => Census
-  /** A server's latest incarnation ID; null if it is unknown. */
-  readonly lifeOf: (id: ServerId) => string | null
+  readonly stopped: StoppedMembers
 }
 
 export class LossTracker {
   readonly #options: LossTrackerOptions
-  /** The incarnation of each member that has announced a graceful stop. */
-  readonly #stopped = new Map<ServerId, string>()
   /** The cluster's full size when each member last responded to this leader. */
   readonly #lastSeen = new Map<ServerId, { contactMs: number; clusterSize: number }>()
 
   constructor(options: LossTrackerOptions) {
     this.#options = options
-  }
-
-  /** Called on every member, because any of them may lead when the server is removed. */
-  markStopped(id: ServerId, life: string): void {
-    this.#stopped.set(id, life)
-    this.#forgetFormerMembers()
   }
 
   /** On the leader: adds the changes to the list of lost servers to a membership decision. */
@@ -47,14 +39,8 @@ export class LossTracker {
 
   #amendChange(change: Config, dead: MembershipDecision['dead'], census: Census): Config {
     const seen = dead && this.#lastSeen.get(dead.id)
-    if (!seen || this.#hasStopped(dead.id)) return withoutResolvedLosses(change, census)
+    if (!seen || this.#options.stopped.has(dead.id)) return withoutResolvedLosses(change, census)
     return withLoss(change, dead, seen.clusterSize, census)
-  }
-
-  /** Whether the server stopped gracefully, and has not run since. */
-  #hasStopped(id: ServerId): boolean {
-    const stopped = this.#stopped.get(id)
-    return stopped !== undefined && (this.#options.lifeOf(id) ?? stopped) === stopped
   }
 
   #observe(clusterSize: number): void {
@@ -64,12 +50,7 @@ export class LossTracker {
       if (contactMs === undefined || contactMs === this.#lastSeen.get(id)?.contactMs) continue
       this.#lastSeen.set(id, { contactMs, clusterSize })
     }
-    this.#forgetFormerMembers()
-  }
-
-  #forgetFormerMembers(): void {
-    for (const known of [this.#stopped, this.#lastSeen]) {
-      for (const id of known.keys()) if (!memberOf(this.#options.raft.config, id)) known.delete(id)
-    }
+    for (const id of this.#lastSeen.keys())
+      if (!memberOf(raft.config, id)) this.#lastSeen.delete(id)
   }
 }

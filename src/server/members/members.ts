@@ -19,18 +19,20 @@ import type { LossTracker } from './loss-tracker.ts'
 import { withoutLoss } from './losses.ts'
 import { withMembersVersion } from './members-version.ts'
 import {
+  FLOOR_MAX,
   type Health,
   type MembershipDecision,
   type MembershipRules,
   nextConfig,
   SILENT_MS,
 } from './membership.ts'
+import type { StoppedMembers } from './stopped-members.ts'
 
 /** Maximum lag for promoting a learner. Once it votes, writes may have to wait for it. */
 const CAUGHT_UP = { entries: 1_000, bytes: DEFAULT_CATCH_UP.nearBytes } as const
 /** A removal request expires after this time unless it is repeated. */
 const LEAVING_MS = 2_500
-/** A member counts as stopping for this long after its last `stopping` message. */
+/** With load balancers, a member counts as stopping for this long after its last `stopping` message. */
 const STOPPING_MS = 1_000
 
 export interface MembersOptions {
@@ -45,6 +47,7 @@ export interface MembersOptions {
   readonly protocol: number
   readonly conditions: DiskConditions
   readonly losses: LossTracker
+  readonly stopped: StoppedMembers
   /** The approximate number of log bytes after an entry. */
   readonly bytesBehind: (index: number) => number
 }
@@ -142,8 +145,11 @@ export class Members {
     if (memberOf(this.#raft.config, id)) this.#stopping.set(id, this.#nowMs + STOPPING_MS)
   }
 
+  /** In a token cluster, a member counts until its next start, or a slow stop would regain the vote. */
   get stoppingIds(): ServerId[] {
-    return [...this.#stopping.keys()]
+    const { rules, stopped } = this.#options
+    if (!rules.hasToken) return [...this.#stopping.keys()]
+    return this.#raft.config.members.map(({ id }) => id).filter((id) => stopped.has(id))
   }
 
   #expireStopping(): void {
@@ -151,7 +157,7 @@ export class Members {
   }
 
   /**
-   * On the leader: takes the next step in moving the votes of stopping members to standbys.
+   * On the leader: takes the next step in relieving the stopping members of their votes.
    * @returns true if no step is left, so that they may stop.
    */
   transferVotes(): boolean {
@@ -159,12 +165,19 @@ export class Members {
     const { log, config, isTransferringLeadership } = this.#raft
     if (this.#decision?.change || isTransferringLeadership) return false
     if ((log.config?.index ?? 0) > log.commitIndex) return false
-    if (!config.members.some(({ id, voter }) => voter && this.#stopping.has(id))) return true
+    const stopping = new Set(this.stoppingIds)
+    if (!config.members.some(({ id, voter }) => voter && stopping.has(id))) return true
+    // A member of a token cluster shares its machine with an application, and may answer late.
+    const staying = config.members.filter(
+      ({ id }) => !stopping.has(id) && this.#healthOf(id).silentMs < SILENT_MS,
+    )
+    const { hasToken, votersMax } = this.#options.rules
+    if (hasToken && Math.min(staying.length, votersMax) >= FLOOR_MAX) return false
     // A step may yet become possible: a standby is catching up, or a new leader awaits responses.
     return config.members.every(({ id, voter }) => {
       const { isLive, isCaughtUp, silentMs } = this.#healthOf(id)
       const isDown = !isLive && silentMs > this.#options.electionTimeoutMs / 2
-      return this.#stopping.has(id) || isDown || (isLive && (voter || isCaughtUp))
+      return stopping.has(id) || isDown || (isLive && (voter || isCaughtUp))
     })
   }
 
@@ -198,6 +211,7 @@ export class Members {
     for (const [id, untilMs] of this.#leaving) if (nowMs > untilMs) this.#leaving.delete(id)
     for (const id of this.#forced) if (!this.#leaving.has(id)) this.#forced.delete(id)
     this.#expireStopping()
+    const { rules, losses, stopped } = this.#options
     const byRules = nextConfig({
       config: raft.config,
       self: raft.id,
@@ -205,10 +219,10 @@ export class Members {
       health: (id) => this.#healthOf(id),
       leaving: new Set(this.#leaving.keys()),
       forced: this.#forced,
-      stopping: new Set(this.#stopping.keys()),
-      rules: this.#options.rules,
+      stopping: new Set(this.stoppingIds),
+      rules,
     })
-    const decision = this.#options.losses.amend(byRules)
+    const decision = losses.amend(rules.hasToken ? stopped.amend(byRules) : byRules)
     this.#decision = decision
     if (decision.transferLeadership) this.#options.conditions.transferLeadership()
     const next = decision.change && this.#stamped(decision.change)

@@ -8,7 +8,8 @@
  * 3. Remove a member on request, or after a long outage, if the remaining voters have a live quorum
  *    and meet the minimum voter count (`floor`). At the minimum, promote a standby first; without
  *    a standby, a forced removal may leave two voters.
- * 4. Replace a stopping voter: promote a standby, then demote the voter to a learner.
+ * 4. Replace a stopping voter: promote a standby, then demote the voter to a learner. A token
+ *    cluster demotes the voter even without a standby, down to three voters.
  * 5. Promote a caught-up learner, up to the target count, if the larger set has a live quorum. Wait
  *    while one of three or five voters is down: the larger quorum would depend on the new voter.
  * 6. Demote voters beyond the target count.
@@ -19,7 +20,6 @@
  *
  * Source: Consul's autopilot shows what goes wrong without a minimum voter count.
  */
-
 import type { Registration } from '../../protocol/cluster/balancer.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { isUnused } from '../../protocol/cluster/shard-map.ts'
@@ -36,7 +36,7 @@ export const SILENT_MS = 3_000
 /** A registration expires after this time; servers register every second. */
 const REGISTERED_MS = 1_500
 /** Once a group has had three voters, its minimum voter count is three. */
-const FLOOR_MAX = 3
+export const FLOOR_MAX = 3
 /** A single voter would lose acknowledged writes with its disk. */
 const VOTERS_MIN = 2
 
@@ -115,7 +115,7 @@ class Membership {
       this.#moved() ??
       this.#gone() ??
       this.#soleVoter() ??
-      this.#stopping(learners) ??
+      (this.#situation.rules.hasToken ? this.#scalingIn(learners) : this.#stopping(learners)) ??
       this.#caughtUp(learners) ??
       this.#tooMany() ??
       this.#join() ??
@@ -212,22 +212,56 @@ class Membership {
     const id = voters.find((other) => other !== self) ?? voters[0]
     const { floor } = this.#config
     if (id === undefined || floor === 1) return null
-    if (this.#situation.rules.hasToken && this.#voters.length < FLOOR_MAX) return null
     const rest = this.#voters.filter((other) => other !== id)
     if (rest.length % 2 === 0) {
       const standby = learners.find((member) => this.#mayVote(member))
       return standby ? this.#promote(standby.id, floor, `in place of ${id}, stopping`) : null
     }
-    if (rest.length < floor || this.#liveCount(rest) < quorumSize(rest.length)) return null
-    if (id === self) {
+    if (rest.length < floor || !this.#hasQuorumWithout(id)) return null
+    return this.#demoteStopping(id)
+  }
+
+  /**
+   * A machine of a token cluster may never return, so the votes move to the members that stay.
+   * Nothing changes if those members are too few for a majority of three. The leader goes last.
+   */
+  #scalingIn(learners: readonly ConfigMember[]): MembershipDecision | null {
+    const { self, stopping } = this.#situation
+    const others = this.#voters
+      .filter((id) => id !== self)
+      .sort((a, b) => this.#silentMs(b) - this.#silentMs(a))
+    const id = [...others, self].find((voter) => stopping?.has(voter))
+    if (id === undefined || this.#voters.length < FLOOR_MAX) return null
+    const standbys = learners.filter((member) => this.#mayVote(member))
+    const staying = this.#voters.filter((voter) => !stopping?.has(voter))
+    if (this.#liveCount(staying) + standbys.length < quorumSize(FLOOR_MAX)) return null
+    if (standbys[0] && this.#voters.length <= this.#votersMax)
+      return this.#promote(standbys[0].id, this.#config.floor, `in place of ${id}, stopping`)
+    if (this.#voters.length === FLOOR_MAX) return null
+    if (this.#hasQuorumWithout(id)) return this.#demoteStopping(id)
+    const silent = others.find((voter) => !this.#isLive(voter) && this.#hasQuorumWithout(voter))
+    return silent ? this.#demote(silent, `it does not answer, and ${id} is stopping`) : null
+  }
+
+  #hasQuorumWithout(id: ServerId): boolean {
+    const rest = this.#voters.filter((other) => other !== id)
+    return this.#liveCount(rest) >= quorumSize(rest.length)
+  }
+
+  #demoteStopping(id: ServerId): MembershipDecision {
+    if (id === this.#situation.self) {
       return {
         ...this.#nothing([]),
         why: `server ${id} is stopping: transferring leadership`,
         transferLeadership: true,
       }
     }
+    return this.#demote(id, 'it is stopping')
+  }
+
+  #demote(id: ServerId, why: string): MembershipDecision {
     const demoted = this.#with(id, (member) => ({ ...member, voter: false }))
-    return this.#change(demoted, `server ${id} becomes a learner: it is stopping`)
+    return this.#change(demoted, `server ${id} becomes a learner: ${why}`)
   }
 
   /** The leader is the voter that stays. Its log is whole, because two voters commit nothing without it. */
@@ -239,11 +273,7 @@ class Membership {
     if (other === undefined)
       return growth ? null : this.#change(this.#config, 'the only voter accepts writes')
     if (members.length > 2) return null
-    const demoted = this.#with(other, (member) => ({ ...member, voter: false }))
-    return this.#change(
-      demoted,
-      `server ${other} becomes a learner: two voters would tolerate no failure`,
-    )
+    return this.#demote(other, 'two voters would tolerate no failure')
   }
 
   /** Whether a member of a token cluster has lost its disk: another now answers at its address. */

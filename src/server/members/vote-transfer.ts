@@ -1,25 +1,29 @@
 /**
- * Delays a graceful stop until the leader has passed this server's vote to a standby.
+ * Delays a graceful stop until the leader has relieved this server of its vote.
  *
  * A stopping server sends `stopping` to all members, so that the next leader knows as well. The
  * leader changes the configuration (`membership.ts`) and answers whether the server may stop.
- * Without a standby, the message only tells the members that the server is not lost (losses.ts).
+ * If the vote must stay, the message only tells the members that the server is not lost (losses.ts).
  * Stopping is safe at any moment: the wait only keeps a majority available, so it is bounded.
  */
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import { quorumSize } from '../../protocol/cluster/status.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Stopping, StoppingResp } from '../peers/peer-messages.ts'
-import { configProtocol } from '../raft/config.ts'
+import { configProtocol, memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { LossTracker } from './loss-tracker.ts'
 import type { Members } from './members.ts'
+import { FLOOR_MAX } from './membership.ts'
+import type { StoppedMembers } from './stopped-members.ts'
 
 /** How often a stopping server repeats its message. */
 const REPEAT_MS = 25
-/** The longest wait, in election timeouts. Without an answer from a leader it is one. */
-const TIMEOUTS_MAX = 5
+/** The longest waits, in election timeouts: in all, and without an answer from a leader. */
+const TIMEOUTS = { total: 5, unanswered: 1 } as const
+/** The same for a vote that may be lost for good. These outlast an election, but not Docker's 10 s. */
+const SCALE_IN_TIMEOUTS = { total: 12, unanswered: 5 } as const
 /** The longest wait without a standby; enough to repeat a lost datagram. */
 const NOTICE_MS = 4 * REPEAT_MS
 
@@ -28,7 +32,8 @@ export interface VoteTransferOptions {
   readonly logger: Logger
   readonly raft: Raft<LogEntry>
   readonly members: Members
-  readonly losses: LossTracker
+  readonly stopped: StoppedMembers
+  readonly hasToken: boolean
   /** This process's incarnation ID. */
   readonly life: string | undefined
   readonly electionTimeoutMs: number
@@ -47,14 +52,23 @@ export class VoteTransfer {
 
   /** Resolves when this server may stop; at once if the group is too small to do without it. */
   async run(): Promise<void> {
-    const { io, logger, raft, life, electionTimeoutMs } = this.#options
+    const { io, logger, raft, life, hasToken, electionTimeoutMs } = this.#options
     const { config } = raft
     if (configProtocol(config) < SINCE.stopping) return
-    const keepsVote = config.members.every(({ voter }) => voter)
+    const mayShrink = hasToken && config.members.length > FLOOR_MAX
+    const keepsVote = !mayShrink && config.members.every(({ voter }) => voter)
     const tracksLosses = configProtocol(config) >= SINCE.lostServers
-    if (keepsVote && (!tracksLosses || config.members.length <= config.floor)) return
     const details = tracksLosses ? { life, keepsVote } : {}
-    const waitMs = keepsVote ? NOTICE_MS : TIMEOUTS_MAX * electionTimeoutMs
+    const announce = (): void => {
+      for (const { id } of raft.config.members) {
+        this.#send({ type: 'stopping', from: raft.id, to: id, ...details })
+      }
+    }
+    if (keepsVote && (!tracksLosses || config.members.length <= config.floor)) {
+      // The next machine that joins can then take this vote at once.
+      if (hasToken) announce()
+      return
+    }
     const startMs = io.clock.monotonicMs()
     let answeredMs = startMs
     const isConfirmed = await new Promise<boolean>((resolve) => {
@@ -68,28 +82,37 @@ export class VoteTransfer {
       }
       const repeat = (): void => {
         if (!this.#onAnswer) return
-        const endMs = Math.min(startMs + waitMs, answeredMs + electionTimeoutMs)
+        const { total, unanswered } =
+          mayShrink && this.#mayOthersGoOn ? SCALE_IN_TIMEOUTS : TIMEOUTS
+        const waitMs = keepsVote ? NOTICE_MS : total * electionTimeoutMs
+        const endMs = Math.min(startMs + waitMs, answeredMs + unanswered * electionTimeoutMs)
         if (io.clock.monotonicMs() >= endMs) return finish(false)
         io.timers.after(REPEAT_MS, repeat)
-        for (const { id } of raft.config.members) {
-          this.#send({ type: 'stopping', from: raft.id, to: id, ...details })
-        }
+        announce()
       }
       repeat()
     })
     if (!isConfirmed && !keepsVote && raft.isVoter) {
-      logger.info({}, 'stopping as a voter: no leader passed the vote to a standby in time')
+      logger.info({}, 'stopping as a voter: no leader passed the vote on in time')
     }
+  }
+
+  /** False during a shutdown of all machines, when no leader is worth waiting for. */
+  get #mayOthersGoOn(): boolean {
+    const { raft, stopped } = this.#options
+    return raft.config.members.filter(({ id }) => !stopped.has(id)).length >= quorumSize(FLOOR_MAX)
   }
 
   receive(message: Stopping | StoppingResp): void {
     if (message.type === 'stoppingResp') return this.#onAnswer?.(message.mayStop)
-    const { raft, members, losses } = this.#options
-    const { from, life, keepsVote } = message
-    if (life !== undefined) losses.markStopped(from, life)
-    if (!keepsVote) members.markStopping(from)
+    const { raft, members, stopped, hasToken } = this.#options
+    const { from, life } = message
+    // In a token cluster the leader decides: before protocol 15, only a standby could take a vote.
+    const isNotice = hasToken ? !memberOf(raft.config, from) : message.keepsVote
+    if (life !== undefined) stopped.add(from, life)
+    if (!isNotice) members.markStopping(from)
     if (raft.role !== 'leader') return
-    if (keepsVote)
+    if (isNotice)
       return this.#send({ type: 'stoppingResp', from: raft.id, to: from, mayStop: true })
     const mayStop = members.transferVotes()
     // All are released together, as this leader may be one of them.

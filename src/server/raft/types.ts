@@ -75,6 +75,8 @@ export interface Config extends SettingValues {
   readonly membersVersion?: number
   /** Only in a token cluster: the log times of the latest membership changes (lineage.ts). */
   readonly lineage?: readonly number[]
+  /** Only in a token cluster: the incarnations of learners that have stopped (stopped-members.ts). */
+  readonly stopped?: readonly { readonly id: ServerId; readonly life: string }[]
   /** Which items may be evicted (eviction-settings.ts); absent if that was never set. */
   readonly eviction?: EvictionSettings
   /** The options that `raftcached serve` has applied (start-options.ts). */

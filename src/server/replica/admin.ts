@@ -237,7 +237,7 @@ export class Admin {
     return { isDone: false, why: 'not committed yet' }
   }
 
-  /** Passes this server's vote to a standby before a stop. Resolves when done or impossible. */
+  /** Gives up this server's vote before a stop. Resolves when done or impossible. */
   async transferVote(): Promise<void> {
     if (!this.#parts.isStopped) await this.#parts.voteTransfer.run()
   }

@@ -19,6 +19,7 @@ import { LeaderReach } from '../members/leader-reach.ts'
 import { LogDistance } from '../members/log-distance.ts'
 import { LossTracker } from '../members/loss-tracker.ts'
 import { Members } from '../members/members.ts'
+import { StoppedMembers } from '../members/stopped-members.ts'
 import { VoteTransfer } from '../members/vote-transfer.ts'
 import type { PeerMessage } from '../peers/peer-messages.ts'
 import { mayGroup } from '../raft/config.ts'
@@ -114,6 +115,12 @@ export class Parts {
     const { raft } = this
     this.clocks = new GroupClocks(io, options.directory, clock, raft)
     this.catchingUp = new CatchingUp(options.returning)
+    const { life = null, lifeOf = () => null, elsewhereCount = () => 0 } = options
+    const hasToken = options.membership?.hasToken === true
+    const stopped = new StoppedMembers({
+      raft,
+      lifeOf: (id) => (id === raft.id ? life : lifeOf(id)),
+    })
     this.conditions = new DiskConditions({
       raft,
       disk,
@@ -122,14 +129,14 @@ export class Parts {
       slowness: options.slowness ?? DEFAULT_SLOWNESS,
       itemLimitBytes: () => this.keystore.itemLimitBytes,
       cacheBytes: () => (this.machine.items.evictable ? this.machine.items.bytes : 0),
+      isStopping: (id) => hasToken && stopped.has(id),
       send,
       onLeadershipTransfer: wake,
     })
     const { protocol = PROTOCOL, protocolOf = () => protocol } = options
     const { electionTimeoutMs } = timing ?? DEFAULT_TIMING
-    const { lifeOf = () => null, elsewhereCount = () => 0 } = options
     const census = () => ({ unixMs: this.clocks.unixMs, elsewhereCount: elsewhereCount() })
-    const losses = new LossTracker({ raft, census, lifeOf })
+    const losses = new LossTracker({ raft, census, stopped })
     this.members = new Members({
       raft,
       logger,
@@ -137,6 +144,7 @@ export class Parts {
       rules: options.membership ?? DEFAULT_RULES,
       conditions: this.conditions,
       losses,
+      stopped,
       bytesBehind: (index) => this.logDistance.behind(index),
       protocol,
       protocolOf,
@@ -150,7 +158,8 @@ export class Parts {
       logger,
       raft,
       members: this.members,
-      losses,
+      stopped,
+      hasToken,
       life: options.life,
       electionTimeoutMs,
       send,

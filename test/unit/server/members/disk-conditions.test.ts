@@ -38,6 +38,7 @@ function handOversIn(ms: number): number[] {
     disk: FULL,
     itemLimitBytes: () => Number.POSITIVE_INFINITY,
     slowness: DEFAULT_SLOWNESS,
+    isStopping: () => false,
     send: () => {},
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     logger: { warn: () => {} },
