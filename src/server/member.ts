@@ -56,6 +56,7 @@ import { ReadsForOthers } from './shards/routing/reads-for-others.ts'
 import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
 import { assertStandalone, lead, sheddingOf } from './standalone.ts'
+import { CloneChecks, type CloneChecksOptions } from './token/clone-checks.ts'
 import { markRemoved } from './token/directory.ts'
 import { SplitGuard } from './token/split-guard.ts'
 import { TokenLink, type TokenLinkOptions } from './token/token-link.ts'
@@ -93,6 +94,9 @@ export interface MemberOptions extends ServerOptions {
   readonly httpPort: () => number
   /** Called when the server has been released from its shard and should join another. */
   readonly onReleased: (shard?: number) => void
+  readonly onRedundant: CloneChecksOptions['onRedundant']
+  /** Called when another process has this token member's ID, and the directory is marked as a copy. */
+  readonly onDisplaced: () => void
   /** This process's previous server ID and its last shard views; null if it had none. */
   readonly before: { readonly id: string; readonly views: readonly ShardView[] } | null
   /** The shard to join, if an operator chose one. */
@@ -116,6 +120,7 @@ export class Member {
   readonly tunnels: Tunnels | undefined
   /** null with a load balancer, and until the data is loaded. */
   #guard: SplitGuard | null = null
+  readonly #clones: CloneChecks | undefined
   readonly #duplicates: Duplicates
   readonly #histories: HistoryChecks
   #validator = new MessageValidator()
@@ -180,7 +185,8 @@ export class Member {
         this.#heardAt(hello)
         options.admission.onHello(hello.from, hello.admits)
       },
-      onOther: (text, from) => this.#tokenLink?.receive(text, from) ?? false,
+      onOther: (text, from) =>
+        this.#clones?.receive(text, from) || (this.#tokenLink?.receive(text, from) ?? false),
       onTunnel: tunnels && ((stream, kind) => tunnels.accept(stream, kind)),
       refusalOf: (message, spoken) =>
         this.#replica && this.#validator.refusalOf(message, this.#replica.raft, spoken),
@@ -200,6 +206,8 @@ export class Member {
       config: () => this.#replica?.raft.config ?? null,
       onLinkFailure: (reports) => this.#replica?.linksFailed(reports),
     })
+    if (options.token && protocol >= SINCE.clones)
+      this.#clones = this.#createCloneChecks(options.token, electionTimeoutMs)
     this.#presence = new Presence({
       io: options.io,
       logger: options.logger,
@@ -210,6 +218,7 @@ export class Member {
       protocol,
       electionTimeoutMs,
       duplicates,
+      clones: this.#clones,
       send: (notice, to, spoken) => this.#peers.sendNotice(notice, to, spoken),
       position: () => {
         if (!this.#replica) return null
@@ -264,6 +273,21 @@ export class Member {
         if (this.#replica && cluster === this.group) this.#presence.announce([leader])
       },
       onMoved: () => this.#setRegistered([{ ...this.#self, silentMs: 0 }]),
+    })
+  }
+
+  #createCloneChecks(token: CloneChecksOptions['token'], electionTimeoutMs: number): CloneChecks {
+    return new CloneChecks({
+      ...this.#options,
+      token,
+      electionTimeoutMs,
+      id: this.id,
+      life: this.#peers.life,
+      clusterId: () => this.group,
+      replica: () => this.#replica,
+      guard: () => this.#guard,
+      settledMsOf: (id) => this.#duplicates.settledMs(id),
+      send: (bytes, to) => this.#peers.sendDatagram(bytes, to),
     })
   }
 
@@ -492,7 +516,7 @@ export class Member {
         life: this.#peers.life,
         lifeOf: (id) => this.#duplicates.lifeOf(id),
         elsewhereCount: () => this.#elsewhereCount,
-        onRecovered: (found) => this.#confirm(found),
+        onRecovered: (found, machine) => this.#confirm(found, machine),
         send: (message) => this.#peers.send(message),
         flush: () => this.#peers.flush(),
         isDrained: () => this.#peers.isDrained,
@@ -508,6 +532,7 @@ export class Member {
       },
       bootstrap,
     )
+    if (this.#isStopped && this.#arrival.why !== null) replica.keystore.abandon()
     if (this.#isStopped) return replica.stop()
     if (this.#confirmed) {
       await writeFingerprint(io, directory, this.#confirmed)
@@ -518,8 +543,8 @@ export class Member {
     this.#presence.settledMs = settledMs
     if (this.#tokenLink || standalone) this.#guard = await this.#openGuard(cluster, replica)
     this.#replica = replica
-    if (this.#tokenLink && this.#isSoleVoter(replica)) await this.#tokenLink.askBeforeLeading()
-    if (this.#guard?.isHalted) return
+    if (this.#tokenLink && this.#isSoleVoter(replica)) await this.#askBeforeLeading(replica)
+    if (this.#isHalted) return
     this.#isLoading = false
     this.#validator = new MessageValidator()
     this.#findShards(replica)
@@ -537,6 +562,18 @@ export class Member {
     })
     this.#gateway.resumeWaiting()
     this.#link.register()
+  }
+
+  async #askBeforeLeading({ raft }: Replica): Promise<void> {
+    const [isReplaced] = await Promise.all([
+      this.#clones?.isReplaced(raft.config, this.#presence.settledMs),
+      this.#tokenLink?.askBeforeLeading(),
+    ])
+    if (isReplaced && !this.#isHalted) this.#exitAsCopy(`a copy has replaced server ${this.id}`)
+  }
+
+  get #isHalted(): boolean {
+    return this.#isCopy || this.#guard?.isHalted === true
   }
 
   #leaveForGood(): void {
@@ -705,6 +742,7 @@ export class Member {
   /**
    * Exits because another process has this server ID. First marks the directory as a possible copy,
    * because the peer that reported the duplicate may have forgotten it by the next start.
+   * A token member then starts over within its process.
    */
   #exitAsCopy(why: string): void {
     if (this.#isCopy) return
@@ -716,11 +754,22 @@ export class Member {
     }
     const late = io.timers.after(DOUBT_MS, end)
     if (this.#arrival.why !== null) return end()
-    void markSuperseded(io, directory, this.#arrival.settlement).then(end, end)
+    const startOver = (): void => {
+      late.cancel()
+      this.#options.onDisplaced()
+    }
+    if (this.#clones) this.#gateway.isHolding = true
+    void markSuperseded(io, directory, this.#arrival.settlement).then(
+      this.#clones ? startOver : end,
+      end,
+    )
   }
 
   /** If the data may be a copy, waits until peers confirm this process as the real server. */
-  async #confirm({ hardState, raftLog }: InitialState): Promise<InitialState> {
+  async #confirm(
+    { hardState, raftLog }: InitialState,
+    machine: Replica['machine'],
+  ): Promise<InitialState> {
     const { why, settlement } = this.#arrival
     const { base = NO_ENTRY, termRuns, lastIndex, configs } = raftLog
     const last = { term: termRuns.at(-1)?.term ?? base.term, index: lastIndex }
@@ -734,7 +783,7 @@ export class Member {
     if (why === null) return { hardState, raftLog: withRepairTarget(settlement.repairTarget) }
     if (this.#isStopped) return { hardState, raftLog } // nothing would end the wait
     const members = configs.at(-1)?.config.members ?? []
-    if (members.length === 0) {
+    if (members.length === 0 && !this.#clones) {
       const { serverId } = await renew(this.#options)
       throw new Error(
         `${this.#options.directory} has no cluster data yet, and ${why}: start it again to join as a new server, ${serverId}`,
@@ -742,7 +791,9 @@ export class Member {
     }
     const position = { term: Math.max(hardState.term, last.term), last, members }
     this.#isLoading = false
+    this.#clones?.start(position, machine)
     this.#confirmed = await this.#presence.confirm(why, position, settlement.settledMs)
+    this.#clones?.stop()
     if (!this.#confirmed) return { hardState, raftLog } // the server is stopping
     // The original may have voted in that term. A vote for itself prevents a second vote.
     const { term, repairTarget } = this.#confirmed
@@ -839,7 +890,7 @@ export class Member {
       this.#isStopped = true // or a load balancer's next message would open the data again
       throw error
     })
-    if (this.#guard?.isHalted) return
+    if (this.#isHalted) return
     if (standalone && this.#replica)
       await lead(io, this.#replica, this.#self, standalone, this.#options.logger)
     // A growing server is the only voter, so its clients need not wait for an election timeout.

@@ -1,13 +1,13 @@
 /**
  * A server: its data directory, its client port, and its cluster identity (member.ts). The port
- * opens at once. Clients stay connected when the server moves to another shard under a new ID.
+ * opens at once. Clients stay connected when the server takes a new ID, as in another shard.
  */
-
 import { PeerTransport } from '../auth/peer-transport.ts'
 import type { Users } from '../auth/users.ts'
 import { asError, type FileLock } from '../io/io.ts'
 import { CONNECTIONS_MAX } from '../options/defaults.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
+import type { Token } from '../protocol/cluster/token.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
 import { clientBudgetOf } from './limits/client-memory.ts'
@@ -52,7 +52,7 @@ export class Server {
   #member: Member
   #httpPort = 0
   #isStopped = false
-  /** Set while the server is moving to another shard. */
+  /** Set while the server replaces its member. */
   #moving: Promise<void> | null = null
   /** `stop` awaits this to drain the users of `gateway` other than memcached clients. */
   drainOthers: () => Promise<void> = async () => {}
@@ -186,16 +186,24 @@ export class Server {
 
   async #listen(): Promise<void> {
     if (this.#isOnlyAddress) await this.#member.begin()
-    await this.#member.awaitLeader()
+    await this.#awaitLeader()
     await this.#clients.listen()
     if (!this.#isOnlyAddress) await this.#member.begin()
+  }
+
+  /** A copy may become a new member meanwhile. */
+  async #awaitLeader(): Promise<void> {
+    const member = this.#member
+    await member.awaitLeader()
+    await this.#moving
+    if (member !== this.#member) await this.#awaitLeader()
   }
 
   get #isOnlyAddress(): boolean {
     return this.#options.standalone !== undefined || this.#options.isOnlyAddress === true
   }
 
-  #createMember(found: Found, joins?: number, before: MemberOptions['before'] = null): Member {
+  #createMember(found: Found, overrides: Partial<MemberOptions> = {}): Member {
     const options = {
       ...this.#options,
       transport: this.#transport,
@@ -206,8 +214,10 @@ export class Server {
       admission: this.#admission,
       httpPort: () => this.#httpPort,
       onReleased: (shard?: number) => this.#move(shard),
-      joins,
-      before,
+      onRedundant: (members: Token['members']) => this.#joinAsNew(members),
+      onDisplaced: () => this.#reopenAsCopy(),
+      before: null,
+      ...overrides,
     }
     return new Member(options, found)
   }
@@ -254,36 +264,60 @@ export class Server {
     return this.#member.report()
   }
 
-  // ---------------------------------------------------------------- reassignment
+  // ---------------------------------------------------------------- a new identity
 
   /** The server was released from its shard: it takes a new ID and joins another shard. */
   #move(shard?: number): void {
+    const { id, shards } = this.#member
+    const views = shards?.gossip.views.filter((view) => view !== null) ?? []
+    this.#replaceMember(
+      `server ${id} has left its shard, and joins another one as a new server`,
+      async () => this.#createMember(await this.#forget(), { joins: shard, before: { id, views } }),
+    )
+  }
+
+  /** @param members The present members, which the token in an old image lacks. */
+  #joinAsNew(members: Token['members']): void {
+    const { token } = this.#options
+    const why = `this is a copy of server ${this.id}, and the leader has all of its data: joining as a new server`
+    this.#replaceMember(why, async () =>
+      this.#createMember(await this.#forget(), token && { token: { ...token, members } }),
+    )
+  }
+
+  #reopenAsCopy(): void {
+    this.#replaceMember(`another process runs as server ${this.id}: giving up that ID`, async () =>
+      this.#createMember({ ...(await identify(this.#options)), known: null }),
+    )
+  }
+
+  async #forget(): Promise<Found> {
+    const identity = await forget(this.#options)
+    return { identity, arrival: { why: null, settlement: UNSETTLED }, known: null }
+  }
+
+  /** @param create Is called once the present member has closed its files and sockets. */
+  #replaceMember(why: string, create: () => Promise<Member>): void {
     if (this.#moving || this.#isStopped) return
-    this.#moving = this.#rejoin(shard)
+    this.#options.logger.info({}, why)
+    this.#moving = this.#rejoin(create)
       .catch((error) => this.#options.onFailure(asError(error)))
       .finally(() => {
         this.#moving = null
       })
   }
 
-  async #rejoin(shard?: number): Promise<void> {
-    const { logger } = this.#options
+  async #rejoin(create: () => Promise<Member>): Promise<void> {
     const before = this.#member
-    logger.info({}, `server ${before.id} has left its shard, and joins another one as a new server`)
-    const views = before.shards?.gossip.views.filter((view) => view !== null) ?? []
     await before.retire()
     this.gateway.leave()
     before.replica?.keystore.abandon()
     await before.stop()
     await before.close()
     if (this.#isStopped) return
-    const identity = await forget(this.#options)
-    const arrival = { why: null, settlement: UNSETTLED }
-    this.#member = this.#createMember({ identity, arrival, known: null }, shard, {
-      id: before.id,
-      views,
-    })
+    this.#member = await create()
     await this.#member.begin()
+    void this.#member.awaitLeader() // ends the start of a token member
   }
 
   /** Stops gracefully: transfers its vote and leadership, drains requests, and closes its files. */

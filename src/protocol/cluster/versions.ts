@@ -86,6 +86,8 @@ export const SINCE = {
   heartbeatTime: 15,
   /** A `seek` carries its sender's standing, and a token cluster logs its lineage (split-rules.ts). */
   splitRules: 15,
+  /** A `seek` from a copy is answered with `copyResp` (clone-checks.ts). */
+  clones: 15,
   /** A token cluster's configuration records the learners that have stopped gracefully. */
   stoppedLearners: 15,
   /** `uses` and `usesResp` (use-exchange.ts). */

@@ -34,6 +34,8 @@ export interface PresenceOptions {
   readonly protocol: number
   readonly electionTimeoutMs: number
   readonly duplicates: Duplicates
+  /** With a token, a copy can become a new member instead (token/clone-checks.ts). */
+  readonly clones?: { readonly whyWaiting: string; mayConfirm(id: ServerId): boolean } | undefined
   readonly send: (message: Notice, to: Address, protocol?: number) => void
   /** null if this server does not know its group yet. */
   readonly position: () => Position | null
@@ -120,7 +122,7 @@ export class Presence {
     const what = missing
       ? `waits until ${missing} confirm${missing.includes(',') ? '' : 's'} that no other process has its id`
       : 'knows no server that could confirm that no other process has its id'
-    return `${what}, as ${why}; if the original is permanently stopped, stop this server, run ${this.#options.moveCommand} and start it again`
+    return `${this.#options.clones?.whyWaiting ?? what}, as ${why}; if the original is permanently stopped, stop this server, run ${this.#options.moveCommand} and start it again`
   }
 
   #ask(): void {
@@ -167,7 +169,10 @@ export class Presence {
     const waiting = this.#waiting
     if (!waiting || answer.life !== this.#options.life) return
     const before = waiting.confirmation.settledMs
-    const progress = waiting.confirmation.answered(answer, this.#options.io.clock.wallMs())
+    const progress = waiting.confirmation.answered(
+      this.#weighed(answer),
+      this.#options.io.clock.wallMs(),
+    )
     const { settledMs } = waiting.confirmation
     if (progress.kind === 'another') return this.#end(progress)
     if (progress.kind === 'settled') {
@@ -178,6 +183,14 @@ export class Presence {
     if (settledMs === before) return
     this.#timer?.cancel()
     this.#ask() // announces the confirmation to all peers immediately
+  }
+
+  /** A copy that can become a new member neither exits for its original, nor replaces it needlessly. */
+  #weighed(answer: InquiryResp): InquiryResp {
+    const { clones } = this.#options
+    if (!clones || answer.settledMs > 0) return answer
+    const counts = answer.verdict === 'alone' && clones.mayConfirm(answer.from)
+    return counts ? answer : { ...answer, verdict: 'listening' }
   }
 
   #end({ at }: Extract<ConfirmationProgress, { kind: 'another' }>): void {

@@ -75,7 +75,10 @@ export interface ReplicaOptions {
    * Called after recovery, before the group starts. It may wait until other servers have confirmed
    * that the data directory is not a copy, and returns the state to start with.
    */
-  readonly onRecovered?: (found: InitialState) => Promise<InitialState>
+  readonly onRecovered?: (
+    found: InitialState,
+    machine: Restored['machine'],
+  ) => Promise<InitialState>
   /** Returns the number of the stream used, or null if the message certainly was not sent. */
   readonly send: (message: PeerMessage) => number | null
   /** Called when an operator has removed this server from the cluster. */
@@ -171,7 +174,7 @@ export async function recoverReplica(
     )
   }
   const found = { hardState, raftLog: restored.raftLog }
-  const begun = (await options.onRecovered?.(found)) ?? found
+  const begun = (await options.onRecovered?.(found, restored.machine)) ?? found
   if (begun.hardState !== hardState) await voteFile.write(begun.hardState)
   loadedBytes = restored.machine.items.bytes
   disk.logRoomBytes = () => restored.store.roomBytes

@@ -94,7 +94,7 @@ export class SplitGuard {
   /** @param asker The server to answer. @returns null if this server has no data. */
   standing(asker?: Standing | null): Standing | null {
     const { raft, machine } = this.#options.replica
-    const { id, config, log, role, isVoter, logTimeMs } = raft
+    const { id, config, log, isVoter, logTimeMs } = raft
     if (config.members.length === 0) return null
     const isSoleVoter = isVoter && voterCount(config) === 1 && !log.needsRepair
     return {
@@ -105,10 +105,16 @@ export class SplitGuard {
       lineage: machine.config.lineage ?? [],
       appliedMs: Math.floor(machine.timeMs),
       soleLineage: isSoleVoter ? (config.lineage ?? []) : null,
-      leads: role === 'leader' && this.#nowMs - this.#confirmedAtMs < CONFIRMED_MS,
+      leads: this.hasLedWithin(CONFIRMED_MS),
       recovery: this.#reported,
       hadMajority: asker ? this.#hadMajority(asker) : null,
     }
+  }
+
+  /** Whether this server is a confirmed leader, and a quorum has answered it within this time. */
+  hasLedWithin(ms: number): boolean {
+    const { role } = this.#options.replica.raft
+    return role === 'leader' && this.#nowMs - this.#confirmedAtMs < Math.min(ms, CONFIRMED_MS)
   }
 
   #hadMajority({ recovery, nowMs: reportedMs }: Standing): boolean | null {
