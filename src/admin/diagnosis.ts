@@ -181,7 +181,7 @@ function oneDisk(observed: ObservedShard): ProblemDraft[] {
   if (!observed.observation.status.hasToken || !voter || others.length > 0) return []
   const learner = observed.members.find(({ id }) => id !== voter.id)
   const recovery = learner
-    ? `; if that machine is lost, ${recoveryAdvice(learner.sip, learner.sip)}`
+    ? `; do not reboot ${voter.sip}, because ${learner.sip} serves nothing without it; if ${voter.sip} is lost, ${recoveryAdvice(learner.sip, learner.sip)}`
     : ''
   return [
     problem(

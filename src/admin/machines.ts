@@ -74,7 +74,11 @@ export function describeTolerance(status: ClusterStatus): string {
     return `${tolerance}\nNext: ${REMEDIES[cause]} ${member.sip}, which ${text}.`
   }
   if (members.length >= 3) return `${tolerance}\nNext: check it with raftcached status on a member`
-  return `${tolerance}\nNext: run raftcached join TOKEN on ${counted(3 - members.length, 'more machine')}; raftcached invite prints the token.`
+  const reboot =
+    members.length === 2 && voters.length === 1
+      ? `\nDo not reboot ${voters[0]?.sip}: the other machine serves nothing without it.`
+      : ''
+  return `${tolerance}${reboot}\nNext: run raftcached join TOKEN on ${counted(3 - members.length, 'more machine')}; raftcached invite prints the token.`
 }
 
 /** A token cluster has one shard. No member is queried, so a short silence counts as a failed query. */

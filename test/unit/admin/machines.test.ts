@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { describeTolerance } from '../../../src/admin/machines.ts'
+import { describeStatus } from '../../../src/admin/status-screen.ts'
 import { member, status } from '../../support/bin/sightings.ts'
 
 test('the advice for a dead voter names its replacement before its removal', () => {
@@ -7,4 +8,11 @@ test('the advice for a dead voter names its replacement before its removal', () 
   expect(describeTolerance(status({ members }))).toMatch(
     /no machine may fail now.\nNext: start .*raftcached join TOKEN.*raftcached remove \w+$/,
   )
+})
+
+test('with two machines, join and status name the machine that must not be rebooted', () => {
+  const members = [member(1, { sip: '10.0.0.1' }), member(2, { sip: '10.0.0.2', voter: false })]
+  const two = status({ members, hasToken: true, isSingle: true })
+  expect(describeTolerance(two)).toContain('Do not reboot 10.0.0.1:')
+  expect(describeStatus(two).replace(/\s+/g, ' ')).toContain('do not reboot 10.0.0.1,')
 })
