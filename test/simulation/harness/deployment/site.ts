@@ -2,6 +2,7 @@
 import { accessByKey, removeMember } from '../../../../src/admin/machines.ts'
 import { keyOf } from '../../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../../src/io/io.ts'
+import { DEFAULT_RULES } from '../../../../src/options/defaults.ts'
 import { originOf } from '../../../../src/protocol/cluster/cluster-id.ts'
 import type { Token } from '../../../../src/protocol/cluster/token.ts'
 import { memberOf, voterCount } from '../../../../src/server/raft/config.ts'
@@ -218,7 +219,7 @@ export class Site {
     const count = this.machines.length
     if (config.members.length !== count)
       return `${count} machines are ${config.members.length} members`
-    const votersWanted = count < 3 ? 1 : count
+    const votersWanted = count < 3 ? 1 : Math.min(count, DEFAULT_RULES.votersMax)
     return voterCount(config) === votersWanted ? null : `there are ${voterCount(config)} voters`
   }
 

@@ -2,6 +2,7 @@
 import * as changes from './changes.ts'
 import * as images from './images.ts'
 import * as recoveries from './recoveries.ts'
+import * as shutdowns from './shutdowns.ts'
 import type { Site } from './site.ts'
 
 const MACHINES_MAX = 5
@@ -25,6 +26,11 @@ const ROWS = {
   },
   leave: { take: changes.leave, weightAt: from(2, 4), countAfter: (count) => count - 1 },
   removal: { take: changes.removeDead, weightAt: from(2, 1), countAfter: (count) => count - 1 },
+  'scaling in': { take: shutdowns.scaleIn, weightAt: from(3, 3), countAfter: () => 3 },
+  'shutdown and return': {
+    take: shutdowns.shutDownAndReturn,
+    weightAt: (count) => (count > 3 ? 6 : count === 3 ? 1 : 0),
+  },
   replacement: { take: changes.replace, weightAt: from(2, 2) },
   'lost disk': { take: changes.loseDisk, weightAt: from(2, 2) },
   'new address': { take: changes.move, weightAt: from(2, 1) },

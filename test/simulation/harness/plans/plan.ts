@@ -32,6 +32,8 @@ export type Action =
   | 'removal'
   | 'replacement'
   | 'new address'
+  | 'scaling in'
+  | 'shutdown and return'
   | 'lost disk'
   | 'recovery'
   | 'mistaken recovery'

@@ -93,6 +93,38 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/raft/raft.js', '#isLosingVote(id) {', '#isLosingVote(id) { return false;']],
   },
   {
+    name: 'token-stop-keeps-vote',
+    what: 'a stopping voter gives its vote only to a standby',
+    edits: [
+      ['server/members/membership.js', 'this.#scalingIn(learners)', 'this.#stopping(learners)'],
+    ],
+  },
+  {
+    name: 'token-stop-exits-early',
+    what: 'a stopping voter exits before its demotion is committed',
+    edits: [['server/members/vote-transfer.js', 'members.transferVotes()', 'true']],
+  },
+  {
+    name: 'token-stop-below-three',
+    what: 'stopping voters are demoted until two voters are left',
+    edits: [['server/members/membership.js', 'this.#voters.length === FLOOR_MAX', 'false']],
+  },
+  {
+    name: 'token-stop-regains-vote',
+    what: 'a server that exits slowly is promoted again',
+    edits: [['server/members/members.js', 'if (!rules.hasToken)', 'if (true)']],
+  },
+  {
+    name: 'token-stop-unrecorded',
+    what: 'a restarted leader takes a machine that has shut down for lost',
+    edits: [['server/members/members.js', 'stopped.amend(byRules)', 'byRules']],
+  },
+  {
+    name: 'token-stop-never-ends',
+    what: 'a restarted server still counts as stopping, and gets no vote',
+    edits: [['server/members/stopped-members.js', 'lifeOf(id) ?? announced', 'announced']],
+  },
+  {
     name: 'token-two-voters',
     what: 'a removal leaves a token cluster with two voters',
     edits: [['server/members/membership.js', 'if (members.length > 2)', 'if (true)']],

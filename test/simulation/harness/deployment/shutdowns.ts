@@ -1,0 +1,82 @@
+/** Graceful shutdowns of several machines of a token cluster, with no raftcached command. */
+import { memberOf, voterCount } from '../../../../src/server/raft/config.ts'
+import { fail } from '../checks/invariants.ts'
+import type { Machine } from '../clusters/token-machine.ts'
+import type { Site } from './site.ts'
+
+const NO_MAJORITY_TAKEN = 'machines that shut down take no majority with them'
+/** How long a slow client delays the exit of a server that has given up its vote. */
+const SLOW_EXIT_MS = 2_000
+
+/** The site grows, and all but three machines then shut down for good. */
+export async function scaleIn(site: Site): Promise<void> {
+  const { world, machines, token } = site
+  const count = world.pick([4, 5, 6, 6, 7, 8])
+  while (machines.length < count) site.add(token)
+  await site.checkHealthy()
+  const going = world.chance(0.5) ? machines.slice(0, -3) : pickSome(site, machines.length - 3)
+  await shutDown(site, going)
+  const config = site.leader?.replica?.raft.config
+  const voter = going.find(({ address }) => config && memberOf(config, address.id)?.voter)
+  if (voter) fail(NO_MAJORITY_TAKEN, `${voter.host.name} has kept its vote`)
+  // The next leader has then heard no announcement.
+  if (world.chance(0.5)) for (const machine of machines) site.reboot(machine, 100)
+  await site.checkServing(NO_MAJORITY_TAKEN)
+  await site.checkHealthy()
+  const { lost = [], stopped = [] } = site.leader?.replica?.raft.config ?? {}
+  const listed = [...lost, ...stopped].find(({ id }) => going.some((each) => each.id === id))
+  if (listed) fail('a machine that has shut down is forgotten', `${listed.id} is still listed`)
+  // An operator keeps the token current, because all of its addresses may be gone.
+  for (const machine of machines) machine.token = site.token
+}
+
+/** Any number of machines shut down and return. Two that stay are a majority of the last three voters. */
+export async function shutDownAndReturn(site: Site): Promise<void> {
+  const { world, machines } = site
+  const going = pickSome(site, world.pick([1, machines.length - 2, machines.length]))
+  if (world.chance(0.4)) return restartAmidFaults(site, going)
+  await shutDown(site, going)
+  if (machines.length > 0) await site.checkServing(NO_MAJORITY_TAKEN)
+  for (const machine of going) site.turnOn(machine, world.pick([0, 500, 6_000]))
+  machines.push(...going)
+}
+
+function restartAmidFaults(site: Site, going: readonly Machine[]): Promise<void> {
+  const { world } = site
+  return site.amidFaults(() => {
+    for (const machine of going)
+      world.after(world.between(0, 200), () => machine.stopCleanly(world.between(10, 2_000)))
+  })
+}
+
+/** Stops the machines at once or one after another, while the clients use the other machines. */
+async function shutDown(site: Site, going: readonly Machine[]): Promise<void> {
+  const { world, visitors } = site
+  const all = [...site.machines]
+  const gapMsMax = world.pick([0, 0, 30, 300, 3_000])
+  site.onEvent = () => {
+    const config = all.find(({ isLeader }) => isLeader)?.replica?.raft.config
+    if (config && voterCount(config) < 3) fail('shutdowns leave three voters', 'two are left')
+  }
+  if (going.length < all.length) visitors.resume()
+  for (const machine of going) {
+    const { server } = machine
+    if (server && world.chance(0.3))
+      server.drainOthers = () => new Promise((resolve) => world.after(SLOW_EXIT_MS, resolve))
+    if (going.length < all.length) site.forget(machine)
+    machine.isOff = true
+    machine.stopCleanly(0)
+    await world.runFor(world.between(0, gapMsMax))
+  }
+  await site.until(() => (going.some(({ server }) => server) ? 'a server has not stopped' : null))
+  for (const machine of going) site.destroy(machine)
+  visitors.pause()
+  site.onEvent = () => {}
+}
+
+function pickSome({ world, machines }: Site, count: number): Machine[] {
+  const picked: Machine[] = []
+  while (picked.length < count)
+    picked.push(world.pick(machines.filter((machine) => !picked.includes(machine))))
+  return picked
+}
