@@ -1,5 +1,5 @@
 /** Compares the endpoints that the options name with the sockets of a service manager. */
-import { findIps } from './find-ips.ts'
+import { FULL_LOOKUP_MS, findIps } from './find-ips.ts'
 import type { Address, Io } from './io.ts'
 import { addressText, isLoopback } from './io.ts'
 
@@ -18,7 +18,7 @@ export async function besideInherited(
 ): Promise<Endpoints> {
   const addresses = [...inherited.addresses]
   for (const address of areAddressesGiven ? configured.addresses : []) {
-    const ips = await findIps(io, address.host)
+    const ips = await findIps(io, address.host, FULL_LOOKUP_MS)
     const hosts = inherited.addresses
       .filter(({ port }) => port === address.port)
       .map(({ host }) => host)

@@ -3,13 +3,19 @@ import { type Address, type Io, isLoopback, isWildcardAddress, type LocalEnd } f
 
 /** Shorter than the timeouts of most clients. The lookup continues, and serves the next request. */
 const LOOKUP_MS = 500
+/** For a caller that cannot go on without the address. The system may skip several dead name servers. */
+export const FULL_LOOKUP_MS = 30_000
 
 /** @returns the host's addresses, sorted; none if the name cannot be resolved in time. */
-export function findIps({ network, timers }: Io, host: string): Promise<string[]> {
+export function findIps(
+  { network, timers }: Io,
+  host: string,
+  withinMs = LOOKUP_MS,
+): Promise<string[]> {
   const { findAddresses } = network
   if (!findAddresses) return Promise.resolve([host])
   return new Promise((resolve) => {
-    const timer = timers.after(LOOKUP_MS, () => resolve([]))
+    const timer = timers.after(withinMs, () => resolve([]))
     findAddresses(host, (_, found) => {
       timer.cancel()
       resolve(found.map(({ address }) => address).sort())

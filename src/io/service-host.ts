@@ -111,8 +111,8 @@ export interface HostNetwork {
   readonly io: Io
   /** Loopback and wildcard addresses count. */
   isOwnAddress(ip: string): boolean
-  /** The addresses by which other machines would most likely reach this machine. */
-  likelyAddresses(): string[]
+  /** Without loopback, temporary IPv6 addresses, and the bridges to this machine's containers. */
+  ownAddresses(): string[]
   /** The source address of packets to an IP address; null if there is no route. */
   addressTowards(address: Address): Promise<string | null>
   /** Throws the error that listening would. */

@@ -31,12 +31,13 @@ export interface MemberRequest {
   readonly readUsers: (path: string) => Promise<Users>
 }
 
-/** @returns the leader's answer. */
+/** See `checkJoin`, and `Joiner.returnsTo`. */
 export async function checkAdmission(
   run: ProcedureRun,
   token: Token,
   address: Address,
   { readUsers }: MemberRequest,
+  returnsTo?: string,
 ): Promise<MemberFacts> {
   const { host, io, operator } = run
   const { memoryLimit: memoryBytes, authFile } = {
@@ -54,7 +55,7 @@ export async function checkAdmission(
   )
   const keys = new ClusterKeys([token.key])
   const joiner = { io, token, keys, peer, sip: address.host, memoryBytes, memorySource, users }
-  const leader = await checkJoin(joiner).catch((error) => {
+  const leader = await checkJoin({ ...joiner, returnsTo }).catch((error) => {
     const why =
       error.code === 'EADDRINUSE'
         ? `port ${peer.port} is in use: choose another with --address HOST:PORT`
@@ -84,7 +85,7 @@ export async function moveMember(
   state: HostState,
   request: MemberRequest,
 ): Promise<void> {
-  const { host, io, operator } = run
+  const { host, operator } = run
   // An interrupted move has left its address in serve.env.
   const isResumed = state.journal?.origin === 'member' && state.journal.variables !== undefined
   const given = request.address ?? (isResumed ? await serviceOverrides(host) : null)
@@ -108,7 +109,11 @@ export async function moveMember(
       `this machine does not have the address ${address.host}: give its own address in --address; behind NAT, set ${variableOf('serve', 'sip')} in ${ENVIRONMENT_FILE}, and restart ${SERVICE}`,
     )
   }
-  if (status.leader && others.length > 0 && isTestable)
+  // No other member can confirm the move if all addresses have changed.
+  const isUnheard = status.members.every((member) => member.id === id || member.alive === false)
+  const isStranded =
+    others.length > 0 && (!status.leader || isUnheard) && !isWildcardAddress(bound.host)
+  if (status.leader && others.length > 0 && isTestable && !isStranded)
     await checkAdmission(run, token, address, request)
   // A rollback of the move must not undo the arrival before it.
   if (state.journal && state.journal.origin !== 'member') await finishProcedure(run)
@@ -118,18 +123,28 @@ export async function moveMember(
     `Restarting the server at ${addressText(address)}: allow TCP and UDP on that port between all machines.`,
   )
   await host.restart(SERVICE)
-  const current = { ...token, members: [...others, moved] }
-  const cluster = others.length > 0 ? accessByToken(io, current) : await serviceAccess(run)
+  if (!isStranded) await confirmMove(run, { ...token, members: [...others, moved] }, moved)
+  // The move is complete, so no later failure reverts it.
+  await updateJournal(host, { variables: undefined })
+}
+
+/** Waits until the leader reaches the member at its new address, and saves the token. */
+async function confirmMove(
+  run: ProcedureRun,
+  current: Token,
+  moved: Token['members'][number],
+): Promise<void> {
+  const { host, io, operator } = run
+  const hasOthers = current.members.length > 1
+  const cluster = hasOthers ? accessByToken(io, current) : await serviceAccess(run)
   const whyNotMoved = async (): Promise<string | null> => {
-    const member = (await leaderStatus(cluster)).members.find((each) => each.id === id)
+    const member = (await leaderStatus(cluster)).members.find(({ id }) => id === moved.id)
     return isAtAddress(member, moved) ? null : 'the leader does not know the new address'
   }
   await waitUntil(cluster, whyNotMoved, MOVE_MS, operator.note)
   // The leader lists any address that a member announces, even one at which nothing answers.
-  if (others.length > 0) await awaitSettled(cluster, id, operator.note)
+  if (hasOthers) await awaitSettled(cluster, moved.id, operator.note)
   await saveToken(host, current)
-  // The move is complete, so no later failure reverts it.
-  await updateJournal(host, { variables: undefined })
 }
 
 /** The local server knows the present members, but may require credentials that the key does not. */

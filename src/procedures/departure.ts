@@ -96,9 +96,12 @@ export async function planServiceDeparture(
 }
 
 /** Outlasts an election. @returns the leader's status. */
-export async function awaitLeader(cluster: ClusterAccess): Promise<ClusterStatus> {
+export async function awaitLeader(
+  cluster: ClusterAccess,
+  withinMs = LEADER_MS,
+): Promise<ClusterStatus> {
   const hasLeader = (): Promise<null> => leaderStatus(cluster).then(() => null)
-  await waitUntil(cluster, hasLeader, LEADER_MS, () => {})
+  await waitUntil(cluster, hasLeader, withinMs, () => {})
   return outlastBurst(cluster, await leaderStatus(cluster))
 }
 

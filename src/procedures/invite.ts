@@ -205,15 +205,21 @@ async function currentInvitation(
   known: Token,
   save: TokenFile['save'],
 ): Promise<Invitation> {
-  const own = await memberStatus(local, known)
+  await memberStatus(local, known)
   const status = await awaitLeader(local).catch(() => null)
-  const token = tokenOf(status ?? own, known.key)
+  const token = tokenOf(status ?? withOwnFirst(await memberStatus(local, known)), known.key)
   // The file may be mounted read-only, and the old token still works.
   await save(token).catch(() => {})
   const summary = status
     ? describeTolerance(status)
-    : 'The cluster has no leader, so no machine can join now.\nNext: run raftcached status'
+    : 'The cluster has no leader, so no new machine can join now.\nNext: run raftcached status; if all addresses have changed, run raftcached join TOKEN on the other members, or save the token in their --cluster files'
   return { token, summary }
+}
+
+/** Without a leader, only the server's own address is known to be current. */
+function withOwnFirst(status: ClusterStatus): ClusterStatus {
+  const rank = (id: string): number => Number(id !== status.server)
+  return { ...status, members: status.members.toSorted((a, b) => rank(a.id) - rank(b.id)) }
 }
 
 function localStatus({ io, asked }: ClusterAccess): Promise<ClusterStatus> {

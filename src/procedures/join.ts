@@ -12,6 +12,7 @@ import { accessByToken, describeServerLists, saveToken } from './membership.ts'
 import { COPIED_FROM_FILE, ENVIRONMENT_FILE, JOIN_DIRECTORY, SERVICE } from './names.ts'
 import { runProcedure } from './procedure.ts'
 import { beginProcedure, finishProcedure, startBoundUnits } from './progress.ts'
+import { addAddresses, configuredAddress, lacksMajority } from './reunion.ts'
 import type { ProcedureRun } from './run.ts'
 import { assertInstalled, putInService, serviceListeners, stopService } from './service.ts'
 import { serviceOptions } from './service-options.ts'
@@ -22,6 +23,8 @@ import type { SwitchTimes } from './switch.ts'
 import { reportSwitch } from './switch.ts'
 
 const PROGRESS_MS = 2_000
+const NO_MAJORITY_YET =
+  'This machine is a member and reaches another member, but the cluster has no leader yet.\nNext: run raftcached join with the same token on the other members.'
 
 export interface JoinRequest extends MemberRequest {
   readonly token: Token
@@ -35,6 +38,7 @@ type JoinStep =
   | 'fromNothing'
   | 'start'
   | 'renew'
+  | 'addresses'
   | 'move'
   | 'settle'
   | 'finish'
@@ -46,7 +50,7 @@ export function joinRoute(state: HostState, taken: ReadonlySet<JoinStep>): JoinS
   const { journal, token, data } = state
   if (taken.has('finish')) return []
   if (ARRIVALS.some((step) => taken.has(step))) return ['start', 'settle', 'finish']
-  const asMember = ['renew', 'move', 'settle', 'finish'] as const
+  const asMember = ['renew', 'addresses', 'move', 'settle', 'finish'] as const
   if (taken.has('start') || taken.has('renew')) return [...asMember]
   if (state.isMemcachedActive) return ['accept', 'test', 'fromMemcached']
   const mayStart = token !== null && (data.isMarkedAside || !(data.isRemoved || data.superseded))
@@ -60,12 +64,16 @@ export function joinRoute(state: HostState, taken: ReadonlySet<JoinStep>): JoinS
 
 export function joinCluster(run: ProcedureRun, request: JoinRequest): Promise<void> {
   let admitted: Admitted | undefined
+  let memberId: string | null = null
   let times: SwitchTimes | undefined
   return runProcedure<JoinStep>(run, {
     name: 'join',
     route: joinRoute,
     steps: {
-      accept: (state) => assertMayJoin(run.host, state, request.token),
+      async accept(state) {
+        await assertMayJoin(run.host, state, request.token)
+        if (isReturning(state)) memberId = state.data.serverId
+      },
       async test(state) {
         admitted = await testAdmission(run, state, request)
       },
@@ -84,8 +92,14 @@ export function joinCluster(run: ProcedureRun, request: JoinRequest): Promise<vo
         await startBoundUnits(run.host)
       },
       renew: (state) => renewKey(run, state, request.token),
+      addresses: (state) => addAddresses(run.host, state, request.token),
       move: (state) => moveMember(run, 'join', state, request),
-      settle: (state) => settle(run, state, request.token),
+      async settle(state) {
+        const hasReturned = memberId !== null && memberId === state.data.serverId
+        if (hasReturned && (await lacksMajority(run, state, request.token)))
+          run.operator.say(NO_MAJORITY_YET)
+        else await settle(run, state, request.token)
+      },
       finish: () => finishProcedure(run),
     },
     describeFailure(why, state) {
@@ -96,6 +110,11 @@ export function joinCluster(run: ProcedureRun, request: JoinRequest): Promise<vo
       return origin === 'standalone' ? `${why}; the server goes on alone, with its items` : why
     },
   })
+}
+
+/** Whether the machine has a member's data, with which its server may start. */
+function isReturning(state: HostState): boolean {
+  return hasJoined(state) && !state.data.isRemoved && !state.data.superseded
 }
 
 async function assertMayJoin(
@@ -125,8 +144,12 @@ async function testAdmission(
     await beginProcedure(run, { procedure: 'join', origin: 'none' })
     await stopService(host)
   }
-  const given = request.address ?? (await serviceOptions(host))
-  const leader = await checkAdmission(run, token, await memberAddress(host, given, token), request)
+  const given = request.address ?? (await configuredAddress(host))
+  const returnsTo = (isReturning(state) && state.data.clusterId) || undefined
+  const address = await memberAddress(host, given, token)
+  const leader = await checkAdmission(run, token, address, request, returnsTo)
+  // Without a leader, the token has later addresses than the configuration.
+  if (leader.leader === null) return { token, clusterId: leader.cluster, given }
   const members = leader.members.toSorted(
     (a, b) => Number(b.id === leader.server) - Number(a.id === leader.server),
   )

@@ -56,8 +56,10 @@ import { ReadsForOthers } from './shards/routing/reads-for-others.ts'
 import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
 import { assertStandalone, lead, sheddingOf } from './standalone.ts'
+import { AddressWatch } from './token/address-watch.ts'
 import { CloneChecks, type CloneChecksOptions } from './token/clone-checks.ts'
 import { markRemoved } from './token/directory.ts'
+import type { OwnAddress } from './token/own-address.ts'
 import { SplitGuard } from './token/split-guard.ts'
 import { TokenLink, type TokenLinkOptions } from './token/token-link.ts'
 import { Tunnels } from './token/tunnels.ts'
@@ -111,7 +113,9 @@ export function advertisedAddress(options: ServerOptions): Omit<ServerAddress, '
 
 export class Member {
   readonly #options: MemberOptions
-  readonly #self: ServerAddress
+  /** All parts share this object, because `#addressWatch` changes its `sip`. */
+  readonly #self: Omit<ServerAddress, 'sip'> & { sip: string }
+  readonly #addressWatch: AddressWatch | undefined
   readonly #peers: Peers
   readonly #link: BalancerLink
   readonly #presence: Presence
@@ -208,6 +212,7 @@ export class Member {
     })
     if (options.token && protocol >= SINCE.clones)
       this.#clones = this.#createCloneChecks(options.token, electionTimeoutMs)
+    this.#addressWatch = options.ownAddress && this.#createAddressWatch(options.ownAddress, speaker)
     this.#presence = new Presence({
       io: options.io,
       logger: options.logger,
@@ -257,6 +262,24 @@ export class Member {
     })
   }
 
+  #createAddressWatch(ownAddress: OwnAddress, speaker: { sip: string }): AddressWatch {
+    const { io, logger } = this.#options
+    return new AddressWatch({
+      io,
+      logger,
+      ownAddress,
+      id: this.id,
+      peers: this.#peers,
+      members: () => (this.#replica?.raft.config ?? this.#presence.position)?.members ?? [],
+      hints: () => this.#tokenLink?.hints ?? [],
+      isConnected: () => Boolean(this.#replica?.raft.leaderId && !this.#isSoleVoter(this.#replica)),
+      onAdvertised: (host) => {
+        this.#self.sip = host
+        speaker.sip = host
+      },
+    })
+  }
+
   #createTokenLink(token: TokenLinkOptions['token']): TokenLink {
     const { io, logger } = this.#options
     return new TokenLink({
@@ -271,6 +294,11 @@ export class Member {
       onLeader: (cluster, leader) => {
         this.#join(cluster, null)
         if (this.#replica && cluster === this.group) this.#presence.announce([leader])
+      },
+      readToken: this.#options.readToken,
+      onMet: (members) => {
+        if (!this.#gateway.replica) return
+        this.#presence.announce(members.filter(({ id }) => this.#peers.isSilent(id)))
       },
       onMoved: () => this.#setRegistered([{ ...this.#self, silentMs: 0 }]),
     })
@@ -543,6 +571,7 @@ export class Member {
     this.#presence.settledMs = settledMs
     if (this.#tokenLink || standalone) this.#guard = await this.#openGuard(cluster, replica)
     this.#replica = replica
+    this.#addressWatch?.recallAddress()
     if (this.#tokenLink && this.#isSoleVoter(replica)) await this.#askBeforeLeading(replica)
     if (this.#isHalted) return
     this.#isLoading = false
@@ -875,7 +904,8 @@ export class Member {
   /** Rejoins the cluster named in the data directory, or waits to be assigned to one. */
   async begin(): Promise<void> {
     const { io, standalone } = this.#options
-    if (!standalone) await this.#peers.start()
+    const watch = this.#addressWatch
+    if (!standalone) await this.#peers.start(watch && (() => watch.start()))
     // Loading may take minutes. Register first, or a load balancer that does not know this cluster
     // could let empty servers bootstrap a new one.
     this.#link.register()
@@ -942,6 +972,7 @@ export class Member {
     this.#tokenLink?.stop()
     this.#presence.stop()
     this.#announceTimer?.cancel()
+    await this.#addressWatch?.stop()
     await this.#joining?.catch(() => {})
     await this.#options.admission.leave()
   }

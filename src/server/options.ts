@@ -8,6 +8,7 @@ import type { Token } from '../protocol/cluster/token.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
 import type { MembershipRules } from './members/membership.ts'
 import type { RaftTiming } from './raft/raft.ts'
+import type { OwnAddress } from './token/own-address.ts'
 
 export interface ServerOptions {
   readonly io: Io
@@ -34,6 +35,10 @@ export interface ServerOptions {
   readonly balancers: readonly Address[]
   /** If present, the members find each other, and relay administrative commands. It needs `keys`. */
   readonly token?: Pick<Token, 'cluster' | 'members'> | undefined
+  /** Reads the token again, in which an operator may have saved new addresses. */
+  readonly readToken?: (() => Promise<Pick<Token, 'members'>>) | undefined
+  /** With a token: chooses the hosts of `peer` and `advertiseSip` again while the server runs. */
+  readonly ownAddress?: OwnAddress | undefined
   /** If present, the server runs alone and opens no peer port; see standalone.ts. */
   readonly standalone?: StartOptions
   /** The settings of a cluster that this server bootstraps. Any other cluster keeps its own. */

@@ -1,13 +1,17 @@
 /** Starts a server from its flags. `serve`, `addsrv`, `node` and the embedded server all start here. */
 
+import type { ClusterKeys } from '../auth/cluster-keys.ts'
 import type { Address } from '../io/io.ts'
 import { PEER_PORT, STANDALONE } from '../options/defaults.ts'
 import { intendedPrefixes } from '../options/prefixes.ts'
 import type { ServeFlags, ServerFlags } from '../options/table.ts'
 import type { StartOptions } from '../protocol/cluster/start-options.ts'
+import type { Token } from '../protocol/cluster/token.ts'
 import type { ServerOptions } from './options.ts'
 import { Server } from './server.ts'
 import { STANDALONE_TIMING } from './standalone.ts'
+import type { OwnAddressOptions } from './token/own-address.ts'
+import { OwnAddress } from './token/own-address.ts'
 
 /** Recorded in the configuration but never opened: the default of `raftcached addsrv`. */
 const UNUSED_PEER: Address = { host: STANDALONE.host, port: PEER_PORT }
@@ -25,6 +29,8 @@ export type ServerRole = Pick<
   | 'balancers'
   | 'keys'
   | 'token'
+  | 'readToken'
+  | 'ownAddress'
 >
 
 /** What the caller has opened or chosen, beyond the flags. */
@@ -67,6 +73,22 @@ export function standaloneRole(client: Address, given: Partial<ServeFlags>): Ser
     advertiseSip: UNUSED_PEER.host,
     balancers: [],
   }
+}
+
+/** How a member of a token cluster meets the others. While it has no address, its peer port stays closed. */
+export async function peerRole(options: OwnAddressOptions & { readonly token: Token }): Promise<
+  Pick<ServerRole, 'peer' | 'advertiseSip'> & {
+    ownAddress: OwnAddress
+    token: Token
+    keys: ClusterKeys
+  }
+> {
+  const { token, keys } = options
+  const ownAddress = await OwnAddress.open(options)
+  const choice = await ownAddress.choose()
+  const advertiseSip = choice?.advertised ?? ownAddress.preferredHost ?? UNUSED_PEER.host
+  const peer = { host: choice?.bound ?? UNUSED_PEER.host, port: ownAddress.port }
+  return { token, keys, ownAddress, peer, advertiseSip }
 }
 
 /** @param given Without the defaults, because only a given option changes a stored setting. */

@@ -1,14 +1,16 @@
 /** Whether `raftcached serve` runs alone, or as a member of the cluster that it grows into. */
 
+import type { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import type { Users } from '../../../src/auth/users.ts'
+import { findIps } from '../../../src/io/find-ips.ts'
 import { type Address, isWildcardAddress } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { createHostNetwork } from '../../../src/io/own-addresses.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
 import type { ServerRole } from '../../../src/server/start.ts'
-import { standaloneRole, startOptionsOf } from '../../../src/server/start.ts'
-import { retryJoinCheck } from '../../../src/server/token/join-checks.ts'
-import { addressToBind, memberAddress } from '../../../src/server/token/peer-address.ts'
+import { peerRole, standaloneRole, startOptionsOf } from '../../../src/server/start.ts'
+import { retryJoinCheck } from '../../../src/server/token/await-admission.ts'
+import { assertAdvertisable } from '../../../src/server/token/peer-address.ts'
 import { readTokenFile } from '../../lib/credentials/key-file.ts'
 import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
@@ -62,18 +64,18 @@ async function tokenRole(
     )
   }
   const token = await readTokenFile(io.disk, path)
-  const identity = directory === undefined ? null : await identityIn(io.disk, directory)
-  const network = createHostNetwork(io)
-  const address = await memberAddress(network, flags.given, token, identity?.serverId)
+  const { given } = flags
+  if (given.sip !== undefined) assertAdvertisable(given.sip, await findIps(io, given.sip))
+  const keys = (await watchKeys(io, logger, { clusterKey: path })) as ClusterKeys
+  // `--check` has no directory, and must send nothing.
+  if (directory === undefined) return standaloneRole(client, given)
   return {
-    token,
+    ...(await peerRole({ network: createHostNetwork(io), directory, given, token, keys })),
+    readToken: () => readTokenFile(io.disk, path),
     isOnlyAddress: true,
-    startOptions: startOptionsOf(flags.given),
-    peer: await addressToBind(network, address),
+    startOptions: startOptionsOf(given),
     advertiseCip: client.host,
-    advertiseSip: address.host,
     balancers: [],
-    keys: await watchKeys(io, logger, { clusterKey: path }),
   }
 }
 
@@ -88,10 +90,18 @@ export async function awaitJoinable(
   logger: Logger,
   directory: string,
 ): Promise<void> {
-  const { token, keys, peer, advertiseSip: sip } = role
-  if (!token || !keys || (await identityIn(io.disk, directory))?.clusterId) return
+  const { token, keys, ownAddress } = role
+  if (!token || !keys || !ownAddress || (await identityIn(io.disk, directory))?.clusterId) return
   const memorySource =
     flags.config?.replace('raftcached/memcached.conf.copy', 'memcached.conf') ?? 'its options'
-  const joiner = { io, token, keys, peer, sip, users, memoryBytes: flags.memoryLimit, memorySource }
+  const joiner = {
+    io,
+    token,
+    keys,
+    ownAddress,
+    users,
+    memoryBytes: flags.memoryLimit,
+    memorySource,
+  }
   await retryJoinCheck(joiner, logger)
 }

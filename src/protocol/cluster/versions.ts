@@ -84,7 +84,7 @@ export const SINCE = {
   followerFills: 14,
   /** Heartbeats carry the leader's log time. */
   heartbeatTime: 15,
-  /** A `seek` carries its sender's standing, and a token cluster logs its lineage (split-rules.ts). */
+  /** A `seek` carries hints and its sender's standing, and a token cluster logs its lineage (split-rules.ts). */
   splitRules: 15,
   /** A `seek` from a copy is answered with `copyResp` (clone-checks.ts). */
   clones: 15,

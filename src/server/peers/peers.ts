@@ -210,12 +210,28 @@ export class Peers {
     })
   }
 
-  async start(): Promise<void> {
-    this.#socket = await this.#transport.bindDatagrams(this.#bind, (bytes, from) =>
+  /** @param open Opens the port by `bind`, now or later. */
+  async start(open = (): Promise<void> => this.bind(this.#bind)): Promise<void> {
+    await open()
+    if (this.#advertised.protocol >= SINCE.linkChecks && !this.#isStopped) this.#links.start()
+  }
+
+  async bind(local: Address): Promise<void> {
+    this.#socket = await this.#transport.bindDatagrams(local, (bytes, from) =>
       this.#onDatagram(bytes, from),
     )
-    this.#listener = await this.#transport.listen(this.#bind, (stream) => this.#accept(stream))
-    if (this.#advertised.protocol >= SINCE.linkChecks && !this.#isStopped) this.#links.start()
+    this.#listener = await this.#transport.listen(local, (stream) => this.#accept(stream))
+    if (this.#isStopped) await this.unbind()
+  }
+
+  /** Also closes the streams, which would stall at an address that is gone. */
+  async unbind(): Promise<void> {
+    const [listener, socket] = [this.#listener, this.#socket]
+    this.#listener = null
+    this.#socket = null
+    this.#closeStreams()
+    await listener?.close()
+    await socket?.close()
   }
 
   /** The links on which only one transport works. */
@@ -392,6 +408,10 @@ export class Peers {
     this.#isStopped = true
     this.#isQuarantined = true
     this.#links.stop()
+    this.#closeStreams()
+  }
+
+  #closeStreams(): void {
     for (const { stream } of this.#outgoing.values()) stream.destroy()
     for (const { stream } of this.#incoming.values()) stream.destroy()
     for (const stream of this.#unidentified) stream.destroy()
@@ -399,8 +419,7 @@ export class Peers {
 
   async stop(): Promise<void> {
     this.halt()
-    await this.#listener?.close()
-    await this.#socket?.close()
+    await this.unbind()
   }
 
   // ---------------------------------------------------------------- outgoing
@@ -414,6 +433,7 @@ export class Peers {
 
   /** @param replaced The old stream. The peer closes it on the new hello; failing that, we do. */
   #connect(id: ServerId, address: Address, replaced: Stream | null = null): Outgoing | null {
+    if (!this.#socket) return null // the hello would name an address at which nothing listens
     this.flush() // otherwise messages pending for the replaced stream would be lost
     const nowMs = this.#io.clock.monotonicMs()
     if (nowMs < (this.#retryAtMs.get(id) ?? 0)) return null

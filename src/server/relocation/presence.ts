@@ -271,7 +271,7 @@ export class Presence {
 
   // ---------------------------------------------------------------- addresses
 
-  announce(members: readonly ServerAddress[]): void {
+  announce(members: readonly Pick<ServerAddress, 'id' | 'sip' | 'sport'>[]): void {
     const { self, life, protocol, send } = this.#options
     const { id: from, ...address } = self
     for (const { id: to, sip, sport } of members) {

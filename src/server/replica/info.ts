@@ -139,6 +139,8 @@ export class ReplicaInfo {
     const { backup } = this
     const { hasToken, votersMax, evictAfterMs }: MembershipRules =
       parts.options.membership ?? DEFAULT_RULES
+    // Without a leader a new address cannot be logged, but `invite` needs that address.
+    const unlogged = hasToken && leaderId === null ? parts.options.self : {}
     const lostServers = lostServerStatuses(raft.config, parts.clocks.unixMs, hasToken)
     return {
       ...(hasToken && { membershipRules: { votersMax, evictAfterMs } }),
@@ -150,7 +152,7 @@ export class ReplicaInfo {
       members: raft.config.members.map(({ id, cip, cport, sip, sport, voter }): MemberStatus => {
         const shared = { id, cip, cport, sip, sport, voter, cluster }
         return id === raft.id
-          ? { ...shared, ...ownStatus(parts) }
+          ? { ...shared, ...unlogged, ...ownStatus(parts) }
           : { ...shared, ...peerStatus(parts, id) }
       }),
       ...(raft.isSingleCopy ? { isSingle: true } : {}),

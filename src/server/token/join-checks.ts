@@ -3,10 +3,10 @@
 import type { ClusterKeys } from '../../auth/cluster-keys.ts'
 import { PeerTransport } from '../../auth/peer-transport.ts'
 import type { Users } from '../../auth/users.ts'
+import { FULL_LOOKUP_MS, findIps } from '../../io/find-ips.ts'
 import {
   type Address,
   addressText,
-  asError,
   type DatagramSocket,
   type Io,
   type Stream,
@@ -34,7 +34,8 @@ import { leaderInSeek } from './token-link.ts'
 
 const FACTS_BYTES_MAX = 1024 * 1024
 const POLL_MS = 10
-const RETRY_MS = 500
+/** A member may need this many checks to resolve the joiner's name. */
+const NAME_ATTEMPTS = 4
 const SILENT: Logger = { info: () => {}, warn: () => {}, error: () => {} }
 
 export interface Joiner {
@@ -49,25 +50,15 @@ export interface Joiner {
   readonly memorySource: string
   readonly users: Users | undefined
   readonly protocol?: number | undefined
+  /** The cluster ID of a member that returns with its data. It needs no leader, because its vote may be missing. */
+  readonly returnsTo?: string | undefined
 }
 
 /** A running member's answer, or why there was none. */
 type Answer = MemberFacts | Error
 
-/** Waits until the cluster is reachable. @throws Error if the settings do not fit, or the port is taken. */
-export async function retryJoinCheck(joiner: Joiner, logger: Logger): Promise<void> {
-  for (let lastWhy = ''; ; await sleep(joiner.io.timers, RETRY_MS)) {
-    const error = await checkJoin(joiner).then(() => null, asError)
-    if (!error) return
-    if (error instanceof SettingError || 'syscall' in error) throw error
-    if (error.message !== lastWhy)
-      logger.warn({}, `this server has no data, and waits to join: ${error.message}`)
-    lastWhy = error.message
-  }
-}
-
 /**
- * @returns the leader's answer.
+ * @returns the leader's answer; for a returning member, possibly another member's.
  * @throws SettingError if this machine's settings do not fit; Error if it cannot reach the cluster.
  */
 export async function checkJoin(joiner: Joiner): Promise<MemberFacts> {
@@ -130,6 +121,7 @@ async function checkMember(
     new Error(
       `${transport} from ${from} to ${address} is blocked: allow TCP and UDP on that port between all machines`,
     )
+  await resolveNames(joiner, to)
   const countBefore = received.count
   const { stream, answered } = ask(joiner, to)
   try {
@@ -142,6 +134,19 @@ async function checkMember(
     return answer
   } finally {
     stream.destroy()
+  }
+}
+
+/** Lets each side resolve the other's name, so that a slow lookup is not mistaken for a firewall. */
+async function resolveNames(joiner: Joiner, to: Address): Promise<void> {
+  const { io, sip } = joiner
+  await findIps(io, to.host, FULL_LOOKUP_MS)
+  if ((await findIps(io, sip)).includes(sip)) return
+  for (let left = NAME_ATTEMPTS; left > 0; left--) {
+    const { stream, answered } = ask(joiner, to)
+    const answer = await answered
+    stream.destroy()
+    if (answer instanceof Error || answer.hasConnected) return
   }
 }
 
@@ -179,7 +184,11 @@ function ask(
 }
 
 /** From another port, so that a firewall does not take the member's own datagrams for replies. */
-async function isEchoed({ io, keys, peer }: Joiner, to: Address): Promise<boolean> {
+export async function isEchoed(
+  { io, keys, peer }: Pick<Joiner, 'io' | 'keys' | 'peer'>,
+  to: Address,
+  withinMs = CHECK_MS,
+): Promise<boolean> {
   let hasEcho = false
   const socket = await new PeerTransport(io, SILENT, keys).bindDatagrams(
     { host: peer.host, port: 0 },
@@ -187,7 +196,7 @@ async function isEchoed({ io, keys, peer }: Joiner, to: Address): Promise<boolea
       hasEcho = true
     },
   )
-  for (let left = CHECK_MS / PING_MS; left > 0 && !hasEcho; left--) {
+  for (let left = withinMs / PING_MS; left > 0 && !hasEcho; left--) {
     socket.send(Buffer.from(PEER_PING), to)
     await happens(io, () => hasEcho, PING_MS)
   }
@@ -230,6 +239,8 @@ function judge(joiner: Joiner, answers: ReadonlyMap<string, Answer>): MemberFact
       `no member answers at ${asked}: check that its server runs, and allow TCP and UDP on that port`,
     )
   const leader = ours.find((facts) => facts.leader === facts.server)
+  const fellow = ours.find(({ cluster }) => cluster === joiner.returnsTo)
+  if (fellow && ours.every((facts) => facts.leader === null)) return fellow
   if (!leader)
     throw new Error(
       'the cluster has no leader that this machine can reach: run raftcached status on a member',

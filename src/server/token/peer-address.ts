@@ -1,5 +1,5 @@
-/** Chooses the address at which the other machines of a token cluster reach this one. */
-import { findIps } from '../../io/find-ips.ts'
+/** Chooses and checks a peer address for `invite` and `join`. A server uses own-address.ts. */
+import { FULL_LOOKUP_MS, findIps } from '../../io/find-ips.ts'
 import type { Address } from '../../io/io.ts'
 import { isLoopback, isWildcardAddress } from '../../io/io.ts'
 import type { HostNetwork } from '../../io/service-host.ts'
@@ -7,6 +7,11 @@ import { PEER_PORT } from '../../options/defaults.ts'
 import { parseAddress, parseHost } from '../../options/values.ts'
 import { isName } from '../../protocol/cluster/shape.ts'
 import type { Token } from '../../protocol/cluster/token.ts'
+import { peerAddressOf } from '../../protocol/cluster/token.ts'
+import type { AddressFacts } from './address-rules.ts'
+import { chooseAddress, likelyAddresses } from './address-rules.ts'
+
+const ADVICE = "give this machine's IP address"
 
 export interface GivenAddress {
   readonly sip?: string | undefined
@@ -25,9 +30,8 @@ export async function firstPeerAddress(
   network: HostNetwork,
   { sip, sport = PEER_PORT }: GivenAddress,
 ): Promise<Address> {
-  const [host, ...others] = sip === undefined ? network.likelyAddresses() : [sip]
-  if (host !== undefined && others.length === 0)
-    return assertAdvertisable(network, { host, port: sport })
+  const [host, ...others] = sip === undefined ? likelyAddresses(network.ownAddresses()) : [sip]
+  if (host !== undefined && others.length === 0) return resolvable(network, { host, port: sport })
   const found = host ? `several addresses (${[host, ...others].join(', ')})` : 'no network address'
   throw new Error(
     `this machine has ${found}: name the one that the other machines reach with --address`,
@@ -43,18 +47,44 @@ export async function memberAddress(
 ): Promise<Address> {
   const own = members.find(({ id }) => id === serverId)
   const port = given.sport ?? own?.sport ?? PEER_PORT
-  if (given.sip !== undefined) return assertAdvertisable(network, { host: given.sip, port })
-  if (own && (await findIps(network.io, own.sip)).some((ip) => network.isOwnAddress(ip)))
-    return { host: own.sip, port }
-  for (const { sip, sport } of members.filter((member) => member !== own)) {
-    const [ip] = await findIps(network.io, sip)
-    const host = ip && (await network.addressTowards({ host: ip, port: sport }))
-    if (host) return { host, port }
-  }
-  if (own) return { host: own.sip, port }
-  const message = `this machine has no route to ${members.map(({ sip }) => sip).join(' or ')}: check its network`
-  // The code makes a service manager try again.
-  throw Object.assign(new Error(message), { code: 'ENETUNREACH' })
+  if (given.sip !== undefined) return resolvable(network, { host: given.sip, port })
+  if (own && (await hasHost(network, own.sip))) return { host: own.sip, port }
+  const others = members.filter((member) => member !== own).map(peerAddressOf)
+  const quick = await routesTo(network, others)
+  const routes = quick.length > 0 ? quick : await routesTo(network, others, FULL_LOOKUP_MS)
+  const choice = chooseAddress({ preferred: null, recorded: [], own: [], routes })
+  const host = choice?.advertised ?? own?.sip
+  if (host) return { host, port }
+  const where = members.map(({ sip }) => sip).join(' or ')
+  throw new Error(
+    routes[0]
+      ? `this machine has no private address that leads to ${where}: check its network, or add --address ${routes[0].from}`
+      : `this machine has no route to ${where}: check its network`,
+  )
+}
+
+/** Omits the hosts that have no route, or do not resolve in time. */
+export async function routesTo(
+  network: HostNetwork,
+  addresses: readonly Address[],
+  lookupMs?: number,
+): Promise<AddressFacts['routes']> {
+  const ports = new Map(addresses.map(({ host, port }) => [host, port]))
+  const routes = [...ports].map(async ([host, port]) => {
+    const [to] = await findIps(network.io, host, lookupMs)
+    const from = to && (await network.addressTowards({ host: to, port }))
+    return to && from ? [{ from, to }] : []
+  })
+  return (await Promise.all(routes)).flat()
+}
+
+export async function hasHost(network: HostNetwork, host: string): Promise<boolean> {
+  return (await findIps(network.io, host, FULL_LOOKUP_MS)).some((ip) => network.isOwnAddress(ip))
+}
+
+/** Whether a port could not be opened because its address has just gone, or is not usable yet. */
+export function isAddressMissing(error: Error): boolean {
+  return 'code' in error && error.code === 'EADDRNOTAVAIL'
 }
 
 /** Behind NAT, or while the network is not up yet, the machine lacks the address that it advertises. */
@@ -62,20 +92,24 @@ export async function addressToBind(
   network: HostNetwork,
   { host, port }: Address,
 ): Promise<Address> {
-  const isOwn = (await findIps(network.io, host)).some((ip) => network.isOwnAddress(ip))
+  const isOwn = await hasHost(network, host)
   return { host: isOwn ? host : host.includes(':') ? '::' : '0.0.0.0', port }
 }
 
-async function assertAdvertisable(network: HostNetwork, address: Address): Promise<Address> {
+async function resolvable(network: HostNetwork, address: Address): Promise<Address> {
   const { host } = address
-  const advice = "give this machine's IP address"
+  const ips = await findIps(network.io, host, FULL_LOOKUP_MS)
+  assertAdvertisable(host, ips)
+  if (ips.length > 0) return address
+  throw Object.assign(new Error(`${host} does not resolve: ${ADVICE}`), { code: 'EAI_AGAIN' })
+}
+
+/** @param ips The host's addresses, as far as they are known. */
+export function assertAdvertisable(host: string, ips: readonly string[]): void {
   if (isWildcardAddress(host) || !isName(host))
-    throw new Error(`other machines cannot connect to ${host}: ${advice}`)
-  const ips = await findIps(network.io, host)
-  if (ips.length === 0)
-    throw Object.assign(new Error(`${host} does not resolve: ${advice}`), { code: 'EAI_AGAIN' })
-  if (isLoopback(host) || !ips.every(isLoopback)) return address
+    throw new Error(`other machines cannot connect to ${host}: ${ADVICE}`)
+  if (isLoopback(host) || ips.length === 0 || !ips.every(isLoopback)) return
   throw new Error(
-    `${host} resolves to the loopback address ${ips[0]}, which no other machine can reach: ${advice}, or correct /etc/hosts`,
+    `${host} resolves to the loopback address ${ips[0]}, which no other machine can reach: ${ADVICE}, or correct /etc/hosts`,
   )
 }

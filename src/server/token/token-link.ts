@@ -6,7 +6,7 @@
  * replacements and recoveries. A token never founds a cluster.
  */
 
-import { type Address, addressText, type Io, sleep, type Timer } from '../../io/io.ts'
+import { type Address, addressText, type Io, isLoopback, sleep, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { epochOf } from '../../protocol/cluster/cluster-id.ts'
 import { inParts } from '../../protocol/cluster/parts.ts'
@@ -14,6 +14,7 @@ import {
   hasShape,
   isBoolean,
   isName,
+  listOf,
   oneOf,
   optional,
   orNull,
@@ -24,6 +25,7 @@ import {
 import { SERVER_ADDRESS, type ServerAddress } from '../../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../../protocol/cluster/token.ts'
 import { PEER_PING, PEER_PONG } from '../../protocol/cluster/tunnel.ts'
+import { PEER_ADDRESS } from '../log/split-files.ts'
 import { isSameAddress } from '../members/membership.ts'
 import { memberOf } from '../raft/config.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -41,6 +43,10 @@ const POLL_MS = 5
 const REMIND_MS = 30_000
 /** The most addresses that are remembered from other servers' messages. */
 const HEARD_MAX = 64
+/** The most addresses that a message passes on. */
+const HINTS_MAX = 16
+/** How long a leader asks at the addresses of a new token for servers that its configuration lacks. */
+const NEW_TOKEN_MS = 60_000
 
 const SEEK = {
   type: oneOf('seek', 'seekResp'),
@@ -52,6 +58,8 @@ const SEEK = {
   isStarting: isBoolean,
   /** Absent before protocol 15, and null while the sender has no data loaded. */
   standing: optional(orNull(shaped(STANDING))),
+  /** Where the sender has met members that its configuration lists elsewhere. Absent before protocol 15. */
+  hints: optional(listOf(shaped(PEER_ADDRESS), HINTS_MAX)),
 }
 type Seek = Shaped<typeof SEEK>
 
@@ -72,6 +80,9 @@ export interface TokenLinkOptions {
   readonly send: (bytes: Buffer, to: Address) => void
   /** The cluster has this leader, which does not know this server at its address. */
   readonly onLeader: (cluster: string, leader: ServerAddress) => void
+  readonly readToken?: (() => Promise<Pick<Token, 'members'>>) | undefined
+  /** These members may be at these addresses, and may not know this server's address. */
+  readonly onMet: (members: Token['members']) => void
   /** This server leads or is about to, and the configuration may have another address for it. */
   readonly onMoved: () => void
 }
@@ -83,6 +94,14 @@ export class TokenLink {
   readonly #heard = new Map<ServerId, Address>()
   /** By address: servers that may belong to another side. A leader asks them until they answer. */
   readonly #unanswered = new Map<string, Address>()
+  /** By address: where other servers have met members. Each address is asked once. */
+  readonly #hinted = new Map<string, Address>()
+  /** The addresses that were passed to `onMet` in the current second. */
+  readonly #met = new Set<string>()
+  /** The members in the token and in its file, and when those last changed. */
+  #invited: Token['members']
+  #invitedMs: number
+  #refreshAtMs = 0
   #timer: Timer | null = null
   #remindAtMs: number
   #isListening = false
@@ -90,11 +109,27 @@ export class TokenLink {
 
   constructor(options: TokenLinkOptions) {
     this.#options = options
+    this.#invited = options.token.members
+    this.#invitedMs = options.io.clock.monotonicMs()
     this.#remindAtMs = options.io.clock.monotonicMs() + 3 * SEEK_MS.settled
   }
 
   get addresses(): ReadonlyMap<ServerId, Address> {
     return this.#heard
+  }
+
+  /** Where other members may be, apart from the configuration. */
+  get hints(): Address[] {
+    const invited = this.#invited.filter(({ id }) => id !== this.#options.self.id)
+    return [...this.#heard.values(), ...invited.map(peerAddressOf)]
+  }
+
+  /** The members that were last heard at another address than the configuration lists. */
+  get #displaced(): { listed: Address; heard: Address }[] {
+    return (this.#options.replica()?.raft.config.members ?? []).flatMap((member) => {
+      const [listed, heard] = [peerAddressOf(member), this.#heard.get(member.id)]
+      return heard && addressText(heard) !== addressText(listed) ? [{ listed, heard }] : []
+    })
   }
 
   get whyWaiting(): string {
@@ -136,16 +171,36 @@ export class TokenLink {
     if (this.#isStopped) return
     const { io, logger, self, replica, clusterId, guard, onMoved } = this.#options
     guard()?.observe()
+    this.#refresh()
     const isSettled = this.#isSettled
     this.#timer?.cancel()
     this.#timer = io.timers.after(SEEK_MS[isSettled ? 'settled' : 'unsettled'], () => this.seek())
     if (!isSettled && replica()?.raft.role === 'leader') onMoved()
     const targets = new Map(this.#targets.map((to) => [addressText(to), to]))
+    for (const [text, to] of this.#hinted) targets.set(text, to)
+    this.#hinted.clear()
     targets.delete(addressText(peerAddressOf(self)))
     for (const to of targets.values()) this.#send('seek', to)
     if (clusterId() !== null || io.clock.monotonicMs() < this.#remindAtMs) return
     this.#remindAtMs = io.clock.monotonicMs() + REMIND_MS
     logger.warn({}, this.whyWaiting)
+  }
+
+  #refresh(): void {
+    const { io, token, readToken } = this.#options
+    const nowMs = io.clock.monotonicMs()
+    if (nowMs < this.#refreshAtMs) return
+    this.#refreshAtMs = nowMs + SEEK_MS.settled - SEEK_MS.unsettled
+    this.#met.clear()
+    readToken?.().then(
+      (saved) => {
+        // A former copy starts with later members than its file has.
+        const members = [...saved.members, ...token.members]
+        if (JSON.stringify(members) !== JSON.stringify(this.#invited)) this.#invitedMs = nowMs
+        this.#invited = members
+      },
+      () => {}, // the reader of the keys reports an unusable file
+    )
   }
 
   /** A leader asks the servers that it has lost, because they may have been recovered without it. */
@@ -155,24 +210,28 @@ export class TokenLink {
     const listed = [...members, ...lost]
     const former = this.#options.guard()?.formerMembers ?? []
     if (!this.#isSettled) {
-      return [
-        ...[...this.#options.token.members, ...listed]
-          .filter(({ id }) => id !== this.#options.self.id)
-          .map(peerAddressOf),
-        ...former,
-        ...this.#heard.values(),
-      ]
+      // After an exchange, another member has this server's former address.
+      const known = [...this.#invited, ...listed].filter((each) => !this.#isPlaceholder(each))
+      return [...known.map(peerAddressOf), ...former, ...this.#heard.values()]
     }
-    if (replica?.raft.role !== 'leader') return []
-    const { token, clusterId } = this.#options
+    if (replica?.raft.role !== 'leader') return this.#displaced.map((member) => member.listed)
+    const { io, clusterId } = this.#options
+    const missing = [...members.filter(({ id }) => !replica.members.isLive(id)), ...lost]
     // The members from before a recovery may have forgotten this server, and then never ask it.
-    const invited = epochOf(clusterId() ?? '') > 0 ? token.members : []
-    const silent = members.filter(({ id }) => !replica.members.isLive(id))
-    return [
-      ...[...silent, ...lost, ...invited].map(peerAddressOf),
-      ...former,
-      ...this.#unanswered.values(),
-    ]
+    const isRecovered = epochOf(clusterId() ?? '') > 0
+    const isTokenNew = io.clock.monotonicMs() - this.#invitedMs < NEW_TOKEN_MS
+    const invited = this.#invited.filter(
+      ({ id }) =>
+        isRecovered ||
+        missing.some((member) => member.id === id) ||
+        (isTokenNew && !memberOf(replica.raft.config, id)),
+    )
+    return [...[...missing, ...invited].map(peerAddressOf), ...former, ...this.#unanswered.values()]
+  }
+
+  /** A server that has run alone is stored with a loopback address, which it has never opened. */
+  #isPlaceholder({ id, sip }: Token['members'][number]): boolean {
+    return id === this.#options.self.id && isLoopback(sip)
   }
 
   get #isSettled(): boolean {
@@ -198,6 +257,7 @@ export class TokenLink {
       leader: this.#leader,
       isStarting: this.isStarting,
       standing: guard()?.standing(asker?.standing) ?? null,
+      hints: this.#displaced.map(({ heard }) => heard).slice(0, HINTS_MAX),
     }
     for (const datagram of inParts(Buffer.from(JSON.stringify(seek)))) send(datagram, to)
   }
@@ -218,9 +278,30 @@ export class TokenLink {
     guard()?.observe()
     if (seek.type === 'seek') this.#send('seekResp', from, seek)
     this.#compare(seek, from)
+    this.#meet(seek, from)
     if (seek.cluster && seek.leader && !this.#isSettled && !this.#isStopped)
       onLeader(seek.cluster, seek.leader)
     return true
+  }
+
+  /**
+   * A `seek` redirects no traffic. It makes this server announce itself to the sender, which does the same
+   * on the answer, and announcements are checked for duplicates. An unconfirmed copy has no standing.
+   */
+  #meet({ cluster, standing, hints = [] }: Seek, from: Address): void {
+    const { clusterId, replica, onMet } = this.#options
+    if (cluster !== clusterId() || standing === null || this.#isStopped) return
+    if (this.#met.has(addressText(from))) return
+    this.#met.add(addressText(from))
+    if (!this.#isSettled) {
+      const others = [...hints, ...(standing?.members ?? [])].filter(
+        ({ host }) => !isLoopback(host),
+      )
+      for (const to of others) this.#hinted.set(addressText(to), to)
+    }
+    // Before protocol 15 the sender has no name, and ignores the announcements for other members.
+    const senders = standing ? [standing] : (replica()?.raft.config.members ?? [])
+    onMet(senders.map(({ id }) => ({ id, sip: from.host, sport: from.port })))
   }
 
   #compare({ type, cluster, leader, isStarting, standing }: Seek, from: Address): void {

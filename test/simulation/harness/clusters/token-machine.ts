@@ -10,8 +10,9 @@ import { recover } from '../../../../src/server/offline/recover.ts'
 import { voterCount } from '../../../../src/server/raft/config.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 import { STANDALONE_TIMING } from '../../../../src/server/standalone.ts'
+import { peerRole } from '../../../../src/server/start.ts'
+import { retryJoinCheck } from '../../../../src/server/token/await-admission.ts'
 import { SET_ASIDE_MARKER, SET_ASIDE_PREFIX } from '../../../../src/server/token/directory.ts'
-import { retryJoinCheck } from '../../../../src/server/token/join-checks.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { DATA, PEER_PORT, ServerProcess } from './processes.ts'
 
@@ -29,6 +30,8 @@ export class Machine extends ServerProcess {
   /** It is never renewed, so it becomes outdated. null for a standalone server. */
   token: Token | null = null
   peerPort = PEER_PORT
+  /** `--sip`, if it is given. */
+  givenHost: string | undefined
   /** Whether `raftcached recover --force` runs before the next start. */
   needsRecovery = false
   /** Whether `raftcached join` marks the data to be set aside before the next start. */
@@ -42,7 +45,8 @@ export class Machine extends ServerProcess {
   readonly images: Image[] = []
 
   get address(): Token['members'][number] {
-    return { id: this.id ?? '', sip: this.host.name, sport: this.peerPort }
+    const sip = this.network.addresses.advertisedBy(this.host.name, this.givenHost)
+    return { id: this.id ?? '', sip, sport: this.peerPort }
   }
 
   takeImage(): void {
@@ -71,7 +75,8 @@ export class Machine extends ServerProcess {
     super.startAfter(this.isOff ? NEVER_MS : delayMs)
   }
 
-  override async start(io: Io, onFailure: (error: Error) => void): Promise<void> {
+  override async start(booted: Io, onFailure: (error: Error) => void): Promise<void> {
+    const io = this.network.addresses.attach(this.host.name, this.peerPort, booted)
     if (this.needsRecovery) await recover(io, this.logger(), DATA, true)
     this.needsRecovery = false
     if (this.needsSettingAside) {
@@ -91,16 +96,17 @@ export class Machine extends ServerProcess {
 
   async #prepare(io: Io, token: Token): Promise<void> {
     const keys = new ClusterKeys([token.key])
-    const peer = { host: this.host.name, port: this.peerPort }
+    const network = this.network.addresses.hostNetwork(this.host.name, io)
+    const given = { sip: this.givenHost, sport: this.peerPort }
+    const role = await peerRole({ network, directory: DATA, given, token, keys })
     this.overrides = {
-      token,
-      keys,
-      peer,
+      ...role,
+      readToken: async () => this.token ?? token,
       isOnlyAddress: true,
       ...(this.membership && { membership: this.membership }),
     }
     if ((await identityIn(io.disk, DATA))?.clusterId) return
     const settings = { memoryBytes: Number.POSITIVE_INFINITY, memorySource: '', users: undefined }
-    await retryJoinCheck({ io, token, keys, peer, sip: peer.host, ...settings }, this.logger())
+    await retryJoinCheck({ io, ...role, ...settings }, this.logger())
   }
 }

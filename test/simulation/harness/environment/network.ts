@@ -21,6 +21,7 @@ import type {
 import '../../../support/protocol/poison-loans.ts'
 import { DATAGRAM_BYTES_MAX } from '../../../../src/protocol/cluster/parts.ts'
 import type { Keyring } from '../faults/keyring.ts'
+import { AddressPlan } from './address-plan.ts'
 import type { Host } from './host.ts'
 import type { World } from './world.ts'
 
@@ -97,6 +98,7 @@ export class SimNetwork {
   readonly thinTo = new Map<string, number>()
   /** Hosts that have run an older version. Only their datagrams may exceed the size limit. */
   readonly olderHosts = new Set<string>()
+  readonly addresses = new AddressPlan()
   readonly streams = new Set<SimStream>()
   /** Called for every datagram sent, even a lost one. @returns whether it is a vote message. */
   onDatagram: (from: Host, bytes: Uint8Array) => boolean = () => false

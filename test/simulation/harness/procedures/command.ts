@@ -102,7 +102,7 @@ function intercepted(
   host: ServiceHost,
   around: (name: string, text: string, call: () => Promise<unknown>) => Promise<unknown>,
 ): ServiceHost {
-  const { io, memoryBytes, isOwnAddress, likelyAddresses, ...methods } = host
+  const { io, memoryBytes, isOwnAddress, ownAddresses, ...methods } = host
   const wrapped = Object.entries(methods).map(([name, method]) => [
     name,
     (...args: unknown[]) => {
@@ -110,5 +110,5 @@ function intercepted(
       return around(name, text, () => Reflect.apply(method, host, args))
     },
   ])
-  return { io, memoryBytes, isOwnAddress, likelyAddresses, ...Object.fromEntries(wrapped) }
+  return { io, memoryBytes, isOwnAddress, ownAddresses, ...Object.fromEntries(wrapped) }
 }

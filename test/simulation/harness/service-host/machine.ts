@@ -116,7 +116,7 @@ export class ModelMachine {
     return {
       io,
       isOwnAddress: (ip) => ip === this.ip || isLoopback(ip) || isWildcardAddress(ip),
-      likelyAddresses: () => [this.ip],
+      ownAddresses: () => [this.ip],
       addressTowards: async ({ host }) => (isLoopback(host) ? host : this.ip),
       assertFree: (addresses) => this.assertFree(addresses),
     }

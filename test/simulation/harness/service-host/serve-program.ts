@@ -12,13 +12,13 @@ import { CONFIG_FILE, DATA_DIRECTORY } from '../../../../src/procedures/names.ts
 import { identityIn } from '../../../../src/server/log/identity.ts'
 import { SettingError, SupersededError } from '../../../../src/server/setting-error.ts'
 import {
+  peerRole,
   type ServerRole,
   standaloneRole,
   startOptionsOf,
   startServer,
 } from '../../../../src/server/start.ts'
-import { retryJoinCheck } from '../../../../src/server/token/join-checks.ts'
-import { memberAddress } from '../../../../src/server/token/peer-address.ts'
+import { retryJoinCheck } from '../../../../src/server/token/await-admission.ts'
 import type { ModelProcess } from './process.ts'
 import type { Launch } from './service-manager.ts'
 
@@ -116,23 +116,22 @@ async function memberRole(
   }
   watchKeys(bytes)
   const identity = await identityIn(io.disk, DATA_DIRECTORY)
-  const peer = await memberAddress(machine.networkOf(io), given, token, identity?.serverId)
+  const network = machine.networkOf(io)
+  const role = await peerRole({ network, directory: DATA_DIRECTORY, given, token, keys })
   if (!identity?.clusterId) {
     const settings = {
       memoryBytes: given.memoryLimit ?? 0,
       memorySource: CONFIG_FILE,
       users: undefined,
     }
-    await retryJoinCheck({ io, token, keys, peer, sip: peer.host, ...settings }, logger)
+    await retryJoinCheck({ io, ...role, ...settings }, logger)
   }
   return {
-    token,
-    keys,
-    peer,
+    ...role,
+    readToken: async () => parseTokenFile((await io.disk.readFile(path)) ?? bytes, path),
     isOnlyAddress: true,
     startOptions: startOptionsOf(given),
     advertiseCip: client.host,
-    advertiseSip: peer.host,
     balancers: [],
   }
 }
