@@ -64,7 +64,7 @@ export function pickDispensable({ world, machines }: Site): Machine {
 }
 
 /** Runs a change amid faults, and crashes machines just after they have taken one of its steps. */
-async function interrupted(site: Site, change?: () => void): Promise<void> {
+export async function interrupted(site: Site, change?: () => void): Promise<void> {
   const { world, driver, plan } = site
   const endMs = world.nowMs + plan.faultsMs
   // The change already uses up the machine that may be lost.

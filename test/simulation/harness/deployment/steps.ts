@@ -1,4 +1,5 @@
 /** The table of what the operator of a site does. Each step begins with a healthy site. */
+import * as addresses from './addresses.ts'
 import * as changes from './changes.ts'
 import * as images from './images.ts'
 import * as recoveries from './recoveries.ts'
@@ -34,6 +35,12 @@ const ROWS = {
   replacement: { take: changes.replace, weightAt: from(2, 2) },
   'lost disk': { take: changes.loseDisk, weightAt: from(2, 2) },
   'new address': { take: changes.move, weightAt: from(2, 1) },
+  'late address': { take: addresses.delayAddress, weightAt: from(1, 1) },
+  'new leases': { take: addresses.renewLeases, weightAt: from(1, 1) },
+  'exchanged addresses': { take: addresses.exchangeAddresses, weightAt: from(2, 1) },
+  renumbering: { take: addresses.renumber, weightAt: from(2, 1) },
+  'slow DNS': { take: addresses.slowDownDns, weightAt: from(1, 1) },
+  'foreign address': { take: addresses.giveForeignAddress, weightAt: from(2, 1) },
   recovery: { take: recoveries.recoverAfterLoss, isLossy: true, weightAt: from(2, 2) },
   'mistaken recovery': { take: recoveries.recoverByMistake, isLossy: true, weightAt: from(3, 2) },
   'image of one machine': { take: images.restoreOne, isLossy: true, weightAt: from(3, 2) },

@@ -188,6 +188,57 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/token/join-checks.js', 'seekers = [leader]', 'seekers = []']],
   },
   {
+    name: 'token-late-goes-public',
+    what: 'a member replaces a late private address with a public address',
+    edits: [['server/token/address-rules.js', '!isPublic(ip) ||', 'true ||']],
+  },
+  {
+    name: 'token-late-wildcard',
+    what: 'a member that lacks its given private address listens on all interfaces',
+    edits: [['server/token/address-rules.js', '|| !isSafe', '']],
+  },
+  {
+    name: 'token-lease-ignored',
+    what: 'a running member keeps an address that its machine has lost',
+    edits: [['server/token/address-watch.js', 'await this.#isWorking()', 'this.#binding']],
+  },
+  {
+    name: 'token-lease-taken-for-nat',
+    what: 'a member forgets that its given address was direct',
+    edits: [['server/token/address-watch.js', 'if (ownAddress.isDirect)', 'if (false)']],
+  },
+  {
+    name: 'token-exchange-unannounced',
+    what: 'a member announces itself only at the addresses in its log',
+    edits: [['server/token/token-link.js', 'this.#meet(seek, from);', '']],
+  },
+  {
+    name: 'token-renumbering-unread',
+    what: 'a running member ignores a new token',
+    edits: [['server/token/token-link.js', 'this.#invited = members;', '']],
+  },
+  {
+    name: 'token-dns-awaited',
+    what: 'a start waits for the lookup of its own name',
+    edits: [
+      [
+        'server/token/own-address.js',
+        'const ips = (await findIps(network.io, host))',
+        'const ips = (await findIps(network.io, host, 30000))',
+      ],
+    ],
+  },
+  {
+    name: 'token-foreign-kept',
+    what: 'a member advertises a given address at which another member answers',
+    edits: [['server/token/own-address.js', 'choice.advertised !== choice.bound', 'false']],
+  },
+  {
+    name: 'token-foreign-nat-dropped',
+    what: 'a member behind NAT advertises its inner address',
+    edits: [['server/token/address-rules.js', 'preferred.mayBeForwarded ||', '']],
+  },
+  {
     name: 'token-restart-waits',
     what: 'a sole voter with a learner waits for an election timeout',
     edits: [['server/member.js', 'voterCount(config) === 1', 'config.members.length === 1']],
