@@ -31,6 +31,7 @@ import type { ProcedureRun } from './run.ts'
 import { awaitService, serviceAccess, serviceListeners } from './service.ts'
 import { serviceOptions, setServiceOptions } from './service-options.ts'
 import type { HostState } from './state.ts'
+import { hasJoined } from './state.ts'
 import { prepared } from './steps.ts'
 import { describeStoppedService } from './stopped.ts'
 
@@ -58,7 +59,9 @@ export async function inviteMachines(
     route: inviteRoute,
     steps: {
       async start(state) {
-        if (state.journal) return awaitService(host, state)
+        // A member without a leader takes longer to start than a query waits.
+        const isStarting = state.isSocketActive && !state.isServiceActive && hasJoined(state)
+        if (state.journal || isStarting) return awaitService(host, state)
         if (state.isSocketActive) return
         throw new Error(
           describeStoppedService(state.isEnabled, state.data) ??
