@@ -28,7 +28,6 @@ test.each([
     const machines = before.map(
       ({ image }, at) => new ModelMachine(network, `10.0.1.${at + 1}`, image),
     )
-    await world.runFor(7_000)
     const run = async (...args: Parameters<typeof runModelCommand>): Promise<void> => {
       const { end, output } = await runModelCommand(...args)
       expect(end, output).toBe('success')

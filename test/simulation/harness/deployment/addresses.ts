@@ -39,6 +39,11 @@ export async function renewLeases(site: Site): Promise<void> {
   const moved = machines.filter((machine) => machine !== kept && world.chance(0.9))
   if (moved[0] && world.chance(0.5)) await restartWith(site, moved[0], moved[0].host.name)
   await world.runFor(RECORD_MS)
+  if (kept && !kept.isLeader && machines.length > 3) {
+    // The only machine that all can reach misses writes, and so cannot be elected.
+    kept.kill(3_000)
+    await site.visitors.whyNotServed(moved)
+  }
   for (const machine of moved) assign(site, machine, newIpOf(site, machine))
   await interrupted(site)
   await restoreAddresses(site)

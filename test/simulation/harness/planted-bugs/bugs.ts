@@ -208,6 +208,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/token/address-watch.js', 'if (ownAddress.isDirect)', 'if (false)']],
   },
   {
+    name: 'token-hints-ignored',
+    what: 'members that have moved do not learn of each other through a third member',
+    edits: [['server/token/token-link.js', '...hints, ', '']],
+  },
+  {
     name: 'token-exchange-unannounced',
     what: 'a member announces itself only at the addresses in its log',
     edits: [['server/token/token-link.js', 'this.#meet(seek, from);', '']],

@@ -54,6 +54,7 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^token-(mistake|majority)-/, has('mistaken recovery')],
   [/^token-late-/, has('late address')],
   [/^token-lease-/, has('new leases')],
+  [/^token-hints-/, has('new leases'), ({ topology }) => topology.servers > 3],
   [/^token-exchange-/, has('exchanged addresses')],
   [/^token-renumbering-/, has('renumbering')],
   [/^token-dns-/, has('slow DNS')],

@@ -44,12 +44,15 @@ const POWER_CUTS = CRASH_POLICIES.filter(({ names }) => names !== 'random')
 export interface MachineImage {
   readonly disk: MemoryDisk
   readonly enabled: readonly string[]
+  /** By default, the machine's address. */
+  readonly machineId?: string
 }
 
 export class ModelMachine {
   readonly world: World
   readonly network: SimNetwork
   readonly ip: string
+  readonly machineId: string
   /** The process that has taken each lock and each port. */
   readonly holders = new Map<string, ModelProcess>()
   files: ModelFiles
@@ -61,10 +64,15 @@ export class ModelMachine {
   #durablyEnabled: readonly string[]
   readonly #processes: ModelProcess[] = []
 
-  constructor(network: SimNetwork, ip: string, { disk, enabled }: MachineImage = installedImage()) {
+  constructor(
+    network: SimNetwork,
+    ip: string,
+    { disk, enabled, machineId = ip }: MachineImage = installedImage(),
+  ) {
     this.world = network.world
     this.network = network
     this.ip = ip
+    this.machineId = machineId
     this.files = new ModelFiles(disk.image({ random: this.world.random }))
     this.enabled = new Set(enabled)
     this.#durablyEnabled = enabled
@@ -73,7 +81,11 @@ export class ModelMachine {
   }
 
   get image(): MachineImage {
-    return { disk: this.files.disk.image({}), enabled: [...this.enabled] }
+    return {
+      disk: this.files.disk.image({}),
+      enabled: [...this.enabled],
+      machineId: this.machineId,
+    }
   }
 
   spawn(): ModelProcess {

@@ -39,7 +39,7 @@ export class ModelProcess {
       },
       disk: this.#createDisk(),
       network: this.#createNetwork(io.network),
-      process: { ...io.process, pid, boot: `${ip}-${bootMs}` },
+      process: { ...io.process, pid, machine: machine.machineId, boot: `${ip}-${bootMs}` },
     }
   }
 
