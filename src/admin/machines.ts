@@ -124,13 +124,13 @@ function isAnswering({ lastHeardMsAgo }: MemberStatus): boolean {
  */
 export async function awaitSettled(
   cluster: ClusterAccess,
-  joiner: string | null,
+  joiner: string | (() => Promise<string>) | null,
   say: (line: string) => void,
 ): Promise<ClusterStatus> {
   let status: ClusterStatus | undefined
   const ask = async (): Promise<string | null> => {
     status = await leaderStatus(cluster)
-    return whyUnsettled(status, joiner)
+    return whyUnsettled(status, typeof joiner === 'function' ? await joiner() : joiner)
   }
   await waitUntil(cluster, ask, SETTLE_MS, say, (why) => why.startsWith('copying'))
   return outlastBurst(cluster, status as ClusterStatus)

@@ -45,6 +45,8 @@ export interface Admitted {
   /** The leader's cluster ID, which a recovery changes. */
   readonly clusterId: string | null
   readonly given: GivenAddress
+  /** Whether the cluster has a leader that may be too old to turn a copy into a new member. */
+  readonly refusesCopies?: boolean
 }
 
 export async function arriveEmpty(
@@ -67,7 +69,7 @@ export async function arriveEmpty(
   const mayResume =
     token && data.clusterId === admitted.clusterId && !data.isRemoved && !data.superseded
   const options = await prepareMembership(host, admitted.token, admitted.given)
-  await enter(run, options, mayResume ? null : data)
+  await enter(run, options, mayResume && !(data.isCopy && admitted.refusesCopies) ? null : data)
 }
 
 /** As in a takeover, the writes of the last moments can be lost. */

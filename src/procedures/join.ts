@@ -2,6 +2,7 @@
 import { awaitSettled, describeTolerance, tokenOf } from '../admin/machines.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import { SINCE } from '../protocol/cluster/versions.ts'
 import { memberAddress } from '../server/token/peer-address.ts'
 import type { MemberRequest } from './admission.ts'
 import { checkAdmission, isAtAddress, moveMember } from './admission.ts'
@@ -17,7 +18,7 @@ import type { ProcedureRun } from './run.ts'
 import { assertInstalled, putInService, serviceListeners, stopService } from './service.ts'
 import { serviceOptions } from './service-options.ts'
 import type { HostState } from './state.ts'
-import { hasJoined, hasLeftMemcached } from './state.ts'
+import { hasJoined, hasLeftMemcached, observeData } from './state.ts'
 import { prepared } from './steps.ts'
 import type { SwitchTimes } from './switch.ts'
 import { reportSwitch } from './switch.ts'
@@ -55,7 +56,7 @@ export function joinRoute(state: HostState, taken: ReadonlySet<JoinStep>): JoinS
   if (state.isMemcachedActive) return ['accept', 'test', 'fromMemcached']
   const mayStart = token !== null && (data.isMarkedAside || !(data.isRemoved || data.superseded))
   if (mayStart && journal && journal.origin !== 'none') return ['accept', 'start']
-  if (mayStart && hasJoined(state) && state.isServiceActive)
+  if (mayStart && hasJoined(state) && state.isServiceActive && !data.isCopy)
     return ['accept', journal ? 'start' : 'renew']
   // An interrupted rollback may have left the old server stopped.
   const hasServer = state.isSocketActive || journal?.origin === 'standalone'
@@ -153,12 +154,13 @@ async function testAdmission(
   const members = leader.members.toSorted(
     (a, b) => Number(b.id === leader.server) - Number(a.id === leader.server),
   )
-  return { token: { ...token, members }, clusterId: leader.cluster, given }
+  const refusesCopies = leader.protocol < SINCE.clones
+  return { token: { ...token, members }, clusterId: leader.cluster, given, refusesCopies }
 }
 
 async function settle(
   { host, io, operator }: ProcedureRun,
-  { journal, token, data }: HostState,
+  { journal, token }: HostState,
   offered: Token,
 ): Promise<void> {
   if (!token)
@@ -176,7 +178,12 @@ async function settle(
     (member) => !token.members.some((each) => isAtAddress(each, member)),
   )
   const cluster = accessByToken(io, { ...token, members: [...token.members, ...more] })
-  const status = await awaitSettled(cluster, data.serverId ?? '', show)
+  // A clone takes a new ID once it has loaded its data.
+  const readId = async (): Promise<string> => {
+    const { isCopy, serverId } = await observeData(host)
+    return isCopy ? '' : (serverId ?? '')
+  }
+  const status = await awaitSettled(cluster, readId, show)
   await saveToken(host, tokenOf(status, token.key))
   await host.remove(COPIED_FROM_FILE)
   await host.remove(JOIN_DIRECTORY)

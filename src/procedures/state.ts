@@ -3,6 +3,7 @@ import type { ServiceHost } from '../io/service-host.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import { identityIn } from '../server/log/identity.ts'
+import { isDetectedCopy } from '../server/relocation/fingerprint.ts'
 import {
   isServerFile,
   REMOVED_MARKER,
@@ -19,6 +20,8 @@ export interface DataState {
   readonly hasFiles: boolean
   readonly serverId: string | null
   readonly clusterId: string | null
+  /** Whether the data is a clone or has moved, so that the server ID may be that of another machine. */
+  readonly isCopy: boolean
   readonly isRemoved: boolean
   /** Whether the next start as a member sets the data aside. */
   readonly isMarkedAside: boolean
@@ -58,7 +61,7 @@ export async function observeHost(host: ServiceHost): Promise<HostState> {
   }
 }
 
-async function observeData(host: ServiceHost): Promise<DataState> {
+export async function observeData(host: ServiceHost): Promise<DataState> {
   const { disk } = host.io
   const names = await host.list(DATA_DIRECTORY)
   const identity = await identityIn(disk, DATA_DIRECTORY)
@@ -66,6 +69,7 @@ async function observeData(host: ServiceHost): Promise<DataState> {
     hasFiles: names.some(isServerFile),
     serverId: identity?.serverId ?? null,
     clusterId: identity?.clusterId ?? null,
+    isCopy: await isDetectedCopy(host.io, DATA_DIRECTORY),
     isRemoved: names.includes(REMOVED_MARKER),
     isMarkedAside: names.includes(SET_ASIDE_MARKER),
     superseded: await whySuperseded(disk, DATA_DIRECTORY),
