@@ -65,6 +65,12 @@ export class Machine extends ServerProcess {
     super.restoreCopy(disk.image(this.host.diskOptions), 0)
   }
 
+  /** Gives a new machine the disk and the token of another. */
+  cloneFrom({ disk, token }: Image): void {
+    this.token = token
+    this.host.disk = disk.copied(this.host.diskOptions, true)
+  }
+
   /** Once the copy is confirmed, the peers refuse the earlier images as duplicates. */
   override restoreCopy(copied: MemoryDisk, downMs: number): void {
     this.images.length = 0

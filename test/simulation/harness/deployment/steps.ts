@@ -1,6 +1,7 @@
 /** The table of what the operator of a site does. Each step begins with a healthy site. */
 import * as addresses from './addresses.ts'
 import * as changes from './changes.ts'
+import * as clones from './clones.ts'
 import * as images from './images.ts'
 import * as recoveries from './recoveries.ts'
 import * as shutdowns from './shutdowns.ts'
@@ -41,6 +42,18 @@ const ROWS = {
   renumbering: { take: addresses.renumber, weightAt: from(2, 1) },
   'slow DNS': { take: addresses.slowDownDns, weightAt: from(1, 1) },
   'foreign address': { take: addresses.giveForeignAddress, weightAt: from(2, 1) },
+  clone: {
+    take: (site) => clones.bootClones(site, 1),
+    weightAt: (count) => (count < 3 ? 5 : count < MACHINES_MAX ? 2 : 0),
+    countAfter: (count) => count + 1,
+  },
+  'two clones': {
+    take: (site) => clones.bootClones(site, 2),
+    weightAt: (count) => (count + 2 <= MACHINES_MAX ? 1 : 0),
+    countAfter: (count) => count + 2,
+  },
+  'moved disks': { take: clones.moveDisks, weightAt: from(2, 1) },
+  'clone with lost writes': { take: clones.cloneLostWrites, isLossy: true, weightAt: from(1, 0.5) },
   recovery: { take: recoveries.recoverAfterLoss, isLossy: true, weightAt: from(2, 2) },
   'mistaken recovery': { take: recoveries.recoverByMistake, isLossy: true, weightAt: from(3, 2) },
   'image of one machine': { take: images.restoreOne, isLossy: true, weightAt: from(3, 2) },

@@ -173,6 +173,37 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/token/split-rules.js', 'return other.leads || hasLeft', 'return false']],
   },
   {
+    name: 'token-clone-waits',
+    what: 'a clone never becomes a new member',
+    edits: [['server/token/clone-rules.js', 'if (holder)', 'if (false)']],
+  },
+  {
+    name: 'token-clone-usurps',
+    what: 'a clone takes the ID of an original that is away',
+    edits: [['server/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'true ?']],
+  },
+  {
+    name: 'token-moved-waits',
+    what: 'a moved directory never gets back the vote that the cluster needs',
+    edits: [['server/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'false ?']],
+  },
+  {
+    name: 'token-moved-deleted',
+    what: 'a moved directory is deleted although no leader has a quorum without it',
+    edits: [
+      [
+        'server/token/clone-rules.js',
+        "answers.filter(({ state }) => state === 'leading')",
+        'answers',
+      ],
+    ],
+  },
+  {
+    name: 'token-lost-writes-deleted',
+    what: 'a copy deletes writes that the leader lacks',
+    edits: [['server/token/clone-rules.js', 'return !hasForked(leader, copy) && ', 'return ']],
+  },
+  {
     name: 'token-removed-returns',
     what: 'a restart revives a removed member',
     edits: [['server/token/directory.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
