@@ -60,6 +60,9 @@ test.each(['are enough', 'include a dead one that is replaced late'])(
   'a join ends as a standby if the voters %s',
   async (state) => {
     const { cluster, machines } = await grown(4, { votersMax: 3, evictAfterMs: 600_000 })
+    const hasThreeVoters = (): boolean =>
+      machines.every(({ replica }) => replica && voterCount(replica.raft.config) === 3)
+    await cluster.world.runFor(3_000, hasThreeVoters)
     const standby = machines.find(({ replica }) => !replica?.raft.isVoter)
     const follower = machines.find(
       (each) => each !== standby && each.replica?.raft.role === 'follower',
