@@ -44,7 +44,7 @@ export async function runProcedure<Step extends string>(
       await removeTemporaries(host)
     }
     const journal = await readJournal(host)
-    if (journal) await awaitJobs(host)
+    await awaitJobs(host)
     const replaced =
       journal && journal.procedure !== procedure.name
         ? await supersede(run, journal, procedure.name)

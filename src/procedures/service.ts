@@ -102,7 +102,8 @@ export async function awaitService(host: ServiceHost, { token, data }: HostState
 /** Waits for the starts and stops that a boot or a killed command has queued. */
 export async function awaitJobs(host: ServiceHost): Promise<void> {
   for (let left = JOBS_MS / POLL_MS; left > 0; left--) {
-    if (!(await host.units(MEMCACHED, SERVICE, SOCKET)).some(({ hasJob }) => hasJob)) return
+    const units = await host.units(MEMCACHED, SERVICE, SOCKET)
+    if (!units.some(({ hasJob, activeState }) => hasJob || activeState === 'activating')) return
     await sleep(host.io.timers, POLL_MS)
   }
 }
