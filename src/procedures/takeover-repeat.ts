@@ -16,7 +16,7 @@ import { listsIn } from '../transfer/memcached/selection.ts'
 import { accessByToken } from './membership.ts'
 import { DATA_DIRECTORY, SERVICE } from './names.ts'
 import type { ProcedureRun } from './run.ts'
-import { serviceAccess } from './service.ts'
+import { awaitService, serviceAccess } from './service.ts'
 import { serviceOptions, setServiceOptions } from './service-options.ts'
 import { chosenLists, isClosedToPlainClients } from './settings.ts'
 import type { HostState } from './state.ts'
@@ -31,9 +31,12 @@ export async function repeatTakeover(
 ): Promise<void> {
   const { host, operator } = run
   if (!state.isServiceActive) {
-    throw new Error(
-      `raftcached has replaced memcached, but is not running: start ${SERVICE}, or add --undo`,
-    )
+    operator.say(`Starting ${SERVICE}, which was not running`)
+    await awaitService(host, state).catch(() => {
+      throw new Error(
+        `raftcached has replaced memcached, but cannot start: see journalctl --unit ${SERVICE}, or add --undo`,
+      )
+    })
   }
   if (request.replace)
     operator.warn(`--replace deletes nothing, because the data in ${DATA_DIRECTORY} is in use`)
