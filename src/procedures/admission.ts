@@ -13,7 +13,7 @@ import type { MemberFacts } from '../protocol/cluster/tunnel.ts'
 import { checkJoin } from '../server/token/join-checks.ts'
 import type { GivenAddress } from '../server/token/peer-address.ts'
 import { addressToBind, memberAddress } from '../server/token/peer-address.ts'
-import { memberStatus } from './departure.ts'
+import { awaitLeader, memberStatus } from './departure.ts'
 import { updateJournal } from './journal.ts'
 import { accessByToken, addressOptions, saveToken } from './membership.ts'
 import { CONFIG_FILE, ENVIRONMENT_FILE, SERVICE } from './names.ts'
@@ -111,9 +111,15 @@ export async function moveMember(
   }
   // No other member can confirm the move if all addresses have changed.
   const isUnheard = status.members.every((member) => member.id === id || member.alive === false)
+  const hasLeader =
+    status.leader !== null ||
+    (await awaitLeader(accessByToken(run.io, token)).then(
+      () => true,
+      () => false,
+    ))
   const isStranded =
-    others.length > 0 && (!status.leader || isUnheard) && !isWildcardAddress(bound.host)
-  if (status.leader && others.length > 0 && isTestable && !isStranded)
+    others.length > 0 && (status.leader ? isUnheard : !hasLeader) && !isWildcardAddress(bound.host)
+  if (hasLeader && others.length > 0 && isTestable && !isStranded)
     await checkAdmission(run, token, address, request)
   // A rollback of the move must not undo the arrival before it.
   if (state.journal && state.journal.origin !== 'member') await finishProcedure(run)

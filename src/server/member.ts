@@ -310,6 +310,7 @@ export class Member {
       token,
       electionTimeoutMs,
       id: this.id,
+      self: () => this.#self,
       life: this.#peers.life,
       clusterId: () => this.group,
       replica: () => this.#replica,

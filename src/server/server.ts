@@ -29,7 +29,9 @@ import { SettingError } from './setting-error.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
 import { identifyStandalone } from './standalone.ts'
+import { retryJoinCheck } from './token/await-admission.ts'
 import { prepareDirectory, whySuperseded } from './token/directory.ts'
+import type { Joiner } from './token/join-checks.ts'
 
 export type { ServerOptions } from './options.ts'
 
@@ -280,12 +282,40 @@ export class Server {
   #joinAsNew(members: Token['members']): void {
     const { token } = this.#options
     const why = `this is a copy of server ${this.id}, and the leader has all of its data: joining as a new server`
-    this.#replaceMember(why, async () =>
-      this.#createMember(await this.#forget(), token && { token: { ...token, members } }),
-    )
+    const current = token && { ...token, members }
+    this.#replaceMember(why, async () => {
+      if (current) await this.#testInheritedAddress(current)
+      return this.#createMember(await this.#forget(), { token: current })
+    })
+  }
+
+  /** Only the members can tell an address behind NAT from the address of a clone's original. */
+  async #testInheritedAddress(token: Joiner['token']): Promise<void> {
+    const {
+      io,
+      logger,
+      keys,
+      users,
+      ownAddress,
+      limits: { memoryBytes } = DEFAULT_LIMITS,
+    } = this.#options
+    const choice = await ownAddress?.choose()
+    if (!keys || !ownAddress || choice?.advertised === choice?.bound) return
+    const applicant = {
+      io,
+      token,
+      keys,
+      users,
+      ownAddress,
+      memoryBytes,
+      memorySource: 'its options',
+    }
+    await retryJoinCheck(applicant, logger, () => this.#isStopped)
   }
 
   #reopenAsCopy(): void {
+    if (this.#isStopped)
+      this.#options.onFailure(new Error(`another process runs as server ${this.id}`))
     this.#replaceMember(`another process runs as server ${this.id}: giving up that ID`, async () =>
       this.#createMember({ ...(await identify(this.#options)), known: null }),
     )

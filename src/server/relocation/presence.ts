@@ -9,6 +9,7 @@ import { type Address, addressText, type Io, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { Registration } from '../../protocol/cluster/balancer.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
+import type { Token } from '../../protocol/cluster/token.ts'
 import type { Duplicates } from '../peers/duplicates.ts'
 import { settledMsOf } from '../peers/peer-codec.ts'
 import type { Here, Inquiry, InquiryResp, Notice, Superseded } from '../peers/peer-messages.ts'
@@ -35,7 +36,13 @@ export interface PresenceOptions {
   readonly electionTimeoutMs: number
   readonly duplicates: Duplicates
   /** With a token, a copy can become a new member instead (token/clone-checks.ts). */
-  readonly clones?: { readonly whyWaiting: string; mayConfirm(id: ServerId): boolean } | undefined
+  readonly clones?:
+    | {
+        readonly whyWaiting: string
+        readonly found: Token['members']
+        mayConfirm(id: ServerId): boolean
+      }
+    | undefined
   readonly send: (message: Notice, to: Address, protocol?: number) => void
   /** null if this server does not know its group yet. */
   readonly position: () => Position | null
@@ -158,6 +165,7 @@ export class Presence {
       ...position.members,
       ...confirmation.members,
       ...registered(),
+      ...(this.#options.clones?.found ?? []),
     ]) {
       add(id, sip, sport)
     }

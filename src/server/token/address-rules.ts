@@ -46,7 +46,10 @@ export function chooseAddress(facts: AddressFacts): AddressChoice | null {
 }
 
 function substituteOf({ preferred, recorded, own, routes }: AddressFacts): string | undefined {
-  const former = [...(preferred?.ips ?? []), ...recorded.filter((host) => IP.test(host))]
+  // A substitute from a gap between two leases must not decide which kind of address may follow.
+  const former = preferred?.ips.length
+    ? preferred.ips
+    : recorded.filter((host) => IP.test(host)).slice(0, 1)
   const mayUse = (ip: string, models: readonly string[]): boolean =>
     !LINK_LOCAL.test(ip) && (!isPublic(ip) || (models.length > 0 && models.every(isPublic)))
   const routed = routes

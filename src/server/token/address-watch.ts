@@ -13,6 +13,7 @@ import type { Peers } from '../peers/peers.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { AddressChoice } from './address-rules.ts'
 import type { OwnAddress } from './own-address.ts'
+import { DIRECT_FILE } from './own-address.ts'
 import { isAddressMissing } from './peer-address.ts'
 
 const WATCH_MS = 500
@@ -86,7 +87,10 @@ export class AddressWatch {
     await peers.bind({ host: bound, port: ownAddress.port })
     this.#binding = { ...choice, ips }
     const { preferredHost = advertised } = ownAddress
-    const instead = preferredHost === advertised ? '' : `, because it lacks ${preferredHost}`
+    const instead =
+      preferredHost === advertised
+        ? ''
+        : `, because it lacks ${preferredHost}; if NAT now forwards that address, delete ${DIRECT_FILE} in the data directory, and restart`
     if (before || instead || this.#lastWarning)
       logger.info({}, `this machine now has the peer address ${advertised}${instead}`)
     this.#lastWarning = ''

@@ -12,8 +12,12 @@ const RETRY_MS = 500
 type Applicant = Omit<Joiner, 'peer' | 'sip'> & { readonly ownAddress: OwnAddress }
 
 /** Each attempt chooses the address again. @throws Error if the settings do not fit, or the port is taken. */
-export async function retryJoinCheck(applicant: Applicant, logger: Logger): Promise<void> {
-  for (let lastWhy = ''; ; await sleep(applicant.io.timers, RETRY_MS)) {
+export async function retryJoinCheck(
+  applicant: Applicant,
+  logger: Logger,
+  isStopped: () => boolean = () => false,
+): Promise<void> {
+  for (let lastWhy = ''; !isStopped(); await sleep(applicant.io.timers, RETRY_MS)) {
     const why = await whyNotAdmitted(applicant)
     if (why === null) return
     if (why !== lastWhy) logger.warn({}, `this server has no data, and waits to join: ${why}`)

@@ -17,6 +17,7 @@ import {
   type Shaped,
   shaped,
 } from '../../protocol/cluster/shape.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../../protocol/cluster/token.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
@@ -26,11 +27,13 @@ import type { Config, ServerId } from '../raft/types.ts'
 import type { Position } from '../relocation/confirmation.ts'
 import type { Replica } from '../replica/replica.ts'
 import { SupersededError } from '../setting-error.ts'
-import { HOLDINGS, type Holdings, judgeCopy } from './clone-rules.ts'
+import { HOLDINGS, type Holdings, judgeCopy, mayClaimAt } from './clone-rules.ts'
 import { adviceOnSuperseded } from './directory.ts'
 import type { SplitGuard } from './split-guard.ts'
 
 const ASK_MS = 100
+/** The token is read again at every so many questions, because `join` saves new addresses there. */
+const ASKS_PER_READ = 10
 /** An answer counts for this many election timeouts, which are also enough for an election. */
 const ANSWER_TIMEOUTS = 10
 /** How long a sole voter waits to hear that no copy has taken its place. */
@@ -67,6 +70,8 @@ export interface CloneChecksOptions {
   readonly token: Pick<Token, 'cluster' | 'members'>
   readonly id: ServerId
   readonly life: string
+  readonly self: () => ServerAddress
+  readonly readToken?: (() => Promise<Pick<Token, 'members'>>) | undefined
   readonly electionTimeoutMs: number
   readonly clusterId: () => string | null
   readonly replica: () => Replica | null
@@ -81,7 +86,10 @@ export interface CloneChecksOptions {
 export class CloneChecks {
   readonly #options: CloneChecksOptions
   readonly #addresses = new Map<string, Address>()
-  readonly #answers = new Map<ServerId, Answer & { readonly atMs: number }>()
+  readonly #answers = new Map<
+    ServerId,
+    Answer & { readonly atMs: number; readonly from: Address }
+  >()
   /** null unless this server is a copy that awaits its verdict. */
   #copy: Holdings | null = null
   #startMs = 0
@@ -102,7 +110,7 @@ export class CloneChecks {
       return true
     }
     if (hasShape(message, ANSWER)) {
-      if (message.life === life) this.#onAnswer(message)
+      if (message.life === life) this.#onAnswer(message, from)
       return true
     }
     if (this.#copy && hasShape(message, PLAIN_SEEK)) this.#onSeek(message, from)
@@ -127,9 +135,17 @@ export class CloneChecks {
   mayConfirm(id: ServerId): boolean {
     const answers = this.#recentAnswers
     if (!this.#copy || judgeCopy(this.#copy, answers).kind !== 'claim') return false
+    if (!mayClaimAt(this.#copy, this.#options.self())) return false
     if (this.#older && this.#isRecent(this.#older.atMs))
       return !this.#isRecent(this.#older.leaderlessMs)
     return answers.some((answer) => answer.id === id)
+  }
+
+  /** Where the other servers have answered from, which may not be where the log has them. */
+  get found(): Token['members'] {
+    return [...this.#answers]
+      .filter(([id]) => id !== this.#options.id)
+      .map(([id, { from }]) => ({ id, sip: from.host, sport: from.port }))
   }
 
   /** What the copy waits for, as a sentence continuing `this server`. */
@@ -144,8 +160,14 @@ export class CloneChecks {
     this.#timer?.cancel()
   }
 
-  #askRegularly(): void {
-    this.#timer = this.#options.io.timers.after(ASK_MS, () => this.#askRegularly())
+  #askRegularly(count = 1): void {
+    this.#timer = this.#options.io.timers.after(ASK_MS, () => this.#askRegularly(count + 1))
+    if (count % ASKS_PER_READ === 0) {
+      this.#options.readToken?.().then(
+        ({ members }) => this.#addAddresses(members.map(peerAddressOf)),
+        () => {}, // the reader of the keys reports an unusable file
+      )
+    }
     for (const to of this.#addresses.values()) this.#ask(to)
   }
 
@@ -158,13 +180,13 @@ export class CloneChecks {
     )
   }
 
-  #onAnswer(answer: Answer): void {
+  #onAnswer(answer: Answer, from: Address): void {
     const { id, state, members } = answer.holdings
     // A clone's answer must not hide that of its original.
     const isHiding =
       state === 'copy' &&
       this.#recentAnswers.some((each) => each.id === id && each.state !== 'copy')
-    if (!isHiding) this.#answers.set(id, { ...answer, atMs: this.#nowMs })
+    if (!isHiding) this.#answers.set(id, { ...answer, from, atMs: this.#nowMs })
     const copy = this.#copy
     if (!copy) return
     this.#addAddresses(members.map(peerAddressOf))

@@ -17,6 +17,7 @@ import {
   type Shaped,
   shaped,
 } from '../../protocol/cluster/shape.ts'
+import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { MEMBERS_MAX, quorumSize } from '../../protocol/cluster/status.ts'
 import { AppliedHistory, HISTORY } from '../keystore/history.ts'
 import { LINEAGE_MAX, missedChangeMs } from '../members/lineage.ts'
@@ -59,6 +60,18 @@ export function judgeCopy(copy: Holdings, answers: readonly Holdings[]): CopyVer
   if (rival) return { kind: 'stop', leader: rival }
   const peers = answers.filter(({ cluster }) => cluster === copy.cluster)
   return { kind: mayBeNeeded(copy, peers) ? 'claim' : 'wait' }
+}
+
+/**
+ * A sole voter needs nobody, so the original would lead beside its copy whenever it misses its learners.
+ * Only a copy that has taken over the original's address may replace such a voter without an operator.
+ */
+export function mayClaimAt(
+  copy: Holdings,
+  { sip, sport }: Pick<ServerAddress, 'sip' | 'sport'>,
+): boolean {
+  const original = copy.members.find(({ id }) => id === copy.id)
+  return votersIn(copy).join() !== copy.id || (original?.sip === sip && original.sport === sport)
 }
 
 /** A leader has every committed entry, unless the cluster was recovered or its machines were rolled back. */

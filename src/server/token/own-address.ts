@@ -16,7 +16,7 @@ import { type AddressChoice, chooseAddress, type PreferredHost } from './address
 import { isEchoed } from './join-checks.ts'
 import { type GivenAddress, routesTo } from './peer-address.ts'
 
-const DIRECT_FILE = 'direct-address'
+export const DIRECT_FILE = 'direct-address'
 /** How long a start waits for another member to answer at an address that this machine lacks. */
 const ECHO_MS = 500
 

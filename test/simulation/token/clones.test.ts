@@ -38,13 +38,13 @@ test('a clone joins after its original was evicted, and more terms than the hist
   expectVoters(...others, await add(image))
 })
 
-test('a sole voter whose exact copy has taken its place returns as a new member', async () => {
+test('an exact copy of a sole voter waits for its original, and then becomes a new member', async () => {
   const { machines, add, pass } = await grown(2)
   const [original] = machines
   const image = imageOf(original)
   turnOff(original)
-  const moved = await add(image)
-  expect([moved.id, moved.isLeader]).toEqual([image.id, true])
+  const clone = await add(image)
+  expect(clone.replica).toBeFalsy()
   original.startAfter(0)
   await pass(5_000)
   expectVoters(...machines)
