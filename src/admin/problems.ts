@@ -89,7 +89,14 @@ const DEFINITIONS = {
     summary: 'No running server{shard} has the data',
     advice: 'Start the servers that have it, including every one that raftcached restore created.',
   },
-  noQuorum: { ...LEADERLESS, summary: 'Too few voters{shard} answer', advice: START_SERVERS },
+  noQuorum: {
+    ...LEADERLESS,
+    summary: 'Too few voters{shard} answer',
+    advice: {
+      token: advise`${START_SERVERS} If all their addresses have changed, run ${subcommand('invite')} on one machine, and ${subcommand('join', 'TOKEN')} on the others.`,
+      otherwise: START_SERVERS,
+    },
+  },
   noLeader: { ...LEADERLESS, summary: 'No server{shard} leads', advice: AWAIT_ELECTION },
   noDiskQuorum: {
     ...OUTAGE,
