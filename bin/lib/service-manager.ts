@@ -50,7 +50,7 @@ export function reportReady(): void {
 }
 
 /** Node.js has no Unix datagram sockets, so systemd's own program sends the notification. */
-function notifySystemd(): void {
+export function notifySystemd(): void {
   if (!process.env.NOTIFY_SOCKET) return
   execFile('systemd-notify', ['--ready'], (error) => {
     if (error) printError(`systemd-notify has failed (${error.code}): use Type=exec in the unit\n`)

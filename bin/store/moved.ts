@@ -2,6 +2,7 @@
 import type { Command } from 'commander'
 import { confirmMoved } from '../../src/server/relocation/moved.ts'
 import { io } from '../lib/io.ts'
+import { keepOwner } from '../lib/keep-owner.ts'
 
 export function register(program: Command): void {
   program
@@ -24,6 +25,7 @@ Example:
 
 async function confirmMove(directory: string): Promise<void> {
   const { serverId, clusterId, why } = await confirmMoved(io, directory)
+  keepOwner(directory)
   if (why === null) {
     process.stdout.write(
       `nothing to confirm: the data directory of server ${serverId}, ${directory}, has not moved; start the server\n`,

@@ -2,8 +2,6 @@
  * `raftcached recover`: explains the effects of recovering from quorum loss; `--force` performs it.
  */
 
-import { spawnSync } from 'node:child_process'
-import { statSync } from 'node:fs'
 import type { Command } from 'commander'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { findLostShard } from '../../src/admin/lost-shard.ts'
@@ -23,8 +21,8 @@ import { recoverLost } from '../../src/server/offline/recover-lost.ts'
 import type { Losses } from '../../src/server/offline/salvage.ts'
 import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
 import { io } from '../lib/io.ts'
+import { keepOwner } from '../lib/keep-owner.ts'
 import { loadLogger, throwOf } from '../lib/service.ts'
-import { isRoot } from './serve/process.ts'
 
 const DONE =
   'Done. The previous data is kept beside the new data. Start this server with the same --data.'
@@ -117,18 +115,6 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   }
   lines.push(DONE, renderAdvice(AFTER_START, recovery.kind))
   process.stdout.write(`${lines.join('\n')}\n`)
-}
-
-/** Under sudo, the new files would belong to root, and the server could not open them. */
-function keepOwner(directory: string): void {
-  if (!isRoot() || statSync(directory).uid === 0) return
-  spawnSync('chown', [
-    '--recursive',
-    '--from=0',
-    `--reference=${directory}`,
-    '--',
-    `${directory}/.`,
-  ])
 }
 
 function printSalvage(

@@ -156,6 +156,9 @@ function whyUnsettled(
   if (liveCount < 3 || voters.filter(isAnswering).length >= votersMax) return null
   const dead = voters.find((member) => !isAnswering(member))
   if (dead) {
+    // A voter that returns replaces nobody, and the silent machine may be the next to return.
+    const isReplaced = dead.sip === own.sip || (dead.lastHeardMsAgo ?? 0) >= evictAfterMs
+    if (own.voter && !isReplaced) return null
     const isDueSoon = evictAfterMs - (dead.lastHeardMsAgo ?? 0) <= DEFAULT_RULES.evictAfterMs
     return isDueSoon
       ? `${dead.sip} does not answer, and is replaced after ${Math.ceil(evictAfterMs / 1_000)} s`

@@ -65,6 +65,8 @@ const ADD_MACHINE = advise`Run ${subcommand('join', 'TOKEN')} on a new machine; 
 const KEEP_ALL = advise`To keep them all, raise ${MEMORY_OPTION}, or give sessions a shorter lifetime.`
 const ADD_DISK = 'Free space on the disk, or delete keys.'
 const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
+export const AFTER_RENUMBERING =
+  'If all addresses have changed, run raftcached invite on one machine, and raftcached join TOKEN on the others.'
 const AWAIT_ELECTION =
   'An election takes a moment. If it lasts, check that a quorum of voters is running and connected.'
 const READ_LOG = 'Its log says what to do.'
@@ -93,7 +95,7 @@ const DEFINITIONS = {
     ...LEADERLESS,
     summary: 'Too few voters{shard} answer',
     advice: {
-      token: advise`${START_SERVERS} If all their addresses have changed, run ${subcommand('invite')} on one machine, and ${subcommand('join', 'TOKEN')} on the others.`,
+      token: `${START_SERVERS} ${AFTER_RENUMBERING}`,
       otherwise: START_SERVERS,
     },
   },

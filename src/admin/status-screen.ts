@@ -18,7 +18,7 @@ import { observationFrom } from './observation.ts'
 import { clientAddressText, isLagging, type MemberOverview, votesOf } from './observed-shard.ts'
 import { type Overview, overviewOf, type ShardOverview } from './overview.ts'
 import { describePeerTransports } from './peer-security.ts'
-import { isAdvisory, type Problem } from './problems.ts'
+import { AFTER_RENUMBERING, isAdvisory, type Problem } from './problems.ts'
 import { describeMayFail, describeVotes, roleOf } from './roles.ts'
 import { topicBlocks } from './single-server-screen.ts'
 import { singleServerView, withFlags } from './single-server-view.ts'
@@ -106,7 +106,11 @@ function headline(overview: Overview, look: ScreenOptions): string[] {
       ? `no leader: ${whyNoLeader ?? 'reason unknown'}`
       : `server ${leader} leads${where}`
   const term = member?.term ? `, term ${member.term}` : ''
-  const lines = wrapped(`cluster ${cluster ?? '(none yet)'}: ${who}${term}`, columns)
+  const isStranded = overview.hasToken && overview.problems.some(({ code }) => code === 'noQuorum')
+  const lines = wrapped(
+    `cluster ${cluster ?? '(none yet)'}: ${who}${term}${isStranded ? `. ${AFTER_RENUMBERING}` : ''}`,
+    columns,
+  )
   return lines.map((line) => paint(leader === null ? 'red' : 'bold', line))
 }
 

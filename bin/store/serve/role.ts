@@ -15,7 +15,11 @@ import { readTokenFile } from '../../lib/credentials/key-file.ts'
 import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
 import { warnOfLoopbackName } from '../../lib/reachability.ts'
+import { notifySystemd } from '../../lib/service-manager.ts'
 import type { ResolvedFlags } from './flags.ts'
+
+/** As long as a member with data waits for its leader. */
+const READY_MS = 5_000
 
 /** @throws Error if the cluster's proxies and clients could not reach a member. */
 export async function serveRoleOf(
@@ -103,5 +107,7 @@ export async function awaitJoinable(
     memoryBytes: flags.memoryLimit,
     memorySource,
   }
-  await retryJoinCheck(joiner, logger)
+  // The units that require this service, and with them the boot, must not wait for the cluster.
+  const late = io.timers.after(READY_MS, notifySystemd)
+  await retryJoinCheck(joiner, logger).finally(() => late.cancel())
 }

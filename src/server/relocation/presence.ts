@@ -41,6 +41,7 @@ export interface PresenceOptions {
         readonly whyWaiting: string
         readonly found: Token['members']
         mayConfirm(id: ServerId): boolean
+        adviceInsteadOf(confirmation: string): string
       }
     | undefined
   readonly send: (message: Notice, to: Address, protocol?: number) => void
@@ -129,7 +130,9 @@ export class Presence {
     const what = missing
       ? `waits until ${missing} confirm${missing.includes(',') ? '' : 's'} that no other process has its id`
       : 'knows no server that could confirm that no other process has its id'
-    return `${this.#options.clones?.whyWaiting ?? what}, as ${why}; if the original is permanently stopped, stop this server, run ${this.#options.moveCommand} and start it again`
+    const { clones, moveCommand } = this.#options
+    const advice = `if the original is permanently stopped, stop this server, run ${moveCommand} and start it again`
+    return `${clones?.whyWaiting ?? what}, as ${why}; ${clones?.adviceInsteadOf(advice) ?? advice}`
   }
 
   #ask(): void {

@@ -11,6 +11,7 @@ import {
   isCount,
   isName,
   isPort,
+  listOf,
   oneOf,
   orNull,
   parseObject,
@@ -18,6 +19,7 @@ import {
   shaped,
 } from '../../protocol/cluster/shape.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
+import { MEMBERS_MAX } from '../../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../../protocol/cluster/token.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
@@ -27,7 +29,7 @@ import type { Config, ServerId } from '../raft/types.ts'
 import type { Position } from '../relocation/confirmation.ts'
 import type { Replica } from '../replica/replica.ts'
 import { SupersededError } from '../setting-error.ts'
-import { HOLDINGS, type Holdings, judgeCopy, mayClaimAt } from './clone-rules.ts'
+import { HOLDINGS, type Holdings, judgeCopy, mayClaimAt, newerLearnerOf } from './clone-rules.ts'
 import { adviceOnSuperseded } from './directory.ts'
 import type { SplitGuard } from './split-guard.ts'
 
@@ -55,6 +57,8 @@ const ANSWER = {
   /** When a directory was last confirmed for the asker's ID (relocation/fingerprint.ts). */
   settledMs: isCount,
   holdings: shaped(HOLDINGS),
+  /** The other copies that have asked recently. Copies at new addresses must confirm each other. */
+  askers: listOf(shaped({ host: isName, port: isPort }), MEMBERS_MAX),
 }
 type Answer = Shaped<typeof ANSWER>
 
@@ -90,6 +94,7 @@ export class CloneChecks {
     ServerId,
     Answer & { readonly atMs: number; readonly from: Address }
   >()
+  #askers: readonly { readonly address: Address; readonly atMs: number }[] = []
   /** null unless this server is a copy that awaits its verdict. */
   #copy: Holdings | null = null
   #startMs = 0
@@ -155,6 +160,18 @@ export class CloneChecks {
       : 'joins as a new member once it finds a leader that has all of its data'
   }
 
+  /** @param confirmation How the operator confirms a move. */
+  adviceInsteadOf(confirmation: string): string {
+    const answers = this.#recentAnswers
+    if (answers.length === 0 && !this.#older) {
+      return `no member answers: run raftcached join TOKEN with a current token; or, if no cluster runs and ${confirmation.replace(/^if /, '')}`
+    }
+    const newer = this.#copy && newerLearnerOf(this.#copy, answers)
+    return newer
+      ? `server ${newer} has later writes: start the original, or if that is lost, run raftcached recover --data DIR on the machine of server ${newer}`
+      : confirmation
+  }
+
   stop(): void {
     this.#copy = null
     this.#timer?.cancel()
@@ -189,7 +206,7 @@ export class CloneChecks {
     if (!isHiding) this.#answers.set(id, { ...answer, from, atMs: this.#nowMs })
     const copy = this.#copy
     if (!copy) return
-    this.#addAddresses(members.map(peerAddressOf))
+    this.#addAddresses([...members.map(peerAddressOf), ...answer.askers])
     const verdict = judgeCopy(copy, this.#recentAnswers)
     if (verdict.kind !== 'join' && verdict.kind !== 'stop') return
     this.stop()
@@ -254,11 +271,16 @@ export class CloneChecks {
     const holdings = this.#copy ?? this.#runningHoldings(waitedMs)
     if (!holdings || life === this.#options.life) return
     if (this.#copy) this.#addAddresses([to])
+    const others = this.#askers.filter(
+      ({ address, atMs }) => this.#isRecent(atMs) && addressText(address) !== addressText(to),
+    )
+    this.#askers = [...others, { address: to, atMs: this.#nowMs }].slice(-MEMBERS_MAX)
     const answer: Answer = {
       type: 'copyResp',
       life,
       settledMs: this.#options.settledMsOf(id),
       holdings,
+      askers: others.map(({ address }) => address),
     }
     this.#send(answer, to)
   }

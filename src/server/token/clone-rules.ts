@@ -74,6 +74,14 @@ export function mayClaimAt(
   return votersIn(copy).join() !== copy.id || (original?.sip === sip && original.sport === sport)
 }
 
+/** A learner whose writes would be lost if an operator confirmed this copy of a sole voter. */
+export function newerLearnerOf(copy: Holdings, answers: readonly Holdings[]): ServerId | undefined {
+  return answers.find(
+    (peer) =>
+      peer.id !== copy.id && votersIn(peer).join() === copy.id && !isUpToDate(copy.last, peer.last),
+  )?.id
+}
+
 /** A leader has every committed entry, unless the cluster was recovered or its machines were rolled back. */
 function holdsAll(leader: Holdings, copy: Holdings): boolean {
   if (leader.cluster !== copy.cluster || leader.history.index < copy.history.index) return false

@@ -153,6 +153,22 @@ function defineTests() {
     },
   )
 
+  test(
+    'a member without data does not hold up the boot, and moved works under sudo',
+    SLOW,
+    async () => {
+      const machines = await Promise.all([boot(), boot()])
+      const [first, second] = machines
+      const stop = 'systemctl stop raftcached-serve.socket raftcached-serve; cd /var/lib'
+      await formFleet(first, second)
+      await first.run(stop)
+      await second.run(`${stop}; rm -r raftcached-serve; timeout 30 systemctl start memcached`)
+      await first.run(`${stop}; mv raftcached-serve old; cp -a old raftcached-serve
+      raftcached moved raftcached-serve; systemctl start memcached`)
+      for (const machine of machines) await machine.expectSessions('raftcached', machines)
+    },
+  )
+
   test('servers of a38a0b3 are upgraded, join, leave and are undone', SLOW, async () => {
     const machines = await Promise.all([boot('a38a0b3'), boot('a38a0b3')])
     const [first, second] = machines

@@ -60,3 +60,25 @@ test('a clone from before a recovery stops, and keeps its data', async () => {
   await add(image)
   expect(superseded()).toEqual(['m4'])
 })
+
+test('copies of two voters at new addresses find each other through the third', async () => {
+  const { machines, add, pass } = await grown(3)
+  const [first, second, third] = machines
+  const images = [imageOf(first), imageOf(second)]
+  turnOff(first, second)
+  const copies = [await add(images[0]), await add(images[1])]
+  await pass(15_000)
+  expectVoters(third, ...copies)
+})
+
+test('the outdated copy of a sole voter advises a recovery of the learner', async () => {
+  const { machines, add, pass } = await grown(2)
+  const [original, learner] = machines
+  const image = imageOf(original)
+  original.kill(100)
+  await pass(3_000)
+  turnOff(original)
+  const clone = await add(image)
+  await pass(5_000)
+  expect(clone.server?.gateway.whyNoReplica).toContain(`server ${learner.id} has later writes`)
+})
