@@ -22,7 +22,7 @@ const SETTLE_MS = 60_000
 const FILE_SYSTEMS_MS = 1_200_000
 const TOKEN_FILE = '/etc/raftcached/cluster.token'
 const ONE_MAY_FAIL = /3 machines: 1 machine may fail now.\nNext: .*$/
-const LEARNER_MAY_FAIL = /2 machines, .*no machine may fail except .*\nNext: .*$/
+const LEARNER_MAY_FAIL = /2 machines, .*no machine may fail except .*\nDo not reboot .*\nNext: .*$/
 
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('three machines', defineTests)
 
