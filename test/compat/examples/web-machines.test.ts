@@ -66,6 +66,33 @@ longDescribe('the guides', () => {
       },
     )
 
+    test('the trial servers run beside a member, and leave it alone', GUIDE_TIMEOUT, async () => {
+      await runOnMachines(3, [
+        'serve',
+        ...sectionsOf('size').flatMap(stepsIn),
+        'unset RAFTCACHED_SERVER',
+        'raftcached client stats | grep -x "curr_items 0"',
+      ])
+    })
+
+    test(
+      'a member without a leader prints its cluster and its problems',
+      GUIDE_TIMEOUT,
+      async () => {
+        const [listCodes = ''] = blocksIn('sh manual', sectionOf('troubleshoot', 'Other problems'))
+        const section = sectionOf('troubleshoot', 'Tell which cluster has your data')
+        const results = await runOnMachines(3, [
+          'serve',
+          'on 2 "stop_server -KILL" && on 3 "stop_server -KILL"',
+          'await status_has "no leader"',
+          `${listCodes.trim()} | grep -x '"code":"noQuorum"'`,
+          ...stepsIn(section.replaceAll('7001', '11211')),
+        ])
+        const outputs = results.filter(({ isHidden }) => !isHidden).map(({ output }) => output)
+        expect(outputs).toEqual([expect.stringMatching(/^cluster \w+:$/), 'curr_items 0'])
+      },
+    )
+
     test('a standby replaces a dead voter after the chosen time', GUIDE_TIMEOUT, async () => {
       const [settings = ''] = blocksIn(
         'ini',
