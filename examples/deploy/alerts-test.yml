@@ -61,6 +61,25 @@ tests:
               summary: 'Cluster small has 2 voters: it cannot tolerate a failure'
               description: 'Start another server, with an empty data directory.'
 
+  - name: one voter is too few for a cluster, but not for a single server
+    interval: 1m
+    input_series:
+      - { series: 'up{job="raftcached", cluster="single", instance="a"}', values: '1x20' }
+      - { series: 'raftcached_leader{cluster="single", instance="a"}', values: '1x20' }
+      - { series: 'raftcached_voters{cluster="single", instance="a"}', values: '1x20' }
+      - { series: 'up{job="raftcached", cluster="pair", instance="b"}', values: '1x20' }
+      - { series: 'up{job="raftcached", cluster="pair", instance="c"}', values: '0x20' }
+      - { series: 'raftcached_leader{cluster="pair", instance="b"}', values: '1x20' }
+      - { series: 'raftcached_voters{cluster="pair", instance="b"}', values: '1x20' }
+    alert_rule_test:
+      - alertname: RaftcachedFewVoters
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: pair }
+            exp_annotations:
+              summary: 'Cluster pair has 1 voters: it cannot tolerate a failure'
+              description: 'Start another server, with an empty data directory.'
+
   - name: a shard without a leader
     interval: 1m
     input_series:

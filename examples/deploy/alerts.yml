@@ -71,7 +71,11 @@ groups:
           description: 'Restart that server, or check the network between the two.'
 
       - alert: RaftcachedFewVoters
-        expr: min by (cluster) (raftcached_voters and raftcached_leader == 1) < 3
+        # A sole voter that is its cluster's only target is a single server, which is healthy.
+        expr: >-
+          min by (cluster) (raftcached_voters and raftcached_leader == 1) < 3
+          unless on (cluster)
+          (raftcached_voters == 1 and on (cluster) count by (cluster) (up{job=~"raftcached.*"}) == 1)
         for: 10m
         labels: { severity: warning }
         annotations:
