@@ -310,7 +310,6 @@ export class Member {
       token,
       electionTimeoutMs,
       id: this.id,
-      self: () => this.#self,
       life: this.#peers.life,
       clusterId: () => this.group,
       replica: () => this.#replica,
@@ -923,7 +922,14 @@ export class Member {
     })
     if (this.#isHalted) return
     if (standalone && this.#replica)
-      await lead(io, this.#replica, this.#self, standalone, this.#options.logger)
+      await lead(
+        io,
+        this.#replica,
+        this.#self,
+        standalone,
+        this.#options.logger,
+        this.#options.protocol,
+      )
     // A growing server is the only voter, so its clients need not wait for an election timeout.
     else if (this.#replica && this.#isSoleVoter(this.#replica)) this.#replica.admin.campaign()
     if (this.#replica) this.#logSettings(this.#replica.raft.config)

@@ -148,6 +148,7 @@ export async function lead(
   self: ServerAddress,
   options: StartOptions,
   logger: Logger,
+  protocol: number = PROTOCOL,
 ): Promise<void> {
   const { raft, admin, proposer } = replica
   const complete = async (step: () => Changed): Promise<void> => {
@@ -167,10 +168,10 @@ export async function lead(
     const { config } = raft
     const isDone =
       config.members.every((member) => isSameAddress(member, self)) &&
-      configProtocol(config) === PROTOCOL &&
+      configProtocol(config) === protocol &&
       config.membersVersion !== undefined
     const members = [{ ...self, voter: true }]
-    if (!isDone) admin.changeConfig({ ...config, members, protocol: PROTOCOL })
+    if (!isDone) admin.changeConfig({ ...config, members, protocol })
     return { isDone, why: 'the configuration is not current' }
   })
   const applied = (): Promise<void> =>

@@ -18,7 +18,6 @@ import {
   type Shaped,
   shaped,
 } from '../../protocol/cluster/shape.ts'
-import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { MEMBERS_MAX } from '../../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../../protocol/cluster/token.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
@@ -29,7 +28,7 @@ import type { Config, ServerId } from '../raft/types.ts'
 import type { Position } from '../relocation/confirmation.ts'
 import type { Replica } from '../replica/replica.ts'
 import { SupersededError } from '../setting-error.ts'
-import { HOLDINGS, type Holdings, judgeCopy, mayClaimAt, newerLearnerOf } from './clone-rules.ts'
+import { HOLDINGS, type Holdings, judgeCopy, newerLearnerOf } from './clone-rules.ts'
 import { adviceOnSuperseded } from './directory.ts'
 import type { SplitGuard } from './split-guard.ts'
 
@@ -74,7 +73,6 @@ export interface CloneChecksOptions {
   readonly token: Pick<Token, 'cluster' | 'members'>
   readonly id: ServerId
   readonly life: string
-  readonly self: () => ServerAddress
   readonly readToken?: (() => Promise<Pick<Token, 'members'>>) | undefined
   readonly electionTimeoutMs: number
   readonly clusterId: () => string | null
@@ -140,7 +138,6 @@ export class CloneChecks {
   mayConfirm(id: ServerId): boolean {
     const answers = this.#recentAnswers
     if (!this.#copy || judgeCopy(this.#copy, answers).kind !== 'claim') return false
-    if (!mayClaimAt(this.#copy, this.#options.self())) return false
     if (this.#older && this.#isRecent(this.#older.atMs))
       return !this.#isRecent(this.#older.leaderlessMs)
     return answers.some((answer) => answer.id === id)
@@ -250,7 +247,7 @@ export class CloneChecks {
   // ---------------------------------------------------------------- any member
 
   /**
-   * Asks a sole voter's learners whether they have confirmed a copy in its place. Call it before leading.
+   * Asks a sole voter's learners whether `raftcached moved` has put a copy in its place. Call it before leading.
    * @param settledMs When this directory was confirmed.
    */
   async isReplaced(config: Config, settledMs: number): Promise<boolean> {

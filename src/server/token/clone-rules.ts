@@ -17,7 +17,6 @@ import {
   type Shaped,
   shaped,
 } from '../../protocol/cluster/shape.ts'
-import type { ServerAddress } from '../../protocol/cluster/status.ts'
 import { MEMBERS_MAX, quorumSize } from '../../protocol/cluster/status.ts'
 import { AppliedHistory, HISTORY } from '../keystore/history.ts'
 import { LINEAGE_MAX, missedChangeMs } from '../members/lineage.ts'
@@ -62,18 +61,6 @@ export function judgeCopy(copy: Holdings, answers: readonly Holdings[]): CopyVer
   return { kind: mayBeNeeded(copy, peers) ? 'claim' : 'wait' }
 }
 
-/**
- * A sole voter needs nobody, so the original would lead beside its copy whenever it misses its learners.
- * Only a copy that has taken over the original's address may replace such a voter without an operator.
- */
-export function mayClaimAt(
-  copy: Holdings,
-  { sip, sport }: Pick<ServerAddress, 'sip' | 'sport'>,
-): boolean {
-  const original = copy.members.find(({ id }) => id === copy.id)
-  return votersIn(copy).join() !== copy.id || (original?.sip === sip && original.sport === sport)
-}
-
 /** A learner whose writes would be lost if an operator confirmed this copy of a sole voter. */
 export function newerLearnerOf(copy: Holdings, answers: readonly Holdings[]): ServerId | undefined {
   return answers.find(
@@ -105,15 +92,16 @@ function prevailsOver(leader: Holdings, copy: Holdings): boolean {
   return !isMerelyBehind && votersIn(leader).length > 1
 }
 
-/** Whether the cluster may be unable to elect a leader unless the copy votes. */
+/** Whether the cluster may be unable to elect a leader unless the copy votes, and the peers may allow that vote. */
 function mayBeNeeded(copy: Holdings, peers: readonly Holdings[]): boolean {
   if (peers.some(({ id, state }) => id === copy.id && state !== 'copy')) return false
   if (peers.some((peer) => peer.state === 'leading' && !lacksChange(peer, copy))) return false
   const newest = peers.reduce((a, b) => (isUpToDate(a.last, b.last) ? a : b), copy)
   const voters = votersIn(newest)
   if (!voters.includes(copy.id)) return false
-  // Only a sole voter appends entries, so a longer log proves that the original ran after it was copied.
-  if (voters.length === 1) return newest === copy
+  // A sole voter leads without its peers, and one of two voters can make itself the sole voter.
+  // No peer can stop such an original, so only the operator may replace it.
+  if (voters.length <= 2) return false
   const able = peers.filter(
     ({ id, state }) => voters.includes(id) && (state === 'running' || state === 'leading'),
   )
