@@ -9,6 +9,7 @@ import type { MembershipRules } from '../../../../src/server/members/membership.
 import { recover } from '../../../../src/server/offline/recover.ts'
 import { voterCount } from '../../../../src/server/raft/config.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
+import { confirmMoved } from '../../../../src/server/relocation/moved.ts'
 import { STANDALONE_TIMING } from '../../../../src/server/standalone.ts'
 import { peerRole } from '../../../../src/server/start.ts'
 import { retryJoinCheck } from '../../../../src/server/token/await-admission.ts'
@@ -34,6 +35,10 @@ export class Machine extends ServerProcess {
   givenHost: string | undefined
   /** Whether `raftcached recover --force` runs before the next start. */
   needsRecovery = false
+  /** Whether `raftcached moved` runs before the next start. */
+  needsConfirmation = false
+  /** The peer protocol of an older version, until the machine is upgraded. */
+  olderProtocol: number | undefined
   /** Whether `raftcached join` marks the data to be set aside before the next start. */
   needsSettingAside = false
   /** While it is true, nothing restarts the server. */
@@ -85,6 +90,8 @@ export class Machine extends ServerProcess {
     const io = this.network.addresses.attach(this.host.name, this.peerPort, booted)
     if (this.needsRecovery) await recover(io, this.logger(), DATA, true)
     this.needsRecovery = false
+    if (this.needsConfirmation) await confirmMoved(io, DATA)
+    this.needsConfirmation = false
     if (this.needsSettingAside) {
       const name = Buffer.from(`${SET_ASIDE_PREFIX}${this.host.epoch}`)
       await replaceFile(io.disk, DATA, SET_ASIDE_MARKER, [name])
@@ -97,6 +104,7 @@ export class Machine extends ServerProcess {
         timing: STANDALONE_TIMING,
         advertiseSip: '127.0.0.1',
       }
+    if (this.olderProtocol) this.overrides = { ...this.overrides, protocol: this.olderProtocol }
     await super.start(io, onFailure)
   }
 

@@ -8,6 +8,8 @@ import { DOMAIN } from '../environment/address-plan.ts'
 import { interrupted } from './changes.ts'
 import type { Site } from './site.ts'
 
+/** No machine ever has this address. */
+export const VACANT_IP = '10.0.9.9'
 const OUTER_IP = '10.1.0.1'
 /** A server opens its client port within this time of its start, with or without a leader. */
 const READY_MS = 10_000
@@ -99,6 +101,14 @@ export async function giveForeignAddress(site: Site): Promise<void> {
   await restartWith(site, machine, OUTER_IP)
   const other = machines.find((each) => each !== machine && each.peerPort === machine.peerPort)
   if (other) await restartWith(site, machine, other.host.name)
+  await restartWith(site, machine, undefined)
+}
+
+/** A new machine without data has the `--sip` of a machine that is gone. */
+export async function joinWithVacantAddress(site: Site): Promise<void> {
+  const machine = site.add(site.token)
+  machine.givenHost = VACANT_IP
+  await site.checkHealthy()
   await restartWith(site, machine, undefined)
 }
 

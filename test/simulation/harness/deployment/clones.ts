@@ -2,7 +2,12 @@
 import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
 import type { Image, Machine } from '../clusters/token-machine.ts'
+import { VACANT_IP } from './addresses.ts'
+import { recoverAfterLoss } from './recoveries.ts'
 import type { Site } from './site.ts'
+
+/** A copy that claims an ID has been confirmed by then. */
+const CLAIM_MS = 8_000
 
 /** The original runs, reboots, is cut off, or has left long ago. */
 export async function bootClones(site: Site, count: number): Promise<void> {
@@ -10,15 +15,10 @@ export async function bootClones(site: Site, count: number): Promise<void> {
   const images = machines.flatMap((machine) => machine.images)
   const image = world.pick(images.filter((each) => leadsToCluster(site, each)))
   const original = image.machine
-  // Without a later write, the copy of a sole voter is the same as its moved directory.
-  await site.checkServing()
   await awaitReplication(site)
   const fate = world.pick(['runs', 'reboots', 'is cut off'])
   const clones = Array.from({ length: count }, () => addClone(site, image))
-  site.onEvent = () => {
-    const usurper = clones.find(({ replica }) => replica?.raft.id === image.id)
-    if (usurper) fail('no detected copy votes beside its original', usurper.host.name)
-  }
+  forbidId(site, clones, image.id)
   if (fate === 'reboots') site.reboot(original, world.between(1_000, 8_000))
   if (fate === 'is cut off') site.isolate([original])
   if (fate !== 'runs') await world.runFor(world.between(2_000, 8_000))
@@ -36,10 +36,87 @@ export async function bootClones(site: Site, count: number): Promise<void> {
 export async function moveDisks(site: Site): Promise<void> {
   const { world, machines } = site
   await awaitReplication(site)
-  for (const machine of world.shuffle(machines).slice(0, world.integer(1, machines.length))) {
+  const soleVoter = machines.length === 2 ? site.leader : undefined
+  const soleVoterId = soleVoter?.id
+  const moved = world.shuffle(machines).slice(0, world.integer(1, machines.length))
+  for (const machine of moved) {
     const { host } = machine
     machine.restoreCopy(host.disk.copied(host.diskOptions, false), world.pick([0, 0, 2_000]))
   }
+  if (soleVoterId && moved.includes(soleVoter)) await confirmSoleVoter(site, soleVoter, soleVoterId)
+}
+
+/** No machine is left at the addresses in the image's token. */
+export async function cloneWithOutdatedToken(site: Site): Promise<void> {
+  const image = freshImage(site.world.pick(site.machines))
+  const members = [{ id: '00000000', sip: VACANT_IP, sport: image.peerPort }]
+  const clone = addClone(site, { ...image, token: { ...site.token, members } })
+  await site.checkHealthy()
+  clone.token = site.token
+}
+
+/** Two of three voters move to new machines, which can find each other only through the third. */
+export async function moveMajority(site: Site): Promise<void> {
+  await site.visitors.drain()
+  await awaitReplication(site)
+  for (const original of site.world.shuffle(site.machines).slice(0, 2)) {
+    addClone(site, freshImage(original))
+    site.destroy(original)
+  }
+  await site.checkHealthy()
+  for (const machine of site.machines) machine.token = site.token
+}
+
+/** The operator puts an exact copy in the place of a sole voter, which nevertheless returns. */
+export async function replaceSoleVoter(site: Site): Promise<void> {
+  await site.visitors.drain()
+  const original = site.leader as Machine
+  const image = freshImage(original)
+  site.destroy(original)
+  original.images.length = 0
+  await confirmSoleVoter(site, addClone(site, image), image.id)
+  await site.checkHealthy()
+  site.onEvent = () => {
+    if (original.isLeader && original.id === image.id)
+      fail('a replaced sole voter does not lead beside its copy', original.host.name)
+  }
+  site.turnOn(original)
+  site.machines.push(original)
+  await site.checkHealthy()
+  site.onEvent = () => {}
+  site.destroy(original)
+  await site.remove(original)()
+  for (const machine of site.machines) machine.token = site.token
+}
+
+/** A clone of the new version starts while its original is down, and the other members are older. */
+export async function cloneBeforeUpgrade(site: Site): Promise<void> {
+  const { world } = site
+  const older = [...site.machines]
+  const image = freshImage(world.pick(older))
+  site.reboot(image.machine, CLAIM_MS)
+  const clone = addClone(site, image)
+  forbidId(site, [clone], image.id)
+  await world.runFor(CLAIM_MS)
+  for (const machine of older) {
+    machine.olderProtocol = undefined
+    machine.images.length = 0
+    machine.kill(100)
+    await world.runFor(2_000)
+  }
+  await site.checkHealthy()
+  site.onEvent = () => {}
+  clone.token = site.token
+}
+
+/** The image is from before the recovery, so it may have writes that the survivor lacked. */
+export async function cloneAfterRecovery(site: Site): Promise<void> {
+  const image = freshImage(site.world.pick(site.machines))
+  await recoverAfterLoss(site)
+  await site.checkHealthy()
+  const clone = addClone(site, image)
+  site.forget(clone)
+  await site.checkRefusing([clone], 'a copy from before a recovery stops, and keeps its data')
 }
 
 /** All machines are rolled back, so that a later image has the only copy of some writes. */
@@ -59,6 +136,22 @@ export async function cloneLostWrites(site: Site): Promise<void> {
   await site.checkRefusing([clone], 'a copy keeps the writes that the cluster has lost')
   await site.until(() => whyDifferent(machines))
   driver.raft.resume()
+}
+
+/** The original's disk could lead anywhere and at any time, so the copy must wait for `raftcached moved`. */
+async function confirmSoleVoter(site: Site, copy: Machine, id: Image['id']): Promise<void> {
+  forbidId(site, [copy], id)
+  await site.world.runFor(CLAIM_MS)
+  site.onEvent = () => {}
+  copy.needsConfirmation = true
+  copy.kill(100)
+}
+
+function forbidId(site: Site, copies: readonly Machine[], id: Image['id']): void {
+  site.onEvent = () => {
+    const usurper = copies.find(({ replica }) => replica?.raft.id === id)
+    if (usurper) fail('no detected copy votes beside its original', usurper.host.name)
+  }
 }
 
 function addClone(site: Site, image: Image): Machine {

@@ -4,6 +4,7 @@
  */
 
 import { describeTolerance } from '../../../../src/admin/machines.ts'
+import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { totalOf } from '../../../../src/server/keystore/merged-items.ts'
 import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
@@ -51,6 +52,7 @@ export class DeploymentRun {
     const { topology, steps, breakage } = this.#plan
     world.settlePromisesEvery(PROMISES_MS)
     const first = site.add(null)
+    if (steps[0] === 'clone before an upgrade') first.olderProtocol = SINCE.clones - 1
     await site.checkHealthy()
     await this.#fill()
     if (topology.kind === 'token') await this.#grow(first)
@@ -89,7 +91,7 @@ export class DeploymentRun {
       fail('the first token names a real address', first.host.name)
     await this.#settle()
     while (site.machines.length < this.#plan.topology.servers) {
-      site.add(site.token)
+      site.add(site.token).olderProtocol = first.olderProtocol
       await this.#settle()
     }
   }

@@ -41,6 +41,42 @@ export async function shutDownAndReturn(site: Site): Promise<void> {
   machines.push(...going)
 }
 
+/** Two of five voters have died, so the quorum depends on the voter that shuts down. */
+export async function shutDownAfterDeaths(site: Site): Promise<void> {
+  const { world, machines } = site
+  const dead = world.shuffle(machines.filter(({ isLeader }) => !isLeader)).slice(0, 2)
+  for (const machine of dead) site.destroy(machine)
+  await world.runFor(world.between(2_000, 3_000))
+  const going = world.pick(machines)
+  await shutDown(site, [going])
+  await site.checkServing(NO_MAJORITY_TAKEN)
+  for (const machine of [...dead, going]) site.turnOn(machine)
+  machines.push(...dead, going)
+}
+
+/** The leader of three voters stops while a follower, which has kept its vote, is still exiting. */
+export async function overlapShutdowns(site: Site): Promise<void> {
+  const { world, machines, leader } = site
+  const follower = world.pick(machines.filter((machine) => machine !== leader))
+  delayExit(site, follower)
+  follower.stopCleanly(100)
+  await world.runFor(SLOW_EXIT_MS / 4)
+  const term = leader?.replica?.raft.term ?? 0
+  site.onEvent = () => {
+    if (follower.isLeader && follower.replica?.raft.term === term + 1)
+      fail('leadership goes to a server that stays', follower.host.name)
+  }
+  leader?.stopCleanly(100)
+  await world.runFor(SLOW_EXIT_MS / 2)
+  site.onEvent = () => {}
+  await world.runFor(SLOW_EXIT_MS)
+}
+
+function delayExit({ world }: Site, { server }: Machine): void {
+  if (server)
+    server.drainOthers = () => new Promise((resolve) => world.after(SLOW_EXIT_MS, resolve))
+}
+
 function restartAmidFaults(site: Site, going: readonly Machine[]): Promise<void> {
   const { world } = site
   return site.amidFaults(() => {
@@ -60,9 +96,7 @@ async function shutDown(site: Site, going: readonly Machine[]): Promise<void> {
   }
   if (going.length < all.length) visitors.resume()
   for (const machine of going) {
-    const { server } = machine
-    if (server && world.chance(0.3))
-      server.drainOthers = () => new Promise((resolve) => world.after(SLOW_EXIT_MS, resolve))
+    if (world.chance(0.3)) delayExit(site, machine)
     if (going.length < all.length) site.forget(machine)
     machine.isOff = true
     machine.stopCleanly(0)

@@ -33,6 +33,11 @@ const ROWS = {
     take: shutdowns.shutDownAndReturn,
     weightAt: (count) => (count > 3 ? 6 : count === 3 ? 1 : 0),
   },
+  'shutdown after deaths': { take: shutdowns.shutDownAfterDeaths, weightAt: from(5, 6) },
+  'overlapping shutdowns': {
+    take: shutdowns.overlapShutdowns,
+    weightAt: (count) => (count === 3 ? 1 : 0),
+  },
   replacement: { take: changes.replace, weightAt: from(2, 2) },
   'lost disk': { take: changes.loseDisk, weightAt: from(2, 2) },
   'new address': { take: changes.move, weightAt: from(2, 1) },
@@ -42,6 +47,11 @@ const ROWS = {
   renumbering: { take: addresses.renumber, weightAt: from(2, 1) },
   'slow DNS': { take: addresses.slowDownDns, weightAt: from(1, 1) },
   'foreign address': { take: addresses.giveForeignAddress, weightAt: from(2, 1) },
+  'vacant address': {
+    take: addresses.joinWithVacantAddress,
+    weightAt: (count) => (count < MACHINES_MAX ? 0.5 : 0),
+    countAfter: (count) => count + 1,
+  },
   clone: {
     take: (site) => clones.bootClones(site, 1),
     weightAt: (count) => (count < 3 ? 5 : count < MACHINES_MAX ? 2 : 0),
@@ -52,7 +62,29 @@ const ROWS = {
     weightAt: (count) => (count + 2 <= MACHINES_MAX ? 1 : 0),
     countAfter: (count) => count + 2,
   },
+  'clone with an outdated token': {
+    take: clones.cloneWithOutdatedToken,
+    weightAt: (count) => (count < MACHINES_MAX ? 0.5 : 0),
+    countAfter: (count) => count + 1,
+  },
+  'moved majority': {
+    take: clones.moveMajority,
+    isLossy: true,
+    weightAt: (count) => (count === 3 ? 1 : 0),
+  },
   'moved disks': { take: clones.moveDisks, weightAt: from(2, 1) },
+  'replaced sole voter': {
+    take: clones.replaceSoleVoter,
+    isLossy: true,
+    weightAt: (count) => (count === 2 ? 3 : 0),
+  },
+  // No cluster can be downgraded, so a plan can only begin with this step.
+  'clone before an upgrade': { take: clones.cloneBeforeUpgrade, weightAt: () => 0 },
+  'clone after a recovery': {
+    take: clones.cloneAfterRecovery,
+    isLossy: true,
+    weightAt: from(2, 0.5),
+  },
   'clone with lost writes': { take: clones.cloneLostWrites, isLossy: true, weightAt: from(1, 0.5) },
   recovery: { take: recoveries.recoverAfterLoss, isLossy: true, weightAt: from(2, 2) },
   'mistaken recovery': { take: recoveries.recoverByMistake, isLossy: true, weightAt: from(3, 2) },

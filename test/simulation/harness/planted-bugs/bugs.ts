@@ -204,6 +204,64 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/token/clone-rules.js', 'return !hasForked(leader, copy) && ', 'return ']],
   },
   {
+    name: 'token-sole-copy-claims',
+    what: 'the copy of a sole voter takes its ID without the operator',
+    edits: [['server/token/clone-rules.js', 'voters.length <= 2', 'false']],
+  },
+  {
+    name: 'token-replaced-leads',
+    what: 'a sole voter leads although its learner follows a confirmed copy',
+    edits: [['server/token/clone-checks.js', 'answer.settledMs > settledMs', 'false']],
+  },
+  {
+    name: 'token-older-leader-ignored',
+    what: 'a clone takes the ID of its original under a leader of an older version',
+    edits: [['server/token/clone-checks.js', '!this.#isRecent(this.#older.leaderlessMs)', 'true']],
+  },
+  {
+    name: 'token-old-epoch-deleted',
+    what: 'a clone from before a recovery deletes its data',
+    edits: [
+      [
+        'server/token/clone-rules.js',
+        'function holdsAll(leader, copy) {',
+        'function holdsAll(leader, copy) { if (leader.cluster !== copy.cluster) return true;',
+      ],
+    ],
+  },
+  {
+    name: 'token-old-epoch-waits',
+    what: 'a clone from before a recovery waits for ever',
+    edits: [['server/token/clone-rules.js', 'isSuccessor(leader.cluster, copy.cluster)', 'false']],
+  },
+  {
+    name: 'token-stopping-leads',
+    what: 'leadership goes to a server that is stopping',
+    edits: [['server/replica/parts.js', 'hasToken && stopped.has(id)', 'false']],
+  },
+  {
+    name: 'token-dead-keep-votes',
+    what: 'dead voters keep their votes while the quorum depends on a stopping voter',
+    edits: [['server/members/membership.js', 'return silent ?', 'return false ?']],
+  },
+  {
+    name: 'token-named-members-ignored',
+    what: 'a clone with a new ID asks only the members in its outdated token',
+    edits: [
+      ['server/token/clone-checks.js', 'verdict.leader.members', 'this.#options.token.members'],
+    ],
+  },
+  {
+    name: 'token-copies-apart',
+    what: 'copies at new addresses never find each other',
+    edits: [['server/token/clone-checks.js', ', ...answer.askers', '']],
+  },
+  {
+    name: 'token-vacant-kept',
+    what: 'a new machine insists on the given address of a machine that is gone',
+    edits: [['server/token/await-admission.js', 'choice.advertised === choice.bound', 'true']],
+  },
+  {
     name: 'token-removed-returns',
     what: 'a restart revives a removed member',
     edits: [['server/token/directory.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
