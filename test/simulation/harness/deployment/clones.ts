@@ -62,6 +62,8 @@ export async function moveMajority(site: Site): Promise<void> {
   for (const original of site.world.shuffle(site.machines).slice(0, 2)) {
     addClone(site, freshImage(original))
     site.destroy(original)
+    // The two old disks would still be a majority of their own.
+    original.swapDisk(0)
   }
   await site.checkHealthy()
   for (const machine of site.machines) machine.token = site.token
