@@ -4,6 +4,7 @@ import { advise, MEMORY_OPTION } from '../options/advice.ts'
 import { keepAdviceFor } from '../protocol/cluster/unprotected-keys.ts'
 import { counted } from '../protocol/words.ts'
 import { unprotectedOf } from './differences.ts'
+import { shortSizeText } from './format.ts'
 import { isMemoryFull, memoryOf } from './gauges.ts'
 import type { MemberStats } from './member-stats.ts'
 import type { Observation } from './observation.ts'
@@ -13,6 +14,8 @@ import { type ProblemCode, problem } from './problems.ts'
 
 /** Under `when-full evict`, kept items can be evicted from three quarters of the limit on. */
 const KEPT_WARNING_SHARE = 0.7
+/** Eviction frees memory in batches, so a full store stays a little below its limit. */
+const FULL_SHARE = 0.9
 
 const EVICT_KEPT: Details = {
   advice: advise`Raise ${MEMORY_OPTION}, or let the least used kept items be evicted.`,
@@ -33,7 +36,7 @@ export function memoryProblems(
   if (member.whenFull === 'evict') {
     const share = memoryLimitBytes ? (unevictableBytes ?? 0) / memoryLimitBytes : 0
     if (!isLeader || share < KEPT_WARNING_SHARE) return []
-    return keptEvictions
+    const kept = keptEvictions
       ? found(
           'keptEvicted',
           `has evicted ${counted(keptEvictions, 'kept item')} for lack of memory: ${memory?.text}`,
@@ -42,6 +45,8 @@ export function memoryProblems(
           'keptNearLimit',
           `will evict the least used kept items once its memory is full: ${memory?.text}`,
         )
+    const starvation = starvationOf(member)
+    return starvation ? [...kept, ...found('cacheStarved', starvation)] : kept
   }
   const remedy = memoryRemedyFor(member)
   if (isLeader && isMemoryFull(member)) {
@@ -54,6 +59,16 @@ export function memoryProblems(
   return memory?.isNear
     ? found('memoryLow', `is near its memory limit: ${memory.text}`, remedy)
     : []
+}
+
+/** Describes a cache that does not fit into the memory that the kept items leave; null if it fits. */
+function starvationOf(stats: MemberStats): string | null {
+  const { itemBytes, unevictableBytes, memoryLimitBytes, evictions, keptEvictions } = stats
+  if (itemBytes === null || unevictableBytes === null || !memoryLimitBytes) return null
+  const evictedCount = (evictions ?? 0) - (keptEvictions ?? 0)
+  if (evictedCount === 0 || itemBytes < FULL_SHARE * memoryLimitBytes) return null
+  const size = `${shortSizeText(itemBytes - unevictableBytes)} of ${shortSizeText(memoryLimitBytes)}`
+  return `has a starved cache: kept items leave the cache ${size}, and it has evicted ${counted(evictedCount, 'cached item')}`
 }
 
 /** A store that evicts nothing may hold data, for which eviction is no remedy. */

@@ -353,6 +353,11 @@ const DEFINITIONS = {
     advice: KEEP_ALL,
   },
   keptNearLimit: { ...ADVISORY, summary: 'Kept items will soon be evicted', advice: KEEP_ALL },
+  cacheStarved: {
+    ...ADVISORY,
+    summary: 'Kept items leave the cache too little memory',
+    advice: advise`Expect more misses. Give sessions a shorter lifetime, create none for anonymous visitors, or raise ${MEMORY_OPTION} until the sessions of one lifetime fit beside the cache.`,
+  },
   loginRequired: {
     kind: 'figures',
     severity: 'info',

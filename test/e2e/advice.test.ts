@@ -209,6 +209,31 @@ for (const [code, share] of [
   )
 }
 
+for (const mode of ['--cache-mode', '--volatile-cache']) {
+  test(
+    `cacheStarved with ${mode} appears once the pages do not fit, and a higher -m clears it`,
+    following([], async (operator) => {
+      const flags = ['--keep', DJANGO, mode, '--when-full', 'evict']
+      const served = await serve(operator, '-m', '4', ...flags)
+      const pages = keysOf('page:', 200)
+      const codes = async () => (await operator.status()).problems.map(({ code }) => code)
+      await crawl(served, 2, 10_000)
+      await storeItems(served.port, pages.slice(0, 10), 8_000)
+      expect(await codes()).toEqual(['keptEvicted'])
+      await storeItems(served.port, pages, 8_000)
+      const { text, advice } = await operator.find('cacheStarved')
+      expect(text).toMatch(/leave the cache [45]\d\dK of 4.0M/)
+      expect(await operator.exitStatuses()).toEqual([0, 0])
+
+      await served.kill('SIGTERM')
+      await served.start(quote(advice, /(?<=raise )-m/), '8', ...flags)
+      await storeItems(served.port, pages, 8_000)
+      expect(await missingItems(served.port, pages)).toEqual([])
+      expect(await codes()).toEqual([])
+    }),
+  )
+}
+
 // ---------------------------------------------------------------- one server
 
 test(
