@@ -6,6 +6,8 @@ import { MIB } from '../protocol/bytes.ts'
 export const PROXY_PORT = 11_211
 /** Long enough for a failover, and for two attempts that each wait out a server's timeout. */
 export const PROXY_REQUEST_TIMEOUT_MS = 5_000
+/** Outlasts a network cut of 3 s, and ends before PHP's sessions give up after 5 s. */
+export const SERVE_REQUEST_TIMEOUT_MS = 4_500
 
 /** The default address, as memcached's. */
 export const STANDALONE: Address = { host: '127.0.0.1', port: 11_211 }

@@ -20,6 +20,7 @@ import {
   PROXY_REQUEST_TIMEOUT_MS,
   SCRUB_INTERVAL_MS,
   SEGMENT_BYTES,
+  SERVE_REQUEST_TIMEOUT_MS,
   STANDALONE,
 } from './defaults.ts'
 import {
@@ -442,7 +443,7 @@ const OPTIONS = {
     group: 'client',
     commands: [...SERVERS, 'proxy'],
     variants: {
-      serve: NEW_IN_SERVE,
+      serve: { ...NEW_IN_SERVE, default: SERVE_REQUEST_TIMEOUT_MS },
       proxy: { help: 'how long a request is retried', default: PROXY_REQUEST_TIMEOUT_MS },
     },
   },

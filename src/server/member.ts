@@ -5,7 +5,7 @@
 
 import type { PeerTransport } from '../auth/peer-transport.ts'
 import { asError, sleep, type Timer } from '../io/io.ts'
-import { DEFAULT_RULES } from '../options/defaults.ts'
+import { DEFAULT_RULES, SERVE_REQUEST_TIMEOUT_MS } from '../options/defaults.ts'
 import type { Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
@@ -74,7 +74,7 @@ const DOUBT_MS = 1_000
 const HOLD_MS = 1_000
 const DRAIN_POLL_MS = 5
 /** The limits of `awaitLeader`: for a leader, and for the decision of a recovered server. */
-const LEADER_WAIT_MS = 5_000
+const LEADER_WAIT_MS = SERVE_REQUEST_TIMEOUT_MS
 const DECISION_WAIT_MS = 30_000
 const LOADING = 'is starting: it is loading its data'
 

@@ -575,9 +575,12 @@ export class Peers {
     const beforeMs = this.#heardMs.get(id) ?? nowMs
     this.#heardMs.set(id, nowMs)
     if (nowMs - beforeMs < this.#timeoutOf(id)) return
-    if (!outgoing.isOpen || outgoing.writtenMs <= beforeMs) return
     const address = this.#addresses.get(id) ?? this.#introduced.get(id)
-    if (address) this.#connect(id, address, outgoing.stream)
+    if (!address || outgoing.writtenMs <= beforeMs) return
+    this.#retryAtMs.delete(id)
+    this.#connect(id, address, outgoing.stream)
+    // TCP repeats a lost SYN only after a second.
+    if (!outgoing.isOpen) outgoing.stream.destroy()
   }
 
   /** After this long without a datagram from the peer, its streams may be dead. */

@@ -89,6 +89,13 @@ export function whyNotLeader(leaderId: ServerId | null): string {
   return leaderId ? `server ${leaderId} leads` : 'no leader is known'
 }
 
+/** Why a write is refused at once in a long outage. */
+export function whyOutage(hasLeader: boolean, timeoutMs: number): string {
+  return hasLeader
+    ? `the log has stalled for over ${timeoutMs} ms: check the disks of the servers`
+    : `no leader is known, waited ${timeoutMs} ms`
+}
+
 export function whyUnconfirmed(timeoutMs: number): string {
   return `no majority confirmed it within ${timeoutMs} ms`
 }

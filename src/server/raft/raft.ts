@@ -191,6 +191,8 @@ export class Raft<E extends Entry> {
   /** The time of the last contact with a leader, and that leader's ID. */
   #leaderContactMs = Number.NEGATIVE_INFINITY
   #leaderContactId: ServerId | null = null
+  /** When this server last heard from a quorum as the leader. */
+  #quorumContactMs = Number.NEGATIVE_INFINITY
   /** The last leader whose connection closed, and when. */
   #closedLeader: { readonly id: ServerId; readonly atMs: number } | null = null
   #electionDeadlineMs: number
@@ -347,6 +349,11 @@ export class Raft<E extends Entry> {
   /** When the current leader was last known to be the leader. */
   get ledAtMs(): number {
     return this.#role === 'leader' ? this.#nowMs : this.#leaderContactMs
+  }
+
+  /** When this server last heard from a leader, or as the leader from a quorum. */
+  get contactMs(): number {
+    return Math.max(this.#leaderContactMs, this.#quorumContactMs)
   }
 
   get isTransferringLeadership(): boolean {
@@ -1436,6 +1443,7 @@ export class Raft<E extends Entry> {
       const progress = this.#progress.get(id)
       return progress ? heardMs(progress) : 0
     })
+    this.#quorumContactMs = quorumMs
     return this.#nowMs - quorumMs <= this.#timing.quorumTimeoutMs
   }
 

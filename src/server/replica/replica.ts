@@ -29,6 +29,8 @@ import { Forwarder } from '../requests/forwarder.ts'
 import { Lag } from '../requests/lag.ts'
 import { LeaderReads } from '../requests/leader-reads.ts'
 import { RequestMetrics } from '../requests/metrics.ts'
+import type { Need } from '../requests/outage-rule.ts'
+import type { OutageWatch } from '../requests/outage-watch.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { ReadPolicy } from '../requests/read-policy.ts'
 import { type Reader, Reads } from '../requests/reads.ts'
@@ -41,6 +43,7 @@ import { Fills } from './fills.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recoverReplica } from './open.ts'
+import { watchOutages } from './outage-facts.ts'
 import { Parts } from './parts.ts'
 import { Proposer } from './proposer.ts'
 import { StaleCache } from './stale-cache.ts'
@@ -106,6 +109,7 @@ export class Replica {
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
   readonly #reads: Reads
+  readonly #outages: OutageWatch
   readonly #writePath: WritePath
   readonly #lag = new Lag()
   readonly #leaderReads: LeaderReads
@@ -166,6 +170,7 @@ export class Replica {
         propose: (command, waiter, epoch) => this.#writePath.propose(command, waiter, epoch),
         receive: (message) => this.#forwardServer.receive(message),
         onFinished: (pace) => this.batching.clientAnswered(pace),
+        refusesWrites: () => this.#failsAtOnce('write'),
       },
       firstId,
       clock: io.clock,
@@ -191,6 +196,7 @@ export class Replica {
     this.proposer = proposer
     this.fills = new Fills(parts, proposals)
     this.#forwarder = forwarder
+    this.#outages = watchOutages(parts, forwarder)
     this.#proposals = proposals
     this.#forwardServer = new ForwardServer({
       raft,
@@ -569,6 +575,7 @@ export class Replica {
     if (this.#parts.isStopped) return
     this.#parts.isStopped = true
     this.#timer?.cancel()
+    this.#outages.stop()
     this.#parts.disk.stop()
     this.#parts.files.stop()
     await this.#pumping
@@ -757,17 +764,25 @@ export class Replica {
     this.#armFor(this.#requestsDueMs)
   }
 
+  /** In a sharded cluster, a key may move to a shard that works, so each request gets its own time. */
+  #failsAtOnce(need: Need): boolean {
+    return this.router === null && this.#outages.fails(need)
+  }
+
   #expireRequests(nowMs: number): void {
     const { requestTimeoutMs } = this.#options
-    this.#forwarder.expire(nowMs)
-    if (nowMs >= this.#proposals.dueMs)
-      this.#proposals.expire(nowMs, whyUnconfirmed(requestTimeoutMs))
-    if (nowMs < this.#reads.dueMs) return
+    this.#outages.observe(nowMs)
+    const writesUntilMs = this.#failsAtOnce('write') ? Number.MAX_VALUE : nowMs
+    const readsUntilMs = this.#failsAtOnce('read') ? Number.MAX_VALUE : nowMs
+    this.#forwarder.expire(nowMs, writesUntilMs)
+    if (writesUntilMs >= this.#proposals.dueMs)
+      this.#proposals.expire(writesUntilMs, whyUnconfirmed(requestTimeoutMs))
+    if (readsUntilMs < this.#reads.dueMs) return
     const isFull = !this.#parts.disk.acceptsWrites
     const why = isFull
       ? 'this server is behind and out of disk space: ask another one'
       : `no leader confirmed the read within ${requestTimeoutMs} ms`
-    this.metrics.refuse(isFull ? 'disk' : 'no_leader', this.#reads.expire(nowMs, why))
+    this.metrics.refuse(isFull ? 'disk' : 'no_leader', this.#reads.expire(readsUntilMs, why))
   }
 
   /** Sets the timer for the next deadline. */
@@ -828,6 +843,7 @@ export class Replica {
     if (this.#parts.isStopped) return
     this.#parts.isStopped = true
     this.#timer?.cancel()
+    this.#outages.stop()
     this.#parts.disk.stop()
     this.#parts.files.stop()
     this.admin.deposed()

@@ -65,7 +65,8 @@ export class WritePath {
     facts.hasVolatileCache = this.volatileCache !== null
     facts.isVolatile = isVolatile
     facts.followsWrites = waiter.followsWrites === true
-    facts.mayPropose = parts.raft.role === 'leader' && !forwarder.mustFollow(client)
+    facts.mayPropose =
+      parts.raft.role === 'leader' && !forwarder.mustFollow(client) && !forwarder.refusesWrites
     facts.changesNothing = reply !== null
     facts.namesUnlogged = mayBeLogged && predecessorOf(command, client) !== null
     facts.followsUnconfirmed = client.unchanged !== null

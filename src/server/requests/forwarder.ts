@@ -23,6 +23,7 @@ import {
   MOVED_OUTCOME,
   refusalText,
   WHY_OLDER,
+  whyOutage,
   whyUnconfirmed,
 } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
@@ -57,6 +58,8 @@ export interface LocalGroup {
   /** Accepts writes that were forwarded before this server became the leader. */
   readonly receive: (message: Forward) => void
   readonly onFinished: (pace: ClientPace) => void
+  /** Whether an outage has outlasted the request timeout; see outage-rule.ts. */
+  readonly refusesWrites: () => boolean
 }
 
 export interface ForwarderOptions {
@@ -79,6 +82,9 @@ export interface ForwarderOptions {
 }
 
 export class Forwarder {
+  /** How often a leader has answered, and whether a write was forwarded since the last answer. */
+  answerCount = 0
+  awaitsAnswer = false
   readonly #options: ForwarderOptions
   readonly #leadership: Leadership
   readonly #local: LocalGroup | undefined
@@ -134,11 +140,22 @@ export class Forwarder {
   /** @param command A canonical command; valid only during the call. */
   write(command: Buffer, waiter: Waiter, nowMs: number, deadlineMs?: number): void {
     this.accept(waiter, nowMs, deadlineMs)
+    if (this.refusesWrites) return this.#refuseInOutage(waiter)
     if (!this.#isLeader() || this.mustFollow(waiter.client)) {
       return this.#dispatch(this.#keep(command, waiter))
     }
     const why = this.#propose(command, waiter, this.#count)
     if (why !== null) this.#wait(this.#keep(command, waiter), why)
+  }
+
+  get refusesWrites(): boolean {
+    return this.#local?.refusesWrites() === true
+  }
+
+  /** The write is neither queued nor sent, so it is certain not to be applied. */
+  #refuseInOutage(waiter: Waiter): void {
+    const why = whyOutage(this.#knowsLeader, this.#options.requestTimeoutMs)
+    this.tell(waiter, { kind: 'notStored', why })
   }
 
   /** Whether a new write must wait for earlier writes of its connection that may be sent again. */
@@ -215,6 +232,7 @@ export class Forwarder {
         write.previous = waiter.client.numberedCount++ > 0 ? waiter.client.lastNumbered : null
         waiter.client.lastNumbered = write
         write.isNumbered = true
+        this.awaitsAnswer = true
         return this.#outbox.add(write)
       case 'forwardOnce':
         return this.#legacy?.add(write, this.#leadership.leaderId as ServerId)
@@ -332,13 +350,14 @@ export class Forwarder {
     return this.#writes.get(this.#writes.first)
   }
 
-  expire(nowMs: number): void {
+  /** @param untilMs The writes with a deadline up to this time fail. */
+  expire(nowMs: number, untilMs = nowMs): void {
     this.#options.metrics.at(nowMs)
-    if (nowMs < this.dueMs) return
+    if (untilMs < this.dueMs) return
     const { requestTimeoutMs } = this.#options
     for (
       let write = this.#oldest;
-      write && write.waiter.deadlineMs <= nowMs;
+      write && write.waiter.deadlineMs <= untilMs;
       write = this.#oldest
     ) {
       if (isUnsent(write)) {
@@ -447,6 +466,12 @@ export class Forwarder {
       else if (!this.#outbox.opened(id, outcome, nowMs)) this.#legacy?.answered(id, outcome)
     }
     this.#outbox.noteProgress(nowMs)
+    this.#noteAnswer()
+  }
+
+  #noteAnswer(): void {
+    this.answerCount++
+    this.awaitsAnswer = false
   }
 
   /** A new batch is about to be applied here. */
@@ -458,6 +483,7 @@ export class Forwarder {
   applied({ run }: StateMachine, reply: string, item: ItemReply | undefined, index: number): void {
     if (item?.value) this.#legacy?.applied(index, item.value)
     if (run === null || run.session !== this.#outbox.session) return
+    this.#noteAnswer()
     this.#outbox.applied(run.run, run.done, { kind: 'applied', reply, item, index })
     if (run.isNew) this.#outbox.beforeApply(run.run, run.done + 1)
   }
@@ -470,6 +496,7 @@ export class Forwarder {
   /** A snapshot has replaced entries that may have held forwarded writes. */
   snapshotInstalled({ sessions }: StateMachine): void {
     this.addValues()
+    this.#noteAnswer()
     this.#outbox.adopt(sessions)
   }
 }

@@ -14,7 +14,7 @@ export interface WriteFacts {
   readonly isVolatile: boolean
   /** Whether its connection has other writes in flight. */
   readonly followsWrites: boolean
-  /** Whether this server leads, and no earlier write of the connection may have to be sent again. */
+  /** Whether this server leads, its log works, and no earlier write of the connection may have to be sent again. */
   readonly mayPropose: boolean
   /** Whether the applied state says that it changes nothing, and nothing in flight can alter that. */
   readonly changesNothing: boolean

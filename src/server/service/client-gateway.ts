@@ -1,9 +1,8 @@
 /**
  * The data path of a server: passes reads and writes to its `Replica`, or to the shard router.
- * There is no replica until the server joins a cluster: requests then wait up to the request
- * timeout, and fail with the reason.
+ * There is no replica until the server joins a cluster: requests then wait as in any outage
+ * (outage-rule.ts), and fail with the reason.
  */
-
 import type { Io } from '../../io/io.ts'
 import type { ServerFlags } from '../../options/table.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
@@ -16,6 +15,7 @@ import type { Replica } from '../replica/replica.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
 import { RequestMetrics } from '../requests/metrics.ts'
+import { type Outage, waitLeftMs } from '../requests/outage-rule.ts'
 import type { ReadPolicy } from '../requests/read-policy.ts'
 import type { OverlapView, ReadView } from '../requests/read-view.ts'
 import { type Reader, readerOf } from '../requests/reads.ts'
@@ -62,11 +62,15 @@ export class ClientGateway implements ClientStore {
   #leaderlessSinceMs: number | null = null
   /** Requests that are waiting for a replica. */
   readonly #waiting = new Set<() => void>()
+  /** It begins when the first request has to wait for a replica. */
+  readonly #outage: Outage = { leaderlessSinceMs: null, stalledSinceMs: null }
 
   constructor(options: ClientGatewayOptions) {
     const { io } = options
     this.#options = options
     this.noteLeader(false)
+    // The clients of a token member wait in its backlog from the start.
+    if (options.hasToken) this.#outage.leaderlessSinceMs = io.clock.monotonicMs()
     this.noreplyWrites = new NoreplyWrites(io)
     this.watches = new Watches({ io, replica: () => this.replica ?? options.whyNoReplica() })
     this.cacheFlushes = new CacheFlushes({
@@ -125,6 +129,7 @@ export class ClientGateway implements ClientStore {
   resumeWaiting(): void {
     if (!this.replica || this.#mustWait) return
     this.#isChangingShard = false
+    this.#outage.leaderlessSinceMs = null
     const all = [...this.#waiting]
     this.#waiting.clear()
     for (const resume of all) resume()
@@ -344,7 +349,9 @@ export class ClientGateway implements ClientStore {
       this.countTimeout()
       refuse(this.replica && !admission.isServing ? admission.whyNotServing : whyNoReplica())
     }
-    let timer = io.timers.after(requestTimeoutMs, giveUp)
+    this.#outage.leaderlessSinceMs ??= startMs
+    const waitMs = waitLeftMs('read', this.#outage, startMs, requestTimeoutMs)
+    let timer = io.timers.after(waitMs, giveUp)
     this.#waiting.add(tryNow)
   }
 }

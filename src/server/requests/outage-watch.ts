@@ -1,0 +1,103 @@
+/**
+ * Finds the beginning and the end of a replica's outages, for outage-rule.ts. Neither depends on a
+ * client's request. A pause of this process does not count, because the others may have worked.
+ */
+import type { Io, Timer } from '../../io/io.ts'
+import { type Need, type Outage, waitLeftMs } from './outage-rule.ts'
+
+/** How often an outage is observed, which tells a long outage from a pause. */
+const POLL_MS = 250
+/** A longer gap between two observations of an outage is a pause. */
+const PAUSE_MS = 1_000
+
+export interface OutageFacts {
+  hasLeader(): boolean
+  /** When a leader with a quorum was last known to work. */
+  contactMs(): number
+  /** Whether an entry is known to wait for its commit. */
+  isPending(): boolean
+  /** A number that changes with each commit, each answer of the leader, and each new term. */
+  progress(): number
+}
+
+export interface OutageWatchOptions {
+  readonly io: Pick<Io, 'clock' | 'timers'>
+  readonly facts: OutageFacts
+  readonly timeoutMs: number
+  /** A running server notices the loss of its leader within this time. */
+  readonly noticeMs: number
+  /** Called when waiting requests must fail. */
+  readonly onTimeout: () => void
+}
+
+export class OutageWatch {
+  readonly #options: OutageWatchOptions
+  readonly #outage: Outage = { leaderlessSinceMs: null, stalledSinceMs: null }
+  #progress = 0
+  #observedMs = 0
+  #timer: Timer | null = null
+  #isStopped = false
+
+  constructor(options: OutageWatchOptions) {
+    this.#options = options
+  }
+
+  /** Whether such requests fail at once. It reads the clock only in a long outage. */
+  fails(need: Need): boolean {
+    if (this.#leftMs(need) > 0) return false
+    this.observe(this.#options.io.clock.monotonicMs())
+    return this.#leftMs(need) === 0
+  }
+
+  /** Call it whenever the facts may have changed. */
+  observe(nowMs: number): void {
+    const { facts } = this.#options
+    const outage = this.#outage
+    this.#skipPause(nowMs)
+    const hasLeader = facts.hasLeader()
+    if (hasLeader) outage.leaderlessSinceMs = null
+    else outage.leaderlessSinceMs ??= this.#lossMs(nowMs)
+    const progress = facts.progress()
+    if (!hasLeader || !facts.isPending()) outage.stalledSinceMs = null
+    else if (progress !== this.#progress) outage.stalledSinceMs = nowMs
+    else outage.stalledSinceMs ??= nowMs
+    this.#progress = progress
+    if (!hasLeader || outage.stalledSinceMs !== null) this.#schedule()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#timer?.cancel()
+  }
+
+  #leftMs(need: Need): number {
+    return waitLeftMs(need, this.#outage, this.#observedMs, this.#options.timeoutMs)
+  }
+
+  /** When the leader was lost. An older contact precedes a pause, or the start of this process. */
+  #lossMs(nowMs: number): number {
+    const { facts, noticeMs } = this.#options
+    const contactMs = facts.contactMs()
+    return nowMs - contactMs <= noticeMs + POLL_MS ? contactMs : nowMs
+  }
+
+  #skipPause(nowMs: number): void {
+    const outage = this.#outage
+    const gapMs = nowMs - this.#observedMs
+    this.#observedMs = nowMs
+    if (gapMs <= PAUSE_MS) return
+    if (outage.leaderlessSinceMs !== null) outage.leaderlessSinceMs += gapMs
+    if (outage.stalledSinceMs !== null) outage.stalledSinceMs += gapMs
+  }
+
+  #schedule(): void {
+    if (this.#timer || this.#isStopped) return
+    const { io, onTimeout } = this.#options
+    const leftMs = Math.ceil(this.#leftMs('write'))
+    this.#timer = io.timers.after(leftMs > 0 ? Math.min(leftMs, POLL_MS) : POLL_MS, () => {
+      this.#timer = null
+      this.observe(io.clock.monotonicMs())
+      if (this.#leftMs('write') === 0) onTimeout()
+    })
+  }
+}
