@@ -113,6 +113,13 @@ const DEFINITIONS = {
     advice:
       'Put the directory back. Otherwise, do not stop the server yet. Run raftcached backup FILE, then raftcached restore FILE into a new directory, and restart raftcached serve with that directory as --data.',
   },
+  diskFailed: {
+    ...OUTAGE,
+    summary: 'The disk has failed or is read-only',
+    impact: 'reads of kept keys, backups and a volatile cache continue, other requests are refused',
+    advice:
+      'Do not stop the server yet. Run raftcached backup FILE with a file on another disk, and then repair the disk. Once its data is writable and complete, the server exits so that its service manager restarts it.',
+  },
   singleVoter: {
     ...OUTAGE,
     summary: 'There is only one voter{shard}',

@@ -145,6 +145,8 @@ function restart(server: SingleServer, { problems }: Overview): ViewTopic | null
   const loses = (what: string, note: string) => topic('Restart', `loses ${what}`, note)
   if (has('filesLost'))
     return { ...loses('everything', 'the data directory is gone'), isAlarming: true }
+  if (has('diskFailed'))
+    return { ...topic('Restart', 'may lose everything', 'the disk has failed'), isAlarming: true }
   if (cache === null) return null
   const size = cacheBytes === null ? '' : ` (${shortSizeText(cacheBytes)})`
   if (isVolatilePending)

@@ -80,6 +80,11 @@ export function codeOf(error: unknown): string | undefined {
   return error instanceof Error && 'code' in error ? String(error.code) : undefined
 }
 
+/** Whether a system call has failed, as opposed to a check of this program. */
+export function isSystemError(error: unknown): boolean {
+  return error instanceof Error && ('syscall' in error || /^E[A-Z]+$/.test(codeOf(error) ?? ''))
+}
+
 /** Whether a host name could not be resolved. */
 export function isDnsFailure(error: unknown): boolean {
   return ['ENOTFOUND', 'EAI_AGAIN', 'EAI_FAIL'].includes(codeOf(error) ?? '')

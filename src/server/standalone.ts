@@ -217,6 +217,7 @@ export async function lead(
   }
   proposer.isTrimmingPaused = false
   if (isVolatile) replica.startVolatileCache()
+  replica.outliveDisk()
 }
 
 function areSameAtStart(a: Config, b: Config): boolean {

@@ -37,6 +37,7 @@ type ProcessCode =
   | 'balancerUnreachable'
   | 'linkFailed'
   | 'filesLost'
+  | 'diskFailed'
   | 'foreignData'
   | 'historyDiffers'
   | 'serverNotJoined'

@@ -1,8 +1,8 @@
 /**
  * Notices when the files that a server has open are no longer those in its data directory, because
  * that was deleted, replaced by a copy, or unmounted. Writes to such files succeed, and are lost.
+ * Also records that the disk has failed, which makes the files as useless.
  */
-
 import { codeOf, type FileId, type Io, type Timer } from '../../io/io.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 
@@ -27,6 +27,8 @@ export interface FileWatchOptions {
 }
 
 export class FileWatch {
+  /** The error after which a standalone server has given up its log for good. */
+  failure: Error | null = null
   readonly #options: FileWatchOptions
   #timer: Timer | null = null
   #isStopped = false
@@ -37,9 +39,21 @@ export class FileWatch {
     this.#options = options
   }
 
-  /** What has happened to a file; null while all are in place. */
+  /** Why nothing can be logged; null while all files are in place, and the disk works. */
   get loss(): string | null {
-    return this.#what
+    return this.#what ?? this.failure?.message ?? null
+  }
+
+  /** The condition of a standalone server; null without a `loss`. */
+  get condition(): HealthCondition | null {
+    if (this.#what !== null) return filesLost(this.#what)
+    return this.failure && diskFailed(this.failure)
+  }
+
+  /** The reason that clients get during a `loss`. */
+  get whyRefused(): string {
+    const cause = this.#what === null ? DISK_FAILED : CAUSE
+    return `${cause}, so this server accepts no writes: raftcached status says what to do`
   }
 
   start(): void {
@@ -90,10 +104,14 @@ function inodeOf({ file }: FileId): string | undefined {
 }
 
 const CAUSE = 'the data directory was deleted, replaced or unmounted'
+export const DISK_FAILED = 'the disk has failed or is read-only'
 
-export const WHY_NO_FILES = `${CAUSE}, so this server accepts no writes: raftcached status says what to do`
+export function diskFailed({ message }: Error): HealthCondition {
+  const advice = 'save the data with raftcached backup, and then repair the disk'
+  const text = `${DISK_FAILED} (${message}); the server refuses the writes that need the disk: ${advice}`
+  return { code: 'diskFailed', text }
+}
 
-/** The condition of a standalone server. */
 export function filesLost(what: string): HealthCondition {
   const advice =
     'put the directory back; or else do not stop it before raftcached backup has saved the data, then use raftcached restore, and restart it with the new --data'

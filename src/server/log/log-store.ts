@@ -215,6 +215,11 @@ export class LogStore {
     this.#writeIfReady()
   }
 
+  /** Begins no further write, as after a failure of the log itself. */
+  abandon(error: Error): void {
+    this.#failure ??= error
+  }
+
   /** While the log is paused, it begins no write of queued entries. */
   setPaused(isPaused: boolean): void {
     if (isPaused === this.#isPaused) return

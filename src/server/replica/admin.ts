@@ -15,7 +15,6 @@ import {
   wordOf,
 } from '../../protocol/cluster/settings.ts'
 import { OLDEST_PEER_PROTOCOL, PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
-import { WHY_NO_FILES } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
 import { withMembersVersion } from '../members/members-version.ts'
 import { refusalText, WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
@@ -227,7 +226,7 @@ export class Admin {
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     if (this.#parts.files.loss !== null)
-      return { isDone: false, isRefused: true, why: WHY_NO_FILES }
+      return { isDone: false, isRefused: true, why: this.#parts.files.whyRefused }
     const isCommitted = (raft.log.config?.index ?? 0) <= raft.log.commitIndex
     if (isCurrent) return { isDone: isCommitted, why: isCommitted ? value : 'not committed yet' }
     if (configProtocol(raft.config) < since) return { isDone: false, why: WHY_OLDER }

@@ -11,7 +11,6 @@ import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/clust
 import type { ItemMemory } from '../keystore/item-store.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { DiskFacts } from '../limits/disk-watch.ts'
-import { filesLost } from '../log/file-watch.ts'
 import { LeaderHistory } from '../members/leader-history.ts'
 import { lostServerStatuses } from '../members/losses.ts'
 import type { MembershipRules } from '../members/membership.ts'
@@ -61,8 +60,13 @@ export class ReplicaInfo {
 
   /** The conditions of this process, as opposed to those of its member. */
   get conditions(): HealthCondition[] {
-    const { loss } = this.#parts.files
-    return loss === null ? [] : [filesLost(loss)]
+    const { condition } = this.#parts.files
+    return condition ? [condition] : []
+  }
+
+  /** Whether a write to the disk is waiting for space. */
+  get isDiskBlocked(): boolean {
+    return this.#parts.disk.isBlocked
   }
 
   get readMode(): ReadMode {

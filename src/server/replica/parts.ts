@@ -1,4 +1,4 @@
-import { asError } from '../../io/io.ts'
+import { asError, isSystemError } from '../../io/io.ts'
 import { DEFAULT_RULES, SCRUB_INTERVAL_MS, SEGMENT_BYTES } from '../../options/defaults.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
@@ -6,11 +6,16 @@ import type { StateMachine } from '../keystore/state-machine.ts'
 import { DEFAULT_SLOWNESS } from '../limits/capacity-rules.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import { logTimeAt, readingOf } from '../log/clock-file.ts'
-import { FileWatch, filesLost, type NeededFile, whyMemberStops } from '../log/file-watch.ts'
+import {
+  diskFailed,
+  FileWatch,
+  filesLost,
+  type NeededFile,
+  whyMemberStops,
+} from '../log/file-watch.ts'
 import { BUFFER_BYTES, LogMemory } from '../log/log-memory.ts'
 import type { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
-import { markStale } from '../log/stale-mark.ts'
 import type { VoteFile } from '../log/vote-file.ts'
 import { CatchingUp } from '../members/catching-up.ts'
 import { DiskConditions } from '../members/disk-conditions.ts'
@@ -30,6 +35,7 @@ import { Scrubber } from '../snapshots/scrub.ts'
 import { SNAPSHOT_CHUNK_BYTES } from '../snapshots/snapshot-chunks.ts'
 import { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
 import { DetachedItems } from './detached-items.ts'
+import { DiskReturn } from './disk-return.ts'
 import { directoryOf, type Recovered, type ReplicaOptions } from './open.ts'
 import { UnappliedKeys } from './unapplied.ts'
 
@@ -41,6 +47,8 @@ export interface Loop {
   readonly receive: (message: PeerMessage) => void
   /** Logs a command that no client waits for. */
   readonly propose: (command: Buffer) => void
+  /** Ends the waits for entries that will never become durable. */
+  readonly abandonEntries: () => void
 }
 
 export class Parts {
@@ -69,18 +77,19 @@ export class Parts {
   readonly scrubber: Scrubber
   readonly files: FileWatch
   readonly detached = new DetachedItems(() => this.machine)
-  /** What has failed since the data directory was lost. */
-  #failure: Error | null = null
+  /** Whether the process goes on after a failure of its disk. */
+  outlivesDisk = false
+  /** null until that has happened. */
+  diskReturn: DiskReturn | null = null
 
   constructor(options: ReplicaOptions, recovered: Recovered, loop: Loop) {
     const { io, logger, clusterId, self, timing, send } = options
     const { machine, store, raftLog, hardState, voteFile, clock, disk } = recovered
     const { wake } = loop
     const onFailure = (error: unknown): void => {
-      if (!options.isStandalone) return loop.fail(asError(error))
-      // If the directory is gone, this process has the only copy of the data.
-      this.#failure ??= asError(error)
-      void this.files.check().then(() => this.files.loss === null && loop.fail(asError(error)))
+      const isOfDisk = isSystemError(error) || this.files.loss !== null
+      if (this.outlivesDisk && isOfDisk) this.#giveUpDisk(asError(error), loop)
+      else loop.fail(asError(error))
     }
     const directory = directoryOf(options)
     this.options = options
@@ -181,7 +190,7 @@ export class Parts {
         keptFromIndex: () => this.catchingUp.keptFromIndex,
         whyNot: () => {
           if (this.isStopped) return 'this server is stopping'
-          if (this.files.loss !== null) return 'the data directory is gone'
+          if (this.files.loss !== null) return this.files.whyRefused
           return this.snapshots.received && 'a snapshot is being installed here: ask again'
         },
         isStopped: () => this.isStopped,
@@ -229,7 +238,7 @@ export class Parts {
       files: () => this.#neededFiles,
       onBack: () => this.#resume(loop),
       onLost: (what) => {
-        if (options.isStandalone) this.#keepServing(what)
+        if (options.isStandalone) this.#keepServing(filesLost(what).text)
         else loop.fail(new Error(whyMemberStops(what)))
       },
     })
@@ -247,28 +256,29 @@ export class Parts {
   }
 
   /** Begins no further write to the data directory, which may be another's by now. */
-  #keepServing(what: string): void {
+  #keepServing(message: string): void {
     this.keystore.abandon()
     this.disk.stop()
     void this.scrubber.stop()
-    this.options.logger.error({}, filesLost(what).text)
+    this.options.logger.error({}, message)
+  }
+
+  /** What a failed write has left on the disk is unknown, so only a new process may continue the log. */
+  #giveUpDisk(error: Error, loop: Loop): void {
+    if (this.isStopped || this.files.failure) return
+    this.files.failure = error
+    this.store.abandon(error)
+    this.#keepServing(diskFailed(error).text)
+    loop.abandonEntries()
+    const why = `the data directory is back, but a write has failed meanwhile (${error.message}): start the server again`
+    this.diskReturn = new DiskReturn(this, () => loop.fail(new Error(why)))
   }
 
   #resume(loop: Loop): boolean {
-    const { io, directory, logger } = this.options
+    const { logger } = this.options
+    if (this.files.failure) return true
     if (this.isStopped || this.keystore.isBusy) return false
-    const commands = this.detached.takeCommands()
-    if (this.#failure) {
-      const error = new Error(
-        `the data directory is back, but a write has failed meanwhile (${this.#failure.message}): start the server again`,
-      )
-      const fail = (): void => loop.fail(error)
-      this.files.stop()
-      if (commands.length === 0) fail()
-      else markStale(io.disk, directory, true).then(fail, fail)
-      return false
-    }
-    for (const command of commands) loop.propose(command)
+    for (const command of this.detached.takeCommands()) loop.propose(command)
     this.keystore.resume()
     this.disk.resume()
     this.scrubber.resume()

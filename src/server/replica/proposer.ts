@@ -18,7 +18,6 @@ import {
 import { hasVerb, specAt, verbAt } from '../../protocol/commands/table.ts'
 import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
 import { costBound, DEFAULT_LIMITS, definitelyFit, makesRoom } from '../limits/capacity-rules.ts'
-import { WHY_NO_FILES } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import {
@@ -182,8 +181,9 @@ export class Proposer {
     epoch = Number.POSITIVE_INFINITY,
   ): Buffer | WriteOutcome | Refusal {
     if (this.#parts.files.loss !== null) {
-      this.#parts.detached.refused(command)
-      return { kind: 'notStored', why: WHY_NO_FILES }
+      // A failed log never catches up, so reads of its evictable items are refused instead.
+      if (!this.#parts.files.failure) this.#parts.detached.refused(command)
+      return { kind: 'notStored', why: this.#parts.files.whyRefused }
     }
     const spoken = configProtocol(this.#raft.config)
     if (spoken < PROTOCOL && spoken < protocolFor(command)) {

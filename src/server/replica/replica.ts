@@ -7,6 +7,7 @@ import { violated } from '../../protocol/invariant.ts'
 import { NOT_A_VOTER, termLine, voterName } from '../../protocol/memcached/client-confirmation.ts'
 import type { AllItems } from '../keystore/merged-items.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
+import { DISK_FAILED } from '../log/file-watch.ts'
 import { keepEntry, type LogEntry } from '../log/record.ts'
 import { LogCorruptError } from '../log/stored-entries.ts'
 import type { GroupClocks } from '../members/group-clocks.ts'
@@ -134,6 +135,11 @@ export class Replica {
       fail: (error) => this.#fail(error),
       receive: (message) => this.receive(message),
       propose: (command) => this.proposeInternal(command, 1),
+      abandonEntries: () => {
+        this.#proposals.expire(Number.POSITIVE_INFINITY, DISK_FAILED)
+        this.#reads.reconsider()
+        wake()
+      },
     })
     const { raft } = parts
     const machine = (): StateMachine => parts.machine
@@ -227,6 +233,7 @@ export class Replica {
         raft.leaderId !== null && !this.isLoadingSnapshot && this.#lag.isCurrent(this.#nowMs),
       isTimeStopped: () => this.#timekeeper.isStopped,
       isCacheSuspected: () => this.#staleCache.isSuspected,
+      hasDiskFailed: () => parts.files.failure !== null,
     })
     this.#followerReads = new FollowerReads(this.policy, (request) => raft.step(request))
     this.#reads = new Reads({
@@ -308,6 +315,11 @@ export class Replica {
   /** Unlike `machine`, they include the items of a volatile cache. */
   get allItems(): AllItems {
     return this.volatileCache?.merged ?? this.machine
+  }
+
+  /** From now on, a failed disk leaves the process running. Only for a standalone server that leads. */
+  outliveDisk(): void {
+    this.#parts.outlivesDisk = true
   }
 
   /** From now on, evictable items are not logged. Only for a standalone server that leads. */
@@ -590,6 +602,7 @@ export class Replica {
     await this.keystore.settled()
     await this.clocks.settled()
     await this.#staleCache.settled()
+    await this.#parts.diskReturn?.stop()
     await this.#parts.store.close()
     if (!received) await this.keystore.writeLast()
     await this.#useFile.close(!received && this.#ranksKept)

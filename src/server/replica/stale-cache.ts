@@ -5,14 +5,15 @@
  * item. Until they are applied, the leader refuses reads of such keys. A crash would lose the
  * entries, so the directory is marked meanwhile (stale-mark.ts). A server that
  * finds the mark at startup evicts all items if it is elected before it has caught up.
+ *
+ * After a failure of the disk, the refusals last until the restart, and disk-return.ts sets the mark.
  */
-
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { markStale } from '../log/stale-mark.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Parts } from './parts.ts'
 
-type UsedParts = Pick<Parts, 'disk' | 'machine' | 'options' | 'raft'>
+type UsedParts = Pick<Parts, 'disk' | 'files' | 'machine' | 'options' | 'raft'>
 
 export class StaleCache {
   readonly #parts: UsedParts
@@ -37,6 +38,7 @@ export class StaleCache {
 
   /** Whether this server leads, and must not serve evictable items. */
   get isSuspected(): boolean {
+    if (this.#parts.files.failure) return true
     return this.#isAnyPending && this.#parts.raft.role === 'leader'
   }
 
@@ -66,7 +68,8 @@ export class StaleCache {
 
   /** Call it in each turn. @param evictAll Returns whether the entry was proposed. */
   update(evictAll: () => boolean): void {
-    const { raft, machine, disk } = this.#parts
+    const { raft, machine, disk, files } = this.#parts
+    if (files.failure) return
     if (this.#lostAfterIndex !== null) {
       const mayEvict = machine.items.evictable && configProtocol(raft.config) >= SINCE.fullDisks
       const isLeader = raft.role === 'leader'

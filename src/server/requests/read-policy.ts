@@ -25,6 +25,7 @@ import type { Items } from './read-view.ts'
 const AGE_MAX_MS = 2_000
 
 export const WHY_STALE = 'out of disk space: the cached value may be outdated'
+const WHY_UNWRITABLE = 'the disk has failed or is read-only: the cached value may be outdated'
 export const WHY_STALLED =
   'the read has to wait for the log, which has stalled: check the disks of the servers'
 
@@ -78,6 +79,8 @@ export interface ReadFacts {
   isTimeStopped(): boolean
   /** Whether invalidations of evictable keys wait for disk space; see stale-cache.ts. */
   isCacheSuspected(): boolean
+  /** Whether this process will apply no further entry. The cache is then suspected too. */
+  hasDiskFailed(): boolean
 }
 
 export class ReadPolicy {
@@ -137,7 +140,8 @@ export class ReadPolicy {
 
   forKey(key: string): Verdict {
     if (this.itemsFor(key)) return 'now'
-    if (this.#isSuspected(key)) return { refusal: WHY_STALE }
+    if (this.#isSuspected(key))
+      return { refusal: this.#facts.hasDiskFailed() ? WHY_UNWRITABLE : WHY_STALE }
     const { appliedIndex } = this.#facts.machine()
     // On a shared connection, each further wait would also delay the reads of other keys.
     if (this.#stalledIndex === appliedIndex) return { refusal: WHY_STALLED }
@@ -223,6 +227,7 @@ export class ReadPolicy {
 
   /** For a read that names no keys, such as a listing. */
   forShard({ fillIndex, timeMs }: Horizon): Verdict {
+    if (this.#facts.hasDiskFailed()) return 'now'
     const { appliedIndex } = this.#facts.machine()
     const awaitsFills = fillIndex > appliedIndex && this.#facts.fills.lastIndex > 0
     return awaitsFills || this.#isAnyOverdue(timeMs) ? { afterIndex: appliedIndex + 1 } : 'now'

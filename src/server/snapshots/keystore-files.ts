@@ -276,7 +276,14 @@ export class KeystoreFiles {
   async openBackup(): Promise<Backup> {
     const { io } = this.#options
     if (this.#abandoned.signal.aborted) return this.#backupFromMemory()
-    const file = await io.disk.open(await this.writeNow(), { create: false, readOnly: true })
+    try {
+      await this.writeNow()
+    } catch (error) {
+      // This very write may have revealed that the disk has failed.
+      if (this.#abandoned.signal.aborted) return this.#backupFromMemory()
+      throw error
+    }
+    const file = await io.disk.open(this.path, { create: false, readOnly: true })
     try {
       return { file, bytes: await file.size(), close: () => file.close() }
     } catch (error) {

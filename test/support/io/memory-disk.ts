@@ -79,6 +79,8 @@ export class MemoryDisk implements Disk {
   isTakenByOthers = false
   /** No file can be created. */
   hasNoInodes = false
+  /** Every change fails with this code, as on a disk that is read-only or broken. */
+  failsWith: 'EROFS' | 'EIO' | null = null
   readonly halted: Promise<void>
   /** Called as each change begins. */
   onMutation: (mutation: Mutation) => void = () => {}
@@ -477,7 +479,7 @@ export class MemoryDisk implements Disk {
     await this.#yieldUnlessHalted()
     const isRefused =
       kind === 'create' ? this.isFull || this.hasNoInodes : kind === 'write' && this.isFull
-    const code = isRefused ? 'ENOSPC' : this.#takeFailure(kind)
+    const code = isRefused ? 'ENOSPC' : (this.failsWith ?? this.#takeFailure(kind))
     if (code !== null) {
       onFailure()
       throw diskError(code, path)
@@ -571,6 +573,7 @@ export class MemoryDisk implements Disk {
     disk.isFull = this.isFull
     disk.isTakenByOthers = this.isTakenByOthers
     disk.hasNoInodes = this.hasNoInodes
+    disk.failsWith = this.failsWith
     disk.roomBytes = this.roomBytes
     disk.isOverrun = this.isOverrun
     disk.quotaBytes = this.quotaBytes

@@ -16,6 +16,7 @@ export function heal({ network, servers, balancers }: Cluster): void {
     host.disk.isFull = false
     host.disk.isTakenByOthers = false
     host.disk.hasNoInodes = false
+    host.disk.failsWith = null
     host.disk.quotaBytes = Number.POSITIVE_INFINITY
     host.disk.roomBytes = Number.MAX_SAFE_INTEGER
     if (host.isPaused) host.resume()

@@ -104,6 +104,7 @@ const ROWS = {
   // Disks
   'sync failure': row(RANDOM, onRunning(disks.failSync)),
   'write failure': row(RANDOM, onRunning(disks.failWrite)),
+  'failed disk': row(BY_SCRIPT, onRunning(disks.failAll)),
   'disk full': row(RANDOM, onRunning(disks.fill)),
   'disk taken': row(RANDOM, disks.takeSpace),
   'out of room': row(RANDOM, disks.useReserve, RESERVE),

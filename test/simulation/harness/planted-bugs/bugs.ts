@@ -490,6 +490,16 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/replica/replica.js', 'this.#parts.files.start();', '']],
   },
   {
+    name: 'volatile-failed-disk-read',
+    what: 'a server whose disk has failed serves cached values that it cannot invalidate',
+    edits: [['server/replica/stale-cache.js', 'if (this.#parts.files.failure)', 'if (false)']],
+  },
+  {
+    name: 'volatile-failed-disk-unmarked',
+    what: 'old cached values return with the restart after a failed disk',
+    edits: [['server/replica/disk-return.js', 'await markStale(io.disk, directory, true);', '']],
+  },
+  {
     name: 'files-only-exist',
     what: 'a copy of the data directory passes for the original',
     scenario: halfWorking('a member stops when its directory is gone (a copy: true)'),

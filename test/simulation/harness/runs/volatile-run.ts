@@ -22,6 +22,7 @@ const LONG_LIST = ['session:', 'either:']
 const KEEP_LISTS = [SHORT_LIST, LONG_LIST]
 const EXCEPT = ['session:except:']
 const UNTIL_STOP = { lastsMs: Number.POSITIVE_INFINITY }
+const NO_OLD_VALUE = 'no old value is served after a failed disk'
 const WATCHED_KEY = 'page:watched'
 
 type Standalone = ReturnType<typeof prepareVolatile>
@@ -32,6 +33,7 @@ const STEPS = [
   'lists',
   'lists',
   'stall',
+  'failed disk',
   'lost replies',
   'watch',
   'keep',
@@ -51,7 +53,7 @@ export function drawVolatilePlan(dice: Dice): Drawn<VolatilePlan> {
     settings: { segmentBytes: 16_000, requestTimeoutMs: dice.pick([2_000, 5_000]) },
     clients: ['traffic', 'library', 'sole writer', 'watchers'],
     actions: ['change of the lists', 'growth'],
-    faults: aimedFaults(['power loss', 'stalled disk', 'lost replies']),
+    faults: aimedFaults(['power loss', 'stalled disk', 'failed disk', 'lost replies']),
     steps: Array.from({ length: STEP_COUNT }, () => dice.pick(STEPS)),
   }
 }
@@ -104,6 +106,7 @@ export class VolatileRun {
       restart: () => this.#restart(),
       lists: () => this.#changeLists(),
       stall: () => this.#stall(),
+      'failed disk': () => this.#failDisk(),
       'lost replies': () => this.#loseReplies(),
       watch: () => this.#checkWatch(),
       keep: () => this.#keepCachedItems(),
@@ -216,6 +219,45 @@ export class VolatileRun {
     await cluster.pass(stallMs)
     await check(`mg ${key}\r\n`, stallMs > 1_000 ? /^EN$/ : /^HD$/)
     this.#driver.faults.stop()
+  }
+
+  /** The server goes on from memory. Once the disk works, it restarts by itself or loses power. */
+  async #failDisk(): Promise<void> {
+    const { cluster, server, ask } = this.#standalone
+    const { world } = cluster
+    const { faults } = this.#driver
+    const session = `session:failing${this.#count++}`
+    const page = `page:failing${this.#count++}`
+    const check = async (checker: string, request: string, expected: RegExp) => {
+      const reply = await ask(request)
+      if (!expected.test(reply)) fail(checker, JSON.stringify({ request, reply }))
+    }
+    await ask(set(page, 'old'), set(session, 'in'))
+    faults.inject('failed disk', UNTIL_STOP)
+    await check('a failed disk stores nothing', set(`${session}b`, 'in'), /^SERVER_ERROR/)
+    await ask(set(page, 'new'))
+    await cluster.pass(world.pick([50, 700]))
+    await check('kept keys outlive the disk', `mg ${session} v\r\n`, /^VA 2 in$/)
+    await check(NO_OLD_VALUE, `mg ${page} v\r\n`, this.#isVolatile ? /new$/ : /^SERVER_ERROR/)
+    faults.stop()
+    if (world.chance(0.3)) await this.#restart()
+    else {
+      await this.#awaitOwnRestart(server.host.epoch)
+      await check(NO_OLD_VALUE, `mg ${page} v\r\n`, /^(EN|SERVER_ERROR)/)
+    }
+    await check('kept keys outlive the disk', `mg ${session} v\r\n`, /^VA 2 in$/)
+  }
+
+  async #awaitOwnRestart(epoch: number): Promise<void> {
+    const { cluster, server } = this.#standalone
+    const whyNot = () =>
+      server.host.epoch > epoch && server.server ? null : 'it has not restarted'
+    this.#driver.onExit = (_, { message }) => message.startsWith('the data directory is back')
+    await waitUntil(cluster.world, whyNot, {
+      timeoutMs: 10_000,
+      checker: 'a server returns with its disk',
+    })
+    this.#driver.onExit = () => false
   }
 
   async #checkWatch(): Promise<void> {

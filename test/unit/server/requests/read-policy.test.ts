@@ -80,6 +80,7 @@ function policyOf(row: Row) {
     keepsUp: () => true,
     isTimeStopped: () => facts.isTimeStopped,
     isCacheSuspected: () => facts.isSuspected,
+    hasDiskFailed: () => false,
   })
   const sourceOf = (key: string, isLocal = false) =>
     (policy.itemsFor(key, isLocal) as { name?: string } | null)?.name ?? null

@@ -6,6 +6,14 @@ export const failSync: Strike = (_, { host }) => host.disk.fail('datasync')
 
 export const failWrite: Strike = (_, { host }) => host.disk.fail('write', 1, 'EIO')
 
+/** The disk is read-only or broken for a while. */
+export const failAll: Strike = (context, { host }) => {
+  host.disk.failsWith = context.world.pick(['EROFS', 'EIO'] as const)
+  context.endAfter(lastingMs(context), () => {
+    host.disk.failsWith = null
+  })
+}
+
 /** Either every write fails, or writes succeed up to a quota. */
 export const fill: Strike = (context, { host }) => {
   const { world } = context
