@@ -18,7 +18,7 @@ export const isLocalService =
   process.env.RUNTIME_DIRECTORY?.split(':').includes(RUNTIME_DIRECTORY) === true
 
 /** systemd removes the file when the service stops. */
-export function publishAddress(logger: Logger, listener: ListenPoint): void {
+export function publishAddress(logger: Pick<Logger, 'warn'>, listener: ListenPoint): void {
   try {
     fs.writeFileSync(ADDRESS_FILE, `${listenerText(listener)}\n`)
     fs.chmodSync(ADDRESS_FILE, 0o644)

@@ -5,6 +5,7 @@ import type { ServerParts } from '../../src/http/app.ts'
 import { withHttp } from '../../src/http/app.ts'
 import type { EventLog } from '../../src/http/events.ts'
 import { limitHeap } from '../../src/io/heap.ts'
+import { isSystemError } from '../../src/io/io.ts'
 import { throughSocket } from '../../src/io/unix-address.ts'
 import type { ServerFlags } from '../../src/options/table.ts'
 import { slabBytes } from '../../src/server/keystore/slabs.ts'
@@ -17,6 +18,7 @@ import { VERSION } from './environment.ts'
 import { io } from './io.ts'
 import { reportOpenPorts } from './reachability.ts'
 import { connectionsFor, failWith, runUntilStopped } from './service.ts'
+import type { StartWatch } from './start-watch.ts'
 
 /** What differs between the two commands. */
 export interface ServerProcess {
@@ -26,8 +28,13 @@ export interface ServerProcess {
   readonly http: Pick<ServerParts, 'pageFiles' | 'isPrivate'> & { readonly host: string }
   /** Logged when the server has been removed from its cluster. */
   readonly removedMessage: string
+  /** Given if a service manager holds the sockets. */
+  readonly startWatch?: StartWatch | undefined
   /** Waits for whatever the start needs. A signal ends the wait. */
-  readonly beforeStart?: (users: Users | undefined) => Promise<void>
+  readonly beforeStart?: (
+    users: Users | undefined,
+    onWaiting: (why: string) => void,
+  ) => Promise<void>
   /** Runs before the service manager learns that the server is ready. */
   readonly beforeReady?: () => void
 }
@@ -40,21 +47,32 @@ export interface StartedServer {
 
 export async function runServer(
   flags: ServerFlags,
-  { command, logger, setup, http, removedMessage, beforeStart, beforeReady }: ServerProcess,
+  {
+    command,
+    logger,
+    setup,
+    http,
+    removedMessage,
+    startWatch,
+    beforeStart,
+    beforeReady,
+  }: ServerProcess,
 ): Promise<StartedServer> {
   const { directory, client, listen = [client] } = setup
   const { connectionsMax, httpConnectionsMax } = await connectionsFor(command, logger, flags)
   const { tls, io: tcpIo } = await watchTls(io, logger, flags)
+  const sockets = startWatch?.sockets
+  if (sockets) sockets.tls = tls
   const users =
     flags.authFile === undefined ? undefined : await watchUsers(io, logger, flags.authFile)
   limitHeap(slabBytes)
-  const { server, httpPort = 0 } = await runUntilStopped(directory, async () => {
-    await beforeStart?.(users)
-    const server = await startServer(
+  let whyWaiting = (): string | null => null
+  const start = (failStart: (error: Error) => void): Promise<Server> =>
+    startServer(
       { ...flags, maxConnections: connectionsMax },
       {
         ...setup,
-        io,
+        io: sockets ? { ...io, network: sockets.network } : io,
         logger,
         users,
         tls,
@@ -65,9 +83,25 @@ export async function runServer(
           logger.info({ directory }, removedMessage)
           stopGracefully()
         },
-        onFailure: failWith(logger, directory),
+        onFailure: (error) => {
+          // An exit at once would leave the clients in the backlog, attempt after attempt.
+          if (sockets && !sockets.areTakenOver && isSystemError(error)) failStart(error)
+          else failWith(logger, directory)(error)
+        },
+      },
+      (created) => {
+        whyWaiting = () => created.whyStartWaits
       },
     )
+  const { server, httpPort = 0 } = await runUntilStopped(directory, async () => {
+    void startWatch?.watch(() => whyWaiting())
+    await beforeStart?.(users, (why) => {
+      whyWaiting = () => why
+    })
+    const server = await new Promise<Server>((resolve, reject) =>
+      start(reject).then(resolve, reject),
+    )
+    startWatch?.started()
     const running = await withHttp(server, {
       ...http,
       io: listen.length > 0 ? tcpIo : throughSocket(io, client),

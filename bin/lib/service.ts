@@ -29,14 +29,22 @@ const BOOT_S = 300
 /** Whether the settings have been read, and the service is starting or running. */
 let isConfigured = false
 
-/** Runs a long-running command. Windows cannot sync a directory, which durability depends on. */
-export async function runService(name: string, run: () => Promise<void>): Promise<void> {
+/**
+ * Runs a long-running command. Windows cannot sync a directory, which durability depends on.
+ * @param onFailed Is called once a failure to start has been reported.
+ */
+export async function runService(
+  name: string,
+  run: () => Promise<void>,
+  onFailed?: (error: unknown, exitStatus: number) => Promise<void> | undefined,
+): Promise<void> {
   try {
     if (process.platform !== 'win32') return await run()
     throw new Error('Windows is not supported: use WSL (wsl --install), and run it there')
   } catch (error) {
     printError(`${name}: ${explain(error)}\n`)
     process.exitCode = isBadSetting(error) ? settingsExitStatus() : 1
+    await onFailed?.(error, process.exitCode)
   }
 }
 

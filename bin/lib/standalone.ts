@@ -2,6 +2,7 @@
 import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { ask } from '../../src/client/balancer-client.ts'
+import { FailedStartError } from '../../src/client/failed-start.ts'
 import type { Address, Io } from '../../src/io/io.ts'
 import { parseStats } from '../../src/protocol/memcached/stat-lines.ts'
 
@@ -17,8 +18,10 @@ export async function isOnlyStandalone(
   server: Address,
 ): Promise<boolean> {
   if (!(await isRefused(io, balancer))) return false
-  const lines = await ask(io, server, 'stats', 'server', PROBE_MS).catch((): string[] => [])
-  return parseStats(lines).get('load_balancers') === '-'
+  return ask(io, server, 'stats', 'server', PROBE_MS).then(
+    (lines) => parseStats(lines).get('load_balancers') === '-',
+    (error) => error instanceof FailedStartError,
+  )
 }
 
 export function isRefused({ network, timers }: Io, address: Address): Promise<boolean> {

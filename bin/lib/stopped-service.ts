@@ -9,6 +9,7 @@ import {
   type Io,
   type StreamHandler,
 } from '../../src/io/io.ts'
+import { runProgram } from '../../src/io/run-program.ts'
 import { describeUnfinished, readJournal } from '../../src/procedures/journal.ts'
 import { SERVICE } from '../../src/procedures/names.ts'
 import { describeStoppedService } from '../../src/procedures/stopped.ts'
@@ -29,7 +30,17 @@ export async function whyServiceStopped(
   const isRemoved = existsSync(`${directory}/${REMOVED_MARKER}`)
   // Only root can read the directory. Other users are referred to the journal.
   const superseded = await whySuperseded(disk, directory).catch(() => null)
-  return describeStoppedService(isEnabled, { isRemoved, superseded })
+  const failure = isEnabled ? await lastFailure().catch(() => null) : null
+  return describeStoppedService(isEnabled, { isRemoved, superseded }, failure)
+}
+
+/** The last error in the journal of the service. @throws Error unless the service has failed. */
+async function lastFailure(): Promise<string | null> {
+  await runProgram('systemctl', 'is-failed', SERVICE)
+  const id = await runProgram('systemctl', 'show', '--value', '--property=InvocationID', SERVICE)
+  const flags = ['--quiet', '--priority=err', '--lines=1', '--output=cat']
+  const line = await runProgram('journalctl', ...flags, `_SYSTEMD_INVOCATION_ID=${id}`)
+  return line.replace(/^raftcached serve: /, '') || null
 }
 
 /** @returns null unless a takeover, an undo, an invite, a join or a leave is unfinished on this machine. */

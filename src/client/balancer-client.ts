@@ -2,9 +2,10 @@
 
 import { type Address, addressText, type Io, isLoopback, TLS_WANTED, TlsError } from '../io/io.ts'
 import { MIB } from '../protocol/bytes.ts'
-import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
+import { CANNOT_START, errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { WRONG_PROTOCOL } from '../protocol/words.ts'
 import { exchange } from './exchange.ts'
+import { FailedStartError, failedStartIn } from './failed-start.ts'
 import { deniedBy, LoginError, WANTS_TLS } from './login.ts'
 
 /** The kind of process to query. Servers answer the same queries on their client port. */
@@ -13,8 +14,10 @@ export type ProcessKind = 'load balancer' | 'server'
 /** The default port of `raftcached serve`. */
 const SERVE_PORT = 11_211
 const TIMEOUT_MS = 3_000
-/** The last line of a reply; or, without waiting for one, the start of the request for TLS. */
-const TERMINATOR = new RegExp(`(^|\\r\\n)(end|END)\\r\\n|(?<=^${TLS_WANTED})`)
+/** The last line of a reply; or, without waiting for one, the start of the request for TLS, or a failed start. */
+const TERMINATOR = new RegExp(
+  `(^|\\r\\n)(end|END)\\r\\n|(?<=^${TLS_WANTED})|\\r\\n(?<=^${CANNOT_START}.*\\r\\n)`,
+)
 
 /** A peer port is easily confused with the client port. */
 const PORT_HINTS: Readonly<Record<ProcessKind, string>> = {
@@ -74,6 +77,8 @@ export function query(
     const settle = (text: string | null): void => {
       if (text === null) return fail(WRONG_PROTOCOL)
       if (text === TLS_WANTED) return fail(WANTS_TLS)
+      const failedStart = failedStartIn(text, address)
+      if (failedStart) return end(failedStart)
       const lines = text === '' ? [] : text.split('\r\n')
       const [first = ''] = lines
       const { kind, message } = errorReplyOf(first) ?? {}
@@ -95,7 +100,8 @@ export function query(
       onData: () => {},
       onEnd: () => fail('closed the connection without an answer', `: ${PORT_HINTS[whom]}`),
       onClose: (error) => {
-        if (error instanceof StoppedServerError) return end(error)
+        if (error instanceof StoppedServerError || error instanceof FailedStartError)
+          return end(error)
         if (error instanceof LoginError || error instanceof TlsError) {
           const message = `${where} ${error.message}`
           const named =

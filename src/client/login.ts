@@ -10,12 +10,13 @@
  * mean that it was stored.
  */
 
-import { type Io, TLS_WANTED } from '../io/io.ts'
+import { type Address, type Io, TLS_WANTED } from '../io/io.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { FORMAT_ERROR } from '../protocol/memcached/replies.ts'
 import { WRONG_PROTOCOL } from '../protocol/words.ts'
 import { exchange } from './exchange.ts'
+import { failedStartIn } from './failed-start.ts'
 
 export interface Login {
   /** The user name, without spaces. */
@@ -52,16 +53,18 @@ const REPLY_BYTES_MAX = 1_024
 
 /** Its streams open only once the server has accepted the client. */
 export function withLogin(io: Io, login: Login | null): Io {
-  const onReply = (line: string | null): LoginError | undefined => {
+  const errorOf = (line: string | null, remote: Address): Error | undefined => {
     if (line === null) return new LoginError(WRONG_PROTOCOL, false)
+    const failedStart = failedStartIn(line, remote)
+    if (failedStart) return failedStart
     const why = refusal(line, login)
     if (why === null) return undefined
     return new LoginError(why, errorReplyOf(line)?.isClientError === true, line)
   }
   const request = greeting(login)
-  const options = { request, terminator: /\r\n/, replyBytesMax: REPLY_BYTES_MAX, onReply }
+  const options = { request, terminator: /\r\n/, replyBytesMax: REPLY_BYTES_MAX }
   const connect: Io['network']['connect'] = (remote, handler) =>
-    exchange(io, remote, options, handler)
+    exchange(io, remote, { ...options, onReply: (line) => errorOf(line, remote) }, handler)
   return { ...io, network: { ...io.network, connect } }
 }
 

@@ -6,7 +6,7 @@ import fs from 'node:fs'
 import net from 'node:net'
 import type { Address } from './io.ts'
 
-const FIRST_FD = 3
+export const FIRST_FD = 3
 /** Linux lowers this to its own limit. */
 const BACKLOG = 65_535
 

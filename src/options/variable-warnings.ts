@@ -11,7 +11,8 @@ import type { CommandOption, FlagName } from './table.ts'
 import { optionsOf, VARIABLE_PREFIX, variableOfFlag } from './table.ts'
 
 /** The program sets or reads these variables without a flag. */
-const WITHOUT_FLAG = /^RAFTCACHED_(HEALTH_FILE|HISTORY|IN_BACKGROUND|LOCK_JOBS|LOCK_TOKEN)$/
+const WITHOUT_FLAG =
+  /^RAFTCACHED_(HEALTH_FILE|HISTORY|IN_BACKGROUND|LOCK_JOBS|LOCK_TOKEN|STARTS_FILE)$/
 /** Kubernetes adds these variables for each service whose name begins with raftcached. */
 const SERVICE_LINK =
   /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$/

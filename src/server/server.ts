@@ -7,6 +7,7 @@ import type { Users } from '../auth/users.ts'
 import { asError, type FileLock } from '../io/io.ts'
 import { CONNECTIONS_MAX } from '../options/defaults.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
+import { describeConditions } from '../protocol/cluster/conditions.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import { forget, identify } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
@@ -54,6 +55,7 @@ export class Server {
   #member: Member
   #httpPort = 0
   #isStopped = false
+  #hasLoaded = false
   /** Set while the server replaces its member. */
   #moving: Promise<void> | null = null
   /** `stop` awaits this to drain the users of `gateway` other than memcached clients. */
@@ -188,9 +190,20 @@ export class Server {
 
   async #listen(): Promise<void> {
     if (this.#isOnlyAddress) await this.#member.begin()
+    this.#hasLoaded = true
     await this.#awaitLeader()
     await this.#clients.listen()
     if (!this.#isOnlyAddress) await this.#member.begin()
+  }
+
+  /** During the start: what it waits for; null while it loads data. */
+  get whyStartWaits(): string | null {
+    if (this.replica?.info.isDiskBlocked)
+      return `${this.#options.directory} can't be written, its disk is full: make room`
+    if (!this.#hasLoaded || this.replica?.isLoadingSnapshot) return null
+    return (
+      describeConditions(this.#member.linkConditions) ?? 'it waits for the leader of its cluster'
+    )
   }
 
   /** A copy may become a new member meanwhile. */

@@ -48,8 +48,13 @@ export type ServerSetup = Omit<
   | 'allowAnonymous'
 >
 
-export function startServer(flags: ServerFlags, setup: ServerSetup): Promise<Server> {
-  return Server.start({
+/** @param onCreated See `Server.start`. */
+export function startServer(
+  flags: ServerFlags,
+  setup: ServerSetup,
+  onCreated?: (server: Server) => void,
+): Promise<Server> {
+  const options: ServerOptions = {
     ...setup,
     flags,
     ...(flags.zone === undefined ? {} : { zone: flags.zone }),
@@ -61,7 +66,8 @@ export function startServer(flags: ServerFlags, setup: ServerSetup): Promise<Ser
     connectionsMax: flags.maxConnections,
     clientMemoryBytes: flags.clientMemory,
     allowAnonymous: flags.allowAnonymous,
-  })
+  }
+  return Server.start(options, onCreated)
 }
 
 export function standaloneRole(client: Address, given: Partial<ServeFlags>): ServerRole {

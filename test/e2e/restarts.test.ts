@@ -14,6 +14,9 @@ import net from 'node:net'
 import { delimiter, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { fetchStatus } from '../../src/admin/fetch-status.ts'
+import { withLogin } from '../../src/client/login.ts'
+import { createNodeIo } from '../../src/io/node-js.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
 import { commandPath, kill } from '../support/processes.ts'
@@ -43,6 +46,41 @@ function repliesOf(socket: net.Socket): Promise<string> {
 const ask = (place: number | string, requests: string, host?: string) => {
   return repliesOf(dial(place, host).end(requests))
 }
+
+describe('a server with inherited sockets whose directory is locked', () => {
+  async function prepare(timeoutMs: number) {
+    const port = await freePorts(1)
+    const path = join(served.directory, 'socket')
+    const manager = await ServiceManager.listen(port, path)
+    onTestFinished(() => manager.close())
+    await served.start()
+    const args = ['serve', '--data', served.data, '--hport', 0, '--request-timeout', timeoutMs]
+    return { manager, port, path, args }
+  }
+
+  test('lets its clients wait out a short failure', async () => {
+    const { manager, port, args } = await prepare(60_000)
+    const waiting = ask(port, 'get a\r\n')
+    await expect(manager.start(args)).rejects.toThrow('exited 1')
+    await served.kill('SIGTERM')
+    await manager.start(args)
+    expect(await waiting).toBe('END\r\n')
+  })
+
+  test('tells its clients the cause of a long failure, and returns by itself', async () => {
+    const { manager, port, path, args } = await prepare(3_000)
+    const started = manager.keepStarting(args)
+    const why = `cannot start: ${served.data} is in use by another process`
+    for (const place of [port, path])
+      expect(await ask(place, 'set a 0 0 1\r\nx\r\n')).toBe(`SERVER_ERROR ${why}\r\n`)
+    const address = { host: '127.0.0.1', port }
+    for (const io of [createNodeIo(), withLogin(createNodeIo(), null)])
+      await expect(fetchStatus(io, [address], 'server')).rejects.toThrow(why)
+    await served.kill('SIGTERM')
+    await started
+    expect(await ask(port, 'get a\r\n')).toBe('END\r\n')
+  })
+})
 
 describe.each(['serve', 'proxy'])('raftcached %s with inherited sockets', (command) => {
   async function prepare() {

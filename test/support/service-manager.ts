@@ -50,6 +50,14 @@ export class ServiceManager {
     return new ServiceManager(shell)
   }
 
+  /** Starts the command again after each exit, until it serves clients. */
+  async keepStarting(args: readonly (string | number)[]): Promise<void> {
+    await this.start(args).catch((error) => {
+      if (this.#status !== 1) throw error
+      return this.keepStarting(args)
+    })
+  }
+
   /** Resolves once the process serves clients. @throws Error with its output if it exits instead. */
   async start(args: readonly (string | number)[], program = commandPath('store')): Promise<void> {
     this.log = ''

@@ -3,6 +3,11 @@
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { EventLog } from '../../../src/http/events.ts'
+import {
+  type InheritedSockets,
+  inheritSockets,
+  isInherited,
+} from '../../../src/io/inherited-sockets.ts'
 import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import { idOf } from '../../../src/io/run-program.ts'
 import { socketAddress } from '../../../src/io/unix-address.ts'
@@ -16,6 +21,7 @@ import { runServer, stopGracefully } from '../../lib/run-server.ts'
 import { loadLogger, runService } from '../../lib/service.ts'
 import { addServiceOptions } from '../../lib/service-manager.ts'
 import { defaultDirectory, serverName } from '../../lib/standalone.ts'
+import { StartWatch } from '../../lib/start-watch.ts'
 import { serveEndpoints } from './endpoints.ts'
 import type { ResolvedFlags } from './flags.ts'
 import { assertCompatible, assertHttpPort, flagWarnings, resolveFlags } from './flags.ts'
@@ -61,14 +67,22 @@ Examples:
   raftcached serve -p 11211 -m 64 --keep _session_id: --cache-mode --when-full evict
   raftcached serve --config /etc/memcached.conf`,
     )
-    .action((_, command: Command) =>
-      runService('raftcached serve', async () => {
-        const flags = await resolveFlags(command)
-        if (flags.check) return check(flags)
-        if (!flags.daemon || isInBackground) return reportingStart(() => serve(flags))
-        process.stdout.write(`${await startInBackground(flags.logfile)}\n`)
-      }),
-    )
+    .action((_, command: Command) => run(command))
+}
+
+function run(command: Command): Promise<void> {
+  let startWatch: StartWatch | undefined
+  const start = async (): Promise<void> => {
+    const inherited = inheritSockets()
+    if (inherited) startWatch = new StartWatch(inherited)
+    const flags = await resolveFlags(command)
+    if (startWatch) startWatch.timeoutMs = flags.requestTimeout
+    if (flags.check) return check(flags)
+    if (!flags.daemon || isInBackground)
+      return reportingStart(() => serve(flags, inherited, startWatch))
+    process.stdout.write(`${await startInBackground(flags.logfile)}\n`)
+  }
+  return runService('raftcached serve', start, (error, status) => startWatch?.failed(error, status))
 }
 
 /** Changes nothing, and works while another server holds the port and the data directory. */
@@ -89,10 +103,14 @@ async function check(flags: ResolvedFlags): Promise<void> {
 }
 
 /** Starts the server. @returns the message that it logged. */
-async function serve(flags: ResolvedFlags): Promise<string> {
+async function serve(
+  flags: ResolvedFlags,
+  inherited: InheritedSockets | null,
+  startWatch: StartWatch | undefined,
+): Promise<string> {
   assertCompatible(flags)
   const configured = { addresses: tcpAddresses(flags), path: flags.socket && resolve(flags.socket) }
-  const endpoints = await serveEndpoints(configured, flags)
+  const endpoints = await serveEndpoints(configured, flags, inherited)
   const { addresses: listen, path: socketPath, areSocketsKept } = endpoints
   // A member of a cluster waits for a late network instead, by being restarted.
   if (!flags.join) await assertLocal(listen)
@@ -100,6 +118,8 @@ async function serve(flags: ResolvedFlags): Promise<string> {
   /** The Unix socket, if there is no TCP. */
   const path = listen.length === 0 ? (socketPath ?? null) : null
   const client = listen[0] ?? socketAddress(path ?? '')
+  const ownAddresses = listen.filter((address) => !isInherited(address))
+  const ownPath = socketPath === inherited?.path ? undefined : socketPath
   // The name selects the data directory, so it depends on the flags alone.
   const name = serverName(configured.path ?? `${configured.addresses[0]?.port}`)
   const directory = resolve(flags.data ?? defaultDirectory(name))
@@ -137,7 +157,7 @@ async function serve(flags: ResolvedFlags): Promise<string> {
         adminSocket: isLocalService && path !== null ? ADMIN_SOCKET : undefined,
         // The server stores its settings before it listens, so a start that must fail fails here.
         beforeOpen: () =>
-          assertFree(hport ? [...listen, { host: hip, port: hport }] : listen, socket?.path),
+          assertFree(hport ? [...ownAddresses, { host: hip, port: hport }] : ownAddresses, ownPath),
         areSocketsKept,
         backlog: flags.listenBacklog,
         idleTimeoutMs: 1_000 * idleTimeoutS(flags),
@@ -149,7 +169,9 @@ async function serve(flags: ResolvedFlags): Promise<string> {
         isPrivate: flags.join !== undefined && hip !== flags.sip && !isWildcardAddress(hip),
       },
       removedMessage: role.token ? 'removed from the cluster: stopping' : REMOVED,
-      beforeStart: (users) => awaitJoinable(role, flags, users, logger, directory),
+      startWatch,
+      beforeStart: (users, onWaiting) =>
+        awaitJoinable(role, flags, users, logger, directory, onWaiting),
       beforeReady: () => {
         if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
         if (isLocalService) publishAddress(logger, path ?? client)

@@ -2,7 +2,7 @@
 
 import { explain } from '../../../src/admin/explain.ts'
 import { type Endpoints, openBeyond } from '../../../src/io/endpoints.ts'
-import { inheritSockets } from '../../../src/io/inherited-sockets.ts'
+import type { InheritedSockets } from '../../../src/io/inherited-sockets.ts'
 import { addressText } from '../../../src/io/io.ts'
 import { withInherited } from '../../lib/endpoints.ts'
 import { io } from '../../lib/io.ts'
@@ -18,8 +18,8 @@ export interface ServeEndpoints extends Endpoints {
 export async function serveEndpoints(
   configured: Endpoints,
   flags: ResolvedFlags,
+  inherited: InheritedSockets | null,
 ): Promise<ServeEndpoints> {
-  const inherited = inheritSockets()
   try {
     const endpoints = await withInherited(
       configured,

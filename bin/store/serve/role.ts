@@ -93,6 +93,7 @@ export async function awaitJoinable(
   users: Users | undefined,
   logger: Logger,
   directory: string,
+  onWaiting: (why: string) => void,
 ): Promise<void> {
   const { token, keys, ownAddress } = role
   if (!token || !keys || !ownAddress || (await identityIn(io.disk, directory))?.clusterId) return
@@ -106,6 +107,7 @@ export async function awaitJoinable(
     users,
     memoryBytes: flags.memoryLimit,
     memorySource,
+    onWaiting,
   }
   // The units that require this service, and with them the boot, must not wait for the cluster.
   const late = io.timers.after(READY_MS, notifySystemd)

@@ -9,6 +9,8 @@ import { DENIED, OLDER_SERVERS, WOULD_CHANGE } from './replies.ts'
 /** The request was not applied, and never will be. */
 export const NOT_STORED = 'SERVER_ERROR not stored'
 export const OUTCOME_UNKNOWN = 'SERVER_ERROR outcome unknown'
+/** The only line on a connection to a server that has not started. No request was read. */
+export const CANNOT_START = 'SERVER_ERROR cannot start'
 /** The reason that a numbered flush gets while its scan makes progress. */
 export const FLUSH_IS_RUNNING = 'the flush is still running'
 

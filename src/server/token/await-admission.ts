@@ -8,8 +8,13 @@ import type { OwnAddress } from './own-address.ts'
 import { isAddressMissing } from './peer-address.ts'
 
 const RETRY_MS = 500
+const WAITING = 'this server has no data, and waits to join'
 
-type Applicant = Omit<Joiner, 'peer' | 'sip'> & { readonly ownAddress: OwnAddress }
+type Applicant = Omit<Joiner, 'peer' | 'sip'> & {
+  readonly ownAddress: OwnAddress
+  /** Is told what the server waits for, whenever that changes. */
+  readonly onWaiting?: (why: string) => void
+}
 
 /** Each attempt chooses the address again. @throws Error if the settings do not fit, or the port is taken. */
 export async function retryJoinCheck(
@@ -17,10 +22,13 @@ export async function retryJoinCheck(
   logger: Logger,
   isStopped: () => boolean = () => false,
 ): Promise<void> {
+  applicant.onWaiting?.(WAITING)
   for (let lastWhy = ''; !isStopped(); await sleep(applicant.io.timers, RETRY_MS)) {
     const why = await whyNotAdmitted(applicant)
     if (why === null) return
-    if (why !== lastWhy) logger.warn({}, `this server has no data, and waits to join: ${why}`)
+    if (why === lastWhy) continue
+    logger.warn({}, `${WAITING}: ${why}`)
+    applicant.onWaiting?.(`${WAITING}: ${why}`)
     lastWhy = why
   }
 }

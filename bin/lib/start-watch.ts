@@ -1,0 +1,88 @@
+/**
+ * Limits how long clients wait in a service manager's sockets while the server cannot start.
+ *
+ * Clients wait out a short outage, because an error may log a user out. After that, they get the cause as
+ * an error. A failed start still ends the process, so that the service manager notices it and tries again.
+ */
+import { explain } from '../../src/admin/explain.ts'
+import type { InheritedSockets } from '../../src/io/inherited-sockets.ts'
+import { sleep } from '../../src/io/io.ts'
+import type { ListenPoint } from '../../src/io/listen-points.ts'
+import { defaultsOf } from '../../src/options/table.ts'
+import { HeldSockets } from '../../src/server/memcached/held-sockets.ts'
+import { forgetFailedStarts, recordFailedStart } from './failed-starts.ts'
+import { io } from './io.ts'
+import { EXIT_CONFIG } from './launch.ts'
+import { isLocalService, publishAddress } from './local-service.ts'
+import { printError } from './service-manager.ts'
+import { exit, onStopSignal } from './signals.ts'
+
+const POLL_MS = 100
+/** The part of the timeout that may have passed before this process began. */
+const EARLIER_MS = 400
+/** The part of the timeout that is left for the service manager's pauses, and for a slower attempt. */
+const RESTART_MS = 1_500
+/** How long a process refuses clients before it makes way for the next attempt. */
+const REFUSAL_MS = 2_000
+
+export class StartWatch {
+  readonly sockets: HeldSockets
+  /** The default applies until the options have been read. */
+  timeoutMs: number = defaultsOf('serve').requestTimeout
+  readonly #points: readonly ListenPoint[]
+  #isOver = false
+  #isRefusing = false
+
+  constructor({ addresses, path }: InheritedSockets) {
+    this.#points = path === undefined ? addresses : [...addresses, path]
+    this.sockets = new HeldSockets(io.network, io.timers, this.#points)
+  }
+
+  /** @param whyWaiting Returns null while the start makes progress, as when it loads data. */
+  async watch(whyWaiting: () => string | null): Promise<void> {
+    let waitedMs = EARLIER_MS + uptimeMs()
+    while (!this.#isOver) {
+      const beforeMs = uptimeMs()
+      await sleep(io.timers, POLL_MS)
+      const why = this.#isOver ? null : whyWaiting()
+      if (why === null) continue
+      waitedMs += uptimeMs() - beforeMs
+      if (waitedMs >= this.timeoutMs) await this.#refuse(why)
+    }
+  }
+
+  started(): void {
+    this.#isOver = true
+    forgetFailedStarts()
+  }
+
+  /** Ends the process, at once if the clients can wait for another attempt, or if none will follow. */
+  async failed(error: unknown, exitStatus: number): Promise<void> {
+    this.#isOver = true
+    if (exitStatus !== EXIT_CONFIG && !this.sockets.areTakenOver && !this.#mayClientsWait()) {
+      this.sockets.withhold()
+      onStopSignal(() => exit(0))
+      await this.#refuse(error)
+      await sleep(io.timers, REFUSAL_MS)
+    }
+    exit(exitStatus)
+  }
+
+  #mayClientsWait(): boolean {
+    const attemptMs = uptimeMs()
+    const nextFailureMs = recordFailedStart(attemptMs) + RESTART_MS + attemptMs
+    return nextFailureMs < this.timeoutMs
+  }
+
+  async #refuse(cause: unknown): Promise<void> {
+    const warn = (_: object, text: string): void => printError(`${text}\n`)
+    const [first] = this.#points
+    if (isLocalService && first && !this.#isRefusing) publishAddress({ warn }, first)
+    this.#isRefusing = true
+    await this.sockets.refuse(explain(cause))
+  }
+}
+
+function uptimeMs(): number {
+  return 1_000 * process.uptime()
+}
