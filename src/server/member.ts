@@ -411,6 +411,10 @@ export class Member {
     return [...this.#histories.conditions, ...this.#peers.conditions]
   }
 
+  get whyNoAddress(): string | null {
+    return this.#addressWatch?.whyMissing ?? null
+  }
+
   get balancersNow(): BalancersNow {
     return { hasBalancer: this.#link.isAnswered(), olderBalancers: this.#link.olderBalancers }
   }

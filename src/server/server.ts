@@ -201,9 +201,9 @@ export class Server {
     if (this.replica?.info.isDiskBlocked)
       return `${this.#options.directory} can't be written, its disk is full: make room`
     if (!this.#hasLoaded || this.replica?.isLoadingSnapshot) return null
-    return (
-      describeConditions(this.#member.linkConditions) ?? 'it waits for the leader of its cluster'
-    )
+    const { whyNoAddress, linkConditions } = this.#member
+    if (whyNoAddress !== null) return `it waits for a peer address: ${whyNoAddress}`
+    return describeConditions(linkConditions) ?? 'it waits for the leader of its cluster'
   }
 
   /** A copy may become a new member meanwhile. */

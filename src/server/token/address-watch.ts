@@ -59,6 +59,11 @@ export class AddressWatch {
     this.#schedule()
   }
 
+  /** Why this member has no peer address; null if it has an address. */
+  get whyMissing(): string | null {
+    return this.#binding ? null : this.#lastWarning || null
+  }
+
   #schedule(): void {
     if (this.#isStopped) return
     const { io, ownAddress } = this.#options
