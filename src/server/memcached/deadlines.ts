@@ -5,6 +5,7 @@
  * A request that waited behind a failed one, and whose own shard is unavailable too, stays in the
  * connection for the rest of its time and is then refused. Any other request gets the full timeout
  * when its turn comes: a long pipeline that makes progress must not fail for its length.
+ * In a long outage no request stays, because the store fails each at once.
  */
 import type { Clock, Timers } from '../../io/io.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
@@ -44,7 +45,7 @@ export class Deadlines extends Arrivals {
 
   /** Decides about a request whose turn has come. */
   verdict(request: Request, arrivedMs: number): 'start' | 'wait' | 'refuse' {
-    if (this.failedMs <= arrivedMs) return 'start'
+    if (this.failedMs <= arrivedMs || this.#store.failsAtOnce) return 'start'
     if (hashesOf(request).every((hash) => this.#store.whyUnavailable(hash) === null)) return 'start'
     const leftMs = arrivedMs + this.#store.requestTimeoutMs - this.clock.monotonicMs()
     if (leftMs <= 0) return 'refuse'

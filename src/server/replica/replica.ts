@@ -30,6 +30,7 @@ import { Forwarder } from '../requests/forwarder.ts'
 import { Lag } from '../requests/lag.ts'
 import { LeaderReads } from '../requests/leader-reads.ts'
 import { RequestMetrics } from '../requests/metrics.ts'
+import { Orphans } from '../requests/orphans.ts'
 import type { Need } from '../requests/outage-rule.ts'
 import type { OutageWatch } from '../requests/outage-watch.ts'
 import { Proposals } from '../requests/proposals.ts'
@@ -109,6 +110,7 @@ export class Replica {
   readonly #forwarder: Forwarder
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
+  readonly #orphans: Orphans
   readonly #reads: Reads
   readonly #outages: OutageWatch
   readonly #writePath: WritePath
@@ -176,7 +178,7 @@ export class Replica {
         propose: (command, waiter, epoch) => this.#writePath.propose(command, waiter, epoch),
         receive: (message) => this.#forwardServer.receive(message),
         onFinished: (pace) => this.batching.clientAnswered(pace),
-        refusesWrites: () => this.#failsAtOnce('write'),
+        refusesWrites: () => this.failsAtOnce('write'),
       },
       firstId,
       clock: io.clock,
@@ -190,7 +192,14 @@ export class Replica {
       },
       send,
     })
+    this.#orphans = new Orphans({
+      raft,
+      forwarder,
+      proposals: () => this.#proposals,
+      isSharded: () => this.router !== null,
+    })
     const proposals = new Proposals({
+      settleOrphan: (waiter, isLost) => this.#orphans.settle(waiter, isLost),
       forwarder,
       onRemoteOutcome: (write, outcome) => this.#forwardServer.settle(write, outcome),
       onCommandApplied: (index) => {
@@ -263,6 +272,7 @@ export class Replica {
       forwarder,
       proposer,
       proposals,
+      orphans: this.#orphans,
       fills,
       unchangedWrites,
     })
@@ -530,6 +540,7 @@ export class Replica {
         const { type, from, to, term, prev, commitIndex } = message
         const entries = message.entries.map((entry) => keepEntry(entry, this.#parts.logMemory))
         this.#parts.tick()
+        this.#orphans.update(term)
         this.raft.step({ type, from, to, term, prev, commitIndex, entries })
         break
       }
@@ -638,6 +649,7 @@ export class Replica {
     this.#isPumping = true
     try {
       this.#parts.tick()
+      this.#orphans.update()
       const tickMs = this.#nowMs
       this.#expireRequests(tickMs)
       this.#maintenance.runDue(tickMs, this.#writtenIndex)
@@ -778,15 +790,15 @@ export class Replica {
   }
 
   /** In a sharded cluster, a key may move to a shard that works, so each request gets its own time. */
-  #failsAtOnce(need: Need): boolean {
+  failsAtOnce(need: Need): boolean {
     return this.router === null && this.#outages.fails(need)
   }
 
   #expireRequests(nowMs: number): void {
     const { requestTimeoutMs } = this.#options
     this.#outages.observe(nowMs)
-    const writesUntilMs = this.#failsAtOnce('write') ? Number.MAX_VALUE : nowMs
-    const readsUntilMs = this.#failsAtOnce('read') ? Number.MAX_VALUE : nowMs
+    const writesUntilMs = this.failsAtOnce('write') ? Number.MAX_VALUE : nowMs
+    const readsUntilMs = this.failsAtOnce('read') ? Number.MAX_VALUE : nowMs
     this.#forwarder.expire(nowMs, writesUntilMs)
     if (writesUntilMs >= this.#proposals.dueMs)
       this.#proposals.expire(writesUntilMs, whyUnconfirmed(requestTimeoutMs))

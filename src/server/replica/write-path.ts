@@ -7,6 +7,7 @@ import type { Refusal } from '../raft/raft.ts'
 import type { EntryId } from '../raft/types.ts'
 import type { Batching } from '../requests/batching.ts'
 import type { Forwarder } from '../requests/forwarder.ts'
+import type { Orphans } from '../requests/orphans.ts'
 import type { Proposals } from '../requests/proposals.ts'
 import { type Reused, type WriteFacts, wayOf } from '../requests/write-policy.ts'
 import type { Waiter } from '../requests/writes.ts'
@@ -22,6 +23,7 @@ export interface WritePathOptions {
   readonly forwarder: Forwarder
   readonly proposer: Proposer
   readonly proposals: Proposals
+  readonly orphans: Orphans
   readonly fills: Fills
   readonly unchangedWrites: UnchangedWrites
 }
@@ -103,6 +105,7 @@ export class WritePath {
   log(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
     const { forwarder, unchangedWrites, batching } = this.#options
     const nowMs = batching.requestArrived(waiter.client)
+    this.#options.orphans.update()
     unchangedWrites.logGuessesBefore(command)
     unchangedWrites.logAll(waiter.client)
     forwarder.write(command, waiter, nowMs, deadlineMs)
@@ -118,6 +121,7 @@ export class WritePath {
     const pace = fill ? 'hold' : undefined
     const id = this.#options.parts.raft.propose({ kind: 'command', command: ready, pace })
     if ('refused' in id) return id
+    if (ready !== command) this.#options.orphans.noteRewritten(waiter, command)
     if (ready !== command && withoutNumber(ready).equals(MOVED)) proposals.noteMoved(waiter)
     this.#track(id, waiter, fill)
     return null

@@ -82,9 +82,11 @@ export interface ForwarderOptions {
 }
 
 export class Forwarder {
-  /** How often a leader has answered, and whether a write was forwarded since the last answer. */
+  /** How often a leader has answered, and whether the last forwarded write lacks an answer. */
   answerCount = 0
   awaitsAnswer = false
+  /** Whether writes that this server has proposed may return by `resubmit`; see orphans.ts. */
+  hasOrphans = false
   readonly #options: ForwarderOptions
   readonly #leadership: Leadership
   readonly #local: LocalGroup | undefined
@@ -162,6 +164,7 @@ export class Forwarder {
   mustFollow(client: ClientState): boolean {
     const { waitingCount, forwardedCount, numberedCount } = client
     if (waitingCount > 0) return true
+    if (this.hasOrphans && this.#knowsLeader) return true
     if (forwardedCount > 0 && (this.#hasSessions() || this.#legacy?.mustWait(client))) return true
     // During an upgrade, the next leader's configuration may not allow sessions.
     return numberedCount > 0 && (this.#isLeader() || !this.#hasSessions())
@@ -182,10 +185,21 @@ export class Forwarder {
     waiter.arrivedUs = this.#options.metrics.at(nowMs)
   }
 
-  #keep(command: Buffer, waiter: Waiter): Write {
+  /** Reserves positions in the order of arrival, and returns the first. */
+  reserve(count: number): number {
+    this.#count += count
+    return this.#count - count
+  }
+
+  /** Takes back a write whose entry is lost. @param number A reserved position. */
+  resubmit(command: Buffer, waiter: Waiter, number: number): void {
+    this.#wait(this.#keep(command, waiter, number), 'another leader took over')
+  }
+
+  #keep(command: Buffer, waiter: Waiter, number = this.#count++): Write {
     const plain = withoutNumber(command)
     const write: Write = {
-      number: this.#count++,
+      number,
       epoch: this.#options.epoch(),
       id: 0,
       command: concatBuffers([command]),
@@ -471,7 +485,9 @@ export class Forwarder {
 
   #noteAnswer(): void {
     this.answerCount++
-    this.awaitsAnswer = false
+    const newest = this.#writes.get(this.#count - 1)
+    // A get may have been answered, and wait only to be applied here.
+    this.awaitsAnswer = newest?.isNumbered === true && !newest.answer && !newest.isGet
   }
 
   /** A new batch is about to be applied here. */
@@ -483,8 +499,8 @@ export class Forwarder {
   applied({ run }: StateMachine, reply: string, item: ItemReply | undefined, index: number): void {
     if (item?.value) this.#legacy?.applied(index, item.value)
     if (run === null || run.session !== this.#outbox.session) return
-    this.#noteAnswer()
     this.#outbox.applied(run.run, run.done, { kind: 'applied', reply, item, index })
+    this.#noteAnswer()
     if (run.isNew) this.#outbox.beforeApply(run.run, run.done + 1)
   }
 
@@ -496,8 +512,8 @@ export class Forwarder {
   /** A snapshot has replaced entries that may have held forwarded writes. */
   snapshotInstalled({ sessions }: StateMachine): void {
     this.addValues()
-    this.#noteAnswer()
     this.#outbox.adopt(sessions)
+    this.#noteAnswer()
   }
 }
 

@@ -28,14 +28,15 @@ interface Unawaited {
 }
 
 /** The writes whose commands are in an entry, in order. */
-interface Proposed {
-  readonly term: number
+interface Proposed extends EntryId {
   readonly writes: (Waiter | RemoteWrite | Unawaited)[]
   commandCount: number
 }
 
 export interface ProposalsOptions {
   readonly forwarder: Forwarder
+  /** See `Orphans.settle`. */
+  readonly settleOrphan: (waiter: Waiter, isLost: boolean) => boolean
   readonly onRemoteOutcome: (write: RemoteWrite, outcome: WriteOutcome) => void
   /** Called after each command of the entry at `index`, before its outcome is reported. */
   readonly onCommandApplied?: (index: number) => void
@@ -53,6 +54,7 @@ export class Proposals {
   readonly #proposals = new IndexRing<Proposed>()
   readonly #moved = new WeakSet<object>()
   #awaitedCount = 0
+  #appliedTerm = 0
 
   constructor(options: ProposalsOptions) {
     this.#options = options
@@ -96,12 +98,24 @@ export class Proposals {
     // This server may have proposed another entry at this index when it led in an earlier term.
     // That one may still be in another server's log, so its outcome is not known.
     this.#giveUp(index)
-    this.#proposals.set(index, { term, writes: [write], commandCount: write.count })
+    this.#proposals.set(index, { index, term, writes: [write], commandCount: write.count })
   }
 
   /** How many commands the entry has so far. */
   commandCountOf({ index }: EntryId): number {
     return this.#proposals.get(index)?.commandCount ?? 0
+  }
+
+  /** The entry's local writes that have no outcome yet, each with the position of its first command. */
+  waitersOf({ index, term }: EntryId): { waiter: Waiter; position: number }[] {
+    const proposed = this.#proposals.get(index)
+    const waiters = []
+    let position = 0
+    for (const write of proposed?.term === term ? proposed.writes : []) {
+      if ('done' in write) waiters.push({ waiter: write, position })
+      position += write.count
+    }
+    return waiters
   }
 
   /** Whether this write is in the entry, and has no outcome yet. */
@@ -159,9 +173,27 @@ export class Proposals {
     }
     if (isOurs) beforeApply(proposed.writes[0])
     machine.apply(entry, onReply, this.#beforeRun)
-    if (isOurs || !proposed) return
-    const why = `another leader took over before it was replicated (term ${entry.term})`
-    for (const write of proposed.writes) this.#settle(write, { kind: 'notStored', why })
+    if (proposed && !isOurs) this.#lose(proposed, entry.term)
+    if (entry.term !== this.#appliedTerm) this.#loseTermsBefore(entry.term)
+    this.#appliedTerm = entry.term
+  }
+
+  /** The terms in a log never decrease, so no entry of an earlier term can be committed any more. */
+  #loseTermsBefore(term: number): void {
+    for (const proposed of [...this.#proposals]) {
+      if (proposed.term >= term) continue
+      this.#takeProposed(proposed.index)
+      this.#lose(proposed, term)
+    }
+  }
+
+  #lose({ writes }: Proposed, term: number): void {
+    const why = `another leader took over before it was replicated (term ${term})`
+    for (const write of writes) {
+      // The sender of a refused batch sends it again, in order.
+      const kind = 'from' in write && write.session !== 0 ? 'refused' : 'notStored'
+      this.#settle(write, { kind, why }, true)
+    }
   }
 
   readonly #beforeRun = (run: Run): void => this.#options.forwarder.beforeRun(run)
@@ -187,9 +219,10 @@ export class Proposals {
     return proposed
   }
 
-  #settle(write: Waiter | RemoteWrite | Unawaited, outcome: WriteOutcome): void {
+  #settle(write: Waiter | RemoteWrite | Unawaited, outcome: WriteOutcome, isLost = false): void {
     if (!('done' in write || 'from' in write)) return
     if (!('isAnswered' in write)) this.#awaitedCount--
+    if ('done' in write && this.#options.settleOrphan(write, isLost)) return
     if ('done' in write) this.#options.forwarder.tell(write, outcome)
     else this.#options.onRemoteOutcome(write, outcome)
   }

@@ -222,6 +222,12 @@ export class ClientGateway implements ClientStore {
     return this.#options.requestTimeoutMs
   }
 
+  get failsAtOnce(): boolean {
+    if (this.replica && !this.#mustWait) return this.replica.failsAtOnce('read')
+    const { io, requestTimeoutMs } = this.#options
+    return waitLeftMs('read', this.#outage, io.clock.monotonicMs(), requestTimeoutMs) === 0
+  }
+
   whyUnavailable(hash: number | null): string | null {
     const { replica, shards } = this
     if (this.#isChangingShard || this.isHolding) return null // these requests may wait longer

@@ -54,6 +54,8 @@ export interface ClientStore {
   /** null if this connection's reads and writes cannot overlap now. */
   overlapView(client: ClientState): OverlapView | null
   readonly requestTimeoutMs: number
+  /** Whether there has been no leader for that long; see outage-rule.ts. */
+  readonly failsAtOnce?: boolean
   /** Why a request would have to wait for a leader; null if not. @param hash null without a key. */
   whyUnavailable(hash: number | null): string | null
   /** Whether data commands and `version` reset their connections, so that clients try another server. */

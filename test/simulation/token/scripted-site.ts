@@ -14,6 +14,8 @@ const REPEAT_MS = 10
 export class ScriptedSite {
   readonly cluster = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
   machines: Machine[] = []
+  /** For the machines that join from now on. */
+  settings = SETTINGS
   #token: Machine['token'] = null
   readonly #rules: MembershipRules | undefined
 
@@ -46,7 +48,7 @@ export class ScriptedSite {
   join(): Machine {
     const { world, network } = this.cluster
     const name = `m${this.machines.length + 1}`
-    const machine = new Machine(world, network, name, [], SETTINGS, () => {})
+    const machine = new Machine(world, network, name, [], this.settings, () => {})
     machine.token = this.#token
     machine.membership = this.#rules
     machine.startAfter(0)

@@ -1,4 +1,5 @@
 /** Draws the plans of the README's two deployments: one `raftcached serve`, and a token cluster. */
+import { DEFAULT_RULES, SERVE_REQUEST_TIMEOUT_MS } from '../../../../src/options/defaults.ts'
 import type { Dice } from '../../../support/random.ts'
 import { DISK_RESERVE_BYTES } from '../clusters/processes.ts'
 import { drawFaults } from '../plans/draw-faults.ts'
@@ -53,9 +54,10 @@ function drawPlan(
   const isFull = dice.chance(0.5)
   const isCacheMode = dice.chance(0.9)
   const isLossless = !steps.some((name) => STEPS[name].isLossy)
+  const isTimed = steps.some((name) => STEPS[name].isTimed)
   const setup: Setup = {
     topology,
-    timing: hasToken && dice.chance(0.3) ? 'slowed' : 'shipped',
+    timing: hasToken && dice.chance(0.3) && !isTimed ? 'slowed' : 'shipped',
     features: chosen({
       eviction: true,
       'when-full evict': true,
@@ -73,6 +75,10 @@ function drawPlan(
       segmentBytes: dice.pick([4_000, 16_000, 16_000, 100_000]),
       snapshotChunkBytes: dice.pick([2_000, 100_000]),
       evictAfterMs: dice.pick([4_000, 4_000, 8_000, 30_000]),
+      ...(isTimed && {
+        requestTimeoutMs: SERVE_REQUEST_TIMEOUT_MS,
+        evictAfterMs: DEFAULT_RULES.evictAfterMs,
+      }),
     },
     clients: chosen({
       traffic: true,

@@ -2,6 +2,7 @@
 import * as addresses from './addresses.ts'
 import * as changes from './changes.ts'
 import * as clones from './clones.ts'
+import * as cuts from './cuts.ts'
 import * as images from './images.ts'
 import * as recoveries from './recoveries.ts'
 import * as shutdowns from './shutdowns.ts'
@@ -15,6 +16,8 @@ interface Step {
   readonly weightAt: (count: number) => number
   /** Whether the step may lose acknowledged writes. The plan's faults then pause. */
   readonly isLossy?: boolean
+  /** Whether the step checks durations, which hold only with the default timeouts of `serve`. */
+  readonly isTimed?: boolean
   /** By default, the number of machines stays the same. */
   readonly countAfter?: (count: number) => number
 }
@@ -38,6 +41,8 @@ const ROWS = {
     take: shutdowns.overlapShutdowns,
     weightAt: (count) => (count === 3 ? 1 : 0),
   },
+  'short cut': { take: cuts.cutBriefly, isTimed: true, weightAt: from(2, 3) },
+  'long cut': { take: cuts.cutForLong, isTimed: true, weightAt: from(2, 2) },
   replacement: { take: changes.replace, weightAt: from(2, 2) },
   'lost disk': { take: changes.loseDisk, weightAt: from(2, 2) },
   'new address': { take: changes.move, weightAt: from(2, 1) },

@@ -26,6 +26,8 @@ import type { Host } from './host.ts'
 import type { World } from './world.ts'
 
 const RETRY_MS = 120
+/** Linux repeats a lost SYN after this time. */
+export const SYN_RETRY_MS = 1_000
 /** Limit of the exponential retransmission backoff on a cut link. */
 const RETRY_MS_MAX = 4_000
 const DRAIN_BYTES = 64 * 1024
@@ -82,6 +84,8 @@ export class SimNetwork {
   }
   /** The share of deliveries on streams that are split in two. */
   splitRatio = 0.1
+  /** How often a connection across a cut is attempted. */
+  connectRetryMs = RETRY_MS
   /** `from>to` for each direction that is cut. */
   readonly cuts = new Set<string>()
   /** Hosts that receive no datagrams, while their streams are unaffected. */
@@ -284,7 +288,7 @@ export class SimNetwork {
         this.isCut(host.name, remote.host) ||
         this.isCut(remote.host, host.name)
       if (isCut || (there && !there.isUp && there.isSilent) || !this.#isAt(remote.host, address)) {
-        this.world.after(RETRY_MS, tryToOpen)
+        this.world.after(this.connectRetryMs, tryToOpen)
         return
       }
       const binding = this.#listeners.get(keyOf(remote))

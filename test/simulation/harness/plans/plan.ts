@@ -39,6 +39,8 @@ export type Action =
   | 'exchanged addresses'
   | 'renumbering'
   | 'slow DNS'
+  | 'short cut'
+  | 'long cut'
   | 'foreign address'
   | 'lost disk'
   | 'recovery'

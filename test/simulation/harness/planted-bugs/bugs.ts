@@ -312,6 +312,64 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/token/token-link.js', 'this.#invited = members;', '']],
   },
   {
+    name: 'token-outage-applies-refused',
+    what: 'a write that fails at once as not stored is queued all the same',
+    edits: [
+      [
+        'server/requests/forwarder.js',
+        'return this.#refuseInOutage(waiter);',
+        '{ this.#outbox.add({ ...this.#keep(command, { ...waiter, done() {} }) }); return this.#refuseInOutage(waiter); }',
+      ],
+    ],
+  },
+  {
+    name: 'token-outage-per-request',
+    what: 'the timeout counts from each request',
+    edits: [['server/requests/outage-rule.js', 'timeoutMs - (nowMs - sinceMs)', 'timeoutMs']],
+  },
+  {
+    name: 'token-outage-noticed-late',
+    what: 'an outage begins only when the server gives up its leader',
+    edits: [['server/requests/outage-watch.js', '? contactMs : nowMs', '? nowMs : nowMs']],
+  },
+  {
+    name: 'token-outage-outlives-leader',
+    what: 'calls still fail for a second after a leader is known',
+    edits: [
+      [
+        'server/requests/outage-watch.js',
+        'const hasLeader = facts.hasLeader();',
+        "if (!facts.hasLeader() && this.#leftMs('read') === 0) this.untilMs = nowMs + 1000; const hasLeader = facts.hasLeader() && !(nowMs < this.untilMs);",
+      ],
+    ],
+  },
+  {
+    name: 'token-outage-pipeline-waits',
+    what: 'a request behind a failed request waits for its own timeout',
+    edits: [['server/memcached/deadlines.js', ' || this.#store.failsAtOnce', '']],
+  },
+  {
+    name: 'token-cut-fails-early',
+    what: 'calls fail after half of the timeout',
+    edits: [
+      [
+        'server/requests/outage-rule.js',
+        'timeoutMs - (nowMs - sinceMs)',
+        'timeoutMs / 2 - (nowMs - sinceMs)',
+      ],
+    ],
+  },
+  {
+    name: 'token-cut-loses-orphans',
+    what: 'the writes that a cut leader has logged fail',
+    edits: [['server/requests/orphans.js', 'if (!isLost)', 'if (true)']],
+  },
+  {
+    name: 'token-cut-overtakes-orphans',
+    what: 'later writes overtake those that a cut leader has logged',
+    edits: [['server/requests/forwarder.js', 'this.hasOrphans && this.#knowsLeader', 'false']],
+  },
+  {
     name: 'token-dns-awaited',
     what: 'a start waits for the lookup of its own name',
     edits: [
@@ -1422,7 +1480,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       [
         'server/requests/proposals.js',
-        'this.#proposals.set(index, { term, writes: [write], commandCount: write.count });',
+        'this.#proposals.set(index, { index, term, writes: [write], commandCount: write.count });',
         "this.#settle(write, { kind: 'applied', reply: 'STORED', index });",
       ],
     ],

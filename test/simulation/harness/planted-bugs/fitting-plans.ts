@@ -52,6 +52,8 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^(lease|promise)-/, CHEAP, has('leases')],
   [/^token-(demoted-|removed-|two-voters)/, inPreset('token'), has('leave')],
   [/^token-(mistake|majority)-/, has('mistaken recovery')],
+  [/^token-cut-/, has('short cut')],
+  [/^token-outage-/, has('long cut')],
   [/^token-late-/, has('late address')],
   [/^token-lease-/, has('new leases')],
   [/^token-hints-/, has('new leases'), ({ topology }) => topology.servers > 3],

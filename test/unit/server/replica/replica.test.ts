@@ -133,7 +133,7 @@ describe('writes of one connection, to members without session support', () => {
   })
 })
 
-test('no write of an entry that another leader replaces is applied', async () => {
+test('the writes of an entry that another leader replaces are sent to that leader', async () => {
   const member = await Member.start()
   await member.joinVoters('b', 2)
   await member.becomeLeader(3, 'c')
@@ -144,8 +144,9 @@ test('no write of an entry that another leader replaces is applied', async () =>
   expect([lastIndex, member.proposed()]).toEqual([3, ['x', 'y', 'z']])
   const entries = [member.entry(4, 2), member.entry(4, 3)]
   await member.hearAppend('b', 4, { term: 2, index: 1 }, entries, 3)
-  const why = 'another leader took over before it was replicated (term 4)'
-  expect(outcomes).toEqual(Array(3).fill({ kind: 'notStored', why }))
+  await member.machine.advance(50)
+  expect([outcomes, member.replica.machine.look('x')]).toEqual([[], undefined])
+  expect(member.sent('forward').map(({ to }) => to)).toEqual(['b'])
 })
 
 test('replies of an entry may be sent while the rest of it is applied', async () => {
@@ -264,15 +265,16 @@ describe('batched sets', () => {
     expect(places).toEqual([...wanted, lastOf(5, 1)])
   })
 
-  test('are all discarded if another leader replaces their entry', async () => {
+  test('are not stored if their entry is replaced, and the next leader does not answer', async () => {
     const member = await leader()
     const outcomes: WriteOutcome[] = []
     member.writeSets(new ClientState(), ['x', 'y', 'z'], outcomes)
     await member.machine.advance()
     const entries = [member.entry(4, 2), member.entry(4, 3)]
     await member.hearAppend('b', 4, { term: 2, index: 1 }, entries, 3)
-    const why = 'another leader took over before it was replicated (term 4)'
-    expect(outcomes).toEqual([{ kind: 'notStored', why }])
+    expect(outcomes).toEqual([])
+    await member.machine.advance(10_000)
+    expect(outcomes).toMatchObject([{ kind: 'notStored' }])
   })
 
   test('have an unknown outcome if no majority confirms them in time', async () => {
@@ -296,6 +298,7 @@ describe('batched sets', () => {
     await member.machine.advance(REQUEST_TIMEOUT_MS + 10)
     expect(outcomes).toMatchObject([{ kind: 'unknown' }])
     const entries = member.replica.raft.log.slice(2, 3, Number.POSITIVE_INFINITY)
+    await member.hearAppend('b', 4, { term: 2, index: 1 }, [], 1)
     // Its connection goes on: who waited for the one waits for the next.
     member.replica.write(Buffer.from('set next 0 0 1\r\nx\r\n'), waiter)
     await member.hearAppend('b', 4, { term: 2, index: 1 }, entries, 3)

@@ -1,0 +1,121 @@
+/**
+ * Sends a deposed leader's own writes to the next leader, if their entries are lost. A leader that is
+ * cut off accepts writes for another second, and their clients must outlast the cut like any other.
+ *
+ * Such a write is an orphan until an entry of a later term is applied, which shows whether its own
+ * entry was committed. Meanwhile all later writes wait, so that none overtakes an orphan.
+ */
+import { commandsIn } from '../../protocol/commands/commands.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { Forwarder } from './forwarder.ts'
+import type { Proposals } from './proposals.ts'
+import type { Waiter } from './writes.ts'
+
+const PARTLY_APPLIED: WriteOutcome = {
+  kind: 'unknown',
+  why: 'leadership changed, and the next leader did not confirm all of these writes',
+}
+
+interface Orphan {
+  readonly commands: readonly Buffer[]
+  /** The position of its first command in the forwarder's order of arrival. */
+  readonly number: number
+}
+
+export interface OrphansOptions {
+  readonly raft: Raft<LogEntry>
+  readonly forwarder: Forwarder
+  readonly proposals: () => Proposals
+  /** A router orders writes across shards, and does not expect a proposed write to return. */
+  readonly isSharded: () => boolean
+}
+
+export class Orphans {
+  readonly #options: OrphansOptions
+  readonly #orphans = new Map<Waiter, Orphan>()
+  readonly #originals = new WeakMap<Waiter, Buffer>()
+  /** The term in which this server has led, until its orphans are collected. */
+  #ledTerm: number | null = null
+
+  constructor(options: OrphansOptions) {
+    this.#options = options
+  }
+
+  /** The log has another command for this write, for example with a converted expiry time. */
+  noteRewritten(waiter: Waiter, original: Buffer): void {
+    this.#originals.set(waiter, Buffer.from(original))
+  }
+
+  /**
+   * Call it in each turn, before a new write, and before entries may be replaced.
+   * @param heardTerm The term of a message that Raft has not processed yet.
+   */
+  update(heardTerm = 0): void {
+    const { raft, forwarder, isSharded } = this.#options
+    const ledTerm = this.#ledTerm
+    this.#ledTerm = raft.role === 'leader' && heardTerm <= raft.term ? raft.term : null
+    if (ledTerm === null || this.#ledTerm !== null) return
+    // Writes that the forwarder has already would precede the orphans.
+    if (forwarder.isIdle && !isSharded()) this.#collect(ledTerm)
+  }
+
+  #collect(term: number): void {
+    const { raft, forwarder, proposals } = this.#options
+    const { log } = raft
+    for (const entry of log.slice(log.appliedIndex + 1, log.lastIndex, Number.POSITIVE_INFINITY)) {
+      const waiters = entry.term === term ? proposals().waitersOf(entry) : []
+      if (waiters.length === 0) continue
+      const logged = commandsIn(Buffer.from(entry.body)).filter((line) => !hasVerb(line, 'by'))
+      for (const { waiter, position } of waiters) {
+        const original = this.#originals.get(waiter)
+        const commands = original ? [original] : logged.slice(position, position + waiter.count)
+        this.#orphans.set(waiter, { commands, number: forwarder.reserve(commands.length) })
+      }
+    }
+    forwarder.hasOrphans = this.#orphans.size > 0
+  }
+
+  /**
+   * Call it when a proposed write has an outcome.
+   * @param isLost Whether its entry will never be committed.
+   * @returns whether the write is sent again, and gets another outcome.
+   */
+  settle(waiter: Waiter, isLost: boolean): boolean {
+    const orphan = this.#orphans.size > 0 && this.#orphans.get(waiter)
+    if (!orphan) return false
+    const { forwarder } = this.#options
+    this.#orphans.delete(waiter)
+    forwarder.hasOrphans = this.#orphans.size > 0
+    if (!isLost) return false
+    const each = perCommand(waiter)
+    for (const [at, command] of orphan.commands.entries())
+      forwarder.resubmit(command, each, orphan.number + at)
+    return true
+  }
+}
+
+/** A batch of sets is forwarded one by one, but has one outcome and one position for pinned reads. */
+function perCommand(waiter: Waiter): Waiter {
+  const { client, count, deadlineMs, arrivedUs } = waiter
+  const outcomes: WriteOutcome[] = []
+  let reachedCount = 0
+  return {
+    client,
+    count: 1,
+    deadlineMs,
+    arrivedUs,
+    hasPinnedReads: true,
+    beforeApply: () => {
+      if (reachedCount++ === 0) waiter.beforeApply?.()
+    },
+    done: (outcome) => {
+      if (outcomes.push(outcome) < count) return
+      const isWhole = reachedCount === 0 || reachedCount === count
+      const isAlike = outcomes.every(({ kind }) => kind === outcome.kind)
+      waiter.done(isWhole && isAlike ? outcome : PARTLY_APPLIED)
+    },
+  }
+}
