@@ -5,7 +5,12 @@ import type { Command } from 'commander'
 import { changeShardOf } from '../../src/admin/ask-leader.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import { awaitSettled, describeTolerance } from '../../src/admin/machines.ts'
+import {
+  awaitSettled,
+  describeTolerance,
+  leaderStatus,
+  whyCannotRemove,
+} from '../../src/admin/machines.ts'
 import { lostServersOf } from '../../src/admin/missing-servers.ts'
 import { observe } from '../../src/admin/observe.ts'
 import { observedShards } from '../../src/admin/observed-shard.ts'
@@ -32,6 +37,10 @@ async function removeServer(cluster: ClusterAccess, id: string, timeoutMs: numbe
   const { members, hasToken, server } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
   if (hasToken && id === server)
     throw new Error(`server ${id} runs on this machine: run raftcached leave instead`)
+  // Without a leader, the request below waits for an election.
+  const status = hasToken ? await leaderStatus(cluster).catch(() => null) : null
+  const why = status && whyCannotRemove(status, id)
+  if (why) throw new Error(why)
   const isListed = members.some((member) => member.id === id)
   const formerShard = isListed ? undefined : await shardThatLost(cluster, id)
   await changeShardOf(cluster, id, `remove-server ${id}`, timeoutMs, printProgress, formerShard)

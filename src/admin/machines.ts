@@ -175,6 +175,19 @@ export function whyCannotLeave(status: ClusterStatus, id: string): string | null
   return `${member.sip} ${text}, so the others could not go on without this machine: ${REMEDIES[cause]} it, or run raftcached remove ${member.id} first`
 }
 
+/**
+ * Why removing a fit voter would leave too few voters with disk space; null if it would not. The
+ * leader itself waits for a majority that answers. @param status The leader's.
+ */
+export function whyCannotRemove(status: ClusterStatus, id: string): string | null {
+  const shard = seenByLeader(status)
+  const { unfit } = toleranceOf(shard)
+  const full = unfit.find(({ cause }) => cause === 'diskFull')?.member
+  if (!full || unfit.some(({ member }) => member.id === id)) return null
+  if (!obstacleToLeaving(shard, id)) return null
+  return `${full.sip} is out of disk space, so the others could not go on without server ${id}: free space on it, or run raftcached remove ${full.id} first`
+}
+
 /** @param cluster It must not depend on that member, which stops. @returns the leader's status. */
 export async function removeMember(
   cluster: ClusterAccess,

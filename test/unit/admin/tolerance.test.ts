@@ -1,6 +1,6 @@
 /** The rule for how many voters may fail, and that all its presentations agree. */
 import { expect, test } from 'vitest'
-import { describeTolerance, whyCannotLeave } from '../../../src/admin/machines.ts'
+import { describeTolerance, whyCannotLeave, whyCannotRemove } from '../../../src/admin/machines.ts'
 import { observationFrom } from '../../../src/admin/observation.ts'
 import { overviewOf, shardsOf } from '../../../src/admin/overview.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
@@ -105,6 +105,17 @@ test.each([
   ['fit fit fit full dead', 1, 'm4 is out of disk space'],
 ])('of %s, what keeps machine %d from leaving: %s', (states, at, obstacle) => {
   const why = whyCannotLeave(leaderStatusOf(states), member(at).id)
+  expect(why?.split(', so ')[0] ?? null).toBe(obstacle)
+})
+
+test.each([
+  ['fit fit full', 2, 'm3 is out of disk space'],
+  ['fit fit full', 3, null],
+  ['fit dead full', 2, null],
+  ['fit full full', 2, null],
+  ['fit fit fit full', 2, null],
+])('of %s, what prevents the removal of machine %d: %s', (states, at, obstacle) => {
+  const why = whyCannotRemove(leaderStatusOf(states), member(at).id)
   expect(why?.split(', so ')[0] ?? null).toBe(obstacle)
 })
 
