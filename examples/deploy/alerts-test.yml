@@ -127,6 +127,10 @@ tests:
       - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="a"}', values: '2147483648x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="b"}', values: '5368709120x20' }
       - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="b"}', values: '2147483648x20' }
+      - { series: 'raftcached_disk_free_bytes{cluster="main", instance="small"}', values: '524288000x20' }
+      - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="small"}', values: '8388608x20' }
+      - { series: 'raftcached_disk_warning_bytes{cluster="main", instance="small"}', values: '536870912x20' }
+      - { series: 'raftcached_log_bytes{cluster="main", instance="small"}', values: '1000x20' }
       - { series: 'raftcached_log_bytes{cluster="main", instance="a"}', values: '1000x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="cache"}', values: '3221225472x20' }
       - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="cache"}', values: '2147483648x20' }
@@ -152,6 +156,10 @@ tests:
           - exp_labels: { severity: warning, cluster: main, instance: a }
             exp_annotations:
               summary: 'The disk of server a has 3GiB left'
+              description: 'Writes are rejected once only the reserved space is left. Free some space, or move the data to a larger disk.'
+          - exp_labels: { severity: warning, cluster: main, instance: small }
+            exp_annotations:
+              summary: 'The disk of server small has 500MiB left'
               description: 'Writes are rejected once only the reserved space is left. Free some space, or move the data to a larger disk.'
       - { alertname: RaftcachedFull, eval_time: 9m }
       - alertname: RaftcachedFull

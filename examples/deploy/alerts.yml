@@ -114,10 +114,10 @@ groups:
           description: 'Idle users may be logged out. Raise --memory-limit on all servers, or give sessions a shorter lifetime.'
 
       - alert: RaftcachedDiskLow
-        # The log counts as free space, because each snapshot compacts it.
+        # The log counts as free space, because each snapshot compacts it. Servers up to 0.5.0 report no warning level.
         expr: >-
-          raftcached_disk_free_bytes < 2 * raftcached_disk_kept_bytes
-          unless raftcached_disk_free_bytes + raftcached_log_bytes >= 2 * raftcached_disk_kept_bytes
+          raftcached_disk_free_bytes < (raftcached_disk_warning_bytes or 2 * raftcached_disk_kept_bytes)
+          unless raftcached_disk_free_bytes + raftcached_log_bytes >= (raftcached_disk_warning_bytes or 2 * raftcached_disk_kept_bytes)
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -34,7 +34,9 @@ export function connectionsOf(
 /** The log counts as free space: it grows into whatever is spare, and each snapshot compacts it. */
 export function isDiskLow(stats: MemberStats): boolean {
   const { diskFreeBytes: free, diskKeptBytes: kept, logBytes } = stats
-  return free !== null && kept !== null && (free < kept || free + (logBytes ?? 0) < 2 * kept)
+  if (free === null || kept === null) return false
+  const warningBytes = stats.diskWarningBytes ?? 2 * kept
+  return free < warningBytes / 2 || free + (logBytes ?? 0) < warningBytes
 }
 
 /** The gauge is full when only the reserved space is free. */

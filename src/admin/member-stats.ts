@@ -25,6 +25,8 @@ export interface MemberStats {
   readonly diskFreeBytes: number | null
   /** Writes are refused when less than this is free; 0 if nothing is reserved. */
   readonly diskKeptBytes: number | null
+  /** The disk is low when less than this is free; null if the server is too old to say. */
+  readonly diskWarningBytes: number | null
   /** The size of the log since the last snapshot. */
   readonly logBytes: number | null
   readonly keystoreBytes: number | null
@@ -57,6 +59,7 @@ export function statsOf({ samples, before }: Observation, id: string): MemberSta
     memoryLimitBytes: stat('limit_maxbytes'),
     diskFreeBytes: stat('disk_free'),
     diskKeptBytes: stat('disk_kept_free'),
+    diskWarningBytes: stat('disk_warning_free'),
     logBytes: stat('log_bytes'),
     keystoreBytes: stat('keystore_bytes'),
     connections: stat('curr_connections'),

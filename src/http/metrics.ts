@@ -190,7 +190,7 @@ function writeMemory(out: Exposition, memoryUse: MemoryUse): void {
 }
 
 function writeSpace(out: Exposition, { machine, allItems, proposer, info }: Replica): void {
-  const { freeBytes, keptBytes, logBytes, keystoreBytes } = info.diskFacts
+  const { freeBytes, keptBytes, warningBytes, logBytes, keystoreBytes } = info.diskFacts
   out.gauge('raftcached_memory_bytes', 'Memory used by items.', totalOf(allItems, 'bytes'))
   out.gauge(
     'raftcached_memory_unevictable_bytes',
@@ -212,6 +212,11 @@ function writeSpace(out: Exposition, { machine, allItems, proposer, info }: Repl
     'raftcached_disk_kept_bytes',
     'Writes are rejected below this much free space.',
     keptBytes,
+  )
+  out.gauge(
+    'raftcached_disk_warning_bytes',
+    'The status warns below this much free space, counting the log as free.',
+    warningBytes,
   )
   out.gauge('raftcached_log_bytes', 'Size of the log since the last snapshot.', logBytes)
   out.gauge('raftcached_keystore_bytes', 'Size of the last snapshot.', keystoreBytes)

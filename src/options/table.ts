@@ -354,7 +354,7 @@ const OPTIONS = {
   },
   diskReserve: {
     flags: '--disk-reserve <size>',
-    help: 'reject writes that would leave less free disk space; 0 for no reserve (default: 256m, less on a small disk)',
+    help: 'reject writes that would leave less free disk space; 0 for no reserve (default: half of the data, from 8m to 256m)',
     parse: parseCapacity,
     group: 'storage',
     commands: [...SERVERS, 'up'],

@@ -92,4 +92,6 @@ export const SINCE = {
   stoppedLearners: 15,
   /** `uses` and `usesResp` (use-exchange.ts). */
   useExchange: 15,
+  /** Followers store deletes in the last of their disk space. */
+  lastDeletes: 15,
 } as const

@@ -30,15 +30,26 @@ export const DEFAULT_LIMITS: Limits = {
   diskReserveBytes: null,
 }
 
-const RESERVE_BYTES = 256 * MIB
+const RESERVE_BYTES = { min: 8 * MIB, max: 256 * MIB } as const
 const RESERVE_RATIO = 1 / 8
+
+/**
+ * With the default reserve, a store of up to this size is paced: its reserve is too small to absorb
+ * a burst of writes, but its snapshot is so quick that writes can wait for the log to be compacted.
+ */
+export const PACED_BYTES_MAX = 128 * MIB
 
 /** The fraction of the reserve that the log may use before the next snapshot compacts it. */
 const FILE_ROOM_RATIO = 3 / 4
 
-/** The default reserve; on a small disk, a fraction of the disk's size. */
-export function defaultReserveBytes(diskBytes: number): number {
-  return Math.min(RESERVE_BYTES, Math.floor(diskBytes * RESERVE_RATIO))
+/** The largest default reserve; on a small disk, a fraction of the disk's size. */
+export function largestReserveBytes(diskBytes: number): number {
+  return Math.min(RESERVE_BYTES.max, Math.floor(diskBytes * RESERVE_RATIO))
+}
+
+/** The reserve holds the log while a snapshot is written, so its default grows with the items. */
+export function defaultReserveBytes(dataBytes: number, largestBytes: number): number {
+  return Math.min(largestBytes, Math.max(RESERVE_BYTES.min, Math.floor(dataBytes / 2)))
 }
 
 /** The size of the reserve file, which is deleted when a write runs out of space. */
@@ -55,7 +66,7 @@ export function reserveFileBytes(reserveBytes: number): number {
 
 /**
  * Free space levels. `low`: a leader refuses writes or transfers leadership; a follower continues.
- * `scarce`: a follower soon stops accepting writes. `none`: only essential data is written.
+ * `scarce`: a follower soon accepts only deletes. `none`: only essential data is written.
  */
 export const ROOMS = ['enough', 'low', 'scarce', 'none'] as const
 export type Room = (typeof ROOMS)[number]
@@ -70,6 +81,8 @@ export interface Space {
   readonly fileBytes: number
   /** The free space that this server's own files hold, so that no other program can take it. */
   readonly certainBytes?: number
+  /** The size of the log's files, if the store is paced; see `PACED_BYTES_MAX`. */
+  readonly pacedLogBytes?: number | undefined
 }
 
 export function keptBytes({
@@ -112,8 +125,29 @@ export function roomOf(space: Space, before: Room): Room {
   return spareBytes(space) + lentBytes(space) < margin ? 'low' : 'enough'
 }
 
-function lentBytes({ isFileUnderWay, reserveBytes }: Space): number {
-  return isFileUnderWay ? reserveBytes / 2 : 0
+function lentBytes(space: Space): number {
+  return Math.max(space.isFileUnderWay ? space.reserveBytes / 2 : 0, compactableBytes(space))
+}
+
+/** The log of a paced store counts as free, as long as the snapshot that compacts it fits. */
+function compactableBytes(space: Space): number {
+  const { freeBytes, fileBytes, dataBytes, reserveBytes, pacedLogBytes = 0 } = space
+  return freeBytes + fileBytes - dataBytes >= reserveBytes / 16 ? pacedLogBytes : 0
+}
+
+/** Whether the log may grow by this much more without coming near the reserved space. */
+export function hasRoomToSpare(space: Space, bytes = 0): boolean {
+  return spareBytes(space) - bytes > space.reserveBytes / 2
+}
+
+/** Whether a paced store has to compact its log before it takes further writes. */
+export function needsCompaction(space: Space): boolean {
+  return !hasRoomToSpare(space) && compactableBytes(space) > space.reserveBytes / 8
+}
+
+/** Whether a paced store has to finish the writes in flight, which may also enlarge its snapshot. */
+export function hasTooMuchInFlight(space: Space, bytes: number): boolean {
+  return bytes > space.reserveBytes / 8 && !hasRoomToSpare(space, 2 * bytes)
 }
 
 /** Whether stores of evictable items are refused, so that the rest of the space is for kept ones. */
@@ -140,7 +174,13 @@ export function itemLimitOf(space: Space, filesBytes: number, keptItemBytes: num
   if (freeBytes < keptItemBytes + reserveBytes / 16) return 0
   // On a very small disk, a share of whatever stores may use; see `isTight`.
   const leastBytes = (usableBytes - (5 / 4) * reserveBytes) / 4
-  const lastingBytes = Math.max(leastBytes, (usableBytes - diskBytesFor(0, reserveBytes)) / 3)
+  // The smallest stores need only two snapshots, and a log of the size of their reserve.
+  const smallBytes = Math.min(2 * RESERVE_BYTES.min, usableBytes / 2 - reserveBytes)
+  const lastingBytes = Math.max(
+    leastBytes,
+    space.pacedLogBytes === undefined ? 0 : smallBytes,
+    (usableBytes - diskBytesFor(0, reserveBytes)) / 3,
+  )
   // Only the next snapshot frees the space of evicted items, so it has to fit.
   const nextBytes = freeBytes - reserveBytes / 2
   return Math.floor(Math.max(1, keptItemBytes, Math.min(lastingBytes, nextBytes)))
@@ -158,9 +198,8 @@ const REMOVALS = ['wipe', 'evict', 'sweep', 'flush_range', 'flushed']
 
 /**
  * Whether a follower accepts these entries; if not, it treats them as lost in transit. Entries
- * without commands are accepted while any space remains: they are small, and leaders need them. If
- * only the next snapshot would lack space, deletes and flushes are accepted too. `EVICT_ALL` counts
- * as no command.
+ * without commands are accepted while any space remains: they are small, and leaders need them. So
+ * are deletes and `EVICT_ALL`. If only the next snapshot would lack space, all removals are accepted.
  * @param takenBytes Bytes accepted since space became scarce. An eighth of the reserve is allowed
  * for entries already in flight; without them this server could not serve reads once writes stop.
  */
@@ -181,7 +220,15 @@ export function acceptsEntries(
 }
 
 function isEssential(command: Buffer): boolean {
-  return BOOKKEEPING.includes(verbAt(command)) || withoutNumber(command).equals(EVICT_ALL)
+  if (BOOKKEEPING.includes(verbAt(command))) return true
+  const line = withoutNumber(command)
+  return isDelete(line) || line.equals(EVICT_ALL)
+}
+
+/** Whether the command removes the item of one key. */
+export function isDelete(command: Buffer): boolean {
+  const spec = specAt(command)
+  return spec?.effect === 'removes' && spec.operands[0] === 'key'
 }
 
 export interface VoterRoom {

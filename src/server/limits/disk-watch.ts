@@ -11,17 +11,22 @@
 import { codeOf, type Disk, type Io, isOutOfSpace, type Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { ReplacingDisk } from '../../io/replace-file.ts'
-import type { LogReserve } from '../log/log-store.ts'
+import type { LogReserve, LogStore } from '../log/log-store.ts'
 import type { LogEntry } from '../log/record.ts'
 import {
   acceptsEntries,
   defaultReserveBytes,
   FILE_SHARES,
   growthUntilFile,
+  hasRoomToSpare,
+  hasTooMuchInFlight,
   isTight,
   itemLimitOf,
   keptBytes,
+  largestReserveBytes,
   leavesFileRoom,
+  needsCompaction,
+  PACED_BYTES_MAX,
   type Room,
   reserveFileBytes,
   roomOf,
@@ -44,6 +49,8 @@ export interface DiskFacts {
   readonly freeBytes: number | null
   /** Reserved space: writes are refused before free space drops below this. */
   readonly keptBytes: number
+  /** The status warns if the free space and the log together are below this. */
+  readonly warningBytes: number
   /** The size of the log entries that the snapshot does not cover. */
   readonly logBytes: number
   readonly keystoreBytes: number
@@ -64,16 +71,26 @@ export class DiskWatch implements LogReserve {
   onChange: () => void = () => {}
   /** The log was compacted ahead of its snapshot: `room` is at most `low` until that is written. */
   isSnapshotPending = false
-  /** Returns the preallocated space in the log. */
-  logRoomBytes: () => number = () => 0
+  /** Set once the log is open. */
+  log: Pick<LogStore, 'roomBytes' | 'compactableBytes' | 'unwrittenBytes'> = {
+    roomBytes: 0,
+    compactableBytes: 0,
+    unwrittenBytes: 0,
+  }
   /** Whether the disk has space for no file, because it has no inode left. */
   isOutOfInodes = false
   #room: Room = 'enough'
   readonly #options: DiskWatchOptions
-  readonly #reserveBytes: number
+  /** The explicit reserve, or the largest default on this disk. */
+  readonly #largestBytes: number
   readonly #file: ReserveFile
   #polledBytes = Number.MAX_SAFE_INTEGER
-  /** Bytes appended since the last poll, and in the interval before, which it may have missed. */
+  /** Paced stores: the most that the log took of the free space at the last poll. */
+  #polledLogBytes = 0
+  /** Bytes appended since startup, and their number when the next poll was scheduled. */
+  #appendedBytes = 0
+  #scheduledAtBytes = 0
+  /** Bytes appended since the last poll, and earlier bytes that it may have missed. */
   #newBytes = 0
   #recentBytes = 0
   /** Whether a snapshot is being written, its current size, and its size at the last poll. */
@@ -99,18 +116,18 @@ export class DiskWatch implements LogReserve {
   #isIdle = false
   #isStopped = false
 
-  private constructor(options: DiskWatchOptions, reserveBytes: number) {
+  private constructor(options: DiskWatchOptions, largestBytes: number) {
     const { io, directory } = options
     this.#options = options
-    this.#reserveBytes = reserveBytes
-    this.#file = new ReserveFile(io.disk, directory, reserveFileBytes(reserveBytes))
+    this.#largestBytes = largestBytes
+    this.#file = new ReserveFile(io.disk, directory, reserveFileBytes(largestBytes))
     this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
   }
 
   static async open(options: DiskWatchOptions): Promise<DiskWatch> {
     const { io, directory, reserveBytes } = options
-    const reserve = reserveBytes ?? defaultReserveBytes(await io.disk.sizeBytes(directory))
-    const watch = new DiskWatch(options, reserve)
+    const largestBytes = reserveBytes ?? largestReserveBytes(await io.disk.sizeBytes(directory))
+    const watch = new DiskWatch(options, largestBytes)
     await watch.#file.adopt()
     await watch.poll()
     return watch
@@ -121,7 +138,28 @@ export class DiskWatch implements LogReserve {
   }
 
   get reserveBytes(): number {
-    return this.#reserveBytes
+    return this.reserveBytesFor(this.#options.dataBytes())
+  }
+
+  /** The reserve that items of this size would have. */
+  reserveBytesFor(dataBytes: number): number {
+    return this.#options.reserveBytes ?? defaultReserveBytes(dataBytes, this.#largestBytes)
+  }
+
+  /** See `PACED_BYTES_MAX`. */
+  get isPaced(): boolean {
+    const { reserveBytes, dataBytes } = this.#options
+    return reserveBytes === null && !this.isDiskFull && dataBytes() <= PACED_BYTES_MAX
+  }
+
+  /** See `needsCompaction`. */
+  get needsCompaction(): boolean {
+    return this.isPaced && this.#room === 'enough' && needsCompaction(this.#space)
+  }
+
+  /** See `hasTooMuchInFlight`. */
+  hasTooMuchInFlight(bytes: number): boolean {
+    return this.isPaced && this.#room === 'enough' && hasTooMuchInFlight(this.#space, bytes)
   }
 
   /** Whether a write is waiting for space. */
@@ -144,31 +182,44 @@ export class DiskWatch implements LogReserve {
 
   /** @param bytes What the log is about to write. */
   isTightAfter(bytes: number): boolean {
-    if (this.#reserveBytes === 0) return false
+    if (this.reserveBytes === 0) return false
     const space = this.#space
     return isTight(bytes === 0 ? space : { ...space, freeBytes: space.freeBytes - bytes })
   }
 
   /** See `itemLimitOf`. */
-  itemLimitBytes(filesBytes: number, keptItemBytes: number): number {
-    return this.isDiskFull ? 0 : itemLimitOf(this.#space, filesBytes, keptItemBytes)
+  itemLimitBytes(snapshotBytes: number, logBytes: number, keptItemBytes: number): number {
+    if (this.isDiskFull) return 0
+    const space = this.#space
+    return itemLimitOf(space, snapshotBytes + (space.pacedLogBytes ?? logBytes), keptItemBytes)
   }
 
+  /** The free space, without that of the reserve file. */
   get freeBytes(): number {
-    const { freeBytes } = this.#space
+    const freeBytes = Math.min(this.#reportedBytes, this.#leftBytes ?? Number.POSITIVE_INFINITY)
     return this.#isLacking ? Math.min(freeBytes, this.#lackedBytes) : freeBytes
   }
 
   /** Reserved space: the reserve plus space for the part of the next snapshot not yet written. */
   get keptBytes(): number {
+    return this.#keptBytesWith(this.reserveBytes)
+  }
+
+  /** Other programs fill a disk no slower if the store is small, so the largest reserve counts. */
+  get warningBytes(): number {
+    return 2 * this.#keptBytesWith(this.#largestBytes)
+  }
+
+  #keptBytesWith(reserveBytes: number): number {
     const { dataBytes, fileBytes } = this.#space
     const unwrittenBytes = Math.max(0, dataBytes - fileBytes)
-    return keptBytes({ dataBytes: unwrittenBytes, reserveBytes: this.#reserveBytes })
+    return keptBytes({ dataBytes: unwrittenBytes, reserveBytes })
   }
 
   start(): void {
-    if (this.#isStopped || this.#reserveBytes === 0) return
-    const isUnused = this.#newBytes + this.#recentBytes === 0 && this.#file.isAllocated
+    if (this.#isStopped || this.reserveBytes === 0) return
+    const isUnused = this.#appendedBytes === this.#scheduledAtBytes && this.#file.isAllocated
+    this.#scheduledAtBytes = this.#appendedBytes
     this.#isIdle = isUnused && this.#room === 'enough' && spareBytes(this.#space) > IDLE.spareBytes
     this.#pollAfter(this.#isIdle ? IDLE.intervalMs : INTERVAL_MS)
   }
@@ -199,8 +250,10 @@ export class DiskWatch implements LogReserve {
     if (this.#isIdle && !this.#isStopped) this.#pollAfter(0)
     this.#isIdle = false
     if (!this.acceptsWrites) this.#scarceBytes += bytes
+    this.#appendedBytes += bytes
     this.#newBytes += bytes
     if (this.#leftBytes !== null) this.#leftBytes = Math.max(0, this.#leftBytes - bytes)
+    else if (this.#isReportedFull) this.#leftBytes = 0
     this.#updateRoom()
   }
 
@@ -252,12 +305,12 @@ export class DiskWatch implements LogReserve {
   /** Whether a file of this size fits, with a margin. */
   hasRoomFor(bytes: number): boolean {
     if (this.#leftBytes !== null || this.#isLacking) return false
-    return this.#reserveBytes === 0 || this.freeBytes - bytes >= this.#reserveBytes / 16
+    return this.reserveBytes === 0 || this.freeBytes - bytes >= this.reserveBytes / 16
   }
 
   /** Whether a file of this size fits only if `logBytes` of the log are deleted. */
   lacksOnly(bytes: number, logBytes: number): boolean {
-    const leastBytes = bytes + this.#reserveBytes / 16
+    const leastBytes = bytes + this.reserveBytes / 16
     return this.#reportedBytes < leastBytes && this.#reportedBytes + logBytes >= leastBytes
   }
 
@@ -270,8 +323,8 @@ export class DiskWatch implements LogReserve {
 
   /** Whether the log can retain more than this server needs without causing refused writes. */
   get hasRoomToSpare(): boolean {
-    if (this.#reserveBytes === 0) return true
-    return this.#room === 'enough' && spareBytes(this.#space) > this.#reserveBytes / 2
+    if (this.reserveBytes === 0) return true
+    return this.#room === 'enough' && hasRoomToSpare(this.#space)
   }
 
   /**
@@ -366,7 +419,7 @@ export class DiskWatch implements LogReserve {
   #maybeAllocateFile(): void {
     if (this.#file.isWanted || this.#blockedCount > 0 || this.#nowMs < this.#allocateAtMs) return
     // If the reported free space is accurate, this file must not be what makes space scarce.
-    if (this.#reportedBytes - this.#file.bytes < this.#reserveBytes / 2) return
+    if (this.#reportedBytes - this.#file.bytes < this.reserveBytes / 2) return
     this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
     void this.#file.allocate().then((foundBytes) => {
       if (this.#isStopped) return
@@ -385,13 +438,17 @@ export class DiskWatch implements LogReserve {
     return Math.max(0, this.#polledBytes - this.#newBytes - this.#recentBytes)
   }
 
+  get #isReportedFull(): boolean {
+    return this.#file.bytes > 0 && this.#reportedBytes < this.reserveBytes / 16
+  }
+
   get #isLacking(): boolean {
     return this.#nowMs < this.#lacksUntilMs
   }
 
   get #certainBytes(): number {
     if (this.#leftBytes === null || this.isBlocked) return 0
-    return Math.min(this.#file.bytes, this.fileBytes + this.logRoomBytes())
+    return Math.min(this.#file.bytes, this.fileBytes + this.log.roomBytes)
   }
 
   get #space(): Space {
@@ -400,16 +457,20 @@ export class DiskWatch implements LogReserve {
     return {
       freeBytes: Math.max(certainBytes, Math.min(this.#reportedBytes, leftBytes)),
       certainBytes,
-      reserveBytes: this.#leftBytes === null ? this.#reserveBytes : FILE_SHARES * this.#file.bytes,
+      reserveBytes: this.#leftBytes === null ? this.reserveBytes : FILE_SHARES * this.#file.bytes,
       dataBytes: this.#options.dataBytes(),
       fileBytes: this.#polledFileBytes,
       isFileUnderWay: this.#isFileUnderWay,
+      pacedLogBytes: this.isPaced ? this.#polledLogBytes + this.#newBytes : undefined,
     }
   }
 
   /** Polls the free disk space. */
   async poll(): Promise<void> {
-    const appended = this.#newBytes
+    const { compactableBytes, unwrittenBytes } = this.log
+    // A paced store may write more in one interval than its disk holds.
+    const recentBytes = this.isPaced ? unwrittenBytes : this.#newBytes
+    const appendedBytes = this.#appendedBytes
     const fileBytes = this.#fileBytes
     const { io, directory } = this.#options
     // On error, keep the previous value. The log detects a failed disk.
@@ -420,10 +481,11 @@ export class DiskWatch implements LogReserve {
     this.isOutOfInodes = isOutOfInodes
     this.#polledBytes = freeBytes
     this.#polledFileBytes = fileBytes
-    this.#recentBytes = appended
-    this.#newBytes -= appended
-    const isFull = this.#file.bytes > 0 && this.#reportedBytes < this.#reserveBytes / 16
-    if (isFull) this.#leftBytes ??= 0
+    this.#recentBytes = recentBytes
+    this.#newBytes = this.#appendedBytes - appendedBytes
+    // Whatever was written during the poll is subtracted from the free space a second time.
+    this.#polledLogBytes = compactableBytes + recentBytes + this.#newBytes
+    if (this.#isReportedFull) this.#leftBytes ??= 0
     else if ((this.#file.isAllocated || !this.#hasWriteFailed) && !this.isBlocked)
       this.#leftBytes = null
     this.#updateRoom()
@@ -441,6 +503,6 @@ export class DiskWatch implements LogReserve {
     if (this.#leftBytes === 0 && this.#certainBytes === 0) return 'none'
     const room = roomOf(this.#space, this.#room)
     const isShort = this.#isLacking || this.isSnapshotPending
-    return room === 'enough' && isShort && this.#reserveBytes > 0 ? 'low' : room
+    return room === 'enough' && isShort && this.reserveBytes > 0 ? 'low' : room
   }
 }

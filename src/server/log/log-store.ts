@@ -38,7 +38,7 @@ import { violated } from '../../protocol/invariant.ts'
 import { isUpToDate, NO_ENTRY, TermRuns } from '../raft/term-runs.ts'
 import type { Config, EntryId } from '../raft/types.ts'
 import { blankFrom, Preallocation, rewriteUpTo } from './preallocation.ts'
-import { coalesce, type LogEntry, RecordReader, RecordWriter } from './record.ts'
+import { coalesce, entryBytes, type LogEntry, RecordReader, RecordWriter } from './record.ts'
 import { type LogCorruption, type ScannedLog, type Segment, scanLog } from './scan.ts'
 import {
   encodeSegmentHeader,
@@ -123,6 +123,9 @@ export class LogStore {
   mayPreallocate: () => boolean = () => true
   /** The current commit index, written into seals. */
   commitIndex = 0
+  /** The size of the batch that is being written, and of the segments that are being deleted. */
+  #batchBytes = 0
+  #removingBytes = 0
   /** Sync durations; all 0 without a clock. */
   readonly syncTimes = new Durations()
 
@@ -284,11 +287,26 @@ export class LogStore {
   cutTo(index: number): number {
     const covered = this.#compact(index)
     const readers = [...this.#readers]
+    this.#removingBytes += sizeOf(covered)
     this.#removal = this.#removal
       .then(() => Promise.allSettled(readers))
-      .then(() => this.#remove(covered))
+      .then(async () => {
+        await this.#remove(covered)
+        this.#removingBytes -= sizeOf(covered)
+      })
       .catch((error) => this.#poison(error))
     return this.#terms.base.index
+  }
+
+  /** The disk space that a snapshot of all entries would free, once the queue is written. */
+  get compactableBytes(): number {
+    if (this.#needsRepair) return 0
+    return sizeOf(this.#segments) + this.#removingBytes + entryBytes(this.#queue)
+  }
+
+  /** The size of the entries that are queued or being written. */
+  get unwrittenBytes(): number {
+    return this.#batchBytes + entryBytes(this.#queue)
   }
 
   /** Resolves when the compacted segments have been deleted. */
@@ -418,8 +436,10 @@ export class LogStore {
       while (this.#queue.length > 0 && !this.#failure && mayContinue()) {
         const isNew = this.#mustRotate
         const batch = this.#takeBatch(isNew ? (this.#queue[0]?.index ?? 0) : this.#firstIndex)
+        this.#batchBytes = entryBytes(batch)
         if (isNew) await this.#startSegment(batch)
         if (isNew || (await this.#writeBatch(batch))) this.#reportStable(batch)
+        this.#batchBytes = 0
       }
     } catch (error) {
       this.#poison(error)
@@ -472,7 +492,7 @@ export class LogStore {
   /** Whether these entries and the queued ones leave a quarter of the reserve file for later. */
   #fitsReserve(entries: readonly LogEntry[]): boolean {
     const fileBytes = this.#options.reserve?.fileBytes ?? 0
-    const bytes = [...entries, ...this.#queue].reduce((sum, entry) => sum + entry.bytes, 0)
+    const bytes = entryBytes(entries) + entryBytes(this.#queue)
     return fileBytes > 0 && bytes <= (3 / 4) * fileBytes
   }
 
@@ -626,6 +646,7 @@ export class LogStore {
       this.#entries.add(entry, segment, position)
       position += entry.bytes
     }
+    segment.end = position
     this.#last = { term: last.term, index: last.index }
   }
 
@@ -685,6 +706,7 @@ export class LogStore {
         onEntry: (entry, segment, offset) => {
           onScanned?.(entry)
           this.#entries.add(entry, segment, offset)
+          segment.end = offset + entry.bytes
         },
         onCommitted: (commitIndex) => onCommitted?.(commitIndex),
       },
@@ -1014,4 +1036,8 @@ function lowestIndex(entries: readonly LogEntry[]): number {
 
 function byteCount(chunks: readonly Buffer[]): number {
   return chunks.reduce((sum, chunk) => sum + chunk.length, 0)
+}
+
+function sizeOf(segments: readonly Segment[]): number {
+  return segments.reduce((sum, { end = 0 }) => sum + end, 0)
 }

@@ -393,3 +393,7 @@ export function coalesce(entries: readonly LogEntry[]): Buffer[] {
   if (end > start) buffers.push(memory.subarray(start, end))
   return buffers
 }
+
+export function entryBytes(entries: readonly LogEntry[]): number {
+  return entries.reduce((sum, { bytes }) => sum + bytes, 0)
+}

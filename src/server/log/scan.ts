@@ -27,6 +27,8 @@ import {
 } from './segment.ts'
 
 export interface Segment {
+  /** The offset after the last entry; absent if none has been read or written. */
+  end?: number
   readonly sequence: number
   readonly path: string
   readonly file: ReadableFile

@@ -67,6 +67,8 @@ export class DiskConditions {
   isQuorumFull = false
   /** Leader: the size of the items that the disks of a quorum can hold; see `itemLimitOf`. */
   itemLimitBytes = Number.POSITIVE_INFINITY
+  /** When this leader was last sending a snapshot. */
+  #transferredMs = Number.NEGATIVE_INFINITY
   #reportAtMs = 0
   #checkAtMs = 0
   /** The earliest time of the next leadership transfer for a slow disk, and for a full disk. */
@@ -171,6 +173,13 @@ export class DiskConditions {
     this.isQuorumScarce = lacksQuorum(voters, ['scarce', 'none'])
     this.isQuorumFull = lacksQuorum(voters, ['none'])
     const limitBytes = quorumValue(this.#raft.config, (id) => (isLive(id) ? this.#limitOf(id) : 0))
+    // A transfer takes the space of a further snapshot at both ends, which is no reason to evict.
+    const isReceiving = (id: ServerId) =>
+      this.#raft.progressOf(id)?.state === 'snapshot' && isLive(id)
+    if (this.#raft.config.members.some(({ id }) => isReceiving(id))) this.#transferredMs = nowMs
+    const { isPaced, isTight } = this.#options.disk
+    const isPassing = isPaced && !isTight && nowMs - this.#transferredMs < REPORT_TTL_MS
+    if (isPassing && !this.isQuorumShort && limitBytes < this.itemLimitBytes) return
     // Where eviction would not help, it has no limit to keep.
     this.itemLimitBytes = limitBytes > 0 ? limitBytes : Number.POSITIVE_INFINITY
   }

@@ -4,7 +4,8 @@
  *
  * The cache is limited to what the disks can hold, and its stores are refused before any others. A
  * refused write of an evictable key removes the old value instead. Once even removals are refused,
- * it removes all evictable items with one entry, for which the reserve file has room.
+ * it removes all evictable items with one entry, for which the reserve file has room. Deletes of kept
+ * keys may use that file too, because a refused logout leaves a session valid.
  */
 
 import { SINCE } from '../../protocol/cluster/versions.ts'
@@ -13,10 +14,10 @@ import { EVICT_ALL, mayInvalidate, refusedSet } from '../../protocol/commands/re
 import { specAt } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { expiryOf } from '../keystore/expiry.ts'
-import { makesRoom } from '../limits/capacity-rules.ts'
+import { isDelete, makesRoom, reserveFileBytes } from '../limits/capacity-rules.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { lackOutcome } from '../peers/refusals.ts'
-import { configProtocol } from '../raft/config.ts'
+import { configProtocol, voterCount } from '../raft/config.ts'
 import type { Parts } from './parts.ts'
 import { evictableItem } from './reclaimer.ts'
 import type { StaleCache } from './stale-cache.ts'
@@ -45,8 +46,22 @@ export class DiskAdmission {
   get isRestricted(): boolean {
     const { raft, machine, disk } = this.#parts
     if (this.isShort) return true
+    if (machine.items.evictable === null) return false
     // Until the next poll, a write may be counted twice.
-    return machine.items.evictable !== null && disk.isTightAfter(2 * raft.unappliedBytes)
+    return disk.isPaced ? disk.isTight : disk.isTightAfter(2 * raft.unappliedBytes)
+  }
+
+  /** Whether a paced store takes no entries for a moment, from its clients or from its leader. */
+  get mustWait(): boolean {
+    const { raft, disk, keystore } = this.#parts
+    const inFlightBytes = raft.role === 'leader' ? raft.unappliedBytes : disk.log.unwrittenBytes
+    return keystore.isAwaited || disk.hasTooMuchInFlight(inFlightBytes)
+  }
+
+  /** Whether a paced follower has to compact its log, but has not applied all of it. */
+  get needsCommit(): boolean {
+    const { raft, disk, machine } = this.#parts
+    return machine.appliedIndex < raft.log.lastIndex && disk.needsCompaction
   }
 
   /** Whether commands that free space, such as deletes, may use the reserve. */
@@ -66,6 +81,7 @@ export class DiskAdmission {
     const spec = specAt(command)
     const key = spec?.operands[0] === 'key' ? parseCommand(command).key : null
     const isEvictable = key !== null && machine.items.isEvictableKey(key)
+    if (!isEvictable && isDelete(command) && this.#mayDelete) return this.#admitDelete()
     const isCacheStore = isEvictable && spec?.effect !== 'keeps'
     if (!this.isShort && (!isCacheStore || isPinning(command) || !this.#isSupported)) return null
     if (!isEvictable && !conditions.isLogFull && keystore.isFreeingCacheSpace) return 'wait'
@@ -79,6 +95,19 @@ export class DiskAdmission {
     if (!isForwarded && this.#staleCache.isEmptying) return 'wait'
     this.#staleCache.emptying()
     return EVICT_ALL
+  }
+
+  /** Whether a quorum would store a delete in the last of its space. */
+  get #mayDelete(): boolean {
+    const { raft, conditions } = this.#parts
+    if (conditions.isLogFull) return false
+    return voterCount(raft.config) === 1 || configProtocol(raft.config) >= SINCE.lastDeletes
+  }
+
+  /** A burst of deletes must not overrun the part of the reserve file that elections need. */
+  #admitDelete(): 'wait' | null {
+    const { raft, disk } = this.#parts
+    return raft.unappliedBytes > reserveFileBytes(disk.reserveBytes) / 8 ? 'wait' : null
   }
 
   /** Whether there may be evictable items, and every member can remove them for lack of space. */

@@ -100,10 +100,11 @@ export class ReplicaInfo {
 
   get diskFacts(): DiskFacts {
     const { disk, keystore } = this.#parts
-    const { freeBytes, keptBytes } = disk
+    const { freeBytes, keptBytes, warningBytes } = disk
     return {
       freeBytes: keptBytes === 0 ? null : freeBytes,
       keptBytes,
+      warningBytes,
       logBytes: keystore.logBytes,
       keystoreBytes: keystore.bytes,
     }

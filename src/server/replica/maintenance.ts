@@ -137,7 +137,7 @@ export class Maintenance {
   warnOfSmallDisk(memoryLimitBytes: number): void {
     const { disk, keystore, options } = this.#parts
     const usableBytes = disk.freeBytes + keystore.bytes + keystore.logBytes
-    const neededBytes = diskBytesFor(memoryLimitBytes, disk.reserveBytes)
+    const neededBytes = diskBytesFor(memoryLimitBytes, disk.reserveBytesFor(memoryLimitBytes))
     if (disk.reserveBytes === 0 || !Number.isFinite(neededBytes) || usableBytes >= neededBytes)
       return
     const [limit, needed, usable] = [memoryLimitBytes, neededBytes, usableBytes].map(sizeText)

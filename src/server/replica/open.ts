@@ -177,7 +177,7 @@ export async function recoverReplica(
   const begun = (await options.onRecovered?.(found, restored.machine)) ?? found
   if (begun.hardState !== hardState) await voteFile.write(begun.hardState)
   loadedBytes = restored.machine.items.bytes
-  disk.logRoomBytes = () => restored.store.roomBytes
+  disk.log = restored.store
   await disk.poll()
   const clock = await readClock(io.disk, directory)
   const files = { voteFile, clock, disk, isMarkedStale: await isMarkedStale(io.disk, directory) }

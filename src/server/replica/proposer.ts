@@ -165,8 +165,9 @@ export class Proposer {
     return id
   }
 
-  /** Whether writes must wait so that a returning follower can catch up. */
+  /** Whether writes must wait for disk space, or so that a returning follower can catch up. */
   #isThrottled(): boolean {
+    if (this.disk.mustWait) return true
     const { catchingUp, options } = this.#parts
     return catchingUp.isThrottling && catchingUp.mustWait(options.io.clock.monotonicMs())
   }
@@ -348,9 +349,11 @@ export class Proposer {
 
   /** Like `limitBytes`, or less if eviction has to keep the items within the disk. */
   get #cacheLimitBytes(): number {
-    const { machine, conditions } = this.#parts
-    const limitBytes = this.#limitBytes
-    return machine.items.evictable ? Math.min(limitBytes, conditions.itemLimitBytes) : limitBytes
+    const { machine, conditions, disk } = this.#parts
+    if (!machine.items.evictable) return this.#limitBytes
+    // Overwrites in flight can exceed a small store. If they do add items, `trim` evicts afterwards.
+    const exemptBytes = disk.isPaced ? this.#inFlightBytes : 0
+    return Math.min(this.#limitBytes, conditions.itemLimitBytes + exemptBytes)
   }
 
   /** The memory limit, or less if the small items would reach their own limit first. */

@@ -42,6 +42,7 @@ import { adoptSnapshot } from '../snapshots/restore.ts'
 import { AccessHints } from './access-hints.ts'
 import { Admin } from './admin.ts'
 import { Fills } from './fills.ts'
+import { HeldAppends } from './held-appends.ts'
 import { ReplicaInfo } from './info.ts'
 import { Maintenance } from './maintenance.ts'
 import { directoryOf, type Recovered, type ReplicaOptions, recoverReplica } from './open.ts'
@@ -104,6 +105,7 @@ export class Replica {
   readonly #accessHints: AccessHints
   readonly #useFile: UseFile
   readonly #useExchange: UseExchange
+  readonly #heldAppends: HeldAppends
   readonly #timekeeper: Timekeeper
   readonly #followerReads: FollowerReads
   readonly #staleCache: StaleCache
@@ -158,6 +160,13 @@ export class Replica {
     this.info = new ReplicaInfo(parts)
     this.#staleCache = new StaleCache(parts, recovered.isMarkedStale)
     const proposer = new Proposer(parts, this.#staleCache, () => this.#proposals)
+    this.#heldAppends = new HeldAppends({
+      timers: options.io.timers,
+      mustWait: () => this.raft.role !== 'leader' && this.proposer.disk.mustWait,
+      needsCommit: () => this.raft.role !== 'leader' && this.proposer.disk.needsCommit,
+      isStopped: () => this.#parts.isStopped,
+      deliver: (append) => this.#handle(append),
+    })
     this.#timekeeper = new Timekeeper(parts, proposer.emptyCache)
     this.#maintenance = new Maintenance(parts, this.#timekeeper)
     this.#accessHints = new AccessHints(parts)
@@ -464,7 +473,13 @@ export class Replica {
         this.machine.appliedIndex + 1,
       )
       this.#noteCommitted(Math.max(message.commitIndex, next))
-    }
+      this.#heldAppends.receive(message)
+    } else this.#handle(message)
+    // The leader must not take the held appends for lost.
+    if (message.type === 'heartbeat' && this.#heldAppends.isAnyHeld) this.receiving(message.from)
+  }
+
+  #handle(message: PeerMessage): void {
     if (message.type === 'append' && this.isLoadingSnapshot) return // it is sent again
     // Without disk space, drop the append as if it were lost. Heartbeats are still answered.
     if (message.type === 'append' && !this.#parts.disk.accepts(message.entries)) {

@@ -264,10 +264,11 @@ function memory({ memory, isViewOpen }: ServerFacts): Line[] {
 
 function disk(facts: DiskFacts | null): Line[] {
   if (!facts) return []
-  const { freeBytes, keptBytes, logBytes, keystoreBytes } = facts
+  const { freeBytes, keptBytes, warningBytes, logBytes, keystoreBytes } = facts
   return [
     ...(freeBytes === null ? [] : ([['disk_free', freeBytes]] as const)),
     ['disk_kept_free', keptBytes],
+    ['disk_warning_free', warningBytes],
     ['log_bytes', logBytes],
     ['keystore_bytes', keystoreBytes],
   ]

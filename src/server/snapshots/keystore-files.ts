@@ -47,6 +47,8 @@ const RETAINED_SHARE = 1 / 8
 const RETAINED_BYTES = 4 * MIB
 
 const LOG_POLL_MS = 10
+/** How long a file waits for the stored entries to be committed; there may be no leader. */
+const APPLY_WAIT_MS = 500
 /** Writing and loading a file takes as long as loading this many times its size. */
 const REWRITE_COST = 2.5
 /** A file of up to this size takes no noticeable time. */
@@ -124,7 +126,7 @@ export class KeystoreFiles {
   /** See `itemLimitOf`. */
   get itemLimitBytes(): number {
     const { disk, machine } = this.#options
-    return disk.itemLimitBytes(this.bytes + this.logBytes, machine().items.keptBytes)
+    return disk.itemLimitBytes(this.bytes, this.logBytes, machine().items.keptBytes)
   }
 
   /** Whether a cache is short of disk space that eviction and the next file will free. */
@@ -135,6 +137,13 @@ export class KeystoreFiles {
     const { itemLimitBytes } = this
     const deadBytes = this.logBytes + Math.max(0, this.bytes - (5 / 4) * bytes)
     return itemLimitBytes > 0 && (bytes > itemLimitBytes || deadBytes > disk.reserveBytes / 8)
+  }
+
+  /** Whether writes have to wait for a file that is in flight or due; see `needsCompaction`. */
+  get isAwaited(): boolean {
+    const { disk, whyNot } = this.#options
+    if (!disk.needsCompaction) return false
+    return this.#inFlight !== null || (this.grownBytes > 0 && whyNot() === null)
   }
 
   /** Whether a file is being written from memory. */
@@ -165,9 +174,9 @@ export class KeystoreFiles {
    * active when the file was written has been rotated.
    */
   compactLog(): void {
-    const { raft, store, keptFromIndex, isStopped } = this.#options
+    const { raft, store, disk, keptFromIndex, isStopped } = this.#options
     if (isStopped() || this.#abandoned.signal.aborted) return
-    const index = Math.min(this.#index, keptFromIndex())
+    const index = disk.needsCompaction ? this.#index : Math.min(this.#index, keptFromIndex())
     this.#isLogRetained = index < this.#index
     raft.compact(store.cutTo(index))
   }
@@ -177,8 +186,8 @@ export class KeystoreFiles {
     const { grownBytes } = this
     const isGrown = grownBytes > disk.growthUntilFile(this.#fullBytes)
     // A log that refuses writes stops growing, so waiting for growth would never free space.
-    if (disk.isSnapshotPending || isGrown || (grownBytes > 0 && disk.isShortBy(grownBytes)))
-      this.begin()
+    const isStalled = grownBytes > 0 && (disk.needsCompaction || disk.isShortBy(grownBytes))
+    if (disk.isSnapshotPending || isGrown || isStalled) this.begin()
   }
 
   /** Log growth that triggers the next file when disk space is sufficient. */
@@ -397,12 +406,25 @@ export class KeystoreFiles {
     }
   }
 
+  /** A file that lacks a single entry of a segment frees none of that segment's space. */
+  async #awaitApplied(index: number): Promise<void> {
+    const { io, machine, isStopped } = this.#options
+    for (let waitedMs = 0; waitedMs < APPLY_WAIT_MS; waitedMs += LOG_POLL_MS) {
+      if (machine().appliedIndex >= index || isStopped()) return
+      await sleep(io.timers, LOG_POLL_MS)
+    }
+  }
+
   async #writeTo(to: ReplacingDisk): Promise<void> {
     const { io, directory, disk, store } = this.#options
     const { segmentBytes, isStopped } = this.#options
     // Compaction deletes whole segments, so when space is low, rotate the newest one too.
-    const isTight = disk.room !== 'enough' || disk.growthUntilFile(segmentBytes) < segmentBytes
+    const isTight =
+      disk.room !== 'enough' ||
+      disk.needsCompaction ||
+      disk.growthUntilFile(segmentBytes) < segmentBytes
     if (isTight && !isStopped()) await store.endSegment()
+    if (isTight && disk.isPaced) await this.#awaitApplied(this.#options.raft.log.stableIndex)
     const machine = this.#options.machine()
     const header = this.#headerOf(machine)
     const sessions = machine.sessions.encoded()

@@ -14,8 +14,9 @@ const REPEAT_MS = 10
 export class ScriptedSite {
   readonly cluster = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
   machines: Machine[] = []
-  /** For the machines that join from now on. */
+  /** The settings of new machines, and what happens to each before its first start. */
   settings = SETTINGS
+  prepare: (machine: Machine) => void = () => {}
   #token: Machine['token'] = null
   readonly #rules: MembershipRules | undefined
 
@@ -51,6 +52,7 @@ export class ScriptedSite {
     const machine = new Machine(world, network, name, [], this.settings, () => {})
     machine.token = this.#token
     machine.membership = this.#rules
+    this.prepare(machine)
     machine.startAfter(0)
     this.machines.push(machine)
     return machine

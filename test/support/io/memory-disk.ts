@@ -16,6 +16,8 @@ import { seededRandom } from '../random.ts'
 /** The unit of atomic writes. */
 export const SECTOR_BYTES = 512
 const SIZE_BYTES = 16 * 1024 * 1024
+/** The size of a disk that is shared with other programs; see `availableBytes`. */
+const SHARED_SIZE_BYTES = 2 ** 35
 
 /** What a power loss does to each unsynced change. */
 export type Fate = 'lose' | 'keep' | 'random'
@@ -75,6 +77,8 @@ export class MemoryDisk implements Disk {
   quotaBytes = Number.POSITIVE_INFINITY
   /** The capacity, both enforced and reported. */
   diskBytes = Number.POSITIVE_INFINITY
+  /** What other programs leave of the capacity. Unlike `roomBytes`, it includes the files. */
+  availableBytes = Number.POSITIVE_INFINITY
   /** Another program takes all free space, at once. Files can be created and overwritten. */
   isTakenByOthers = false
   /** No file can be created. */
@@ -165,6 +169,7 @@ export class MemoryDisk implements Disk {
   emptied(): MemoryDisk {
     const disk = new MemoryDisk({ ...this.#options, random: this.#random })
     disk.diskBytes = this.diskBytes
+    disk.availableBytes = this.availableBytes
     return disk
   }
 
@@ -175,6 +180,7 @@ export class MemoryDisk implements Disk {
   copied(options: MemoryDiskOptions, isClone: boolean): MemoryDisk {
     const disk = new MemoryDisk(options)
     disk.diskBytes = this.diskBytes
+    disk.availableBytes = this.availableBytes
     for (const [path, { readable }] of this.#directories) {
       const names = [...readable].map(([name, inode]): [string, Inode] => {
         const contents = inode.readable.copy()
@@ -353,8 +359,9 @@ export class MemoryDisk implements Disk {
   async freeBytes(): Promise<number> {
     await this.#yieldUnlessHalted()
     if (this.isTakenByOthers || this.hasNoInodes) return 0
-    if (this.diskBytes === Number.POSITIVE_INFINITY) return this.roomBytes
-    return Math.max(0, Math.min(this.roomBytes, this.diskBytes - this.usedBytes))
+    const limitBytes = Math.min(this.diskBytes, this.availableBytes)
+    if (limitBytes === Number.POSITIVE_INFINITY) return this.roomBytes
+    return Math.max(0, Math.min(this.roomBytes, limitBytes - this.usedBytes))
   }
 
   async isOutOfInodes(): Promise<boolean> {
@@ -364,6 +371,7 @@ export class MemoryDisk implements Disk {
   /** Small, so that the disk reserve is small. It is independent of `roomBytes`. */
   async sizeBytes(): Promise<number> {
     await this.#yieldUnlessHalted()
+    if (this.availableBytes !== Number.POSITIVE_INFINITY) return SHARED_SIZE_BYTES
     return Math.min(SIZE_BYTES, this.diskBytes)
   }
 
@@ -500,7 +508,7 @@ export class MemoryDisk implements Disk {
   /** The number of bytes by which this growth would exceed the quota. */
   #overQuota(bytes: number): number {
     if (this.isTakenByOthers) return Math.max(0, bytes)
-    const limitBytes = Math.min(this.quotaBytes, this.diskBytes)
+    const limitBytes = Math.min(this.quotaBytes, this.diskBytes, this.availableBytes)
     if (bytes <= 0 || limitBytes === Number.POSITIVE_INFINITY) return 0
     return Math.max(0, this.usedBytes + bytes - limitBytes)
   }
@@ -578,6 +586,7 @@ export class MemoryDisk implements Disk {
     disk.isOverrun = this.isOverrun
     disk.quotaBytes = this.quotaBytes
     disk.diskBytes = this.diskBytes
+    disk.availableBytes = this.availableBytes
     disk.#writeCount = this.#writeCount
     disk.#device = this.#device
     for (const [path, directory] of this.#directories) {

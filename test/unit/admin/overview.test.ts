@@ -140,6 +140,7 @@ test('an older server reports fewer fields', () => {
     memoryLimitBytes: 0,
     diskFreeBytes: null,
     diskKeptBytes: null,
+    diskWarningBytes: null,
     logBytes: null,
     keystoreBytes: null,
   })

@@ -1,5 +1,6 @@
 /** Draws the plans of the README's two deployments: one `raftcached serve`, and a token cluster. */
 import { DEFAULT_RULES, SERVE_REQUEST_TIMEOUT_MS } from '../../../../src/options/defaults.ts'
+import { DEFAULT_LIMITS } from '../../../../src/server/limits/capacity-rules.ts'
 import type { Dice } from '../../../support/random.ts'
 import { DISK_RESERVE_BYTES } from '../clusters/processes.ts'
 import { drawFaults } from '../plans/draw-faults.ts'
@@ -94,7 +95,7 @@ function drawPlan(
       ...chosen({ flush: isCacheMode && dice.chance(0.3) }),
     ],
   }
-  return {
+  const plan: Drawn<DeploymentPlan> = {
     ...setup,
     faults: drawFaults(dice, setup, {
       meanMs: dice.pick([300, 700, 1_500]),
@@ -107,5 +108,16 @@ function drawPlan(
     pauseMsMax: dice.pick([200, 600, 600]),
     depths: dice.pick([[1], [1, 1, 2, 4], [1, 4, 8]]),
     breakage,
+  }
+  return dice.chance(0.15) ? onLowDisks(plan) : plan
+}
+
+/** The servers have the default reserve, and other programs have left them little space. */
+function onLowDisks(plan: Drawn<DeploymentPlan>): Drawn<DeploymentPlan> {
+  const limits = { ...DEFAULT_LIMITS, ...plan.settings.limits, diskReserveBytes: null }
+  return {
+    ...plan,
+    features: [...plan.features, 'low disks'],
+    settings: { ...plan.settings, limits },
   }
 }

@@ -3,6 +3,7 @@ import { accessByKey, removeMember } from '../../../../src/admin/machines.ts'
 import { keyOf } from '../../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../../src/io/io.ts'
 import { DEFAULT_RULES } from '../../../../src/options/defaults.ts'
+import { MIB } from '../../../../src/protocol/bytes.ts'
 import { originOf } from '../../../../src/protocol/cluster/cluster-id.ts'
 import type { Token } from '../../../../src/protocol/cluster/token.ts'
 import { memberOf, voterCount } from '../../../../src/server/raft/config.ts'
@@ -24,6 +25,8 @@ const KEY = 'key 1'
 const HEAL_MS = 60_000
 /** The clients go on for this long after the faults. */
 const AFTERMATH_MS = 500
+/** The space that other programs leave on a low disk. */
+const LOW_DISK_MIBS = [20, 48, 300]
 
 export interface SitePlan extends Plan, VisitorPlan {
   /** How long the faults around one step last. */
@@ -77,6 +80,8 @@ export class Site {
     machine.token = token
     machine.host.usualSyncDelayMs = [0.2, plan.syncMsMax]
     machine.host.syncDelayMs = machine.host.usualSyncDelayMs
+    if (plan.features.includes('low disks'))
+      machine.host.disk.availableBytes = world.pick(LOW_DISK_MIBS) * MIB
     if (!token) {
       machine.startOptions = {
         evicts: true,

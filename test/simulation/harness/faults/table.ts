@@ -50,7 +50,8 @@ const SPARE_SERVERS: Need = ({ topology }) => topology.servers > 3
 const READERS: Need = ({ clients }) => clients.includes('readers') || clients.includes('cache')
 /** Small disks have too little free space beyond the reserve. */
 const RESERVE: Need = ({ settings, features }) =>
-  Boolean(settings.limits?.diskReserveBytes) && !features.includes('small disks')
+  (Boolean(settings.limits?.diskReserveBytes) || features.includes('low disks')) &&
+  !features.includes('small disks')
 const KNOWN_KEYS: Need = ({ clients }) => clients.includes('known keys')
 const LEASES = feature('leases')
 const CACHE_MODE = feature('cache mode')

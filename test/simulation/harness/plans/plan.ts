@@ -24,6 +24,7 @@ export type Feature =
   | 'older version'
   | 'slow hardware'
   | 'small disks'
+  | 'low disks'
 
 /** What an operator does. The preset's script performs and counts these actions. */
 export type Action =

@@ -5,12 +5,12 @@ import { ItemStore, itemBytes } from '../../../../src/server/keystore/item-store
 import {
   acceptsEntries,
   type DiskHealth,
-  defaultReserveBytes,
   diskFaults,
   growthUntilFile,
   isHealthy,
   keptBytes,
   lacksQuorum,
+  largestReserveBytes,
   PositionLag,
   type Room,
   roomOf,
@@ -24,8 +24,8 @@ describe('disk space', () => {
     ['no disk is that small', 0, 0],
     ['an eighth of a small disk', 64 * MIB, 8 * MIB],
     ['no more than 256 MiB', 2 ** 40, 256 * MIB],
-  ])('the default reserve: %s', (_, diskBytes, reserveBytes) => {
-    expect(defaultReserveBytes(diskBytes)).toBe(reserveBytes)
+  ])('the largest default reserve: %s', (_, diskBytes, reserveBytes) => {
+    expect(largestReserveBytes(diskBytes)).toBe(reserveBytes)
   })
 
   // A reserve of 160, and 40 of data: 200 are kept, and 240 are free before there is room again.
@@ -88,7 +88,7 @@ describe('disk space', () => {
 
   const own = [{ body: Buffer.from('noop\r\n') }, { body: Buffer.from('time\r\n') }]
   const config = { body: Buffer.from('config {}\r\n'), config: {} }
-  const shortest = { body: Buffer.from('delete k\r\n') }
+  const shortest = { body: Buffer.from('incr k 1\r\n') }
   test.each<[Room, number, boolean, boolean, boolean]>([
     ['enough', 1_000, true, true, true],
     ['low', 1_000, true, true, true],

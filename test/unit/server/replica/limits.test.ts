@@ -138,7 +138,8 @@ test('commands that free space are accepted while part of the reserve remains', 
   expect(await leading.outcomeOf('flush_all 0\r\n')).toMatchObject({ reply: 'OK' })
   machine.disk.roomBytes = RESERVE / 3
   await leading.pass(2_000)
-  expect(await leading.outcomeOf('delete k\r\n')).toEqual(NO_DISK)
+  expect(await leading.outcomeOf('flush_all\r\n')).toEqual(NO_DISK)
+  expect(await leading.outcomeOf('delete k\r\n')).toMatchObject({ kind: 'applied' })
 })
 
 test('a leader counts bytes appended since it polled the disk', async () => {

@@ -14,7 +14,13 @@ const FACTS: ServerFacts = {
   itemBytes: 240,
   memoryLimitBytes: 2 ** 30,
   logSyncCount: 7,
-  disk: { freeBytes: 5e9, keptBytes: 3e8, logBytes: 1_000, keystoreBytes: 2_000 },
+  disk: {
+    freeBytes: 5e9,
+    keptBytes: 3e8,
+    warningBytes: 6e8,
+    logBytes: 1_000,
+    keystoreBytes: 2_000,
+  },
   settings: { reads: 'lease' },
   connectionsMax: 10_000,
   idleTimeoutS: 0,
@@ -128,6 +134,7 @@ describe('stats', () => {
       log_syncs: '7',
       disk_free: '5000000000',
       disk_kept_free: '300000000',
+      disk_warning_free: '600000000',
       log_bytes: '1000',
       keystore_bytes: '2000',
       store_version: '0.2.0',
@@ -136,7 +143,7 @@ describe('stats', () => {
   })
 
   test('of a server that watches no disk, or has none yet', () => {
-    const disk = { freeBytes: null, keptBytes: 0, logBytes: 1, keystoreBytes: 2 }
+    const disk = { freeBytes: null, keptBytes: 0, warningBytes: 0, logBytes: 1, keystoreBytes: 2 }
     expect(listOf(reply('', { disk })).get('disk_free')).toBe(undefined)
     expect(listOf(reply('', { disk })).get('log_bytes')).toBe('1')
     expect(listOf(reply('', { disk: null })).get('log_bytes')).toBe(undefined)

@@ -1,4 +1,5 @@
 /** Disks that fail, fill up or slow down, but keep their data. */
+import { defaultReserveBytes } from '../../../../../src/server/limits/capacity-rules.ts'
 import type { FaultAction, FaultContext } from '../context.ts'
 import { lastingMs, type Strike } from './targets.ts'
 
@@ -41,7 +42,7 @@ export const takeSpace: FaultAction = (context) => {
 /** Fills disks with other data, until part of the servers' reserve is used. */
 export const useReserve: FaultAction = (context) => {
   const { world, servers, setup } = context
-  const reserveBytes = setup.settings.limits?.diskReserveBytes ?? 0
+  const reserveBytes = setup.settings.limits?.diskReserveBytes ?? defaultReserveBytes(0, Infinity)
   const victims = world.chance(0.3) ? servers : world.shuffle(servers).slice(0, world.integer(1, 2))
   for (const { host } of victims) {
     host.disk.roomBytes = Math.floor(world.between(0.3, 0.95) * reserveBytes)

@@ -1,0 +1,101 @@
+/** A small store with the default reserve, on large disks that other programs have filled. */
+import { expect, test } from 'vitest'
+import { MIB } from '../../../src/protocol/bytes.ts'
+import { DEFAULT_LIMITS, DEFAULT_SLOWNESS } from '../../../src/server/limits/capacity-rules.ts'
+import { SETTINGS } from '../harness/clusters/small-cluster.ts'
+import type { Machine } from '../harness/clusters/token-machine.ts'
+import { set } from '../harness/clusters/with-proxy.ts'
+import { ScriptedSite } from './scripted-site.ts'
+
+const VALUE = 'x'.repeat(1_000_000)
+const KEYS = ['session1', 'session2', 'session3', 'session4', 'page1', 'page2', 'page3', 'page4']
+/** By then, the reserve file exists. */
+const RESERVE_FILE_MS = 7_000
+
+const MODES = {
+  'no eviction': { evicts: false },
+  'cache mode': { evicts: true, keep: ['session'], isCacheMode: true },
+  'a volatile cache': { evicts: true, keep: ['session'], isCacheMode: true, isVolatile: true },
+} as const
+type Mode = keyof typeof MODES
+
+/** @param freeMibs The free space of each machine before its first start. The first machine leads. */
+async function startSite(mode: Mode, freeMibs: readonly number[]): Promise<ScriptedSite> {
+  const site = new ScriptedSite()
+  site.settings = {
+    ...SETTINGS,
+    limits: DEFAULT_LIMITS,
+    slowness: DEFAULT_SLOWNESS,
+    segmentBytes: 16 * MIB,
+    timing: 'shipped',
+  }
+  site.prepare = (machine) => {
+    machine.startOptions = MODES[mode]
+    machine.host.disk.availableBytes = (freeMibs[site.machines.length] ?? 0) * MIB
+  }
+  if (freeMibs.length > 1) await site.grow(freeMibs.length)
+  else site.join()
+  await site.cluster.pass(RESERVE_FILE_MS)
+  return site
+}
+
+/** Sends the requests in one pipeline, without retries. @returns the distinct replies. */
+async function send(site: ScriptedSite, to: Machine, requests: string[]): Promise<string[]> {
+  const connection = site.cluster.connect(to)
+  const lines = (): string[] => connection.replies.split('\r\n').slice(0, -1)
+  for (const request of requests) connection.send(request)
+  await site.until(() => lines().length === requests.length)
+  return [...new Set(lines())]
+}
+
+test.each<[Mode, number[]]>([
+  ['no eviction', [48]],
+  ['cache mode', [48]],
+  ['a volatile cache', [48]],
+  ['cache mode', [48, 48, 48]],
+  ['cache mode', [9_000, 48, 48]],
+])('with %s and %j MiB free, overwrites cause no refusal or eviction', async (mode, freeMibs) => {
+  const site = await startSite(mode, freeMibs)
+  const { leader, machines } = site
+  const requests = [...KEYS, ...KEYS, ...KEYS, ...KEYS].map((key) => set(key, VALUE))
+  for (let round = 0; round < 3; round++) {
+    const machine = machines[round % machines.length] as Machine
+    expect(await send(site, machine, requests)).toEqual(['STORED'])
+  }
+  expect(await site.cluster.ask('stats\r\n', leader, 'END\r\n')).toContain('STAT evictions 0\r')
+  expect(site.leader?.id).toBe(leader?.id)
+})
+
+test.each<[Mode, number[]]>([
+  ['no eviction', [48]],
+  ['a volatile cache', [48]],
+  ['cache mode', [48, 48, 48]],
+])(
+  'with %s, logouts work after all of %j MiB are taken, and after restarts',
+  async (mode, mibs) => {
+    const site = await startSite(mode, mibs)
+    const { machines, cluster } = site
+    const keyOf = ({ host }: Machine, round: number): string => `session-${host.name}-${round}`
+    const rounds = [1, 2, 3]
+    for (const machine of machines) {
+      await send(
+        site,
+        machine,
+        rounds.map((round) => set(keyOf(machine, round), 'user')),
+      )
+    }
+    for (const { host } of machines) host.disk.isTakenByOthers = true
+    for (const round of rounds) {
+      await cluster.pass(5_000)
+      for (const machine of machines) {
+        const [login] = await send(site, machine, [set('session', 'user')])
+        expect(login).toContain('out of disk space')
+        const logouts = rounds.slice(0, round).map((each) => `delete ${keyOf(machine, each)}\r\n`)
+        const expected = round === 1 ? ['DELETED'] : ['NOT_FOUND', 'DELETED']
+        expect(await send(site, machine, logouts)).toEqual(expected)
+        expect(machine.replica?.info.diskFacts.freeBytes).toBe(0)
+      }
+      for (const machine of machines) machine.losePower({ contents: 'lose', names: 'lose' }, 100)
+    }
+  },
+)
