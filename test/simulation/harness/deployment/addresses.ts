@@ -19,18 +19,22 @@ const RECORD_MS = 1_000
 /** A machine boots with its public interface, and gets its private address later. */
 export async function delayAddress(site: Site): Promise<void> {
   const { world } = site
-  const { assigned, withPublicInterface, exposed } = site.network.addresses
+  const { assigned, withPublicInterface, exposed, withLinkLocal, boundToLinkLocal } =
+    site.network.addresses
   const machine = world.pick(site.machines)
   const { name } = machine.host
   site.reboot(machine, 100)
   if (world.chance(0.5)) machine.givenHost = name
   assigned.set(name, null)
   withPublicInterface.add(name)
+  if (world.chance(0.3)) withLinkLocal.add(name)
   await checkReady(site, machine)
   await interrupted(site, () => assigned.delete(name))
   await site.checkHealthy()
   if (exposed.has(name)) fail('a private member opens no public port', name)
+  if (boundToLinkLocal.has(name)) fail('no link-local address is chosen', name)
   withPublicInterface.delete(name)
+  withLinkLocal.delete(name)
   machine.givenHost = undefined
 }
 

@@ -3,6 +3,7 @@ import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
 import type { Image, Machine } from '../clusters/token-machine.ts'
 import { VACANT_IP } from './addresses.ts'
+import { leaveCalmly } from './changes.ts'
 import { recoverAfterLoss } from './recoveries.ts'
 import type { Site } from './site.ts'
 
@@ -18,7 +19,10 @@ export async function bootClones(site: Site, count: number): Promise<void> {
   await awaitReplication(site)
   const fate = world.pick(['runs', 'reboots', 'is cut off'])
   const clones = Array.from({ length: count }, () => addClone(site, image))
-  forbidId(site, clones, image.id)
+  site.onEvent = () => {
+    checkNoUsurper(clones, image.id)
+    checkNoTraffic(site, clones, image.id)
+  }
   if (fate === 'reboots') site.reboot(original, world.between(1_000, 8_000))
   if (fate === 'is cut off') site.isolate([original])
   if (fate !== 'runs') await world.runFor(world.between(2_000, 8_000))
@@ -126,18 +130,37 @@ export async function cloneLostWrites(site: Site): Promise<void> {
   const { world, machines, visitors, driver } = site
   await visitors.drain()
   const earlier = machines.map(freshImage)
+  // If only the lineage shows the rollback, a sole voter does not stop the copy.
+  const isLongAgo = machines.length > 2 && world.chance(0.5)
+  if (isLongAgo) await extendLineage(site)
   // The disk learns of a commit with a later write.
   for (let left = 3; left > 0; left--) await site.checkServing()
   const later = freshImage(site.leader ?? world.pick(machines))
+  const laterIndex = later.machine.replica?.raft.log.lastIndex ?? 0
   visitors.acceptLosses()
   driver.raft.suspend()
   for (const image of earlier) image.machine.restore(image)
   for (let left = world.pick([1, 4]); left > 0; left--) await site.checkHealthy()
+  if (isLongAgo) await outdateChecksums(site, laterIndex)
   const clone = addClone(site, later)
   site.forget(clone)
   await site.checkRefusing([clone], 'a copy keeps the writes that the cluster has lost')
   await site.until(() => whyDifferent(machines))
   driver.raft.resume()
+}
+
+async function extendLineage(site: Site): Promise<void> {
+  const machine = site.add(site.token)
+  await site.checkHealthy()
+  await leaveCalmly(site, machine)
+}
+
+/** Forces elections until the leader has no checksum of the entries up to this index. */
+async function outdateChecksums(site: Site, index: number): Promise<void> {
+  while ((site.leader?.replica?.machine.history.summary.fromIndex ?? 0) <= index) {
+    site.leader?.kill(100)
+    await site.checkHealthy()
+  }
 }
 
 /** The original's disk could lead anywhere and at any time, so the copy must wait for `raftcached moved`. */
@@ -150,9 +173,21 @@ async function confirmSoleVoter(site: Site, copy: Machine, id: Image['id']): Pro
 }
 
 function forbidId(site: Site, copies: readonly Machine[], id: Image['id']): void {
-  site.onEvent = () => {
-    const usurper = copies.find(({ replica }) => replica?.raft.id === id)
-    if (usurper) fail('no detected copy votes beside its original', usurper.host.name)
+  site.onEvent = () => checkNoUsurper(copies, id)
+}
+
+function checkNoUsurper(copies: readonly Machine[], id: Image['id']): void {
+  const usurper = copies.find(({ replica }) => replica?.raft.id === id)
+  if (usurper) fail('no detected copy votes beside its original', usurper.host.name)
+}
+
+/** No member connects to a clone that still has the ID of its original. */
+function checkNoTraffic({ network }: Site, clones: readonly Machine[], id: Image['id']): void {
+  for (const { host, peerPort } of clones.filter((clone) => clone.id === id)) {
+    const isDialed = [...network.streams].some(
+      ({ remote }) => remote.host === host.name && remote.port === peerPort,
+    )
+    if (isDialed) fail('a clone draws no traffic away from its original', host.name)
   }
 }
 
@@ -167,7 +202,7 @@ function freshImage(machine: Machine): Image {
   return machine.images.pop() as Image
 }
 
-function awaitReplication(site: Site): Promise<void> {
+export function awaitReplication(site: Site): Promise<void> {
   const appliedAt = ({ replica }: Machine): number => replica?.machine.appliedIndex ?? 0
   const index = Math.max(...site.machines.map(appliedAt))
   return site.until(() =>

@@ -1,12 +1,18 @@
 /** Graceful shutdowns of several machines of a token cluster, with no raftcached command. */
 import { memberOf, voterCount } from '../../../../src/server/raft/config.ts'
 import { fail } from '../checks/invariants.ts'
+import { TIMINGS } from '../clusters/processes.ts'
 import type { Machine } from '../clusters/token-machine.ts'
+import { oneWay } from '../faults/actions/network.ts'
+import { awaitReplication } from './clones.ts'
 import type { Site } from './site.ts'
 
 const NO_MAJORITY_TAKEN = 'machines that shut down take no majority with them'
 /** How long a slow client delays the exit of a server that has given up its vote. */
 const SLOW_EXIT_MS = 2_000
+/** The longest waits for a demotion, in election timeouts: 3 s and 7.2 s with the shipped timing. */
+const WAIT_TIMEOUTS = { unanswered: 5, total: 12 }
+const TIMER_SLACK_MS = 100
 
 /** The site grows, and all but three machines then shut down for good. */
 export async function scaleIn(site: Site): Promise<void> {
@@ -33,6 +39,10 @@ export async function scaleIn(site: Site): Promise<void> {
 /** Any number of machines shut down and return. Two that stay are a majority of the last three voters. */
 export async function shutDownAndReturn(site: Site): Promise<void> {
   const { world, machines } = site
+  if (machines.length > 3) {
+    await stopWithoutDemotion(site, 'unanswered')
+    await stopWithoutDemotion(site, 'total')
+  }
   const going = pickSome(site, world.pick([1, machines.length - 2, machines.length]))
   if (world.chance(0.4)) return restartAmidFaults(site, going)
   await shutDown(site, going)
@@ -72,6 +82,37 @@ export async function overlapShutdowns(site: Site): Promise<void> {
   await world.runFor(SLOW_EXIT_MS)
 }
 
+/** No leader answers a stopping follower, or the leader answers but can commit nothing. */
+async function stopWithoutDemotion(site: Site, bound: keyof typeof WAIT_TIMEOUTS): Promise<void> {
+  const { world, network, machines, plan } = site
+  const machine = world.pick(machines.filter(({ isLeader }) => !isLeader))
+  const admin = machine.replica?.admin
+  if (!admin || machine.server?.isStopped !== false) return
+  if (bound === 'unanswered') site.isolate([machine])
+  else dropPeerStreams(site)
+  // The time of the exit also depends on the clients, so only the wait is measured.
+  const transferVote = admin.transferVote.bind(admin)
+  let hasWaitEnded = false
+  admin.transferVote = async () => {
+    await transferVote()
+    hasWaitEnded = true
+  }
+  machine.stopCleanly(100)
+  const waitMs = WAIT_TIMEOUTS[bound] * TIMINGS[plan.timing].electionTimeoutMs
+  await world.runFor(waitMs + TIMER_SLACK_MS, () => hasWaitEnded)
+  if (!hasWaitEnded) fail('a stop is bounded', `${machine.host.name} waits for over ${waitMs} ms`)
+  network.portFaults.clear()
+  site.reconnect()
+  await site.checkHealthy()
+}
+
+function dropPeerStreams({ network, machines }: Site): void {
+  for (const machine of machines) {
+    for (const link of oneWay(machines, [machine]))
+      network.portFaults.set(`${link}:${machine.peerPort}`, 'dropped')
+  }
+}
+
 function delayExit({ world }: Site, { server }: Machine): void {
   if (server)
     server.drainOthers = () => new Promise((resolve) => world.after(SLOW_EXIT_MS, resolve))
@@ -88,6 +129,8 @@ function restartAmidFaults(site: Site, going: readonly Machine[]): Promise<void>
 /** Stops the machines at once or one after another, while the clients use the other machines. */
 async function shutDown(site: Site, going: readonly Machine[]): Promise<void> {
   const { world, visitors } = site
+  // A member whose disk was full serves clients for some seconds before it stores entries again.
+  await awaitReplication(site)
   const all = [...site.machines]
   const gapMsMax = world.pick([0, 0, 30, 300, 3_000])
   site.onEvent = () => {

@@ -15,6 +15,7 @@ import type { HostNetwork } from '../../../../src/io/service-host.ts'
 /** The suffix that makes a DNS name of a machine's name. */
 export const DOMAIN = '.test'
 const PUBLIC_IP = '203.0.113.1'
+const LINK_LOCAL_IP = '169.254.7.7'
 const NOWHERE = 'nowhere'
 
 export class AddressPlan {
@@ -24,6 +25,10 @@ export class AddressPlan {
   readonly withPublicInterface = new Set<string>()
   /** The machines that have opened their peer port on that interface. */
   readonly exposed = new Set<string>()
+  /** The machines that have a link-local address, which leads to no member, while they lack a private address. */
+  readonly withLinkLocal = new Set<string>()
+  /** The machines that have opened their peer port at that address. */
+  readonly boundToLinkLocal = new Set<string>()
   /** NAT: the machine to which an outer address leads. */
   readonly forwarded = new Map<string, string>()
   lookupMs = 0
@@ -48,7 +53,8 @@ export class AddressPlan {
   hostNetwork(name: string, io: Io): HostNetwork {
     const ownAddresses = (): string[] => {
       const publicIp = this.withPublicInterface.has(name) ? PUBLIC_IP : null
-      return [this.#addressOf(name), publicIp].filter((ip) => ip !== null)
+      const linkLocalIp = this.withLinkLocal.has(name) ? LINK_LOCAL_IP : null
+      return [this.#addressOf(name) ?? linkLocalIp, publicIp].filter((ip) => ip !== null)
     }
     return {
       io,
@@ -78,6 +84,7 @@ export class AddressPlan {
       const [ip, isWildcard] = [ipOf(host), isWildcardAddress(host)]
       if (this.withPublicInterface.has(name) && (isWildcard || ip === PUBLIC_IP))
         this.exposed.add(name)
+      if (ip === LINK_LOCAL_IP) this.boundToLinkLocal.add(name)
       return () => isWildcard || ip === this.#addressOf(name)
     }
     const network: Network = {

@@ -204,6 +204,57 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/token/clone-rules.js', 'return !hasForked(leader, copy) && ', 'return ']],
   },
   {
+    name: 'token-lineage-ignored',
+    what: 'a copy deletes writes that were lost in a rollback, which only the lineage still shows',
+    edits: [['server/token/clone-rules.js', ' && !lacksChange(leader, copy)', '']],
+  },
+  {
+    name: 'token-clone-draws-traffic',
+    what: "a clone's seek changes the address of its original",
+    edits: [
+      [
+        'server/token/clone-checks.js',
+        'this.#answer(message.copy, from);',
+        'this.#answer(message.copy, from); this.#options.onAsked(message.copy.id, from);',
+      ],
+      [
+        'server/member.js',
+        'new CloneChecks({',
+        'new CloneChecks({ onAsked: (from, at) => this.#heardAt({ from, sip: at.host, sport: at.port }),',
+      ],
+    ],
+  },
+  {
+    name: 'token-late-link-local',
+    what: 'a member takes a link-local address while it waits for DHCP',
+    edits: [['server/token/address-rules.js', '!LINK_LOCAL.test(ip) && ', '']],
+  },
+  {
+    name: 'token-temporary-listed',
+    what: 'a temporary IPv6 address counts among the addresses that a member may choose',
+    edits: [['io/own-addresses.js', ' && !temporary.has(ip)', '']],
+    scenario: ['unit/io/own-addresses.test.ts', 'temporary addresses are not listed'],
+  },
+  {
+    name: 'token-temporary-routed',
+    what: 'a member takes the temporary IPv6 address that is the source of its route',
+    edits: [['io/own-addresses.js', 'lasting === undefined ? source : lasting', 'source']],
+    scenario: [
+      'unit/io/own-addresses.test.ts',
+      'a lasting address of the same network replaces a temporary source',
+    ],
+  },
+  {
+    name: 'token-wait-unanswered',
+    what: 'a stopping voter goes on waiting although no leader answers',
+    edits: [['server/members/vote-transfer.js', 'unanswered: 5', 'unanswered: Infinity']],
+  },
+  {
+    name: 'token-wait-unbounded',
+    what: 'a stopping voter waits for as long as a leader answers',
+    edits: [['server/members/vote-transfer.js', 'total: 12', 'total: Infinity']],
+  },
+  {
     name: 'token-sole-copy-claims',
     what: 'the copy of a sole voter takes its ID without the operator',
     edits: [['server/token/clone-rules.js', 'voters.length <= 2', 'false']],

@@ -73,6 +73,8 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^token-older-/, has('clone before an upgrade')],
   [/^token-old-epoch-/, has('clone after a recovery')],
   [/^token-stopping-/, has('overlapping shutdowns')],
+  [/^token-wait-/, has('shutdown and return'), ({ topology }) => topology.servers > 3],
+  [/^token-lineage-/, has('clone with lost writes'), ({ topology }) => topology.servers > 2],
   [/^token-dead-/, has('shutdown after deaths')],
   [/^token-named-/, has('clone with an outdated token')],
   [/^token-copies-/, has('moved majority')],
