@@ -127,12 +127,14 @@ export class VolatileRun {
     traffic.checkHistory()
   }
 
-  async #restart(keep = this.#standalone.cluster.world.pick(KEEP_LISTS)): Promise<void> {
+  async #restart(
+    keep = this.#standalone.cluster.world.pick(KEEP_LISTS),
+    isVolatile = this.#standalone.cluster.world.chance(0.75),
+  ): Promise<void> {
     const { cluster, restart } = this.#standalone
     const { world } = cluster
     const { history } = this.#driver
     this.#driver.faults.count('power loss')
-    const isVolatile = world.chance(0.75)
     const recorder = new Recorder(world, history, 'restart')
     const pages = new Set(history.map(({ key }) => key).filter((key) => key.startsWith('page:')))
     const flushes = isVolatile ? [...pages].map((key) => recorder.begin(key, FLUSH)) : []
@@ -232,6 +234,8 @@ export class VolatileRun {
       const reply = await ask(request)
       if (!expected.test(reply)) fail(checker, JSON.stringify({ request, reply }))
     }
+    // Only a logged cache can hold old values, and few starts have one.
+    if (this.#isVolatile && world.chance(0.6)) await this.#restart(SHORT_LIST, false)
     await ask(set(page, 'old'), set(session, 'in'))
     faults.inject('failed disk', UNTIL_STOP)
     await check('a failed disk stores nothing', set(`${session}b`, 'in'), /^SERVER_ERROR/)
