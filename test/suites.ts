@@ -31,6 +31,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/half-open-network',
     'simulation/missing-servers',
     'simulation/slow',
+    'simulation/stalled-follower',
     'simulation/waiting',
     'simulation/writes',
     'integration/server/replica/commands',

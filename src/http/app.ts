@@ -175,7 +175,10 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
         status,
         events,
         unixMs: () => gateway.unixMs,
-        whyNoVote: () => whyNoVote(server.id, server.replica?.raft.config.members ?? []),
+        whyNoVote: () =>
+          server.replica?.isAheadOfDisk
+            ? "this server's disk has not stored the latest writes"
+            : whyNoVote(server.id, server.replica?.raft.config.members ?? []),
         metrics: () => metricsText(reports, replies) + problemMetricsText(diagnoseSelf(reports)),
       }).concat(page.routes),
       () => gateway.whyRefused,

@@ -45,6 +45,8 @@ export interface ChangingKey {
   reply: ItemReply | null
   /** The command to log; null if nothing changes. */
   readonly change: Buffer | null
+  /** Whether the client's reply does not include the value. */
+  readonly omitsValue: boolean
 }
 
 /**
@@ -478,7 +480,10 @@ export class ReadQueue {
         this.resume()
         replies.scheduleFlush()
       }
-      store.write(part.change as Buffer, waiterOf(client, settle))
+      store.write(part.change as Buffer, {
+        ...waiterOf(client, settle),
+        omitsValue: part.omitsValue,
+      })
     }
   }
 }

@@ -34,6 +34,7 @@ function touchingParts(
   view: ReadView,
   keys: Keys,
   options: Options,
+  omitsValue = false,
 ): ChangingKey[] {
   const { store } = context
   const nowS = context.nowS()
@@ -49,7 +50,8 @@ function touchingParts(
     bytes += reply?.valueBytes ?? 0
     if (bytes > bytesMax && parts.length > 0) break
     store.stats.touched(key, item !== undefined)
-    parts.push({ key, reply, change: after === undefined ? null : canonicalGet(key, options) })
+    const change = after === undefined ? null : canonicalGet(key, options)
+    parts.push({ key, reply, change, omitsValue })
     keys.advance()
   }
   return parts
@@ -94,11 +96,12 @@ export function packetTouch(
   request: { readonly packet: Packet; readonly options: Options },
 ): null {
   const { packet, options } = request
-  const parts = touchingParts(queue.context, view, new Keys([packet.key]), options)
+  const omitsValue = packet.opcode === OPCODE.touch
+  const parts = touchingParts(queue.context, view, new Keys([packet.key]), options, omitsValue)
   const buildReply = (): Reply => {
     const reply = parts[0]?.reply
     if (!reply) return missPacket(packet)
-    const value = packet.opcode === OPCODE.touch ? undefined : reply.value
+    const value = omitsValue ? undefined : reply.value
     const head = valueHeadPacket(packet, reply, value?.length ?? 0)
     return value ? [head, value] : head
   }
@@ -122,7 +125,8 @@ export function metaGet(queue: ReadQueue, items: Items, slot: Slot, get: MetaGet
     return null
   }
   const usage = usageOf(item, nowS)
-  const part: ChangingKey = { key, reply, change: after === undefined ? null : command }
+  const change = after === undefined ? null : command
+  const part: ChangingKey = { key, reply, change, omitsValue: !get.wantsValue }
   queue.change([part], (failure) => {
     if (failure !== null) return replies.fill(slot, failure)
     // An item that this get has just created counts as read.

@@ -16,6 +16,8 @@ import type { LogRead } from './types.ts'
 
 const INFLIGHT_APPENDS_MAX = 256
 const INFLIGHT_BYTES_MAX = 16 * MIB
+/** A peer whose disk has stalled acknowledges nothing, but its clients may wait for the next entries. */
+const BATCH_MS_MAX = 100
 const BACKOFF_MAX = 16
 /** Maximum size of the entries in a probe, though a single entry may be larger. */
 export const PROBE_BYTES_MAX = 64 * 1024
@@ -52,6 +54,8 @@ export class Progress {
   round = 0
   #inflight: { readonly lastIndex: number; readonly bytes: number }[] = []
   #inflightBytes = 0
+  /** When the newest append in flight was sent. */
+  #sentMs = 0
 
   constructor(nextIndex: number, nowMs: number) {
     this.nextIndex = nextIndex
@@ -72,8 +76,9 @@ export class Progress {
    * @param appendedBytes Total bytes appended by the leader.
    * @param batchBytes A batch of this size is sent without waiting.
    */
-  mustBatch(appendedBytes: number, batchBytes: number): boolean {
-    return this.#inflight.length > 0 && this.isLittle(appendedBytes, batchBytes)
+  mustBatch(appendedBytes: number, batchBytes: number, nowMs: number): boolean {
+    const isAwaited = this.#inflight.length > 0 && nowMs < this.#sentMs + BATCH_MS_MAX
+    return isAwaited && this.isLittle(appendedBytes, batchBytes)
   }
 
   /** Whether fewer than `batchBytes` remain to be sent. */
@@ -132,6 +137,7 @@ export class Progress {
     this.nextIndex = lastIndex + 1
     this.#inflight.push({ lastIndex, bytes })
     this.#inflightBytes += bytes
+    this.#sentMs = nowMs
   }
 
   /** The peer has acknowledged entries up to `matchIndex`. @returns whether that is new. */

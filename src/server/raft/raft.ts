@@ -136,7 +136,7 @@ export interface RaftOptions<E extends Entry> {
   readonly logTimeMs: number
   /** Returns random numbers, uniform in [0, 1). */
   readonly random: () => number
-  /** Whether a leader may apply committed entries before they are durable on its own disk. */
+  /** Whether this server may apply committed entries before they are durable on its own disk. */
   readonly mayApplyAhead?: () => boolean
   /** Creates the driver's entry for a payload. */
   readonly createEntry: (id: EntryId, timeMs: number, payload: Payload) => E
@@ -865,17 +865,28 @@ export class Raft<E extends Entry> {
   /** Whether to hold a peer's new entries, behind an append in flight or for more proposals. */
   #mustBatch(progress: Progress): boolean {
     const { batchBytes } = this.#timing
-    if (progress.mustBatch(this.#appendedBytes, batchBytes)) return true
+    if (progress.mustBatch(this.#appendedBytes, batchBytes, this.#nowMs)) return true
     if (!this.#mayWait || !progress.isLittle(this.#appendedBytes, batchBytes)) return false
     this.#isWaiting = true
     return true
+  }
+
+  /**
+   * Takes a follower's requests for read indexes, and their results. They promise nothing about this
+   * server's future votes, so they need not wait until its hard state is saved.
+   */
+  takeReads(): Pick<Ready<E>, 'messages' | 'readStates'> {
+    const messages = this.#messages.filter(({ type }) => type === 'readIndex')
+    if (messages.length > 0)
+      this.#messages = this.#messages.filter(({ type }) => type !== 'readIndex')
+    return { messages, readStates: this.#readStates.splice(0) }
   }
 
   /** Takes the committed entries that were not yet handed out to be applied. */
   #takeCommitted(): E[] {
     this.log.trim(TAIL_BYTES_MAX) // first, because entries are read until they are applied
     if (this.log.commitIndex <= this.log.appliedIndex) return []
-    const mayBeAhead = this.#role === 'leader' && this.#mayApplyAhead?.() === true
+    const mayBeAhead = this.#mayApplyAhead?.() === true
     const entries = this.log.takeCommitted(APPLY_BYTES_MAX, mayBeAhead)
     if (this.#role === 'leader') for (const entry of entries) this.#unappliedBytes -= entry.bytes
     return entries

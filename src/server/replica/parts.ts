@@ -30,6 +30,7 @@ import type { PeerMessage } from '../peers/peer-messages.ts'
 import { mayGroup } from '../raft/config.ts'
 import { DEFAULT_TIMING, Raft } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
+import { Lag } from '../requests/lag.ts'
 import { KeystoreFiles } from '../snapshots/keystore-files.ts'
 import { Scrubber } from '../snapshots/scrub.ts'
 import { SNAPSHOT_CHUNK_BYTES } from '../snapshots/snapshot-chunks.ts'
@@ -65,6 +66,7 @@ export class Parts {
   readonly unapplied: UnappliedKeys = new UnappliedKeys(this)
   /** The items of a volatile cache, if there is one. */
   volatileItems: ItemStore | null = null
+  readonly lag = new Lag()
   readonly logDistance = new LogDistance()
   readonly clocks: GroupClocks
   readonly catchingUp: CatchingUp
@@ -117,7 +119,9 @@ export class Parts {
       closeEntry: writer.closeEntry,
       explain: (what) => logger.debug?.({}, what),
       // A keystore file waits for the log, so the log must not have to wait for the file's space.
-      mayApplyAhead: () => disk.room === 'enough',
+      mayApplyAhead: () =>
+        disk.room === 'enough' &&
+        (this.raft.role === 'leader' || this.lag.isOverdue(io.clock.monotonicMs())),
       isStandalone: options.isStandalone ?? false,
       ...(timing ? { timing } : {}),
     })
@@ -291,9 +295,15 @@ export class Parts {
     return this.volatileItems ? [items, this.volatileItems] : [items]
   }
 
-  /** Sets the index that durability markers record. It covers only entries that are durable here. */
+  /** The last entry that is both applied and durable here. */
+  get completedIndex(): number {
+    return Math.min(this.machine.appliedIndex, this.raft.log.stableIndex)
+  }
+
+  /** Passes `completedIndex` to the durability markers and to the measurement of the lag. */
   markCommitted(): void {
-    const index = Math.min(this.machine.appliedIndex, this.raft.log.stableIndex)
+    const index = this.completedIndex
+    this.lag.applied(index, this.options.io.clock.monotonicMs())
     if (index > this.store.commitIndex) this.store.commitIndex = index
   }
 

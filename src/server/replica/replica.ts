@@ -20,14 +20,13 @@ import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
 import { configProtocol, voterCount } from '../raft/config.ts'
 import type { Message } from '../raft/messages.ts'
 import type { Raft } from '../raft/raft.ts'
-import type { Config, LogRead, ServerId, Snapshot } from '../raft/types.ts'
+import type { Config, LogRead, ReadState, ServerId, Snapshot } from '../raft/types.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import { Batching } from '../requests/batching.ts'
 import { Delegation } from '../requests/delegation.ts'
 import { FollowerReads } from '../requests/follower-reads.ts'
 import { ForwardServer } from '../requests/forward-server.ts'
 import { Forwarder } from '../requests/forwarder.ts'
-import { Lag } from '../requests/lag.ts'
 import { LeaderReads } from '../requests/leader-reads.ts'
 import { RequestMetrics } from '../requests/metrics.ts'
 import { Orphans } from '../requests/orphans.ts'
@@ -116,10 +115,10 @@ export class Replica {
   readonly #reads: Reads
   readonly #outages: OutageWatch
   readonly #writePath: WritePath
-  readonly #lag = new Lag()
   readonly #leaderReads: LeaderReads
   #isPumping = false
   #isPumpDue = false
+  #isSavingVote = false
   #pumping: Promise<void> = Promise.resolve()
   /** Whether input arrived while the loop waited for the disk. */
   #isPumpMissed = false
@@ -184,6 +183,7 @@ export class Replica {
       local: {
         raft,
         machine,
+        appliesSoon: () => this.policy.mayPin,
         propose: (command, waiter, epoch) => this.#writePath.propose(command, waiter, epoch),
         receive: (message) => this.#forwardServer.receive(message),
         onFinished: (pace) => this.batching.clientAnswered(pace),
@@ -248,7 +248,10 @@ export class Replica {
       isOnlyLeader: () => this.#isOnlyLeader,
       isDelegatedTo: ({ delegation }) => delegation?.holdsFor(raft, options) === true,
       keepsUp: () =>
-        raft.leaderId !== null && !this.isLoadingSnapshot && this.#lag.isCurrent(this.#nowMs),
+        raft.leaderId !== null &&
+        !this.isLoadingSnapshot &&
+        !this.#isSavingVote &&
+        this.#parts.lag.isCurrent(this.#nowMs),
       isTimeStopped: () => this.#timekeeper.isStopped,
       isCacheSuspected: () => this.#staleCache.isSuspected,
       hasDiskFailed: () => parts.files.failure !== null,
@@ -289,7 +292,7 @@ export class Replica {
       self: raft.id,
       firstId,
       reads: this.#reads,
-      lag: this.#lag,
+      lag: this.#parts.lag,
       leader: () => {
         const id = raft.role === 'leader' ? null : raft.leaderId
         const protocol = id === null ? 0 : (options.protocolOf?.(id) ?? 0)
@@ -359,6 +362,11 @@ export class Replica {
   /** Whether the items of `machine` are being replaced, and must not be read. */
   get isLoadingSnapshot(): boolean {
     return this.#parts.snapshots.isLoading
+  }
+
+  /** Whether this follower has applied entries that its disk is late to store. */
+  get isAheadOfDisk(): boolean {
+    return this.raft.role !== 'leader' && this.machine.appliedIndex > this.raft.log.stableIndex
   }
 
   /** Whether this shard owns the hash, as of the last applied entry. */
@@ -571,7 +579,7 @@ export class Replica {
   }
 
   #noteCommitted(index: number): void {
-    this.#lag.committed(index, this.machine.appliedIndex, this.#nowMs)
+    this.#parts.lag.committed(index, this.#parts.completedIndex, this.#nowMs)
   }
 
   /** A long message from this peer is still arriving. */
@@ -688,19 +696,16 @@ export class Replica {
         if (!ready.hardState) this.#sendAll(ready.messages)
         if (ready.entries.length > 0) this.#append(ready.entries)
         if (ready.hardState) {
+          this.#isSavingVote = true
           await this.#parts.voteFile.write(ready.hardState)
+          this.#isSavingVote = false
           this.#parts.tick()
           this.raft.hardStateSaved()
           if (this.#parts.isStopped) return
           this.#sendAll(ready.messages)
         }
         this.#apply(ready.committed)
-        for (const { id, index, pending } of ready.readStates) {
-          this.#reads.indexKnown(id, index, pending)
-          this.fills.confirmed(id)
-          if (this.raft.role !== 'leader') this.#noteCommitted(index)
-        }
-        if (ready.readStates.length > 0 && this.#reads.mayAsk) this.#wake()
+        this.#handleReadStates(ready.readStates)
         for (const read of ready.logReads) {
           this.#readLog(read).catch((error) => this.#fail(asError(error)))
         }
@@ -739,6 +744,15 @@ export class Replica {
       this.#wake()
     }
     this.#arm()
+  }
+
+  #handleReadStates(readStates: readonly ReadState[]): void {
+    for (const { id, index, pending } of readStates) {
+      this.#reads.indexKnown(id, index, pending)
+      this.fills.confirmed(id)
+      if (this.raft.role !== 'leader') this.#noteCommitted(index)
+    }
+    if (readStates.length > 0 && this.#reads.mayAsk) this.#wake()
   }
 
   #maintainEviction(nowMs: number): void {
@@ -789,7 +803,6 @@ export class Replica {
     }
     if (entries.length === 0) return
     this.#parts.markCommitted()
-    this.#lag.applied(this.machine.appliedIndex, this.#nowMs)
     this.#forwarder.addValues()
     this.keystore.paceLog()
     this.keystore.beginIfDue()
@@ -798,6 +811,7 @@ export class Replica {
   /** Times out requests while the loop itself waits for the disk. */
   #keepDeadlines(): void {
     this.#expireRequests(this.#nowMs)
+    if (this.#isSavingVote) this.#maybeRelayRequests(this.#nowMs)
     this.router?.send(this.#nowMs)
     this.#options.flush?.()
     this.#options.onSettled?.()
@@ -807,6 +821,21 @@ export class Replica {
   /** In a sharded cluster, a key may move to a shard that works, so each request gets its own time. */
   failsAtOnce(need: Need): boolean {
     return this.router === null && this.#outages.fails(need)
+  }
+
+  /** A follower whose stalled disk cannot record the new term serves its clients through the leader. */
+  #maybeRelayRequests(nowMs: number): void {
+    if (this.raft.role !== 'follower' || !this.#parts.lag.isOverdue(nowMs)) return
+    this.#announceChange()
+    this.#forwarder.dispatchWaiting(nowMs)
+    this.#forwarder.sendForwards()
+    this.#forwardServer.sendResults()
+    this.#reads.ask(nowMs)
+    const { messages, readStates } = this.raft.takeReads()
+    this.#sendAll(messages)
+    this.#handleReadStates(readStates)
+    this.#leaderReads.send(nowMs)
+    this.batching.endTurn()
   }
 
   #expireRequests(nowMs: number): void {
@@ -934,7 +963,7 @@ export class Replica {
     this.keystore.replaced(last.index, received.bytes)
     this.#writtenIndex = last.index
     this.#parts.store.commitIndex = last.index
-    this.#lag.applied(last.index, this.#nowMs)
+    this.#parts.lag.applied(last.index, this.#nowMs)
     this.#forwarder.snapshotInstalled(this.machine)
     this.#proposals.giveUpTo(last.index)
     this.#options.logger.info({}, `installed a snapshot as of entry ${last.index}`)

@@ -8,7 +8,7 @@ import type { Clock } from '../../io/io.ts'
 import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hashOfCommand, routeOfCommand } from '../../protocol/commands/command-shard.ts'
-import { protocolFor } from '../../protocol/commands/commands.ts'
+import { parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
 import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { concatBuffers } from '../../protocol/mapped-memory.ts'
@@ -49,6 +49,8 @@ const DISK_LACK_MS = 1_000
 export interface LocalGroup {
   readonly raft: Raft<LogEntry>
   readonly machine: () => StateMachine
+  /** Whether this server applies committed entries promptly. */
+  readonly appliesSoon: () => boolean
   /** Returns null if the write was proposed; otherwise a temporary refusal or its final outcome. */
   readonly propose: (
     command: Buffer,
@@ -122,7 +124,8 @@ export class Forwarder {
     this.#legacy = local && new LegacyForwarder({ ...local, nextId, send, wait, finish })
     this.#outbox = new Outbox<Write>({
       raft: leadership,
-      bringsValues: !local,
+      isMember: local !== undefined,
+      appliesSoon: () => local?.appliesSoon() ?? false,
       nextId,
       send: (message) => {
         if (!local || message.to !== leadership.id) return send(message) !== null
@@ -198,6 +201,8 @@ export class Forwarder {
 
   #keep(command: Buffer, waiter: Waiter, number = this.#count++): Write {
     const plain = withoutNumber(command)
+    const isGet = hasVerb(plain, 'get')
+    const item = isGet ? this.#local?.machine().look(parseCommand(plain).key) : undefined
     const write: Write = {
       number,
       epoch: this.#options.epoch(),
@@ -211,7 +216,8 @@ export class Forwarder {
       whyNotTaken: 'no leader is known',
       sentTo: null,
       stream: 0,
-      isGet: hasVerb(plain, 'get'),
+      isGet,
+      valueBytes: item?.value.length ?? 0,
       hash: this.#local ? hashOfCommand(plain) : null,
       mayBeFill: this.#mayBeFill(waiter),
       previous: null,

@@ -1,4 +1,4 @@
-/** Measures how long a follower takes to apply what it knows to be committed. Pure. */
+/** Measures how long a follower takes to store and apply what it knows to be committed. Pure. */
 
 /** A follower that takes longer is behind. */
 const LAG_MS = 100
@@ -14,7 +14,12 @@ export class Lag {
   #wasLate: boolean | null = null
 
   isBehind(nowMs: number): boolean {
-    return this.#wasLate === true || nowMs >= this.lateAtMs
+    return this.#wasLate === true || this.isOverdue(nowMs)
+  }
+
+  /** Whether the index that is awaited now is late. */
+  isOverdue(nowMs: number): boolean {
+    return nowMs >= this.lateAtMs
   }
 
   /** Whether it is known to keep up. */

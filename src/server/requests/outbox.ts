@@ -7,7 +7,7 @@
  */
 
 import { type BackoffRange, retryDelayMs } from '../../protocol/backoff.ts'
-import { MIB } from '../../protocol/bytes.ts'
+import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
 import { MOVED_REPLY } from '../../protocol/commands/migration-lines.ts'
 import { GAP, NO_SESSION, OPEN, VOID, VOIDED } from '../../protocol/commands/session-lines.ts'
 import type { Sessions } from '../keystore/sessions.ts'
@@ -24,6 +24,8 @@ const RUN_BYTES_MAX = 16 * 1024
 /** Limits for one message. */
 const MESSAGE_BYTES_MAX = 4 * MIB
 const MESSAGE_ITEMS_MAX = 1_000
+/** A follower that keeps up requests the values of one message's gets only up to this total. */
+const VALUE_BYTES_MAX = 16 * 1024
 /** Delay before a refused batch is resent. */
 const RETRY_MS = 20
 /** The send window after a refusal or a timeout. It doubles with each completed batch. */
@@ -46,10 +48,16 @@ export interface Outgoing {
   /** The version of the group's hash ranges when the write arrived. */
   readonly epoch: number
   readonly isGet: boolean
+  /** For a get, the size of the value that this server has for its key. */
+  readonly valueBytes: number
   /** Whether its client may get a reply before the write is durable, if it is a fill. */
   readonly mayBeFill: boolean
   /** See `Waiter`. */
-  readonly waiter: { readonly hasPinnedReads?: boolean; beforeApply?(): void }
+  readonly waiter: {
+    readonly hasPinnedReads?: boolean
+    readonly omitsValue?: boolean
+    beforeApply?(): void
+  }
   /** The leader's answer, while a write with pinned reads waits to be applied here. */
   answer: WriteOutcome | null
   /** Whether its client has an answer. */
@@ -77,8 +85,10 @@ export type Leadership = Pick<Raft<LogEntry>, 'id' | 'term' | 'leaderId'>
 
 export interface OutboxOptions<T> {
   readonly raft: Leadership
-  /** Whether responses must include the values that gets read, as the group's data is remote. */
-  readonly bringsValues: boolean
+  /** Whether this server will soon apply the entries itself, and so find the values that gets read. */
+  readonly appliesSoon: () => boolean
+  /** Whether this server belongs to the group, and so applies its entries at all. */
+  readonly isMember: boolean
   /** Returns a unique request ID. */
   readonly nextId: () => number
   /** Returns false if the message certainly was not sent. */
@@ -304,7 +314,7 @@ export class Outbox<T extends Outgoing> {
     const session = {
       ...about,
       isAgain,
-      needsValues: this.#options.bringsValues,
+      needsValues: this.#needsValues(runs),
       acceptsFills,
       epoch,
     }
@@ -326,6 +336,14 @@ export class Outbox<T extends Outgoing> {
     this.#isAnyMissing = true
     for (const run of runs) run.isOut = false
     for (const write of this.#writesOf(runs)) write.openCount--
+  }
+
+  /** Large values would congest replication, so a server that can find them itself does so. */
+  #needsValues(runs: readonly SentRun<T>[]): boolean {
+    if (!runs.some(({ writes }) => writes.some((write) => write && returnsValue(write))))
+      return false
+    const bytes = this.#writesOf(runs).reduce((sum, write) => sum + write.valueBytes, 0)
+    return bytes <= VALUE_BYTES_MAX || !this.#options.appliesSoon()
   }
 
   #writesOf(runs: Iterable<SentRun<T>>): T[] {
@@ -366,8 +384,8 @@ export class Outbox<T extends Outgoing> {
     } else if (outcome.kind === 'applied') {
       if (outcome.reply === NO_SESSION) this.#endSession(run.number)
       else if (outcome.reply === GAP) this.#sendAgain(run, nowMs)
-      // A get's value is known only once the get is applied here.
-      else if (write.isGet && !this.#options.bringsValues) return
+      // The value is found once the get is applied here.
+      else if (lacksValue(write, outcome) && this.#options.isMember) return
       else if (write.waiter.hasPinnedReads) write.answer = outcomeFor(write, outcome)
       else this.#settle(run, at, outcome)
     } else if (outcome.kind === 'notStored') {
@@ -484,14 +502,23 @@ export class Outbox<T extends Outgoing> {
 
 type Applied = Extract<WriteOutcome, { kind: 'applied' }>
 
-function outcomeFor({ isGet }: Outgoing, outcome: Applied): WriteOutcome {
+function returnsValue({ isGet, waiter }: Outgoing): boolean {
+  return isGet && !waiter.omitsValue
+}
+
+function lacksValue(write: Outgoing, { item }: Applied): boolean {
+  return returnsValue(write) && item !== undefined && item.valueBytes > 0 && !item.value
+}
+
+function outcomeFor(write: Outgoing, outcome: Applied): WriteOutcome {
   const { reply, item } = outcome
   if (reply === MOVED_REPLY) return MOVED_OUTCOME
   if (reply === VOIDED)
     return { kind: 'notStored', why: 'the leader was out of memory or disk space' }
-  const isValueLost = isGet && item && item.valueBytes > 0 && !item.value
+  if (write.isGet && item?.valueBytes === 0)
+    return { ...outcome, item: { ...item, value: NO_BYTES } }
   const why = 'the value read is no longer retained'
-  return isValueLost ? { kind: 'unknown', why } : outcome
+  return lacksValue(write, outcome) ? { kind: 'unknown', why } : outcome
 }
 
 /** Splits a list into parts that each fit one message and have at least one item. */

@@ -60,6 +60,8 @@ export interface Waiter {
   arrivedUs: number
   /** Whether reads are pinned to it: its outcome then waits until this server has applied it. */
   readonly hasPinnedReads?: boolean
+  /** Set for a get whose reply does not include the value, such as a binary touch. */
+  readonly omitsValue?: boolean
   /** Whether it may be acknowledged before it is durable, if it is a fill. */
   readonly mayBeProvisional?: boolean
   /** Whether it may be answered like a read if it changes nothing. It follows no logged write. */

@@ -12,6 +12,7 @@ const write = (): Outgoing => ({
   command: Buffer.alloc(20_000),
   epoch: 0,
   isGet: false,
+  valueBytes: 0,
   mayBeFill: false,
   waiter: { hasPinnedReads: true },
   answer: null,
@@ -25,7 +26,8 @@ test('a write that the leader has applied is not sent again in a new session', (
   const finished: Outgoing[] = []
   const outbox = new Outbox<Outgoing>({
     raft: { id: 'follower', term: 1, leaderId: 'leader' },
-    bringsValues: false,
+    isMember: true,
+    appliesSoon: () => true,
     onFilled: () => {},
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
@@ -53,7 +55,8 @@ test.each([
   const finished: Outgoing[] = []
   const outbox = new Outbox<Outgoing>({
     raft,
-    bringsValues: false,
+    isMember: true,
+    appliesSoon: () => true,
     onFilled: () => {},
     nextId: () => 1,
     send: () => true,
@@ -78,7 +81,8 @@ test.each([
   const sent: Forward[] = []
   const outbox = new Outbox<Outgoing>({
     raft: { id: 'server', term: 1, leaderId: 'leader' },
-    bringsValues: true,
+    isMember: false,
+    appliesSoon: () => false,
     onFilled: () => {},
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
@@ -106,7 +110,8 @@ test('no batch is resent while the oldest batches keep completing', () => {
   const sent: Forward[] = []
   const outbox = new Outbox<Outgoing>({
     raft: { id: 'follower', term: 1, leaderId: 'leader' },
-    bringsValues: false,
+    isMember: true,
+    appliesSoon: () => true,
     onFilled: () => {},
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
@@ -130,7 +135,8 @@ function openOutbox() {
   const sent: Forward[] = []
   const outbox = new Outbox<Outgoing>({
     raft,
-    bringsValues: true,
+    isMember: false,
+    appliesSoon: () => false,
     onFilled: () => {},
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
@@ -182,4 +188,27 @@ test('the backoff ends with a new leader', () => {
   for (const nowMs of [20_000, 40_000, 60_000]) expect(resend(nowMs)).toEqual([1])
   Object.assign(raft, { term: 2, leaderId: 'new' })
   expect([resend(61_000), resend(63_100)]).toEqual([[1], [1]])
+})
+
+test.each([
+  ['a touch', { omitsValue: true }, 10, false, false],
+  ['a small gat', {}, 10, true, true],
+  ['a large gat', {}, 100_000, true, false],
+  ['a large gat at a follower that is behind', {}, 100_000, false, true],
+])('values are requested sparingly: %s', (_, waiter, valueBytes, appliesSoon, isRequested) => {
+  const sent: Forward[] = []
+  const outbox = new Outbox<Outgoing>({
+    raft: { id: 'a', term: 1, leaderId: 'b' },
+    isMember: true,
+    appliesSoon: () => appliesSoon,
+    nextId: () => 1,
+    send: (message) => sent.push(message) > 0,
+    finish: () => {},
+    onFilled: () => {},
+  })
+  outbox.add({ ...write(), isGet: true, valueBytes, waiter })
+  outbox.send(0)
+  outbox.opened(1, applied('OPEN', SESSION), 0)
+  outbox.send(0)
+  expect(sent.at(-1)?.session?.needsValues).toBe(isRequested)
 })
