@@ -47,6 +47,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   ],
   cache: [
     'simulation/eviction',
+    'simulation/session-locks',
     'simulation/cache/cache-mode',
     'simulation/cache/refused-sets',
     'simulation/volatile/volatile-cache',

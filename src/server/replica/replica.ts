@@ -49,6 +49,7 @@ import { watchOutages } from './outage-facts.ts'
 import { Parts } from './parts.ts'
 import { Proposer } from './proposer.ts'
 import { StaleCache } from './stale-cache.ts'
+import { StrandedItems } from './stranded-items.ts'
 import { Timekeeper } from './timekeeper.ts'
 import { UnchangedWrites } from './unchanged-writes.ts'
 import { UseExchange } from './use-exchange.ts'
@@ -86,6 +87,7 @@ export class Replica {
   readonly keystore: KeystoreFiles
   readonly proposer: Proposer
   readonly fills: Fills
+  readonly stranded: StrandedItems
   readonly policy: ReadPolicy
   /** null unless `startVolatileCache` was called. */
   volatileCache: VolatileCache | null = null
@@ -207,6 +209,7 @@ export class Replica {
       proposals: () => this.#proposals,
       isSharded: () => this.router !== null,
     })
+    this.stranded = new StrandedItems(parts, (line) => this.proposeInternal(line, 1))
     const proposals = new Proposals({
       settleOrphan: (waiter, isLost) => this.#orphans.settle(waiter, isLost),
       forwarder,
@@ -215,6 +218,7 @@ export class Replica {
         this.fills.commandApplied(index)
         this.volatileCache?.commandApplied(index)
       },
+      onTimeout: (waiter, id, position) => this.stranded.timedOut(waiter, id, position),
       onAnswered: options.onAnswered,
     })
     this.proposer = proposer
@@ -239,6 +243,7 @@ export class Replica {
       raft,
       fills: this.fills,
       machine,
+      stranded: this.stranded,
       volatileItemsFor: (key) => this.volatileCache?.machineFor(key) ?? null,
       itemsInTransit: () => {
         const transit = this.volatileCache?.transit
@@ -286,6 +291,7 @@ export class Replica {
       proposals,
       orphans: this.#orphans,
       fills,
+      stranded: this.stranded,
       unchangedWrites,
     })
     this.#leaderReads = new LeaderReads({

@@ -67,6 +67,8 @@ interface LogAndMachine {
 export class UnappliedKeys {
   readonly #parts: LogAndMachine
   #hashes = new ByEntry<number>()
+  /** The same, of logged gets only. */
+  #getHashes = new ByEntry<number>()
   #term = 0
   /** The last entry that was read, and how much of its body; commands may still be added to it. */
   #index = 0
@@ -96,6 +98,12 @@ export class UnappliedKeys {
     return hashes.some((hash) => this.#hashes.indexOf(hash) > 0)
   }
 
+  /** Whether any unapplied entry returns this key's value. Valid only on the leader. */
+  hasGetOf(hash: number): boolean {
+    this.#update()
+    return this.#getHashes.indexOf(hash) > 0
+  }
+
   /** Whether any unapplied entry may store an item. Valid only on the leader. */
   get hasAnyStore(): boolean {
     this.#update()
@@ -118,12 +126,14 @@ export class UnappliedKeys {
     const { raft, machine } = this.#parts
     if (this.#term !== raft.term || this.#index <= machine.appliedIndex) {
       this.#hashes = new ByEntry()
+      if (!this.#getHashes.isEmpty) this.#getHashes = new ByEntry()
       this.#term = raft.term
       this.#index = machine.appliedIndex + 1
       this.#offset = 0
       this.#storeIndex = this.#removalIndex = this.#flushIndex = 0
     }
     this.#hashes.dropThrough(machine.appliedIndex)
+    this.#getHashes.dropThrough(machine.appliedIndex)
     const entries = raft.log.slice(this.#index, raft.log.lastIndex, Number.POSITIVE_INFINITY)
     for (const { index, body, config } of entries) {
       const unread = index === this.#index ? body.subarray(this.#offset) : body
@@ -137,6 +147,7 @@ export class UnappliedKeys {
         if (hash === null && hasVerb(command, 'flush_all')) this.#flushIndex = index
         if (hash === null) continue
         this.#hashes.add(hash, index)
+        if (hasVerb(command, 'get')) this.#getHashes.add(hash, index)
         if (!removes) this.#storeIndex = index
       }
       this.#index = index

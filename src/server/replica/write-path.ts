@@ -14,6 +14,7 @@ import type { Waiter } from '../requests/writes.ts'
 import type { Fill, Fills } from './fills.ts'
 import type { Parts } from './parts.ts'
 import type { Proposer } from './proposer.ts'
+import type { StrandedItems } from './stranded-items.ts'
 import { predecessorOf, type UnchangedWrites } from './unchanged-writes.ts'
 import type { VolatileCache } from './volatile-cache.ts'
 
@@ -25,6 +26,7 @@ export interface WritePathOptions {
   readonly proposals: Proposals
   readonly orphans: Orphans
   readonly fills: Fills
+  readonly stranded: StrandedItems
   readonly unchangedWrites: UnchangedWrites
 }
 
@@ -108,6 +110,7 @@ export class WritePath {
     this.#options.orphans.update()
     unchangedWrites.logGuessesBefore(command)
     unchangedWrites.logAll(waiter.client)
+    if (forwarder.refusesWrites) this.#options.stranded.refused(command)
     forwarder.write(command, waiter, nowMs, deadlineMs)
   }
 

@@ -40,6 +40,8 @@ export interface ProposalsOptions {
   readonly onRemoteOutcome: (write: RemoteWrite, outcome: WriteOutcome) => void
   /** Called after each command of the entry at `index`, before its outcome is reported. */
   readonly onCommandApplied?: (index: number) => void
+  /** Called before a write is told of its timeout, with the position of its last command in its entry. */
+  readonly onTimeout: (waiter: Waiter, id: EntryId, position: number) => void
   /** Called after each answered request; more may follow. */
   readonly onAnswered: (() => void) | undefined
 }
@@ -140,14 +142,17 @@ export class Proposals {
   /** Times out local clients' writes. Forwarded writes time out on the server that sent them. */
   expire(nowMs: number, why: string): void {
     this.dueMs = Number.POSITIVE_INFINITY
-    for (const { writes } of this.#proposals) {
+    for (const { index, term, writes } of this.#proposals) {
+      let commandCount = 0
       for (const [at, write] of writes.entries()) {
+        commandCount += write.count
         if (!('done' in write)) continue
         if (write.deadlineMs > nowMs) {
           this.dueMs = Math.min(this.dueMs, write.deadlineMs)
           continue
         }
         writes[at] = { count: write.count }
+        this.#options.onTimeout(write, { index, term }, commandCount - 1)
         this.#settle(write, this.#uncertainOutcome(write, why))
       }
     }

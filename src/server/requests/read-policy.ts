@@ -7,7 +7,8 @@
  * 1. **Confirmation** that the applied state includes everything committed before the read began.
  *    That is the same for all keys.
  * 2. **No obstacle** for its key. An obstacle is a change that a client may already expect, but that
- *    is not applied yet: a pending fill, an expiry, or an invalidation that waits for disk space.
+ *    is not applied yet: a pending fill, an expiry, an invalidation that waits for disk space, or
+ *    the eviction of a stranded item.
  *
  * Items expire only when an entry with a later time is applied. Hiding them by an estimate of the
  * time would let them reappear after a failover, so their reads wait for such an entry instead.
@@ -62,6 +63,8 @@ export interface ReadFacts {
     readonly log: { readonly commitIndex: number }
   }
   readonly fills: PendingFills
+  /** See stranded-items.ts. */
+  readonly stranded: { readonly mayHide: boolean; hides(key: string): boolean }
   machine(): StateMachine
   /** null unless the key belongs to a volatile cache, whose items have no obstacles. */
   volatileItemsFor(key: string): Items | null
@@ -121,6 +124,7 @@ export class ReadPolicy {
     const facts = this.#facts
     if (facts.fills.lastIndex > 0 || facts.isCacheSuspected() || facts.itemsInTransit())
       return false
+    if (facts.stranded.mayHide) return false
     return !facts.isCacheFlushPending() && !this.#mayBeOverdue(facts.raft.logTimeMs)
   }
 
@@ -133,6 +137,7 @@ export class ReadPolicy {
     if (volatile) return volatile
     if (this.isClear) return this.#facts.machine()
     if (this.#isSuspected(key)) return null
+    if (this.#facts.stranded.hides(key)) return null
     const items = this.#inTransit(key) ?? this.#withFill(key, isLocal)
     if (isLocal || !items) return items
     return this.#isOverdueIn(items, key) ? null : items

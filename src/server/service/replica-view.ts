@@ -99,7 +99,7 @@ export class ReplicaView implements OverlapView {
   }
 
   itemsFor(key: string): Items | null {
-    if (!this.#hasItems) return null
+    if (!this.#hasItems || this.#replica.stranded.hides(key)) return null
     const cache = this.#replica.volatileCache
     const volatile = cache?.machineFor(key) ?? cache?.transit.machineFor(key)
     if (volatile) return volatile

@@ -924,6 +924,31 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
   },
   {
+    name: 'stranded-left',
+    what: 'the item of an add that has timed out stays',
+    edits: [['server/replica/stranded-items.js', "!hasVerb(command, 'add')", 'true']],
+  },
+  {
+    name: 'stranded-unreleased',
+    what: 'a lock stays after its delete was refused in a stall',
+    edits: [['server/replica/stranded-items.js', "!hasVerb(command, 'delete')", 'true']],
+  },
+  {
+    name: 'stranded-read',
+    what: 'a read returns the item of a timed-out add before its eviction',
+    edits: [['server/replica/stranded-items.js', '!this.mayHide', 'true']],
+  },
+  {
+    name: 'stranded-noreply',
+    what: 'the item of an add without a reply is evicted after its timeout',
+    edits: [['server/replica/stranded-items.js', 'waiter.isUnanswered ||', '']],
+  },
+  {
+    name: 'stranded-of-another',
+    what: 'a refused conditional delete evicts the lock of another client',
+    edits: [['server/replica/stranded-items.js', "options.has('compare') ||", '']],
+  },
+  {
     name: 'volatile-lock',
     what: 'a lock under an evictable key is not logged',
     edits: [['server/replica/volatile-cache.js', "if (!command.options.has('pin'))", 'if (true)']],

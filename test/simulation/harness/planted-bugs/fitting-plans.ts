@@ -22,7 +22,7 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
     lacks('older version'),
   ],
   [/^fill-(overwrites|read-|passed-by-follower)/, inPreset('followers')],
-  [/^(noreply|closed)-/, inPreset('volatile')],
+  [/^(noreply|closed|stranded)-/, inPreset('volatile')],
   [/^fill-/, CHEAP, has('cache mode')],
   [/^cache-flush-/, inPreset('general'), SHARDED, has('cache mode')],
   [/^move-evict-/, inPreset('moving'), has('eviction')],

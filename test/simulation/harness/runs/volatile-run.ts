@@ -2,6 +2,7 @@ import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
 import type { Dice } from '../../../support/random.ts'
 import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
+import { checkLockReadBack, checkSessionLocks } from '../clients/session-locks.ts'
 import { SoleWriter } from '../clients/sole-writer.ts'
 import { Traffic } from '../clients/traffic.ts'
 import { configure } from '../clusters/configure.ts'
@@ -83,6 +84,7 @@ export class VolatileRun {
     const { cluster, scenario, server, restart, library } = this.#standalone
     const { world } = cluster
     await world.runFor(START_MS)
+    await this.#stallSessionLocks()
     await restart({ except: EXCEPT })
     const client = await library('library')
     const prefixes = ['session:', 'session:', 'page:', 'either:', 'lock:', ...EXCEPT]
@@ -141,6 +143,19 @@ export class VolatileRun {
     await restart({ except: EXCEPT, keep, isVolatile }, world.pick(CRASH_POLICIES))
     for (const flush of flushes) recorder.end(flush, { status: 'OK' })
     this.#isVolatile = isVolatile
+  }
+
+  /** Without the volatile cache, locks are logged, and the stall may outlast the request timeout. */
+  async #stallSessionLocks(): Promise<void> {
+    const standalone = this.#standalone
+    const { faults } = this.#driver
+    const stall = (): (() => void) => {
+      faults.inject('stalled disk', UNTIL_STOP)
+      return () => faults.stop()
+    }
+    await standalone.restart({ isVolatile: false })
+    await checkSessionLocks(standalone, stall, standalone.cluster.world.between(1_000, 12_000))
+    await checkLockReadBack(standalone, stall)
   }
 
   /** Extends the list while writes are deferred, which a change at a random time seldom meets. */

@@ -77,6 +77,7 @@ function policyOf(row: Row) {
     isCacheFlushPending: () => facts.isFlushPending,
     isOnlyLeader: () => facts.isOnlyLeader,
     isDelegatedTo: () => facts.isDelegated,
+    stranded: { mayHide: false, hides: () => false },
     keepsUp: () => true,
     isTimeStopped: () => facts.isTimeStopped,
     isCacheSuspected: () => facts.isSuspected,
