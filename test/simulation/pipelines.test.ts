@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
+import type { Replica } from '../../src/server/replica/replica.ts'
 import { longTest } from '../support/long.ts'
 import { DeepPipelines } from './harness/clients/deep-pipelines.ts'
 import { REQUEST_TIMEOUT_MS, type ServerProcess } from './harness/clusters/processes.ts'
@@ -97,13 +98,21 @@ test('a read next to a retried idempotent write sees what was stored since its f
 })
 
 describe('a follower that is far behind', () => {
+  /** Stalls its disk, as if it had already applied as much ahead of that disk as it may. */
+  function holdBack({ host, replica }: ServerProcess): void {
+    const { log } = (replica as Replica).raft
+    const takeCommitted = log.takeCommitted.bind(log)
+    log.takeCommitted = (bytesMax) => takeCommitted(bytesMax, false)
+    host.syncDelayMs = [30_000, 30_000]
+  }
+
   test.each([1, 2])('has its reads served by the leader: %i shards', async (shards) => {
     const { cluster, leader, follower } = await started(() => {}, {}, 1, shards)
     const key = keyIn(0, shards)
     const long = 'x'.repeat(300_000)
     await cluster.ask(set(key, 'old'), leader)
     await cluster.pass(100)
-    follower.host.syncDelayMs = [30_000, 30_000]
+    holdBack(follower)
     await cluster.ask(set(key, 'new'), leader)
     const talk = cluster.connect(follower)
     expect(await timed(cluster, talk, `get ${key}\r\n`, hit(key, 'new'))).toBeLessThan(200)
@@ -128,7 +137,7 @@ describe('a follower that is far behind', () => {
     await timed(cluster, talk, set(key, 'old'), 'STORED\r\n')
     await cluster.pass(100)
     for (const host of cluster.hosts) host.syncDelayMs = [40, 40]
-    follower.host.syncDelayMs = [30_000, 30_000]
+    holdBack(follower)
     cluster.connect(leader).send(set(key, 'other'))
     await cluster.pass(30)
     talk.send(set(key, 'new'))
@@ -141,7 +150,7 @@ describe('a follower that is far behind', () => {
     const { cluster, leader, follower } = await started()
     await cluster.ask(set('k', 'old'), leader)
     await cluster.pass(100)
-    follower.host.syncDelayMs = [30_000, 30_000]
+    holdBack(follower)
     const failure = `SERVER_ERROR no leader confirmed the read within ${REQUEST_TIMEOUT_MS} ms\r\n`
     const talk = cluster.connect(follower)
     await timed(cluster, talk, `get k\r\n${set('k', 'new')}`, `${failure}STORED\r\n`)
