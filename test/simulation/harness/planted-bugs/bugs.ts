@@ -1809,8 +1809,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       [
         'server/memcached/touching-reads.js',
-        'change: after === undefined ? null : canonicalGet(key, options)',
-        'change: null',
+        'change = after === undefined ? null : canonicalGet(key, options)',
+        'change = null',
       ],
     ],
   },
