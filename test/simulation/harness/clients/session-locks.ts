@@ -33,6 +33,8 @@ export async function checkSessionLocks(
   await ask(...['php:held', 'php:released', 'session:held'].map((key) => addOf(key)))
   const endStall = stall()
   send(addOf('php:filled'))
+  // While a write of the key is pending, later writes need the log even if they change nothing.
+  send(`touch php:held ${LOCK_S}\r\n`)
   await cluster.pass(FILLS_MS)
   const text = send(addOf('php:text'))
   const binary = send(
