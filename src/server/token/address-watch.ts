@@ -84,7 +84,10 @@ export class AddressWatch {
     const { advertised, bound } = choice
     const ips = (await ownAddress.ownIpsOf(bound)).join()
     const before = this.#binding
-    if (this.#isStopped || (before?.advertised === advertised && before.ips === ips)) return
+    // An interface without a carrier is not listed, but keeps its address. Binding that address
+    // again would close the streams just as they recover.
+    const isBound = before?.ips === ips || (ips === '' && before?.bound === bound)
+    if (this.#isStopped || (before?.advertised === advertised && isBound)) return
     this.#binding = null
     await peers.unbind()
     this.#hasChosen = true

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { waitLeftMs } from '../../../src/server/requests/outage-rule.ts'
+import { waitLeftMs } from '../../../../src/server/requests/outage-rule.ts'
 
 const NOW_MS = 10_000
 const TIMEOUT_MS = 4_500
