@@ -130,6 +130,7 @@ export class Server {
     }
     const whyRefused = () => admission.whyRefused
     const openTunnel: OpenTunnel = (to, handler) => this.#member.tunnels?.open(to, handler) ?? null
+    const onReset = (): void => this.#pausePortsIfUnjoined()
     this.#clients = new Clients(
       {
         io,
@@ -142,7 +143,7 @@ export class Server {
         whyRefused,
         ...limits,
       },
-      { store: gateway, admin, reports, backups, users, audit, openTunnel },
+      { store: gateway, admin, reports, backups, users, audit, openTunnel, onReset },
     )
     admission.onChange = () =>
       admission.isServing ? this.gateway.resumeWaiting() : this.#clients.destroy()
@@ -194,6 +195,15 @@ export class Server {
     await this.#awaitLeader()
     await this.#clients.listen()
     if (!this.#isOnlyAddress) await this.#member.begin()
+  }
+
+  /**
+   * libmemcached leaves a server only if it cannot connect. A server that has joined keeps its ports
+   * open all the same, because an operator may need its `status` and `get-local`.
+   */
+  #pausePortsIfUnjoined(): void {
+    if (this.group !== null) return
+    this.#clients.pausePorts().catch((error) => this.#options.onFailure(asError(error)))
   }
 
   /** During the start: what it waits for; null while it loads data. */

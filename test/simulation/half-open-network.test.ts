@@ -278,6 +278,30 @@ test('an isolated server closes connections at data commands, but an election cl
   expect(await repliesTo(SET)).toBe('STORED\r\n')
 })
 
+test('a server that has never joined refuses connections after a reset, and joins later', async () => {
+  const cluster = new SmallCluster(() => {}, {}, 1, 1, 4)
+  const late = cluster.servers[3] as ServerProcess
+  late.overrides = { flags: { closeWhenIsolated: true } }
+  for (const { host } of cluster.balancers) cluster.network.datagramCuts.add(`s4>${host.name}`)
+  const repliesTo = async (request: string) => {
+    const talk = cluster.connect(late)
+    talk.send(request)
+    await cluster.pass(200)
+    return talk.replies
+  }
+  await cluster.pass(8_000)
+  expect(await repliesTo('stats\r\n')).toContain('STAT')
+  expect(await repliesTo('get k\r\n')).toBe('')
+  expect(await repliesTo('stats\r\n')).toBe('')
+  await cluster.pass(2_000)
+  expect(await repliesTo('stats\r\n')).toContain('STAT')
+
+  expect(await repliesTo('get k\r\n')).toBe('')
+  cluster.network.datagramCuts.clear()
+  await cluster.pass(5_000)
+  expect(await repliesTo(SET)).toBe('STORED\r\n')
+})
+
 test.each([2_000, 400_000])(
   "the library's write succeeds once after %d ms, although its only connection is forgotten",
   async (idleMs) => {

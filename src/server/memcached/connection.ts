@@ -262,6 +262,7 @@ export class Connection extends ClientSocket implements Context {
 
   /** Some libraries take neither an error reply nor an orderly close for a dead server. */
   #reset(): void {
+    this.services.onReset?.()
     this.store.countTimeout()
     this.replies.isClosed = true
     if (this.stream.reset && !this.isAbandoned) this.stream.reset()

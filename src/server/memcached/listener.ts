@@ -41,6 +41,8 @@ const GRACE_MS = 250
  */
 const PAGE_MS = 2_000
 const LINGER_POLL_MS = 5
+/** Long enough for the next call of a busy client to find the port closed. */
+const PORT_PAUSE_MS = 2_000
 
 export interface ClientsOptions {
   readonly io: Io
@@ -76,7 +78,8 @@ export class ClientListener {
   readonly #acceptedMs = new WeakMap<ClientSocket, number>()
   readonly #unauthenticated = new PendingLogins<ClientSocket>()
   readonly #refused: RefusedStreams
-  readonly #listeners: Listener[] = []
+  readonly #ports: Listener[] = []
+  readonly #files: Listener[] = []
   #checkTimer: Timer | null = null
   #acceptedCount = 0
   #isStopped = false
@@ -95,16 +98,39 @@ export class ClientListener {
   }
 
   async listen(): Promise<void> {
-    const { addresses, socket, adminSocket, backlog, tls } = this.#options
-    const { network } = this.#options.io
-    const onStream = (stream: Stream) => this.accept(stream)
-    for (const address of addresses) {
-      this.#listeners.push(await network.listen({ ...address, backlog }, onStream, true, tls))
-    }
+    const { io, socket, adminSocket, backlog } = this.#options
+    await this.#openPorts()
     for (const file of [socket, adminSocket]) {
       if (file)
-        this.#listeners.push(await network.listenAtFile({ ...file, backlog }, onStream, true))
+        this.#files.push(await io.network.listenAtFile({ ...file, backlog }, this.#onStream, true))
     }
+  }
+
+  readonly #onStream = (stream: Stream): void => this.accept(stream)
+
+  async #openPorts(): Promise<void> {
+    const { io, addresses, backlog, tls } = this.#options
+    for (const address of addresses) {
+      this.#ports.push(await io.network.listen({ ...address, backlog }, this.#onStream, true, tls))
+    }
+  }
+
+  async #closePorts(): Promise<void> {
+    await Promise.all(this.#ports.splice(0).map((port) => port.close()))
+  }
+
+  /**
+   * Refuses TCP connections for a moment, unless a service manager holds the ports.
+   * @throws Error if another process takes a port meanwhile.
+   */
+  async pausePorts(): Promise<void> {
+    const { io, addresses, areSocketsKept } = this.#options
+    if (areSocketsKept || this.#ports.length < addresses.length) return
+    await this.#closePorts()
+    await sleep(io.timers, PORT_PAUSE_MS)
+    if (!this.#isStopped) await this.#openPorts()
+    // A stop may have begun while the ports were opening.
+    if (this.#isStopped) await this.#closePorts()
   }
 
   get count(): number {
@@ -133,7 +159,7 @@ export class ClientListener {
       await pollNetwork(timers)
     }
     this.#setSuspended(false)
-    await Promise.all(this.#listeners.map((listener) => listener.close()))
+    await Promise.all([this.#closePorts(), ...this.#files.map((file) => file.close())])
   }
 
   #setSuspended(isSuspended: boolean): void {

@@ -12,6 +12,8 @@ export type OpenTunnel = (address: string, handler: StreamHandler) => Stream | n
 export interface ClientServices {
   /** Present in a token cluster. */
   readonly openTunnel?: OpenTunnel | undefined
+  /** Called just before a connection is reset because of `--close-when-isolated`. */
+  readonly onReset?: () => void
   readonly store: ClientStore
   readonly admin: Pick<Administration, 'run' | 'confirmTerm' | 'shutDown'>
   readonly reports: Pick<Reports, 'statsReply' | 'answer' | 'discover'>
