@@ -123,6 +123,7 @@ export const GUEST_FILE = 'test/compat/package/power-cut.test.ts'
 export const ALONE_IF_LONG: readonly string[] = [
   GUEST_FILE,
   'test/compat/keep/crawlers.test.ts',
+  'test/compat/outages/',
   'test/compat/package/replacement.test.ts',
   'test/compat/package/three-machines.test.ts',
   'test/compat/page/long-running.test.ts',

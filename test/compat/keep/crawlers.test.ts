@@ -3,28 +3,21 @@
  * a restart halfway. It prints the figures of docs/benchmarks.md. LONG=1 uses smaller sessions, and so more.
  *
  * The frameworks serve all users and a few crawlers. The other crawlers are replayed, with the framework's
- * requests and the value of one of its sessions. The programs beside this file serve one page for each line:
- *
- *     test:    COOKIE NAME       a NAME logs in; - stands for none
- *     program: ok COOKIE NAME    the session's user, or -
- *     program: failed REASON
+ * requests and the value of one of its sessions.
  */
-import { spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
-import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { memoryOf } from '../../../bench/cache/resident.ts'
 import { peakMemoryBytes } from '../../../src/server/limits/peak-memory.ts'
 import { longTest } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
-import { kill, makeDirectory } from '../../support/processes.ts'
+import { makeDirectory } from '../../support/processes.ts'
 import { Dice } from '../../support/random.ts'
 import { ServiceManager } from '../../support/service-manager.ts'
-import { PYTHON } from '../clients/libraries.ts'
 import { startRealMemcached } from '../copy/servers.ts'
-import { blocksOf } from '../examples/pages.ts'
 import { APPLICATIONS, ask, drawId, sessionRequest } from './applications.ts'
+import { FRAMEWORKS, type Framework, SiteWorker } from './frameworks.ts'
 import { dryRunFlags, withClient } from './servers.ts'
 
 const MIB = 2 ** 20
@@ -41,50 +34,31 @@ const REPLAY = { connections: 4, sessionsInFlight: 32 }
 const READING_MS = 2_000
 const TIMEOUT_MS = process.env.LONG ? 1_800_000 : 600_000
 
-const FRAMEWORKS = {
-  Django: { command: [PYTHON, '-I', 'site.py'], language: 'python' },
-  Rails: { command: ['ruby', 'site.rb'], language: 'ruby' },
-  PHP: { command: ['php', 'site.php'], language: 'ini' },
-} as const
-type Framework = keyof typeof FRAMEWORKS
-
 interface User {
   readonly cookie: string
   readonly name: string
 }
 
-/** Runs the framework with the settings of "Connect a memcached client". */
 function startSite(framework: Framework, port: number) {
-  const { command, language } = FRAMEWORKS[framework]
-  const [program, ...args] = command
-  const [settings = ''] = blocksOf(language, 'docs/guides/connect-a-client.md')
   // Rails compresses large values, so the data is random.
   const dice = new Dice(1)
   const data = String.fromCharCode(
     ...Array.from({ length: DATA_BYTES }, () => dice.integer(33, 126)),
   )
-  const child = spawn(program, args, {
-    cwd: import.meta.dirname,
-    env: { ...process.env, SETTINGS: settings.replaceAll('11211', `${port}`), DATA: data },
-    stdio: ['pipe', 'pipe', 'inherit'],
-  })
-  onTestFinished(() => kill(child))
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
+  const worker = new SiteWorker(framework, `127.0.0.1:${port}`, data)
+  onTestFinished(() => worker.stop())
   const failures: string[] = []
-  const page = async (request: string): Promise<User> => {
-    child.stdin.write(`${request}\n`)
-    const { value: line, done } = await lines.next()
-    if (done) throw new Error(`the ${framework} site has exited`)
-    const [status, cookie = '-', name = '-'] = line.split(' ')
-    if (status === 'ok') return { cookie, name }
-    failures.push(line)
+  const page = async (cookie: string, name: string): Promise<User> => {
+    const served = await worker.page(cookie, name)
+    if (served.isServed && !served.errors) return served
+    failures.push(served.errors)
     return { cookie: '-', name: '-' }
   }
   const logIn = async (group: string, count: number): Promise<User[]> => {
     const users: User[] = []
     while (users.length < count) {
       const name = `${group}${users.length}`
-      users.push({ ...(await page(`- ${name}`)), name })
+      users.push({ ...(await page('-', name)), name })
     }
     return users
   }
@@ -92,7 +66,7 @@ function startSite(framework: Framework, port: number) {
   const visit = async (users: readonly User[]): Promise<User[]> => {
     const staying: User[] = []
     for (const user of users) {
-      if ((await page(`${user.cookie} -`)).name === user.name) staying.push(user)
+      if ((await page(user.cookie, '-')).name === user.name) staying.push(user)
     }
     return staying
   }
@@ -201,7 +175,7 @@ async function runOnMemcached(framework: Framework, value: string, restarts: boo
   return (await runSite(framework, port, value, restarts ? restart : undefined)).staying
 }
 
-longTest.each(['Django', 'Rails', 'PHP'] as const)(
+longTest.each(FRAMEWORKS)(
   'under crawlers and a restart, %s fails no page and logs no active user out',
   async (framework) => {
     const { flags, value } = await survey(framework)

@@ -1,4 +1,4 @@
-"""A Django site with sessions and a cached fragment. See crawlers.test.ts for the protocol."""
+"""A Django site with sessions and a cached fragment. See frameworks.ts for the protocol."""
 import os
 import sys
 import django
@@ -17,28 +17,34 @@ settings.configure(
     ROOT_URLCONF=__name__,
     ALLOWED_HOSTS=["testserver"],
     SECRET_KEY="test",
+    LOGGING={"version": 1},  # Rendering a report of each error would take longer than the page.
 )
 django.setup()
 
 
-def page(request, name):
+def page(request, name, fragment):
+    if name == "logout":
+        request.session.flush()  # as django.contrib.auth.logout does
+        return HttpResponse("-")
     if name != "-":
         request.session.cycle_key()  # as django.contrib.auth.login does
         request.session.update({"user": name, "data": os.environ["DATA"]})
-    cache.get_or_set("template.cache.menu", "menu")
-    return HttpResponse(request.session.get("user", "-"))
+    user = request.session.get("user", "-")
+    cache.get_or_set(f"template.cache.{fragment}", "html")
+    return HttpResponse(user)
 
 
-urlpatterns = [path("<name>", page)]
-browser = Client()
+urlpatterns = [path("<name>/<fragment>", page)]
+browser = Client(raise_request_exception=False)
 for line in sys.stdin:
-    cookie, name = line.split()
+    cookie, name, fragment = line.split()
     browser.cookies.clear()
     if cookie != "-":
         browser.cookies["sessionid"] = cookie
-    try:
-        response = browser.get(f"/{name}")
-        assert response.status_code == 200, response
-        print("ok", browser.cookies["sessionid"].value or "-", response.content.decode(), flush=True)
-    except Exception as error:
-        print("failed", repr(error), flush=True)
+    response = browser.get(f"/{name}/{fragment}")
+    if "sessionid" in response.cookies:
+        cookie = response.cookies["sessionid"].value or "-"
+    if response.status_code == 200:
+        print("ok", cookie, response.content.decode(), flush=True)
+    else:
+        print("failed", cookie, "-", repr(response.exc_info[1] if response.exc_info else response), flush=True)

@@ -1,4 +1,4 @@
-# A Rails controller with sessions and a cached fragment. See crawlers.test.ts for the protocol.
+# A Rails controller with sessions and a cached fragment. See frameworks.ts for the protocol.
 require "logger"
 require "stringio"
 require "active_support/all"
@@ -16,8 +16,12 @@ Dalli.logger = Logger.new(nil)
 
 class PagesController < ActionController::Metal
   def show
-    session.update(user: params[:name], data: ENV.fetch("DATA")) if params[:name] != "-"
-    CACHE.fetch("views/menu") { "menu" }
+    if params[:name] == "logout"
+      reset_session
+    else
+      session.update(user: params[:name], data: ENV.fetch("DATA")) if params[:name] != "-"
+      CACHE.fetch("views/#{params[:fragment]}") { "html" }
+    end
     self.response_body = session[:user] || "-"
   end
 end
@@ -27,14 +31,15 @@ sessions = ActionDispatch::Session::CacheStore.new(PagesController.action(:show)
 browser = Rack::MockRequest.new(ActionDispatch::Cookies.new(sessions))
 $stdout.sync = true
 $stdin.each_line do |line|
-  cookie, name = line.split
+  cookie, name, fragment = line.split
   errors.string = +""
   env = { "action_dispatch.cookies_same_site_protection" => proc { :lax } }
   env["HTTP_COOKIE"] = "_session_id=#{cookie}" if cookie != "-"
-  response = browser.get("/?name=#{name}", env)
+  response = browser.get("/?name=#{name}&fragment=#{fragment}", env)
   problems = errors.string + response.errors
-  raise "#{response.status} #{problems}" unless response.ok? && problems.empty?
-  puts "ok #{response["Set-Cookie"].to_s[/_session_id=(\h+)/, 1] || cookie} #{response.body}"
+  raise "#{response.status} #{problems}" unless response.ok?
+  cookie = response["Set-Cookie"].to_s[/_session_id=(\h+)/, 1] || cookie
+  puts "ok #{cookie} #{response.body} #{problems.presence&.inspect}"
 rescue => error
-  puts "failed #{error.message.inspect}"
+  puts "failed #{cookie} - #{error.message.inspect}"
 end

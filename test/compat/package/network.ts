@@ -1,14 +1,25 @@
 /** A bridge between network namespaces. None of them has a route to the host or beyond. */
-import { spawn } from 'node:child_process'
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { execute } from './debian.ts'
 
 export class Namespace {
   /** It ends with its input, and so cannot outlast the test. */
-  readonly #holder = spawn('unshare', ['--net', 'sh', '-c', 'echo; exec cat'])
-  readonly #created = once(this.#holder.stdout, 'data')
-  readonly pid = this.#holder.pid
-  readonly path = `/proc/${this.pid}/ns/net`
+  readonly #holder: ChildProcessWithoutNullStreams
+  readonly #created: Promise<unknown>
+  readonly pid: number | undefined
+  readonly path: string
+  /** Runs the command that follows in the namespace, once a call of `ip` has resolved. */
+  readonly wrapper: readonly string[]
+
+  /** @param flags Further namespaces of unshare(1), such as `--mount`. */
+  constructor(...flags: string[]) {
+    this.#holder = spawn('unshare', ['--net', ...flags, 'sh', '-c', 'echo; exec cat'])
+    this.#created = once(this.#holder.stdout, 'data')
+    this.pid = this.#holder.pid
+    this.path = `/proc/${this.pid}/ns/net`
+    this.wrapper = ['nsenter', `--target=${this.pid}`, '--net', ...flags]
+  }
 
   /** Runs commands of ip(8). */
   async ip(...commands: string[]): Promise<void> {

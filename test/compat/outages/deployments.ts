@@ -1,0 +1,82 @@
+/** The columns of the table: a store, and a web machine that runs the three sites. */
+import { APPLICATIONS } from '../keep/applications.ts'
+import { FRAMEWORKS, SiteWorker } from '../keep/frameworks.ts'
+import { Bridge } from '../package/network.ts'
+import { Machine } from './machine.ts'
+import { giveRole, startTokenCluster } from './token-cluster.ts'
+
+export const STORES = [
+  'memcached',
+  'One server, volatile cache',
+  'One server, cache mode',
+  'Three machines',
+] as const
+export type Store = (typeof STORES)[number]
+
+export const LIMIT_MIB = 64
+const MEMCACHED_FLAGS = ['-p', '11211', '-m', `${LIMIT_MIB}`]
+/** What a takeover chooses. It adds a volatile cache unless other keys look like sessions. */
+const TAKEOVER_FLAGS = [
+  ...MEMCACHED_FLAGS,
+  '--keep',
+  ...FRAMEWORKS.map((framework) => APPLICATIONS[framework].prefix),
+  `--except=${APPLICATIONS.PHP.prefix}lock.`,
+  '--cache-mode',
+  '--when-full=evict',
+]
+const VOLATILE_FLAGS = [...TAKEOVER_FLAGS, '--volatile-cache']
+
+export interface Deployment {
+  readonly store: Store
+  readonly web: Machine
+  readonly workers: readonly SiteWorker[]
+  /** The machine whose server the sites use. In a cluster, that is the web machine. */
+  readonly server: Machine
+  /** The other members of a cluster. */
+  readonly peers: readonly Machine[]
+  readonly servers: readonly Machine[]
+  close(): Promise<void>
+}
+
+export async function createDeployment(store: Store): Promise<Deployment> {
+  const bridge = new Bridge()
+  await bridge.create()
+  const isCluster = store === 'Three machines'
+  const web = await Machine.create(bridge, 1)
+  const second = await Machine.create(bridge, 2)
+  const server = isCluster ? web : second
+  const peers = isCluster ? [second, await Machine.create(bridge, 3)] : []
+  const address = `${isCluster ? '127.0.0.1' : server.address}:11211`
+  const workers = FRAMEWORKS.map(
+    (framework) => new SiteWorker(framework, address, 'cart', web.wrapper),
+  )
+  const close = async () => {
+    for (const worker of workers) await worker.stop()
+    for (const machine of new Set([web, server, ...peers])) await machine.close()
+    bridge.close()
+  }
+  return { store, web, workers, server, peers, servers: [server, ...peers], close }
+}
+
+/** Starts an empty store on new disks. In a cluster, the sites' server leads unless `atFollower`. */
+export async function startStore(
+  { store, server, servers }: Deployment,
+  atFollower: boolean,
+): Promise<void> {
+  for (const machine of servers) await machine.reset()
+  switch (store) {
+    case 'memcached':
+      server.start(['memcached', '-u', 'root', ...MEMCACHED_FLAGS])
+      break
+    case 'One server, volatile cache':
+      server.serve('0.0.0.0', VOLATILE_FLAGS)
+      break
+    case 'One server, cache mode':
+      server.serve('0.0.0.0', TAKEOVER_FLAGS)
+      break
+    case 'Three machines':
+      await startTokenCluster(atFollower ? servers.toReversed() : servers, VOLATILE_FLAGS)
+      await giveRole(server, atFollower ? 'follower' : 'leader')
+  }
+  await server.untilServing()
+}
