@@ -71,7 +71,9 @@ export async function renumber(site: Site): Promise<void> {
   await world.runFor(RECORD_MS)
   for (const machine of machines) assign(site, machine, newIpOf(site, machine))
   await interrupted(site)
-  const inviter = world.pick(machines)
+  // A copy that awaits its verdict serves no command, so the operator asks a running member.
+  await site.until(() => (machines.some(({ replica }) => replica) ? null : 'no member runs'))
+  const inviter = world.pick(machines.filter(({ replica }) => replica))
   const others = machines.filter((machine) => machine !== inviter)
   for (const machine of others) machine.token = { ...token, members: [inviter.address] }
   await restoreAddresses(site)
