@@ -872,14 +872,16 @@ export class Raft<E extends Entry> {
   }
 
   /**
-   * Takes a follower's requests for read indexes, and their results. They promise nothing about this
-   * server's future votes, so they need not wait until its hard state is saved.
+   * Takes a follower's requests for read indexes, their results, and the committed entries. They
+   * promise nothing about this server's future votes, so they need not wait until its hard state is
+   * saved. The driver must have applied all entries that it has taken before.
    */
-  takeReads(): Pick<Ready<E>, 'messages' | 'readStates'> {
+  takeWhileSaving(): Pick<Ready<E>, 'messages' | 'committed' | 'readStates'> {
     const messages = this.#messages.filter(({ type }) => type === 'readIndex')
     if (messages.length > 0)
       this.#messages = this.#messages.filter(({ type }) => type !== 'readIndex')
-    return { messages, readStates: this.#readStates.splice(0) }
+    const committed = this.#install ? [] : this.#takeCommitted()
+    return { messages, committed, readStates: this.#readStates.splice(0) }
   }
 
   /** Takes the committed entries that were not yet handed out to be applied. */

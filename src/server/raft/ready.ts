@@ -8,7 +8,7 @@ import type { Entry, HardState, LogRead, ReadState, ServerId, Snapshot } from '.
  * 2. Start to make `entries` durable. An entry may replace others at its index and after.
  * 3. Make `hardState` durable.
  * 4. Send `messages`. Without `hardState`, they may be sent before step 2.
- * 5. Apply `committed`.
+ * 5. Apply `committed`. That may precede step 3.
  * 6. Serve the reads of `readStates`.
  * 7. Perform `logReads`, and pass the results to `entriesRead`.
  * 8. Send a snapshot to each peer in `snapshots`.

@@ -23,6 +23,7 @@ import type { Raft } from '../raft/raft.ts'
 import type { Config, LogRead, ReadState, ServerId, Snapshot } from '../raft/types.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import { Batching } from '../requests/batching.ts'
+import { CommitQueries } from '../requests/commit-queries.ts'
 import { Delegation } from '../requests/delegation.ts'
 import { FollowerReads } from '../requests/follower-reads.ts'
 import { ForwardServer } from '../requests/forward-server.ts'
@@ -114,6 +115,7 @@ export class Replica {
   readonly #forwardServer: ForwardServer
   readonly #proposals: Proposals
   readonly #orphans: Orphans
+  readonly #commitQueries = new CommitQueries()
   readonly #reads: Reads
   readonly #outages: OutageWatch
   readonly #writePath: WritePath
@@ -670,7 +672,11 @@ export class Replica {
       this.#isPumpMissed = true
       // The loop may be waiting for disk space to write a vote: a stop must not wait for that.
       if (this.raft.role !== 'leader') this.admin.deposed()
-      this.#keepDeadlines()
+      try {
+        this.#keepDeadlines()
+      } catch (error) {
+        this.#fail(asError(error))
+      }
     }
   }
 
@@ -701,6 +707,7 @@ export class Replica {
         // durable. Append before saving the vote, so the log reports no replaced entry as durable.
         if (!ready.hardState) this.#sendAll(ready.messages)
         if (ready.entries.length > 0) this.#append(ready.entries)
+        this.#apply(ready.committed)
         if (ready.hardState) {
           this.#isSavingVote = true
           await this.#parts.voteFile.write(ready.hardState)
@@ -710,7 +717,6 @@ export class Replica {
           if (this.#parts.isStopped) return
           this.#sendAll(ready.messages)
         }
-        this.#apply(ready.committed)
         this.#handleReadStates(ready.readStates)
         for (const read of ready.logReads) {
           this.#readLog(read).catch((error) => this.#fail(asError(error)))
@@ -833,13 +839,16 @@ export class Replica {
   #maybeRelayRequests(nowMs: number): void {
     if (this.raft.role !== 'follower' || !this.#parts.lag.isOverdue(nowMs)) return
     this.#announceChange()
+    this.#orphans.update()
+    this.#reads.ask(nowMs)
+    this.#commitQueries.askIfDue(this.raft, nowMs)
+    const { messages, committed, readStates } = this.raft.takeWhileSaving()
+    this.#sendAll(messages)
+    this.#apply(committed)
+    this.#handleReadStates(readStates)
     this.#forwarder.dispatchWaiting(nowMs)
     this.#forwarder.sendForwards()
     this.#forwardServer.sendResults()
-    this.#reads.ask(nowMs)
-    const { messages, readStates } = this.raft.takeReads()
-    this.#sendAll(messages)
-    this.#handleReadStates(readStates)
     this.#leaderReads.send(nowMs)
     this.batching.endTurn()
   }

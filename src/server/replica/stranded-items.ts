@@ -45,7 +45,7 @@ export class StrandedItems {
     // A client that has asked for no reply takes its write for done.
     if (waiter.isUnanswered || !this.#mayEvict) return
     const { raft, machine, unapplied } = this.#parts
-    // While the loop waits for the disk, the log may have let go of an entry that is about to be applied.
+    // The log may have let go of an entry that it has handed out to be applied.
     if (term !== raft.term || index <= raft.log.appliedIndex) return
     const [{ body, timeMs }] = raft.log.slice(index, index, 0) as [LogEntry]
     const command = commandsIn(body).filter((line) => !hasVerb(line, 'by'))[position] as Buffer

@@ -188,13 +188,12 @@ export class Forwarder {
     waiter.arrivedUs = this.#options.metrics.at(nowMs)
   }
 
-  /** Reserves positions in the order of arrival, and returns the first. */
-  reserve(count: number): number {
-    this.#count += count
-    return this.#count - count
+  /** All earlier positions in the order of arrival are free, including the negative positions. */
+  get firstNumber(): number {
+    return this.#oldest?.number ?? this.#count
   }
 
-  /** Takes back a write whose entry is lost. @param number A reserved position. */
+  /** Takes back a write whose entry is lost. @param number A free position. */
   resubmit(command: Buffer, waiter: Waiter, number: number): void {
     this.#wait(this.#keep(command, waiter, number), 'another leader took over')
   }

@@ -2,14 +2,15 @@
  * Sends a deposed leader's own writes to the next leader, if their entries are lost. A leader that is
  * cut off accepts writes for another second, and their clients must outlast the cut like any other.
  *
- * Such a write is an orphan until an entry of a later term is applied, which shows whether its own
- * entry was committed. Meanwhile all later writes wait, so that none overtakes an orphan.
+ * Such a write is an orphan until its entry is committed, or an applied entry of a later term shows
+ * that its entry is lost. Meanwhile all later writes wait, so that none overtakes an orphan.
  */
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { Raft } from '../raft/raft.ts'
+import type { EntryId } from '../raft/types.ts'
 import type { Forwarder } from './forwarder.ts'
 import type { Proposals } from './proposals.ts'
 import type { Waiter } from './writes.ts'
@@ -19,7 +20,7 @@ const PARTLY_APPLIED: WriteOutcome = {
   why: 'leadership changed, and the next leader did not confirm all of these writes',
 }
 
-interface Orphan {
+interface Orphan extends EntryId {
   readonly commands: readonly Buffer[]
   /** The position of its first command in the forwarder's order of arrival. */
   readonly number: number
@@ -54,28 +55,44 @@ export class Orphans {
    * @param heardTerm The term of a message that Raft has not processed yet.
    */
   update(heardTerm = 0): void {
-    const { raft, forwarder, isSharded } = this.#options
+    const { raft, isSharded } = this.#options
     const ledTerm = this.#ledTerm
     this.#ledTerm = raft.role === 'leader' && heardTerm <= raft.term ? raft.term : null
-    if (ledTerm === null || this.#ledTerm !== null) return
-    // Writes that the forwarder has already would precede the orphans.
-    if (forwarder.isIdle && !isSharded()) this.#collect(ledTerm)
+    if (ledTerm !== null && this.#ledTerm === null && !isSharded()) this.#collect(ledTerm)
+    if (this.#orphans.size > 0) this.#forgetCommitted()
   }
 
   #collect(term: number): void {
     const { raft, forwarder, proposals } = this.#options
     const { log } = raft
-    for (const entry of log.slice(log.appliedIndex + 1, log.lastIndex, Number.POSITIVE_INFINITY)) {
+    // They precede all writes that the forwarder has, which may be later writes of their connections.
+    let number = forwarder.firstNumber - proposals().count
+    for (const entry of log.slice(log.commitIndex + 1, log.lastIndex, Number.POSITIVE_INFINITY)) {
       const waiters = entry.term === term ? proposals().waitersOf(entry) : []
       if (waiters.length === 0) continue
       const logged = commandsIn(Buffer.from(entry.body)).filter((line) => !hasVerb(line, 'by'))
       for (const { waiter, position } of waiters) {
         const original = this.#originals.get(waiter)
         const commands = original ? [original] : logged.slice(position, position + waiter.count)
-        this.#orphans.set(waiter, { commands, number: forwarder.reserve(commands.length) })
+        this.#orphans.set(waiter, { index: entry.index, term, commands, number })
+        number += commands.length
       }
     }
     forwarder.hasOrphans = this.#orphans.size > 0
+  }
+
+  /** No write can overtake a committed entry, which a stalled disk may keep from being applied here. */
+  #forgetCommitted(): void {
+    const { log } = this.#options.raft
+    for (const [waiter, { index, term }] of this.#orphans) {
+      if (index > log.commitIndex || log.termAt(index) !== term) return
+      this.#forget(waiter)
+    }
+  }
+
+  #forget(waiter: Waiter): void {
+    this.#orphans.delete(waiter)
+    this.#options.forwarder.hasOrphans = this.#orphans.size > 0
   }
 
   /**
@@ -87,8 +104,7 @@ export class Orphans {
     const orphan = this.#orphans.size > 0 && this.#orphans.get(waiter)
     if (!orphan) return false
     const { forwarder } = this.#options
-    this.#orphans.delete(waiter)
-    forwarder.hasOrphans = this.#orphans.size > 0
+    this.#forget(waiter)
     if (!isLost) return false
     const each = perCommand(waiter)
     for (const [at, command] of orphan.commands.entries())

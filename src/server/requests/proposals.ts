@@ -194,11 +194,7 @@ export class Proposals {
 
   #lose({ writes }: Proposed, term: number): void {
     const why = `another leader took over before it was replicated (term ${term})`
-    for (const write of writes) {
-      // The sender of a refused batch sends it again, in order.
-      const kind = 'from' in write && write.session !== 0 ? 'refused' : 'notStored'
-      this.#settle(write, { kind, why }, true)
-    }
+    for (const write of writes) this.#settle(write, { kind: 'notStored', why }, true)
   }
 
   readonly #beforeRun = (run: Run): void => this.#options.forwarder.beforeRun(run)

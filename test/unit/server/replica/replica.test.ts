@@ -387,7 +387,7 @@ describe('the log and the vote', () => {
   })
 })
 
-test('a keystore file begun before all commits are applied has the configuration at its index', async () => {
+test('a keystore file begun while a term is being saved has the configuration at its index', async () => {
   const member = await Member.start()
   await member.joinVoters('b', 1)
   const { replica, machine } = member
@@ -417,18 +417,18 @@ test('a keystore file begun before all commits are applied has the configuration
     to: SELF,
     term: 2,
     prev,
-    commitIndex: 4_120,
+    commitIndex: 4_100,
     entries: [],
   })
   await machine.advance()
-  expect([replica.machine.appliedIndex, replica.raft.log.appliedIndex]).toEqual([4_000, 4_120])
+  expect([replica.machine.appliedIndex, replica.raft.log.appliedIndex]).toEqual([4_100, 4_100])
   const written = replica.keystore.writeNow()
   await machine.advance()
   release()
   await machine.advance(50)
   await written
   const header = await readKeystoreHeader(machine.disk, `${DATA}/groups/0/keystore`)
-  expect([header?.index, header?.config]).toEqual([4_000, config])
+  expect([header?.index, header?.config]).toEqual([4_100, config])
 })
 
 test('requests are answered in time even while the loop waits for the disk', async () => {
