@@ -64,8 +64,9 @@ export async function defaultToStandalone(command: Command): Promise<void> {
   const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
   if (['server', 'lb', 'lbip', 'lbport'].some(isGiven)) return
   const { lbip: host, lbport: port } = command.opts<BalancersFlags>()
-  const isAtDefault = await isOnlyStandalone(realIo, { host, port }, STANDALONE)
-  const server = isAtDefault ? STANDALONE : localServiceAddress()
+  const service = localServiceAddress()
+  const isAtDefault = await isOnlyStandalone(realIo, { host, port }, STANDALONE, Boolean(service))
+  const server = isAtDefault ? STANDALONE : service
   if (server && (isAtDefault || (await isRefused(realIo, { host, port })))) {
     command.setOptionValueWithSource('server', server, 'default')
   }

@@ -10,7 +10,8 @@ const NO_DIRECTORY = 'is not a directory: choose another --data'
 const REASONS: Readonly<Record<string, string>> = {
   EACCES: READ_ONLY,
   EPERM: READ_ONLY,
-  EROFS: "can't be written, its file system is read-only: choose another --data",
+  EROFS:
+    "can't be written, its file system is read-only: make it writable, or choose another --data",
   ENOTDIR: NO_DIRECTORY,
   EEXIST: NO_DIRECTORY,
   ENOSPC: "can't be written, its disk is full: make room, or choose a --data on another disk",

@@ -72,7 +72,7 @@ export async function runServer(
       { ...flags, maxConnections: connectionsMax },
       {
         ...setup,
-        io: sockets ? { ...io, network: sockets.network } : io,
+        io: startWatch?.io ?? io,
         logger,
         users,
         tls,

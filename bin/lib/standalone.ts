@@ -4,21 +4,26 @@ import { isAbsolute, join } from 'node:path'
 import { ask } from '../../src/client/balancer-client.ts'
 import { FailedStartError } from '../../src/client/failed-start.ts'
 import type { Address, Io } from '../../src/io/io.ts'
+import { SERVE_REQUEST_TIMEOUT_MS } from '../../src/options/defaults.ts'
 import { parseStats } from '../../src/protocol/memcached/stat-lines.ts'
 
 const PROBE_MS = 1_000
+/** A server that cannot start lets its clients wait before it tells them the cause. */
+const PATIENT_MS = SERVE_REQUEST_TIMEOUT_MS + PROBE_MS
 
 /**
  * Whether commands without an address should use `server`: nothing listens at `balancer`, and a
  * standalone server does at `server`. memcached does not qualify, and is sent only `stats`.
+ * @param hasFallback Whether the caller knows another address to try if `server` is silent.
  */
 export async function isOnlyStandalone(
   io: Io,
   balancer: Address,
   server: Address,
+  hasFallback = false,
 ): Promise<boolean> {
   if (!(await isRefused(io, balancer))) return false
-  return ask(io, server, 'stats', 'server', PROBE_MS).then(
+  return ask(io, server, 'stats', 'server', hasFallback ? PROBE_MS : PATIENT_MS).then(
     (lines) => parseStats(lines).get('load_balancers') === '-',
     (error) => error instanceof FailedStartError,
   )

@@ -5,8 +5,9 @@
  * an error. A failed start still ends the process, so that the service manager notices it and tries again.
  */
 import { explain } from '../../src/admin/explain.ts'
+import { DiskStall } from '../../src/io/disk-stall.ts'
 import type { InheritedSockets } from '../../src/io/inherited-sockets.ts'
-import { sleep } from '../../src/io/io.ts'
+import { type Io, sleep } from '../../src/io/io.ts'
 import type { ListenPoint } from '../../src/io/listen-points.ts'
 import { defaultsOf } from '../../src/options/table.ts'
 import { HeldSockets } from '../../src/server/memcached/held-sockets.ts'
@@ -24,18 +25,25 @@ const EARLIER_MS = 400
 const RESTART_MS = 1_500
 /** How long a process refuses clients before it makes way for the next attempt. */
 const REFUSAL_MS = 2_000
+/** A change on the disk that takes less time counts as a part of loading. */
+const STALL_MS = 2_000
+const WHY_STALLED = "the disk of its data directory has stalled: see the system's log"
 
 export class StartWatch {
   readonly sockets: HeldSockets
+  /** The server has to start with this network and this disk. */
+  readonly io: Io
   /** The default applies until the options have been read. */
   timeoutMs: number = defaultsOf('serve').requestTimeout
   readonly #points: readonly ListenPoint[]
+  readonly #stall = new DiskStall(io.disk, io.clock)
   #isOver = false
   #isRefusing = false
 
   constructor({ addresses, path }: InheritedSockets) {
     this.#points = path === undefined ? addresses : [...addresses, path]
     this.sockets = new HeldSockets(io.network, io.timers, this.#points)
+    this.io = { ...io, network: this.sockets.network, disk: this.#stall.disk }
   }
 
   /** @param whyWaiting Returns null while the start makes progress, as when it loads data. */
@@ -44,15 +52,21 @@ export class StartWatch {
     while (!this.#isOver) {
       const beforeMs = uptimeMs()
       await sleep(io.timers, POLL_MS)
-      const why = this.#isOver ? null : whyWaiting()
-      if (why === null) continue
-      waitedMs += uptimeMs() - beforeMs
-      if (waitedMs >= this.timeoutMs) await this.#refuse(why)
+      if (this.#isOver) return
+      const why = whyWaiting()
+      const stalledMs = this.#stall.durationMs
+      if (why !== null) {
+        waitedMs += uptimeMs() - beforeMs
+        if (waitedMs >= this.timeoutMs) await this.#refuse(why)
+      } else if (stalledMs >= Math.max(STALL_MS, this.timeoutMs - waitedMs)) {
+        await this.#refuse(WHY_STALLED)
+      }
     }
   }
 
   started(): void {
     this.#isOver = true
+    this.#stall.stop()
     forgetFailedStarts()
   }
 

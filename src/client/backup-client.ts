@@ -9,6 +9,7 @@ import { type Address, addressText, type Io, type Stream, type Timer, TlsError }
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { WRONG_PROTOCOL } from '../protocol/words.ts'
 import { exchange } from './exchange.ts'
+import { FailedStartError } from './failed-start.ts'
 import { deniedBy, LoginError } from './login.ts'
 
 /** Timeout for connecting and logging in; the same as for other requests to a server. */
@@ -150,6 +151,7 @@ export function fetchBackup(
           const refusal = new LoginError(`${where}: ${error.message}`, error.isFinal)
           return end(() => reject(refusal))
         }
+        if (error instanceof FailedStartError) return end(() => reject(error))
         if (error instanceof TlsError) return fail(error.message)
         const code = error && 'code' in error ? ` (${error.code})` : ''
         const why = isConnected ? 'the connection was lost' : "can't be reached"

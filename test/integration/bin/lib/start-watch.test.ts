@@ -1,0 +1,45 @@
+/** What clients and commands learn from a server whose start does not end. */
+import net from 'node:net'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { io } from '../../../../bin/lib/io.ts'
+import { isOnlyStandalone } from '../../../../bin/lib/standalone.ts'
+import { StartWatch } from '../../../../bin/lib/start-watch.ts'
+import { sleep } from '../../../../src/io/io.ts'
+import { freePorts } from '../../../support/ports.ts'
+
+vi.mock('../../../../bin/lib/failed-starts.ts')
+
+test('a stalled change on the disk refuses the clients, but a slow read does not', async () => {
+  const never = new Promise<never>(() => {})
+  vi.spyOn(io.disk, 'readFile').mockReturnValueOnce(never)
+  vi.spyOn(io.disk, 'syncDirectory').mockReturnValueOnce(never)
+  const now = vi.spyOn(io.clock, 'monotonicMs').mockReturnValue(0)
+  const watch = new StartWatch({ addresses: [], path: undefined })
+  const refuse = vi.spyOn(watch.sockets, 'refuse')
+  onTestFinished(() => {
+    watch.started()
+    now.mockRestore()
+  })
+  void watch.watch(() => null)
+
+  void watch.io.disk.readFile('data/keystore')
+  now.mockReturnValue(60_000)
+  void watch.io.disk.syncDirectory('data')
+  await sleep(io.timers, 300)
+  expect(refuse).not.toHaveBeenCalled()
+
+  now.mockReturnValue(60_000 + watch.timeoutMs)
+  await vi.waitFor(() => expect(refuse).toHaveBeenCalledWith(expect.stringContaining('stalled')))
+})
+
+test('a command without an address finds a server that is between two attempts', async () => {
+  const host = '127.0.0.1'
+  const port = await freePorts(2)
+  const server = net.createServer((socket) => {
+    socket.on('error', () => {}).resume()
+    setTimeout(() => socket.end('SERVER_ERROR cannot start: no disk\r\n'), 1_500)
+  })
+  await new Promise<void>((resolve) => server.listen(port, host, resolve))
+  onTestFinished(() => void server.close())
+  expect(await isOnlyStandalone(io, { host, port: port + 1 }, { host, port })).toBe(true)
+})
