@@ -41,6 +41,8 @@ const INTERVAL_MS = 250
 const IDLE = { intervalMs: 2_000, spareBytes: 2 ** 30 } as const
 /** Delay before writing the reserve file, after startup or the previous attempt. */
 const ALLOCATE_MS = 5_000
+/** Another program could fill this much during that delay, so a start does not wait with less. */
+const SOON_FULL_BYTES = 5 * 2 ** 30
 /** How long snapshots are suspended after a snapshot ran out of space. */
 const SNAPSHOT_BACKOFF_MS = 10_000
 
@@ -130,6 +132,8 @@ export class DiskWatch implements LogReserve {
     const watch = new DiskWatch(options, largestBytes)
     await watch.#file.adopt()
     await watch.poll()
+    if (reserveBytes === null && watch.freeBytes < SOON_FULL_BYTES)
+      watch.#allocateAtMs = watch.#nowMs
     return watch
   }
 

@@ -20,7 +20,11 @@ const MODES = {
 type Mode = keyof typeof MODES
 
 /** @param freeMibs The free space of each machine before its first start. The first machine leads. */
-async function startSite(mode: Mode, freeMibs: readonly number[]): Promise<ScriptedSite> {
+async function startSite(
+  mode: Mode,
+  freeMibs: readonly number[],
+  uptimeMs = RESERVE_FILE_MS,
+): Promise<ScriptedSite> {
   const site = new ScriptedSite()
   site.settings = {
     ...SETTINGS,
@@ -35,7 +39,7 @@ async function startSite(mode: Mode, freeMibs: readonly number[]): Promise<Scrip
   }
   if (freeMibs.length > 1) await site.grow(freeMibs.length)
   else site.join()
-  await site.cluster.pass(RESERVE_FILE_MS)
+  await site.cluster.pass(uptimeMs)
   return site
 }
 
@@ -99,3 +103,12 @@ test.each<[Mode, number[]]>([
     }
   },
 )
+
+test('a logout works if the disk fills soon after the first start', async () => {
+  const site = await startSite('cache mode', [300], 1_500)
+  const [machine] = site.machines as [Machine]
+  await send(site, machine, [set('session', 'user')])
+  machine.host.disk.isTakenByOthers = true
+  await site.cluster.pass(1_000)
+  expect(await send(site, machine, ['delete session\r\n'])).toEqual(['DELETED'])
+})
