@@ -1,5 +1,5 @@
 /** A standalone server whose disk has become read-only. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import type { StartOptions } from '../../src/protocol/cluster/start-options.ts'
 import { isMarkedStale } from '../../src/server/log/stale-mark.ts'
 import { startVolatile } from './harness/clusters/volatile-server.ts'
@@ -55,6 +55,43 @@ test('a backup succeeds although it is the first write to fail', async () => {
   const { ask, disk } = await started()
   disk.failsWith = 'EIO'
   expect(await ask('backup\r\n')).toMatch(BACKUP)
+})
+
+test('a backup omits the cached values that failed writes have outdated', async () => {
+  const { cluster, ask, disk } = await started({ isVolatile: false })
+  await ask(set('first', 'outdated'), set('later', 'outdated'), set('other', 'untouched'))
+  await cluster.pass(100)
+  disk.failsWith = 'EIO'
+  expect(await ask('delete first\r\n')).toContain('outcome unknown')
+  expect(await ask('delete later\r\n')).toContain('not stored')
+  await ask('delete session:1\r\n')
+  const backup = await ask('backup\r\n')
+  expect(backup).toMatch(BACKUP)
+  expect(backup).toContain('untouched')
+  expect(backup).not.toContain('outdated')
+})
+
+test('the status does not blame refused reads on a lack of space', async () => {
+  const { server, ask, disk } = await started({ isVolatile: false })
+  disk.failsWith = 'EIO'
+  await ask('delete page\r\n')
+  await ask('get page\r\n')
+  expect(JSON.stringify(server.server?.reports.status())).not.toContain('diskRefusals')
+})
+
+test('it does not restart while only synchronous writes fail', async () => {
+  const { cluster, ask, exits, disk } = await started()
+  disk.failsWith = 'EIO'
+  await ask(set('session:2', 'bob'))
+  const open = disk.open.bind(disk)
+  vi.spyOn(disk, 'open').mockImplementation(async (path, options) => {
+    const file = await open(path, options)
+    if (options.isDurable) vi.spyOn(file, 'write').mockRejectedValue(new Error('EIO'))
+    return file
+  })
+  disk.failsWith = null
+  await cluster.pass(3_000)
+  expect(exits).toEqual([])
 })
 
 test('it does not restart while the disk lacks an acknowledged write', async () => {

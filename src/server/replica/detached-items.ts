@@ -3,10 +3,10 @@
  *
  * Nothing can be logged then, so items are removed from memory alone: those that expire, and the evictable
  * items that a refused write would have changed. If the directory returns, the log catches up.
+ * After a failure of the disk it never does, and the removals only keep outdated items out of backups.
  */
-
 import { hasKey } from '../../protocol/commands/command-shard.ts'
-import { parseCommand } from '../../protocol/commands/commands.ts'
+import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { EVICT_ALL, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
@@ -14,6 +14,8 @@ import { isExpired } from '../keystore/expiry.ts'
 import { BUCKETS } from '../keystore/expiry-bounds.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { Raft } from '../raft/raft.ts'
 
 /** Beyond this many keys, the log removes all evictable items instead. */
 const KEYS_MAX = 100_000
@@ -39,6 +41,15 @@ export class DetachedItems {
     if (!machine.items.evictable?.rule.allowsKey(key, item.marks)) return
     machine.items.delete(key)
     if (this.#keys !== 'all' && this.#keys.push(key) > KEYS_MAX) this.#keys = 'all'
+  }
+
+  /** Treats the writes that a failed log will never store as refused. */
+  abandoned({ log }: Raft<LogEntry>): void {
+    const firstIndex = Math.max(log.stableIndex, log.appliedIndex) + 1
+    if (firstIndex > log.lastIndex) return
+    for (const { config, body } of log.slice(firstIndex, log.lastIndex, Number.POSITIVE_INFINITY)) {
+      if (!config) for (const command of commandsIn(body)) this.refused(command)
+    }
   }
 
   expire(timeMs: number): void {

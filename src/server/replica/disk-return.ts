@@ -8,6 +8,8 @@
 import type { Timer } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { verify } from '../inspect/verify.ts'
+import type { ItemStore } from '../keystore/item-store.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import { markStale } from '../log/stale-mark.ts'
 import { newestCopy, readVoteCopies } from '../log/vote-file.ts'
@@ -17,6 +19,8 @@ import { directoryOf, type ReplicaOptions } from './open.ts'
 
 interface UsedParts {
   readonly keystore: KeystoreFiles
+  readonly machine: StateMachine
+  readonly volatileItems: ItemStore | null
   readonly options: ReplicaOptions
   readonly raft: Raft<LogEntry>
 }
@@ -26,6 +30,8 @@ const INTERVAL_MS = 500
 const PAUSE_FACTOR = 4
 const PROBE_FILE = 'probe.tmp'
 const PROBE_BYTES = 4_096
+const UNMARKED =
+  'the failed disk cannot record that the cache is outdated: clear the cached keys after the next start'
 
 export class DiskReturn {
   readonly #parts: UsedParts
@@ -46,7 +52,9 @@ export class DiskReturn {
     this.#isStopped = true
     this.#timer?.cancel()
     await this.#checking
-    await this.#markIfOwn().catch(() => false)
+    const isMarked = await this.#markIfOwn().catch(() => false)
+    const { options, machine, volatileItems } = this.#parts
+    if (!isMarked && machine.items.evictable && !volatileItems) options.logger.warn({}, UNMARKED)
   }
 
   #checkAfter(delayMs: number): void {
@@ -84,11 +92,11 @@ export class DiskReturn {
     return true
   }
 
-  /** @throws Error unless a new file in this directory can be made durable. */
+  /** @throws Error unless a new file in this directory can be made durable in both ways that the log uses. */
   async #probe(directory: string): Promise<void> {
     const { disk } = this.#parts.options.io
     const path = `${directory}/${PROBE_FILE}`
-    const file = await disk.open(path, { create: true })
+    const file = await disk.open(path, { create: true, isDurable: true })
     try {
       await file.write([Buffer.alloc(PROBE_BYTES)], 0)
       await file.datasync()

@@ -273,6 +273,7 @@ export class Parts {
     this.files.failure = error
     this.store.abandon(error)
     this.#keepServing(diskFailed(error).text)
+    this.detached.abandoned(this.raft)
     loop.abandonEntries()
     const why = `the data directory is back, but a write has failed meanwhile (${error.message}): start the server again`
     this.diskReturn = new DiskReturn(this, () => loop.fail(new Error(why)))

@@ -182,8 +182,7 @@ export class Proposer {
     epoch = Number.POSITIVE_INFINITY,
   ): Buffer | WriteOutcome | Refusal {
     if (this.#parts.files.loss !== null) {
-      // A failed log never catches up, so reads of its evictable items are refused instead.
-      if (!this.#parts.files.failure) this.#parts.detached.refused(command)
+      this.#parts.detached.refused(command)
       return { kind: 'notStored', why: this.#parts.files.whyRefused }
     }
     const spoken = configProtocol(this.#raft.config)

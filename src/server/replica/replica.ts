@@ -270,7 +270,7 @@ export class Replica {
       ask: (id) => raft.readIndex(id),
       onDelayed: () => this.#endHold(),
       onPending: (pending) => this.fills.learn(pending),
-      onRefused: () => this.metrics.refuse('disk', 1),
+      onRefused: () => this.metrics.refuse(parts.files.failure ? 'other' : 'disk', 1),
       onServed: ({ pace, arrivedUs = 0 }) => {
         this.metrics.read(arrivedUs)
         this.batching.clientAnswered(pace)

@@ -601,7 +601,15 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'volatile-failed-disk-read',
     what: 'a server whose disk has failed serves cached values that it cannot invalidate',
-    edits: [['server/replica/stale-cache.js', 'if (this.#parts.files.failure)', 'if (false)']],
+    edits: [
+      ['server/replica/stale-cache.js', 'if (this.#parts.files.failure)', 'if (false)'],
+      [
+        'server/replica/proposer.js',
+        'this.#parts.detached.refused(command);',
+        'if (!this.#parts.files.failure) this.#parts.detached.refused(command);',
+      ],
+      ['server/replica/parts.js', 'this.detached.abandoned(this.raft);', ''],
+    ],
   },
   {
     name: 'volatile-failed-disk-unmarked',
