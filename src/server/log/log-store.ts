@@ -126,6 +126,8 @@ export class LogStore {
   /** The size of the batch that is being written, and of the segments that are being deleted. */
   #batchBytes = 0
   #removingBytes = 0
+  /** The room in the reserve file while that file is becoming a segment; otherwise null. */
+  #nextRoomBytes: number | null = null
   /** Sync durations; all 0 without a clock. */
   readonly syncTimes = new Durations()
 
@@ -204,7 +206,7 @@ export class LogStore {
 
   /** The preallocated space that is left in the newest segment. */
   get roomBytes(): number {
-    return this.#preallocation?.bytesAfter(this.#size) ?? 0
+    return this.#nextRoomBytes ?? this.#preallocation?.bytesAfter(this.#size) ?? 0
   }
 
   /** The paths of the segments, and the identity of the last, which is open. */
@@ -756,6 +758,7 @@ export class LogStore {
       await this.#startSegment(entries)
       return true
     } catch (error) {
+      this.#nextRoomBytes = null
       // Once the segment has its name, it would supersede whatever is added to the previous one.
       if (!maySkip || !isOutOfSpace(error) || (await disk.fileId(path))) throw error
       if (await disk.fileId(`${path}.tmp`)) await disk.remove(`${path}.tmp`)
@@ -949,6 +952,7 @@ export class LogStore {
     this.#durableFile = durableFile
     for (const each of before) await each?.close()
     this.#preallocation = this.#preallocationFor(file, fileBytes)
+    this.#nextRoomBytes = null
     this.#newestId = id
     this.#isSegmentFull = false
     this.#segments.push({
@@ -982,6 +986,7 @@ export class LogStore {
         await removeTemporary()
       }
     }
+    this.#nextRoomBytes = Math.max(0, (reserve?.fileBytes ?? 0) - byteCount(chunks))
     if (!(await reserve?.moveFileTo(`${path}.tmp`))) {
       return { file: await this.#createSegment(path, chunks), fileBytes: 0 }
     }
@@ -993,6 +998,7 @@ export class LogStore {
       return { file, fileBytes }
     } catch (error) {
       await file.close()
+      this.#nextRoomBytes = null
       await removeTemporary() // on a copy-on-write file system, that frees the space
       throw error
     }

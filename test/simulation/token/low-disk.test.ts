@@ -112,3 +112,26 @@ test('a logout works if the disk fills soon after the first start', async () => 
   await site.cluster.pass(1_000)
   expect(await send(site, machine, ['delete session\r\n'])).toEqual(['DELETED'])
 })
+
+test('no logout is refused while the log moves into the reserve file', async () => {
+  const site = await startSite('cache mode', [300])
+  const [machine] = site.machines as [Machine]
+  const { disk } = machine.host
+  const keys = Array.from({ length: 300 }, (_, index) => `session${index}`.padEnd(200, '-'))
+  await send(
+    site,
+    machine,
+    keys.map((key) => set(key, 'user')),
+  )
+  disk.isTakenByOthers = true
+  await site.cluster.pass(1_000)
+  expect(await disk.list('data')).toContain('reserve')
+  const connection = site.cluster.connect(machine)
+  for (const key of keys) {
+    connection.send(`delete ${key}\r\n`)
+    await site.cluster.pass(1)
+  }
+  await site.cluster.pass(1_000)
+  expect(connection.replies).toBe('DELETED\r\n'.repeat(keys.length))
+  expect(await disk.list('data')).not.toContain('reserve')
+})
