@@ -346,7 +346,7 @@ function createListener(
   const acceptor = tls && new TlsAcceptor(tls, `${TLS_WANTED}\r\n`)
   return net.createServer(options, (socket) => {
     if (acceptor) {
-      const stream = new TlsStream(socket, remoteOf(socket), true)
+      const stream = new TlsStream(socket, remoteOf(socket), true, hasSharedReads)
       acceptor.accept(socket, stream.onReady, stream.onRefused)
       return onStream(stream)
     }

@@ -83,6 +83,7 @@ export class NodeStream implements Stream {
   }
 
   writeAll(chunks: readonly Uint8Array[]): boolean {
+    if (chunks.length === 1) return this.write(chunks[0] as Uint8Array)
     if (!this.#socket.writable) return true
     this.#socket.cork()
     let acceptsMore = true

@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Address, Stream, StreamHandler, TlsError } from './io.ts'
+import { SharedTlsReadStream } from './shared-tls-reads.ts'
 import { heldBytes, SLICE_BYTES } from './sliced-writes.ts'
 import { NodeStream } from './socket-stream.ts'
 import type { OnReady } from './tls.ts'
@@ -13,6 +14,7 @@ export class TlsStream implements Stream {
   keyId: string | undefined
   readonly #socket: Socket
   readonly #isAccepted: boolean
+  readonly #hasSharedReads: boolean
   #secure: Socket | null = null
   #stream: Stream | null = null
   #handler: StreamHandler | null = null
@@ -21,10 +23,12 @@ export class TlsStream implements Stream {
   #earlyBytes = 0
   #failure: Error | null = null
 
-  constructor(socket: Socket, remote: Address, isAccepted: boolean) {
+  /** @param hasSharedReads See `Network.listen`. */
+  constructor(socket: Socket, remote: Address, isAccepted: boolean, hasSharedReads = false) {
     this.#socket = socket
     this.remote = remote
     this.#isAccepted = isAccepted
+    this.#hasSharedReads = hasSharedReads
     socket.on('error', (error) => {
       this.#failure ??= error
     })
@@ -57,10 +61,11 @@ export class TlsStream implements Stream {
   readonly onReady: OnReady = (socket, keyId) => {
     const handler = this.#handler
     if (!handler || this.#socket.destroyed) return void socket.destroy()
-    const stream = new NodeStream(socket, this.remote, true)
+    this.#secure = socket === this.#socket ? null : socket
+    const Kind = this.#secure && this.#hasSharedReads ? SharedTlsReadStream : NodeStream
+    const stream = new Kind(socket, this.remote, true)
     this.keyId = keyId
     this.#stream = stream
-    this.#secure = socket === this.#socket ? null : socket
     stream.handle({
       // TLS may still hold decrypted data after the socket is destroyed.
       onData: (chunk) => socket.destroyed || handler.onData(chunk),

@@ -1,4 +1,5 @@
 /** Streams with TLS, over real sockets. */
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import net from 'node:net'
@@ -6,7 +7,7 @@ import tls from 'node:tls'
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
 import { ClusterKeys, keyOf } from '../../../src/auth/cluster-keys.ts'
 import { listenHttp } from '../../../src/io/http.ts'
-import type { ConnectTls, ListenTls } from '../../../src/io/io.ts'
+import type { ConnectTls, ListenTls, Stream } from '../../../src/io/io.ts'
 import { asClient } from '../../../src/io/tls.ts'
 import { makePair } from '../../support/auth/certificates.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -215,4 +216,50 @@ test('a long reply is encrypted only as fast as it is read', async () => {
   const socket = tls.connect({ ...address, ca }).end('GET / HTTP/1.0\r\n\r\n')
   expect(Buffer.concat(await socket.toArray()).length).toBeGreaterThan(1_000_000)
   expect(encryptedBytes).toBeLessThan(100_000)
+})
+
+/** Sends the bytes over an encrypted stream with shared reads. Resolves when the receiver has all. */
+async function transfer(bytes: Buffer, onData: (chunk: Buffer, stream: Stream) => void) {
+  const keys = new ClusterKeys(['one'])
+  const address = { host: '127.0.0.1', port: await freePorts(1) }
+  const accept = (stream: Stream): void =>
+    stream.handle({
+      onData: (chunk) => onData(chunk, stream),
+      onEnd: () => stream.end(),
+      onClose() {},
+    })
+  const listener = await io.network.listen(address, accept, true, keys)
+  onTestFinished(() => listener.close())
+  await new Promise((onClose) => {
+    const stream = io.network.connect(address, { onData() {}, onEnd() {}, onClose }, keys.first)
+    stream.write(bytes)
+    stream.end()
+  })
+}
+
+test('shared reads allocate no buffer for a record', async () => {
+  const memories = new Set<ArrayBufferLike>()
+  await transfer(randomBytes(500_000), ({ buffer }) => memories.add(buffer))
+  expect(memories.size).toBe(1)
+})
+
+test('paused streams with shared reads deliver nothing, and keep their own bytes in order', async () => {
+  const transferWithPauses = async (): Promise<void> => {
+    const sent = randomBytes(1_000_000)
+    const received: Buffer[] = []
+    let isPaused = false
+    let earlyCount = 0
+    await transfer(sent, (chunk, stream) => {
+      if (isPaused) earlyCount++
+      if (received.push(Buffer.from(chunk)) % 3 !== 0) return
+      isPaused = true
+      stream.pause()
+      setTimeout(() => {
+        isPaused = false
+        stream.resume()
+      }, 1)
+    })
+    expect([earlyCount, Buffer.concat(received).equals(sent)]).toEqual([0, true])
+  }
+  await Promise.all([transferWithPauses(), transferWithPauses()])
 })
