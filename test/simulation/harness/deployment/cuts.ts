@@ -1,8 +1,10 @@
 /** Network cuts as the only fault: a short cut causes no error, and in a long cut calls fail at once. */
+import type { Io } from '../../../../src/io/io.ts'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../../../src/options/defaults.ts'
 import { fail } from '../checks/invariants.ts'
 import { type TimedParts, timedCall } from '../clients/timed-call.ts'
 import type { Machine } from '../clusters/token-machine.ts'
+import { Host } from '../environment/host.ts'
 import { SYN_RETRY_MS } from '../environment/network.ts'
 import type { Site } from './site.ts'
 
@@ -96,11 +98,15 @@ function cutSome(site: Site): readonly Machine[] {
 class Calls {
   readonly refusedKeys: string[] = []
   readonly #site: Site
+  /** A new host, whose DNS cache has no address from before an earlier step. */
+  readonly #io: Io
   #count = 0
   #openCount = 0
 
   constructor(site: Site) {
+    const { world, network } = site
     this.#site = site
+    this.#io = new Host(world, network, `callers-${world.eventCount}`).boot()
   }
 
   spread(spanMs: number, call: () => void): void {
@@ -151,7 +157,7 @@ class Calls {
 
   #call({ host }: Machine, parts: TimedParts, onReply: (reply: string) => void): void {
     this.#openCount++
-    timedCall(this.#site.operator, host, parts, (reply) => {
+    timedCall(this.#io, host, parts, (reply) => {
       this.#openCount--
       onReply(reply)
     })

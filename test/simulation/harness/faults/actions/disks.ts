@@ -1,7 +1,14 @@
 /** Disks that fail, fill up or slow down, but keep their data. */
-import { defaultReserveBytes } from '../../../../../src/server/limits/capacity-rules.ts'
+import {
+  defaultReserveBytes,
+  largestReserveBytes,
+  reserveFileBytes,
+} from '../../../../../src/server/limits/capacity-rules.ts'
+import type { Host } from '../../environment/host.ts'
 import type { FaultAction, FaultContext } from '../context.ts'
 import { lastingMs, type Strike } from './targets.ts'
+
+const RESERVE_PATH = 'data/reserve'
 
 export const failSync: Strike = (_, { host }) => host.disk.fail('datasync')
 
@@ -45,12 +52,19 @@ export const useReserve: FaultAction = (context) => {
   const reserveBytes = setup.settings.limits?.diskReserveBytes ?? defaultReserveBytes(0, Infinity)
   const victims = world.chance(0.3) ? servers : world.shuffle(servers).slice(0, world.integer(1, 2))
   for (const { host } of victims) {
+    // The default reserve file is as large as this reserve, and may run out of space while it is written.
+    if (setup.settings.limits?.diskReserveBytes === null && !hasReserveFile(host)) continue
     host.disk.roomBytes = Math.floor(world.between(0.3, 0.95) * reserveBytes)
     context.endAfter(lastingMs(context), () => {
       host.disk.roomBytes = Number.MAX_SAFE_INTEGER
     })
   }
   return true
+}
+
+function hasReserveFile({ disk }: Host): boolean {
+  const wholeBytes = reserveFileBytes(largestReserveBytes(disk.diskBytes))
+  return disk.files().includes(RESERVE_PATH) && disk.bytes(RESERVE_PATH).length === wholeBytes
 }
 
 export const slowDown: Strike = (context, { host }) => {
