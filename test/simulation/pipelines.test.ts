@@ -2,9 +2,9 @@
 
 import { describe, expect, test } from 'vitest'
 import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
-import type { Replica } from '../../src/server/replica/replica.ts'
 import { longTest } from '../support/long.ts'
 import { DeepPipelines } from './harness/clients/deep-pipelines.ts'
+import { holdBack } from './harness/clusters/hold-back.ts'
 import { REQUEST_TIMEOUT_MS, type ServerProcess } from './harness/clusters/processes.ts'
 import { type ClientConnection, SmallCluster } from './harness/clusters/small-cluster.ts'
 import { chosenSeeds } from './harness/clusters/with-library.ts'
@@ -98,14 +98,6 @@ test('a read next to a retried idempotent write sees what was stored since its f
 })
 
 describe('a follower that is far behind', () => {
-  /** Stalls its disk, as if it had already applied as much ahead of that disk as it may. */
-  function holdBack({ host, replica }: ServerProcess): void {
-    const { log } = (replica as Replica).raft
-    const takeCommitted = log.takeCommitted.bind(log)
-    log.takeCommitted = (bytesMax) => takeCommitted(bytesMax, false)
-    host.syncDelayMs = [30_000, 30_000]
-  }
-
   test.each([1, 2])('has its reads served by the leader: %i shards', async (shards) => {
     const { cluster, leader, follower } = await started(() => {}, {}, 1, shards)
     const key = keyIn(0, shards)

@@ -42,7 +42,9 @@ test.each([
   async (_, segmentBytes, count) => {
     const { cluster, first, third } = await diverged(segmentBytes, count)
     third.startAfter(0)
-    expect(await cluster.ask('get k0\r\n', third)).not.toContain('VALUE')
+    const endMs = cluster.world.nowMs + 20_000
+    while (third.lastFailure === '' && cluster.world.nowMs < endMs)
+      expect(await cluster.ask('get k0\r\n', third)).not.toContain('VALUE')
     expect(third.lastFailure).toContain('history differs')
     const { disk } = third.host
     const contents = disk

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { longTest } from '../../support/long.ts'
+import { holdBack } from '../harness/clusters/hold-back.ts'
 import type { ServerProcess } from '../harness/clusters/processes.ts'
 import { leaderOf } from '../harness/clusters/resharding.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
@@ -46,7 +47,7 @@ test('a reassigned server forwards reads while it is seconds behind', async () =
   // A thin link keeps it behind until it has joined, and a slow disk from then on.
   cluster.network.thinTo.set(moved.host.name, 200)
   await cluster.pass(2_000)
-  moved.host.syncDelayMs = [1_500, 1_500]
+  holdBack(moved, 1_500)
   cluster.network.thinTo.clear()
   for (let count = 0; count < 100; count++) {
     write()

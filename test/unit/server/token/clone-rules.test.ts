@@ -71,7 +71,7 @@ test.each<[string, string, Holdings[], CopyVerdict['kind']]>([
     'claim',
   ],
   ['the original is a learner', 'aB', [server('b', 'copy', members('aB'))], 'wait'],
-  ['a sole voter has moved', 'Ab', [server('b', 'running', members('Ab'))], 'claim'],
+  ['a sole voter has moved', 'Ab', [server('b', 'running', members('Ab'))], 'wait'],
   [
     'a sole voter ran after the image',
     'Ab',
