@@ -1,6 +1,6 @@
 /**
  * `npm run suite -- all`, the gate for a release: every test, the long ones at their smallest size,
- * the packaging test, a short torture run and every planted bug. Later steps run even if one fails.
+ * the packaging test, short torture runs and every planted bug. Later steps run even if one fails.
  */
 
 import { spawn } from 'node:child_process'
@@ -62,6 +62,13 @@ function stagesOfPart(): Step[][] {
   const programs = [
     compiled('packaging', 'compat/install'),
     compiled('torture', 'stress/torture', '--seconds', TORTURE_SECONDS),
+    compiled(
+      'torture of a token cluster',
+      'stress/torture',
+      '--token',
+      '--seconds',
+      TORTURE_SECONDS,
+    ),
   ]
   // With CI set, a skipped test fails the run.
   const env = { ALL: '1', BUILT: '1', CI: '1' }

@@ -45,9 +45,58 @@ export interface ServerProcess {
   process: ChildProcess | null
 }
 
-export class TestCluster {
+/** What clusters with a load balancer and token clusters have in common. */
+export abstract class ProcessCluster {
   readonly directory = makeDirectory()
   readonly servers: ServerProcess[] = []
+  /** Flags for every load balancer and server started from now on. */
+  readonly sharedFlags: string[] = []
+  /** The standard error output of all processes. */
+  log = ''
+
+  abstract startServer(server: ServerProcess): void
+  abstract status(): Promise<ClusterStatus>
+  abstract ready(timeoutMs?: number): Promise<void>
+  /** The server that leads now, if a leader is known. */
+  abstract findLeader(): Promise<ServerProcess | undefined>
+
+  /** Waits for a leader. */
+  leader(): Promise<ServerProcess> {
+    return eventually('a leader', () => this.findLeader())
+  }
+
+  killServer(server: ServerProcess, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    const child = server.process
+    server.process = null
+    return kill(child, signal)
+  }
+
+  async killAll(): Promise<void> {
+    await Promise.all(this.servers.map((server) => this.killServer(server)))
+  }
+
+  /** Kills all processes and removes the data. */
+  async stop(): Promise<void> {
+    await this.killAll()
+    rmSync(this.directory, { recursive: true, force: true })
+  }
+
+  protected spawn(place: Place, args: (string | number)[]): ChildProcess {
+    const nodeFlags = [...(place.isPlain ? [] : MEMBER_NODE_FLAGS), ...(place.nodeFlags ?? [])]
+    const node = [process.execPath, ...nodeFlags, commandPath('store')]
+    const command = [...place.command, ...node, ...args.map(String), ...this.sharedFlags]
+    const child = spawn(command[0] ?? '', command.slice(1), {
+      stdio: ['ignore', 'ignore', 'pipe'],
+    })
+    child.stderr?.on('data', (chunk) => {
+      this.log += chunk
+      if (this.log.length > LOG_CHARACTERS_MAX) this.log = this.log.slice(-LOG_CHARACTERS_MAX / 2)
+    })
+    return child
+  }
+}
+
+export class TestCluster extends ProcessCluster {
   readonly lbcport: number
   readonly lbsport: number
   readonly #balancerPlace: Place
@@ -58,12 +107,9 @@ export class TestCluster {
   /** Used to reach the servers. Replace it if they require a login. */
   serversIo: Io = io
   balancerIo: Io = io
-  /** Flags for every load balancer and server started from now on. */
-  readonly sharedFlags: string[] = []
-  /** The standard error output of all processes. */
-  log = ''
 
   private constructor(firstPort: number, places: Places, flags: readonly string[]) {
+    super()
     this.#flags = flags
     this.lbcport = firstPort
     this.lbsport = firstPort + 1
@@ -125,7 +171,7 @@ export class TestCluster {
 
   startBalancer(...flags: string[]): void {
     const { cip, sip } = this.#balancerPlace
-    this.#balancer = this.#spawn(this.#balancerPlace, [
+    this.#balancer = this.spawn(this.#balancerPlace, [
       'addlb',
       '--cip',
       cip,
@@ -144,7 +190,7 @@ export class TestCluster {
 
   startServer(server: ServerProcess, ...flags: string[]): void {
     const { cip, sip } = server.place
-    server.process = this.#spawn(server.place, [
+    server.process = this.spawn(server.place, [
       'addsrv',
       '--cip',
       cip,
@@ -171,12 +217,6 @@ export class TestCluster {
     return kill(child, signal)
   }
 
-  killServer(server: ServerProcess, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    const child = server.process
-    server.process = null
-    return kill(child, signal)
-  }
-
   status(): Promise<ClusterStatus> {
     return fetchStatus(this.balancerIo, [{ host: this.#balancerPlace.cip, port: this.lbcport }])
   }
@@ -194,12 +234,10 @@ export class TestCluster {
   }
 
   /** The leader, according to the load balancer. */
-  leader(): Promise<ServerProcess> {
-    return eventually('a leader', async () => {
-      const { leader, members } = await this.status()
-      const cport = members.find((member) => member.id === leader)?.cport
-      return this.servers.find((server) => server.cport === cport && server.process)
-    })
+  async findLeader(): Promise<ServerProcess | undefined> {
+    const { leader, members } = await this.status()
+    const cport = members.find((member) => member.id === leader)?.cport
+    return this.servers.find((server) => server.cport === cport && server.process)
   }
 
   /** Waits until all servers are live voters that have applied every entry committed so far. */
@@ -236,28 +274,8 @@ export class TestCluster {
     )
   }
 
-  async killAll(): Promise<void> {
-    await Promise.all(this.servers.map((server) => this.killServer(server)))
+  override async killAll(): Promise<void> {
+    await super.killAll()
     await this.killBalancer()
-  }
-
-  /** Kills all processes and removes the data. */
-  async stop(): Promise<void> {
-    await this.killAll()
-    rmSync(this.directory, { recursive: true, force: true })
-  }
-
-  #spawn(place: Place, args: (string | number)[]): ChildProcess {
-    const nodeFlags = [...(place.isPlain ? [] : MEMBER_NODE_FLAGS), ...(place.nodeFlags ?? [])]
-    const node = [process.execPath, ...nodeFlags, commandPath('store')]
-    const command = [...place.command, ...node, ...args.map(String), ...this.sharedFlags]
-    const child = spawn(command[0] ?? '', command.slice(1), {
-      stdio: ['ignore', 'ignore', 'pipe'],
-    })
-    child.stderr?.on('data', (chunk) => {
-      this.log += chunk
-      if (this.log.length > LOG_CHARACTERS_MAX) this.log = this.log.slice(-LOG_CHARACTERS_MAX / 2)
-    })
-    return child
   }
 }

@@ -6,10 +6,10 @@ import type { LinkName, Machine, Network } from './netns.ts'
 
 const CUT_MS = [300, 5_000] as const
 
-/** @param network The servers' machines, and the load balancer's as the last. */
-export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
-  const servers = network.machines.slice(0, -1)
-  const balancer = network.machines.slice(-1)
+/** @param network The servers' machines, and then the load balancer's, if any. */
+export function cutFaults(network: Network, serverCount: number, nemesis: Nemesis): Fault[] {
+  const servers = network.machines.slice(0, serverCount)
+  const balancer = network.machines.slice(serverCount)
 
   const leaders = async () => {
     const addresses = (await nemesis.leaders()).map(({ place }) => place.sip)
@@ -52,7 +52,7 @@ export function cutFaults(network: Network, nemesis: Nemesis): Fault[] {
     },
     {
       name: 'load balancer cut off from servers',
-      weight: 2,
+      weight: 2 * balancer.length,
       run: () => nemesis.with(balancer, cut('p0')),
     },
     {

@@ -1,6 +1,6 @@
 /**
  * npm run check -- torture [--seconds 60] [--servers 5] [--reads lease] [--no-netns]
- *   [--cache-mode] [--upgrade-from DIR]
+ *   [--cache-mode] [--token] [--upgrade-from DIR]
  *
  * Runs a real cluster under faults, in two scenarios. On loopback, processes are killed, paused and
  * sent junk. Then, as root on Linux, each process gets a network namespace and links are cut too.
@@ -22,6 +22,7 @@ interface Flags {
   readonly servers: number
   readonly reads: ReadMode
   readonly cacheMode: boolean
+  readonly token: boolean
   readonly upgradeFrom?: string
   /** undefined: both scenarios. */
   readonly netns?: boolean
@@ -41,6 +42,12 @@ const flags = new Command('torture')
     new Option('--reads <mode>', 'how reads are confirmed').choices(READ_MODES).default('quorum'),
   )
   .option('--cache-mode', 'turn cache mode on, with kept and evictable keys', false)
+  .addOption(
+    new Option('--token', "a token cluster with the README's settings, which include cache mode")
+      .default(false)
+      .implies({ cacheMode: true })
+      .conflicts('upgradeFrom'),
+  )
   .option('--upgrade-from <dir>', 'start with this build, and upgrade during the faults')
   .option('--netns', 'only the scenario in network namespaces')
   .option('--no-netns', 'only the scenario on loopback')
@@ -64,6 +71,7 @@ function onLoopback(): Promise<boolean> {
     seconds: flags.seconds,
     reads: flags.reads,
     isCacheMode: flags.cacheMode,
+    hasToken: flags.token,
     upgradeFrom: flags.upgradeFrom,
     places: {
       balancer: LOOPBACK,
@@ -80,25 +88,26 @@ function onLoopback(): Promise<boolean> {
 async function inNamespaces(): Promise<boolean> {
   let network: Network
   try {
-    network = await Network.create(flags.servers + 1)
+    network = await Network.create(flags.servers + (flags.token ? 0 : 1))
   } catch (error) {
     const [why] = (error instanceof Error ? error.message : String(error)).split('\n', 1)
     print(`in network namespaces: skipped, they can't be made here: ${why}`)
     return true
   }
-  const servers = network.machines.slice(0, -1).map(({ place }) => place)
-  const [balancer = LOOPBACK] = network.machines.slice(-1).map(({ place }) => place)
+  const servers = network.machines.slice(0, flags.servers).map(({ place }) => place)
+  const [balancer = LOOPBACK] = network.machines.slice(flags.servers).map(({ place }) => place)
   try {
     return await runScenario({
       name: 'in network namespaces',
       seconds: flags.seconds,
       reads: flags.reads,
       isCacheMode: flags.cacheMode,
+      hasToken: flags.token,
       upgradeFrom: flags.upgradeFrom,
       places: { balancer, servers },
       faults: (cluster, nemesis) => [
         ...processFaults(cluster, nemesis),
-        ...cutFaults(network, nemesis),
+        ...cutFaults(network, flags.servers, nemesis),
       ],
       print,
       onStart: (end) => {

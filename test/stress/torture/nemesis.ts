@@ -3,7 +3,7 @@
  * faults at a time. It heals every fault before it returns.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { type ProcessCluster, type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { dice } from './dice.ts'
 import { openJunkStreams, sendJunkDatagrams } from './junk.ts'
 
@@ -35,7 +35,7 @@ export const BALANCER = 'load balancer'
 
 export class Nemesis {
   readonly events: FaultEvent[] = []
-  readonly #cluster: TestCluster
+  readonly #cluster: ProcessCluster
   readonly #faults: readonly Fault[]
   readonly #running = new Set<Promise<void>>()
   /** The targets of the running faults. */
@@ -43,7 +43,7 @@ export class Nemesis {
   #failure: unknown = null
   isStopped = false
 
-  constructor(cluster: TestCluster, createFaults: (nemesis: Nemesis) => readonly Fault[]) {
+  constructor(cluster: ProcessCluster, createFaults: (nemesis: Nemesis) => readonly Fault[]) {
     this.#cluster = cluster
     this.#faults = createFaults(this)
   }
@@ -109,23 +109,15 @@ export class Nemesis {
     return true
   }
 
-  /** The leader according to the load balancer; empty if that is unreachable. */
+  /** Empty if no leader is known. */
   async leaders(): Promise<ServerProcess[]> {
-    try {
-      const { leader, members } = await this.#cluster.status()
-      const cport = members.find(({ id }) => id === leader)?.cport
-      const cip = members.find(({ id }) => id === leader)?.cip
-      return this.#cluster.servers.filter(
-        (server) => server.cport === cport && server.place.cip === cip,
-      )
-    } catch {
-      return []
-    }
+    const leader = await this.#cluster.findLeader().catch(() => undefined)
+    return leader ? [leader] : []
   }
 }
 
 /** Faults of processes, wherever they run. */
-export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
+export function processFaults(cluster: ProcessCluster, nemesis: Nemesis): Fault[] {
   const { servers } = cluster
 
   const killAndRestart = async (server: ServerProcess) => {
@@ -177,22 +169,13 @@ export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
       weight: 1,
       run: () => nemesis.with(servers, stopAndContinue),
     },
-    {
-      name: 'kill -9 of the load balancer',
-      weight: 3,
-      run: () =>
-        nemesis.with([BALANCER], async () => {
-          await cluster.killBalancer()
-          await delay(dice.between(20, 3_000))
-          cluster.startBalancer()
-        }),
-    },
+    ...(cluster instanceof TestCluster ? [balancerFault(cluster, nemesis)] : []),
     {
       name: 'kill -9 of all servers at once',
       weight: 2,
       isAlone: true,
       run: async () => {
-        const isBalancerToo = dice.chance(0.3)
+        const isBalancerToo = cluster instanceof TestCluster && dice.chance(0.3)
         await Promise.all([
           ...servers.map((server) => cluster.killServer(server)),
           ...(isBalancerToo ? [cluster.killBalancer()] : []),
@@ -209,16 +192,33 @@ export function processFaults(cluster: TestCluster, nemesis: Nemesis): Fault[] {
   ]
 }
 
+function balancerFault(cluster: TestCluster, nemesis: Nemesis): Fault {
+  return {
+    name: 'kill -9 of the load balancer',
+    weight: 3,
+    run: () =>
+      nemesis.with([BALANCER], async () => {
+        await cluster.killBalancer()
+        await delay(dice.between(20, 3_000))
+        cluster.startBalancer()
+      }),
+  }
+}
+
 /** Junk, for a cluster on loopback. */
-export function junkFaults({ servers, lbcport, lbsport }: TestCluster): Fault[] {
-  const peerPorts = servers.map(({ sport }) => sport)
-  const clientPorts = servers.map(({ cport }) => cport)
+export function junkFaults(cluster: ProcessCluster): Fault[] {
+  const datagramPorts = cluster.servers.map(({ sport }) => sport)
+  const streamPorts = cluster.servers.flatMap(({ sport, cport }) => [sport, cport])
+  if (cluster instanceof TestCluster) {
+    datagramPorts.push(cluster.lbsport)
+    streamPorts.push(cluster.lbcport)
+  }
   return [
     {
       name: 'junk datagrams',
       weight: 3,
       run: async () => {
-        await sendJunkDatagrams([...peerPorts, lbsport], 500)
+        await sendJunkDatagrams(datagramPorts, 500)
         return true
       },
     },
@@ -226,7 +226,7 @@ export function junkFaults({ servers, lbcport, lbsport }: TestCluster): Fault[] 
       name: 'junk streams',
       weight: 3,
       run: async () => {
-        await openJunkStreams([...peerPorts, ...clientPorts, lbcport], 40)
+        await openJunkStreams(streamPorts, 40)
         return true
       },
     },

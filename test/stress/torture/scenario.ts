@@ -5,35 +5,31 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ReadMode } from '../../../src/protocol/cluster/status.ts'
 import { byKey } from '../../simulation/harness/linearizability/search.ts'
-import { type Places, TestCluster } from '../../support/cluster.ts'
-import { enableCacheMode } from './cache-mode.ts'
+import { type ProcessCluster, TestCluster } from '../../support/cluster.ts'
 import { Clients, readAll } from './clients.ts'
+import {
+  createDeployment,
+  type Deployment,
+  type DeploymentOptions,
+  READY_MS,
+} from './deployment.ts'
 import { History } from './history.ts'
 import { type Fault, type FaultEvent, Nemesis } from './nemesis.ts'
-import { RollingUpgrade } from './upgrade.ts'
 
-const READY_MS = 30_000
 /** How long the clients keep running after recovery. */
 const RECOVERED_MS = 1_500
 /**
- * A server abandons a request after 2 s, so unknown outcomes are decided by then. Expiry and
- * delayed flushes take up to 3 s more, after which no item can vanish between two final reads.
+ * Unknown outcomes are decided within the request timeout. Expiry and delayed flushes take up to
+ * 3 s more, so no item can vanish between two final reads that wait this long after that timeout.
  */
-const SETTLE_MS = 7_000
+const SETTLE_MS = 5_000
 const DEATH_WATCH_MS = 100
 const LINES_MAX = 60
 
-export interface ScenarioOptions {
+export interface ScenarioOptions extends DeploymentOptions {
   readonly name: string
-  readonly seconds: number
-  readonly places: Places
-  readonly reads: ReadMode
-  readonly isCacheMode: boolean
-  /** The directory of the build that the processes start with. */
-  readonly upgradeFrom: string | undefined
-  readonly faults: (cluster: TestCluster, nemesis: Nemesis) => readonly Fault[]
+  readonly faults: (cluster: ProcessCluster, nemesis: Nemesis) => readonly Fault[]
   readonly print: (line: string) => void
   /** Receives the function that aborts the scenario. */
   readonly onStart: (end: () => Promise<void>) => void
@@ -41,24 +37,20 @@ export interface ScenarioOptions {
 
 /** @returns whether the scenario passed. */
 export async function runScenario(options: ScenarioOptions): Promise<boolean> {
-  const { name, seconds, places, upgradeFrom, print } = options
-  const servers = `${places.servers.length} servers, reads by ${options.reads}`
+  const { name, seconds, places, hasToken, print } = options
+  const servers = `${places.servers.length} servers${hasToken ? ' with a token' : ''}, reads by ${options.reads}`
   print(`${name}: ${servers}${options.isCacheMode ? ', cache mode' : ''}, ${seconds} s of faults`)
-  const upgrade = upgradeFrom === undefined ? null : new RollingUpgrade(places, upgradeFrom)
-  // Servers that pause for long are evicted and then rejoin.
-  const cluster = await TestCluster.launch(upgrade?.places ?? places, '--evict-after', '5000')
+  const deployment = await createDeployment(options)
+  const { cluster } = deployment
   options.onStart(async () => {
     await cluster.killAll()
     rmSync(cluster.directory, { recursive: true, force: true })
   })
-  const scenario = new Scenario(cluster, options, upgrade)
+  const scenario = new Scenario(deployment, options)
   let problems: string[]
   try {
-    await cluster.ready(READY_MS)
-    await cluster.setReads(options.reads)
-    if (options.isCacheMode) await enableCacheMode(places.balancer.cip, cluster.lbcport)
-    problems = await scenario.run()
-    if (upgrade && !upgrade.isDone) problems.push('the upgrade did not finish: raise --seconds')
+    await deployment.start()
+    problems = [...(await scenario.run()), ...deployment.problems()]
   } catch (error) {
     problems = [`the scenario did not finish: ${error instanceof Error ? error.stack : error}`]
   }
@@ -77,19 +69,21 @@ export async function runScenario(options: ScenarioOptions): Promise<boolean> {
 }
 
 class Scenario {
-  readonly #cluster: TestCluster
+  readonly #cluster: ProcessCluster
   readonly #options: ScenarioOptions
+  readonly #settleMs: number
   readonly #history = new History()
   readonly #nemesis: Nemesis
   readonly #deaths: string[] = []
   #checked = ''
 
-  constructor(cluster: TestCluster, options: ScenarioOptions, upgrade: RollingUpgrade | null) {
+  constructor({ cluster, requestTimeoutMs, steps }: Deployment, options: ScenarioOptions) {
+    this.#settleMs = requestTimeoutMs + SETTLE_MS
     this.#cluster = cluster
     this.#options = options
     this.#nemesis = new Nemesis(cluster, (nemesis) => [
       ...options.faults(cluster, nemesis),
-      ...(upgrade ? [upgrade.fault(cluster, nemesis, options.seconds)] : []),
+      ...steps(nemesis),
     ])
   }
 
@@ -107,7 +101,7 @@ class Scenario {
       await delay(RECOVERED_MS)
       history.countGap(performance.now())
       await clients.stop()
-      await delay(SETTLE_MS)
+      await delay(this.#settleMs)
       problems.push(...(await this.#finalReads()))
     } catch (error) {
       problems.push(
@@ -125,7 +119,7 @@ class Scenario {
   #watchForDeaths(): void {
     const all = [
       ...this.#cluster.servers.map(({ cport, process }) => [`server ${cport}`, process] as const),
-      ['load balancer', this.#cluster.balancer] as const,
+      ['load balancer', this.#cluster instanceof TestCluster && this.#cluster.balancer] as const,
     ]
     for (const [who, child] of all) {
       if (!child || (child.exitCode === null && child.signalCode === null)) continue
