@@ -1,6 +1,5 @@
 /** The columns of the table: a store, and a web machine that runs the three sites. */
-import { APPLICATIONS } from '../keep/applications.ts'
-import { FRAMEWORKS, SiteWorker } from '../keep/frameworks.ts'
+import { FRAMEWORKS, SiteWorker, TAKEOVER_SETTINGS } from '../keep/frameworks.ts'
 import { Bridge } from '../package/network.ts'
 import { Machine } from './machine.ts'
 import { giveRole, startTokenCluster } from './token-cluster.ts'
@@ -15,15 +14,7 @@ export type Store = (typeof STORES)[number]
 
 export const LIMIT_MIB = 64
 const MEMCACHED_FLAGS = ['-p', '11211', '-m', `${LIMIT_MIB}`]
-/** What a takeover chooses. It adds a volatile cache unless other keys look like sessions. */
-const TAKEOVER_FLAGS = [
-  ...MEMCACHED_FLAGS,
-  '--keep',
-  ...FRAMEWORKS.map((framework) => APPLICATIONS[framework].prefix),
-  `--except=${APPLICATIONS.PHP.prefix}lock.`,
-  '--cache-mode',
-  '--when-full=evict',
-]
+const TAKEOVER_FLAGS = [...MEMCACHED_FLAGS, ...TAKEOVER_SETTINGS]
 const VOLATILE_FLAGS = [...TAKEOVER_FLAGS, '--volatile-cache']
 
 export interface Deployment {
