@@ -48,6 +48,7 @@ const PEERS: readonly SystemName[] = [
   'twemproxy',
   'etcd',
   'redis',
+  'redis wait',
   'redis alone',
   'memcached',
   'bare',

@@ -45,6 +45,8 @@ export interface Measurement {
   readonly syncsPerWrite: number | null
   /** Counts all loopback traffic: clients, peers and unrelated processes. */
   readonly wireBytesPerOperation: number
+  /** The writes that the slowest replica lacked at the end; null without asynchronous replicas. */
+  readonly lagBytes: number | null
 }
 
 async function endpointsOf(system: System, { to }: Row): Promise<readonly Endpoint[]> {
@@ -125,6 +127,8 @@ export async function measure(
   const resident = pids.map(readResidentBytes)
   const seen = await results
   for (const result of seen) throwError(system, result)
+  // Otherwise the replicas would catch up during the next system's turn.
+  const lagBytes = (await system.catchUp?.()) ?? null
   const syncsAfter = await system.syncCount()
   const traced = await endTrace?.()
 
@@ -159,6 +163,7 @@ export async function measure(
     diskBytesPerWrite: writes === 0 ? null : diskBytes / writes,
     syncsPerWrite: syncs === null || totalWrites === 0 ? null : syncs / totalWrites,
     wireBytesPerOperation: loopbackBytes / operations,
+    lagBytes,
   }
 }
 

@@ -42,6 +42,7 @@ export function summarize(subject: SubjectName, rounds: readonly Measurement[]):
       diskBytesPerWrite: known(({ diskBytesPerWrite }) => diskBytesPerWrite),
       syncsPerWrite: known(({ syncsPerWrite }) => syncsPerWrite),
       wireBytesPerOperation: of(({ wireBytesPerOperation }) => wireBytesPerOperation),
+      lagBytes: known(({ lagBytes }) => lagBytes),
     },
   }
 }

@@ -29,6 +29,9 @@ const KIB = 1024
 
 const STORES = ['etcd', 'redis', 'memcached'] as const
 
+/** WAIT blocks its connection, so `redis wait` would be unfair to Redis in a row with pipelines. */
+const STORES_BY_KIND = { read: STORES, write: [...STORES, 'redis wait'] } as const
+
 const BASE: Omit<Row, 'name'> = {
   kind: 'write',
   connectionCount: 50,
@@ -65,7 +68,7 @@ export const SIZE_ROWS: readonly Row[] = (['read', 'write'] as const).flatMap((k
       ...PATHS,
       ...(kind === 'read' ? (['lease', 'lease proxy'] as const) : []),
       'twemproxy',
-      ...STORES,
+      ...STORES_BY_KIND[kind],
       'redis alone',
     ],
   }),
@@ -74,7 +77,7 @@ export const SIZE_ROWS: readonly Row[] = (['read', 'write'] as const).flatMap((k
       kind,
       valueBytes: kib * KIB,
       keyCount: DATA_KIB / kib,
-      against: STORES,
+      against: STORES_BY_KIND[kind],
     }),
   ),
 ])
@@ -94,7 +97,10 @@ export const DEFAULT_ROWS: readonly Row[] = [
       'redis alone',
     ],
   }),
-  row('write 1', { connectionCount: 1, against: [...PATHS, 'library', ...STORES, 'redis alone'] }),
+  row('write 1', {
+    connectionCount: 1,
+    against: [...PATHS, 'library', ...STORES_BY_KIND.write, 'redis alone'],
+  }),
   ...SIZE_ROWS.toSorted((a, b) => a.valueBytes - b.valueBytes),
   row('mix 50x16', { ...MIX, inFlight: 16, against: ['proxy', 'redis'] }),
   row('write 50x16', { inFlight: 16, against: ['proxy', 'etcd', 'redis'] }),

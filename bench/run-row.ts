@@ -38,7 +38,14 @@ const HALF_RATE_LEAD_IN_MS = 3_000
 const LIBRARY_LEAD_IN_MS = 2_500
 
 /** Compiled ahead of time, so they need no warm-up. */
-const NATIVE: readonly SystemName[] = ['etcd', 'redis', 'redis alone', 'memcached', 'twemproxy']
+const NATIVE: readonly SystemName[] = [
+  'etcd',
+  'redis',
+  'redis wait',
+  'redis alone',
+  'memcached',
+  'twemproxy',
+]
 
 /** The systems that stay up for as long as a later row needs them. */
 const KEPT: readonly SystemName[] = [

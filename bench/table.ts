@@ -18,6 +18,7 @@ const TITLES = [
   'disk B/write',
   'syncs/write',
   'wire B/op',
+  'lag MiB',
 ] as const
 
 export const LEGEND = [
@@ -30,6 +31,7 @@ export const LEGEND = [
   'disk       bytes written to disk per write, counted for the whole machine',
   'syncs      log syncs per write, empty if unknown; traced systems run at full speed even in half rows',
   'wire       loopback bytes per operation, counted for the whole machine',
+  "lag        the writes that Redis's slower replica still lacked at the end of a measurement",
 ].join('\n')
 
 export function describeResults(results: readonly RowResult[]): string {
@@ -56,6 +58,7 @@ function cells(result: RowResult, { subject, median }: SubjectResult): string[] 
     median.diskBytesPerWrite === null ? '' : count(median.diskBytesPerWrite),
     median.syncsPerWrite?.toFixed(3) ?? '',
     count(median.wireBytesPerOperation),
+    median.lagBytes === null ? '' : (median.lagBytes / 2 ** 20).toFixed(1),
   ]
 }
 
@@ -68,6 +71,12 @@ export function alignRight(rows: readonly (readonly string[])[]): string {
   const pad = (cell: string, at: number) =>
     at < 2 ? cell.padEnd(widths[at] ?? 0) : cell.padStart(widths[at] ?? 0)
   return rows.map((row) => `${row.map(pad).join('  ').trimEnd()}\n`).join('')
+}
+
+/** The first row has the titles. */
+export function markdownTable([titles = [], ...rows]: readonly (readonly string[])[]): string {
+  const lineOf = (row: readonly string[]) => `| ${row.join(' | ')} |`
+  return [lineOf(titles), `${'|---'.repeat(titles.length)}|`, ...rows.map(lineOf)].join('\n')
 }
 
 function count(value: number): string {

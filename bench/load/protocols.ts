@@ -3,7 +3,7 @@ import { binaryProtocol } from './binary.ts'
 import { EtcdSession, etcdFormat } from './etcd.ts'
 import type { Job } from './job.ts'
 import { memcachedProtocol } from './memcached.ts'
-import { redisProtocol } from './redis.ts'
+import { redisProtocol, redisWaitProtocol } from './redis.ts'
 import { keyOf, type RequestFormat, type Script } from './script.ts'
 import type { Session, SessionEvents } from './session.ts'
 import { TextSession } from './text-session.ts'
@@ -12,6 +12,7 @@ const TEXT_PROTOCOLS = {
   memcached: memcachedProtocol,
   binary: binaryProtocol,
   redis: redisProtocol,
+  'redis wait': redisWaitProtocol,
   /** Only its script is used; see library.ts. */
   library: memcachedProtocol,
 } as const

@@ -1,22 +1,34 @@
 /**
- * Redis with `appendfsync always`, alone or with two asynchronous replicas. Snapshots and the delay before the
+ * Redis with `appendfsync always`, alone or with two replicas. Snapshots and the delay before the
  * initial replica sync are disabled; other settings are the defaults.
  */
 
+import { eventually } from '../../test/support/eventually.ts'
 import { freePorts } from '../../test/support/ports.ts'
 import type { Endpoint } from '../load/job.ts'
 import { SyncingSystem } from './fixed-system.ts'
-import { ask, findProgram, Programs } from './programs.ts'
+import { ask, findProgram, Programs, READY_MS } from './programs.ts'
 import { type System, UnavailableError } from './system.ts'
 
 const HOST = '127.0.0.1'
 const ROLES = { master: 'master', 'replica-1': 'replica', 'replica-2': 'replica' }
 
+class ReplicatedRedis extends SyncingSystem {
+  async catchUp(): Promise<number> {
+    const readOffsets = () => Promise.all(this.endpoints().map(replicationOffset))
+    const offsets = await eventually('the offsets of Redis', readOffsets, READY_MS)
+    const [written = 0] = offsets
+    const haveAll = async () => Math.min(...(await readOffsets())) >= written
+    await eventually('the replicas of Redis catch up', haveAll, READY_MS)
+    return written - Math.min(...offsets)
+  }
+}
+
 export async function startRedis(
-  system: 'redis' | 'redis alone',
+  system: 'redis' | 'redis wait' | 'redis alone',
   ...flags: string[]
 ): Promise<System> {
-  const roles = system === 'redis' ? ROLES : { master: ROLES.master }
+  const roles = system === 'redis alone' ? { master: ROLES.master } : ROLES
   const names = Object.keys(roles)
   const path = findProgram('redis-server')
   if (path === null) throw new UnavailableError('redis-server is not installed')
@@ -47,9 +59,10 @@ export async function startRedis(
     const replicas = names.slice(1).map((_, k) => ({ host: HOST, port: firstPort + 1 + k }))
     await programs.ready('Redis', () => ask(master, 'PING\r\n', /PONG\r\n/))
     await programs.ready('the replicas of Redis', () => areFollowing(replicas))
-    return new SyncingSystem({
+    const Redis = replicas.length > 0 ? ReplicatedRedis : SyncingSystem
+    return new Redis({
       name: system,
-      protocol: 'redis',
+      protocol: system === 'redis wait' ? system : 'redis',
       programs,
       endpoints: [master, ...replicas],
       roles,
@@ -61,9 +74,15 @@ export async function startRedis(
 }
 
 async function areFollowing(replicas: readonly Endpoint[]): Promise<boolean> {
-  const info = 'INFO replication\r\n'
-  const answers = await Promise.all(
-    replicas.map((replica) => ask(replica, info, /histlen:\d+\r\n/)),
-  )
+  const answers = await Promise.all(replicas.map(replicationInfo))
   return answers.every((answer) => answer.includes('master_link_status:up'))
+}
+
+/** The bytes of the replication stream that a master has written, or that a replica has applied. */
+async function replicationOffset(server: Endpoint): Promise<number> {
+  return Number(/master_repl_offset:(\d+)/.exec(await replicationInfo(server))?.[1])
+}
+
+function replicationInfo(server: Endpoint): Promise<string> {
+  return ask(server, 'INFO replication\r\n', /histlen:\d+\r\n/)
 }

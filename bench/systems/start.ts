@@ -24,6 +24,7 @@ const STARTS: Readonly<Record<SystemName, (options: StartOptions) => Promise<Sys
   twemproxy: startTwemproxy,
   etcd: startEtcd,
   redis: () => startRedis('redis'),
+  'redis wait': () => startRedis('redis wait'),
   'redis alone': () => startRedis('redis alone'),
   memcached: () => startMemcached(),
   bare: startBare,

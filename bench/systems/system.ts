@@ -10,7 +10,8 @@ export type SubjectName = SystemName | 'leader' | 'text' | 'sets'
 
 /**
  * Variants of raftcached: another `build`, two `shards`, a cluster `key`, key plus `tls`, `lease`
- * reads, and `raftcached serve`. `redis` has two replicas.
+ * reads, and `raftcached serve`. `redis` has two asynchronous replicas. With `redis wait`, each write
+ * waits for one of the two.
  */
 export type SystemName =
   | 'raftcached'
@@ -23,6 +24,7 @@ export type SystemName =
   | FrontName
   | 'etcd'
   | 'redis'
+  | 'redis wait'
   | 'redis alone'
   | 'memcached'
   | 'bare'
@@ -60,6 +62,8 @@ export interface System {
   syncCount(): Promise<number | null>
   /** Counts syncs with strace instead. @returns a function that stops and returns the count. */
   traceSyncs?(): Promise<() => Promise<number | null>>
+  /** Waits for asynchronous replicas. @returns the bytes that the slowest replica lacked. */
+  catchUp?(): Promise<number>
   /** Stops all processes and removes their data. */
   stop(): Promise<void>
 }

@@ -19,6 +19,7 @@ const MEASUREMENT: Measurement = {
   diskBytesPerWrite: 500,
   syncsPerWrite: 0.25,
   wireBytesPerOperation: 400,
+  lagBytes: null,
 }
 
 export function measurementFor(changes: Partial<Measurement>): Measurement {
