@@ -50,6 +50,8 @@ const SCRIPTS = {
   },
   bench: {
     main: compiled('throughput and latency, compared with other stores', 'bench/main'),
+    pages: compiled('whole pages of Django, Rails and PHP across a network', 'bench/pages'),
+    restarts: compiled('the outage when a full server restarts', 'bench/restarts'),
     profile: compiled('CPU profile of one workload', 'bench/profile'),
     cache: compiled('eviction, memory use and cache mode', 'bench/cache'),
     watch: compiled('cost and latency of watches', 'bench/watch'),

@@ -9,10 +9,15 @@ export function atEnd(end: () => Promise<void>): () => Promise<void> {
   }
 }
 
+/** Runs the cleanup functions that are still registered. */
+export async function endAll(): Promise<void> {
+  await Promise.allSettled([...ends].map((end) => end()))
+}
+
 export function endOnSignals(): void {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.once(signal, async () => {
-      await Promise.allSettled([...ends].map((end) => end()))
+      await endAll()
       process.exit(130)
     })
   }

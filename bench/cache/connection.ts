@@ -52,3 +52,7 @@ export class Connection {
 export function setRequest(key: string, value: string): string {
   return `set ${key} 0 0 ${value.length}\r\n${value}\r\n`
 }
+
+export function redisRequest(key: string, value: string): string {
+  return `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${value.length}\r\n${value}\r\n`
+}

@@ -3,7 +3,6 @@
  * slow-sync.c, which delays their syncs while a file exists, so the same processes serve both. All
  * systems stay up and take short turns, so that drift in the machine's speed affects them equally.
  */
-import { execFileSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { TestCluster } from '../../test/support/cluster.ts'
@@ -13,6 +12,7 @@ import { runCli } from '../../test/support/run-cli.ts'
 import { TestStandalone } from '../../test/support/standalone.ts'
 import { startMemcached } from '../systems/memcached.ts'
 import { Connection, setRequest } from './connection.ts'
+import { slowSyncEnvironment } from './slow-sync.ts'
 
 export const SYNC_MS = 5
 const VALUE = 'v'.repeat(1_000)
@@ -47,9 +47,8 @@ let keyCount = 0
 
 export async function measureFills(): Promise<FillRates[]> {
   const directory = makeDirectory()
-  const [library, flag] = [join(directory, 'slow-sync.so'), join(directory, 'slow')]
-  execFileSync('cc', ['-shared', '-fPIC', '-o', library, 'bench/cache/slow-sync.c'])
-  Object.assign(process.env, { LD_PRELOAD: library, SYNC_MS: `${SYNC_MS}`, SYNC_FLAG: flag })
+  const flag = join(directory, 'slow')
+  Object.assign(process.env, slowSyncEnvironment(directory, SYNC_MS), { SYNC_FLAG: flag })
   const stops: (() => Promise<unknown>)[] = []
   try {
     return await compare(await startSubjects((stop) => stops.unshift(stop)), flag)

@@ -1,6 +1,6 @@
 /** Overwrites and evicts the items of a full cache as fast as it accepts writes. */
 import type { System } from '../systems/system.ts'
-import { Connection, setRequest } from './connection.ts'
+import { Connection, redisRequest, setRequest } from './connection.ts'
 import { randomSequence } from './workloads.ts'
 
 const CLIENTS = 50
@@ -12,7 +12,7 @@ export const OVERFLOW = 10
 /** The keys would take this multiple of the memory limit, so about half of the writes evict. */
 const KEYS_OVERFLOW = 2
 /** What an item takes besides its value. */
-const ITEM_BYTES = 60
+export const ITEM_BYTES = 60
 
 /** Value sizes are spread evenly over the orders of magnitude between these. */
 export interface Sizes {
@@ -71,8 +71,4 @@ export async function overflow(
     for (const connection of connections) connection.close()
   }
   return { writesPerSecond: (1_000 * count) / (performance.now() - startMs), longestWaitMs, errors }
-}
-
-function redisRequest(key: string, value: string): string {
-  return `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${value.length}\r\n${value}\r\n`
 }

@@ -5,11 +5,11 @@ import { FixedSystem } from './fixed-system.ts'
 import { ask, findProgram, Programs } from './programs.ts'
 import { type System, UnavailableError } from './system.ts'
 
-export async function startMemcached(memoryMib = 1024): Promise<System> {
+export async function startMemcached(memoryMib = 1024, host = '127.0.0.1'): Promise<System> {
   const path = findProgram('memcached')
   if (path === null) throw new UnavailableError('memcached is not installed')
   const port = await freePorts(1)
-  const endpoint = { host: '127.0.0.1', port }
+  const endpoint = { host, port }
   const user = process.getuid?.() === 0 ? ['-u', 'nobody'] : []
   const programs = new Programs()
   try {

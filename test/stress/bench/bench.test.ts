@@ -8,18 +8,22 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import type { Endpoint } from '../../../bench/load/job.ts'
+import { canCreateWire } from '../../../bench/pages/wire.ts'
 import type { RowResult } from '../../../bench/results.ts'
 import { ask, findProgram } from '../../../bench/systems/programs.ts'
+import { startRedis } from '../../../bench/systems/redis.ts'
 import { startServe } from '../../../bench/systems/serve.ts'
 import type { SubjectName } from '../../../bench/systems/system.ts'
 import { MEMBER_NODE_FLAGS } from '../../../bin/store/up/cluster.ts'
-import { longTest } from '../../support/long.ts'
+import { longDescribe, longTest } from '../../support/long.ts'
 import { commandPath } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 
 const PROGRAMS: readonly (readonly [SubjectName, string])[] = [
   ['etcd', 'etcd'],
   ['redis', 'redis-server'],
+  ['redis wait', 'redis-server'],
   ['memcached', 'memcached'],
 ]
 const installed = PROGRAMS.filter(([, program]) => findProgram(program)).map(([name]) => name)
@@ -39,7 +43,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
-function bench(program: 'main' | 'profile', ...args: string[]) {
+function bench(program: 'main' | 'pages' | 'profile' | 'restarts', ...args: string[]) {
   const path = join(ROOT, 'dist-test', 'bench', `${program}.js`)
   const env = { ...process.env, TMPDIR: temporary }
   return run(process.execPath, ['--enable-source-maps', path, ...args], { cwd: directory, env })
@@ -53,7 +57,7 @@ const EXPECTED: Readonly<Record<string, readonly SubjectName[]>> = {
   ...(process.env.LONG
     ? {
         'mix 50 any': ['raftcached', 'leader', 'etcd'],
-        'write 50 64KiB': ['raftcached', 'etcd', 'redis', 'memcached'],
+        'write 50 64KiB': ['raftcached', 'etcd', 'redis', 'redis wait', 'memcached'],
         'write 400 half': ['raftcached', 'bare'],
       }
     : { 'write 50x16 half': ['raftcached', 'bare'] }),
@@ -90,7 +94,8 @@ longTest(
         expect(median.p50Ms, what).toBeGreaterThan(0)
         expect(median.p999Ms, what).toBeGreaterThanOrEqual(median.p50Ms)
         expect(median.processes.every(({ residentBytes }) => residentBytes > 0)).toBe(true)
-        const counts = subject !== 'redis' && subject !== 'memcached' && row.kind !== 'read'
+        const counts =
+          !subject.startsWith('redis') && subject !== 'memcached' && row.kind !== 'read'
         if (counts) expect(median.syncsPerWrite, what).toBeGreaterThan(0)
       }
       expect(stdout).toContain(row.name)
@@ -151,6 +156,49 @@ longTest(
   },
   120_000,
 )
+
+test.skipIf(missing.includes('redis'))("measures the lag of Redis's replicas", async () => {
+  const system = await startRedis('redis')
+  onTestFinished(() => system.stop())
+  const replica = system.endpoints()[1] as Endpoint
+  await ask(replica, 'CLIENT PAUSE 2000 WRITE\r\n', /OK\r\n/)
+  await ask(await system.leader(), `SET k ${'v'.repeat(10_000)}\r\n`, /OK\r\n/)
+  expect(await system.catchUp?.()).toBeGreaterThan(10_000)
+  expect(await ask(replica, 'EXISTS k\r\n', /\r\n/)).toBe(':1\r\n')
+})
+
+longDescribe('the tables of the manual', () => {
+  test.skipIf(!canCreateWire())(
+    'whole pages cross a network with a delay',
+    async () => {
+      const { stdout } = await bench(
+        'pages',
+        '--rounds',
+        '1',
+        '--warm-up',
+        '0',
+        '--round-trips',
+        '2',
+      )
+      expect(stdout.match(/^\| (Django|Rails|PHP), [^|]+(\| \d[^|]+){5}\|$/gm)).toHaveLength(15)
+      // At every system, each of the 20 gets takes a round trip.
+      const [, cells = ''] = /^\| PHP, cached fragments \|(.*)\|$/m.exec(stdout) ?? []
+      for (const cell of cells.split('|')) expect(Number.parseFloat(cell)).toBeGreaterThan(40)
+      expect(readdirSync(temporary)).toEqual([])
+    },
+    180_000,
+  )
+
+  test.skipIf(missing.includes('redis'))(
+    'full servers restart',
+    async () => {
+      const { stdout } = await bench('restarts', '--sizes', '8', '--rounds', '1')
+      expect(stdout.match(/^\| 8 MiB \| [^|]+(\| \d+\.\d ){3}\|$/gm)).toHaveLength(3)
+      expect(readdirSync(temporary)).toEqual([])
+    },
+    120_000,
+  )
+})
 
 test('rejects unknown rows, systems and builds', async () => {
   await expect(bench('main', '--rows', 'nonsense')).rejects.toThrow('no row matches')
