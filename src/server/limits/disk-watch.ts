@@ -306,6 +306,11 @@ export class DiskWatch implements LogReserve {
     }
   }
 
+  /** How much of the file of `writingFile` has been written. */
+  get writtenFileBytes(): number {
+    return this.#fileBytes
+  }
+
   /** Whether a file of this size fits, with a margin. */
   hasRoomFor(bytes: number): boolean {
     if (this.#leftBytes !== null || this.#isLacking) return false

@@ -632,6 +632,7 @@ export class Replica {
     this.#outages.stop()
     this.#parts.disk.stop()
     this.#parts.files.stop()
+    this.keystore.beginStop()
     await this.#pumping
     if (this.raft.endHold()) this.#append(this.raft.takeReady()?.entries ?? [])
     const why = 'this server is stopping'

@@ -7,6 +7,8 @@
  *
  * Items that are replaced before the file has them stay in memory. If writes outrun the file, the log
  * pauses until the file has caught up, which slows the writes down as a slow disk would.
+ *
+ * A stop waits only for a file that shortens the restart (restart-cost.ts), or that the data needs.
  */
 
 import { type Io, isOutOfSpace, sleep } from '../../io/io.ts'
@@ -31,6 +33,7 @@ import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
 import { type Backup, memoryBackup } from './memory-backup.ts'
 import { removeBlockSums } from './only-copy.ts'
+import { stopWaitMs } from './restart-cost.ts'
 import { KEYSTORE, type Restored } from './restore.ts'
 
 const LOW_DISK_SPACE = 'this server is running out of disk space'
@@ -49,10 +52,6 @@ const RETAINED_BYTES = 4 * MIB
 const LOG_POLL_MS = 10
 /** How long a file waits for the stored entries to be committed; there may be no leader. */
 const APPLY_WAIT_MS = 500
-/** Writing and loading a file takes as long as loading this many times its size. */
-const REWRITE_COST = 2.5
-/** A file of up to this size takes no noticeable time. */
-const INSTANT_BYTES = 4 * MIB
 
 export interface KeystoreFilesOptions {
   readonly io: Io
@@ -92,6 +91,12 @@ export class KeystoreFiles {
   /** The size of the log that the file in flight will replace. */
   #coveredBytes = 0
   #abandoned = new AbortController()
+  /** Aborts only the file in flight. */
+  #cancelled = new AbortController()
+  /** Whether a stop has waited for a file in vain. */
+  #isTooSlow = false
+  /** How many repairs wait for the file in flight. */
+  #repairCount = 0
   #inFlight: Promise<void> | null = null
   /** The view that is being written, and the size of its items. */
   #open: { readonly view: ItemsView; readonly itemBytes: number } | null = null
@@ -236,6 +241,7 @@ export class KeystoreFiles {
   /** Aborts the current write and all later ones, because the data is being discarded. */
   abandon(): void {
     this.#abandoned.abort()
+    this.#cancelled.abort()
   }
 
   /** Whether a file or a backup is being encoded. */
@@ -253,14 +259,41 @@ export class KeystoreFiles {
     await this.#inFlight
   }
 
+  /** Call it when a stop begins. Cancels the file in flight, unless that is worth the wait. */
+  beginStop(): void {
+    if (!this.#inFlight || !this.#open || this.#isNeeded) return
+    const { itemBytes } = this.#open
+    const unwrittenBytes = itemBytes - this.#options.disk.writtenFileBytes
+    const replacedBytes = this.bytes + this.#coveredBytes
+    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes })
+    if (waitMs === 0) this.#cancelled.abort()
+    else void this.#limitWait(this.#inFlight, waitMs)
+  }
+
   /** Writes a final file at shutdown if the next start saves more time than that takes. */
   async writeLast(): Promise<void> {
-    const { machine, raft } = this.#options
-    const isLogged = machine().appliedIndex <= raft.log.stableIndex
-    const { bytes } = machine().items
-    const isWorthIt = bytes <= INSTANT_BYTES || this.bytes + this.grownBytes > REWRITE_COST * bytes
-    const isWanted = this.#options.disk.isSnapshotPending || (this.grownBytes > 0 && isWorthIt)
-    if (isWanted && isLogged && !this.#abandoned.signal.aborted) await this.#write()
+    const { machine, raft, disk } = this.#options
+    if (machine().appliedIndex > raft.log.stableIndex || this.#abandoned.signal.aborted) return
+    if (disk.isSnapshotPending) return this.#write()
+    const itemBytes = machine().items.bytes
+    const replacedBytes = this.bytes + this.grownBytes
+    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes: itemBytes })
+    if (this.grownBytes === 0 || waitMs === 0 || this.#isTooSlow) return
+    await (this.#isNeeded ? this.#write() : this.#limitWait(this.#write(), waitMs))
+  }
+
+  /** Whether the next file replaces corrupt or deleted entries, or might not fit after a restart. */
+  get #isNeeded(): boolean {
+    const { disk } = this.#options
+    return this.#repairCount > 0 || disk.isSnapshotPending || !disk.hasRoomToSpare
+  }
+
+  async #limitWait(writing: Promise<void>, waitMs: number): Promise<void> {
+    const timer = this.#options.io.timers.after(waitMs, () => {
+      this.#isTooSlow = true
+      this.#cancelled.abort()
+    })
+    await writing.finally(() => timer.cancel())
   }
 
   /**
@@ -276,7 +309,7 @@ export class KeystoreFiles {
       if (!this.#inFlight) throw new Error(this.#options.whyNot() ?? LOW_DISK_SPACE)
       await this.#inFlight
       // The items may have grown since the free space was checked.
-      if (this.#count === before) throw new Error(LOW_DISK_SPACE)
+      if (this.#count === before) throw new Error(this.#options.whyNot() ?? LOW_DISK_SPACE)
     }
     return this.path
   }
@@ -332,11 +365,13 @@ export class KeystoreFiles {
   async repair(what: string): Promise<boolean> {
     const { logger, store } = this.#options
     logger.warn({}, `${what}; writing a new keystore file to replace it`)
+    this.#repairCount++
     await store.endSegment() // keep later entries out of the corrupt segment
     await this.#inFlight // a file in flight may not cover the corrupt entries
     const before = this.#count
     this.begin()
     await this.#inFlight
+    this.#repairCount--
     if (this.#count > before) return true
     logger.warn({}, 'could not write a keystore file: the next scrub will retry')
     return false
@@ -359,14 +394,19 @@ export class KeystoreFiles {
     // Skipping the file is safe: the next start only replays more of the log.
     if (appliedIndex === 0 || !(mayHaveRoom || disk.hasRoomFor(items.bytes))) return
     const { grownBytes } = this
+    if (!this.#abandoned.signal.aborted) this.#cancelled = new AbortController()
+    const { signal } = this.#cancelled
     try {
-      await disk.writingFile((to) => this.#writeTo(to))
+      await disk.writingFile((to) => this.#writeTo(to, signal))
     } catch (error) {
       if (this.#abandoned.signal.aborted) return
-      if (!isOutOfSpace(error)) throw error
-      // Something else has filled the disk. The previous file and the log are intact.
+      const isCancelled = error === signal.reason
+      if (!isCancelled && !isOutOfSpace(error)) throw error
+      // The previous file and the log are intact.
       await io.disk.remove(`${this.path}.tmp`).catch(() => {}) // there may be none
       this.grownBytes += grownBytes
+      if (isCancelled) return
+      // Something else has filled the disk.
       await disk.lacked(items.bytes)
       logger.warn({}, 'no disk space left for the keystore file: the log is not compacted')
     } finally {
@@ -415,7 +455,7 @@ export class KeystoreFiles {
     }
   }
 
-  async #writeTo(to: ReplacingDisk): Promise<void> {
+  async #writeTo(to: ReplacingDisk, signal: AbortSignal): Promise<void> {
     const { io, directory, disk, store } = this.#options
     const { segmentBytes, isStopped } = this.#options
     // Compaction deletes whole segments, so when space is low, rotate the newest one too.
@@ -434,7 +474,6 @@ export class KeystoreFiles {
     this.#coveredBytes = this.grownBytes
     this.grownBytes = 0
     this.#share = drawShare(io)
-    const { signal } = this.#abandoned
     const closeView = (): void => {
       if (!this.#open) return
       this.#open = null
