@@ -70,6 +70,16 @@ export class HashIndex {
     return slots[((hash << 1) & (slots.length - 1)) + 1] as number
   }
 
+  /** The first location of a key with this hash; 0 for none. */
+  locationOfHash(hash: number): number {
+    const { slots } = this.#pageOf(hash)
+    const mask = slots.length - 1
+    for (let slot = (hash << 1) & mask; ; slot = (slot + 2) & mask) {
+      const location = slots[slot + 1] as number
+      if (location === 0 || slots[slot] === hash) return location
+    }
+  }
+
   /** @returns the previous location of `key`; 0 for none. */
   set(key: ItemKey, location: number): number {
     const { hash } = key

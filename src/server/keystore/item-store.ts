@@ -13,7 +13,7 @@ import {
   type Reclassified,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { ALL_HASHES, HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
-import type { Victim } from '../../protocol/commands/removal-lines.ts'
+import { type Victim, VictimPosition } from '../../protocol/commands/removal-lines.ts'
 import type { KnownKey } from '../../protocol/known-keys.ts'
 import { Arena } from './arena.ts'
 import { Evictable, type EvictionRule } from './evictable.ts'
@@ -89,6 +89,8 @@ export interface ItemObserver {
 
 /** How many keys are looked up together. */
 export const PREFETCH_MAX = 16
+/** Fewer items stay in the CPU cache anyway. */
+const PREFETCH_ITEMS_MIN = 4_096
 
 /** Number of slices of the hash space; before protocol 11, one is swept per second. */
 export const SLICES = 256
@@ -249,9 +251,14 @@ export class ItemStore {
    * each stall on memory twice, whereas independent loads issued together overlap their latency.
    */
   prefetch(positions: readonly KeyPosition[], count: number): void {
+    if (count < 2 || this.#count < PREFETCH_ITEMS_MIN) return
     const locations = this.#locations
     for (let at = 0; at < count; at++) {
       locations[at] = this.#index.locationNear((positions[at] as KeyPosition).hash)
+    }
+    // The home slot of a new key belongs to another item, whose record is not needed.
+    for (let at = 0; at < count; at++) {
+      locations[at] = this.#index.locationOfHash((positions[at] as KeyPosition).hash)
     }
     for (let at = 0; at < count; at++) {
       locations[at] = this.#arena.prefetch(locations[at] as number)
@@ -467,9 +474,12 @@ export class ItemStore {
   }
 
   /** Removes the item, unless it has changed since it was chosen or may no longer be evicted. */
-  evict({ key, casUnique, expiresAtMs }: Victim, timeMs: number, mayBeKept = false): void {
+  evict(victim: Victim, timeMs: number, mayBeKept = false): void {
+    const { casUnique, expiresAtMs } = victim
     const found = this.#found
-    this.#key.is(key)
+    if (victim instanceof VictimPosition) {
+      this.#key.pointAt(victim.bytes, victim.keyStart, victim.keyEnd, victim.hash)
+    } else this.#key.is(victim.key)
     const location = this.#index.get(this.#key)
     if (location === 0 || this.#isLock(location)) return
     const isKept = this.#evictableBytesAt(location) === 0

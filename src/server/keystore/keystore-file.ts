@@ -37,6 +37,7 @@ import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { copyBytes, viewOf } from './copier.ts'
 import { type FoundItem, type KeystoreItem, MARKS_MAX } from './item.ts'
+import { PREFETCH_MAX } from './item-store.ts'
 import { ReadAhead } from './read-ahead.ts'
 import type { Flushes } from './state-machine.ts'
 
@@ -312,7 +313,7 @@ export async function readKeystore(
       const value = bytes.subarray(valueStart, valueEnd)
       onItem(keyOfRecord(record), { flags, expiresAtMs, casUnique, marks, value }, header)
     }
-    await reader.readItems(header, count, onRecord, onSession)
+    await reader.readItems(header, count, { onRecord, onSession })
     return header
   })
 }
@@ -336,6 +337,31 @@ export interface ItemRecord {
   accessedS: number
 }
 
+export interface RecordVisitor {
+  /** Announces the records that `onRecord` receives next: the first `count` of the array. */
+  readonly onBatch?: (records: readonly ItemRecord[], count: number) => void
+  readonly onRecord: (record: ItemRecord) => void
+  readonly onSession: OnSession
+}
+
+function emptyRecord(): ItemRecord {
+  return {
+    bytes: NO_BYTES,
+    keyStart: 0,
+    keyEnd: 0,
+    valueStart: 0,
+    valueEnd: 0,
+    decodedKey: null,
+    hash: 0,
+    flags: 0,
+    expiresAtMs: 0,
+    casUnique: 0,
+    marks: 0,
+    isFetched: false,
+    accessedS: 0,
+  }
+}
+
 export function keyOfRecord({ decodedKey, bytes, keyStart, keyEnd }: ItemRecord): string {
   return decodedKey ?? bytes.toString('latin1', keyStart, keyEnd)
 }
@@ -348,15 +374,14 @@ export async function scanKeystore(
   disk: Pick<Disk, 'list' | 'open'>,
   path: string,
   onHeader: (header: KeystoreHeader, count: number, fileBytes: number) => void,
-  onRecord: (record: ItemRecord) => void,
-  onSession: OnSession,
+  visitor: RecordVisitor,
 ): Promise<KeystoreHeader | null> {
   return withReader(disk, path, async (reader) => {
     const ahead = reader.readAhead()
     try {
       const { header, count } = await reader.readHeader()
       onHeader(header, count, reader.size)
-      await reader.readItems(header, count, onRecord, onSession)
+      await reader.readItems(header, count, visitor)
       return header
     } finally {
       await ahead.settled()
@@ -372,7 +397,7 @@ export function scanBlock(
   onRecord: (record: ItemRecord) => void,
   onSession: (id: string, text: string) => void,
 ): void {
-  new Reader(file, 'a block', block.length).takeAll(block, header, onRecord, onSession)
+  new Reader(file, 'a block', block.length).takeAll(block, header, { onRecord, onSession })
 }
 
 async function withReader<T>(
@@ -409,21 +434,9 @@ class Reader {
   /** Checksum of the parsed bytes that are no longer in `#chunk`. */
   #crc = 0
   #ahead: ReadAhead | null = null
-  readonly #record: ItemRecord = {
-    bytes: NO_BYTES,
-    keyStart: 0,
-    keyEnd: 0,
-    valueStart: 0,
-    valueEnd: 0,
-    decodedKey: null,
-    hash: 0,
-    flags: 0,
-    expiresAtMs: 0,
-    casUnique: 0,
-    marks: 0,
-    isFetched: false,
-    accessedS: 0,
-  }
+  /** The first `#batchCount` records have been parsed, but not yet visited. */
+  readonly #batch = Array.from({ length: PREFETCH_MAX }, emptyRecord)
+  #batchCount = 0
 
   constructor(file: DiskFile, path: string, size: number) {
     this.#file = file
@@ -449,16 +462,11 @@ class Reader {
     return first
   }
 
-  async readItems(
-    header: KeystoreHeader,
-    count: number,
-    onRecord: (record: ItemRecord) => void,
-    onSession: OnSession,
-  ): Promise<void> {
-    this.#record.accessedS = Math.floor(header.timeMs / 1000)
+  async readItems(header: KeystoreHeader, count: number, visitor: RecordVisitor): Promise<void> {
+    for (const record of this.#batch) record.accessedS = Math.floor(header.timeMs / 1000)
     for (let left = count; left > 0; ) {
-      if (this.#takeItem(header, onRecord, onSession)) left--
-      else await this.#readMore()
+      left -= this.#takeItems(header, left, visitor)
+      if (left > 0) await this.#readMore()
     }
     this.#crc = updateCrc(this.#chunk.subarray(0, this.#at), this.#crc)
     const end = lastLine(this.#crc) // further reads change the checksum
@@ -467,15 +475,10 @@ class Reader {
     await this.#assertEnd()
   }
 
-  takeAll(
-    block: Buffer,
-    header: KeystoreHeader,
-    onRecord: (record: ItemRecord) => void,
-    onSession: (id: string, text: string) => void,
-  ): void {
+  takeAll(block: Buffer, header: KeystoreHeader, visitor: RecordVisitor): void {
     this.#chunk = block
     this.#offset = block.length
-    while (this.#at < block.length && this.#takeItem(header, onRecord, onSession));
+    this.#takeItems(header, Number.POSITIVE_INFINITY, visitor)
   }
 
   #assertUnwrapped(): void {
@@ -497,12 +500,28 @@ class Reader {
     throw new KeystoreCorruptError(`${this.#path}: ${bytes} after its end at byte ${end}`)
   }
 
+  /** Visits the whole items of `#chunk`, also those before a damaged item. @returns their count. */
+  #takeItems(header: KeystoreHeader, countMax: number, visitor: RecordVisitor): number {
+    let count = 0
+    try {
+      for (; count < countMax && this.#takeItem(header, visitor); count++) {
+        if (this.#batchCount === PREFETCH_MAX) this.#visitBatch(visitor)
+      }
+    } finally {
+      this.#visitBatch(visitor)
+    }
+    return count
+  }
+
+  #visitBatch({ onBatch, onRecord }: RecordVisitor): void {
+    const count = this.#batchCount
+    this.#batchCount = 0
+    onBatch?.(this.#batch, count)
+    for (let at = 0; at < count; at++) onRecord(this.#batch[at] as ItemRecord)
+  }
+
   /** Parses the next item. @returns false if `#chunk` ends before the item does. */
-  #takeItem(
-    header: KeystoreHeader,
-    onRecord: (record: ItemRecord) => void,
-    onSession: OnSession,
-  ): boolean {
+  #takeItem(header: KeystoreHeader, visitor: RecordVisitor): boolean {
     const chunk = this.#chunk
     const start = this.#at
     let keyEnd = start
@@ -539,13 +558,14 @@ class Reader {
     const valueEnd = valueStart + valueBytes
     this.#at = end
     if (header.format === 3 && marks === SESSION) {
-      onSession(
+      this.#visitBatch(visitor)
+      visitor.onSession(
         chunk.toString('latin1', start, keyEnd),
         chunk.toString('latin1', valueStart, valueEnd),
       )
       return true
     }
-    const record = this.#record
+    const record = this.#batch[this.#batchCount] as ItemRecord
     record.bytes = chunk
     record.keyStart = start
     record.keyEnd = keyEnd
@@ -557,7 +577,7 @@ class Reader {
     record.expiresAtMs = expiresAtMs
     record.casUnique = casUnique
     record.marks = marks
-    onRecord(record)
+    this.#batchCount++
     return true
   }
 

@@ -40,7 +40,7 @@ import {
 } from '../../protocol/commands/migration-lines.ts'
 import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
 import { refusalIn } from '../../protocol/commands/refused-sets.ts'
-import { bucketsIn, victimsIn } from '../../protocol/commands/removal-lines.ts'
+import { bucketsIn, VICTIMS_START, VictimPosition } from '../../protocol/commands/removal-lines.ts'
 import {
   isOnceAt,
   type Once,
@@ -168,6 +168,7 @@ export class StateMachine {
   #run: CurrentRun | null = null
   /** Reusable objects for the next fast-path commands. */
   readonly #plains = Array.from({ length: PREFETCH_MAX }, () => new PlainCommand())
+  readonly #victims = Array.from({ length: PREFETCH_MAX }, () => new VictimPosition())
   /** Invariant: it advances by one entry at a time, unless a snapshot is restored. */
   #appliedIndex = 0
   #timeMs = 0
@@ -510,10 +511,7 @@ export class StateMachine {
       case 'load':
         return this.#applyLoad(command)
       case 'evict':
-        for (const victim of victimsIn(command)) {
-          this.#items.evict(victim, this.#timeMs, this.evictsKept)
-        }
-        return OK
+        return this.#applyEvict(command)
       case 'sweep':
         for (const bucket of bucketsIn(command)) this.#items.sweepBuckets(bucket, 1, this.#timeMs)
         return OK
@@ -526,6 +524,22 @@ export class StateMachine {
         return this.#applyOpen(command, sequence)
     }
     return this.#applyCommand(parseCommand(command), sequence)
+  }
+
+  #applyEvict(command: Buffer): CommandReply {
+    const victims = this.#victims
+    const { evictsKept } = this
+    for (let at = VICTIMS_START; at < command.length; ) {
+      let count = 0
+      while (at < command.length && count < PREFETCH_MAX) {
+        at = (victims[count++] as VictimPosition).read(command, at)
+      }
+      this.#items.prefetch(victims, count)
+      for (let each = 0; each < count; each++) {
+        this.#items.evict(victims[each] as VictimPosition, this.#timeMs, evictsKept)
+      }
+    }
+    return OK
   }
 
   #applyOpen(command: Buffer, sequence: number): CommandReply {

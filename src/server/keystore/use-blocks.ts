@@ -7,14 +7,16 @@
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { isCount } from '../../protocol/cluster/shape.ts'
 import { crc32Of } from '../../protocol/crc32.ts'
+import { viewOf } from './copier.ts'
 import type { ItemStore } from './item-store.ts'
 import type { ItemUse } from './item-use.ts'
-import { hashSteps } from './use-tracker.ts'
+import { hashSteps, type UseTracker } from './use-tracker.ts'
 
 const HEADER_BYTES = 8
 export const USE_ENTRY_BYTES = 12
 /** A block is filled in steps, because the items of a shard are crowded into a part of the hashes. */
 const STEPS_PER_BLOCK = 8
+const PREFETCHED_AT_ONCE = 128
 
 export interface UseBlock {
   readonly block: Buffer
@@ -27,31 +29,49 @@ export function encodeUses({ uses, count }: ItemStore, first: number, itemCount:
   const numbers: number[] = []
   let last = first
   for (const range of hashSteps(count, itemCount / STEPS_PER_BLOCK, first)) {
-    uses.forEachIn(range, (hash, use) => numbers.push(hash, use))
+    uses.collect(range, numbers)
     last = range[1]
     if (last === HASHES - 1 || numbers.length / 2 >= itemCount) break
   }
   const block = Buffer.alloc(HEADER_BYTES + (USE_ENTRY_BYTES * numbers.length) / 2)
+  const view = viewOf(block)
   for (let at = 0, offset = HEADER_BYTES; at < numbers.length; at += 2) {
-    offset = block.writeUInt32LE(numbers[at] as number, offset)
-    offset = block.writeDoubleLE(numbers[at + 1] as number, offset)
+    view.setUint32(offset, numbers[at] as number, true)
+    view.setFloat64(offset + 4, numbers[at + 1] as number, true)
+    offset += USE_ENTRY_BYTES
   }
   block.writeUInt32LE(block.length - HEADER_BYTES, 0)
   block.writeUInt32LE(crc32Of(block, HEADER_BYTES, block.length) >>> 0, 4)
   return { block, last }
 }
 
-/** Visits the entries of consecutive blocks, up to the first corrupt block. */
-export function decodeUses(bytes: Buffer, visit: (hash: number, use: ItemUse) => void): void {
+/**
+ * Visits the entries of consecutive blocks, up to the first corrupt block.
+ * @param target The tracker whose items `visit` looks up, so that they can be prefetched.
+ */
+export function decodeUses(
+  bytes: Buffer,
+  visit: (hash: number, use: ItemUse) => void,
+  target?: UseTracker,
+): void {
+  const view = viewOf(bytes)
+  const hashes = new Uint32Array(PREFETCHED_AT_ONCE)
+  const visitBatch = (start: number, end: number): void => {
+    const count = Math.min(hashes.length, Math.floor((end - start) / USE_ENTRY_BYTES))
+    for (let at = 0; at < count; at++)
+      hashes[at] = view.getUint32(start + at * USE_ENTRY_BYTES, true)
+    target?.prefetch(hashes, count)
+    for (let at = start; at < start + count * USE_ENTRY_BYTES; at += USE_ENTRY_BYTES) {
+      const use = view.getFloat64(at + 4, true)
+      if (isCount(use)) visit(view.getUint32(at, true), use)
+    }
+  }
   for (let offset = 0; offset + HEADER_BYTES <= bytes.length; ) {
     const start = offset + HEADER_BYTES
     const end = start + bytes.readUInt32LE(offset)
     if (end > bytes.length || crc32Of(bytes, start, end) >>> 0 !== bytes.readUInt32LE(offset + 4))
       return
-    for (let at = start; at + USE_ENTRY_BYTES <= end; at += USE_ENTRY_BYTES) {
-      const use = bytes.readDoubleLE(at + 4)
-      if (isCount(use)) visit(bytes.readUInt32LE(at), use)
-    }
+    for (let at = start; at < end; at += hashes.length * USE_ENTRY_BYTES) visitBatch(at, end)
     offset = end
   }
 }

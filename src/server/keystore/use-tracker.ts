@@ -22,8 +22,6 @@ const HINT_MS = 250
 /** About how many items stand for all in `idleRanks`. */
 const IDLE_SAMPLE_SIZE = 256
 
-const isAny = (): boolean => true
-
 export class UseTracker {
   /** The log time of the last applied entry. */
   nowMs = 0
@@ -72,18 +70,18 @@ export class UseTracker {
   }
 
   readElsewhere(hash: number, wallS: number): void {
-    const location = this.#index.findByHash(hash, isAny)
+    const location = this.#index.locationOfHash(hash)
     if (location !== 0) this.#note(location, this.#logTimeOf(wallS))
   }
 
   /** The use of an item with this hash; 0 if there is none. */
   get(hash: number): ItemUse {
-    const location = this.#index.findByHash(hash, isAny)
+    const location = this.#index.locationOfHash(hash)
     return location === 0 ? 0 : this.#arena.useAt(location)
   }
 
   set(hash: number, use: ItemUse): void {
-    const location = this.#index.findByHash(hash, isAny)
+    const location = this.#index.locationOfHash(hash)
     if (location !== 0) this.#arena.setUse(location, use)
   }
 
@@ -92,7 +90,7 @@ export class UseTracker {
    * @returns whether the item has thereby become reused.
    */
   merge(hash: number, other: ItemUse): boolean {
-    const location = this.#index.findByHash(hash, isAny)
+    const location = this.#index.locationOfHash(hash)
     if (location === 0) return false
     const own = this.#arena.useAt(location)
     const merged = mergedUse(own, other, this.snapshotMs)
@@ -100,6 +98,22 @@ export class UseTracker {
     this.#arena.setUse(location, merged)
     this.useCount++
     return isReused(merged) && !isReused(own)
+  }
+
+  /** Like `ItemStore.prefetch`, for neighbouring hashes. It overwrites them. */
+  prefetch(hashes: Uint32Array, count: number): void {
+    for (let at = 0; at < count; at++) hashes[at] = this.#index.locationOfHash(hashes[at] as number)
+    for (let at = 0; at < count; at++) hashes[at] = this.#arena.prefetch(hashes[at] as number)
+  }
+
+  /** Appends the hash and the use of each item in the range. */
+  collect(range: HashRange, pairs: number[]): void {
+    const start = pairs.length
+    this.#index.forEachIn(range, (location, hash) => pairs.push(hash, location))
+    // In a loop of their own, the cache misses of the scattered records overlap.
+    for (let at = start + 1; at < pairs.length; at += 2) {
+      pairs[at] = this.#arena.useAt(pairs[at] as number)
+    }
   }
 
   forEachIn(range: HashRange, visit: (hash: number, use: ItemUse) => void): void {

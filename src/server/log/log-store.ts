@@ -108,6 +108,8 @@ export interface LogStoreOptions {
   readonly isCoveredBySnapshot?: boolean
   /** Modifies no file; appending is not allowed. */
   readonly readOnly?: boolean
+  /** Provides the memory of the entries that `onScanned` receives. */
+  readonly scanBuffer?: (length: number) => Buffer
   /** Called during open for each entry found. A later entry may supersede it. */
   readonly onScanned?: (entry: LogEntry) => void
   /** Called during open: entries up to this index can no longer be superseded. */
@@ -812,7 +814,7 @@ export class LogStore {
   }
 
   /**
-   * Returns a handle that opens the file for each read.
+   * Returns a handle that opens the file for each read or scan.
    *
    * Once the log is open, unreadable sectors are treated as corruption: they read as zeros, and
    * their contents are still in memory. During open they are fatal: they may be the only record of
@@ -828,9 +830,9 @@ export class LogStore {
         await file.close()
       }
     }
-    const readFrom = async (file: DiskFile, offset: number, length: number) => {
+    const readFrom = async (file: DiskFile, offset: number, length: number, into?: Buffer) => {
       try {
-        return await file.read(offset, length)
+        return await file.read(offset, length, into)
       } catch (error) {
         if (!isUnreadable(error)) throw error
         if (this.#isOpen) return Buffer.alloc(Math.min(length, (await file.size()) - offset))
@@ -839,7 +841,12 @@ export class LogStore {
         )
       }
     }
+    const scanned = (file: DiskFile): ReadableFile => ({
+      read: (offset, length) => readFrom(file, offset, length, this.#options.scanBuffer?.(length)),
+      size: () => file.size(),
+    })
     return {
+      forScan: (scan) => opened((file) => scan(scanned(file))),
       read: (offset, length) => opened((file) => readFrom(file, offset, length)),
       size: () => opened((file) => file.size()),
     }

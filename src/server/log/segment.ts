@@ -15,9 +15,18 @@ import type { DiskFile } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { checkedLine, readCheckedLine } from '../../protocol/checked-line.ts'
 import type { EntryId } from '../raft/types.ts'
-import { BODY_BYTES_MAX, type LogEntry, type RecordReader, type Seal } from './record.ts'
+import {
+  BODY_BYTES_MAX,
+  type LogEntry,
+  type RecordRead,
+  type RecordReader,
+  type Seal,
+} from './record.ts'
 
-export type ReadableFile = Pick<DiskFile, 'read' | 'size'>
+export interface ReadableFile extends Pick<DiskFile, 'read' | 'size'> {
+  /** Provides a faster handle for one `scanSegment`. Its reads may reuse their memory. */
+  forScan?<T>(scan: (file: ReadableFile) => Promise<T>): Promise<T>
+}
 
 const FORMAT = 2
 const HEADER_BYTES_MAX = 200
@@ -87,7 +96,8 @@ export interface SegmentVisitor {
 }
 
 /**
- * Scans the records of a segment from `offset` on.
+ * Scans the records of a segment from `offset` on. Each chunk is read while the records of the
+ * previous chunk are visited.
  * @returns the end offset of the last valid record.
  */
 export async function scanSegment(
@@ -96,25 +106,50 @@ export async function scanSegment(
   reader: RecordReader,
   visitor: SegmentVisitor,
 ): Promise<number> {
+  if (file.forScan) return file.forScan((opened) => scanSegment(opened, offset, reader, visitor))
   let position = offset
   let wanted = SCAN_CHUNK_BYTES
-  for (;;) {
-    const bytes = await file.read(position, wanted)
-    let at = 0
-    for (;;) {
-      const read = reader.read(bytes, at)
-      if (read.kind === 'bad') return position + at
-      if (read.kind === 'short') break
-      if (read.kind === 'seal') {
-        if (read.seal.offset !== position + at) return position + at
-        visitor.onSeal(read.seal)
-      } else if (!visitor.onEntry(read.entry, position + at)) return position + at
-      at = read.end
+  let reading: Promise<Buffer> | null = file.read(position, wanted)
+  try {
+    while (reading) {
+      const bytes: Buffer = await reading
+      const chunkStart = position
+      const { records, end, next } = parseChunk(bytes, reader)
+      reading = null
+      if (next.kind === 'short' && bytes.length >= wanted) {
+        wanted = Math.max(SCAN_CHUNK_BYTES, next.length + HEADER_BYTES_MAX)
+        reading = file.read(chunkStart + end, wanted)
+      }
+      for (const record of records) {
+        if (record.kind === 'seal') {
+          if (record.seal.offset !== position) return position
+          visitor.onSeal(record.seal)
+        } else if (!visitor.onEntry(record.entry, position)) return position
+        position = chunkStart + record.end
+      }
     }
-    if (bytes.length < wanted) return position + at
-    // If the chunk did not hold even one record, double its size.
-    wanted = at === 0 ? 2 * wanted : SCAN_CHUNK_BYTES
-    position += at
+    return position
+  } finally {
+    await reading?.catch(() => {}) // the scan has ended before these bytes
+  }
+}
+
+type ValidRecord = Extract<RecordRead, { readonly end: number }>
+
+interface ParsedChunk {
+  readonly records: readonly ValidRecord[]
+  /** Where the records end, and what follows them. */
+  readonly end: number
+  readonly next: Exclude<RecordRead, ValidRecord>
+}
+
+function parseChunk(bytes: Buffer, reader: RecordReader): ParsedChunk {
+  const records: ValidRecord[] = []
+  for (let end = 0; ; ) {
+    const next = reader.read(bytes, end)
+    if (next.kind === 'bad' || next.kind === 'short') return { records, end, next }
+    records.push(next)
+    end = next.end
   }
 }
 

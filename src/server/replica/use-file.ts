@@ -134,10 +134,11 @@ export async function restoreUses(
   const tailUses = new Map<number, ItemUse>()
   const bytes = await disk.readFile(`${directory}/${NAME}`).catch(() => null)
   if (!bytes) return tailUses
-  decodeUses(bytes, (hash, use) => {
+  const merge = (hash: number, use: ItemUse): void => {
     uses.merge(hash, use)
     if (usedMsOf(use) >= uses.nowMs && tailUses.size < TAIL_USES_MAX) tailUses.set(hash, use)
-  })
+  }
+  decodeUses(bytes, merge, uses)
   items.rerank()
   return tailUses
 }

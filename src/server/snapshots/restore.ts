@@ -38,6 +38,7 @@ import type { RaftLogState } from '../raft/raft-log.ts'
 import { NO_ENTRY } from '../raft/term-runs.ts'
 import type { Config } from '../raft/types.ts'
 import { corruptionError, isOnlyCopy, removeBlockSums } from './only-copy.ts'
+import { Replay } from './replay.ts'
 import { Shedder, type SheddingRules, Survey } from './shedding.ts'
 
 /** A complete snapshot that has not yet replaced the keystore file. */
@@ -159,6 +160,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
       }
       await removeUnfinished(io.disk, at)
     },
+    scanBuffer: (length) => replay.nextBuffer(length),
     onScanned: (entry) => {
       replay.add(entry)
       scannedBytes += entry.bytes
@@ -173,6 +175,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
       ? corruptionError(directory, error.message)
       : error
   })
+  replay.releaseBuffers()
   const configs = configsOf(header, summary)
   report(options, summary)
   if (isSnapshot && !readOnly) await adoptSnapshot(io.disk, at)
@@ -335,7 +338,9 @@ export async function loadKeystore(
     items.set(record.decodedKey, { ...record, value })
   }
   const onSession = (id: string, text: string): void => void sessions.push([id, text])
-  const header = await scanKeystore(disk, path, onHeader, onRecord, onSession)
+  const onBatch = (records: readonly ItemRecord[], count: number): void =>
+    items.prefetch(records, count)
+  const header = await scanKeystore(disk, path, onHeader, { onBatch, onRecord, onSession })
   if (!header) return { machine, header, bytes: 0 }
   if (clusterId !== null && header.clusterId !== clusterId) {
     throw new Error(`${path} belongs to cluster ${header.clusterId}`)
@@ -370,39 +375,6 @@ function report(
     ? `entries up to ${repairTarget.index} (term ${repairTarget.term}) must be replicated from another server`
     : 'no required entries are missing'
   logger.warn({}, readOnly ? where : `${where}; ${what}`)
-}
-
-/** Applies entries once they are known to be committed. */
-class Replay {
-  /** Total size of the applied entries. */
-  grownBytes = 0
-  readonly #machine: StateMachine
-  readonly #onApplied: Target['onLoaded']
-  /** Entries not yet known to be committed, in order. */
-  #entries: LogEntry[] = []
-
-  constructor(machine: StateMachine, onApplied: Target['onLoaded']) {
-    this.#machine = machine
-    this.#onApplied = onApplied
-  }
-
-  add(entry: LogEntry): void {
-    while ((this.#entries.at(-1)?.index ?? 0) >= entry.index) this.#entries.pop()
-    this.#entries.push(entry)
-  }
-
-  applyTo(commitIndex: number): void {
-    let count = 0
-    for (const entry of this.#entries) {
-      if (entry.index > commitIndex) break
-      count++
-      if (entry.index !== this.#machine.appliedIndex + 1) continue
-      this.#machine.apply(entry)
-      this.#onApplied?.(entry)
-      this.grownBytes += entry.bytes
-    }
-    this.#entries.splice(0, count)
-  }
 }
 
 /** Logs the progress of a slow start once per second. */

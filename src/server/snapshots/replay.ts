@@ -1,0 +1,58 @@
+/** Applies the entries that a start finds in the log, once they are known to be committed. */
+import type { StateMachine } from '../keystore/state-machine.ts'
+import type { LogEntry } from '../log/record.ts'
+
+export class Replay {
+  /** Total size of the applied entries. */
+  grownBytes = 0
+  readonly #machine: StateMachine
+  readonly #onApplied: ((entry: LogEntry) => void) | undefined
+  /** Entries not yet known to be committed, in order. */
+  #entries: LogEntry[] = []
+  /** The results of `nextBuffer`, oldest first. */
+  readonly #buffers: Buffer[] = []
+
+  constructor(machine: StateMachine, onApplied?: (entry: LogEntry) => void) {
+    this.#machine = machine
+    this.#onApplied = onApplied
+  }
+
+  add(entry: LogEntry): void {
+    while ((this.#entries.at(-1)?.index ?? 0) >= entry.index) this.#entries.pop()
+    this.#entries.push(entry)
+  }
+
+  applyTo(commitIndex: number): void {
+    let count = 0
+    for (const entry of this.#entries) {
+      if (entry.index > commitIndex) break
+      count++
+      if (entry.index !== this.#machine.appliedIndex + 1) continue
+      this.#machine.apply(entry)
+      this.#onApplied?.(entry)
+      this.grownBytes += entry.bytes
+    }
+    this.#entries.splice(0, count)
+  }
+
+  /**
+   * Returns memory for the next chunk of the log. New buffers would cause a full garbage collection
+   * every few chunks, so a buffer is reused once its entries have been applied. The previous result
+   * is never reused, because its entries may not have been added yet.
+   */
+  nextBuffer(length: number): Buffer {
+    const [oldest] = this.#buffers
+    const isFree =
+      this.#buffers.length > 1 &&
+      !this.#entries.some(({ memory }) => memory.buffer === oldest?.buffer)
+    const free = isFree ? this.#buffers.shift() : undefined
+    const buffer = free && free.length >= length ? free : Buffer.allocUnsafeSlow(length)
+    this.#buffers.push(buffer)
+    return buffer.subarray(0, length)
+  }
+
+  /** Call it after the scan, because the log's callbacks keep this object alive. */
+  releaseBuffers(): void {
+    this.#buffers.length = 0
+  }
+}
