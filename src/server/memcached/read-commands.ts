@@ -1,4 +1,5 @@
 /** The lookup and the reply of each read command. `ReadQueue` decides when they run. */
+import type { Options } from '../../protocol/commands/commands.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import { PEEK_FLAG } from '../../protocol/memcached/meta.ts'
 import { keysToRead, type Request } from '../../protocol/memcached/requests.ts'
@@ -60,7 +61,14 @@ export function startRead(queue: ReadQueue, request: ReadRequest, bytes: number)
     (store.whyNoLocalReads !== null || keys.every((key) => store.staleView.itemsFor(key)))
   const read = readOf(queue, request, slot, keys, isLocal)
   if (isLocal) queue.addLocal(read)
-  else queue.add(read, keys)
+  else queue.add(read, keys, keys.length === 1 ? touchOf(request) : null)
+}
+
+/** The options with which the request is logged; null unless it sets an expiry. */
+function touchOf(request: ReadRequest): Options | null {
+  if (request.kind === 'gat' || request.kind === 'packetTouch') return request.options
+  if (request.kind !== 'metaGet' || !request.get.options.has('exptime')) return null
+  return mayChangeItem(request) ? request.get.options : null
 }
 
 /** The most common pipelined read. It is one small object, without a closure or a key list. */

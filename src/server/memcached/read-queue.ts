@@ -4,6 +4,7 @@
  * before its later ones: see pinned-reads.ts.
  */
 
+import type { Options } from '../../protocol/commands/commands.ts'
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
@@ -122,20 +123,40 @@ export class ReadQueue {
     return this.#batches !== null || this.#isBlocked
   }
 
+  /** Whether a new read need wait neither for an earlier request nor for memory. */
+  get #isClear(): boolean {
+    const { context } = this
+    if (this.isAnyWaiting() || context.isFastGetWaiting()) return false
+    if (context.writes.inFlightCount > 0) return false
+    return context.replies.hasRoom() && context.shared.replies.isAmple
+  }
+
   /** The items in which this key can be read immediately; null if the read must wait. */
   itemsNow(key: string): Items | null {
     const { context } = this
-    if (this.isAnyWaiting() || context.isFastGetWaiting()) return null
-    if (context.writes.inFlightCount > 0) return null
-    if (!context.replies.hasRoom() || !context.shared.replies.isAmple) return null
+    if (!this.#isClear) return null
     this.#canReadNow ??= context.store.canReadNow(context.client)
     return this.#canReadNow ? context.store.localView.itemsFor(key) : null
   }
 
-  /** @param keys The first keys of the read. */
-  add(read: Read, keys: readonly string[]): void {
+  /**
+   * The same for a read that will be logged, because it changes the item that this server has. Its
+   * reply comes from the log, so it needs no barrier even if that item is outdated.
+   */
+  #itemsToTouch(key: string, touch: Options): Items | null {
     const { store } = this.context
-    const items = this.itemsNow(read.key)
+    const items = this.#isClear ? store.localView.itemsFor(key) : null
+    const item = items?.look(key)
+    return item && store.preview(item, touch).after !== undefined ? items : null
+  }
+
+  /**
+   * @param keys The first keys of the read.
+   * @param touch The options of a read that sets the expiry of its only key.
+   */
+  add(read: Read, keys: readonly string[], touch: Options | null = null): void {
+    const { store } = this.context
+    const items = this.itemsNow(read.key) ?? (touch && this.#itemsToTouch(read.key, touch))
     if (items) return this.#execute(read, items, store.localView)
     // A read that may take long gets its own batch, so that it delays no earlier read.
     const isAlone = store.isSharded && keys.some((key) => store.isUnavailable(key))

@@ -445,7 +445,7 @@ describe('mutating reads', () => {
   test('wait for earlier requests, and later requests wait for them', () => {
     const client = clientWith(K)
     const { store } = client
-    client.receive('set a 0 0 1\r\n1\r\nmg k T50 t\r\nget k a\r\nset a 0 0 1\r\n2\r\nget a\r\n')
+    client.receive('set a 0 0 1\r\n1\r\nmg k R101 t\r\nget k a\r\nset a 0 0 1\r\n2\r\nget a\r\n')
     // The first write, nothing else.
     expect([store.writes.length, store.barriers.length]).toEqual([1, 0])
     store.finishWrite()
@@ -453,10 +453,10 @@ describe('mutating reads', () => {
     // Both reads are asked about at once, the write behind them waits.
     expect([store.writes.length, store.barriers.length]).toEqual([0, 1])
     store.confirm()
-    expect(store.writes.map(({ command }) => `${command}`)).toEqual(['get k win exptime=50\r\n'])
+    expect(store.writes.map(({ command }) => `${command}`)).toEqual(['get k win recache=101\r\n'])
     expect(client.replies()).toBe('')
     store.finishWrite()
-    expect(client.replies()).toBe('HD t50\r\n')
+    expect(client.replies()).toBe('HD t100 W\r\n')
     // What was confirmed before it took effect is asked about again.
     expect([store.writes.length, store.barriers.length]).toEqual([0, 1])
     store.confirm()
@@ -478,13 +478,13 @@ describe('mutating reads', () => {
   test('a later read sees writes of other clients up to its own confirmation', () => {
     const client = clientWith(K)
     const { store } = client
-    client.receive('mg k T50\r\nget k\r\n')
+    client.receive('mg k R101\r\nget k\r\n')
     store.confirm()
     store.confirm()
     store.finishWrite()
     store.apply('set k 0 0 1\r\ny\r\n')
     store.confirm()
-    expect(client.replies()).toBe('HD\r\nVALUE k 0 1\r\ny\r\nEND\r\n')
+    expect(client.replies()).toBe('HD W\r\nVALUE k 0 1\r\ny\r\nEND\r\n')
   })
 
   test.each<[string, (WriteOutcome | undefined)[], string]>([
@@ -547,9 +547,30 @@ describe('mutating reads', () => {
     expect(client.settle()).toBe(`${line}\r\nHD\r\nVALUE k 7 1\r\nx\r\nEND\r\n`)
   })
 
+  test.each([
+    ['set k 0 0 1\r\ny\r\n', 'VALUE k 0 1\r\ny\r\nEND\r\n'],
+    ['delete k\r\n', 'END\r\n'],
+  ])('a touch of one item needs no barrier, and sees an earlier %j', (earlier, reply) => {
+    const client = clientWith(K)
+    const { store } = client
+    client.receive('gat 50 k\r\nget k\r\n')
+    expect([store.writes.length, store.barriers.length]).toEqual([1, 0])
+    store.apply(earlier)
+    expect(client.settle()).toBe(reply + reply)
+  })
+
+  test.each(['gat 100 k', 'gat 50 missing', 'gat 50 k missing', 'mg k T50 Ppeek'])(
+    '%s needs a barrier, because its reply does not come from the log alone',
+    (line) => {
+      const client = clientWith(K)
+      client.receive(`${line}\r\n`)
+      expect([client.store.writes.length, client.store.barriers.length]).toEqual([0, 1])
+    },
+  )
+
   test('an unconfirmed read changes nothing', () => {
     const client = clientWith(K)
-    client.receive('gat 50 k\r\n')
+    client.receive('gat 50 k missing\r\n')
     client.store.confirm('no leader')
     expect(client.settle()).toBe('SERVER_ERROR no leader\r\n')
     expect(client.store.log).toEqual([])
