@@ -62,7 +62,7 @@ async function writeTogether(
   { world }: SmallCluster,
   replica: Replica,
   clients: readonly ClientState[],
-  times = 20,
+  times = 140,
 ): Promise<number> {
   let startMs = 0
   for (let left = times; left > 0; left--) {

@@ -84,6 +84,8 @@ export const SINCE = {
   followerFills: 14,
   /** Heartbeats carry the leader's log time. */
   heartbeatTime: 15,
+  /** The outcomes of forwarded writes are followed by the commit index (forward-server.ts). */
+  commitWithOutcomes: 15,
   /** A `seek` carries hints and its sender's standing, and a token cluster logs its lineage (split-rules.ts). */
   splitRules: 15,
   /** A `seek` from a copy is answered with `copyResp` (clone-checks.ts). */

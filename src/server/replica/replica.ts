@@ -434,6 +434,7 @@ export class Replica {
     reader.arrivedUs = this.metrics.at(nowMs)
     if (this.policy.confirmerFor(reader.pace) !== 'client') {
       this.metrics.readsConfirmedBy.server++
+      this.#forwarder.fills.urgeLeaderFor(reader, this.raft)
       return this.#reads.add(reader)
     }
     this.metrics.readsConfirmedBy.client++
@@ -546,13 +547,18 @@ export class Replica {
       case 'forward':
         this.batching.followerRequestArrived(
           message.from,
-          this.#forwardServer.hasAnyOf(message.from),
+          this.#forwardServer.pendingCountOf(message.from),
+          message.requests.length,
         )
         this.#writePath.accountForPause()
         this.#forwardServer.receive(message)
         break
       case 'readIndex':
-        this.batching.followerRequestArrived(message.from, true)
+        this.batching.followerRequestArrived(
+          message.from,
+          this.#forwardServer.pendingCountOf(message.from),
+          0,
+        )
         this.#parts.tick()
         if (this.#followerReads.add(message)) this.#endHold()
         break
@@ -949,6 +955,7 @@ export class Replica {
     this.#parts.logDistance.add(bytes)
     this.#writtenIndex = entries.at(-1)?.index ?? this.#writtenIndex
     this.#highestIndex = Math.max(this.#highestIndex, this.#writtenIndex)
+    this.#forwardServer.entriesWritten()
     this.#parts.store.append(entries)
   }
 

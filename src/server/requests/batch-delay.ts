@@ -7,6 +7,10 @@
  * Otherwise it is sent in the first turn without new activity. A leader treats followers as clients
  * too, because they forward writes; local reads do not wait for followers.
  *
+ * A web worker is prompt within a page and then pauses, which would leave the batch to the timer.
+ * Only a crowd saves enough to be worth that. A smaller batch waits only for steady clients, which
+ * have been prompt for more requests than a page has.
+ *
  * A lone request never waits. It finds the server idle and at most one client awaited, which may be
  * another connection of the same application: there is nothing to batch it with.
  *
@@ -25,6 +29,11 @@ const FOLLOWER_MS = 4
  */
 const PROMPT_COUNT = 8
 const PROMPT_COUNT_MAX = 16
+/** The same for a steady client. A late request leaves a quarter of this score. */
+const STEADY_COUNT = 128
+const STEADY_COUNT_MAX = 512
+/** The number of awaited clients that form a crowd. */
+const CROWD_SIZE = 6
 
 /** What to wait for: the next turn of the loop, the awaited clients, or nothing (null). */
 export type Wait = 'turn' | 'clients' | null
@@ -35,6 +44,10 @@ export class ClientPace {
   answeredMs = Number.NEGATIVE_INFINITY
   /** See `PROMPT_COUNT`. */
   promptCount = 0
+  /** See `STEADY_COUNT`. Always 0 for a follower, whose clients may each pause. */
+  steadyCount = 0
+  /** For how many clients it counts in a crowd. A follower counts its writes in flight. */
+  weight = 1
   /** The batch that awaits this client; 0 for none. */
   awaitedFor = 0
   /** How often the leader has answered its reads for this server; see leader-reads.ts. */
@@ -54,11 +67,13 @@ export class BatchDelay {
   #batch = 1
   /** Whether this batch began with a lone request. */
   #isLone = false
-  /** How many clients this batch awaits, and how many of them have not returned. */
+  /** How many clients this batch awaits, their weight, and how many of them have not returned. */
   #awaitedCount = 0
+  #awaitedWeight = 0
   #absentCount = 0
-  /** How many of those are followers. */
+  /** How many of those are followers, and how many are steady. */
   #absentFollowerCount = 0
+  #absentSteadyCount = 0
   #answeredMs = Number.NEGATIVE_INFINITY
   /** When the oldest request started waiting. */
   #sinceMs = Number.POSITIVE_INFINITY
@@ -69,9 +84,11 @@ export class BatchDelay {
     if (isIdle && this.#awaitedCount <= 1 && this.#absentFollowerCount === 0) this.#isLone = true
     if (this.#sinceMs > nowMs) this.#sinceMs = nowMs
     const isPrompt = nowMs - pace.answeredMs < (pace.isFollower ? FOLLOWER_MS : CLIENT_MS)
-    const { promptCount } = pace
-    pace.promptCount = isPrompt ? Math.min(promptCount + 1, PROMPT_COUNT_MAX) : promptCount >> 1
     this.stopAwaiting(pace)
+    const { promptCount, steadyCount } = pace
+    pace.promptCount = isPrompt ? Math.min(promptCount + 1, PROMPT_COUNT_MAX) : promptCount >> 1
+    if (pace.isFollower) return
+    pace.steadyCount = isPrompt ? Math.min(steadyCount + 1, STEADY_COUNT_MAX) : steadyCount >> 2
   }
 
   /** Call for a request that needs no batch too. @returns whether its client was awaited. */
@@ -80,6 +97,7 @@ export class BatchDelay {
     pace.awaitedFor = 0
     this.#absentCount--
     if (pace.isFollower) this.#absentFollowerCount--
+    if (pace.steadyCount >= STEADY_COUNT) this.#absentSteadyCount--
     return true
   }
 
@@ -90,8 +108,10 @@ export class BatchDelay {
     if (pace.promptCount < PROMPT_COUNT || pace.awaitedFor === this.#batch) return
     pace.awaitedFor = this.#batch
     this.#awaitedCount++
+    this.#awaitedWeight += pace.weight
     this.#absentCount++
     if (pace.isFollower) this.#absentFollowerCount++
+    if (pace.steadyCount >= STEADY_COUNT) this.#absentSteadyCount++
   }
 
   /** Call at each turn of the loop. @param isAnyWaiting Whether any request is ready to be sent. */
@@ -105,7 +125,9 @@ export class BatchDelay {
     this.#batch++
     this.#isLone = false
     this.#awaitedCount = 0
+    this.#awaitedWeight = 0
     this.#absentCount = 0
+    this.#absentSteadyCount = 0
     this.#absentFollowerCount = 0
     this.#sinceMs = Number.POSITIVE_INFINITY
     return null
@@ -113,7 +135,8 @@ export class BatchDelay {
 
   /** Whether new requests must wait for awaited clients. */
   isAwaitingAt(nowMs: number): boolean {
-    return !this.#isLone && this.#absentCount > 0 && nowMs < this.untilMs
+    const count = this.#awaitedWeight >= CROWD_SIZE ? this.#absentCount : this.#absentSteadyCount
+    return !this.#isLone && count > 0 && nowMs < this.untilMs
   }
 
   /** Whether reads may be sent ahead of writes, because only followers are still awaited. */

@@ -41,13 +41,15 @@ export class Batching {
 
   /**
    * Records a follower's request, so that local proposals are batched with what it forwards next.
-   * @param hasMore Whether it has earlier requests pending; only then can it send more soon.
+   * @param pendingCount Its writes that will be answered soon. Only their clients are worth a wait.
+   * @param newCount The writes in this request.
    */
-  followerRequestArrived(id: ServerId, hasMore: boolean): void {
+  followerRequestArrived(id: ServerId, pendingCount: number, newCount: number): void {
     const pace = this.#followers.get(id) ?? new ClientPace(true)
     this.#followers.set(id, pace)
     this.#delay.came(pace, this.#options.nowMs(), this.#options.isIdle())
-    if (hasMore) this.#answered.push(pace)
+    pace.weight = pendingCount + newCount
+    if (pendingCount > 0) this.#answered.push(pace)
   }
 
   followerLeft(id: ServerId): void {

@@ -1,3 +1,4 @@
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { isCanonical } from '../../protocol/commands/commands.ts'
 import { type Run, VOIDED } from '../../protocol/commands/session-lines.ts'
 import { SESSIONS_MAX } from '../keystore/sessions.ts'
@@ -7,8 +8,10 @@ import { broughtValue } from '../peers/peer-lines.ts'
 import type { Forward, ForwardResp, PeerMessage, SenderSession } from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { refusalText } from '../peers/refusals.ts'
+import { configProtocol } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, Pace, ServerId } from '../raft/types.ts'
+import { AWAITING_FILLS } from './follower-reads.ts'
 import { inFrames, RUN_COMMANDS_MAX } from './outbox.ts'
 import type { Proposals, RemoteWrite } from './proposals.ts'
 
@@ -46,6 +49,8 @@ export class ForwardServer {
   readonly #options: ForwardServerOptions
   /** By server, how many forwarded writes are proposed here and unanswered. */
   readonly #remoteCounts = new Map<ServerId, number>()
+  /** By server, how many forwarded writes are in entries that the log has not received yet. */
+  readonly #heldCounts = new Map<ServerId, number>()
   /** By session, the newest batch that was proposed here in this term. */
   readonly #lastRuns = new Map<number, number>()
   /** The same, of the batches that follow no gap. */
@@ -86,6 +91,7 @@ export class ForwardServer {
   #trackRemote(id: EntryId, write: RemoteWrite): void {
     this.#options.proposals.track(id, write)
     this.#remoteCounts.set(write.from, (this.#remoteCounts.get(write.from) ?? 0) + 1)
+    this.#heldCounts.set(write.from, (this.#heldCounts.get(write.from) ?? 0) + 1)
   }
 
   /** Proposes batches unchanged. After a refusal, later ones are refused too, to avoid a gap. */
@@ -180,10 +186,16 @@ export class ForwardServer {
       : Math.max(lastRun, this.#options.machine().sessions.runOf(session))
   }
 
-  /** Whether any write of that server is proposed here and not answered. */
-  hasAnyOf(id: ServerId): boolean {
-    return this.#remoteCounts.has(id)
+  /** How many writes of that server will be answered even while the next batch is held back. */
+  pendingCountOf(id: ServerId): number {
+    return Math.max(0, (this.#remoteCounts.get(id) ?? 0) - (this.#heldCounts.get(id) ?? 0))
   }
+
+  /** Call it when the new entries are handed to the log. */
+  entriesWritten(): void {
+    if (this.#heldCounts.size > 0) this.#heldCounts.clear()
+  }
+
   settle(write: RemoteWrite, outcome: WriteOutcome): void {
     const left = (this.#remoteCounts.get(write.from) ?? 0) - (write.isAnswered ? 0 : 1)
     if (left <= 0) this.#remoteCounts.delete(write.from)
@@ -221,7 +233,23 @@ export class ForwardServer {
           else this.#options.send(message)
         }
       }
+      this.#sendCommitIndex(to)
     }
+  }
+
+  /**
+   * Lets a follower apply its writes as soon as it has their outcomes. A large `gat` and a pinned read
+   * wait for that, and its clients' next writes are evaluated against the applied state. Unlike an
+   * append, the message needs no acknowledgement. It confirms no read, because no read has its ID.
+   */
+  #sendCommitIndex(to: ServerId): void {
+    const { raft, send } = this.#options
+    const index = raft.log.commitIndex
+    const progress = raft.progressOf(to)
+    // Like the sender of a read request, the peer must have followed this leader in this term.
+    if (progress?.state !== 'replicate' || progress.commitSent >= index) return
+    if (configProtocol(raft.config) < SINCE.commitWithOutcomes) return
+    send({ type: 'readIndexResp', from: raft.id, to, term: raft.term, id: AWAITING_FILLS, index })
   }
 }
 

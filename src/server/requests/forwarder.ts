@@ -31,6 +31,7 @@ import { IndexRing } from '../raft/index-ring.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { ClientPace } from './batch-delay.ts'
+import { ForwardedFills } from './forwarded-fills.ts'
 import { LegacyForwarder } from './legacy-forwarder.ts'
 import type { RequestMetrics } from './metrics.ts'
 import { type Leadership, Outbox, SEARCHED_MAX } from './outbox.ts'
@@ -89,6 +90,7 @@ export class Forwarder {
   awaitsAnswer = false
   /** Whether writes that this server has proposed may return by `resubmit`; see orphans.ts. */
   hasOrphans = false
+  readonly fills = new ForwardedFills()
   readonly #options: ForwarderOptions
   readonly #leadership: Leadership
   readonly #local: LocalGroup | undefined
@@ -132,11 +134,15 @@ export class Forwarder {
         local.receive(message)
         return true
       },
-      finish,
+      finish: (write, outcome) => {
+        if (write.isFilled) this.fills.settled(write)
+        finish(write, outcome)
+      },
       onFilled: (write, outcome) => {
         // An earlier write of the connection could still be resent, and would then follow the fill.
         if (write.isDone || (write.previous && !write.previous.isFilled)) return
         write.isFilled = true
+        this.fills.acknowledged(write)
         finish(write, outcome)
       },
     })

@@ -184,7 +184,7 @@ test("a leader's local writes, but not its reads, wait for the next batch of a b
   await acknowledge()
   for (let k = 0; k < 10; k++) {
     await member.hearForward('b', 3, `b${k}`)
-    await member.hearForward('b', 3, `more${k}`) // it has several clients
+    await member.hearForward('b', 3, ...[...'vwxyz'].map((name) => name + k)) // it has a crowd
     await acknowledge()
   }
   namesSent()

@@ -11,8 +11,33 @@ function answered(...clients: ClientPace[]): BatchDelay {
 
 /** As one that sends the next request right after each reply. */
 function prompt(): ClientPace {
-  return { ...new ClientPace(), promptCount: 8 }
+  return { ...new ClientPace(), promptCount: 8, steadyCount: 128 }
 }
+
+/** A follower with a crowd of writers. */
+function busyFollower(): ClientPace {
+  return { ...new ClientPace(true), weight: 6 }
+}
+
+test.each([
+  [5, false],
+  [6, true],
+])('%i clients that are prompt only within a page are awaited: %s', (count, isAwaited) => {
+  const workers = Array.from({ length: count }, () => ({ ...prompt(), steadyCount: 20 }))
+  expect(answered(...workers).isAwaitingAt(0.1)).toBe(isAwaited)
+})
+
+test('a client that pauses after every 90 requests never becomes steady', () => {
+  const [delay, worker] = [new BatchDelay(), new ClientPace()]
+  let nowMs = 0
+  for (let count = 1; count < 1_000; count++) {
+    delay.answered(worker, nowMs)
+    expect(delay.isAwaitingAt(nowMs)).toBe(false)
+    nowMs += count % 90 === 0 ? 10 : 0.1
+    delay.came(worker, nowMs)
+    delay.turn(nowMs, true)
+  }
+})
 
 test('a tick that added requests is followed by another before the batch is sent', () => {
   const gathering = new BatchDelay()
@@ -84,7 +109,7 @@ test('clients are awaited for at most 2 ms after their reply', () => {
 })
 
 test('followers are awaited for 4 ms, and count as prompt if they return within that', () => {
-  const [follower, own] = [new ClientPace(true), new ClientPace()]
+  const [follower, own] = [busyFollower(), new ClientPace()]
   const gathering = new BatchDelay()
   for (let nowMs = 0; nowMs < 40; nowMs += 4) {
     gathering.answered(follower, nowMs)
@@ -108,8 +133,8 @@ test('a batch waits for 2 ms, however often clients are answered meanwhile', () 
   expect(gathering.turn(2, true)).toBe(null)
 })
 
-test('a usually slow client is not awaited until it has been prompt repeatedly', () => {
-  const [client, other] = [new ClientPace(), new ClientPace()]
+test('a usually slow client of a crowd is not awaited until it has been prompt repeatedly', () => {
+  const [client, other] = [{ ...new ClientPace(), weight: 6 }, new ClientPace()]
   const gathering = new BatchDelay()
   /** Whether `other` has to wait for the client, which comes back after so long. */
   const isAwaited = (startMs: number, thinkMs: number) => {
@@ -141,7 +166,7 @@ test('a client with several requests in flight is awaited once', () => {
 })
 
 test('reads wait for clients, but no longer for followers that have not returned', () => {
-  const [client, follower] = [prompt(), { ...new ClientPace(true), promptCount: 8 }]
+  const [client, follower] = [prompt(), { ...busyFollower(), promptCount: 8 }]
   const gathering = answered(client, follower)
   expect(gathering.turn(0.1, true)).toBe('clients')
   expect(gathering.mayReadsLeave()).toBe(false)
