@@ -25,6 +25,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/rollback/rollback',
     'simulation/forming',
     'simulation/token/token',
+    'simulation/token/round-trips',
     'simulation/token/splits',
     'simulation/token/two-voters',
     'e2e/token-cluster',

@@ -39,6 +39,8 @@ export class Host {
   /** Current sync latency; `usualSyncDelayMs` is the latency without faults. */
   syncDelayMs: readonly [number, number] = [0.2, 3]
   usualSyncDelayMs = this.syncDelayMs
+  /** The latency of every other change to the disk. */
+  writeDelayMs: readonly [number, number] = [0.02, 0.2]
   /** While this returns true, a starting server cannot open its log or its snapshot. */
   isLoadDelayed: () => boolean = () => false
   /** The `epoch` of the last process that had to wait for that. */
@@ -229,7 +231,7 @@ export class Host {
     const text = () => bytes && !isPlace && JSON.stringify(bytes.toString('latin1', 0, 200))
     world.trace(this.name, () => `${kind} ${path} ${text() ?? ''}`)
     const [min, max] =
-      kind === 'datasync' || kind === 'syncDirectory' ? this.syncDelayMs : [0.02, 0.2]
+      kind === 'datasync' || kind === 'syncDirectory' ? this.syncDelayMs : this.writeDelayMs
     return new Promise((resolve) => {
       const finish = () =>
         this.run(epoch, () => {

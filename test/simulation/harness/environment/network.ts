@@ -98,6 +98,11 @@ export class SimNetwork {
   readonly slowTo = new Map<string, number>()
   /** Extra delay of streams, by `from>to`. */
   readonly slowLinks = new Map<string, number>()
+  /**
+   * Extra delay of each write to a stream, by `from>to`. With the other delays, a write arrives
+   * together with the writes that are already in flight. Only for streams that stay open.
+   */
+  readonly exactDelays = new Map<string, number>()
   /** Bandwidth of each stream to these hosts, in bytes per millisecond. */
   readonly thinTo = new Map<string, number>()
   /** Hosts that have run an older version. Only their datagrams may exceed the size limit. */
@@ -401,6 +406,16 @@ export class SimStream implements Stream {
   }
 
   writeAll(chunks: readonly Uint8Array[]): boolean {
+    const { exactDelays, world } = this.#network
+    const delayMs =
+      exactDelays.size > 0 && exactDelays.get(`${this.host.name}>${this.peer?.host.name}`)
+    if (!delayMs) return this.#enqueue(chunks)
+    const bytes = Buffer.concat(chunks)
+    world.after(delayMs, () => this.#enqueue([bytes]))
+    return true
+  }
+
+  #enqueue(chunks: readonly Uint8Array[]): boolean {
     if (this.isClosed || this.#isEnding || this.host.epoch !== this.epoch) return true
     this.#network.onSent?.(Buffer.concat(chunks), this.remote, this)
     for (const { buffer, byteOffset, length } of chunks) {
