@@ -84,7 +84,7 @@ export class FrameDecoder {
     this.#frameBytes = 0
     return {
       header: this.#bytes.toString('utf8', headerStart, headerEnd),
-      payload: this.#bytes.subarray(headerEnd, this.#start),
+      payload: payloadBytes === 0 ? NO_BYTES : this.#bytes.subarray(headerEnd, this.#start),
     }
   }
 

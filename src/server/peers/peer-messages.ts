@@ -587,3 +587,10 @@ export type PeerMessage =
   | LinkCheck
   | LinkCheckResp
   | Probe
+
+/** Whether the message belongs to the round trip that confirms reads. */
+export function isReadConfirmation({ type }: PeerMessage): boolean {
+  return (
+    type === 'confirm' || type === 'confirmResp' || type === 'readIndex' || type === 'readIndexResp'
+  )
+}

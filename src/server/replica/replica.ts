@@ -14,7 +14,7 @@ import type { GroupClocks } from '../members/group-clocks.ts'
 import type { Members } from '../members/members.ts'
 import type { BootstrapParams } from '../peers/balancer-link.ts'
 import type { Reach } from '../peers/link-checks.ts'
-import type { ForwardResp, PeerMessage } from '../peers/peer-messages.ts'
+import { type ForwardResp, isReadConfirmation, type PeerMessage } from '../peers/peer-messages.ts'
 import { firstRequestId } from '../peers/pending-requests.ts'
 import { MOVED_OUTCOME, whyUnconfirmed } from '../peers/refusals.ts'
 import { configProtocol, voterCount } from '../raft/config.ts'
@@ -589,7 +589,14 @@ export class Replica {
           this.#maintenance.checkClocks(this.#nowMs) // this server may now be the leader
         }
     }
-    this.#wake()
+    if (isReadConfirmation(message) && this.#hasNothingToBatch) this.#turn()
+    else this.#wake()
+  }
+
+  /** Whether a turn would gain nothing by waiting for the other input of this event loop iteration. */
+  get #hasNothingToBatch(): boolean {
+    if (this.#isPumpDue || this.#isPumping || this.router !== null) return false
+    return this.#reads.hasAtMostOne && this.#forwarder.isIdle && this.#proposals.isIdle
   }
 
   #noteCommitted(index: number): void {

@@ -119,6 +119,12 @@ export class Reads {
     return this.#new.length === 0 && this.#asked.isEmpty && this.#unapplied.length === 0
   }
 
+  /** Whether no read waits, except perhaps a single read whose index has been requested. */
+  get hasAtMostOne(): boolean {
+    const askedCount = this.#asked.oldest?.request.reads.length ?? 0
+    return askedCount <= 1 && this.#new.length === 0 && this.#unapplied.length === 0
+  }
+
   get isAnyNew(): boolean {
     return this.#new.length > 0
   }
