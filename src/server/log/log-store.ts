@@ -227,6 +227,10 @@ export class LogStore {
     this.#failure ??= error
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
   /** While the log is paused, it begins no write of queued entries. */
   setPaused(isPaused: boolean): void {
     if (isPaused === this.#isPaused) return

@@ -119,9 +119,11 @@ export class Parts {
       closeEntry: writer.closeEntry,
       explain: (what) => logger.debug?.({}, what),
       // A keystore file waits for the log, so the log must not have to wait for the file's space.
+      // A follower's log is paused in order to stop applying: see `KeystoreFiles.paceLog`.
       mayApplyAhead: () =>
         disk.room === 'enough' &&
-        (this.raft.role === 'leader' || this.lag.isOverdue(io.clock.monotonicMs())),
+        (this.raft.role === 'leader' ||
+          (!this.store.isPaused && this.lag.isOverdue(io.clock.monotonicMs()))),
       isStandalone: options.isStandalone ?? false,
       ...(timing ? { timing } : {}),
     })
