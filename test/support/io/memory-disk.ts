@@ -408,10 +408,11 @@ export class MemoryDisk implements Disk {
       return this.#mutate({ kind: 'datasync', path }, effect, onSyncFailure)
     }
     const file: DiskFile = {
-      read: async (offset, length) => {
+      read: async (offset, length, into) => {
         await this.#yieldUnlessHalted()
         checkOpen()
-        return inode.readable.read(offset, length)
+        const bytes = inode.readable.read(offset, length)
+        return into ? into.subarray(0, bytes.copy(into)) : bytes
       },
       size: async () => {
         await this.#yieldUnlessHalted()
