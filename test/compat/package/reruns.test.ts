@@ -163,8 +163,10 @@ function defineTests() {
       await formFleet(first, second)
       await first.run(stop)
       await second.run(`${stop}; rm -r raftcached-serve; timeout 30 systemctl start memcached`)
+      expect(await second.ask('mn')).toContain('waits to join')
       await first.run(`${stop}; mv raftcached-serve old; cp -a old raftcached-serve
       raftcached moved raftcached-serve; systemctl start memcached`)
+      await expect.poll(() => second.ask('mg absent'), SETTLE).toBe('EN')
       for (const machine of machines) await machine.expectSessions('raftcached', machines)
     },
   )
