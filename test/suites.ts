@@ -18,7 +18,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'integration/server/log/no-space',
     'integration/server/keystore/keystore-file',
     'integration/server/inspect/verify',
-    'integration/server/relocation/copied-directory',
+    'integration/server/discovery/relocation/copied-directory',
   ],
   replication: [
     'simulation/deposed',

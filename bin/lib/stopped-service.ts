@@ -26,7 +26,9 @@ export async function whyServiceStopped(
   const unfinished = await whatIsUnfinished(disk)
   if (unfinished) return `the server does not answer, and ${unfinished}`
   if (!existsSync(directory)) return null
-  const { REMOVED_MARKER, whySuperseded } = await import('../../src/server/token/directory.ts')
+  const { REMOVED_MARKER, whySuperseded } = await import(
+    '../../src/server/discovery/token/directory.ts'
+  )
   const isRemoved = existsSync(`${directory}/${REMOVED_MARKER}`)
   // Only root can read the directory. Other users are referred to the journal.
   const superseded = await whySuperseded(disk, directory).catch(() => null)

@@ -1,6 +1,6 @@
 /** `raftcached moved`: confirms that a relocated data directory is its server's only one in use. */
 import type { Command } from 'commander'
-import { confirmMoved } from '../../src/server/relocation/moved.ts'
+import { confirmMoved } from '../../src/server/discovery/relocation/moved.ts'
 import { io } from '../lib/io.ts'
 import { keepOwner } from '../lib/keep-owner.ts'
 

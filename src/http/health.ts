@@ -1,7 +1,7 @@
 /** The liveness and readiness probes, and `/v1/status`. */
 
 import { asError } from '../io/io.ts'
-import { readerOf } from '../server/requests/reads.ts'
+import { readerOf } from '../server/read/reads.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
 import type { Headers, HttpCall } from './call.ts'
 import type { HttpRoute } from './routes.ts'

@@ -7,7 +7,7 @@
 import type { Clock, Timers } from '../io/io.ts'
 import { KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { decodeUtf8 } from '../protocol/latin1.ts'
-import { readerOf } from '../server/requests/reads.ts'
+import { readerOf } from '../server/read/reads.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
 import type { ItemLists } from '../server/service/dump-reply.ts'
 import type { ListedItem, ListedPart } from '../server/shards/routing/lists.ts'

@@ -17,7 +17,7 @@ import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
 import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protocol/numbers.ts'
 import type { WriteOutcome } from '../server/peers/peer-outcomes.ts'
-import type { Items } from '../server/requests/read-view.ts'
+import type { Items } from '../server/read/read-view.ts'
 import { waiterOf } from '../server/requests/writes.ts'
 import {
   type ClientStore,

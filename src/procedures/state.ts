@@ -2,14 +2,14 @@
 import type { ServiceHost } from '../io/service-host.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { Token } from '../protocol/cluster/token.ts'
-import { identityIn } from '../server/log/identity.ts'
-import { isDetectedCopy } from '../server/relocation/fingerprint.ts'
 import {
   isServerFile,
   REMOVED_MARKER,
   SET_ASIDE_MARKER,
   whySuperseded,
-} from '../server/token/directory.ts'
+} from '../server/discovery/token/directory.ts'
+import { isDetectedCopy } from '../server/log/fingerprint.ts'
+import { identityIn } from '../server/log/identity.ts'
 import type { Journal } from './journal.ts'
 import { readJournal } from './journal.ts'
 import { serviceToken } from './membership.ts'

@@ -1,15 +1,10 @@
 /** Loads a server's identity from its data directory, and replaces it when necessary. */
 import type { Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
+import { type Arrival, checkLocation, UNSETTLED, writeFingerprint } from './log/fingerprint.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { VoteCorruptError, VoteFile } from './log/vote-file.ts'
-import {
-  type Arrival,
-  checkLocation,
-  UNSETTLED,
-  writeFingerprint,
-} from './relocation/fingerprint.ts'
 import { corruptionError, isOnlyCopy } from './snapshots/only-copy.ts'
 
 interface IdentifyOptions {

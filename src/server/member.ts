@@ -6,7 +6,7 @@
 import type { PeerTransport } from '../auth/peer-transport.ts'
 import { asError, sleep, type Timer } from '../io/io.ts'
 import { DEFAULT_RULES, SERVE_REQUEST_TIMEOUT_MS } from '../options/defaults.ts'
-import type { Registration, Report } from '../protocol/cluster/balancer.ts'
+import type { BootstrapParams, Registration, Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { describeLists, NO_EVICTION } from '../protocol/cluster/eviction-settings.ts'
@@ -17,21 +17,30 @@ import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { peerAddressOf } from '../protocol/cluster/token.ts'
 import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import { LEADS } from '../protocol/words.ts'
+import {
+  BalancerLink,
+  type HeardBalancer,
+  type KnownNeighbours,
+} from './discovery/balancer-link.ts'
+import { ConfirmedMoves } from './discovery/relocation/confirmed-moves.ts'
+import { type Confirmed, Presence } from './discovery/relocation/presence.ts'
+import { AddressWatch } from './discovery/token/address-watch.ts'
+import { CloneChecks, type CloneChecksOptions } from './discovery/token/clone-checks.ts'
+import { markRemoved } from './discovery/token/directory.ts'
+import type { OwnAddress } from './discovery/token/own-address.ts'
+import { SplitGuard } from './discovery/token/split-guard.ts'
+import { TokenLink, type TokenLinkOptions } from './discovery/token/token-link.ts'
+import { Tunnels } from './discovery/token/tunnels.ts'
 import { renew } from './identify.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
 import { clientMemoryFor } from './limits/client-memory.ts'
+import { type Arrival, markSuperseded, writeFingerprint } from './log/fingerprint.ts'
 import { GROUP } from './log/group-directory.ts'
 import { type Identity, saveIdentity } from './log/identity.ts'
 import { VoteFile } from './log/vote-file.ts'
 import { isSameAddress } from './members/membership.ts'
 import type { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
-import {
-  BalancerLink,
-  type BootstrapParams,
-  type HeardBalancer,
-  type KnownNeighbours,
-} from './peers/balancer-link.ts'
 import { Duplicates } from './peers/duplicates.ts'
 import { HistoryChecks, type HistoryError } from './peers/history-checks.ts'
 import type { PeerMessage, ReadsRequest, Release, ShardView } from './peers/peer-messages.ts'
@@ -41,9 +50,6 @@ import { configProtocol, EMPTY_CONFIG, memberOf, voterCount } from './raft/confi
 import { DEFAULT_TIMING } from './raft/raft.ts'
 import { furthest, isUpToDate, NO_ENTRY } from './raft/term-runs.ts'
 import type { Config, EntryId } from './raft/types.ts'
-import { ConfirmedMoves } from './relocation/confirmed-moves.ts'
-import { type Arrival, markSuperseded, writeFingerprint } from './relocation/fingerprint.ts'
-import { type Confirmed, Presence } from './relocation/presence.ts'
 import { createLog, type InitialState } from './replica/open.ts'
 import { Replica } from './replica/replica.ts'
 import type { Administration } from './service/administration.ts'
@@ -56,13 +62,6 @@ import { ReadsForOthers } from './shards/routing/reads-for-others.ts'
 import { ShardRouter } from './shards/shards.ts'
 import { type KnownShards, writeShardFile } from './shards/topology/shard-file.ts'
 import { assertStandalone, lead, sheddingOf } from './standalone.ts'
-import { AddressWatch } from './token/address-watch.ts'
-import { CloneChecks, type CloneChecksOptions } from './token/clone-checks.ts'
-import { markRemoved } from './token/directory.ts'
-import type { OwnAddress } from './token/own-address.ts'
-import { SplitGuard } from './token/split-guard.ts'
-import { TokenLink, type TokenLinkOptions } from './token/token-link.ts'
-import { Tunnels } from './token/tunnels.ts'
 
 /** The fraction of client memory available to writes that wait for a leaderless shard. */
 const HELD_PART = 1 / 8

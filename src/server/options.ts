@@ -5,10 +5,10 @@ import type { Logger } from '../io/logger.ts'
 import type { ServerFlags } from '../options/table.ts'
 import type { StartOptions } from '../protocol/cluster/start-options.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import type { OwnAddress } from './discovery/token/own-address.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
 import type { MembershipRules } from './members/membership.ts'
 import type { RaftTiming } from './raft/raft.ts'
-import type { OwnAddress } from './token/own-address.ts'
 
 export interface ServerOptions {
   readonly io: Io

@@ -17,6 +17,7 @@ import {
   NO_EVICTION,
   STILL_EVICTS,
 } from '../protocol/cluster/eviction-settings.ts'
+import type { Changed } from '../protocol/cluster/settings.ts'
 import { areSameSettings } from '../protocol/cluster/settings.ts'
 import {
   describeChanged,
@@ -33,6 +34,7 @@ import { evictLine } from '../protocol/commands/removal-lines.ts'
 import { counted } from '../protocol/words.ts'
 import { EvictionRule } from './keystore/evictable.ts'
 import type { StateMachine } from './keystore/state-machine.ts'
+import { type Arrival, checkLocation } from './log/fingerprint.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
 import { LogStore } from './log/log-store.ts'
@@ -42,8 +44,6 @@ import { serverKindIn } from './members/server-kind.ts'
 import { configProtocol } from './raft/config.ts'
 import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { Config, ServerId } from './raft/types.ts'
-import { type Arrival, checkLocation } from './relocation/fingerprint.ts'
-import type { Changed } from './replica/admin.ts'
 import { createLog, writeFirstEntry } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
 import { SettingError } from './setting-error.ts'

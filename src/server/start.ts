@@ -7,11 +7,11 @@ import { intendedPrefixes } from '../options/prefixes.ts'
 import type { ServeFlags, ServerFlags } from '../options/table.ts'
 import type { StartOptions } from '../protocol/cluster/start-options.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import type { OwnAddressOptions } from './discovery/token/own-address.ts'
+import { OwnAddress } from './discovery/token/own-address.ts'
 import type { ServerOptions } from './options.ts'
 import { Server } from './server.ts'
 import { STANDALONE_TIMING } from './standalone.ts'
-import type { OwnAddressOptions } from './token/own-address.ts'
-import { OwnAddress } from './token/own-address.ts'
 
 /** Recorded in the configuration but never opened: the default of `raftcached addsrv`. */
 const UNUSED_PEER: Address = { host: STANDALONE.host, port: PEER_PORT }

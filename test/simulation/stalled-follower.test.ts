@@ -1,6 +1,6 @@
 /** A follower whose disk has stalled answers the commands of every protocol promptly. */
 import { expect, test } from 'vitest'
-import { readerOf } from '../../src/server/requests/reads.ts'
+import { readerOf } from '../../src/server/read/reads.ts'
 import { ClientState, waiterOf } from '../../src/server/requests/writes.ts'
 import {
   type ClientStore,

@@ -5,7 +5,10 @@ import { parseServer } from '../../../src/options/values.ts'
 import type { Invitation, TokenFile } from '../../../src/procedures/invite.ts'
 import { inviteMachines, inviteWithoutService } from '../../../src/procedures/invite.ts'
 import { encodeToken } from '../../../src/protocol/cluster/token.ts'
-import { type GivenAddress, parsePeerAddress } from '../../../src/server/token/peer-address.ts'
+import {
+  type GivenAddress,
+  parsePeerAddress,
+} from '../../../src/server/discovery/token/peer-address.ts'
 import {
   addCredentialFlags,
   type ClusterFlags,

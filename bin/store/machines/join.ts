@@ -2,7 +2,10 @@
 import type { Command } from 'commander'
 import { joinCluster } from '../../../src/procedures/join.ts'
 import { parseToken } from '../../../src/protocol/cluster/token.ts'
-import { type GivenAddress, parsePeerAddress } from '../../../src/server/token/peer-address.ts'
+import {
+  type GivenAddress,
+  parsePeerAddress,
+} from '../../../src/server/discovery/token/peer-address.ts'
 import { addCredentialFlags, type ClusterFlags, readCredentials } from '../../lib/cluster-flags.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'

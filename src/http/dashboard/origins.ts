@@ -7,7 +7,7 @@
 
 import { type Address, addressText, isWildcardAddress } from '../../io/io.ts'
 import type { Report } from '../../protocol/cluster/balancer.ts'
-import type { HeardBalancer } from '../../server/peers/balancer-link.ts'
+import type { HeardBalancer } from '../../server/discovery/balancer-link.ts'
 
 const KEPT_MS = 24 * 3_600_000
 const PORTS_MAX = 256

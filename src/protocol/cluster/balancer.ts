@@ -291,3 +291,6 @@ export function decodeToBalancer(bytes: Buffer): ToBalancer | Ack | null {
 export function decodeToServer(object: Record<string, unknown> | null): ToServer | null {
   return isMessageOf(object, TO_SERVER) ? object : null
 }
+
+/** Parameters for bootstrapping a group, besides its ID. */
+export type BootstrapParams = Pick<Extract<ToServer, { type: 'form' }>, 'shard' | 'isSingle'>

@@ -224,3 +224,11 @@ export function joinedSettings(all: readonly SettingValues[]): SettingValues {
   }
   return values
 }
+
+/** Whether a change is committed, and if not, why. */
+export interface Changed {
+  readonly isDone: boolean
+  readonly why: string
+  /** Asking again cannot help. */
+  readonly isRefused?: boolean
+}

@@ -18,12 +18,12 @@ import {
   type KeystoreHeader,
   readKeystore,
 } from '../keystore/keystore-file.ts'
+import { decodeFingerprint, FINGERPRINT_FILE } from '../log/fingerprint.ts'
 import { readIdentityCopies } from '../log/identity.ts'
 import type { LogEntry } from '../log/record.ts'
 import { newestCopy, readVoteCopies } from '../log/vote-file.ts'
 import { isUpToDate } from '../raft/term-runs.ts'
 import type { HardState } from '../raft/types.ts'
-import { decodeFingerprint, FINGERPRINT_FILE } from '../relocation/fingerprint.ts'
 import { KEYSTORE, SNAPSHOT, SNAPSHOT_PART } from '../snapshots/restore.ts'
 import { type DataDirectory, findData } from './data-directory.ts'
 import type { Finding } from './finding.ts'

@@ -1,5 +1,5 @@
 /**
- * The files that decide which side of a split token cluster survives (token/split-rules.ts). They are in
+ * The files that decide which side of a split token cluster survives (discovery/token/split-rules.ts). They are in
  * the group's directory, so a recovery leaves them behind together with the old data.
  */
 import type { Disk } from '../../io/io.ts'

@@ -2,7 +2,7 @@
 import { STALLED_MS } from '../../io/end-stream.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { HOLD_UP_MS, Holding, LITTLE_BYTES } from '../limits/client-memory.ts'
-import type { ReadView } from '../requests/read-view.ts'
+import type { ReadView } from '../read/read-view.ts'
 import { PART_BYTES } from './get-reply.ts'
 import type { ReplyQueue } from './reply-queue.ts'
 import type { Shared } from './shared.ts'

@@ -12,7 +12,7 @@
 import { parseOptions } from '../../protocol/commands/commands.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { STALE } from '../keystore/item.ts'
-import type { OverlapView, ReadView } from '../requests/read-view.ts'
+import type { OverlapView, ReadView } from '../read/read-view.ts'
 import type { Context } from './context.ts'
 import { END_REPLY, PART_KEYS, Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'

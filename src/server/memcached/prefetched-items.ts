@@ -8,7 +8,7 @@
 
 import { MIB } from '../../protocol/bytes.ts'
 import { LITTLE_BYTES } from '../limits/client-memory.ts'
-import type { ReadView } from '../requests/read-view.ts'
+import type { ReadView } from '../read/read-view.ts'
 import type { Context } from './context.ts'
 
 /** The most that one connection keeps: one full response from each shard. */

@@ -1,7 +1,7 @@
 /** A long reply that is built and written in parts, each after the previous one was sent. */
 
-import type { ReadView } from '../requests/read-view.ts'
-import { readerOf } from '../requests/reads.ts'
+import type { ReadView } from '../read/read-view.ts'
+import { readerOf } from '../read/reads.ts'
 import type { Context } from './context.ts'
 import type { Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'

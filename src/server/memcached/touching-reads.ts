@@ -20,7 +20,7 @@ import {
 import { WOULD_CHANGE } from '../../protocol/memcached/replies.ts'
 import { PINNED, type StoredItem } from '../keystore/item.ts'
 import { itemBytes } from '../keystore/item-store.ts'
-import type { Items, ReadView } from '../requests/read-view.ts'
+import type { Items, ReadView } from '../read/read-view.ts'
 import type { Context } from './context.ts'
 import { PART_KEYS, stableValue, Values } from './get-reply.ts'
 import { Keys } from './keys.ts'

@@ -1,6 +1,7 @@
 /** Peer messages other than Raft's. Field names are part of the wire format (`peer-codec.ts`). */
 
 import { KEY_BYTES_MAX } from '../../protocol/bounds.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import type { CasUnique } from '../../protocol/cas-unique.ts'
 import { EVICTION_SETTINGS } from '../../protocol/cluster/eviction-settings.ts'
 import { HASHES, isRange } from '../../protocol/cluster/hash-ranges.ts'
@@ -593,4 +594,24 @@ export function isReadConfirmation({ type }: PeerMessage): boolean {
   return (
     type === 'confirm' || type === 'confirmResp' || type === 'readIndex' || type === 'readIndexResp'
   )
+}
+
+/** Limits for one message. */
+export const MESSAGE_BYTES_MAX = 4 * MIB
+const MESSAGE_ITEMS_MAX = 1_000
+
+/** Splits a list into parts that each fit one message and have at least one item. */
+export function* inFrames<T>(items: readonly T[], bytesOf: (item: T) => number): Generator<T[]> {
+  let part: T[] = []
+  let bytes = 0
+  for (const item of items) {
+    bytes += bytesOf(item)
+    if (part.length > 0 && (part.length >= MESSAGE_ITEMS_MAX || bytes > MESSAGE_BYTES_MAX)) {
+      yield part
+      part = []
+      bytes = bytesOf(item)
+    }
+    part.push(item)
+  }
+  if (part.length > 0) yield part
 }

@@ -8,6 +8,7 @@ import {
   NO_EVICTION,
   withLists,
 } from '../../protocol/cluster/eviction-settings.ts'
+import type { Changed } from '../../protocol/cluster/settings.ts'
 import {
   type SettingName,
   settingNamed,
@@ -40,14 +41,6 @@ type UsedParts = Pick<
 
 /** How far a backup's time may be ahead of the leader's clock, as after a failover. */
 const BACKUP_AHEAD_MS_MAX = 60_000
-
-/** Whether a change is committed, and if not, why. */
-export interface Changed {
-  readonly isDone: boolean
-  readonly why: string
-  /** Asking again cannot help. */
-  readonly isRefused?: boolean
-}
 
 interface ConfigChange {
   readonly isCurrent: boolean

@@ -1,7 +1,7 @@
 /** Tells the outage watch what a replica knows about its leader and its log. */
 import { DEFAULT_TIMING } from '../raft/raft.ts'
-import type { Forwarder } from '../requests/forwarder.ts'
 import { OutageWatch } from '../requests/outage-watch.ts'
+import type { Forwarder } from '../write/forwarder.ts'
 import type { Parts } from './parts.ts'
 
 export function watchOutages(parts: Parts, forwarder: Forwarder): OutageWatch {

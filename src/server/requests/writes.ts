@@ -2,7 +2,6 @@ import type { Once } from '../../protocol/commands/session-lines.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ServerId } from '../raft/types.ts'
 import { ClientPace } from './batch-delay.ts'
-import type { Outgoing } from './outbox.ts'
 
 /**
  * Keeps one connection's writes in order. A refused write is resent and must not be overtaken, so
@@ -116,4 +115,44 @@ export interface Write extends Outgoing {
   stream: number
   /** Whether it has its outcome, or was proposed here after all. */
   isDone: boolean
+}
+
+/** An in-flight write. */
+export interface Outgoing {
+  readonly command: Buffer
+  /** The version of the group's hash ranges when the write arrived. */
+  readonly epoch: number
+  readonly isGet: boolean
+  /** For a get, the size of the value that this server has for its key. */
+  readonly valueBytes: number
+  /** Whether its client may get a reply before the write is durable, if it is a fill. */
+  readonly mayBeFill: boolean
+  /** See `Waiter`. */
+  readonly waiter: {
+    readonly hasPinnedReads?: boolean
+    readonly omitsValue?: boolean
+    beforeApply?(): void
+  }
+  /** The leader's answer, while a write with pinned reads waits to be applied here. */
+  answer: WriteOutcome | null
+  /** Whether its client has an answer. */
+  readonly isDone: boolean
+  /** How often it was sent, minus the times that a leader refused it. */
+  openCount: number
+  /** The reason for the last refusal. */
+  whyNotTaken: string
+}
+
+/** A write that another server forwarded and that is proposed here. */
+export interface RemoteWrite {
+  readonly from: ServerId
+  readonly id: number
+  readonly count: 1
+  /** The session of its batch; 0 if it has none. */
+  readonly session: number
+  readonly needsValue: boolean
+  /** Why the command was replaced by `void`, if that has not been reported yet. */
+  readonly refusal: WriteOutcome | null
+  /** Set once it is acknowledged as a fill. Its logged outcome is still reported. */
+  isAnswered?: true
 }

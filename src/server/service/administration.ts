@@ -2,7 +2,7 @@
 import type { Logger } from '../../io/logger.ts'
 import type { Layout } from '../../protocol/cluster/shard-state.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
-import { readerOf } from '../requests/reads.ts'
+import { readerOf } from '../read/reads.ts'
 import { type BalancersNow, type ReshardResult, reshard } from '../shards/migration/reshard.ts'
 import { type AdminRequest, type AdminTarget, runAdminCommand } from './admin-commands.ts'
 import type { ClientGateway } from './client-gateway.ts'

@@ -1,7 +1,7 @@
 /** The conditions that a server reports about itself in `status`. Pure. */
 import { addressText } from '../../io/io.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
-import type { HeardBalancer } from '../peers/balancer-link.ts'
+import type { HeardBalancer } from '../discovery/balancer-link.ts'
 import { RECENT_MS, type RefusalReason } from '../requests/metrics.ts'
 
 const LATELY = `in the last ${RECENT_MS / 1_000} s`

@@ -10,8 +10,8 @@ import { hashOf } from '../../protocol/key-hash.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
+import type { Items, OverlapView } from '../read/read-view.ts'
 import type { Replica } from '../replica/replica.ts'
-import type { Items, OverlapView } from '../requests/read-view.ts'
 import type { ShardRouter } from '../shards/shards.ts'
 
 interface Owner {

@@ -26,7 +26,7 @@ import type { ItemKey } from '../keystore/item-key.ts'
 import type { ItemObserver } from '../keystore/item-store.ts'
 import { type AllItems, setObserver } from '../keystore/merged-items.ts'
 import type { Config } from '../raft/types.ts'
-import { type Reader, readerOf } from '../requests/reads.ts'
+import { type Reader, readerOf } from '../read/reads.ts'
 import { type Subscriber, Subscription, type WatchedItems } from './subscription.ts'
 import { type Topic, Topics } from './topics.ts'
 

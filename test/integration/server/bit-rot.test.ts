@@ -10,8 +10,8 @@
  */
 
 import { beforeAll, describe, expect, test } from 'vitest'
+import { readerOf } from '../../../src/server/read/reads.ts'
 import type { Replica } from '../../../src/server/replica/replica.ts'
-import { readerOf } from '../../../src/server/requests/reads.ts'
 import type { CrashPolicy, MemoryDisk } from '../../support/io/memory-disk.ts'
 import { unlessHung } from '../../support/runner/hang-guard.ts'
 import {

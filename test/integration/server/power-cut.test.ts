@@ -6,7 +6,7 @@
  * the unsynced data.
  */
 import { expect, test } from 'vitest'
-import { readerOf } from '../../../src/server/requests/reads.ts'
+import { readerOf } from '../../../src/server/read/reads.ts'
 import { CRASH_POLICIES, type CrashPolicy } from '../../support/io/memory-disk.ts'
 import {
   CheckingClient,

@@ -1,7 +1,7 @@
 /** What operators and clients see of a resharding. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
-import { readerOf } from '../../../src/server/requests/reads.ts'
+import { readerOf } from '../../../src/server/read/reads.ts'
 import { Destinations } from '../../../src/server/shards/routing/destinations.ts'
 import type { ShardRouter } from '../../../src/server/shards/shards.ts'
 import { longTest } from '../../support/long.ts'

@@ -1,4 +1,4 @@
-/** The writes that a leader has accepted when it is deposed; see requests/orphans.ts. */
+/** The writes that a leader has accepted when it is deposed; see write/orphans.ts. */
 import { expect, test } from 'vitest'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../../src/options/defaults.ts'
 import type { Machine } from '../harness/clusters/token-machine.ts'

@@ -1,7 +1,7 @@
 /** An interface without a carrier keeps its address and its routes, but Node.js does not list it. */
 import { expect, test, vi } from 'vitest'
-import { AddressWatch } from '../../../src/server/token/address-watch.ts'
-import type { OwnAddress } from '../../../src/server/token/own-address.ts'
+import { AddressWatch } from '../../../src/server/discovery/token/address-watch.ts'
+import type { OwnAddress } from '../../../src/server/discovery/token/own-address.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { Host } from '../harness/environment/host.ts'
 

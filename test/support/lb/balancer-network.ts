@@ -16,7 +16,7 @@ import {
   type ToServer,
 } from '../../../src/protocol/cluster/balancer.ts'
 import { parseObject } from '../../../src/protocol/cluster/shape.ts'
-import { BalancerLink } from '../../../src/server/peers/balancer-link.ts'
+import { BalancerLink } from '../../../src/server/discovery/balancer-link.ts'
 
 const TICK_MS = 100
 const FORM_MS = 60

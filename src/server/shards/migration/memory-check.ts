@@ -1,12 +1,12 @@
 /** Checks that the keys that a layout moves to existing shards will fit there. Pure. */
 import { widthOf } from '../../../protocol/cluster/hash-ranges.ts'
 import { movesOf } from '../../../protocol/cluster/layout.ts'
+import type { Changed } from '../../../protocol/cluster/settings.ts'
 import { rangesOf } from '../../../protocol/cluster/shard-map.ts'
 import type { Layout, ShardState } from '../../../protocol/cluster/shard-state.ts'
 import { sizeText } from '../../../protocol/words.ts'
 import type { DiskFacts } from '../../limits/disk-watch.ts'
 import type { KeptMemory } from '../../peers/peer-messages.ts'
-import type { Changed } from '../../replica/admin.ts'
 
 /** A disk with less space than this many times the data rejects writes during snapshots. */
 const DISK_PER_DATA = 3.5

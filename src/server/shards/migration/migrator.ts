@@ -23,8 +23,8 @@ import { millisecondsLeft } from '../../keystore/expiry.ts'
 import type { PeerMessage, Pull, PullResp } from '../../peers/peer-messages.ts'
 import { type PendingRequest, PendingRequests } from '../../peers/pending-requests.ts'
 import type { ServerId } from '../../raft/types.ts'
+import { readerOf } from '../../read/reads.ts'
 import type { Replica } from '../../replica/replica.ts'
-import { readerOf } from '../../requests/reads.ts'
 import type { MemoryReport } from './memory-check.ts'
 import {
   type KnownShard,

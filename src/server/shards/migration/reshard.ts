@@ -17,12 +17,12 @@ import {
   movesOf,
   plannedRanges,
 } from '../../../protocol/cluster/layout.ts'
+import type { Changed } from '../../../protocol/cluster/settings.ts'
 import { isUnused, rangesOf } from '../../../protocol/cluster/shard-map.ts'
 import { type Layout, type Plan, SHARDS_MAX } from '../../../protocol/cluster/shard-state.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
 import { WHY_OLDER, whyNotLeader } from '../../peers/refusals.ts'
 import { configProtocol } from '../../raft/config.ts'
-import type { Changed } from '../../replica/admin.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { checkMemory, type MemoryReport } from './memory-check.ts'
 import { isEnding, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'

@@ -5,9 +5,9 @@
  */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { SentItem } from '../../peers/peer-messages.ts'
-import { LeaderView } from '../../requests/leader-reads.ts'
-import type { ReadView } from '../../requests/read-view.ts'
-import { type Reader, readerOf } from '../../requests/reads.ts'
+import { LeaderView } from '../../read/leader-reads.ts'
+import type { ReadView } from '../../read/read-view.ts'
+import { type Reader, readerOf } from '../../read/reads.ts'
 import type { RouterOptions } from './destinations.ts'
 import type { FoundItems } from './remote-reads.ts'
 

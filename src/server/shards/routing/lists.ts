@@ -25,8 +25,8 @@ import {
   PendingRequests,
 } from '../../peers/pending-requests.ts'
 import type { ServerId } from '../../raft/types.ts'
+import { readerOf } from '../../read/reads.ts'
 import type { Replica } from '../../replica/replica.ts'
-import { readerOf } from '../../requests/reads.ts'
 
 /** How long to wait for a response before asking another server. */
 const TIMEOUT_MS = 500

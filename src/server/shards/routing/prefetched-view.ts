@@ -1,8 +1,8 @@
 /** The view of one cross-shard read: items prefetched from other shards, and this server's own. */
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { SentItem } from '../../peers/peer-messages.ts'
-import { FetchedItems } from '../../requests/fetched-items.ts'
-import type { Items, Prefetch, ReadView } from '../../requests/read-view.ts'
+import type { Items, Prefetch, ReadView } from '../../read/read-view.ts'
+import { FetchedItems } from '../../read/read-view.ts'
 import type { AnyRead, AnyReadsOptions } from './any-reads.ts'
 
 /** Approximate memory of an item besides its value. */

@@ -1,7 +1,7 @@
 /** Confirms reads in the shards that own their keys, and serves each client's reads in order. */
 import { hashOf } from '../../../protocol/key-hash.ts'
+import { keysOfReader, type Reader } from '../../read/reads.ts'
 import type { ClientPace } from '../../requests/batch-delay.ts'
-import { keysOfReader, type Reader } from '../../requests/reads.ts'
 import { AnyRead, type AnyReadsOptions } from './any-reads.ts'
 import type { RouterOptions } from './destinations.ts'
 import { InOrder } from './in-order.ts'

@@ -4,8 +4,8 @@ import { MIB } from '../../../protocol/bytes.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
 import { millisecondsLeft } from '../../keystore/expiry.ts'
 import type { ReadsRequest, ReadsResp } from '../../peers/peer-messages.ts'
+import { readerOf } from '../../read/reads.ts'
 import type { Replica } from '../../replica/replica.ts'
-import { readerOf } from '../../requests/reads.ts'
 
 /** Limit for the total size of the values in a response; a single value may exceed it. */
 const ANSWER_BYTES = MIB

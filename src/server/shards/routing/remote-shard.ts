@@ -1,7 +1,7 @@
 /**
  * Forwards the requests of this server's clients to another shard.
  *
- * Writes go to the leader and are deduplicated across failovers (requests/outbox.ts). Reads go to
+ * Writes go to the leader and are deduplicated across failovers (write/outbox.ts). Reads go to
  * the leader if it is known, otherwise to any member. Both are sent together with the local shard's
  * requests. Each shard has its own queue limits, so an unavailable shard does not block the others.
  */
@@ -10,8 +10,8 @@ import type { ForwardResp, ReadsResp, ShardView } from '../../peers/peer-message
 import { firstRequestId } from '../../peers/pending-requests.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { ClientPace } from '../../requests/batch-delay.ts'
-import { Forwarder, type ForwarderOptions } from '../../requests/forwarder.ts'
 import type { Waiter } from '../../requests/writes.ts'
+import { Forwarder, type ForwarderOptions } from '../../write/forwarder.ts'
 import { type FoundItems, RemoteReads } from './remote-reads.ts'
 
 /** How often members are asked for their leader while requests are waiting for one. */

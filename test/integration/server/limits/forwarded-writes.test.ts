@@ -1,7 +1,7 @@
 /** Forwarded writes and idempotent client writes while disks are low on space. */
 import { expect, test } from 'vitest'
 import { acceptsEntries } from '../../../../src/server/limits/capacity-rules.ts'
-import { readerOf } from '../../../../src/server/requests/reads.ts'
+import { readerOf } from '../../../../src/server/read/reads.ts'
 import { CONFIG, createDisks, IDS, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
 
 const VALUE = 'v'.repeat(4_000)

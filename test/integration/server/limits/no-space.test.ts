@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest'
 import { DEFAULT_CATCH_UP } from '../../../../src/server/members/catching-up.ts'
-import { readerOf } from '../../../../src/server/requests/reads.ts'
+import { readerOf } from '../../../../src/server/read/reads.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import {
   CheckingClient,

@@ -4,16 +4,19 @@ import type { Io } from '../../../../src/io/io.ts'
 import { replaceFile } from '../../../../src/io/replace-file.ts'
 import type { StartOptions } from '../../../../src/protocol/cluster/start-options.ts'
 import type { Token } from '../../../../src/protocol/cluster/token.ts'
+import { confirmMoved } from '../../../../src/server/discovery/relocation/moved.ts'
+import { retryJoinCheck } from '../../../../src/server/discovery/token/await-admission.ts'
+import {
+  SET_ASIDE_MARKER,
+  SET_ASIDE_PREFIX,
+} from '../../../../src/server/discovery/token/directory.ts'
 import { identityIn } from '../../../../src/server/log/identity.ts'
 import type { MembershipRules } from '../../../../src/server/members/membership.ts'
 import { recover } from '../../../../src/server/offline/recover.ts'
 import { voterCount } from '../../../../src/server/raft/config.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
-import { confirmMoved } from '../../../../src/server/relocation/moved.ts'
 import { STANDALONE_TIMING } from '../../../../src/server/standalone.ts'
 import { peerRole } from '../../../../src/server/start.ts'
-import { retryJoinCheck } from '../../../../src/server/token/await-admission.ts'
-import { SET_ASIDE_MARKER, SET_ASIDE_PREFIX } from '../../../../src/server/token/directory.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { DATA, PEER_PORT, ServerProcess } from './processes.ts'
 

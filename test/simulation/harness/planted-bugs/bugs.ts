@@ -138,30 +138,38 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'token-recovery-ignored',
     what: 'old members go on serving after a recovery',
     edits: [
-      ['server/token/split-rules.js', 'return judgeOldMember(own, other)', "return 'continue'"],
+      [
+        'server/discovery/token/split-rules.js',
+        'return judgeOldMember(own, other)',
+        "return 'continue'",
+      ],
     ],
   },
   {
     name: 'token-superseded-returns',
     what: 'a superseded server forgets that at its next start',
-    edits: [['server/token/directory.js', 'if (!(await superseded.exists()))', 'if (true)']],
+    edits: [
+      ['server/discovery/token/directory.js', 'if (!(await superseded.exists()))', 'if (true)'],
+    ],
   },
   {
     name: 'token-mistake-prevails',
     what: 'a mistaken recovery stops the majority',
-    edits: [['server/token/split-rules.js', 'if (standing.hadMajority)', 'if (false)']],
+    edits: [['server/discovery/token/split-rules.js', 'if (standing.hadMajority)', 'if (false)']],
   },
   {
     name: 'token-majority-forgotten',
     what: 'a restart makes the majority yield to a mistaken recovery',
-    edits: [['server/token/split-guard.js', '(await files.majority.read())?.periods', '[]']],
+    edits: [
+      ['server/discovery/token/split-guard.js', '(await files.majority.read())?.periods', '[]'],
+    ],
   },
   {
     name: 'token-image-leads',
     what: 'the image of a sole voter goes on as a second cluster',
     edits: [
       [
-        'server/token/split-rules.js',
+        'server/discovery/token/split-rules.js',
         'if (missedMs === null)',
         'if (missedMs === null || own.soleLineage)',
       ],
@@ -170,29 +178,31 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-images-outvote',
     what: 'the images of machines that have left go on as a second cluster',
-    edits: [['server/token/split-rules.js', 'return other.leads || hasLeft', 'return false']],
+    edits: [
+      ['server/discovery/token/split-rules.js', 'return other.leads || hasLeft', 'return false'],
+    ],
   },
   {
     name: 'token-clone-waits',
     what: 'a clone never becomes a new member',
-    edits: [['server/token/clone-rules.js', 'if (holder)', 'if (false)']],
+    edits: [['server/discovery/token/clone-rules.js', 'if (holder)', 'if (false)']],
   },
   {
     name: 'token-clone-usurps',
     what: 'a clone takes the ID of an original that is away',
-    edits: [['server/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'true ?']],
+    edits: [['server/discovery/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'true ?']],
   },
   {
     name: 'token-moved-waits',
     what: 'a moved directory never gets back the vote that the cluster needs',
-    edits: [['server/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'false ?']],
+    edits: [['server/discovery/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'false ?']],
   },
   {
     name: 'token-moved-deleted',
     what: 'a moved directory is deleted although no leader has a quorum without it',
     edits: [
       [
-        'server/token/clone-rules.js',
+        'server/discovery/token/clone-rules.js',
         "answers.filter(({ state }) => state === 'leading')",
         'answers',
       ],
@@ -201,19 +211,21 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-lost-writes-deleted',
     what: 'a copy deletes writes that the leader lacks',
-    edits: [['server/token/clone-rules.js', 'return !hasForked(leader, copy) && ', 'return ']],
+    edits: [
+      ['server/discovery/token/clone-rules.js', 'return !hasForked(leader, copy) && ', 'return '],
+    ],
   },
   {
     name: 'token-lineage-ignored',
     what: 'a copy deletes writes that were lost in a rollback, which only the lineage still shows',
-    edits: [['server/token/clone-rules.js', ' && !lacksChange(leader, copy)', '']],
+    edits: [['server/discovery/token/clone-rules.js', ' && !lacksChange(leader, copy)', '']],
   },
   {
     name: 'token-clone-draws-traffic',
     what: "a clone's seek changes the address of its original",
     edits: [
       [
-        'server/token/clone-checks.js',
+        'server/discovery/token/clone-checks.js',
         'this.#answer(message.copy, from);',
         'this.#answer(message.copy, from); this.#options.onAsked(message.copy.id, from);',
       ],
@@ -227,7 +239,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-late-link-local',
     what: 'a member takes a link-local address while it waits for DHCP',
-    edits: [['server/token/address-rules.js', '!LINK_LOCAL.test(ip) && ', '']],
+    edits: [['server/discovery/token/address-rules.js', '!LINK_LOCAL.test(ip) && ', '']],
   },
   {
     name: 'token-temporary-listed',
@@ -257,24 +269,30 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-sole-copy-claims',
     what: 'the copy of a sole voter takes its ID without the operator',
-    edits: [['server/token/clone-rules.js', 'voters.length <= 2', 'false']],
+    edits: [['server/discovery/token/clone-rules.js', 'voters.length <= 2', 'false']],
   },
   {
     name: 'token-replaced-leads',
     what: 'a sole voter leads although its learner follows a confirmed copy',
-    edits: [['server/token/clone-checks.js', 'answer.settledMs > settledMs', 'false']],
+    edits: [['server/discovery/token/clone-checks.js', 'answer.settledMs > settledMs', 'false']],
   },
   {
     name: 'token-older-leader-ignored',
     what: 'a clone takes the ID of its original under a leader of an older version',
-    edits: [['server/token/clone-checks.js', '!this.#isRecent(this.#older.leaderlessMs)', 'true']],
+    edits: [
+      [
+        'server/discovery/token/clone-checks.js',
+        '!this.#isRecent(this.#older.leaderlessMs)',
+        'true',
+      ],
+    ],
   },
   {
     name: 'token-old-epoch-deleted',
     what: 'a clone from before a recovery deletes its data',
     edits: [
       [
-        'server/token/clone-rules.js',
+        'server/discovery/token/clone-rules.js',
         'function holdsAll(leader, copy) {',
         'function holdsAll(leader, copy) { if (leader.cluster !== copy.cluster) return true;',
       ],
@@ -283,7 +301,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-old-epoch-waits',
     what: 'a clone from before a recovery waits for ever',
-    edits: [['server/token/clone-rules.js', 'isSuccessor(leader.cluster, copy.cluster)', 'false']],
+    edits: [
+      [
+        'server/discovery/token/clone-rules.js',
+        'isSuccessor(leader.cluster, copy.cluster)',
+        'false',
+      ],
+    ],
   },
   {
     name: 'token-stopping-leads',
@@ -299,23 +323,31 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'token-named-members-ignored',
     what: 'a clone with a new ID asks only the members in its outdated token',
     edits: [
-      ['server/token/clone-checks.js', 'verdict.leader.members', 'this.#options.token.members'],
+      [
+        'server/discovery/token/clone-checks.js',
+        'verdict.leader.members',
+        'this.#options.token.members',
+      ],
     ],
   },
   {
     name: 'token-copies-apart',
     what: 'copies at new addresses never find each other',
-    edits: [['server/token/clone-checks.js', ', ...answer.askers', '']],
+    edits: [['server/discovery/token/clone-checks.js', ', ...answer.askers', '']],
   },
   {
     name: 'token-vacant-kept',
     what: 'a new machine insists on the given address of a machine that is gone',
-    edits: [['server/token/await-admission.js', 'choice.advertised === choice.bound', 'true']],
+    edits: [
+      ['server/discovery/token/await-admission.js', 'choice.advertised === choice.bound', 'true'],
+    ],
   },
   {
     name: 'token-removed-returns',
     what: 'a restart revives a removed member',
-    edits: [['server/token/directory.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
+    edits: [
+      ['server/discovery/token/directory.js', '.includes(REMOVED_MARKER)', '.includes(null)'],
+    ],
   },
   {
     name: 'token-use-not-sent',
@@ -325,49 +357,51 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-outdated',
     what: 'a machine with a lost disk asks only the members in its token',
-    edits: [['server/token/join-checks.js', 'seekers = [leader]', 'seekers = []']],
+    edits: [['server/discovery/token/join-checks.js', 'seekers = [leader]', 'seekers = []']],
   },
   {
     name: 'token-late-goes-public',
     what: 'a member replaces a late private address with a public address',
-    edits: [['server/token/address-rules.js', '!isPublic(ip) ||', 'true ||']],
+    edits: [['server/discovery/token/address-rules.js', '!isPublic(ip) ||', 'true ||']],
   },
   {
     name: 'token-late-wildcard',
     what: 'a member that lacks its given private address listens on all interfaces',
-    edits: [['server/token/address-rules.js', '|| !isSafe', '']],
+    edits: [['server/discovery/token/address-rules.js', '|| !isSafe', '']],
   },
   {
     name: 'token-lease-ignored',
     what: 'a running member keeps an address that its machine has lost',
-    edits: [['server/token/address-watch.js', 'await this.#isWorking()', 'this.#binding']],
+    edits: [
+      ['server/discovery/token/address-watch.js', 'await this.#isWorking()', 'this.#binding'],
+    ],
   },
   {
     name: 'token-lease-taken-for-nat',
     what: 'a member forgets that its given address was direct',
-    edits: [['server/token/address-watch.js', 'if (ownAddress.isDirect)', 'if (false)']],
+    edits: [['server/discovery/token/address-watch.js', 'if (ownAddress.isDirect)', 'if (false)']],
   },
   {
     name: 'token-hints-ignored',
     what: 'members that have moved do not learn of each other through a third member',
-    edits: [['server/token/token-link.js', '...hints, ', '']],
+    edits: [['server/discovery/token/token-link.js', '...hints, ', '']],
   },
   {
     name: 'token-exchange-unannounced',
     what: 'a member announces itself only at the addresses in its log',
-    edits: [['server/token/token-link.js', 'this.#meet(seek, from);', '']],
+    edits: [['server/discovery/token/token-link.js', 'this.#meet(seek, from);', '']],
   },
   {
     name: 'token-renumbering-unread',
     what: 'a running member ignores a new token',
-    edits: [['server/token/token-link.js', 'this.#invited = members;', '']],
+    edits: [['server/discovery/token/token-link.js', 'this.#invited = members;', '']],
   },
   {
     name: 'token-outage-applies-refused',
     what: 'a write that fails at once as not stored is queued all the same',
     edits: [
       [
-        'server/requests/forwarder.js',
+        'server/write/forwarder.js',
         'return this.#refuseInOutage(waiter);',
         '{ this.#outbox.add({ ...this.#keep(command, { ...waiter, done() {} }) }); return this.#refuseInOutage(waiter); }',
       ],
@@ -413,19 +447,19 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-cut-loses-orphans',
     what: 'the writes that a cut leader has logged fail',
-    edits: [['server/requests/orphans.js', 'if (!isLost)', 'if (true)']],
+    edits: [['server/write/orphans.js', 'if (!isLost)', 'if (true)']],
   },
   {
     name: 'token-cut-overtakes-orphans',
     what: 'later writes overtake those that a cut leader has logged',
-    edits: [['server/requests/forwarder.js', 'this.hasOrphans && this.#knowsLeader', 'false']],
+    edits: [['server/write/forwarder.js', 'this.hasOrphans && this.#knowsLeader', 'false']],
   },
   {
     name: 'token-dns-awaited',
     what: 'a start waits for the lookup of its own name',
     edits: [
       [
-        'server/token/own-address.js',
+        'server/discovery/token/own-address.js',
         'const ips = (await findIps(network.io, host))',
         'const ips = (await findIps(network.io, host, 30000))',
       ],
@@ -434,12 +468,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-foreign-kept',
     what: 'a member advertises a given address at which another member answers',
-    edits: [['server/token/own-address.js', 'choice.advertised !== choice.bound', 'false']],
+    edits: [
+      ['server/discovery/token/own-address.js', 'choice.advertised !== choice.bound', 'false'],
+    ],
   },
   {
     name: 'token-foreign-nat-dropped',
     what: 'a member behind NAT advertises its inner address',
-    edits: [['server/token/address-rules.js', 'preferred.mayBeForwarded ||', '']],
+    edits: [['server/discovery/token/address-rules.js', 'preferred.mayBeForwarded ||', '']],
   },
   {
     name: 'token-restart-waits',
@@ -472,11 +508,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a kept item is evicted although evictable items could make room',
     edits: [
       [
-        'server/replica/last-resort.js',
+        'server/cache/eviction/last-resort.js',
         'return keptBytes > this.#limitBytes() - this.cacheFloorBytes;',
         'return true;',
       ],
-      ['server/replica/last-resort.js', 'Math.min(lackingBytes, spareBytes)', '0'],
+      ['server/cache/eviction/last-resort.js', 'Math.min(lackingBytes, spareBytes)', '0'],
     ],
   },
   {
@@ -484,12 +520,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'an item that becomes kept overwrites a write that arrived while it was in transit',
     edits: [
       [
-        'server/replica/volatile-cache.js',
+        'server/cache/volatile/volatile-cache.js',
         'if (!logged.find(key) && !this.transit.machineFor(key))',
         'if (!logged.find(key)) return this.transit.machineFor(key) ?? this.machine; if (false)',
       ],
       [
-        'server/replica/volatile-cache.js',
+        'server/cache/volatile/volatile-cache.js',
         'if (this.listChange.claims(key))',
         'if (this.transit.machineFor(key)) return true;\nif (this.listChange.claims(key))',
       ],
@@ -498,12 +534,16 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'keep-write-unlogged',
     what: 'a key that is about to become kept is written to the volatile cache',
-    edits: [['server/replica/volatile-cache.js', 'if (this.listChange.claims(key))', 'if (false)']],
+    edits: [
+      ['server/cache/volatile/volatile-cache.js', 'if (this.listChange.claims(key))', 'if (false)'],
+    ],
   },
   {
     name: 'keep-flush-spares-logged',
     what: 'a flush spares the items that have become evictable on disk',
-    edits: [['server/replica/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false']],
+    edits: [
+      ['server/cache/volatile/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false'],
+    ],
   },
   {
     name: 'keep-share-forgotten',
@@ -512,7 +552,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       'simulation/keep/when-full.test.ts',
       'after a restart, abandoned kept items go before recent sessions that are evictable',
     ],
-    edits: [['server/replica/proposer.js', 'this.lastResort.restoreRetained();', '']],
+    edits: [['server/write/proposer.js', 'this.lastResort.restoreRetained();', '']],
   },
   {
     name: 'keep-start-undoes-config',
@@ -602,9 +642,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'volatile-failed-disk-read',
     what: 'a server whose disk has failed serves cached values that it cannot invalidate',
     edits: [
-      ['server/replica/stale-cache.js', 'if (this.#parts.files.failure)', 'if (false)'],
+      ['server/cache/stale-cache.js', 'if (this.#parts.files.failure)', 'if (false)'],
       [
-        'server/replica/proposer.js',
+        'server/write/proposer.js',
         'this.#parts.detached.refused(command);',
         'if (!this.#parts.files.failure) this.#parts.detached.refused(command);',
       ],
@@ -614,7 +654,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'volatile-failed-disk-unmarked',
     what: 'old cached values return with the restart after a failed disk',
-    edits: [['server/replica/disk-return.js', 'await markStale(io.disk, directory, true);', '']],
+    edits: [
+      ['server/maintenance/disk-return.js', 'await markStale(io.disk, directory, true);', ''],
+    ],
   },
   {
     name: 'files-only-exist',
@@ -627,16 +669,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a write that is refused on a full disk leaves the old value of an evictable key',
     scenario: halfWorking('no invalidation leaves the old value on full disks (3)'),
     edits: [
-      ['server/replica/disk-admission.js', 'if (this.isShort && !this.#hasCache)', 'if (true)'],
+      ['server/write/disk-admission.js', 'if (this.isShort && !this.#hasCache)', 'if (true)'],
     ],
   },
   {
     name: 'disk-unmarked',
     what: 'invalidations that wait for disk space are forgotten in a crash',
     scenario: halfWorking('a page whose new value cannot be logged is not served, after: crash'),
-    edits: [
-      ['server/replica/stale-cache.js', '!needsFile) || this.#marking', '!needsFile) || true'],
-    ],
+    edits: [['server/cache/stale-cache.js', '!needsFile) || this.#marking', '!needsFile) || true']],
   },
   {
     name: 'disk-cache-unlimited',
@@ -663,19 +703,19 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       'simulation/cache/cache-mode.test.ts',
       'a follower reads a fill that a renewed lease has confirmed ahead of an older fill',
     ],
-    edits: [['server/replica/fills.js', 'Math.max(this.#lastIndex, id.index)', 'id.index']],
+    edits: [['server/cache/fills.js', 'Math.max(this.#lastIndex, id.index)', 'id.index']],
   },
   {
     name: 'fill-overwrites',
     what: 'an overwrite is acknowledged before it is durable',
-    edits: [['server/replica/fills.js', ' && machine.look(key) === undefined', '']],
+    edits: [['server/cache/fills.js', ' && machine.look(key) === undefined', '']],
   },
   {
     name: 'fill-unconfirmed',
     what: 'a leader acknowledges a fill without confirming its term',
     edits: [
       [
-        'server/replica/fills.js',
+        'server/cache/fills.js',
         "raft.readIndex(this.#lastId, 'from' in waiter ? waiter.from : undefined);",
         'const readId = this.#lastId; this.#parts.options.io.timers.soon(() => this.confirmed(readId));',
       ],
@@ -693,32 +733,28 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'fill-passed-by-read',
     what: 'a read at the leader does not wait for a pending fill of its key',
-    edits: [['server/replica/fills.js', 'this.#pending.add(hash, id.index);', ';']],
+    edits: [['server/cache/fills.js', 'this.#pending.add(hash, id.index);', ';']],
   },
   {
     name: 'fill-passed-by-follower',
     what: 'a follower gets a read index before the pending fills are committed',
-    edits: [['server/requests/read-policy.js', 'fillIndex > raft.log.commitIndex', 'false']],
+    edits: [['server/read/read-policy.js', 'fillIndex > raft.log.commitIndex', 'false']],
   },
   {
     name: 'fill-read-after-write',
     what: 'a read finds a fill in its entry after a later command of that entry has replaced it',
-    edits: [['server/replica/fills.js', 'position < this.#reachedCount', 'false']],
+    edits: [['server/cache/fills.js', 'position < this.#reachedCount', 'false']],
   },
   {
     name: 'fill-read-resent',
     what: 'a numbered fill is read before it is applied, so a copy can bring its value back',
-    edits: [['server/requests/read-policy.js', 'fills.mayBeResent(key)', 'false']],
+    edits: [['server/read/read-policy.js', 'fills.mayBeResent(key)', 'false']],
   },
   {
     name: 'unchanged-unconfirmed',
     what: 'a deposed leader answers a write that changes nothing',
     edits: [
-      [
-        'server/replica/unchanged-writes.js',
-        'reads.add({ ...reader,',
-        'reader.done(null); void ({',
-      ],
+      ['server/write/unchanged-writes.js', 'reads.add({ ...reader,', 'reader.done(null); void ({'],
     ],
   },
   {
@@ -726,7 +762,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a write is answered as unchanged although an unapplied entry writes its key',
     edits: [
       [
-        'server/replica/unchanged-writes.js',
+        'server/write/unchanged-writes.js',
         'if (isLeader && unapplied.hasAny([hash]))',
         'if (false)',
       ],
@@ -755,7 +791,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'expired-served',
     what: 'an expired item is served while the log stalls',
     edits: [
-      ['server/requests/read-policy.js', 'this.#isOverdueIn(items, key) ? null : items', 'items'],
+      ['server/read/read-policy.js', 'this.#isOverdueIn(items, key) ? null : items', 'items'],
     ],
     scenario: waiting(
       'of an expired item waits for stalled disks, and other reads do not: at the leader',
@@ -770,7 +806,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'follower-unchanged-in-flight',
     what: 'a follower answers a write as unchanged while it forwards a write of the same key',
     edits: [
-      ['server/replica/unchanged-writes.js', 'this.#options.forwarder.mayWrite(hash)', 'false'],
+      ['server/write/unchanged-writes.js', 'this.#options.forwarder.mayWrite(hash)', 'false'],
     ],
   },
   {
@@ -778,7 +814,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a follower does not evaluate an unchanged write again after its read index',
     edits: [
       [
-        'server/replica/unchanged-writes.js',
+        'server/write/unchanged-writes.js',
         'this.#evaluate(command, null, false, waiter.client) === reply',
         'true',
       ],
@@ -789,7 +825,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a forwarded write overtakes an unchanged write of its connection',
     edits: [
       [
-        'server/replica/write-path.js',
+        'server/write/write-path.js',
         'unchangedWrites.logGuessesBefore(command);\n        unchangedWrites.logAll(waiter.client);',
         "if (this.#options.parts.raft.role === 'leader') unchangedWrites.logAll(waiter.client);",
       ],
@@ -798,19 +834,19 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'follower-fill-behind-gap',
     what: 'a fill is acknowledged behind a batch that the log lacks',
-    edits: [['server/requests/forward-server.js', 'acceptsFills && isNext', 'acceptsFills']],
+    edits: [['server/write/forward-server.js', 'acceptsFills && isNext', 'acceptsFills']],
   },
   {
     name: 'follower-fill-not-voided',
     what: 'an acknowledged fill is resent with its value',
     edits: [
       [
-        'server/requests/outbox.js',
+        'server/write/outbox.js',
         '!write || write.isDone ?',
         '!write || (write.isDone && !write.isFilled) ?',
       ],
       [
-        'server/requests/forwarder.js',
+        'server/write/forwarder.js',
         'write.command = NO_BYTES;',
         'if (!write.isFilled) write.command = NO_BYTES;',
       ],
@@ -821,7 +857,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a follower accepts an early reply while another attempt may be applied',
     edits: [
       [
-        'server/requests/outbox.js',
+        'server/write/outbox.js',
         'this.#options.onFilled(write, outcome);',
         '; this.#options.onFilled(write, outcome);',
       ],
@@ -830,22 +866,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'follower-fill-read-from-log',
     what: 'a forwarded fill is read from its log entry',
-    edits: [['server/replica/fills.js', "fill.once || 'from' in waiter", 'fill.once']],
+    edits: [['server/cache/fills.js', "fill.once || 'from' in waiter", 'fill.once']],
   },
   {
     name: 'follower-older-reads',
     what: 'a read index names pending fills although a member is too old for that',
-    edits: [['server/requests/read-policy.js', 'isKnown && fills.isLeading', 'fills.isLeading']],
+    edits: [['server/read/read-policy.js', 'isKnown && fills.isLeading', 'fills.isLeading']],
   },
   {
     name: 'follower-older-fills',
     what: 'a follower asks for early replies although a member is too old for that',
     edits: [
-      [
-        'server/requests/forwarder.js',
-        'this.#options.groupProtocol() >= SINCE.followerFills',
-        'true',
-      ],
+      ['server/write/forwarder.js', 'this.#options.groupProtocol() >= SINCE.followerFills', 'true'],
     ],
   },
   {
@@ -872,7 +904,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'unchanged-logged-late',
     what: "after a leader change, a noreply delete is logged after another connection's later set",
-    edits: [['server/replica/unchanged-writes.js', 'waiter.isUnanswered === true', 'false']],
+    edits: [['server/write/unchanged-writes.js', 'waiter.isUnanswered === true', 'false']],
   },
   {
     name: 'follower-stop-drops-writes',
@@ -898,19 +930,21 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'volatile-deferred-key-logged',
     what: 'a logged write does not wait for a deferred write of its key',
-    edits: [['server/replica/volatile-cache.js', 'this.#deferred.has(key)', 'false']],
+    edits: [['server/cache/volatile/volatile-cache.js', 'this.#deferred.has(key)', 'false']],
   },
   {
     name: 'volatile-deferred-key-kept',
     what: 'a change of the lists does not wait for deferred writes',
-    edits: [['server/replica/volatile-cache.js', 'if (this.#deferred.isEmpty)', 'if (true)']],
+    edits: [
+      ['server/cache/volatile/volatile-cache.js', 'if (this.#deferred.isEmpty)', 'if (true)'],
+    ],
   },
   {
     name: 'volatile-deferred-after',
     what: 'a kept write is logged as following a deferred write',
     edits: [
       [
-        'server/replica/volatile-cache.js',
+        'server/cache/volatile/volatile-cache.js',
         'this.#deferred.predecessorOf(once, client) !== once.after',
         'false',
       ],
@@ -934,47 +968,51 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stranded-left',
     what: 'the item of an add that has timed out stays',
-    edits: [['server/replica/stranded-items.js', "!hasVerb(command, 'add')", 'true']],
+    edits: [['server/cache/stranded-items.js', "!hasVerb(command, 'add')", 'true']],
   },
   {
     name: 'stranded-unreleased',
     what: 'a lock stays after its delete was refused in a stall',
-    edits: [['server/replica/stranded-items.js', "!hasVerb(command, 'delete')", 'true']],
+    edits: [['server/cache/stranded-items.js', "!hasVerb(command, 'delete')", 'true']],
   },
   {
     name: 'stranded-read',
     what: 'a read returns the item of a timed-out add before its eviction',
-    edits: [['server/replica/stranded-items.js', '!this.mayHide', 'true']],
+    edits: [['server/cache/stranded-items.js', '!this.mayHide', 'true']],
   },
   {
     name: 'stranded-noreply',
     what: 'the item of an add without a reply is evicted after its timeout',
-    edits: [['server/replica/stranded-items.js', 'waiter.isUnanswered ||', '']],
+    edits: [['server/cache/stranded-items.js', 'waiter.isUnanswered ||', '']],
   },
   {
     name: 'stranded-of-another',
     what: 'a refused conditional delete evicts the lock of another client',
-    edits: [['server/replica/stranded-items.js', "options.has('compare') ||", '']],
+    edits: [['server/cache/stranded-items.js', "options.has('compare') ||", '']],
   },
   {
     name: 'volatile-lock',
     what: 'a lock under an evictable key is not logged',
-    edits: [['server/replica/volatile-cache.js', "if (!command.options.has('pin'))", 'if (true)']],
+    edits: [
+      ['server/cache/volatile/volatile-cache.js', "if (!command.options.has('pin'))", 'if (true)'],
+    ],
   },
   {
     name: 'volatile-uncovered',
     what: 'a volatile item returns when the lock that replaced it is deleted',
-    edits: [['server/replica/volatile-cache.js', 'return this.transit.move(key);', 'return true;']],
+    edits: [
+      ['server/cache/volatile/volatile-cache.js', 'return this.transit.move(key);', 'return true;'],
+    ],
   },
   {
     name: 'volatile-unique',
     what: 'the CAS uniques of volatile items repeat after a restart',
-    edits: [['server/replica/volatile-cache.js', '(term % TERMS) * UNIQUES_PER_TERM', '0']],
+    edits: [['server/cache/volatile/volatile-cache.js', '(term % TERMS) * UNIQUES_PER_TERM', '0']],
   },
   {
     name: 'volatile-overtakes',
     what: 'a volatile write overtakes a durable write of its connection',
-    edits: [['server/requests/write-policy.js', 'facts.followsWrites', 'false']],
+    edits: [['server/write/write-policy.js', 'facts.followsWrites', 'false']],
   },
   {
     name: 'volatile-resent',
@@ -985,18 +1023,24 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'volatile-after',
     what: 'a kept write that names a volatile write in `after` is rejected',
     edits: [
-      ['server/replica/volatile-cache.js', 'isApplied ? withAfter(bytes, 0) : bytes', 'bytes'],
+      [
+        'server/cache/volatile/volatile-cache.js',
+        'isApplied ? withAfter(bytes, 0) : bytes',
+        'bytes',
+      ],
     ],
   },
   {
     name: 'volatile-session',
     what: 'volatile writes wait until their session is logged',
-    edits: [['server/replica/volatile-cache.js', 'shardToOpenIn(bytes) === null', 'false']],
+    edits: [['server/cache/volatile/volatile-cache.js', 'shardToOpenIn(bytes) === null', 'false']],
   },
   {
     name: 'volatile-log-time',
     what: 'volatile items expire only by the time of applied entries',
-    edits: [['server/replica/volatile-cache.js', 'Math.floor(raft.logTimeMs)', 'logged.timeMs']],
+    edits: [
+      ['server/cache/volatile/volatile-cache.js', 'Math.floor(raft.logTimeMs)', 'logged.timeMs'],
+    ],
   },
   {
     name: 'volatile-unwatched',
@@ -1014,7 +1058,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a volatile item reaches a snapshot, and other members after growth',
     edits: [
       [
-        'server/replica/volatile-cache.js',
+        'server/cache/volatile/volatile-cache.js',
         'const command = ready === line ?',
         'this.#parts.machine.applyAlone(ready, 1); const command = ready === line ?',
       ],
@@ -1134,7 +1178,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a server registers with load balancers only after it has loaded its data',
     edits: [
       [
-        'server/peers/balancer-link.js',
+        'server/discovery/balancer-link.js',
         'const isNew = server.cluster === null',
         'if (server.isLoading) return; const isNew = server.cluster === null',
       ],
@@ -1164,7 +1208,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
         'expiresAtMs',
       ],
-      ['server/requests/fetched-items.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
+      ['server/read/fetched-items.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
     ],
   },
   {
@@ -1283,7 +1327,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'move-still-written',
     what: 'a shard accepts writes for keys that have migrated away',
-    edits: [['server/replica/proposer.js', '!acceptsHash(shard, hash, epoch)', 'false']],
+    edits: [['server/write/proposer.js', '!acceptsHash(shard, hash, epoch)', 'false']],
   },
   {
     name: 'move-still-read',
@@ -1297,7 +1341,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a write to a key that has migrated away is reported as stored',
     edits: [
       [
-        'server/requests/outbox.js',
+        'server/write/outbox.js',
         'return MOVED_OUTCOME;',
         "return { ...outcome, reply: 'STORED' };",
       ],
@@ -1462,18 +1506,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       'simulation/calls/forwarded.test.ts',
       'a busy follower recovers when the leader loses a batch on an open connection',
     ],
-    edits: [['server/requests/outbox.js', 'due[0]?.number === this.#heardRun + 1', 'true']],
+    edits: [['server/write/outbox.js', 'due[0]?.number === this.#heardRun + 1', 'true']],
   },
   {
     name: 'old-leader-believed',
     what: "an old leader's out-of-space error is trusted although a newer leader may have the batch",
     scenario: [
-      'unit/server/requests/outbox.test.ts',
+      'unit/server/write/outbox.test.ts',
       'a refusal for lack of space is not final if a newer leader may have applied the write',
     ],
     edits: [
       [
-        'server/requests/outbox.js',
+        'server/write/outbox.js',
         'if (write.openCount === 1)\n                this.#options.finish(',
         'this.#options.finish(',
       ],
@@ -1545,7 +1589,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'chunk-kept',
     what: 'a write that waits for a leader still points into a reused read buffer',
-    edits: [['server/requests/forwarder.js', 'command: concatBuffers([command]),', 'command,']],
+    edits: [['server/write/forwarder.js', 'command: concatBuffers([command]),', 'command,']],
   },
   {
     name: 'config-on-uncommitted',
@@ -1563,7 +1607,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a write is answered when it is proposed',
     edits: [
       [
-        'server/requests/proposals.js',
+        'server/write/proposals.js',
         'this.#proposals.set(index, { index, term, writes: [write], commandCount: write.count });',
         "this.#settle(write, { kind: 'applied', reply: 'STORED', index });",
       ],
@@ -1574,7 +1618,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'batched sets are answered when they are proposed',
     edits: [
       [
-        'server/replica/write-path.js',
+        'server/write/write-path.js',
         'this.#track(id, waiter, fill);\n        return true;',
         "forwarder.tell(waiter, { kind: 'applied', reply: 'STORED', index: id.index }); return true;",
       ],
@@ -1583,7 +1627,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'sets-miscounted',
     what: "batched sets count as one when an entry's replies are distributed",
-    edits: [['server/requests/proposals.js', '++commandCount < write.count', 'false']],
+    edits: [['server/write/proposals.js', '++commandCount < write.count', 'false']],
   },
   {
     name: 'sets-uncounted',
@@ -1703,7 +1747,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'copy-trusted',
     what: 'a server whose data directory was copied votes without being confirmed',
     scenario: [
-      'integration/server/relocation/copied-directory.test.ts',
+      'integration/server/discovery/relocation/copied-directory.test.ts',
       'if a voter is down, a moved server waits, reports it, and an operator can confirm it',
     ],
     edits: [['server/member.js', 'if (why === null)', 'if (true)']],
@@ -1733,7 +1777,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       'unit/server/replica/replica.test.ts',
       'no write overtakes a refused one that awaits its retry',
     ],
-    edits: [['server/requests/forwarder.js', 'if (waitingCount > 0)', 'if (false)']],
+    edits: [['server/write/forwarder.js', 'if (waitingCount > 0)', 'if (false)']],
   },
   {
     name: 'forgotten-debt',
@@ -1953,12 +1997,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a follower executes pinned reads after the write behind them if it starts a batch',
     edits: [
       [
-        'server/requests/forwarder.js',
+        'server/write/forwarder.js',
         'this.#outbox.beforeApply(run, 0);',
         'this.first = () => this.#outbox.beforeApply(run, 0);',
       ],
       [
-        'server/requests/forwarder.js',
+        'server/write/forwarder.js',
         'this.#outbox.applied(run.run,',
         'if (run.isNew && run.done === 0) this.first(); this.#outbox.applied(run.run,',
       ],

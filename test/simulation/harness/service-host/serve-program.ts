@@ -9,6 +9,7 @@ import { tcpAddresses } from '../../../../src/options/memcached.ts'
 import { parseServeOptions } from '../../../../src/options/parser.ts'
 import { defaultsOf, type ServeFlags } from '../../../../src/options/table.ts'
 import { CONFIG_FILE, DATA_DIRECTORY } from '../../../../src/procedures/names.ts'
+import { retryJoinCheck } from '../../../../src/server/discovery/token/await-admission.ts'
 import { identityIn } from '../../../../src/server/log/identity.ts'
 import { SettingError, SupersededError } from '../../../../src/server/setting-error.ts'
 import {
@@ -18,7 +19,6 @@ import {
   startOptionsOf,
   startServer,
 } from '../../../../src/server/start.ts'
-import { retryJoinCheck } from '../../../../src/server/token/await-admission.ts'
 import type { ModelProcess } from './process.ts'
 import type { Launch } from './service-manager.ts'
 

@@ -6,9 +6,9 @@ import { io } from '../../../../bin/lib/io.ts'
 import { explainingRefusals, whyServiceStopped } from '../../../../bin/lib/stopped-service.ts'
 import { fetchStatus } from '../../../../src/admin/fetch-status.ts'
 import type { Io, Stream } from '../../../../src/io/io.ts'
+import { REMOVED_MARKER } from '../../../../src/server/discovery/token/directory.ts'
 import { saveIdentity } from '../../../../src/server/log/identity.ts'
 import { splitFilesIn } from '../../../../src/server/log/split-files.ts'
-import { REMOVED_MARKER } from '../../../../src/server/token/directory.ts'
 
 test('a stopped service is to be started, and a superseded or removed machine to join again', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'stopped-'))

@@ -10,7 +10,7 @@ import {
 } from '../../../../src/server/limits/capacity-rules.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
 import type { Payload } from '../../../../src/server/raft/types.ts'
-import { readerOf } from '../../../../src/server/requests/reads.ts'
+import { readerOf } from '../../../../src/server/read/reads.ts'
 import { ClientState, waiterOf } from '../../../../src/server/requests/writes.ts'
 import { DATA, LOG, Machine, Member, SELF } from '../../../support/server/node-harness.ts'
 

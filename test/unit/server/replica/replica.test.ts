@@ -9,7 +9,7 @@ import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.t
 import { readKeystoreHeader } from '../../../../src/server/keystore/keystore-file.ts'
 import { LogStore } from '../../../../src/server/log/log-store.ts'
 import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts'
-import { readerOf } from '../../../../src/server/requests/reads.ts'
+import { readerOf } from '../../../../src/server/read/reads.ts'
 import { ClientState, waiterOf } from '../../../../src/server/requests/writes.ts'
 import {
   CLUSTER,

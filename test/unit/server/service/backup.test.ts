@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Stream, StreamHandler } from '../../../../src/io/io.ts'
-import type { Reader } from '../../../../src/server/requests/reads.ts'
+import type { Reader } from '../../../../src/server/read/reads.ts'
 import type { Waiter } from '../../../../src/server/requests/writes.ts'
 import { Backups } from '../../../../src/server/service/backup.ts'
 import type { Backup } from '../../../../src/server/snapshots/memory-backup.ts'

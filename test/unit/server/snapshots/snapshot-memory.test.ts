@@ -1,7 +1,7 @@
 /** A snapshot replaces a server's items without a second copy, and no read sees a partial state. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
-import { readerOf } from '../../../../src/server/requests/reads.ts'
+import { readerOf } from '../../../../src/server/read/reads.ts'
 import {
   ClientGateway,
   type ClientGatewayOptions,

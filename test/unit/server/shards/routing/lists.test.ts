@@ -5,8 +5,8 @@ import { rangeOf, shardOfHash, shardOfKey } from '../../../../../src/protocol/cl
 import { StateMachine } from '../../../../../src/server/keystore/state-machine.ts'
 import type { PeerMessage, ShardView } from '../../../../../src/server/peers/peer-messages.ts'
 import { EMPTY_CONFIG } from '../../../../../src/server/raft/config.ts'
+import type { Reader } from '../../../../../src/server/read/reads.ts'
 import type { Replica } from '../../../../../src/server/replica/replica.ts'
-import type { Reader } from '../../../../../src/server/requests/reads.ts'
 import { type ListedPart, Lists } from '../../../../../src/server/shards/routing/lists.ts'
 import { ManualTimers } from '../../../../support/io/manual-timers.ts'
 

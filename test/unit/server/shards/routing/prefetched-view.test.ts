@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { SentItem } from '../../../../../src/server/peers/peer-messages.ts'
-import { LeaderView } from '../../../../../src/server/requests/leader-reads.ts'
-import { type Reader, readerOf } from '../../../../../src/server/requests/reads.ts'
+import { LeaderView } from '../../../../../src/server/read/leader-reads.ts'
+import { type Reader, readerOf } from '../../../../../src/server/read/reads.ts'
 import {
   AnyRead,
   type AnyReadsOptions,

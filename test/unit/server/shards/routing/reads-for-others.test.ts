@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import type { Reader } from '../../../../../src/server/read/reads.ts'
 import type { Replica } from '../../../../../src/server/replica/replica.ts'
-import type { Reader } from '../../../../../src/server/requests/reads.ts'
 import type { ReadsAnswer } from '../../../../../src/server/shards/routing/reads-for-others.ts'
 import { ReadsForOthers } from '../../../../../src/server/shards/routing/reads-for-others.ts'
 

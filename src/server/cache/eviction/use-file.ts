@@ -1,0 +1,155 @@
+/**
+ * Carries the use of the items (keystore/item-use.ts) across a restart, in the file `use`.
+ *
+ * An application may only read the session of an active user. Judged by its last write, that session
+ * would be the first that a full store evicts after a restart. The file is advice: if it is missing,
+ * old or corrupt, items are ranked by their last write or touch, until other members tell more
+ * (use-exchange.ts).
+ *
+ * It consists of the blocks of keystore/use-blocks.ts.
+ */
+import type { Disk } from '../../../io/io.ts'
+import { asError } from '../../../io/io.ts'
+import { replaceFile } from '../../../io/replace-file.ts'
+import { HASHES } from '../../../protocol/cluster/hash-ranges.ts'
+import type { ItemStore } from '../../keystore/item-store.ts'
+import { type ItemUse, usedMsOf } from '../../keystore/item-use.ts'
+import { decodeUses, encodeUses, USE_ENTRY_BYTES } from '../../keystore/use-blocks.ts'
+import { groupDirectory } from '../../log/group-directory.ts'
+import type { Parts } from '../../replica/parts.ts'
+import type { RestoreOptions } from '../../snapshots/restore.ts'
+
+const NAME = 'use'
+const BLOCK_ITEMS = 4_096
+/** The interval between saves grows with the items, so that a quiet server writes 12 kB a second at most. */
+const INTERVAL_MS_MIN = 1_000
+const INTERVAL_MS_PER_ITEM = 1
+/** The file is saved sooner once this share of the items is new, unless those are few. */
+const NEW_SHARE = 1 / 8
+const NEW_ITEMS_MIN = 256
+/** Bounds `TailUses`, which also includes every item that was read after the last write. */
+const TAIL_USES_MAX = 65_536
+
+type UseFileParts = Pick<Parts, 'machine' | 'disk' | 'files' | 'options' | 'raft' | 'snapshots'>
+
+type SaveContext = Pick<RestoreOptions, 'io' | 'logger'>
+
+/** By hash, the saved use of the items that the unapplied end of the log may create. */
+export type TailUses = ReadonlyMap<number, ItemUse>
+
+export class UseFile {
+  readonly #parts: UseFileParts
+  readonly #directory: string
+  #saving: Promise<void> | null = null
+  #isRequested = false
+  #tail: { readonly uses: TailUses; readonly lastIndex: number } | null
+  #last: { readonly atMs: number; readonly useCount: number; readonly createdCount: number }
+
+  constructor(parts: UseFileParts, directory: string, tailUses: TailUses) {
+    const { useCount, createdCount } = parts.machine.items.uses
+    this.#parts = parts
+    this.#directory = directory
+    this.#tail = { uses: tailUses, lastIndex: parts.raft.log.lastIndex }
+    this.#last = { atMs: parts.options.io.clock.monotonicMs(), useCount, createdCount }
+  }
+
+  /** After a crash, the last entries are applied only once a leader has committed them again. */
+  maybeRestoreTail(): void {
+    const { machine, snapshots } = this.#parts
+    if (!this.#tail || machine.appliedIndex < this.#tail.lastIndex || snapshots.isLoading) return
+    for (const [hash, use] of this.#tail.uses) machine.items.uses.merge(hash, use)
+    this.#tail = null
+  }
+
+  /** Makes a save due, whatever the interval and the size of the store. */
+  requestSave(): void {
+    this.#isRequested = true
+  }
+
+  /** @param isPeriodic Whether to save an outdated file without a request. */
+  saveIfDue(nowMs: number, isPeriodic: boolean): void {
+    const { machine, snapshots } = this.#parts
+    const { uses } = machine.items
+    const isDue = this.#isRequested || (isPeriodic && this.#isOutdated(nowMs))
+    if (!isDue || this.#saving || snapshots.isLoading) return
+    this.#isRequested = false
+    this.#last = { atMs: nowMs, useCount: uses.useCount, createdCount: uses.createdCount }
+    this.#saving = this.#save().finally(() => {
+      this.#saving = null
+    })
+  }
+
+  /** @param isWanted Whether to save the file once more. */
+  async close(isWanted: boolean): Promise<void> {
+    await this.#saving
+    if (isWanted) await this.#save()
+  }
+
+  #isOutdated(nowMs: number): boolean {
+    const { uses, count } = this.#parts.machine.items
+    const { atMs, useCount, createdCount } = this.#last
+    if (uses.useCount === useCount) return false
+    const isOld = nowMs - atMs >= Math.max(INTERVAL_MS_MIN, INTERVAL_MS_PER_ITEM * count)
+    return isOld || uses.createdCount - createdCount >= Math.max(NEW_ITEMS_MIN, NEW_SHARE * count)
+  }
+
+  async #save(): Promise<void> {
+    const { machine, disk: space, files, options } = this.#parts
+    const { items } = machine
+    if (files.loss !== null || space.room !== 'enough') return
+    if (space.isTightAfter(USE_ENTRY_BYTES * items.count)) return
+    await saveUses(options, this.#directory, items)
+  }
+}
+
+/** A failure is only logged. */
+async function saveUses(
+  { io, logger }: SaveContext,
+  directory: string,
+  items: ItemStore,
+): Promise<void> {
+  try {
+    await replaceFile(io.disk, directory, NAME, blocksOf(items))
+  } catch (error) {
+    logger.debug?.({}, `the use of the items was not saved: ${asError(error).message}`)
+    await io.disk.remove(`${directory}/${NAME}.tmp`).catch(() => {})
+  }
+}
+
+function* blocksOf(items: ItemStore): Generator<Buffer> {
+  for (let first = 0; first < HASHES; ) {
+    const { block, last } = encodeUses(items, first, BLOCK_ITEMS)
+    first = last + 1
+    yield block
+  }
+}
+
+/** Applies the intact blocks of the file, if there is one, to items that have just been loaded. */
+export async function restoreUses(
+  disk: Disk,
+  directory: string,
+  items: ItemStore,
+): Promise<TailUses> {
+  const { uses } = items
+  const tailUses = new Map<number, ItemUse>()
+  const bytes = await disk.readFile(`${directory}/${NAME}`).catch(() => null)
+  if (!bytes) return tailUses
+  const merge = (hash: number, use: ItemUse): void => {
+    uses.merge(hash, use)
+    if (usedMsOf(use) >= uses.nowMs && tailUses.size < TAIL_USES_MAX) tailUses.set(hash, use)
+  }
+  decodeUses(bytes, merge, uses)
+  items.rerank()
+  return tailUses
+}
+
+/** Carries the use of a survivor's items over to the group directory of the recovered cluster. */
+export async function carryUses(
+  survivor: RestoreOptions,
+  newClusterId: string,
+  items: ItemStore,
+): Promise<void> {
+  const { io, directory, group, clusterId } = survivor
+  await restoreUses(io.disk, groupDirectory(directory, group, clusterId), items)
+  await saveUses(survivor, groupDirectory(directory, group, newClusterId), items)
+}

@@ -1,0 +1,101 @@
+/**
+ * Keeps old values of evictable keys from being served while their invalidations wait for disk space.
+ *
+ * A log that is out of space, even with its reserve, holds entries that may replace any evictable
+ * item. Until they are applied, the leader refuses reads of such keys. A crash would lose the
+ * entries, so the directory is marked meanwhile (stale-mark.ts). A server that
+ * finds the mark at startup evicts all items if it is elected before it has caught up.
+ *
+ * After a failure of the disk, the refusals last until the restart, and disk-return.ts sets the mark.
+ */
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { markStale } from '../log/stale-mark.ts'
+import { configProtocol } from '../raft/config.ts'
+import type { Parts } from '../replica/parts.ts'
+
+type UsedParts = Pick<Parts, 'disk' | 'files' | 'machine' | 'options' | 'raft'>
+
+export class StaleCache {
+  readonly #parts: UsedParts
+  /** The entries up to this index may invalidate any evictable item. */
+  #untilIndex = 0
+  /** Whether the entry that is being proposed evicts all items. */
+  #isEmptying = false
+  /** The last entry that does so, until it is applied. */
+  #emptiedIndex = 0
+  /** Whether the file exists that a rename turns into the mark, or creating it has failed. */
+  #isPrepared = false
+  /** While the mark of an earlier process applies: the last index of that process's log. */
+  #lostAfterIndex: number | null
+  #isMarked: boolean
+  #marking: Promise<void> | null = null
+
+  constructor(parts: UsedParts, isMarked: boolean) {
+    this.#parts = parts
+    this.#isMarked = isMarked
+    this.#lostAfterIndex = isMarked ? parts.raft.log.lastIndex : null
+  }
+
+  /** Whether this server leads, and must not serve evictable items. */
+  get isSuspected(): boolean {
+    if (this.#parts.files.failure) return true
+    return this.#isAnyPending && this.#parts.raft.role === 'leader'
+  }
+
+  get #isAnyPending(): boolean {
+    const { disk, raft, machine } = this.#parts
+    if (disk.isBlocked || this.#isEmptying) this.#untilIndex = raft.log.lastIndex
+    if (this.#isEmptying) this.#emptiedIndex = raft.log.lastIndex
+    this.#isEmptying = false
+    if (this.#untilIndex === 0) return this.#lostAfterIndex !== null
+    if (machine.appliedIndex >= Math.min(this.#untilIndex, raft.log.lastIndex)) this.#untilIndex = 0
+    return (
+      machine.items.evictable !== null && (this.#untilIndex > 0 || this.#lostAfterIndex !== null)
+    )
+  }
+
+  /** Whether the last entry, which is not applied yet, evicts all items. */
+  get isEmptying(): boolean {
+    const { raft, machine } = this.#parts
+    const { lastIndex } = raft.log
+    return this.isSuspected && this.#emptiedIndex === lastIndex && lastIndex > machine.appliedIndex
+  }
+
+  /** Call it just before proposing `EVICT_ALL`. */
+  emptying(): void {
+    this.#isEmptying = true
+  }
+
+  /** Call it in each turn. @param evictAll Returns whether the entry was proposed. */
+  update(evictAll: () => boolean): void {
+    const { raft, machine, disk, files } = this.#parts
+    if (files.failure) return
+    if (this.#lostAfterIndex !== null) {
+      const mayEvict = machine.items.evictable && configProtocol(raft.config) >= SINCE.fullDisks
+      const isLeader = raft.role === 'leader'
+      const isSettled = isLeader
+        ? !mayEvict || evictAll()
+        : machine.appliedIndex > this.#lostAfterIndex
+      if (isSettled) this.#lostAfterIndex = null
+    }
+    const isWanted = this.#isAnyPending && (disk.isBlocked || this.#isMarked)
+    const needsFile = !this.#isPrepared && machine.items.evictable !== null
+    if ((isWanted === this.#isMarked && !needsFile) || this.#marking) return
+    this.#isPrepared = true
+    this.#marking = this.#mark(isWanted)
+      .catch(() => {}) // the next turn tries again
+      .finally(() => {
+        this.#marking = null
+      })
+  }
+
+  async settled(): Promise<void> {
+    await this.#marking
+  }
+
+  async #mark(isWanted: boolean): Promise<void> {
+    const { io, directory } = this.#parts.options
+    await markStale(io.disk, directory, isWanted)
+    this.#isMarked = isWanted
+  }
+}

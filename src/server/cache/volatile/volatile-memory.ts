@@ -1,0 +1,114 @@
+/**
+ * Keeps a volatile cache within what the logged items leave of the memory limit.
+ *
+ * The log has evictable items too after the lists have changed. They compete with the volatile items
+ * by use. Their evictions are logged, and are credited at once, so that no write waits for the disk.
+ */
+import { hashOfCommand } from '../../../protocol/commands/command-shard.ts'
+import { SMALL_BYTES_MAX } from '../../keystore/arena.ts'
+import { idleScoreOf } from '../../keystore/item-use.ts'
+import type { StateMachine } from '../../keystore/state-machine.ts'
+import type { Parts } from '../../replica/parts.ts'
+import type { Proposer } from '../../write/proposer.ts'
+import { type ChosenVictim, nextVictimIn } from '../eviction/reclaimer.ts'
+
+/** How much is evicted at once, beyond what a write has added. */
+const STEP_BYTES = 256 * 1024
+/** Bounds that credit while the disk stalls. */
+const CREDIT_BYTES_MAX = 16 * 1024 * 1024
+
+type MemoryParts = Pick<Parts, 'machine' | 'conditions' | 'files'>
+type LoggedMemory = Pick<Proposer, 'memoryLimitBytes' | 'reclaimer' | 'lastResort' | 'disk'>
+
+export class VolatileMemory {
+  readonly #parts: MemoryParts
+  readonly #logged: LoggedMemory
+  readonly #cache: StateMachine
+  #nextBucket = 0
+  readonly #spared = new Set<number>()
+
+  constructor(parts: MemoryParts, logged: LoggedMemory, cache: StateMachine) {
+    this.#parts = parts
+    this.#logged = logged
+    this.#cache = cache
+  }
+
+  /** The size of the largest item for which room can be made. */
+  get itemBytesMax(): number {
+    const { memoryLimitBytes, lastResort } = this.#logged
+    return memoryLimitBytes - (lastResort.isOn ? 0 : this.#parts.machine.items.keptBytes)
+  }
+
+  /**
+   * Makes room for a write that has been applied.
+   * @param bytesBefore The size of the cache before that write.
+   */
+  written(line: Buffer, costBytes: number, bytesBefore: number): void {
+    const { lastResort } = this.#logged
+    if (this.#excessBytes > 0) this.#evict(costBytes + STEP_BYTES, line)
+    const addedBytes = this.#cache.items.bytes - bytesBefore
+    if (addedBytes > 0 && lastResort.isOn && this.#mayEvictLogged) {
+      lastResort.makeRoomForCache(addedBytes, costBytes)
+    }
+  }
+
+  /** Takes one step towards the limit. @returns whether there is more to do. */
+  trim(): boolean {
+    return this.#excessBytes > 0 && this.#evict(STEP_BYTES, null)
+  }
+
+  get #excessBytes(): number {
+    const { memoryLimitBytes, reclaimer, lastResort } = this.#logged
+    const { bytes, smallBytes } = this.#cache.items
+    const { items } = this.#parts.machine
+    const overLimit = bytes + items.bytes - reclaimer.pendingBytes - memoryLimitBytes
+    const overFloor = bytes + reclaimer.cacheBytes - lastResort.cacheFloorBytes
+    return Math.max(Math.min(overLimit, overFloor), smallBytes - SMALL_BYTES_MAX)
+  }
+
+  get #mayEvictLogged(): boolean {
+    const { conditions, files } = this.#parts
+    const { disk, reclaimer } = this.#logged
+    if (conditions.isLogFull || files.loss !== null || !disk.mayMakeRoom) return false
+    return reclaimer.pendingBytes < CREDIT_BYTES_MAX
+  }
+
+  /**
+   * Frees memory until the items are within the limit, expired items first.
+   * @param line The write whose item is spared.
+   * @returns whether it has stopped at `bytesMax`.
+   */
+  #evict(bytesMax: number, line: Buffer | null): boolean {
+    const { items, timeMs } = this.#cache
+    const spared = this.#spared
+    spared.clear()
+    const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, spared)
+    if (bucket !== null) items.sweepBuckets(bucket, 1, timeMs)
+    this.#nextBucket = bucket ?? 0
+    const hash = line && hashOfCommand(line)
+    if (hash !== null) spared.add(hash | 0)
+    for (let freedBytes = 0; this.#excessBytes > 0; ) {
+      if (freedBytes >= bytesMax) return true
+      const victim = nextVictimIn(this.#cache, spared)
+      const logged = this.#evictLoggedBefore(victim)
+      if (!logged && victim) items.evict(victim, timeMs)
+      const evicted = logged ?? victim
+      if (!evicted) return false
+      freedBytes += evicted.bytes
+    }
+    return false
+  }
+
+  /** Evicts the next logged item, unless the volatile item `rival` has been used less. */
+  #evictLoggedBefore(rival: ChosenVictim | null): ChosenVictim | null {
+    const { reclaimer, lastResort } = this.#logged
+    const victim = reclaimer.cacheBytes > 0 && this.#mayEvictLogged ? reclaimer.nextVictim() : null
+    if (!victim) return null
+    const hasPages = rival && this.#cache.items.bytes > lastResort.cacheFloorBytes / 2
+    if (hasPages && lastResort.isRecentSession(victim)) return null
+    const scoreIn = ({ items }: StateMachine, { hash, bytes }: ChosenVictim): number =>
+      idleScoreOf(items.uses.get(hash), bytes, this.#cache.timeMs)
+    if (rival && scoreIn(this.#cache, rival) > scoreIn(this.#parts.machine, victim)) return null
+    return reclaimer.evict([victim], 'evictable') ? victim : null
+  }
+}

@@ -1,0 +1,156 @@
+/** What the leader's log holds beyond the applied entries. */
+import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
+import { commandsIn } from '../../protocol/commands/commands.ts'
+import { itemToLoad } from '../../protocol/commands/migration-lines.ts'
+import { withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
+import type { StateMachine } from '../keystore/state-machine.ts'
+import { makesRoom } from '../limits/capacity-rules.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { Raft } from '../raft/raft.ts'
+
+/** Values that each belong to the last of some log entries. They may be added in any order. */
+export class ByEntry<T> {
+  readonly #indexes = new Map<T, number>()
+  readonly #values = new Map<number, T[]>()
+  /** The lowest key of `#values`. */
+  #firstIndex = Number.POSITIVE_INFINITY
+
+  get isEmpty(): boolean {
+    return this.#indexes.size === 0
+  }
+
+  get size(): number {
+    return this.#indexes.size
+  }
+
+  get values(): T[] {
+    return [...this.#indexes.keys()]
+  }
+
+  add(value: T, index: number): void {
+    if (index <= this.indexOf(value)) return
+    this.#indexes.set(value, index)
+    const values = this.#values.get(index)
+    if (values) values.push(value)
+    else this.#values.set(index, [value])
+    this.#firstIndex = Math.min(this.#firstIndex, index)
+  }
+
+  /** @returns 0 if the value is absent. */
+  indexOf(value: T): number {
+    return this.#indexes.get(value) ?? 0
+  }
+
+  dropThrough(lastIndex: number): void {
+    if (lastIndex < this.#firstIndex) return
+    this.#firstIndex = Number.POSITIVE_INFINITY
+    for (const [index, values] of this.#values) {
+      if (index > lastIndex) {
+        this.#firstIndex = Math.min(this.#firstIndex, index)
+        continue
+      }
+      for (const value of values) if (this.indexOf(value) === index) this.#indexes.delete(value)
+      this.#values.delete(index)
+    }
+  }
+}
+
+interface LogAndMachine {
+  readonly raft: Raft<LogEntry>
+  readonly machine: StateMachine
+}
+
+/** The hashes of the keys that unapplied entries write. Each command is parsed once, on demand. */
+export class UnappliedKeys {
+  readonly #parts: LogAndMachine
+  #hashes = new ByEntry<number>()
+  /** The same, of logged gets only. */
+  #getHashes = new ByEntry<number>()
+  #term = 0
+  /** The last entry that was read, and how much of its body; commands may still be added to it. */
+  #index = 0
+  #offset = 0
+  /** The last entry with a command that may store an item. */
+  #storeIndex = 0
+  /** The last entry with a command that removes items. */
+  #removalIndex = 0
+  /** The last entry with a `flush_all`. */
+  #flushIndex = 0
+
+  constructor(parts: LogAndMachine) {
+    this.#parts = parts
+  }
+
+  /** Whether this server leads, and has applied an entry of its term and the latest configuration. */
+  get isSettled(): boolean {
+    const { raft, machine } = this.#parts
+    const { appliedIndex } = machine
+    if (raft.role !== 'leader' || raft.log.termAt(appliedIndex) !== raft.term) return false
+    return (raft.log.config?.index ?? 0) <= appliedIndex
+  }
+
+  /** Valid only on the leader. */
+  hasAny(hashes: readonly number[]): boolean {
+    this.#update()
+    return hashes.some((hash) => this.#hashes.indexOf(hash) > 0)
+  }
+
+  /** Whether any unapplied entry returns this key's value. Valid only on the leader. */
+  hasGetOf(hash: number): boolean {
+    this.#update()
+    return this.#getHashes.indexOf(hash) > 0
+  }
+
+  /** Whether any unapplied entry may store an item. Valid only on the leader. */
+  get hasAnyStore(): boolean {
+    this.#update()
+    return this.#storeIndex > this.#parts.machine.appliedIndex
+  }
+
+  /** Whether any unapplied entry removes items. Valid only on the leader. */
+  get hasAnyRemoval(): boolean {
+    this.#update()
+    return this.#removalIndex > this.#parts.machine.appliedIndex
+  }
+
+  /** Whether any unapplied entry has a `flush_all`. Valid only on the leader. */
+  get hasAnyFlush(): boolean {
+    this.#update()
+    return this.#flushIndex > this.#parts.machine.appliedIndex
+  }
+
+  #update(): void {
+    const { raft, machine } = this.#parts
+    if (this.#term !== raft.term || this.#index <= machine.appliedIndex) {
+      this.#hashes = new ByEntry()
+      if (!this.#getHashes.isEmpty) this.#getHashes = new ByEntry()
+      this.#term = raft.term
+      this.#index = machine.appliedIndex + 1
+      this.#offset = 0
+      this.#storeIndex = this.#removalIndex = this.#flushIndex = 0
+    }
+    this.#hashes.dropThrough(machine.appliedIndex)
+    this.#getHashes.dropThrough(machine.appliedIndex)
+    const entries = raft.log.slice(this.#index, raft.log.lastIndex, Number.POSITIVE_INFINITY)
+    for (const { index, body, config } of entries) {
+      const unread = index === this.#index ? body.subarray(this.#offset) : body
+      for (const line of config ? [] : commandsIn(unread)) {
+        const command = withoutNumber(line)
+        const hash = hasVerb(command, 'load')
+          ? hashOf(itemToLoad(command).key)
+          : hashOfCommand(command)
+        const removes = makesRoom(command)
+        if (removes) this.#removalIndex = index
+        if (hash === null && hasVerb(command, 'flush_all')) this.#flushIndex = index
+        if (hash === null) continue
+        this.#hashes.add(hash, index)
+        if (hasVerb(command, 'get')) this.#getHashes.add(hash, index)
+        if (!removes) this.#storeIndex = index
+      }
+      this.#index = index
+      this.#offset = body.length
+    }
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Decides what the leader logs while disk space is short, so that a cache neither goes stale nor
+ * takes the space of kept items.
+ *
+ * The cache is limited to what the disks can hold, and its stores are refused before any others. A
+ * refused write of an evictable key removes the old value instead. Once even removals are refused,
+ * it removes all evictable items with one entry, for which the reserve file has room. Deletes of kept
+ * keys may use that file too, because a refused logout leaves a session valid.
+ */
+import { SINCE } from '../../protocol/cluster/versions.ts'
+import { parseCommand } from '../../protocol/commands/commands.ts'
+import { EVICT_ALL, mayInvalidate, refusedSet } from '../../protocol/commands/refused-sets.ts'
+import { specAt } from '../../protocol/commands/table.ts'
+import { hashOf } from '../../protocol/key-hash.ts'
+import { evictableItem } from '../cache/eviction/reclaimer.ts'
+import type { StaleCache } from '../cache/stale-cache.ts'
+import { expiryOf } from '../keystore/expiry.ts'
+import { isDelete, makesRoom, reserveFileBytes } from '../limits/capacity-rules.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
+import { lackOutcome } from '../peers/refusals.ts'
+import { configProtocol, voterCount } from '../raft/config.ts'
+import type { Parts } from '../replica/parts.ts'
+
+type UsedParts = Pick<Parts, 'conditions' | 'disk' | 'keystore' | 'machine' | 'raft' | 'unapplied'>
+
+const REFUSED = lackOutcome('disk')
+const REFUSED_WITH_CACHE: WriteOutcome = { ...REFUSED, hasCache: true }
+
+export class DiskAdmission {
+  readonly #parts: UsedParts
+  readonly #staleCache: StaleCache
+
+  constructor(parts: UsedParts, staleCache: StaleCache) {
+    this.#staleCache = staleCache
+    this.#parts = parts
+  }
+
+  /** Whether writes are refused, unless they free space. */
+  get isShort(): boolean {
+    const { disk, conditions } = this.#parts
+    return disk.room !== 'enough' || conditions.isQuorumShort
+  }
+
+  /** Whether any write may be refused. */
+  get isRestricted(): boolean {
+    const { raft, machine, disk } = this.#parts
+    if (this.isShort) return true
+    if (machine.items.evictable === null) return false
+    // Until the next poll, a write may be counted twice.
+    return disk.isPaced ? disk.isTight : disk.isTightAfter(2 * raft.unappliedBytes)
+  }
+
+  /** Whether a paced store takes no entries for a moment, from its clients or from its leader. */
+  get mustWait(): boolean {
+    const { raft, disk, keystore } = this.#parts
+    const inFlightBytes = raft.role === 'leader' ? raft.unappliedBytes : disk.log.unwrittenBytes
+    return keystore.isAwaited || disk.hasTooMuchInFlight(inFlightBytes)
+  }
+
+  /** Whether a paced follower has to compact its log, but has not applied all of it. */
+  get needsCommit(): boolean {
+    const { raft, disk, machine } = this.#parts
+    return machine.appliedIndex < raft.log.lastIndex && disk.needsCompaction
+  }
+
+  /** Whether commands that free space, such as deletes, may use the reserve. */
+  get mayMakeRoom(): boolean {
+    const { disk, conditions } = this.#parts
+    return (disk.room === 'enough' || disk.room === 'low') && !conditions.isQuorumScarce
+  }
+
+  /**
+   * Call it only while `isRestricted`.
+   * @param isForwarded Whether a refusal takes space in the log too.
+   * @returns null to admit the command; otherwise its refusal, or the command to log in its place.
+   */
+  check(command: Buffer, isForwarded: boolean): Buffer | WriteOutcome | 'wait' | null {
+    const { machine, disk, conditions, keystore } = this.#parts
+    if (makesRoom(command) && this.mayMakeRoom) return null
+    const spec = specAt(command)
+    const key = spec?.operands[0] === 'key' ? parseCommand(command).key : null
+    const isEvictable = key !== null && machine.items.isEvictableKey(key)
+    if (!isEvictable && isDelete(command) && this.#mayDelete) return this.#admitDelete()
+    const isCacheStore = isEvictable && spec?.effect !== 'keeps'
+    if (!this.isShort && (!isCacheStore || isPinning(command) || !this.#isSupported)) return null
+    if (!isEvictable && !conditions.isLogFull && keystore.isFreeingCacheSpace) return 'wait'
+    if (this.isShort && !this.#hasCache) return REFUSED
+    const mayBeStale =
+      key === null ? mayInvalidate(command) : isEvictable && this.#mayOutdate(command, key)
+    if (mayBeStale && key !== null && this.mayMakeRoom) return refusedSet(key, 'no_disk')
+    const isRunningOut = isForwarded && (disk.room === 'none' || conditions.isQuorumFull)
+    if (!mayBeStale && !isRunningOut) return REFUSED_WITH_CACHE
+    // A forwarded write takes its place in the log anyway.
+    if (!isForwarded && this.#staleCache.isEmptying) return 'wait'
+    this.#staleCache.emptying()
+    return EVICT_ALL
+  }
+
+  /** Whether a quorum would store a delete in the last of its space. */
+  get #mayDelete(): boolean {
+    const { raft, conditions } = this.#parts
+    if (conditions.isLogFull) return false
+    return voterCount(raft.config) === 1 || configProtocol(raft.config) >= SINCE.lastDeletes
+  }
+
+  /** A burst of deletes must not overrun the part of the reserve file that elections need. */
+  #admitDelete(): 'wait' | null {
+    const { raft, disk } = this.#parts
+    return raft.unappliedBytes > reserveFileBytes(disk.reserveBytes) / 8 ? 'wait' : null
+  }
+
+  /** Whether there may be evictable items, and every member can remove them for lack of space. */
+  get #hasCache(): boolean {
+    const { evictable } = this.#parts.machine.items
+    if (!evictable || !this.#isSupported) return false
+    return evictable.bytes > 0 || evictable.isCounting || this.#parts.unapplied.hasAnyStore
+  }
+
+  get #isSupported(): boolean {
+    return configProtocol(this.#parts.raft.config) >= SINCE.fullDisks
+  }
+
+  /** Whether the key may have a value that must not be served if the command is refused. */
+  #mayOutdate(command: Buffer, key: string): boolean {
+    const { raft, machine, unapplied } = this.#parts
+    const isChanging = unapplied.hasAny([hashOf(key)])
+    if (!isChanging && evictableItem(machine.items, key) === null) return false
+    if (mayInvalidate(command)) return true
+    if (specAt(command)?.effect !== 'keeps') return false
+    const { exptime, options } = parseCommand(command)
+    const expiresAtMs = expiryOf(Number(options.get('exptime') ?? exptime), raft.logTimeMs)
+    const currentMs = isChanging ? 0 : (machine.look(key)?.expiresAtMs ?? 0)
+    return expiresAtMs !== 0 && (currentMs === 0 || expiresAtMs < currentMs)
+  }
+}
+
+/** A lock is a kept item under any key. */
+function isPinning(command: Buffer): boolean {
+  return parseCommand(command).options.has('pin')
+}

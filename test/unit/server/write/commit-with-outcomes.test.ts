@@ -1,0 +1,31 @@
+/** Which peers get the commit index together with the outcomes of their writes. */
+import { expect, test } from 'vitest'
+import type { PeerMessage } from '../../../../src/server/peers/peer-messages.ts'
+import {
+  ForwardServer,
+  type ForwardServerOptions,
+} from '../../../../src/server/write/forward-server.ts'
+
+test.each([
+  ['a follower', { state: 'replicate', commitSent: 6 }, 15, true],
+  ['a follower that has the index', { state: 'replicate', commitSent: 7 }, 15, false],
+  ['a follower during an upgrade', { state: 'replicate', commitSent: 6 }, 14, false],
+  ['a peer that may still be a candidate', { state: 'probe', commitSent: 0 }, 15, false],
+  ['a server of another shard', undefined, 15, false],
+])('%s', (_, progress, protocol, getsIndex) => {
+  const types: string[] = []
+  const raft = {
+    id: 'a',
+    role: 'leader',
+    term: 3,
+    log: { commitIndex: 7 },
+    config: { protocol },
+    progressOf: () => progress,
+  }
+  const send = ({ type }: PeerMessage) => types.push(type)
+  const server = new ForwardServer({ raft, send, wake() {} } as unknown as ForwardServerOptions)
+  const requests = [{ id: 1, command: Buffer.from('delete k\r\n') }]
+  server.receive({ type: 'forward', from: 'b', to: 'a', term: 2, requests })
+  server.sendResults()
+  expect(types).toEqual(getsIndex ? ['forwardResp', 'readIndexResp'] : ['forwardResp'])
+})
