@@ -1,5 +1,5 @@
 # Alerts for Prometheus. `critical` means that requests are failing, or soon will; `warning` needs
-# attention the same day. The remedies are in docs/reference/remedies.md.
+# attention the same day. The remedies are in docs/guides/troubleshoot.md.
 
 groups:
   - name: raftcached

@@ -56,7 +56,6 @@ const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
 /** The pages that a reader follows, as opposed to the reference and the internals. */
 export const PAGES = [
   'README.md',
-  'docs/tutorial-one-server.md',
   'docs/tutorial.md',
   ...['docs/concepts', 'docs/guides'].flatMap((directory) =>
     readdirSync(join(ROOT, directory)).map((name) => `${directory}/${name}`),
