@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { longDescribe } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
 import { makeDirectory } from '../../support/processes.ts'
-import { blocksOf } from '../examples/pages.ts'
+import { readPage } from '../examples/pages.ts'
 import { buildPackages } from './build.ts'
 
 const SLOW = { timeout: 600_000 }
@@ -38,9 +38,10 @@ longDescribe('the packages', () => {
     },
   )
 
-  test("the README's first example works with an empty environment", async () => {
-    const [block = ''] = blocksOf('console', 'README.md')
-    const script = (block.match(/(?<=^\$ ).*/gm) ?? [])
+  test("the tutorial's server survives a crash with an empty environment", async () => {
+    const [firstSteps = ''] = readPage('docs/tutorial.md').split('### 4. Clear the cache')
+    const script = (firstSteps.match(/(?<=^\$ ).*/gm) ?? [])
+      .filter((command) => !/raftcached usage|\| nc /.test(command))
       .join('\n')
       .replaceAll('11311', `${await freePorts(1)}`)
       .replaceAll('raftcached serve', 'raftcached serve --hport 0')

@@ -10,7 +10,7 @@ export const FILL_SECONDS = 3
 /** Only a write of an absent key is a fill. */
 const DELETE_CHANCE = 0.2
 
-/** The flags of `raftcached serve` in the README. */
+/** The flags of `raftcached serve` in the tutorial. */
 export const SERVE_SETTINGS = ['--keep', ...KEPT, '--cache-mode', '--when-full', 'evict']
 
 export async function enableCacheMode(host: string, port: number): Promise<void> {
