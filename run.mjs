@@ -50,6 +50,7 @@ const SCRIPTS = {
   },
   bench: {
     main: compiled('throughput and latency, compared with other stores', 'bench/main'),
+    pair: compiled('throughput, compared with another build', 'bench/pair'),
     pages: compiled('whole pages of Django, Rails and PHP across a network', 'bench/pages'),
     restarts: compiled('the outage when a full server restarts', 'bench/restarts'),
     profile: compiled('CPU profile of one workload', 'bench/profile'),

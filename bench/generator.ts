@@ -40,6 +40,10 @@ export class Generator {
     return this.#child.pid ?? 0
   }
 
+  signal(name: NodeJS.Signals): void {
+    this.#child.kill(name)
+  }
+
   end(): void {
     if (this.#child.connected) this.#child.disconnect()
   }

@@ -49,7 +49,7 @@ export interface Measurement {
   readonly lagBytes: number | null
 }
 
-async function endpointsOf(system: System, { to }: Row): Promise<readonly Endpoint[]> {
+export async function endpointsOf(system: System, { to }: Row): Promise<readonly Endpoint[]> {
   if (to === 'any') return system.endpoints()
   const leader = await system.leader()
   if (to === 'leader') return [leader]
@@ -167,7 +167,7 @@ export async function measure(
   }
 }
 
-function jobOf(system: System, row: Row, endpoints: readonly Endpoint[]) {
+export function jobOf(system: System, row: Row, endpoints: readonly Endpoint[]) {
   const { inFlight, kind, valueBytes, keyCount } = row
   const protocol = row.isBinary ? 'binary' : system.protocol
   return { protocol, endpoints, inFlight, kind, valueBytes, keyCount }
@@ -184,7 +184,7 @@ function sampleCounters(pids: readonly number[], generators: readonly Generator[
   }
 }
 
-function throwError(system: System, { errorCount, firstError }: LoadResult): void {
+export function throwError(system: System, { errorCount, firstError }: LoadResult): void {
   if (errorCount > 0) throw new Error(`${system.name}: ${errorCount} errors: ${firstError}`)
 }
 

@@ -43,7 +43,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
-function bench(program: 'main' | 'pages' | 'profile' | 'restarts', ...args: string[]) {
+function bench(program: 'main' | 'pages' | 'pair' | 'profile' | 'restarts', ...args: string[]) {
   const path = join(ROOT, 'dist-test', 'bench', `${program}.js`)
   const env = { ...process.env, TMPDIR: temporary }
   return run(process.execPath, ['--enable-source-maps', path, ...args], { cwd: directory, env })
@@ -200,7 +200,19 @@ longDescribe('the tables of the manual', () => {
   )
 })
 
+longTest(
+  'compares two builds in turns, and leaves nothing behind',
+  async () => {
+    const short = ['--starts', '2', '--seconds', '0.3', '--warm-up', '0.2']
+    const { stdout } = await bench('pair', ROOT, '--rows', '^write 50$', ...short)
+    expect(stdout).toMatch(/^\| write 50 \| \d+\.\d{3} \| \d+\.\d{3} \|$/m)
+    expect(readdirSync(temporary)).toEqual([])
+  },
+  120_000,
+)
+
 test('rejects unknown rows, systems and builds', async () => {
+  await expect(bench('pair', ROOT, '--rows', 'nonsense')).rejects.toThrow('no row matches')
   await expect(bench('main', '--rows', 'nonsense')).rejects.toThrow('no row matches')
   await expect(bench('main', '--against', 'etcd,mysql')).rejects.toThrow('mysql is not')
   await expect(bench('main', '--against-build', 'x')).rejects.toThrow('store.js does not exist')
