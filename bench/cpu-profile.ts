@@ -2,6 +2,7 @@
  * Computes each function's self time from a profile written by `node --cpu-prof`. Pure.
  * Source: the Chrome DevTools protocol, Profiler.Profile.
  */
+
 export interface CpuProfile {
   readonly nodes: readonly ProfileNode[]
   /** The node running at each sample; `timeDeltas` has the microseconds between samples. */

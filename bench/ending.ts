@@ -1,4 +1,5 @@
 /** Cleanup functions that run however the benchmark ends: normally, on an error or on a signal. */
+
 const ends = new Set<() => Promise<void>>()
 
 /** Registers a cleanup function. @returns a function that runs it now and unregisters it. */

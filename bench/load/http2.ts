@@ -6,6 +6,7 @@
  *
  * Source: RFC 9113 (frames, flow control), RFC 7541 (header fields).
  */
+
 export const DATA = 0
 export const HEADERS = 1
 export const RST_STREAM = 3

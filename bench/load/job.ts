@@ -1,4 +1,5 @@
 /** Messages between the benchmark and a load generator process. */
+
 export type Protocol = 'memcached' | 'binary' | 'redis' | 'redis wait' | 'etcd' | 'library'
 /** `mix` is nine reads to one write, and `even` one to one. */
 export type Kind = 'read' | 'write' | 'mix' | 'even'

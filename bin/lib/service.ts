@@ -1,3 +1,4 @@
+/** What the long-running commands share: their start, limits, logger, failures and stop. */
 import { uptime } from 'node:os'
 import { resolve } from 'node:path'
 import { explain } from '../../src/admin/explain.ts'

@@ -1,3 +1,4 @@
+/** `raftcached addlb`: runs a load balancer. */
 import type { Command } from 'commander'
 import { withBalancerHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'

@@ -1,3 +1,4 @@
+/** `raftcached keygen`: appends a new cluster key to a file. */
 import type { Command } from 'commander'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { addKey } from '../lib/credentials/key-file.ts'

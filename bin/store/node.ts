@@ -1,3 +1,4 @@
+/** `raftcached node`: runs a load balancer and a server, with a JSON API. */
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { EventLog } from '../../src/http/events.ts'

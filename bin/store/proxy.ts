@@ -1,3 +1,4 @@
+/** `raftcached proxy`: runs a proxy that hides server failures from memcached clients. */
 import type { Command } from 'commander'
 import { tlsStatusOf } from '../../src/auth/tls-mode.ts'
 import { withTls } from '../../src/client/tls.ts'

@@ -1,3 +1,4 @@
+/** `raftcached transfer-leadership`: makes another voter the leader. */
 import type { Command } from 'commander'
 import { transferLeadership } from '../../src/admin/transfer-leadership.ts'
 import { parseCount } from '../../src/options/values.ts'

@@ -1,4 +1,5 @@
 /** Shares one AbortSignal listener among many calls: Node warns of a leak beyond ten listeners. */
+
 interface Waiting {
   readonly all: Set<() => void>
   readonly call: () => void

@@ -1,4 +1,5 @@
 /** Stable error codes and their HTTP statuses; see docs/reference/errors.md for shared codes. */
+
 export const FAILURES = {
   invalid: 400,
   login: 401,

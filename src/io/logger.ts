@@ -1,4 +1,5 @@
 /** The operator-facing logger used throughout src. Compatible with pino's loggers. */
+
 export interface Logger {
   /** Absent or a no-op unless debug logging is enabled. */
   debug?(fields: object, message: string): void

@@ -1,3 +1,4 @@
+/** The settings and callbacks with which a server starts. */
 import type { ClusterKeys } from '../auth/cluster-keys.ts'
 import type { Users } from '../auth/users.ts'
 import type { Address, Io, ServerTls, SocketFile } from '../io/io.ts'

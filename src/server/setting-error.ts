@@ -1,3 +1,5 @@
+/** Errors after which restarting the server does not help. */
+
 /** A start has failed, and fails again until an operator changes a setting or repairs the data. */
 export class SettingError extends Error {}
 

@@ -1,3 +1,4 @@
+/** `raftcached completion`: prints the completion script for a shell. */
 import { Argument, type Command } from 'commander'
 import { clientProgram } from '../../client/program.ts'
 import { printing } from '../../lib/output.ts'

@@ -1,3 +1,4 @@
+/** Keeps `invite` and `leave` from acting on another server than the operator means. */
 import type { Command } from 'commander'
 
 /**

@@ -1,3 +1,4 @@
+/** Declares `raftcached shards`, which prints the shards or changes them. */
 import type { Command } from 'commander'
 import { parseCount, parseShards } from '../../../src/options/values.ts'
 import { addClusterFlags, clusterOf } from '../../lib/cluster-flags.ts'

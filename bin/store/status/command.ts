@@ -1,3 +1,4 @@
+/** Declares `raftcached status` and its flags. */
 import type { Command } from 'commander'
 import { isOwnAddress } from '../../../src/io/own-addresses.ts'
 import { socketPathOf } from '../../../src/io/unix-address.ts'

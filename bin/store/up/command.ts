@@ -1,3 +1,4 @@
+/** Declares `raftcached up`, which runs a local cluster. */
 import type { Command } from 'commander'
 import type { UpOptions } from '../../../src/options/table.ts'
 import { warnAbout } from '../../lib/cluster-flags.ts'

@@ -6,6 +6,7 @@
  * lower one and excludes its members. Two survivors that are recovered separately form two
  * clusters, which never communicate.
  */
+
 const RECOVERED = /\.(\d+)-[0-9a-z]+$/
 
 /** 0 for a cluster that was never recovered. */

@@ -6,6 +6,7 @@
  * move from the largest shards to the smallest until their sizes differ by at most one. Zones decide
  * which server moves, but are no reason for a move, because each move copies a shard's data.
  */
+
 export interface PlacedServer {
   readonly id: string
   readonly zone: string

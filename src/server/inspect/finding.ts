@@ -1,4 +1,5 @@
 /** A problem or observation about one of a server's files. */
+
 export interface Finding {
   /** `note` is harmless: a normal result of a crash or shutdown. */
   readonly kind: 'damage' | 'note'

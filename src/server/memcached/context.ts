@@ -1,3 +1,4 @@
+/** The parts of a connection that reads use. */
 import type { ClientState } from '../requests/writes.ts'
 import type { ClientServices } from '../service/client-services.ts'
 import type { ClientStore } from '../service/client-store.ts'
@@ -7,7 +8,6 @@ import type { ReplyQueue } from './reply-queue.ts'
 import type { Shared } from './shared.ts'
 import type { WriteOrder } from './write-order.ts'
 
-/** The parts of a connection that reads use. */
 export interface Context {
   readonly store: ClientStore
   readonly services: ClientServices

@@ -1,3 +1,4 @@
+/** Writes replies from memory that their connection does not own. */
 import type { Stream } from '../../io/io.ts'
 import { isLarge } from '../keystore/item.ts'
 

@@ -1,6 +1,6 @@
+/** Numbers a connection's writes from 1, and tracks how far they have progressed. */
 import type { ProvisionalScope } from '../../protocol/memcached/provisional.ts'
 
-/** Numbers a connection's writes from 1, and tracks how far they have progressed. */
 export class WriteOrder {
   /** The number of the last write. */
   count = 0

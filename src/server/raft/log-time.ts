@@ -1,3 +1,5 @@
+/** Estimates log time, the cluster's shared clock, between the leader's messages. */
+
 /** A longer interval between two ticks is a pause; an election timeout is shorter. */
 const PAUSE_MS = 2_000
 /** How long a server may take to read the messages that arrived during a pause. */

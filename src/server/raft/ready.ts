@@ -1,3 +1,4 @@
+/** The output of the Raft core. */
 import type { Message } from './messages.ts'
 import type { Entry, HardState, LogRead, ReadState, ServerId, Snapshot } from './types.ts'
 

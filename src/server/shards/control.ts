@@ -1,4 +1,6 @@
-/** Operator requests that change a cluster's shards. Each returns null, or why it failed. */
+/** Operator requests that change a cluster's shards. */
+
+/** Each method returns null, or why it failed. */
 export interface ShardControl {
   /** Redistributes all keys over `count` shards. */
   reshard(count: number): Promise<string | null>

@@ -1,3 +1,5 @@
+/** Runs each callback once it is ready and all callbacks before it have run. */
+
 interface Waiting {
   readonly run: (isOvertaken: boolean) => void
   readonly turn: number
@@ -5,7 +7,6 @@ interface Waiting {
   isOvertaken: boolean
 }
 
-/** Runs each callback once it is ready and all callbacks before it have run. */
 export class InOrder {
   readonly #waiting: Waiting[] = []
 
