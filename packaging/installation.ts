@@ -1,22 +1,12 @@
 /** Collects the files of a self-contained installation, in the layout of the tarball. */
-import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { manualPage } from './manual-page.ts'
+import { run } from './run.ts'
 import type { Runtime } from './runtime.ts'
 
 export const NODE = 'libexec/node'
 export const LICENSES = 'THIRD-PARTY-LICENSES'
-
-/** @returns the standard output. */
-export function run(program: string, ...args: string[]): string {
-  try {
-    return execFileSync(program, args, { encoding: 'utf8', stdio: 'pipe' })
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-    throw new Error(`${program} is not installed: install it, or build on Debian`)
-  }
-}
 
 export function writeFile(path: string, content: string | Buffer): void {
   fs.mkdirSync(dirname(path), { recursive: true })

@@ -5,7 +5,8 @@ import { join, resolve } from 'node:path'
 import { Command } from 'commander'
 import { VERSION } from '../bin/lib/environment.ts'
 import { buildDeb } from './deb.ts'
-import { assemble, run } from './installation.ts'
+import { assemble } from './installation.ts'
+import { run } from './run.ts'
 import { examineRuntime, supportWarning } from './runtime.ts'
 
 const program = new Command('npm run package --')

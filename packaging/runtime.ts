@@ -1,7 +1,7 @@
 /** Examines the Node.js that a package will contain. */
 import fs from 'node:fs'
 import { basename, join } from 'node:path'
-import { run } from './installation.ts'
+import { run } from './run.ts'
 
 export interface Runtime {
   readonly path: string

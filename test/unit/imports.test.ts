@@ -258,7 +258,8 @@ test('only entry points choose the real Io', () => {
 })
 
 test('no file imports itself through other files', () => {
-  const imports = new Map(files.map((file) => [file, importsOf(file)]))
+  const modules = [...files, ...sourceFiles('packaging')]
+  const imports = new Map(modules.map((file) => [file, importsOf(file)]))
   const cycles: string[] = []
   const visited = new Set<string>()
   const visit = (file: string, path: readonly string[]) => {
@@ -267,7 +268,7 @@ test('no file imports itself through other files', () => {
     visited.add(file)
     for (const name of imports.get(file) ?? []) visit(name, [...path, file])
   }
-  for (const file of files) visit(file, [])
+  for (const file of modules) visit(file, [])
   expect(cycles).toEqual([])
 })
 
