@@ -1,30 +1,53 @@
 /** Runs `raftcached`: `store`, or `client` if that is the first argument. */
 
-/** The combined help of both programs. It must fit on a screen of 80 by 24 characters. */
+/** One line of at most 80 characters for each command, the common ones first. */
 const OVERVIEW = `\
 Usage: raftcached <command> [options]
 
 A durable, replicated key-value store that any memcached client can use.
 
-Run it:
-  takeover, serve, up     replace memcached; run one server; run a local cluster
-  invite, join, leave     survive a dead machine: add or take out this machine
-  addlb, addsrv, proxy    run one load balancer, one server, or a failover proxy
-  node                    run a load balancer and a server, with a JSON API
-  status, usage, shards   show problems and members; what is stored; reshard
-  config, keygen, passwd  change a setting; create a cluster key or a user
-  transfer-leadership     make another voter the leader (alias: hand-over)
-  backup, restore         save all items; restore a cluster or some keys
-  remove, recover, moved  remove a server; recover a quorum; confirm moved data
-  log, keystore, verify   print or check a server's files
-  completion              print a shell completion script
-Use it:
-  client get, gets, read, set, write, add, replace, append, prepend, cas, incr,
-         decr, delete, touch, flush, stats, status, watch, lock, import, export,
-         iset, iget       without a command, client opens a prompt
+Run and use a store:
+  up                   run a local cluster, to try it out
+  serve                run one server, with memcached's options
+  takeover             replace this machine's memcached; keep its sessions
+  client               read and write keys, or open a prompt
+  status               print problems, members and statistics
 
-  -V, --version           print the version
-  -h, --help              print help; for one command: raftcached up --help
+Replicate to more machines:
+  invite               print the token with which other machines join
+  join                 add this machine to the cluster of a token
+  leave                take this machine out of its cluster
+
+Manage data and access:
+  usage                print the items and bytes of each key prefix
+  config               print the cluster-wide settings, or change one
+  backup               save all items to a file
+  restore              restore a cluster or some keys from a backup
+  passwd               add or update a user
+  keygen               create a cluster key
+
+Run a cluster with load balancers:
+  addlb                run a load balancer
+  addsrv               run a server that registers with load balancers
+  proxy                run a proxy that hides server failures from clients
+  shards               print the shards, or reshard the cluster
+  node                 run a load balancer and a server, with a JSON API
+
+Maintain and repair:
+  remove               remove a server from the cluster
+  transfer-leadership  make another voter the leader (alias: hand-over)
+  recover              recover from a lost quorum or a damaged single server
+  moved                confirm that a server's data directory was moved
+  verify               check a server's data or a backup for corruption
+  log                  print the writes in a server's log
+  keystore             print the items in a snapshot or a backup
+
+Other commands and options:
+  completion           print a shell completion script
+  -V, --version        print the version
+  -h, --help           print help; for one command: raftcached up --help
+
+For get, set and the other commands of the client: raftcached client --help
 `
 
 const typed = process.argv.slice(2)

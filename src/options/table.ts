@@ -162,7 +162,7 @@ const OPTIONS = {
   },
   join: {
     flags: '--join <list>',
-    help: 'run as a member of a cluster with these load balancers, as host:port with their ports for servers',
+    help: 'run as a member of a cluster with these load balancers, as host:port with their ports for servers; this is not the command raftcached join, which takes a token',
     parse: parseAddresses,
     group: 'cluster',
     commands: ['serve'],

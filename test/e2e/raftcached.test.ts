@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { client, store } from '../support/bin/programs.ts'
+import { store } from '../support/bin/programs.ts'
 import { commandPath } from '../support/processes.ts'
 
 const run = promisify(execFile)
@@ -12,20 +12,20 @@ async function said(...args: string[]): Promise<string> {
   return (await run(process.execPath, [RAFTCACHED, ...args])).stdout
 }
 
-test('its help lists the commands of store and client on one screen', async () => {
+test('its help has one line for each command, in short groups', async () => {
   const help = await said('--help')
-  const [ofStore, ofClient = ''] = help.split('Use it:')
-  const lines = help.trimEnd().split('\n')
-  expect(lines.length).toBeLessThan(24)
-  expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(80)
-  const wordsOf = (text = '') => text.match(/[a-z][a-z-]*/g)
-  const hasName = ['prompt', 'help'] // without a word, and everywhere
-  for (const [program, text] of [[store, ofStore] as const, [client, ofClient] as const]) {
-    const names = program.commands.map((command) => command.name())
-    expect(wordsOf(text)).toEqual(
-      expect.arrayContaining(names.filter((name) => !hasName.includes(name))),
-    )
-  }
+  const groups = help.split('\n\n').map((text) => text.match(/(?<=^ {2})\w\S*(?= {2,}\w)/gm) ?? [])
+  const names = ['client', ...store.commands.map((command) => command.name())]
+  expect(groups.flat().sort()).toEqual(names.sort())
+  expect(groups.flat().slice(0, 5)).toEqual(['up', 'serve', 'takeover', 'client', 'status'])
+  expect(groups.filter((group) => group.length > 8)).toEqual([])
+  expect(help.split('\n').filter((line) => line.length > 80)).toEqual([])
+  expect(help).toContain('raftcached client --help')
+})
+
+test('the help of serve tells --join from the command join', async () => {
+  const help = (await said('serve', '--help')).replace(/\s+/g, ' ')
+  expect(help).toMatch(/--join <list> [^<]* not the command raftcached join/)
 })
 
 test.each([
