@@ -201,6 +201,7 @@ const SERVER_PARTS = [
   'start.ts',
   'server.ts',
   'member.ts',
+  'lifecycle',
   'options.ts',
   'identify.ts',
   'standalone.ts',

@@ -232,7 +232,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       [
         'server/member.js',
         'new CloneChecks({',
-        'new CloneChecks({ onAsked: (from, at) => this.#heardAt({ from, sip: at.host, sport: at.port }),',
+        'new CloneChecks({ onAsked: (from, at) => this.#addressBook.heardAt({ from, sip: at.host, sport: at.port }),',
       ],
     ],
   },
@@ -480,7 +480,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-restart-waits',
     what: 'a sole voter with a learner waits for an election timeout',
-    edits: [['server/member.js', 'voterCount(config) === 1', 'config.members.length === 1']],
+    edits: [
+      [
+        'server/lifecycle/member-state.js',
+        'voterCount(config) === 1',
+        'config.members.length === 1',
+      ],
+    ],
   },
   {
     name: 'rollback-terms-only',
@@ -1170,7 +1176,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'shard-forgotten',
     what: 'a restarted server assumes that it owns all keys',
     edits: [
-      ['server/member.js', 'replica.machine.config.shard ?? this.#known?.position', 'undefined'],
+      [
+        'server/lifecycle/sharding.js',
+        'replica.machine.config.shard ?? this.#known?.position',
+        'undefined',
+      ],
     ],
   },
   {
@@ -1750,7 +1760,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       'integration/server/discovery/relocation/copied-directory.test.ts',
       'if a voter is down, a moved server waits, reports it, and an operator can confirm it',
     ],
-    edits: [['server/member.js', 'if (why === null)', 'if (true)']],
+    edits: [['server/lifecycle/arrival-check.js', 'if (why === null)', 'if (true)']],
   },
   {
     name: 'page-cache-trusted',
