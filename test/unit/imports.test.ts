@@ -236,8 +236,6 @@ test('parts of a server import only from lower layers', () => {
   const wrong = own.flatMap((file) =>
     importsOf(file)
       .filter((name) => name.startsWith('src/server/') && partOf(name) < partOf(file))
-      // These types remain until each part receives its collaborators by name.
-      .filter((name) => !/(replica\/(parts|open)|write\/proposer)\.ts$/.test(name))
       .map((name) => `${file} imports ${name}`),
   )
   expect(wrong).toEqual([])

@@ -10,10 +10,10 @@ import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { EVICT_ALL, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { isExpired } from '../keystore/expiry.ts'
 import { BUCKETS } from '../keystore/expiry-bounds.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
-import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
 
@@ -21,16 +21,16 @@ import type { Raft } from '../raft/raft.ts'
 const KEYS_MAX = 100_000
 
 export class DetachedItems {
-  readonly #machine: () => StateMachine
+  readonly #state: AppliedState
   /** The removals that the log lacks. */
   #keys: string[] | 'all' = []
 
-  constructor(machine: () => StateMachine) {
-    this.#machine = machine
+  constructor(state: AppliedState) {
+    this.#state = state
   }
 
   refused(bytes: Buffer): void {
-    const machine = this.#machine()
+    const { machine } = this.#state
     const line = withoutNumber(bytes)
     if (hasVerb(line, 'flush_all') || line.equals(EVICT_ALL)) return this.#removeAll()
     if (!hasKey(line, 0)) return
@@ -53,7 +53,7 @@ export class DetachedItems {
   }
 
   expire(timeMs: number): void {
-    const { items, flushAtMs, cache } = this.#machine()
+    const { items, flushAtMs, cache } = this.#state.machine
     if (isExpired(flushAtMs, timeMs) || isExpired(cache.flushAtMs, timeMs)) items.evictAll()
     items.sweepBuckets(0, BUCKETS, timeMs)
   }
@@ -66,7 +66,7 @@ export class DetachedItems {
   }
 
   #removeAll(): void {
-    this.#machine().items.evictAll()
+    this.#state.machine.items.evictAll()
     this.#keys = 'all'
   }
 }

@@ -1,45 +1,33 @@
 /**
  * In cache mode, the leader acknowledges a fill before it is durable. A fill is a `set` or `add` of
  * an evictable key that is absent, so losing it is the same as evicting it.
+ * write/fill-policy.ts has the exact conditions.
  *
  * The reply waits only for a confirmation of this leader's term. From then on the fill is pending:
  * until it is applied or certain to be lost, read-policy.ts decides how its key is read.
  * A follower learns of the pending fills with each read index.
  * No client waits for that entry, so it may be held back to share its sync with the next fills.
  */
-import { MIB } from '../../protocol/bytes.ts'
-import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
-import { type Command, commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
-import {
-  isOnceAt,
-  type Once,
-  readOnce,
-  withoutNumber,
-} from '../../protocol/commands/session-lines.ts'
-import { hasVerb, specAt } from '../../protocol/commands/table.ts'
+import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
+import { type Once, withoutNumber } from '../../protocol/commands/session-lines.ts'
+import { hasVerb } from '../../protocol/commands/table.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { FILL_ENTRIES_MAX } from '../keystore/cache-state.ts'
-import { expiryOf, isExpired } from '../keystore/expiry.ts'
 import { itemStoredBy } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
+import type { GroupClocks } from '../members/group-clocks.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { PENDING_KEYS_MAX } from '../raft/messages.ts'
+import type { Raft } from '../raft/raft.ts'
 import type { EntryId, PendingKeys, ServerId } from '../raft/types.ts'
 import { AWAITING_FILLS } from '../read/follower-reads.ts'
 import type { PendingFills } from '../read/read-policy.ts'
-import type { Items } from '../read/read-view.ts'
-import { FetchedItems } from '../read/read-view.ts'
-import type { Parts } from '../replica/parts.ts'
+import { FetchedItems, type Items } from '../read/read-view.ts'
 import { ByEntry } from '../requests/unapplied.ts'
 import type { ClientState, RemoteWrite, Waiter } from '../requests/writes.ts'
-
-type UsedParts = Pick<Parts, 'clocks' | 'machine' | 'raft' | 'unapplied'>
-
-/** While the unapplied entries are larger or older than this, fills wait like other writes. */
-const UNAPPLIED_BYTES_MAX = 4 * MIB
-const UNAPPLIED_MS_MAX = 500
 
 /** A write that consists of fills. */
 export interface Fill {
@@ -61,9 +49,15 @@ interface AwaitedWrites {
   answerEarly(id: EntryId, waiter: Fill['waiter'], outcome: WriteOutcome): void
 }
 
+export interface FillsOptions {
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly clocks: GroupClocks
+  readonly proposals: AwaitedWrites
+}
+
 export class Fills implements PendingFills {
-  readonly #parts: UsedParts
-  readonly #proposals: AwaitedWrites
+  readonly #options: FillsOptions
   /** The term to which the fields below belong. */
   #term = 0
   /** By the ID of a request for a read index. The IDs are negative, unlike those of reads. */
@@ -86,89 +80,29 @@ export class Fills implements PendingFills {
   #reachedIndex = 0
   #reachedCount = 0
 
-  constructor(parts: UsedParts, proposals: AwaitedWrites) {
-    this.#parts = parts
-    this.#proposals = proposals
+  constructor(options: FillsOptions) {
+    this.#options = options
   }
 
   // ---------------------------------------------------------------- writes
 
-  /**
-   * Call it just before proposing.
-   * @param bytes One command, which may be numbered, or several plain sets.
-   * @returns null unless the write may be acknowledged early.
-   */
-  recognize(bytes: Buffer, waiter: Waiter, epoch = Number.POSITIVE_INFINITY): Fill | null {
-    if (!this.#parts.machine.isCacheMode || !waiter.mayBeProvisional) return null
-    if (waiter.hasPinnedReads || !this.#isLogSettled) return null
-    this.#forgetSettled()
-    const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
-    // Other clients must not see it before the earlier writes of its connection.
-    if (!once && waiter.client.loggedIndex > this.#parts.machine.appliedIndex) return null
-    const commands = bytes.subarray(once?.end ?? 0)
-    if (specAt(commands)?.effect !== 'creates' || (once && !this.#willBeApplied(once))) return null
-    const hashes: number[] = []
-    for (const command of commandsIn(commands).map(parseCommand)) {
-      const hash = hashOf(command.key)
-      if (hashes.includes(hash) || !this.#isFill(command, hash, epoch)) return null
-      hashes.push(hash)
-    }
-    return this.#parts.unapplied.hasAny(hashes) ? null : { waiter, hashes, once }
-  }
-
-  /**
-   * The same for a forwarded batch that is certain to be applied with its entry.
-   * @returns for each command the hash of its key, or null unless the command is a fill.
-   */
-  recognizeRun(commands: readonly Buffer[], epoch: number): (number | null)[] {
-    if (!this.#parts.machine.isCacheMode || !this.#isLogSettled) return []
-    this.#forgetSettled()
-    const hashes = commands.map((command) => hashOfCommand(withoutNumber(command)))
-    return commands.map((command, at) => {
-      const hash = hashes[at] ?? null
-      if (hash === null || specAt(command)?.effect !== 'creates') return null
-      if (hashes.indexOf(hash) < at || !this.#isFill(parseCommand(command), hash, epoch))
-        return null
-      return this.#parts.unapplied.hasAny([hash]) ? null : hash
-    })
-  }
-
-  /** Whether the applied state has this term and the latest configuration, and is not far behind. */
-  get #isLogSettled(): boolean {
-    const { raft, machine, unapplied } = this.#parts
-    const { log } = raft
-    const { appliedIndex } = machine
-    if (!unapplied.isSettled) return false
-    if (log.lastIndex === appliedIndex) return true
-    const [oldest] = log.slice(appliedIndex + 1, appliedIndex + 1, Number.POSITIVE_INFINITY)
-    const isRecent = oldest !== undefined && raft.logTimeMs - oldest.timeMs <= UNAPPLIED_MS_MAX
-    return isRecent && raft.unappliedBytes <= UNAPPLIED_BYTES_MAX
-  }
-
-  #isFill({ key, options, exptime }: Command, hash: number, epoch: number): boolean {
-    const { machine, raft } = this.#parts
-    if (isExpired(expiryOf(exptime, raft.logTimeMs), raft.logTimeMs)) return false
-    const { shard } = machine.config
-    if (options.has('pin') || (shard && !acceptsHash(shard, hash, epoch))) return false
-    return machine.items.isEvictableKey(key) && machine.look(key) === undefined
-  }
-
   /** A predecessor that is an unapplied fill is applied whenever this write is. */
-  #willBeApplied(once: Once): boolean {
+  willBeApplied(once: Once): boolean {
     const followsFill = this.#numbers.indexOf(`${once.session} ${once.after}`) > 0
-    return this.#parts.machine.sessions.isNext(followsFill ? { ...once, after: 0 } : once)
+    return this.#options.state.machine.sessions.isNext(followsFill ? { ...once, after: 0 } : once)
   }
 
   /** Call it once the write is proposed and tracked. Asks for the confirmation of the term. */
   proposed(fill: Fill, id: EntryId): void {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
+    const { machine } = state
     const { waiter } = fill
     if (id.index > machine.appliedIndex + FILL_ENTRIES_MAX) {
       if ('client' in waiter) waiter.client.loggedIndex = id.index
       return
     }
     this.#term = id.term
-    const sequence = machine.sequenceOf(id.index, this.#proposals.commandCountOf(id) - 1)
+    const sequence = machine.sequenceOf(id.index, this.#options.proposals.commandCountOf(id) - 1)
     if (fill.once) this.#numbers.add(`${fill.once.session} ${fill.once.number}`, id.index)
     this.#unconfirmed.set(--this.#lastId, { ...fill, id, sequence })
     raft.readIndex(this.#lastId, 'from' in waiter ? waiter.from : undefined)
@@ -188,8 +122,8 @@ export class Fills implements PendingFills {
     }
     this.#unconfirmed.delete(readId)
     const { id, waiter, hashes, sequence: index } = fill
-    if (!this.isLeading || !this.#proposals.isAwaiting(id, waiter)) return
-    const { appliedIndex } = this.#parts.machine
+    if (!this.isLeading || !this.#options.proposals.isAwaiting(id, waiter)) return
+    const { appliedIndex } = this.#options.state.machine
     if (id.index <= appliedIndex || id.index > appliedIndex + FILL_ENTRIES_MAX) {
       violated('a pending fill is outside the entries whose CAS uniques a new term skips', {
         ...id,
@@ -200,7 +134,7 @@ export class Fills implements PendingFills {
     if (fill.once || 'from' in waiter) for (const hash of hashes) this.#numbered.add(hash, id.index)
     this.#lastRead = null
     this.#lastIndex = Math.max(this.#lastIndex, id.index)
-    this.#proposals.answerEarly(id, waiter, {
+    this.#options.proposals.answerEarly(id, waiter, {
       kind: 'applied',
       reply: 'STORED',
       index,
@@ -211,7 +145,7 @@ export class Fills implements PendingFills {
   // ---------------------------------------------------------------- reads
 
   get lastIndex(): number {
-    if (!this.#pending.isEmpty) this.#forgetSettled()
+    if (!this.#pending.isEmpty) this.forgetSettled()
     return this.#pending.isEmpty ? 0 : this.#lastIndex
   }
 
@@ -223,9 +157,9 @@ export class Fills implements PendingFills {
 
   /** At a follower that has applied the read index with which the leader has named these fills. */
   learn({ last, hashes }: PendingKeys): void {
-    const { raft, machine } = this.#parts
-    if (raft.log.termAt(machine.appliedIndex) > last.term) return
-    this.#forgetSettled()
+    const { raft, state } = this.#options
+    if (raft.log.termAt(state.machine.appliedIndex) > last.term) return
+    this.forgetSettled()
     this.#term = last.term
     for (const hash of hashes) this.#pending.add(hash, last.index)
     this.#lastIndex = Math.max(this.#lastIndex, last.index)
@@ -236,11 +170,11 @@ export class Fills implements PendingFills {
     const { lastIndex } = this
     if (lastIndex === 0 || lastIndex === this.#urgedIndex || this.isLeading) return false
     this.#urgedIndex = lastIndex
-    return this.#parts.raft.readIndex(AWAITING_FILLS)
+    return this.#options.raft.readIndex(AWAITING_FILLS)
   }
 
   get isLeading(): boolean {
-    const { role, term } = this.#parts.raft
+    const { role, term } = this.#options.raft
     return role === 'leader' && term === this.#term
   }
 
@@ -266,7 +200,7 @@ export class Fills implements PendingFills {
 
   /** A fill is the first command with its hash in its entry. */
   #readFromLog(key: string): FetchedItems | null {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
     const hash = hashOf(key)
     const index = this.#pending.indexOf(hash)
     const [{ body, timeMs }] = raft.log.slice(index, index, 0) as [LogEntry]
@@ -277,7 +211,7 @@ export class Fills implements PendingFills {
     const command = parseCommand(withoutNumber(commands[position] as Buffer))
     if (command.key !== key) return null
     this.#read.set(key, index)
-    const item = itemStoredBy(command, machine.sequenceOf(index, position), timeMs)
+    const item = itemStoredBy(command, state.machine.sequenceOf(index, position), timeMs)
     const access = { isFetched: false, accessedS: Math.floor(timeMs / 1000) }
     const items = new FetchedItems()
     items.set(key, { ...item, ...access, value: Buffer.from(item.value) })
@@ -285,8 +219,9 @@ export class Fills implements PendingFills {
   }
 
   /** Once an entry of a later term is applied, every fill is either applied or lost for good. */
-  #forgetSettled(): void {
-    const { raft, machine, clocks } = this.#parts
+  forgetSettled(): void {
+    const { raft, clocks, state } = this.#options
+    const { machine } = state
     const isOver = raft.log.termAt(machine.appliedIndex) > this.#term
     const lastIndex = isOver ? Number.POSITIVE_INFINITY : machine.appliedIndex
     for (const [key, index] of this.#read) {

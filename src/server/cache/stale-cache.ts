@@ -8,15 +8,27 @@
  *
  * After a failure of the disk, the refusals last until the restart, and disk-return.ts sets the mark.
  */
+import type { Io } from '../../io/io.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
+import type { DiskWatch } from '../limits/disk-watch.ts'
+import type { FileWatch } from '../log/file-watch.ts'
+import type { LogEntry } from '../log/record.ts'
 import { markStale } from '../log/stale-mark.ts'
 import { configProtocol } from '../raft/config.ts'
-import type { Parts } from '../replica/parts.ts'
+import type { Raft } from '../raft/raft.ts'
 
-type UsedParts = Pick<Parts, 'disk' | 'files' | 'machine' | 'options' | 'raft'>
+export interface StaleCacheOptions {
+  readonly io: Io
+  readonly directory: string
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly disk: DiskWatch
+  readonly files: FileWatch
+}
 
 export class StaleCache {
-  readonly #parts: UsedParts
+  readonly #options: StaleCacheOptions
   /** The entries up to this index may invalidate any evictable item. */
   #untilIndex = 0
   /** Whether the entry that is being proposed evicts all items. */
@@ -30,20 +42,21 @@ export class StaleCache {
   #isMarked: boolean
   #marking: Promise<void> | null = null
 
-  constructor(parts: UsedParts, isMarked: boolean) {
-    this.#parts = parts
+  constructor(options: StaleCacheOptions, isMarked: boolean) {
+    this.#options = options
     this.#isMarked = isMarked
-    this.#lostAfterIndex = isMarked ? parts.raft.log.lastIndex : null
+    this.#lostAfterIndex = isMarked ? options.raft.log.lastIndex : null
   }
 
   /** Whether this server leads, and must not serve evictable items. */
   get isSuspected(): boolean {
-    if (this.#parts.files.failure) return true
-    return this.#isAnyPending && this.#parts.raft.role === 'leader'
+    if (this.#options.files.failure) return true
+    return this.#isAnyPending && this.#options.raft.role === 'leader'
   }
 
   get #isAnyPending(): boolean {
-    const { disk, raft, machine } = this.#parts
+    const { disk, raft, state } = this.#options
+    const { machine } = state
     if (disk.isBlocked || this.#isEmptying) this.#untilIndex = raft.log.lastIndex
     if (this.#isEmptying) this.#emptiedIndex = raft.log.lastIndex
     this.#isEmptying = false
@@ -56,9 +69,11 @@ export class StaleCache {
 
   /** Whether the last entry, which is not applied yet, evicts all items. */
   get isEmptying(): boolean {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
     const { lastIndex } = raft.log
-    return this.isSuspected && this.#emptiedIndex === lastIndex && lastIndex > machine.appliedIndex
+    return (
+      this.isSuspected && this.#emptiedIndex === lastIndex && lastIndex > state.machine.appliedIndex
+    )
   }
 
   /** Call it just before proposing `EVICT_ALL`. */
@@ -68,7 +83,8 @@ export class StaleCache {
 
   /** Call it in each turn. @param evictAll Returns whether the entry was proposed. */
   update(evictAll: () => boolean): void {
-    const { raft, machine, disk, files } = this.#parts
+    const { raft, disk, files, state } = this.#options
+    const { machine } = state
     if (files.failure) return
     if (this.#lostAfterIndex !== null) {
       const mayEvict = machine.items.evictable && configProtocol(raft.config) >= SINCE.fullDisks
@@ -94,7 +110,7 @@ export class StaleCache {
   }
 
   async #mark(isWanted: boolean): Promise<void> {
-    const { io, directory } = this.#parts.options
+    const { io, directory } = this.#options
     await markStale(io.disk, directory, isWanted)
     this.#isMarked = isWanted
   }

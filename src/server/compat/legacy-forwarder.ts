@@ -1,8 +1,11 @@
+/**
+ * Forwards writes while a member is too old to deduplicate them (`SINCE.sessions`). A write that may
+ * have arrived is never sent again, so its outcome is unknown if the leader is lost.
+ */
 import { MIB } from '../../protocol/bytes.ts'
-import type { StateMachine } from '../keystore/state-machine.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import type { LogEntry } from '../log/record.ts'
-import type { PeerMessage } from '../peers/peer-messages.ts'
-import { inFrames } from '../peers/peer-messages.ts'
+import { inFrames, type PeerMessage } from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { retryCode } from '../peers/refusals.ts'
 import { voterCount } from '../raft/config.ts'
@@ -21,7 +24,7 @@ interface Valueless {
 
 export interface LegacyForwarderOptions {
   readonly raft: Raft<LogEntry>
-  readonly machine: () => StateMachine
+  readonly state: AppliedState
   readonly nextId: () => number
   readonly send: (message: PeerMessage) => number | null
   /** Queues the write for another attempt. */
@@ -150,7 +153,7 @@ export class LegacyForwarder {
   /** Answers the forwarded gets that have been applied here. */
   addValues(): void {
     if (this.#valueless.length === 0) return
-    const { appliedSequence } = this.#options.machine()
+    const { appliedSequence } = this.#options.state.machine
     const due = this.#valueless.filter(({ outcome }) => outcome.index <= appliedSequence)
     this.#valueless = this.#valueless.filter(({ outcome }) => outcome.index > appliedSequence)
     for (const { write, outcome } of due) {

@@ -5,25 +5,16 @@
  * writes, and hold every acknowledged entry. It must also have the mark of a stale cache, because the
  * log lacks the invalidations that were refused meanwhile.
  */
-import type { Timer } from '../../io/io.ts'
+import type { Io, Timer } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { verify } from '../inspect/verify.ts'
-import type { ItemStore } from '../keystore/item-store.ts'
-import type { StateMachine } from '../keystore/state-machine.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import type { LogEntry } from '../log/record.ts'
 import { markStale } from '../log/stale-mark.ts'
 import { newestCopy, readVoteCopies } from '../log/vote-file.ts'
 import type { Raft } from '../raft/raft.ts'
-import { directoryOf, type ReplicaOptions } from '../replica/open.ts'
 import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
-
-interface UsedParts {
-  readonly keystore: KeystoreFiles
-  readonly machine: StateMachine
-  readonly volatileItems: ItemStore | null
-  readonly options: ReplicaOptions
-  readonly raft: Raft<LogEntry>
-}
 
 const INTERVAL_MS = 500
 /** A check may read all data, so the pause after it is this many times as long. */
@@ -33,17 +24,27 @@ const PROBE_BYTES = 4_096
 const UNMARKED =
   'the failed disk cannot record that the cache is outdated: clear the cached keys after the next start'
 
+export interface DiskReturnOptions {
+  readonly io: Io
+  readonly logger: Logger
+  readonly directory: string
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly keystore: KeystoreFiles
+  /** The group's directory, below the data directory. */
+  readonly groupAt: string
+  readonly onReturn: () => void
+}
+
 export class DiskReturn {
-  readonly #parts: UsedParts
-  readonly #onReturn: () => void
+  readonly #options: DiskReturnOptions
   #timer: Timer | null = null
   #checking: Promise<void> | null = null
   #isStopped = false
   #hasReportedLoss = false
 
-  constructor(parts: UsedParts, onReturn: () => void) {
-    this.#parts = parts
-    this.#onReturn = onReturn
+  constructor(options: DiskReturnOptions) {
+    this.#options = options
     this.#checkAfter(INTERVAL_MS)
   }
 
@@ -53,38 +54,38 @@ export class DiskReturn {
     this.#timer?.cancel()
     await this.#checking
     const isMarked = await this.#markIfOwn().catch(() => false)
-    const { options, machine, volatileItems } = this.#parts
-    if (!isMarked && machine.items.evictable && !volatileItems) options.logger.warn({}, UNMARKED)
+    const { logger, state } = this.#options
+    const { machine, volatileItems } = state
+    if (!isMarked && machine.items.evictable && !volatileItems) logger.warn({}, UNMARKED)
   }
 
   #checkAfter(delayMs: number): void {
-    this.#timer = this.#parts.options.io.timers.after(delayMs, () => {
+    this.#timer = this.#options.io.timers.after(delayMs, () => {
       this.#checking = this.#check()
     })
   }
 
   async #check(): Promise<void> {
-    const { options, keystore } = this.#parts
-    const { clock } = options.io
+    const { keystore, io } = this.#options
+    const { clock } = io
     const startMs = clock.monotonicMs()
     const isUsable = await this.#isUsable().catch(() => false)
     if (this.#isStopped) return
     // A restart would interrupt a backup.
-    if (isUsable && !keystore.isBusy) return this.#onReturn()
+    if (isUsable && !keystore.isBusy) return this.#options.onReturn()
     this.#checkAfter(Math.max(INTERVAL_MS, PAUSE_FACTOR * (clock.monotonicMs() - startMs)))
   }
 
   async #isUsable(): Promise<boolean> {
     if (!(await this.#markIfOwn())) return false
-    const groupAt = directoryOf(this.#parts.options)
+    const { groupAt } = this.#options
     for (const directory of [groupAt, `${groupAt}/log`]) await this.#probe(directory)
     return this.#holdsAllEntries()
   }
 
   /** The vote's checksum covers the server ID, and any other process would have raised the term. */
   async #markIfOwn(): Promise<boolean> {
-    const { options, raft } = this.#parts
-    const { io, directory } = options
+    const { raft, io, directory } = this.#options
     const file = await io.disk.open(`${directory}/vote`, { create: false })
     const copies = await readVoteCopies(file, raft.id).finally(() => file.close())
     if (copies[newestCopy(copies)]?.hardState?.term !== raft.term) return false
@@ -94,7 +95,7 @@ export class DiskReturn {
 
   /** @throws Error unless a new file in this directory can be made durable in both ways that the log uses. */
   async #probe(directory: string): Promise<void> {
-    const { disk } = this.#parts.options.io
+    const { disk } = this.#options.io
     const path = `${directory}/${PROBE_FILE}`
     const file = await disk.open(path, { create: true, isDurable: true })
     try {
@@ -107,8 +108,7 @@ export class DiskReturn {
   }
 
   async #holdsAllEntries(): Promise<boolean> {
-    const { options, raft } = this.#parts
-    const { io, directory, logger } = options
+    const { raft, io, directory, logger } = this.#options
     const { corruptionCount, lastIndex } = await verify(readOnlyDisk(io.disk), directory, () => {})
     if (corruptionCount === 0 && lastIndex >= raft.log.stableIndex) return true
     if (!this.#hasReportedLoss) {

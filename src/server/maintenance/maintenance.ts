@@ -1,29 +1,29 @@
+/**
+ * A replica's periodic work: membership changes, clocks, disk space, help for returning followers, and
+ * warnings. It needs no timer, because the loop asks in each turn what is due.
+ */
+import type { Io } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
 import { keepAdviceFor } from '../../protocol/cluster/unprotected-keys.ts'
 import { sizeText } from '../../protocol/words.ts'
+import type { DetachedItems } from '../cache/detached-items.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { unprotectedIn } from '../keystore/merged-items.ts'
 import { diskBytesFor } from '../limits/capacity-rules.ts'
-import type { Parts } from '../replica/parts.ts'
-import { MemoryReturn } from './memory-return.ts'
+import type { DiskWatch } from '../limits/disk-watch.ts'
+import type { FileWatch } from '../log/file-watch.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { CatchingUp } from '../members/catching-up.ts'
+import type { DiskConditions } from '../members/disk-conditions.ts'
+import type { GroupClocks } from '../members/group-clocks.ts'
+import type { LogDistance } from '../members/log-distance.ts'
+import type { Members } from '../members/members.ts'
+import type { PeerMessage } from '../peers/peer-messages.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
+import type { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
+import type { MemoryReturn } from './memory-return.ts'
 import type { Timekeeper } from './timekeeper.ts'
-
-type UsedParts = Pick<
-  Parts,
-  | 'catchingUp'
-  | 'clocks'
-  | 'conditions'
-  | 'detached'
-  | 'disk'
-  | 'files'
-  | 'keystore'
-  | 'logDistance'
-  | 'machine'
-  | 'members'
-  | 'options'
-  | 'raft'
-  | 'snapshots'
-  | 'stores'
-  | 'wake'
->
 
 /** How often a leader checks whether the members should change. */
 const MEMBERSHIP_MS = 100
@@ -36,10 +36,30 @@ const WARNING_MS = 600_000
 /** How often a server checks whether it has found further unprotected keys. */
 const UNPROTECTED_MS = 5_000
 
+export interface MaintenanceOptions {
+  readonly io: Io
+  readonly logger: Logger
+  readonly directory: string
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly clocks: GroupClocks
+  readonly members: Members
+  readonly conditions: DiskConditions
+  readonly catchingUp: CatchingUp
+  readonly logDistance: LogDistance
+  readonly disk: DiskWatch
+  readonly files: FileWatch
+  readonly detached: DetachedItems
+  readonly keystore: KeystoreFiles
+  readonly snapshots: SnapshotExchange
+  readonly timekeeper: Timekeeper
+  readonly send: (message: PeerMessage) => number | null
+  readonly wake: () => void
+  readonly memoryReturn: MemoryReturn
+}
+
 export class Maintenance {
-  readonly #parts: UsedParts
-  readonly #memoryReturn: MemoryReturn
-  readonly #timekeeper: Timekeeper
+  readonly #options: MaintenanceOptions
   #membershipAtMs = 0
   #clocksAtMs = 0
   #conditionAtMs = 0
@@ -49,24 +69,22 @@ export class Maintenance {
   /** The warning about unprotected keys that was logged last, while it applies. */
   #unprotectedWarning: string | null = null
 
-  constructor(parts: UsedParts, timekeeper: Timekeeper) {
-    this.#parts = parts
-    this.#timekeeper = timekeeper
-    this.#memoryReturn = new MemoryReturn(parts)
+  constructor(options: MaintenanceOptions) {
+    this.#options = options
   }
 
   /** @param writtenIndex The last entry that was passed to the log. */
   runDue(nowMs: number, writtenIndex: number): void {
-    const { raft, conditions, catchingUp, logDistance, members } = this.#parts
-    if (this.#parts.files.loss !== null) return this.#parts.detached.expire(raft.logTimeMs)
+    const { raft, conditions, catchingUp, logDistance, members } = this.#options
+    if (this.#options.files.loss !== null) return this.#options.detached.expire(raft.logTimeMs)
     conditions.watch(nowMs, writtenIndex)
-    this.#memoryReturn.runDue(nowMs)
+    this.#options.memoryReturn.runDue(nowMs)
     if (nowMs >= this.#clocksAtMs) {
       this.checkClocks(nowMs)
       this.#reclaimSpace()
     }
     if (catchingUp.isDue(nowMs)) this.#helpReturning(nowMs, writtenIndex)
-    this.#timekeeper.runDue()
+    this.#options.timekeeper.runDue()
     if (nowMs >= this.#unprotectedAtMs) this.#warnOfUnprotected(nowMs)
     if (raft.role !== 'leader') return
     if (nowMs >= this.#membershipAtMs) {
@@ -79,7 +97,7 @@ export class Maintenance {
   }
 
   #helpReturning(nowMs: number, writtenIndex: number): void {
-    const { raft, disk, keystore, catchingUp, logDistance, snapshots } = this.#parts
+    const { raft, disk, keystore, catchingUp, logDistance, snapshots } = this.#options
     const { config, id: self } = raft
     logDistance.mark(writtenIndex)
     const followers = config.members.flatMap(({ id }) => {
@@ -100,10 +118,10 @@ export class Maintenance {
 
   checkClocks(nowMs: number): void {
     this.#clocksAtMs = nowMs + CLOCKS_MS
-    const { clocks, raft, stores, options } = this.#parts
+    const { clocks, raft, io, state } = this.#options
     clocks.poll()
-    const aheadS = Math.round((raft.logTimeMs - options.io.clock.wallMs()) / 1_000)
-    for (const { uses } of stores) uses.aheadS = aheadS
+    const aheadS = Math.round((raft.logTimeMs - io.clock.wallMs()) / 1_000)
+    for (const { uses } of state.stores) uses.aheadS = aheadS
   }
 
   /**
@@ -112,22 +130,22 @@ export class Maintenance {
    */
   #sendConditions(nowMs: number): void {
     this.#conditionAtMs = nowMs + CONDITION_MS
-    const { raft, clocks, conditions, options } = this.#parts
+    const { raft, clocks, conditions, send } = this.#options
     const { config, id: from } = raft
-    const report = { ...conditions.own, ...this.#timekeeper.report, wallMs: clocks.wallMs }
+    const report = { ...conditions.own, ...this.#options.timekeeper.report, wallMs: clocks.wallMs }
     for (const { id: to } of config.members) {
       const route = { type: 'condition', from, to } as const
       const held = conditions.heldWithout(to)
-      if (to !== from) options.send({ ...route, ...report, held })
+      if (to !== from) send({ ...route, ...report, held })
     }
   }
 
   /** If space is low and many items were deleted, a new snapshot frees the old one and the log. */
   #reclaimSpace(): void {
-    const { disk, keystore, machine } = this.#parts
+    const { disk, keystore, state } = this.#options
     const { bytes, grownBytes } = keystore
     if (disk.room !== 'enough') keystore.compactLog()
-    const isLess = machine.items.bytes < bytes / 2
+    const isLess = state.machine.items.bytes < bytes / 2
     const isWorthwhile = (disk.room !== 'enough' && isLess) || keystore.isFreeingCacheSpace
     if (isWorthwhile && grownBytes > 0) keystore.begin()
     else keystore.beginIfDue() // applying an entry does this too, but a full disk may prevent that
@@ -135,24 +153,25 @@ export class Maintenance {
 
   /** Call it once, at startup. */
   warnOfSmallDisk(memoryLimitBytes: number): void {
-    const { disk, keystore, options } = this.#parts
+    const { disk, keystore, logger, directory } = this.#options
     const usableBytes = disk.freeBytes + keystore.bytes + keystore.logBytes
     const neededBytes = diskBytesFor(memoryLimitBytes, disk.reserveBytesFor(memoryLimitBytes))
     if (disk.reserveBytes === 0 || !Number.isFinite(neededBytes) || usableBytes >= neededBytes)
       return
     const [limit, needed, usable] = [memoryLimitBytes, neededBytes, usableBytes].map(sizeText)
-    options.logger.warn(
+    logger.warn(
       {},
-      `the disk of ${options.directory} is too small for the memory limit of ${limit}, which needs ${needed} where ${usable} are available: items will be evicted, or writes refused, before the limit is reached`,
+      `the disk of ${directory} is too small for the memory limit of ${limit}, which needs ${needed} where ${usable} are available: items will be evicted, or writes refused, before the limit is reached`,
     )
   }
 
   #warnOfEvictions(nowMs: number): void {
-    const { machine, conditions, options } = this.#parts
+    const { conditions, logger, state } = this.#options
+    const { machine } = state
     const { itemLimitBytes } = conditions
     if (!machine.items.evictable || machine.items.bytes < 0.9 * itemLimitBytes) return
     this.#warningAtMs = nowMs + WARNING_MS
-    options.logger.warn(
+    logger.warn(
       {},
       `free disk space limits the items to ${sizeText(itemLimitBytes)}, so items are evicted: add disk space, or lower the memory limit`,
     )
@@ -161,8 +180,8 @@ export class Maintenance {
   /** Logs each change once. It waits for a second check, because a start may bring new settings. */
   #warnOfUnprotected(nowMs: number): void {
     this.#unprotectedAtMs = nowMs + UNPROTECTED_MS
-    const { logger } = this.#parts.options
-    const advice = keepAdviceFor(unprotectedIn(this.#parts))
+    const { logger } = this.#options
+    const advice = keepAdviceFor(unprotectedIn(this.#options.state))
     const isFirstCheck = advice !== null && !this.#hadUnprotected
     this.#hadUnprotected = advice !== null
     const warning =
@@ -174,13 +193,13 @@ export class Maintenance {
   }
 
   diskSpaceChanged(): void {
-    const { disk, keystore, conditions, options, wake } = this.#parts
+    const { disk, keystore, conditions, wake, logger } = this.#options
     const { room, freeBytes, keptBytes } = disk
     const lack = disk.isOutOfInodes
       ? 'the disk has no inodes left: delete files'
       : 'running out of disk space'
     const what = room === 'enough' ? 'disk space is available again' : lack
-    options.logger.warn({ room, freeBytes, keptBytes }, what)
+    logger.warn({ room, freeBytes, keptBytes }, what)
     conditions.refresh()
     // A new snapshot lets the log be compacted, which frees space.
     if (room === 'low' && keystore.grownBytes > 0) keystore.begin()

@@ -1,8 +1,7 @@
 /** Returns the memory of removed items to the operating system, also while the server is idle. */
+import type { Io } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
-import type { Parts } from '../replica/parts.ts'
-
-type UsedParts = Pick<Parts, 'options' | 'stores' | 'wake'>
+import type { AppliedState } from '../keystore/applied-state.ts'
 
 const CHECK_MS = 250
 /** A collection is forced once the garbage exceeds this share of the items plus this amount. */
@@ -12,17 +11,24 @@ const GARBAGE_BYTES = 4 * MIB
 const GARBAGE_MS = 10_000
 const GARBAGE_BYTES_MIN = 4 * MIB
 
+export interface MemoryReturnOptions {
+  readonly io: Io
+  readonly state: AppliedState
+  readonly wake: () => void
+}
+
 export class MemoryReturn {
-  readonly #parts: UsedParts
+  readonly #options: MemoryReturnOptions
   #checkAtMs = 0
   #collectedAtMs = 0
 
-  constructor(parts: UsedParts) {
-    this.#parts = parts
+  constructor(options: MemoryReturnOptions) {
+    this.#options = options
   }
 
   runDue(nowMs: number): void {
-    const { stores, options, wake } = this.#parts
+    const { wake, io, state } = this.#options
+    const { stores } = state
     const isRecent = nowMs - this.#collectedAtMs < GARBAGE_MS
     let [bytes, garbageBytes] = [0, 0]
     for (const items of stores) {
@@ -30,7 +36,7 @@ export class MemoryReturn {
       garbageBytes += items.garbageBytes
     }
     if (garbageBytes > (isRecent ? GARBAGE_SHARE * bytes + GARBAGE_BYTES : GARBAGE_BYTES_MIN)) {
-      options.io.process.freeMemory?.()
+      io.process.freeMemory?.()
       for (const items of stores) items.garbageCollected()
       this.#collectedAtMs = nowMs
     }

@@ -2,47 +2,61 @@
  * Keeps log time current without writing to an idle disk. The leader logs the time only when that
  * has an effect, and otherwise reports it to its followers in messages.
  */
+import type { Clock } from '../../io/io.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
+import type { FileWatch } from '../log/file-watch.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { DiskConditions } from '../members/disk-conditions.ts'
 import type { ConditionReport } from '../peers/peer-messages.ts'
 import { configProtocol } from '../raft/config.ts'
-import type { Parts } from '../replica/parts.ts'
-
-type UsedParts = Pick<Parts, 'conditions' | 'files' | 'machine' | 'raft' | 'snapshots' | 'tick'>
+import type { Raft } from '../raft/raft.ts'
+import type { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
 
 /** How often the leader logs the time while any item is due, and while items can merely expire. */
 const DUE_MS = 1_000
 const IDLE_MS = 600_000
 
+export interface TimekeeperOptions {
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly conditions: DiskConditions
+  readonly files: FileWatch
+  readonly snapshots: SnapshotExchange
+  readonly tick: () => void
+  /** Removes all evictable items. */
+  readonly emptyCache: () => void
+}
+
 export class Timekeeper {
-  readonly #parts: UsedParts
-  readonly #emptyCache: () => void
+  readonly #options: TimekeeperOptions
   /** What a leader has reported last. */
   #isLeaderStopped = false
 
-  constructor(parts: UsedParts, emptyCache: () => void) {
-    this.#emptyCache = emptyCache
-    this.#parts = parts
+  constructor(options: TimekeeperOptions) {
+    this.#options = options
   }
 
   /** Whether the leader cannot log even the time. */
   get isStopped(): boolean {
-    const { raft, conditions, files, machine } = this.#parts
+    const { raft, conditions, files, state } = this.#options
     if (raft.role === 'leader') return conditions.isLogFull || files.loss !== null
     // Earlier leaders report nothing, and instead delay the reads of followers themselves.
-    return this.#isLeaderStopped || configProtocol(machine.config) < SINCE.timeReports
+    return this.#isLeaderStopped || configProtocol(state.machine.config) < SINCE.timeReports
   }
 
   /** Call it in each turn. */
   runDue(): void {
-    const { raft, machine, snapshots } = this.#parts
+    const { raft, snapshots, state } = this.#options
+    const { machine } = state
     const { logTimeMs } = raft
     const ageMs = logTimeMs - raft.log.lastTimeMs
     if (ageMs < DUE_MS || !machine.hasExpiring || snapshots.isLoading) return
     // Followers ask too, because the search corrects the bounds that their reads consult.
     const isDue = machine.isAnyDue(logTimeMs)
-    if (raft.role !== 'leader' || this.#parts.files.loss !== null) return
+    if (raft.role !== 'leader' || this.#options.files.loss !== null) return
     if (this.isStopped) {
-      if (isDue) this.#emptyCache() // its items would be served after their expiry
+      if (isDue) this.#options.emptyCache() // its items would be served after their expiry
       return
     }
     const needsEntries = configProtocol(raft.config) < SINCE.timeReports
@@ -51,16 +65,23 @@ export class Timekeeper {
 
   /** The leader's report. */
   get report(): Pick<ConditionReport, 'time'> {
-    const { term, logTimeMs, config } = this.#parts.raft
+    const { term, logTimeMs, config } = this.#options.raft
     if (configProtocol(config) < SINCE.timeReports) return {}
     return { time: { term, logTimeMs, isStopped: this.isStopped } }
   }
 
   receive({ from, time }: ConditionReport): void {
-    const { raft } = this.#parts
+    const { raft } = this.#options
     if (!time || from !== raft.leaderId || time.term !== raft.term) return
-    this.#parts.tick()
+    this.#options.tick()
     raft.timeReported(time.logTimeMs)
     this.#isLeaderStopped = time.isStopped
   }
+}
+
+/** Advances the Raft clock. A leader that was paused steps down here, before any decision. */
+export function tickRaft(raft: Raft<LogEntry>, clock: Clock): void {
+  const monotonicMs = clock.monotonicMs()
+  const wallMs = clock.wallMs()
+  raft.tick(monotonicMs, wallMs, clock.passedMs(monotonicMs, wallMs))
 }

@@ -14,8 +14,8 @@
  * time would let them reappear after a failover, so their reads wait for such an entry instead.
  */
 import { SINCE } from '../../protocol/cluster/versions.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { isExpired } from '../keystore/expiry.ts'
-import type { StateMachine } from '../keystore/state-machine.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, PendingKeys } from '../raft/types.ts'
@@ -65,7 +65,7 @@ export interface ReadFacts {
   readonly fills: PendingFills
   /** See stranded-items.ts. */
   readonly stranded: { readonly mayHide: boolean; hides(key: string): boolean }
-  machine(): StateMachine
+  readonly state: AppliedState
   /** null unless the key belongs to a volatile cache, whose items have no obstacles. */
   volatileItemsFor(key: string): Items | null
   /** The items on their way from a volatile cache to the log; null if there are none. */
@@ -108,7 +108,7 @@ export class ReadPolicy {
   /** Who confirms a read of the applied state as it is now. */
   confirmerNow(client?: ClientPace): ConfirmedBy {
     const facts = this.#facts
-    const isApplied = facts.machine().appliedIndex >= facts.raft.log.commitIndex
+    const isApplied = facts.state.machine.appliedIndex >= facts.raft.log.commitIndex
     return isApplied ? this.confirmerFor(client) : null
   }
 
@@ -135,7 +135,7 @@ export class ReadPolicy {
   itemsFor(key: string, isLocal = false): Items | null {
     const volatile = this.#facts.volatileItemsFor(key)
     if (volatile) return volatile
-    if (this.isClear) return this.#facts.machine()
+    if (this.isClear) return this.#facts.state.machine
     if (this.#isSuspected(key)) return null
     if (this.#facts.stranded.hides(key)) return null
     const items = this.#inTransit(key) ?? this.#withFill(key, isLocal)
@@ -147,7 +147,7 @@ export class ReadPolicy {
     if (this.itemsFor(key)) return 'now'
     if (this.#isSuspected(key))
       return { refusal: this.#facts.hasDiskFailed() ? WHY_UNWRITABLE : WHY_STALE }
-    const { appliedIndex } = this.#facts.machine()
+    const { appliedIndex } = this.#facts.state.machine
     // On a shared connection, each further wait would also delay the reads of other keys.
     if (this.#stalledIndex === appliedIndex) return { refusal: WHY_STALLED }
     return { afterIndex: appliedIndex + 1 }
@@ -175,7 +175,7 @@ export class ReadPolicy {
 
   /** A read has timed out waiting for an entry. Until one is applied, others are refused at once. */
   noteStall(): void {
-    this.#stalledIndex = this.#facts.machine().appliedIndex
+    this.#stalledIndex = this.#facts.state.machine.appliedIndex
   }
 
   /**
@@ -183,7 +183,7 @@ export class ReadPolicy {
    * invalidations before that position are applied by then, but the write's own time is not.
    */
   mayPinKey(key: string): boolean {
-    return !this.#isOverdueIn(this.#facts.machine(), key)
+    return !this.#isOverdueIn(this.#facts.state.machine, key)
   }
 
   #inTransit(key: string): Items | null {
@@ -192,7 +192,7 @@ export class ReadPolicy {
   }
 
   #isSuspected(key: string): boolean {
-    return this.#facts.isCacheSuspected() && this.#facts.machine().items.isEvictableKey(key)
+    return this.#facts.isCacheSuspected() && this.#facts.state.machine.items.isEvictableKey(key)
   }
 
   /**
@@ -201,14 +201,14 @@ export class ReadPolicy {
    */
   #withFill(key: string, isLocal: boolean): Items | null {
     const { fills } = this.#facts
-    const machine = this.#facts.machine()
+    const { machine } = this.#facts.state
     if (fills.indexOf(key) === 0 || (isLocal && !fills.isLeading)) return machine
     if (!fills.isLeading || fills.mayBeResent(key)) return null
     return fills.itemsFor(key) ?? machine
   }
 
   #isOverdueIn(items: Items, key: string): boolean {
-    const machine = this.#facts.machine()
+    const { machine } = this.#facts.state
     const timeMs = this.#facts.raft.logTimeMs
     if (this.#facts.isCacheFlushPending() && machine.items.isEvictableKey(key)) return true
     if (items === machine && !this.#mayBeOverdue(timeMs)) return false
@@ -218,7 +218,7 @@ export class ReadPolicy {
   }
 
   #mayBeOverdue(timeMs: number): boolean {
-    const machine = this.#facts.machine()
+    const { machine } = this.#facts.state
     if (timeMs - machine.timeMs <= AGE_MAX_MS || !machine.mayBeDue(timeMs)) return false
     return !this.#facts.isTimeStopped()
   }
@@ -233,14 +233,14 @@ export class ReadPolicy {
   /** For a read that names no keys, such as a listing. */
   forShard({ fillIndex, timeMs }: Horizon): Verdict {
     if (this.#facts.hasDiskFailed()) return 'now'
-    const { appliedIndex } = this.#facts.machine()
+    const { appliedIndex } = this.#facts.state.machine
     const awaitsFills = fillIndex > appliedIndex && this.#facts.fills.lastIndex > 0
     return awaitsFills || this.#isAnyOverdue(timeMs) ? { afterIndex: appliedIndex + 1 } : 'now'
   }
 
   #isAnyOverdue(sinceMs: number): boolean {
     const timeMs = Math.min(sinceMs, this.#facts.raft.logTimeMs) // the estimate may be corrected
-    return this.#mayBeOverdue(timeMs) && this.#facts.machine().isAnyDue(timeMs)
+    return this.#mayBeOverdue(timeMs) && this.#facts.state.machine.isAnyDue(timeMs)
   }
 
   /**
@@ -257,7 +257,7 @@ export class ReadPolicy {
   /** The fills that a follower's read index can name, instead of waiting for their commit; or null. */
   get pendingKeys(): PendingKeys | null {
     const { fills } = this.#facts
-    const isKnown = configProtocol(this.#facts.machine().config) >= SINCE.followerFills
+    const isKnown = configProtocol(this.#facts.state.machine.config) >= SINCE.followerFills
     return isKnown && fills.isLeading ? fills.keys : null
   }
 
@@ -270,7 +270,7 @@ export class ReadPolicy {
     const { raft, fills } = this.#facts
     if (raft.role !== 'leader') return true
     if (fills.isLeading && fills.lastIndex > 0 && fillIndex > raft.log.commitIndex) return false
-    const checksItself = configProtocol(this.#facts.machine().config) >= SINCE.timeReports
+    const checksItself = configProtocol(this.#facts.state.machine.config) >= SINCE.timeReports
     return checksItself || !this.#isAnyOverdue(timeMs)
   }
 }

@@ -16,7 +16,7 @@ const RETRY_MS = 250
 /** Waits at the barrier for one read, or for all that arrived together on one connection. */
 export interface Reader {
   readonly pace: ClientPace
-  /** Set by `Replica.barrier`. */
+  /** Set by `ClientReads.barrier`. */
   deadlineMs: number
   /** Also set there, by `RequestMetrics.at`. */
   arrivedUs?: number

@@ -1,3 +1,9 @@
+/**
+ * Carries out an operator's changes of a group: its members, its leader and its settings. A call takes
+ * one step and says whether the change is done, so callers repeat it.
+ */
+import type { Clock } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
 import { type BackupResult, withResult } from '../../protocol/cluster/backup-record.ts'
 import {
   areSameLists,
@@ -8,36 +14,27 @@ import {
   NO_EVICTION,
   withLists,
 } from '../../protocol/cluster/eviction-settings.ts'
-import type { Changed } from '../../protocol/cluster/settings.ts'
 import {
+  type Changed,
   type SettingName,
   settingNamed,
   withSetting,
   wordOf,
 } from '../../protocol/cluster/settings.ts'
 import { OLDEST_PEER_PROTOCOL, PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
+import type { FileWatch } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
+import type { DiskConditions } from '../members/disk-conditions.ts'
+import type { GroupClocks } from '../members/group-clocks.ts'
+import type { Members } from '../members/members.ts'
 import { withMembersVersion } from '../members/members-version.ts'
+import type { VoteTransfer } from '../members/vote-transfer.ts'
+import type { PeerMessage } from '../peers/peer-messages.ts'
 import { refusalText, WHY_OLDER, whyNotLeader } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
-import type { Parts } from './parts.ts'
-
-type UsedParts = Pick<
-  Parts,
-  | 'clocks'
-  | 'conditions'
-  | 'files'
-  | 'isStopped'
-  | 'machine'
-  | 'members'
-  | 'options'
-  | 'raft'
-  | 'tick'
-  | 'voteTransfer'
-  | 'wake'
->
 
 /** How far a backup's time may be ahead of the leader's clock, as after a failover. */
 const BACKUP_AHEAD_MS_MAX = 60_000
@@ -51,24 +48,44 @@ interface ConfigChange {
   readonly logMessage: string
 }
 
+export interface AdminOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly clocks: GroupClocks
+  readonly members: Members
+  readonly conditions: DiskConditions
+  readonly voteTransfer: VoteTransfer
+  readonly files: FileWatch
+  readonly isStandalone: boolean
+  readonly isUnconfirmed: boolean
+  readonly isStopped: () => boolean
+  readonly send: (message: PeerMessage) => number | null
+  readonly tick: () => void
+  readonly wake: () => void
+  /** Returns a peer's protocol version; null if unknown. */
+  readonly protocolOf: ((id: ServerId) => number | null) | undefined
+}
+
 export class Admin {
   /** null unless there is a volatile cache; see list-change.ts. */
   listChange: {
     conflictsWith(lists: EvictionLists): boolean
     prepare(lists: EvictionLists, commit: () => Changed): Changed | null
   } | null = null
-  readonly #parts: UsedParts
+  readonly #options: AdminOptions
   #onDeposed = (): void => {}
 
-  constructor(parts: UsedParts) {
-    this.#parts = parts
+  constructor(options: AdminOptions) {
+    this.#options = options
   }
 
   /** Updates the Raft core's clock, and schedules a turn of the loop to process its output. */
   #begin(): Raft<LogEntry> {
-    this.#parts.tick()
-    this.#parts.wake()
-    return this.#parts.raft
+    this.#options.tick()
+    this.#options.wake()
+    return this.#options.raft
   }
 
   campaign(): void {
@@ -79,35 +96,35 @@ export class Admin {
   remove(id: ServerId, isInsisted = false): { readonly isOut: boolean; readonly why: string } {
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isOut: false, why: whyNotLeader(raft.leaderId) }
-    const why = this.#parts.members.remove(id, isInsisted)
+    const why = this.#options.members.remove(id, isInsisted)
     if (why !== null) return { isOut: false, why }
-    this.#parts.options.send({ type: 'leave', from: raft.id, to: id, term: raft.term })
+    this.#options.send({ type: 'leave', from: raft.id, to: id, term: raft.term })
     return { isOut: true, why: `server ${id} is not a member` }
   }
 
   /** As the leader: removes a server for reassignment. Returns whether the removal is complete. */
   removeForReassignment(id: ServerId): boolean {
     this.#begin()
-    return this.#parts.members.remove(id, true) === null
+    return this.#options.members.remove(id, true) === null
   }
 
   /** As the leader: proposes a configuration. Returns false, with no effect, if Raft refuses it. */
   changeConfig(next: Config): boolean {
     const raft = this.#begin()
-    const config = withMembersVersion(raft.config, next, this.#parts.options.io.clock.wallMs())
+    const config = withMembersVersion(raft.config, next, this.#options.clock.wallMs())
     return !('refused' in raft.proposeConfig(config))
   }
 
   /** @param word The value in canonical form. */
   changeSetting(name: SettingName, word: string): Changed {
-    const { config } = this.#parts.raft
+    const { config } = this.#options.raft
     const setting = settingNamed(name)
     const value = setting.isSize ? `${word} bytes` : word
     const isCurrent = wordOf(setting, config) === word
-    const { isStandalone = false, isUnconfirmed = false } = this.#parts.options
+    const { isStandalone, isUnconfirmed } = this.#options
     const situation = { eviction: config.eviction, isStandalone, isUnconfirmed }
     const why = isCurrent ? null : setting.whyRefused?.(word, situation)
-    if (why && this.#parts.raft.role === 'leader') return { isDone: false, isRefused: true, why }
+    if (why && this.#options.raft.role === 'leader') return { isDone: false, isRefused: true, why }
     const tooOld = isCurrent ? null : this.#whyUnsupported(setting.since)
     if (tooOld?.isRefused) return tooOld
     return this.#changeConfigTo({
@@ -124,7 +141,7 @@ export class Admin {
    * @returns once the change is committed: the version of the settings, as `why`.
    */
   changeEviction(lists: Partial<EvictionLists>): Changed {
-    const { raft, clocks } = this.#parts
+    const { raft, clocks } = this.#options
     const { config } = raft
     if (config.shard?.index) {
       return { isDone: false, isRefused: true, why: 'only shard 0 changes the eviction settings' }
@@ -146,7 +163,7 @@ export class Admin {
     if (this.listChange?.conflictsWith(eviction)) {
       return { isDone: false, why: 'another change of the eviction settings is in progress' }
     }
-    if (!isCurrent && this.#parts.files.loss === null) {
+    if (!isCurrent && this.#options.files.loss === null) {
       const unprepared = this.listChange?.prepare(eviction, () => this.changeEviction(lists))
       if (unprepared) return unprepared
     }
@@ -160,16 +177,16 @@ export class Admin {
 
   /** Whether this shard supports eviction and has committed this version of the settings. */
   awaitEviction(version: number): Changed {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
-    const applied = machine.evictionVersion
+    const applied = state.machine.evictionVersion
     const why = applied >= version ? String(applied) : 'the eviction settings have not arrived yet'
     return this.#whyUnsupported(SINCE.eviction) ?? { isDone: applied >= version, why }
   }
 
   /** @returns as `why`, how many items of this shard the last lists have made kept, and evictable. */
   countReclassified(): Changed {
-    const { evictable, reclassified } = this.#parts.machine.items
+    const { evictable, reclassified } = this.#options.state.machine.items
     if (evictable?.isCounting) return { isDone: false, why: 'counting the items' }
     return { isDone: true, why: `${reclassified.keptCount} ${reclassified.evictableCount}` }
   }
@@ -179,14 +196,14 @@ export class Admin {
    * @returns false if they are newer and could not be logged now.
    */
   adoptEviction(eviction: EvictionSettings | undefined): boolean {
-    const { config } = this.#parts.raft
+    const { config } = this.#options.raft
     if (!isNewer(eviction, config.eviction) || configProtocol(config) < SINCE.eviction) return true
     return this.changeConfig({ ...config, eviction })
   }
 
   /** Records the result of a backup, unless a later one is recorded. Only shard 0 does that. */
   recordBackup(result: BackupResult): Changed {
-    const { raft, clocks } = this.#parts
+    const { raft, clocks } = this.#options
     const { config } = raft
     const latestMs = clocks.unixMs + BACKUP_AHEAD_MS_MAX
     if (config.shard?.index) return { isDone: false, why: 'only shard 0 records backups' }
@@ -205,11 +222,11 @@ export class Admin {
 
   /** @param protocol The version that added a feature. */
   #whyUnsupported(protocol: number): Changed | null {
-    const { raft, options } = this.#parts
+    const { raft, protocolOf } = this.#options
     if (configProtocol(raft.config) >= protocol) return null
     // Otherwise a member has not reported its version yet, or the leader is about to record it.
     const isRefused = raft.config.members.some(
-      ({ id }) => (options.protocolOf?.(id) ?? PROTOCOL) < protocol,
+      ({ id }) => (protocolOf?.(id) ?? PROTOCOL) < protocol,
     )
     return { isDone: false, isRefused, why: WHY_OLDER }
   }
@@ -218,27 +235,27 @@ export class Admin {
     const { isCurrent, value, next, since = OLDEST_PEER_PROTOCOL, logMessage } = change
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
-    if (this.#parts.files.loss !== null)
-      return { isDone: false, isRefused: true, why: this.#parts.files.whyRefused }
+    if (this.#options.files.loss !== null)
+      return { isDone: false, isRefused: true, why: this.#options.files.whyRefused }
     const isCommitted = (raft.log.config?.index ?? 0) <= raft.log.commitIndex
     if (isCurrent) return { isDone: isCommitted, why: isCommitted ? value : 'not committed yet' }
     if (configProtocol(raft.config) < since) return { isDone: false, why: WHY_OLDER }
     const proposed = raft.proposeConfig(next)
     if ('refused' in proposed) return { isDone: false, why: refusalText(proposed.refused) }
-    this.#parts.options.logger.info({ term: raft.term }, logMessage)
+    this.#options.logger.info({ term: raft.term }, logMessage)
     return { isDone: false, why: 'not committed yet' }
   }
 
   /** Gives up this server's vote before a stop. Resolves when done or impossible. */
   async transferVote(): Promise<void> {
-    if (!this.#parts.isStopped) await this.#parts.voteTransfer.run()
+    if (!this.#options.isStopped()) await this.#options.voteTransfer.run()
   }
 
   /** Transfers leadership to another voter. Resolves when that is done or impossible. */
   async transferLeadership(): Promise<void> {
-    const { isStopped, conditions, options, raft, wake } = this.#parts
-    if (isStopped || !conditions.transferLeadership()) return
-    options.logger.info({ term: raft.term }, 'transferring leadership')
+    const { isStopped, conditions, raft, wake, logger } = this.#options
+    if (isStopped() || !conditions.transferLeadership()) return
+    logger.info({ term: raft.term }, 'transferring leadership')
     await new Promise<void>((resolve) => {
       this.#onDeposed = resolve
       wake()
@@ -256,14 +273,14 @@ export class Admin {
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     if (id !== raft.id) return { isDone: true, why: `server ${raft.id} leads` }
     if (!raft.isTransferringLeadership) {
-      if (!this.#parts.conditions.transferLeadership()) {
+      if (!this.#options.conditions.transferLeadership()) {
         return {
           isDone: false,
           isRefused: true,
           why: 'no other reachable voter can become the leader',
         }
       }
-      this.#parts.options.logger.info({ term: raft.term }, `transferring leadership: ${reason}`)
+      this.#options.logger.info({ term: raft.term }, `transferring leadership: ${reason}`)
     }
     return { isDone: false, why: `server ${id} is transferring leadership` }
   }

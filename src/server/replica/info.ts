@@ -1,57 +1,71 @@
 /** A read-only view of a replica, for status reports and metrics. */
 
 import type { Durations } from '../../io/durations.ts'
-import { DEFAULT_RULES } from '../../options/defaults.ts'
+import type { Io } from '../../io/io.ts'
 import { pooledBytes } from '../../protocol/buffer-pool.ts'
 import { type BackupStatus, backupStatusOf } from '../../protocol/cluster/backup-record.ts'
 import type { Report, ReshardingPlan } from '../../protocol/cluster/balancer.ts'
 import { type HealthCondition, noted } from '../../protocol/cluster/conditions.ts'
 import type { Plan } from '../../protocol/cluster/shard-state.ts'
-import type { ClusterStatus, MemberStatus, ReadMode } from '../../protocol/cluster/status.ts'
+import type {
+  ClusterStatus,
+  MemberStatus,
+  ReadMode,
+  ServerAddress,
+} from '../../protocol/cluster/status.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import type { ItemMemory } from '../keystore/item-store.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
-import type { DiskFacts } from '../limits/disk-watch.ts'
+import type { DiskFacts, DiskWatch } from '../limits/disk-watch.ts'
+import type { FileWatch } from '../log/file-watch.ts'
+import type { LogMemory } from '../log/log-memory.ts'
+import type { LogStore } from '../log/log-store.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { DiskConditions } from '../members/disk-conditions.ts'
+import type { GroupClocks } from '../members/group-clocks.ts'
 import { LeaderHistory } from '../members/leader-history.ts'
 import { lostServerStatuses } from '../members/losses.ts'
-import type { MembershipRules } from '../members/membership.ts'
-import { SILENT_MS } from '../members/membership.ts'
-import type { Parts } from './parts.ts'
-
-type UsedParts = Pick<
-  Parts,
-  | 'clocks'
-  | 'conditions'
-  | 'disk'
-  | 'files'
-  | 'keystore'
-  | 'logMemory'
-  | 'machine'
-  | 'members'
-  | 'options'
-  | 'raft'
-  | 'store'
-  | 'stores'
->
+import type { Members } from '../members/members.ts'
+import { type MembershipRules, SILENT_MS } from '../members/membership.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
 
 /** The parts of the process's resident memory, in bytes. The names appear in `stats` and metrics. */
 export type MemoryUse = Readonly<
   Record<'items' | 'dead' | 'snapshot' | 'buffers' | 'other', number>
 >
 
+export interface ReplicaInfoOptions {
+  readonly io: Io
+  readonly clusterId: string
+  readonly self: ServerAddress
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly clocks: GroupClocks
+  readonly members: Members
+  readonly conditions: DiskConditions
+  readonly disk: DiskWatch
+  readonly files: FileWatch
+  readonly keystore: KeystoreFiles
+  readonly store: LogStore
+  readonly logMemory: LogMemory
+  readonly rules: MembershipRules
+}
+
 export class ReplicaInfo {
   readonly leaderHistory = new LeaderHistory()
   /** How many terms with a known leader this process has seen. */
   leaderCount = 0
   #countedTerm = 0
-  readonly #parts: UsedParts
+  readonly #options: ReplicaInfoOptions
 
-  constructor(parts: UsedParts) {
-    this.#parts = parts
+  constructor(options: ReplicaInfoOptions) {
+    this.#options = options
   }
 
   /** Called in each turn of the loop. */
   recordLeader(): void {
-    const { raft } = this.#parts
+    const { raft } = this.#options
     if (raft.leaderId === null) return
     this.leaderHistory.see(raft.term, raft.leaderId, raft.ledAtMs)
     if (raft.term !== this.#countedTerm) this.leaderCount++
@@ -60,46 +74,47 @@ export class ReplicaInfo {
 
   /** The conditions of this process, as opposed to those of its member. */
   get conditions(): HealthCondition[] {
-    const { condition } = this.#parts.files
+    const { condition } = this.#options.files
     return condition ? [condition] : []
   }
 
   /** Whether a write to the disk is waiting for space. */
   get isDiskBlocked(): boolean {
-    return this.#parts.disk.isBlocked
+    return this.#options.disk.isBlocked
   }
 
   get readMode(): ReadMode {
-    return this.#parts.raft.config.reads ?? 'quorum'
+    return this.#options.raft.config.reads ?? 'quorum'
   }
 
   /** Undefined outside shard 0, and until a backup is recorded. */
   get backup(): BackupStatus | undefined {
-    const { machine, clocks } = this.#parts
+    const { clocks, state } = this.#options
+    const { machine } = state
     return machine.config.backup && backupStatusOf(machine.config.backup, clocks.unixMs)
   }
 
   get logSyncCount(): number {
-    return this.#parts.store.syncCount
+    return this.#options.store.syncCount
   }
 
   get logSyncTimes(): Durations {
-    return this.#parts.store.syncTimes
+    return this.#options.store.syncTimes
   }
 
   memoryUse(clientBytes: number): MemoryUse {
-    const { stores, logMemory, options } = this.#parts
+    const { logMemory, io, state } = this.#options
     const sumOf = (field: keyof ItemMemory) =>
-      stores.reduce((sum, { memory }) => sum + memory[field], 0)
+      state.stores.reduce((sum, { memory }) => sum + memory[field], 0)
     const [items, dead, snapshot] = [sumOf('itemBytes'), sumOf('deadBytes'), sumOf('retainedBytes')]
     const buffers = clientBytes + logMemory.heldBytes + pooledBytes()
-    const residentBytes = options.io.process.residentBytes?.() ?? 0
+    const residentBytes = io.process.residentBytes?.() ?? 0
     const other = Math.max(0, residentBytes - items - dead - snapshot - buffers)
     return { items, dead, snapshot, buffers, other }
   }
 
   get diskFacts(): DiskFacts {
-    const { disk, keystore } = this.#parts
+    const { disk, keystore } = this.#options
     const { freeBytes, keptBytes, warningBytes } = disk
     return {
       freeBytes: keptBytes === 0 ? null : freeBytes,
@@ -112,14 +127,15 @@ export class ReplicaInfo {
 
   /** Returns the report for load balancers. */
   report(): Omit<Report, 'requestCount' | 'life'> {
-    const { raft, machine, members, options } = this.#parts
+    const { raft, members, self, clusterId, state } = this.#options
+    const { machine } = state
     const { shard } = raft.config
     // Load balancers keep the plan with the highest number, so report only a committed plan.
     const plan = machine.config.shard?.moves?.plan
     const { term: lastTerm, index: lastIndex } = raft.log.last
     return {
-      ...options.self,
-      cluster: options.clusterId,
+      ...self,
+      cluster: clusterId,
       role: raft.role,
       voter: raft.isVoter,
       term: raft.term,
@@ -137,16 +153,13 @@ export class ReplicaInfo {
   }
 
   status(): ClusterStatus {
-    const parts = this.#parts
-    const { raft, members } = parts
-    const cluster = parts.options.clusterId
+    const { raft, members, clocks, self, rules, clusterId: cluster } = this.#options
     const { leaderId } = raft
     const { backup } = this
-    const { hasToken, votersMax, evictAfterMs }: MembershipRules =
-      parts.options.membership ?? DEFAULT_RULES
+    const { hasToken, votersMax, evictAfterMs } = rules
     // Without a leader a new address cannot be logged, but `invite` needs that address.
-    const unlogged = hasToken && leaderId === null ? parts.options.self : {}
-    const lostServers = lostServerStatuses(raft.config, parts.clocks.unixMs, hasToken)
+    const unlogged = hasToken && leaderId === null ? self : {}
+    const lostServers = lostServerStatuses(raft.config, clocks.unixMs, hasToken)
     return {
       ...(hasToken && { membershipRules: { votersMax, evictAfterMs } }),
       cluster,
@@ -157,8 +170,8 @@ export class ReplicaInfo {
       members: raft.config.members.map(({ id, cip, cport, sip, sport, voter }): MemberStatus => {
         const shared = { id, cip, cport, sip, sport, voter, cluster }
         return id === raft.id
-          ? { ...shared, ...unlogged, ...ownStatus(parts) }
-          : { ...shared, ...peerStatus(parts, id) }
+          ? { ...shared, ...unlogged, ...ownStatus(this.#options) }
+          : { ...shared, ...peerStatus(this.#options, id) }
       }),
       ...(raft.isSingleCopy ? { isSingle: true } : {}),
       ...(backup && { backup }),
@@ -169,7 +182,7 @@ export class ReplicaInfo {
 
 type Standing = Omit<MemberStatus, 'id' | 'cip' | 'cport' | 'sip' | 'sport' | 'voter' | 'cluster'>
 
-function ownStatus({ raft, machine, members, conditions }: UsedParts): Standing {
+function ownStatus({ raft, state, members, conditions }: ReplicaInfoOptions): Standing {
   const isLeader = raft.role === 'leader'
   return {
     role: raft.role,
@@ -177,7 +190,7 @@ function ownStatus({ raft, machine, members, conditions }: UsedParts): Standing 
     lastTerm: raft.log.last.term,
     lastIndex: raft.log.last.index,
     commitIndex: raft.log.commitIndex,
-    appliedIndex: machine.appliedIndex,
+    appliedIndex: state.machine.appliedIndex,
     lastHeardMsAgo: 0,
     alive: true,
     ...(isLeader ? { ...members.noteOf(raft.id), lagBytes: 0 } : noted(diskFaults(conditions.own))),
@@ -185,9 +198,9 @@ function ownStatus({ raft, machine, members, conditions }: UsedParts): Standing 
 }
 
 /** Only a leader knows more about the other servers than their addresses. */
-function peerStatus({ raft, members, options }: UsedParts, id: string): Standing {
+function peerStatus({ raft, members, io }: ReplicaInfoOptions, id: string): Standing {
   const progress = raft.progressOf(id)
-  const silentMs = progress ? options.io.clock.monotonicMs() - progress.contactMs : null
+  const silentMs = progress ? io.clock.monotonicMs() - progress.contactMs : null
   return {
     role: id === raft.leaderId ? 'leader' : null,
     term: null,

@@ -1,3 +1,4 @@
+/** A replica's options, and the recovery or creation of its files before it starts. */
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { BootstrapParams } from '../../protocol/cluster/balancer.ts'

@@ -3,6 +3,10 @@
  * client's request. A pause of this process does not count, because the others may have worked.
  */
 import type { Io, Timer } from '../../io/io.ts'
+import type { DiskWatch } from '../limits/disk-watch.ts'
+import type { FileWatch } from '../log/file-watch.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { Raft } from '../raft/raft.ts'
 import { type Need, type Outage, waitLeftMs } from './outage-rule.ts'
 
 /** How often an outage is observed, which tells a long outage from a pause. */
@@ -10,19 +14,13 @@ const POLL_MS = 250
 /** A longer gap between two observations of an outage is a pause. */
 const PAUSE_MS = 1_000
 
-export interface OutageFacts {
-  hasLeader(): boolean
-  /** When a leader with a quorum was last known to work. */
-  contactMs(): number
-  /** Whether an entry is known to wait for its commit. */
-  isPending(): boolean
-  /** A number that changes with each commit, each answer of the leader, and each new term. */
-  progress(): number
-}
-
 export interface OutageWatchOptions {
   readonly io: Pick<Io, 'clock' | 'timers'>
-  readonly facts: OutageFacts
+  readonly raft: Raft<LogEntry>
+  readonly disk: DiskWatch
+  readonly files: FileWatch
+  /** See write/forwarder.ts. */
+  readonly forwarder: { readonly answerCount: number; readonly awaitsAnswer: boolean }
   readonly timeoutMs: number
   /** A running server notices the loss of its leader within this time. */
   readonly noticeMs: number
@@ -49,16 +47,17 @@ export class OutageWatch {
     return this.#leftMs(need) === 0
   }
 
-  /** Call it whenever the facts may have changed. */
+  /** Call it whenever the leader or the log may have changed. */
   observe(nowMs: number): void {
-    const { facts } = this.#options
+    const { raft, forwarder } = this.#options
     const outage = this.#outage
     this.#skipPause(nowMs)
-    const hasLeader = facts.hasLeader()
+    const hasLeader = raft.leaderId !== null
     if (hasLeader) outage.leaderlessSinceMs = null
     else outage.leaderlessSinceMs ??= this.#lossMs(nowMs)
-    const progress = facts.progress()
-    if (!hasLeader || !facts.isPending()) outage.stalledSinceMs = null
+    // It changes with each commit, each answer of the leader, and each new term.
+    const progress = raft.term + raft.log.commitIndex + forwarder.answerCount
+    if (!hasLeader || !this.#isPending()) outage.stalledSinceMs = null
     else if (progress !== this.#progress) outage.stalledSinceMs = nowMs
     else outage.stalledSinceMs ??= nowMs
     this.#progress = progress
@@ -70,14 +69,25 @@ export class OutageWatch {
     this.#timer?.cancel()
   }
 
+  /** Whether an entry is known to wait for its commit. */
+  #isPending(): boolean {
+    const { raft, disk, files, forwarder } = this.#options
+    const { lastIndex, stableIndex, commitIndex } = raft.log
+    // A full or lost disk has refusals of its own, which also invalidate cached values.
+    if (raft.role === 'leader')
+      return lastIndex > commitIndex && disk.acceptsWrites && files.loss === null
+    // A follower is not told of commits beyond its own disk, which may be the only slow disk.
+    return raft.settledIndex > commitIndex && (stableIndex > commitIndex || forwarder.awaitsAnswer)
+  }
+
   #leftMs(need: Need): number {
     return waitLeftMs(need, this.#outage, this.#observedMs, this.#options.timeoutMs)
   }
 
   /** When the leader was lost. An older contact precedes a pause, or the start of this process. */
   #lossMs(nowMs: number): number {
-    const { facts, noticeMs } = this.#options
-    const contactMs = facts.contactMs()
+    const { raft, noticeMs } = this.#options
+    const { contactMs } = raft
     return nowMs - contactMs <= noticeMs + POLL_MS ? contactMs : nowMs
   }
 

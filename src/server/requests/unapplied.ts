@@ -5,7 +5,7 @@ import { itemToLoad } from '../../protocol/commands/migration-lines.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
-import type { StateMachine } from '../keystore/state-machine.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
@@ -57,14 +57,14 @@ export class ByEntry<T> {
   }
 }
 
-interface LogAndMachine {
+export interface UnappliedKeysOptions {
   readonly raft: Raft<LogEntry>
-  readonly machine: StateMachine
+  readonly state: AppliedState
 }
 
 /** The hashes of the keys that unapplied entries write. Each command is parsed once, on demand. */
 export class UnappliedKeys {
-  readonly #parts: LogAndMachine
+  readonly #options: UnappliedKeysOptions
   #hashes = new ByEntry<number>()
   /** The same, of logged gets only. */
   #getHashes = new ByEntry<number>()
@@ -79,14 +79,14 @@ export class UnappliedKeys {
   /** The last entry with a `flush_all`. */
   #flushIndex = 0
 
-  constructor(parts: LogAndMachine) {
-    this.#parts = parts
+  constructor(options: UnappliedKeysOptions) {
+    this.#options = options
   }
 
   /** Whether this server leads, and has applied an entry of its term and the latest configuration. */
   get isSettled(): boolean {
-    const { raft, machine } = this.#parts
-    const { appliedIndex } = machine
+    const { raft, state } = this.#options
+    const { appliedIndex } = state.machine
     if (raft.role !== 'leader' || raft.log.termAt(appliedIndex) !== raft.term) return false
     return (raft.log.config?.index ?? 0) <= appliedIndex
   }
@@ -106,23 +106,24 @@ export class UnappliedKeys {
   /** Whether any unapplied entry may store an item. Valid only on the leader. */
   get hasAnyStore(): boolean {
     this.#update()
-    return this.#storeIndex > this.#parts.machine.appliedIndex
+    return this.#storeIndex > this.#options.state.machine.appliedIndex
   }
 
   /** Whether any unapplied entry removes items. Valid only on the leader. */
   get hasAnyRemoval(): boolean {
     this.#update()
-    return this.#removalIndex > this.#parts.machine.appliedIndex
+    return this.#removalIndex > this.#options.state.machine.appliedIndex
   }
 
   /** Whether any unapplied entry has a `flush_all`. Valid only on the leader. */
   get hasAnyFlush(): boolean {
     this.#update()
-    return this.#flushIndex > this.#parts.machine.appliedIndex
+    return this.#flushIndex > this.#options.state.machine.appliedIndex
   }
 
   #update(): void {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
+    const { machine } = state
     if (this.#term !== raft.term || this.#index <= machine.appliedIndex) {
       this.#hashes = new ByEntry()
       if (!this.#getHashes.isEmpty) this.#getHashes = new ByEntry()

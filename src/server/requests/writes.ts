@@ -1,3 +1,4 @@
+/** The records of a write on its way, and the state that keeps a connection's writes in order. */
 import type { Once } from '../../protocol/commands/session-lines.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ServerId } from '../raft/types.ts'

@@ -11,7 +11,7 @@ import { hashOf } from '../../protocol/key-hash.ts'
 import { MEMBERS_MAX } from '../members/membership.ts'
 import type { PeerMessage, ShardView } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
-import type { CrossShardRouter } from '../replica/replica.ts'
+import type { CrossShardRouter } from '../replica/open-requests.ts'
 import type { Waiter } from '../requests/writes.ts'
 import { Migrator } from './migration/migrator.ts'
 import { hasEnded, isReplaced, newestPlan } from './migration/planner.ts'
@@ -163,7 +163,7 @@ export class ShardRouter implements CrossShardRouter {
       isHere: (shard) => shard !== null && destinations.isHere(shard),
       rangeFrom: (hash) => destinations.routes.rangeFrom(hash),
     })
-    replica.router = this
+    replica.setRouter(this)
     this.changed()
     this.#tick()
   }
@@ -285,7 +285,7 @@ export class ShardRouter implements CrossShardRouter {
     this.writes.flushes.stop()
     this.#tickTimer?.cancel()
     this.#retryTimer?.cancel()
-    this.#options.replica.router = null
+    this.#options.replica.setRouter(null)
     this.writes.held.refuseAll('this server is stopping')
     for (const remote of this.#destinations.remotes) remote?.stop()
     this.lists.stop()

@@ -14,58 +14,70 @@ import { specAt } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { evictableItem } from '../cache/eviction/reclaimer.ts'
 import type { StaleCache } from '../cache/stale-cache.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { expiryOf } from '../keystore/expiry.ts'
 import { isDelete, makesRoom, reserveFileBytes } from '../limits/capacity-rules.ts'
+import type { DiskWatch } from '../limits/disk-watch.ts'
+import type { LogEntry } from '../log/record.ts'
+import type { DiskConditions } from '../members/disk-conditions.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { lackOutcome } from '../peers/refusals.ts'
 import { configProtocol, voterCount } from '../raft/config.ts'
-import type { Parts } from '../replica/parts.ts'
-
-type UsedParts = Pick<Parts, 'conditions' | 'disk' | 'keystore' | 'machine' | 'raft' | 'unapplied'>
+import type { Raft } from '../raft/raft.ts'
+import type { UnappliedKeys } from '../requests/unapplied.ts'
+import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
 
 const REFUSED = lackOutcome('disk')
 const REFUSED_WITH_CACHE: WriteOutcome = { ...REFUSED, hasCache: true }
 
-export class DiskAdmission {
-  readonly #parts: UsedParts
-  readonly #staleCache: StaleCache
+export interface DiskAdmissionOptions {
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly unapplied: UnappliedKeys
+  readonly disk: DiskWatch
+  readonly conditions: DiskConditions
+  readonly keystore: KeystoreFiles
+  readonly staleCache: StaleCache
+}
 
-  constructor(parts: UsedParts, staleCache: StaleCache) {
-    this.#staleCache = staleCache
-    this.#parts = parts
+export class DiskAdmission {
+  readonly #options: DiskAdmissionOptions
+
+  constructor(options: DiskAdmissionOptions) {
+    this.#options = options
   }
 
   /** Whether writes are refused, unless they free space. */
   get isShort(): boolean {
-    const { disk, conditions } = this.#parts
+    const { disk, conditions } = this.#options
     return disk.room !== 'enough' || conditions.isQuorumShort
   }
 
   /** Whether any write may be refused. */
   get isRestricted(): boolean {
-    const { raft, machine, disk } = this.#parts
+    const { raft, disk, state } = this.#options
     if (this.isShort) return true
-    if (machine.items.evictable === null) return false
+    if (state.machine.items.evictable === null) return false
     // Until the next poll, a write may be counted twice.
     return disk.isPaced ? disk.isTight : disk.isTightAfter(2 * raft.unappliedBytes)
   }
 
   /** Whether a paced store takes no entries for a moment, from its clients or from its leader. */
   get mustWait(): boolean {
-    const { raft, disk, keystore } = this.#parts
+    const { raft, disk, keystore } = this.#options
     const inFlightBytes = raft.role === 'leader' ? raft.unappliedBytes : disk.log.unwrittenBytes
     return keystore.isAwaited || disk.hasTooMuchInFlight(inFlightBytes)
   }
 
   /** Whether a paced follower has to compact its log, but has not applied all of it. */
   get needsCommit(): boolean {
-    const { raft, disk, machine } = this.#parts
-    return machine.appliedIndex < raft.log.lastIndex && disk.needsCompaction
+    const { raft, disk, state } = this.#options
+    return state.machine.appliedIndex < raft.log.lastIndex && disk.needsCompaction
   }
 
   /** Whether commands that free space, such as deletes, may use the reserve. */
   get mayMakeRoom(): boolean {
-    const { disk, conditions } = this.#parts
+    const { disk, conditions } = this.#options
     return (disk.room === 'enough' || disk.room === 'low') && !conditions.isQuorumScarce
   }
 
@@ -75,11 +87,11 @@ export class DiskAdmission {
    * @returns null to admit the command; otherwise its refusal, or the command to log in its place.
    */
   check(command: Buffer, isForwarded: boolean): Buffer | WriteOutcome | 'wait' | null {
-    const { machine, disk, conditions, keystore } = this.#parts
+    const { disk, conditions, keystore, state } = this.#options
     if (makesRoom(command) && this.mayMakeRoom) return null
     const spec = specAt(command)
     const key = spec?.operands[0] === 'key' ? parseCommand(command).key : null
-    const isEvictable = key !== null && machine.items.isEvictableKey(key)
+    const isEvictable = key !== null && state.machine.items.isEvictableKey(key)
     if (!isEvictable && isDelete(command) && this.#mayDelete) return this.#admitDelete()
     const isCacheStore = isEvictable && spec?.effect !== 'keeps'
     if (!this.isShort && (!isCacheStore || isPinning(command) || !this.#isSupported)) return null
@@ -91,38 +103,39 @@ export class DiskAdmission {
     const isRunningOut = isForwarded && (disk.room === 'none' || conditions.isQuorumFull)
     if (!mayBeStale && !isRunningOut) return REFUSED_WITH_CACHE
     // A forwarded write takes its place in the log anyway.
-    if (!isForwarded && this.#staleCache.isEmptying) return 'wait'
-    this.#staleCache.emptying()
+    if (!isForwarded && this.#options.staleCache.isEmptying) return 'wait'
+    this.#options.staleCache.emptying()
     return EVICT_ALL
   }
 
   /** Whether a quorum would store a delete in the last of its space. */
   get #mayDelete(): boolean {
-    const { raft, conditions } = this.#parts
+    const { raft, conditions } = this.#options
     if (conditions.isLogFull) return false
     return voterCount(raft.config) === 1 || configProtocol(raft.config) >= SINCE.lastDeletes
   }
 
   /** A burst of deletes must not overrun the part of the reserve file that elections need. */
   #admitDelete(): 'wait' | null {
-    const { raft, disk } = this.#parts
+    const { raft, disk } = this.#options
     return raft.unappliedBytes > reserveFileBytes(disk.reserveBytes) / 8 ? 'wait' : null
   }
 
   /** Whether there may be evictable items, and every member can remove them for lack of space. */
   get #hasCache(): boolean {
-    const { evictable } = this.#parts.machine.items
+    const { evictable } = this.#options.state.machine.items
     if (!evictable || !this.#isSupported) return false
-    return evictable.bytes > 0 || evictable.isCounting || this.#parts.unapplied.hasAnyStore
+    return evictable.bytes > 0 || evictable.isCounting || this.#options.unapplied.hasAnyStore
   }
 
   get #isSupported(): boolean {
-    return configProtocol(this.#parts.raft.config) >= SINCE.fullDisks
+    return configProtocol(this.#options.raft.config) >= SINCE.fullDisks
   }
 
   /** Whether the key may have a value that must not be served if the command is refused. */
   #mayOutdate(command: Buffer, key: string): boolean {
-    const { raft, machine, unapplied } = this.#parts
+    const { raft, unapplied, state } = this.#options
+    const { machine } = state
     const isChanging = unapplied.hasAny([hashOf(key)])
     if (!isChanging && evictableItem(machine.items, key) === null) return false
     if (mayInvalidate(command)) return true

@@ -1,44 +1,39 @@
+/** The leader's side of forwarding: proposes the writes of other servers in order, and sends their outcomes. */
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { isCanonical } from '../../protocol/commands/commands.ts'
-import { type Run, VOIDED } from '../../protocol/commands/session-lines.ts'
+import { VOIDED } from '../../protocol/commands/session-lines.ts'
+import type { Fills } from '../cache/fills.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { SESSIONS_MAX } from '../keystore/sessions.ts'
-import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
 import { broughtValue } from '../peers/peer-lines.ts'
-import type { Forward, ForwardResp, PeerMessage, SenderSession } from '../peers/peer-messages.ts'
-import { inFrames } from '../peers/peer-messages.ts'
+import {
+  type Forward,
+  type ForwardResp,
+  inFrames,
+  type PeerMessage,
+  type SenderSession,
+} from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { refusalText } from '../peers/refusals.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
-import type { EntryId, Pace, ServerId } from '../raft/types.ts'
+import type { EntryId, ServerId } from '../raft/types.ts'
 import { AWAITING_FILLS } from '../read/follower-reads.ts'
 import type { RemoteWrite } from '../requests/writes.ts'
+import type { FillRecognizer } from './fill-recognizer.ts'
 import { RUN_COMMANDS_MAX } from './outbox.ts'
 import type { Proposals } from './proposals.ts'
+import type { Proposer } from './proposer.ts'
 
 const NOT_LEADER = 'the server asked is no longer the leader'
 
-/** A forwarded batch (`Run`), as it may be logged. */
-export interface AdmittedRun {
-  /** A refused command is replaced by `void`. */
-  readonly commands: readonly Buffer[]
-  /** For each command: null, or why it was left out. */
-  readonly refusals: readonly (WriteOutcome | null)[]
-}
-
 export interface ForwardServerOptions {
   readonly raft: Raft<LogEntry>
-  readonly machine: () => StateMachine
-  readonly proposer: {
-    propose(command: Buffer): EntryId | Refusal | WriteOutcome
-    admitRun(commands: readonly Buffer[], epoch: number): AdmittedRun | null
-    proposeRun(run: Run, commands: readonly Buffer[], pace?: Pace): EntryId | Refusal
-  }
-  readonly fills: {
-    recognizeRun(commands: readonly Buffer[], epoch: number): readonly (number | null)[]
-    proposed(fill: { waiter: RemoteWrite; hashes: number[]; once: null }, id: EntryId): void
-  }
+  readonly state: AppliedState
+  readonly proposer: Proposer
+  readonly fills: Fills
+  readonly recognizer: FillRecognizer
   readonly proposals: Proposals
   /** Receives the outcomes of writes that this server forwarded before it became the leader. */
   readonly onOwnOutcomes: (message: ForwardResp) => void
@@ -131,7 +126,7 @@ export class ForwardServer {
     requests: Forward['requests'],
   ): Refusal | null {
     const { id: session, heard, isAgain, needsValues, acceptsFills, epoch } = sender
-    const { proposer, fills } = this.#options
+    const { proposer, fills, recognizer } = this.#options
     const admitted = proposer.admitRun(
       requests.map(({ command }) => command),
       epoch,
@@ -139,7 +134,7 @@ export class ForwardServer {
     if (!admitted) return { refused: 'busy' }
     const { commands, refusals } = admitted
     const isNext = this.#isCertainlyNext(sender, run)
-    const hashes = acceptsFills && isNext ? fills.recognizeRun(commands, epoch) : []
+    const hashes = acceptsFills && isNext ? recognizer.recognizeRun(commands, epoch) : []
     const pace = hashes.length > 0 && !hashes.includes(null) ? 'hold' : undefined
     const entry = proposer.proposeRun(
       { session, run, heard, count: commands.length },
@@ -168,7 +163,7 @@ export class ForwardServer {
 
   /** Whether the session exists, and the log has all of its earlier batches in order. */
   #isCertainlyNext({ id, heard }: SenderSession, run: number): boolean {
-    const { sessions } = this.#options.machine()
+    const { sessions } = this.#options.state.machine
     const lastRun = Math.max(heard, sessions.runOf(id), this.#certainRuns.get(id) ?? 0)
     return sessions.has(id) && run === lastRun + 1
   }
@@ -185,7 +180,7 @@ export class ForwardServer {
     const lastRun = this.#lastRuns.get(session)
     return lastRun === undefined
       ? null
-      : Math.max(lastRun, this.#options.machine().sessions.runOf(session))
+      : Math.max(lastRun, this.#options.state.machine.sessions.runOf(session))
   }
 
   /** How many writes of that server will be answered even while the next batch is held back. */

@@ -13,6 +13,7 @@ import { hasVerb } from '../../protocol/commands/table.ts'
 import { concatBuffers } from '../../protocol/mapped-memory.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LegacyForwarder } from '../compat/legacy-forwarder.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -33,6 +34,7 @@ import type { ServerId } from '../raft/types.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { RequestMetrics } from '../requests/metrics.ts'
 import type { ClientState, Waiter, Write } from '../requests/writes.ts'
+import { acceptsEarlyReply } from './fill-policy.ts'
 import { ForwardedFills } from './forwarded-fills.ts'
 import { type Leadership, Outbox, SEARCHED_MAX } from './outbox.ts'
 import { type DeliveryFacts, deliveryOf, type Reused } from './write-policy.ts'
@@ -48,7 +50,7 @@ const DISK_LACK_MS = 1_000
 /** The replica on this server, when the writes are for its own group. */
 export interface LocalGroup {
   readonly raft: Raft<LogEntry>
-  readonly machine: () => StateMachine
+  readonly state: AppliedState
   /** Whether this server applies committed entries promptly. */
   readonly appliesSoon: () => boolean
   /** Returns null if the write was proposed; otherwise a temporary refusal or its final outcome. */
@@ -122,7 +124,9 @@ export class Forwarder {
     const nextId = (): number => id++
     const wait = (write: Write, why: string): void => this.#wait(write, why)
     const finish = (write: Write, outcome: WriteOutcome): void => this.#finish(write, outcome)
-    this.#legacy = local && new LegacyForwarder({ ...local, nextId, send, wait, finish })
+    this.#legacy =
+      local &&
+      new LegacyForwarder({ raft: local.raft, state: local.state, nextId, send, wait, finish })
     this.#outbox = new Outbox<Write>({
       raft: leadership,
       isMember: local !== undefined,
@@ -206,7 +210,7 @@ export class Forwarder {
   #keep(command: Buffer, waiter: Waiter, number = this.#count++): Write {
     const plain = withoutNumber(command)
     const isGet = hasVerb(plain, 'get')
-    const item = isGet ? this.#local?.machine().look(parseCommand(plain).key) : undefined
+    const item = isGet ? this.#local?.state.machine.look(parseCommand(plain).key) : undefined
     const write: Write = {
       number,
       epoch: this.#options.epoch(),
@@ -233,8 +237,8 @@ export class Forwarder {
     return write
   }
 
-  #mayBeFill({ mayBeProvisional, hasPinnedReads }: Waiter): boolean {
-    if (!this.#local?.machine().isCacheMode || !mayBeProvisional || hasPinnedReads) return false
+  #mayBeFill(waiter: Waiter): boolean {
+    if (!acceptsEarlyReply(waiter, this.#local?.state.machine.isCacheMode === true)) return false
     return this.#options.groupProtocol() >= SINCE.followerFills
   }
 

@@ -29,7 +29,7 @@ interface Orphan extends EntryId {
 export interface OrphansOptions {
   readonly raft: Raft<LogEntry>
   readonly forwarder: Forwarder
-  readonly proposals: () => Proposals
+  readonly proposals: Proposals
   /** A router orders writes across shards, and does not expect a proposed write to return. */
   readonly isSharded: () => boolean
 }
@@ -66,9 +66,9 @@ export class Orphans {
     const { raft, forwarder, proposals } = this.#options
     const { log } = raft
     // They precede all writes that the forwarder has, which may be later writes of their connections.
-    let number = forwarder.firstNumber - proposals().count
+    let number = forwarder.firstNumber - proposals.count
     for (const entry of log.slice(log.commitIndex + 1, log.lastIndex, Number.POSITIVE_INFINITY)) {
-      const waiters = entry.term === term ? proposals().waitersOf(entry) : []
+      const waiters = entry.term === term ? proposals.waitersOf(entry) : []
       if (waiters.length === 0) continue
       const logged = commandsIn(Buffer.from(entry.body)).filter((line) => !hasVerb(line, 'by'))
       for (const { waiter, position } of waiters) {

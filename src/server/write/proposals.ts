@@ -1,3 +1,7 @@
+/**
+ * Remembers who waits for each entry that this server has proposed. It applies committed entries, and
+ * gives every write one outcome: its reply, the loss of its entry, or a timeout.
+ */
 import type { Run } from '../../protocol/commands/session-lines.ts'
 import type { CommandReply } from '../../protocol/memcached/replies.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'

@@ -1,3 +1,8 @@
+/**
+ * The leader's admission control: decides whether a write is logged, waits or is refused. It checks
+ * the members' versions, the shard's hash ranges, disk space and memory, and evicts to make room.
+ */
+import type { Clock } from '../../io/io.ts'
 import { Loan } from '../../protocol/buffer-pool.ts'
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
@@ -16,13 +21,20 @@ import {
   VOID,
 } from '../../protocol/commands/session-lines.ts'
 import { hasVerb, specAt, verbAt } from '../../protocol/commands/table.ts'
+import type { DetachedItems } from '../cache/detached-items.ts'
 import { LastResort } from '../cache/eviction/last-resort.ts'
 import { PendingWrites } from '../cache/eviction/pending-writes.ts'
 import { evictableItem, type Fit, Reclaimer } from '../cache/eviction/reclaimer.ts'
 import type { StaleCache } from '../cache/stale-cache.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { itemBytes, SMALL_BYTES_MAX } from '../keystore/item-store.ts'
-import { costBound, DEFAULT_LIMITS, definitelyFit, makesRoom } from '../limits/capacity-rules.ts'
+import { costBound, definitelyFit, makesRoom } from '../limits/capacity-rules.ts'
+import type { DiskWatch } from '../limits/disk-watch.ts'
+import type { FileWatch } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
+import type { CatchingUp } from '../members/catching-up.ts'
+import type { DiskConditions } from '../members/disk-conditions.ts'
+import type { GroupClocks } from '../members/group-clocks.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import {
   lackOutcome,
@@ -36,30 +48,37 @@ import {
 import { configProtocol, mayGroup } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, Pace } from '../raft/types.ts'
-import type { Parts } from '../replica/parts.ts'
-import { DiskAdmission } from './disk-admission.ts'
-import type { AdmittedRun } from './forward-server.ts'
+import type { UnappliedKeys } from '../requests/unapplied.ts'
+import type { DiskAdmission } from './disk-admission.ts'
 import type { Proposals } from './proposals.ts'
-
-type UsedParts = Pick<
-  Parts,
-  | 'catchingUp'
-  | 'clocks'
-  | 'conditions'
-  | 'detached'
-  | 'disk'
-  | 'files'
-  | 'keystore'
-  | 'machine'
-  | 'options'
-  | 'raft'
-  | 'unapplied'
-  | 'volatileItems'
-  | 'wake'
->
 
 /** The write has to wait, and is sent again. */
 const BUSY: Refusal = { refused: 'busy' }
+
+/** A forwarded batch (`Run`), as it may be logged. */
+export interface AdmittedRun {
+  /** A refused command is replaced by `void`. */
+  readonly commands: readonly Buffer[]
+  /** For each command: null, or why it was left out. */
+  readonly refusals: readonly (WriteOutcome | null)[]
+}
+
+export interface ProposerOptions {
+  readonly clock: Clock
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly unapplied: UnappliedKeys
+  readonly proposals: Proposals
+  readonly clocks: GroupClocks
+  readonly catchingUp: CatchingUp
+  readonly conditions: DiskConditions
+  readonly disk: DiskWatch
+  readonly diskAdmission: DiskAdmission
+  readonly files: FileWatch
+  readonly detached: DetachedItems
+  readonly staleCache: StaleCache
+  readonly wake: () => void
+}
 
 export class Proposer {
   /** The memory limit for items. */
@@ -68,53 +87,72 @@ export class Proposer {
   isTrimmingPaused = false
   readonly reclaimer: Reclaimer
   readonly lastResort: LastResort
-  readonly disk: DiskAdmission
-  readonly #parts: UsedParts
-  readonly #proposals: () => Proposals
+  readonly #options: ProposerOptions
+  readonly #diskAdmission: DiskAdmission
   readonly #raft: Raft<LogEntry>
-  readonly #staleCache: StaleCache
   readonly #pendingWrites: PendingWrites
   /** The commands accepted so far by `admitRun`, and the most memory that they can take. */
   #runCommands: Buffer[] = []
   #runBytes = 0
 
-  constructor(parts: UsedParts, staleCache: StaleCache, proposals: () => Proposals) {
-    this.memoryLimitBytes = (parts.options.limits ?? DEFAULT_LIMITS).memoryBytes
-    this.#proposals = proposals
-    this.#parts = parts
-    this.#raft = parts.raft
-    this.#pendingWrites = new PendingWrites(parts, (hash) => this.reclaimer.isChosen(hash))
-    this.reclaimer = new Reclaimer(parts, (command) => this.#proposeOwn(command, 'any'))
-    this.lastResort = new LastResort(
-      parts,
-      this.reclaimer,
-      this.#pendingWrites,
-      () => this.#limitBytes,
-    )
-    this.disk = new DiskAdmission(parts, staleCache)
-    this.#staleCache = staleCache
+  constructor(options: ProposerOptions, memoryLimitBytes: number) {
+    this.#options = options
+    const { raft, state, unapplied } = options
+    const reclaimer = new Reclaimer({
+      raft,
+      state,
+      propose: (command) => this.#proposeOwn(command, 'any'),
+    })
+    const pendingWrites = new PendingWrites({
+      raft,
+      state,
+      isChosen: (hash) => reclaimer.isChosen(hash),
+    })
+    const limitBytes = (): number => this.#limitBytes
+    this.memoryLimitBytes = memoryLimitBytes
+    this.reclaimer = reclaimer
+    this.lastResort = new LastResort({
+      raft,
+      state,
+      unapplied,
+      reclaimer,
+      pendingWrites,
+      limitBytes,
+    })
+    this.#raft = raft
+    this.#diskAdmission = options.diskAdmission
+    this.#pendingWrites = pendingWrites
   }
 
   #proposeOwn(command: Buffer, pace?: Pace): EntryId | null {
     const id = this.#raft.propose({ kind: 'command', command, pace })
     if ('refused' in id) return null
-    this.#proposals().track(id, { count: 1 })
-    this.#parts.wake()
+    this.#options.proposals.track(id, { count: 1 })
+    this.#options.wake()
     return id
+  }
+
+  /** Proposes lines that no client waits for. Returns false, with no effect, if Raft refuses them. */
+  proposeInternal(lines: Buffer, count: number): boolean {
+    const id = this.#raft.propose({ kind: 'command', command: lines, count })
+    if ('refused' in id) return false
+    this.#options.proposals.track(id, { count })
+    this.#options.wake()
+    return true
   }
 
   /** Removes all evictable items. @returns whether that was proposed. */
   readonly evictAll = (): boolean => {
-    this.#staleCache.emptying()
+    this.#options.staleCache.emptying()
     return this.#proposeOwn(EVICT_ALL) !== null
   }
 
   /** The fast path for plain sets. Returns null if they need the checks of `propose`. */
   proposeSets(commands: Buffer, count: number, areFills: boolean): EntryId | null {
-    const { raft, clocks, files } = this.#parts
+    const { raft, clocks, files } = this.#options
     if (count > 1 && !mayGroup(raft.config)) return null
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
-    if (this.#isThrottled() || this.disk.isRestricted || files.loss !== null) return null
+    if (this.#isThrottled() || this.#diskAdmission.isRestricted || files.loss !== null) return null
     if (this.#needsLastResort(commands, count)) return null
     if (this.#fitOf(commands, count, this.#cacheLimitBytes) !== 'now') return null
     const pace = areFills ? 'hold' : undefined
@@ -167,9 +205,9 @@ export class Proposer {
 
   /** Whether writes must wait for disk space, or so that a returning follower can catch up. */
   #isThrottled(): boolean {
-    if (this.disk.mustWait) return true
-    const { catchingUp, options } = this.#parts
-    return catchingUp.isThrottling && catchingUp.mustWait(options.io.clock.monotonicMs())
+    if (this.#diskAdmission.mustWait) return true
+    const { catchingUp, clock } = this.#options
+    return catchingUp.isThrottling && catchingUp.mustWait(clock.monotonicMs())
   }
 
   /**
@@ -181,9 +219,9 @@ export class Proposer {
     isForwarded: boolean,
     epoch = Number.POSITIVE_INFINITY,
   ): Buffer | WriteOutcome | Refusal {
-    if (this.#parts.files.loss !== null) {
-      this.#parts.detached.refused(command)
-      return { kind: 'notStored', why: this.#parts.files.whyRefused }
+    if (this.#options.files.loss !== null) {
+      this.#options.detached.refused(command)
+      return { kind: 'notStored', why: this.#options.files.whyRefused }
     }
     const spoken = configProtocol(this.#raft.config)
     if (spoken < PROTOCOL && spoken < protocolFor(command)) {
@@ -212,7 +250,7 @@ export class Proposer {
       // The sender must learn this from the log: it may also have sent the write to another leader.
       if (hasMoved) return MOVED
     }
-    const timed = this.#parts.clocks.byLogTime(command)
+    const timed = this.#options.clocks.byLogTime(command)
     // During a leadership transfer, do not refuse for lack of space: the next leader may have some.
     return this.#raft.isTransferringLeadership
       ? timed
@@ -227,7 +265,7 @@ export class Proposer {
   ): Buffer | WriteOutcome | Refusal {
     if (!isCanonical(bytes)) return { kind: 'notStored', why: 'not a command' }
     const once = readOnce(bytes, 0)
-    if (this.#parts.machine.sessions.isApplied(once)) return bytes
+    if (this.#options.state.machine.sessions.isApplied(once)) return bytes
     const command = bytes.subarray(once.end)
     const ready = this.#prepare(command, isForwarded, epoch)
     if (ready === command) return bytes
@@ -239,13 +277,15 @@ export class Proposer {
    * @returns null if it may be proposed; otherwise its refusal, or the command to log in its place.
    */
   #lackFor(command: Buffer, isForwarded: boolean): Buffer | WriteOutcome | Refusal | null {
-    const lack = this.disk.isRestricted ? this.disk.check(command, isForwarded) : null
+    const lack = this.#diskAdmission.isRestricted
+      ? this.#diskAdmission.check(command, isForwarded)
+      : null
     if (lack !== null) return lack === 'wait' ? BUSY : lack
     const limitBytes = this.#cacheLimitBytes
     if (definitelyFit(command, 1, this.#freeBytes(limitBytes)) || makesRoom(command)) return null
     const fit = this.#makeRoom(command, limitBytes)
     if (fit !== 'never') return fit === 'now' ? null : BUSY
-    if (!this.#parts.machine.items.evictable) return lackOutcome('memory')
+    if (!this.#options.state.machine.items.evictable) return lackOutcome('memory')
     return this.#inPlaceOf(command, 'no_memory') ?? NOTHING_TO_EVICT
   }
 
@@ -272,7 +312,7 @@ export class Proposer {
     const isKnown = configProtocol(this.#raft.config) >= SINCE.refusedSets
     if (!isKnown || !hasVerb(command, 'set')) return null
     const { key } = parseCommand(command)
-    return this.#parts.machine.items.isEvictableKey(key) ? refusedSet(key, reason) : null
+    return this.#options.state.machine.items.isEvictableKey(key) ? refusedSet(key, reason) : null
   }
 
   /**
@@ -280,7 +320,7 @@ export class Proposer {
    * nothing always fits, so that clients can shrink existing items.
    */
   #fitOfGrowth(command: Buffer, limitBytes: number): Fit {
-    const { machine } = this.#parts
+    const { machine } = this.#options.state
     const { items } = machine
     const { key } = parseCommand(command)
     const fitOf = (growthBytes: number, freeBytes: number, runBytes: number): Fit => {
@@ -306,30 +346,30 @@ export class Proposer {
    * cannot wait for the entries in flight, so it may exceed the limit by their size.
    */
   hasRoomFor(loads: Buffer, count: number): boolean {
-    if (this.disk.isShort) return false
+    if (this.#diskAdmission.isShort) return false
     const fit = this.#fitOf(loads, count, this.#limitBytes)
     if (fit !== 'soon') return fit === 'now'
     // The search for expired items may be unfinished, and may find none.
-    return this.#parts.machine.items.keptBytes + costBound(loads, count) <= this.#limitBytes
+    return this.#options.state.machine.items.keptBytes + costBound(loads, count) <= this.#limitBytes
   }
 
   /** Evicts while the items exceed the limit. The leader calls it in each turn. */
   trim(): void {
-    const { machine, conditions, files } = this.#parts
-    const { bytes, keptBytes } = machine.items
+    const { conditions, files, state } = this.#options
+    const { bytes, keptBytes } = state.machine.items
     const allowedBytes = Math.max(this.#limitBytes, keptBytes + this.lastResort.cacheFloorBytes)
     const excessBytes = bytes - Math.min(allowedBytes, conditions.itemLimitBytes)
     if (excessBytes <= 0 || this.isTrimmingPaused || files.loss !== null) return
-    if (this.disk.mayMakeRoom) return this.reclaimer.trim(excessBytes)
+    if (this.#diskAdmission.mayMakeRoom) return this.reclaimer.trim(excessBytes)
     if (bytes > conditions.itemLimitBytes) this.emptyCache()
   }
 
   /** Like `evictAll`, unless that is unnecessary, has been proposed, or is not supported. */
   readonly emptyCache = (): void => {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
     const isKnown = configProtocol(raft.config) >= SINCE.fullDisks
-    const hasAny = (machine.items.evictable?.bytes ?? 0) > 0
-    if (isKnown && hasAny && !this.#staleCache.isSuspected) this.evictAll()
+    const hasAny = (state.machine.items.evictable?.bytes ?? 0) > 0
+    if (isKnown && hasAny && !this.#options.staleCache.isSuspected) this.evictAll()
   }
 
   /** Whether these commands fit, whatever they replace. Frees memory for them if necessary. */
@@ -342,14 +382,15 @@ export class Proposer {
 
   /** The memory left after stored items and in-flight proposals. */
   #freeBytes(limitBytes: number): number {
-    const freeBytes = limitBytes - this.#parts.machine.items.bytes - this.lastResort.reservedBytes
+    const freeBytes =
+      limitBytes - this.#options.state.machine.items.bytes - this.lastResort.reservedBytes
     return freeBytes - this.#inFlightBytes + this.reclaimer.pendingBytes
   }
 
   /** Like `limitBytes`, or less if eviction has to keep the items within the disk. */
   get #cacheLimitBytes(): number {
-    const { machine, conditions, disk } = this.#parts
-    if (!machine.items.evictable) return this.#limitBytes
+    const { conditions, disk, state } = this.#options
+    if (!state.machine.items.evictable) return this.#limitBytes
     // Overwrites in flight can exceed a small store. If they do add items, `trim` evicts afterwards.
     const exemptBytes = disk.isPaced ? this.#inFlightBytes : 0
     return Math.min(this.#limitBytes, conditions.itemLimitBytes + exemptBytes)
@@ -357,15 +398,16 @@ export class Proposer {
 
   /** The memory limit, or less if the small items would reach their own limit first. */
   get #limitBytes(): number {
-    const { bytes, smallBytes } = this.#parts.machine.items
+    const { bytes, smallBytes } = this.#options.state.machine.items
     return Math.min(this.memoryLimitBytes, SMALL_BYTES_MAX + bytes - smallBytes)
   }
 
   /** The most memory that proposed commands can take once they are applied. */
   get #inFlightBytes(): number {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
     // The records include keys and values. Each command may also create an item, at a fixed cost.
-    const commandCount = this.#proposals().count + raft.log.lastIndex - machine.appliedIndex
+    const commandCount =
+      this.#options.proposals.count + raft.log.lastIndex - state.machine.appliedIndex
     return raft.unappliedBytes + commandCount * itemBytes(0, 0) + this.#runBytes
   }
 }

@@ -27,30 +27,34 @@ import {
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { errorLine } from '../../protocol/memcached/replies.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
 import { isExpired } from '../keystore/expiry.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
+import type { LogEntry } from '../log/record.ts'
 import { configProtocol } from '../raft/config.ts'
+import type { Raft } from '../raft/raft.ts'
 import { WHY_OBSOLETE } from '../read/leader-reads.ts'
 import type { ReadPolicy } from '../read/read-policy.ts'
 import { type Reads, readerOf } from '../read/reads.ts'
-import type { Parts } from '../replica/parts.ts'
+import type { UnappliedKeys } from '../requests/unapplied.ts'
 import type { ClientState, UnchangedWrite, Waiter } from '../requests/writes.ts'
 import type { Forwarder } from './forwarder.ts'
 import type { Proposals } from './proposals.ts'
-
-type UsedParts = Pick<Parts, 'machine' | 'raft' | 'unapplied' | 'wake'>
 
 const NO_KEYS = () => []
 /** A follower that falls behind gives the confirmation up; see leader-reads.ts. */
 const NOT_FETCHED = () => 'obsolete' as const
 
 export interface UnchangedWritesOptions {
-  readonly parts: UsedParts
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly unapplied: UnappliedKeys
   readonly policy: ReadPolicy
   readonly reads: Reads
   readonly forwarder: Forwarder
   readonly proposals: Proposals
+  readonly wake: () => void
 }
 
 export class UnchangedWrites {
@@ -79,11 +83,11 @@ export class UnchangedWrites {
 
   /** Sends the reply once it is confirmed. @param bytes Valid only during the call. */
   confirm(bytes: Buffer, waiter: Waiter, reply: string, nowMs: number, deadlineMs?: number): void {
-    const { forwarder, parts, reads } = this.#options
+    const { forwarder, raft, reads } = this.#options
     const { client } = waiter
     forwarder.accept(waiter, nowMs, deadlineMs)
     if (isOnceAt(bytes, 0)) client.lastUnlogged = { once: readOnce(bytes, 0), fate: 'unchanged' }
-    const term = parts.raft.role === 'leader' ? parts.raft.term : null
+    const term = raft.role === 'leader' ? raft.term : null
     const write = { command: Buffer.from(bytes), waiter, reply, term, nowMs }
     client.unchanged ??= []
     client.unchanged.push(write)
@@ -153,8 +157,8 @@ export class UnchangedWrites {
     isChained: boolean,
     client: ClientState,
   ): string | null {
-    const { parts, policy, forwarder } = this.#options
-    const { machine } = parts
+    const { state, policy, forwarder } = this.#options
+    const { machine } = state
     if (!this.#mayEvaluate(once)) return null
     if (!hasKey(bytes, 0) || forwarder.mustFollow(client)) return null
     const command = parseCommand(bytes)
@@ -171,17 +175,17 @@ export class UnchangedWrites {
   }
 
   #mayEvaluate(once: Once | null): boolean {
-    const { parts, policy, proposals } = this.#options
-    const { raft, machine, unapplied } = parts
+    const { raft, unapplied, policy, proposals, state } = this.#options
     if (raft.role === 'leader') return unapplied.isSettled && !raft.isTransferringLeadership
     // Only the leader knows whether a copy of a numbered write is in the log.
     if (once || !policy.mayPin || !proposals.isIdle) return false
-    return configProtocol(machine.config) >= SINCE.followerFills
+    return configProtocol(state.machine.config) >= SINCE.followerFills
   }
 
   /** Whether the command would find the same item, or none, if it were appended to the log now. */
   #isFinal(key: string, item: KeystoreItem | undefined): boolean {
-    const { raft, machine, unapplied } = this.#options.parts
+    const { raft, unapplied, state } = this.#options
+    const { machine } = state
     const { shard } = machine.config
     const hash = hashOf(key)
     if (shard && !acceptsHash(shard, hash, Number.POSITIVE_INFINITY)) return false
@@ -198,7 +202,7 @@ export class UnchangedWrites {
   }
 
   #settle(write: UnchangedWrite, failure: string | null): void {
-    const { parts, forwarder } = this.#options
+    const { forwarder, wake } = this.#options
     const { client } = write.waiter
     const { unchanged } = client
     if (isGuess(write)) this.#forgetGuess(write)
@@ -212,7 +216,7 @@ export class UnchangedWrites {
     const confirmed = unchanged.slice(0, unchanged.indexOf(write) + 1)
     if (failure !== null || !confirmed.every((each) => this.#holds(each))) {
       this.logAll(client)
-      return parts.wake()
+      return wake()
     }
     unchanged.splice(0, confirmed.length)
     if (unchanged.length === 0) client.unchanged = null
@@ -223,7 +227,7 @@ export class UnchangedWrites {
 
   /** Whether the reply is right, now that its confirmation has arrived. */
   #holds({ command, waiter, reply, term }: UnchangedWrite): boolean {
-    const { raft } = this.#options.parts
+    const { raft } = this.#options
     // A later leader's confirmation says nothing about what this server's log lacked.
     if (term !== null || raft.role === 'leader') return raft.role === 'leader' && raft.term === term
     return this.#evaluate(command, null, false, waiter.client) === reply

@@ -1,15 +1,17 @@
 /** Carries each write of this server's clients along the way that the write policy chooses. */
+import type { Clock } from '../../io/io.ts'
 import { MOVED } from '../../protocol/commands/migration-lines.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import type { Fill, Fills } from '../cache/fills.ts'
 import type { StrandedItems } from '../cache/stranded-items.ts'
 import type { VolatileCache } from '../cache/volatile/volatile-cache.ts'
+import type { LogEntry } from '../log/record.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
-import type { Refusal } from '../raft/raft.ts'
+import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId } from '../raft/types.ts'
-import type { Parts } from '../replica/parts.ts'
 import type { Batching } from '../requests/batching.ts'
 import type { Waiter } from '../requests/writes.ts'
+import type { FillRecognizer } from './fill-recognizer.ts'
 import type { Forwarder } from './forwarder.ts'
 import type { Orphans } from './orphans.ts'
 import type { Proposals } from './proposals.ts'
@@ -18,13 +20,15 @@ import { predecessorOf, type UnchangedWrites } from './unchanged-writes.ts'
 import { type Reused, type WriteFacts, wayOf } from './write-policy.ts'
 
 export interface WritePathOptions {
-  readonly parts: Pick<Parts, 'raft' | 'options'>
+  readonly clock: Clock
+  readonly raft: Raft<LogEntry>
   readonly batching: Batching
   readonly forwarder: Forwarder
   readonly proposer: Proposer
   readonly proposals: Proposals
   readonly orphans: Orphans
   readonly fills: Fills
+  readonly recognizer: FillRecognizer
   readonly stranded: StrandedItems
   readonly unchangedWrites: UnchangedWrites
 }
@@ -53,7 +57,7 @@ export class WritePath {
    * @returns false, with no effect, if the sets of a batch have to be written one by one.
    */
   write(bytes: Buffer, waiter: Waiter, isBatch: boolean, deadlineMs?: number): boolean {
-    const { parts, forwarder, unchangedWrites, batching } = this.#options
+    const { raft, forwarder, unchangedWrites, batching } = this.#options
     const { client } = waiter
     const cache = isBatch ? null : this.volatileCache
     cache?.refreshTime()
@@ -69,7 +73,7 @@ export class WritePath {
     facts.isVolatile = isVolatile
     facts.followsWrites = waiter.followsWrites === true
     facts.mayPropose =
-      parts.raft.role === 'leader' && !forwarder.mustFollow(client) && !forwarder.refusesWrites
+      raft.role === 'leader' && !forwarder.mustFollow(client) && !forwarder.refusesWrites
     facts.changesNothing = reply !== null
     facts.namesUnlogged = mayBeLogged && predecessorOf(command, client) !== null
     facts.followsUnconfirmed = client.unchanged !== null
@@ -115,13 +119,13 @@ export class WritePath {
 
   /** See `LocalGroup.propose`. */
   propose(command: Buffer, waiter: Waiter, epoch?: number): Refusal | WriteOutcome | null {
-    const { proposer, proposals, fills } = this.#options
+    const { proposer, proposals, recognizer } = this.#options
     if (this.volatileCache?.release(command) === false) return { refused: 'busy' }
     const ready = proposer.admit(command, epoch)
     if (!Buffer.isBuffer(ready)) return ready
-    const fill = this.volatileCache ? null : fills.recognize(ready, waiter, epoch)
+    const fill = this.volatileCache ? null : recognizer.recognize(ready, waiter, epoch)
     const pace = fill ? 'hold' : undefined
-    const id = this.#options.parts.raft.propose({ kind: 'command', command: ready, pace })
+    const id = this.#options.raft.propose({ kind: 'command', command: ready, pace })
     if ('refused' in id) return id
     if (ready !== command) this.#options.orphans.noteRewritten(waiter, command)
     if (ready !== command && withoutNumber(ready).equals(MOVED)) proposals.noteMoved(waiter)
@@ -130,9 +134,9 @@ export class WritePath {
   }
 
   #proposeSets(commands: Buffer, waiter: Waiter): boolean {
-    const { proposer, fills, forwarder, batching, unchangedWrites } = this.#options
+    const { proposer, recognizer, forwarder, batching, unchangedWrites } = this.#options
     unchangedWrites.logGuessesBeforeSets(commands)
-    const fill = fills.recognize(commands, waiter)
+    const fill = recognizer.recognize(commands, waiter)
     const id = proposer.proposeSets(commands, waiter.count, fill !== null)
     if (id === null) return false
     forwarder.accept(waiter, batching.requestArrived(waiter.client))
@@ -148,7 +152,7 @@ export class WritePath {
   }
 
   accountForPause(): void {
-    const { raft, options } = this.#options.parts
-    if (raft.role === 'leader') raft.accountForPause(options.io.clock.passedMs())
+    const { raft, clock } = this.#options
+    if (raft.role === 'leader') raft.accountForPause(clock.passedMs())
   }
 }

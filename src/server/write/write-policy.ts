@@ -3,7 +3,7 @@
  * nothing. write/write-path.ts gathers the facts, and carries the decision out.
  *
  * `wayOf` is asked once, when a write arrives. A logged write may then have to wait, so `deliveryOf`
- * is asked at each attempt.
+ * is asked at each attempt. fill-policy.ts decides whether its reply has to wait for the commit.
  */
 
 export interface WriteFacts {

@@ -1,9 +1,10 @@
 /** Chooses the kept items that last-resort.ts evicts, from samples in hash order. */
 import { HASHES } from '../../../protocol/cluster/hash-ranges.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import { type EvictionCandidate, type ItemUse, leastUsed } from '../../keystore/item-use.ts'
 import { hashSteps } from '../../keystore/use-tracker.ts'
-import type { Parts } from '../../replica/parts.ts'
+import type { UnappliedKeys } from '../../requests/unapplied.ts'
 import { type ChosenVictim, type Reclaimer, victimOf } from './reclaimer.ts'
 
 /** The least used sixteenth of each sample is evicted. */
@@ -12,18 +13,20 @@ const VICTIM_SHARE = 1 / 16
 /** A sample whose mean size is below this share of the true mean has missed the large items, and grows. */
 const MEAN_SIZE_SHARE = 3 / 4
 
-type VictimParts = Pick<Parts, 'machine' | 'unapplied'>
+export interface KeptVictimsOptions {
+  readonly state: AppliedState
+  readonly unapplied: UnappliedKeys
+  readonly reclaimer: Reclaimer
+}
 
 export class KeptVictims {
-  readonly #parts: VictimParts
-  readonly #reclaimer: Reclaimer
+  readonly #options: KeptVictimsOptions
   /** The next victims, and the hash at which the next sample begins. */
   #candidates: EvictionCandidate[] = []
   #nextHash = 0
 
-  constructor(parts: VictimParts, reclaimer: Reclaimer) {
-    this.#parts = parts
-    this.#reclaimer = reclaimer
+  constructor(options: KeptVictimsOptions) {
+    this.#options = options
   }
 
   /** The use of the item that would go next; null if there is none. */
@@ -35,17 +38,17 @@ export class KeptVictims {
   /** The least used kept items that together have `wantedBytes`, or all that can be evicted. */
   choose(wantedBytes: number, sparedKey: string | null): ChosenVictim[] {
     if (wantedBytes <= 0) return []
-    const { machine, unapplied } = this.#parts
+    const { unapplied, state } = this.#options
     const victims: ChosenVictim[] = []
     const taken = new Set(sparedKey === null ? [] : [hashOf(sparedKey)])
     const isEligible = ({ hash }: EvictionCandidate): boolean =>
-      !taken.has(hash) && !this.#reclaimer.isChosen(hash)
+      !taken.has(hash) && !this.#options.reclaimer.isChosen(hash)
     for (let bytes = 0; bytes < wantedBytes; ) {
       if (this.#candidates.length === 0) this.#candidates = this.#sample(isEligible)
       const candidate = this.#candidates.shift()
       if (!candidate) break
       const isIdle = isEligible(candidate) && !unapplied.hasAny([candidate.hash])
-      const found = isIdle ? machine.items.findKept(candidate) : null
+      const found = isIdle ? state.machine.items.findKept(candidate) : null
       if (found || !isIdle) taken.add(candidate.hash)
       if (!found) continue
       const victim = victimOf(candidate.hash, found)
@@ -56,7 +59,7 @@ export class KeptVictims {
   }
 
   #sample(isEligible: (candidate: EvictionCandidate) => boolean): EvictionCandidate[] {
-    const { items } = this.#parts.machine
+    const { items } = this.#options.state.machine
     const meanBytes = items.keptBytes / (items.count - (items.evictable?.policy.count ?? 0))
     const sample: EvictionCandidate[] = []
     let bytes = 0

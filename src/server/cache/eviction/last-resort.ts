@@ -9,13 +9,16 @@
 import { parseCommand } from '../../../protocol/commands/commands.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
 import { mustSurvive } from '../../../protocol/possible-sessions.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import { isExpired } from '../../keystore/expiry.ts'
 import { itemBytes } from '../../keystore/item-store.ts'
 import { type ItemUse, isReused, sizeOfAll } from '../../keystore/item-use.ts'
 import { rejectionOf } from '../../keystore/rejections.ts'
 import { hashSteps } from '../../keystore/use-tracker.ts'
 import type { MemoryProjection } from '../../limits/memory-projection.ts'
-import type { Parts } from '../../replica/parts.ts'
+import type { LogEntry } from '../../log/record.ts'
+import type { Raft } from '../../raft/raft.ts'
+import type { UnappliedKeys } from '../../requests/unapplied.ts'
 import { KeptVictims } from './kept-victims.ts'
 import type { PendingWrites } from './pending-writes.ts'
 import { type ChosenVictim, type Fit, type Reclaimer, victimOf } from './reclaimer.ts'
@@ -31,12 +34,18 @@ const BURST_SHARE = 1 / 4
 /** About how many items a new leader examines for evictable sessions. */
 const SESSION_SAMPLE_SIZE = 1_024
 
-type LastResortParts = Pick<Parts, 'raft' | 'machine' | 'unapplied' | 'volatileItems'>
+export interface LastResortOptions {
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly unapplied: UnappliedKeys
+  readonly reclaimer: Reclaimer
+  readonly pendingWrites: PendingWrites
+  readonly limitBytes: () => number
+}
 
 export class LastResort {
-  readonly #parts: LastResortParts
+  readonly #options: LastResortOptions
   readonly #reclaimer: Reclaimer
-  readonly #pendingWrites: PendingWrites
   readonly #limitBytes: () => number
   readonly #victims: KeptVictims
   /** The use of the oldest evictable items that may be sessions, and the share for such items. */
@@ -46,22 +55,19 @@ export class LastResort {
   /** The size that the items may have, and the term and the limit for which it was determined. */
   #ceiling = { bytes: 0, term: 0, limitBytes: 0 }
 
-  constructor(
-    parts: LastResortParts,
-    reclaimer: Reclaimer,
-    pendingWrites: PendingWrites,
-    limitBytes: () => number,
-  ) {
-    this.#parts = parts
+  constructor(options: LastResortOptions) {
+    this.#options = options
+    const { state, unapplied, reclaimer } = options
     this.#reclaimer = reclaimer
-    this.#pendingWrites = pendingWrites
-    this.#limitBytes = limitBytes
-    this.#victims = new KeptVictims(parts, reclaimer)
+    this.#limitBytes = options.limitBytes
+    this.#victims = new KeptVictims({ state, unapplied, reclaimer })
     reclaimer.onEvicting = (victims) => this.#retainFor(victims)
   }
 
   get isOn(): boolean {
-    return this.#parts.raft.config.whenFull !== undefined && this.#parts.machine.evictsKept
+    return (
+      this.#options.raft.config.whenFull !== undefined && this.#options.state.machine.evictsKept
+    )
   }
 
   /** The size below which evictable items are not evicted for lack of memory. */
@@ -71,7 +77,7 @@ export class LastResort {
 
   /** The memory of a volatile cache that logged items cannot take. */
   get reservedBytes(): number {
-    const { volatileItems } = this.#parts
+    const { volatileItems } = this.#options.state
     if (!volatileItems) return 0
     // Items that have become evictable on disk may be sessions, and get up to half of the share.
     const loggedBytes = Math.min(this.#reclaimer.cacheBytes, this.cacheFloorBytes / 2)
@@ -83,10 +89,10 @@ export class LastResort {
    * had, and would evict recent sessions to learn it. So it looks for the next session in a sample.
    */
   restoreRetained(): void {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
     if (this.#sampledTerm === raft.term || !this.#areClassesKnown) return
     this.#sampledTerm = raft.term
-    const { items } = machine
+    const { items } = state.machine
     const [range] = hashSteps(items.count, SESSION_SAMPLE_SIZE)
     if (!range) return
     const sample: { hash: number; use: ItemUse }[] = []
@@ -103,15 +109,16 @@ export class LastResort {
   /** Whether this many more bytes of kept items would reach into the share of the evictable items. */
   isCrowded(addedBytes: number): boolean {
     if (!this.isOn) return false
-    const keptBytes = this.#parts.machine.items.keptBytes + addedBytes
+    const keptBytes = this.#options.state.machine.items.keptBytes + addedBytes
     return keptBytes > this.#limitBytes() - this.cacheFloorBytes
   }
 
   /** @param batch The accepted commands of the forwarded batch that this command belongs to. */
   makeRoom(command: Buffer, batch: readonly Buffer[]): Fit {
-    const { machine, raft } = this.#parts
+    const { raft, state } = this.#options
+    const { machine } = state
     const reclaimer = this.#reclaimer
-    const { projection, batchBytes } = this.#pendingWrites.after(batch)
+    const { projection, batchBytes } = this.#options.pendingWrites.after(batch)
     const costBytes = projection.growthOf(command)
     const freeBytes = this.#freeBytesAfter(projection) - this.reservedBytes
     if (costBytes <= Math.max(0, freeBytes)) return 'now'
@@ -156,11 +163,11 @@ export class LastResort {
    * @param itemBytesMax The size of the written item, which may exceed the cache's share.
    */
   makeRoomForCache(addedBytes: number, itemBytesMax: number): void {
-    if (!this.isCrowded(itemBytesMax + this.#parts.raft.unappliedBytes)) return
+    if (!this.isCrowded(itemBytesMax + this.#options.raft.unappliedBytes)) return
     if (!this.#areClassesKnown) return
-    const { projection } = this.#pendingWrites.after([])
+    const { projection } = this.#options.pendingWrites.after([])
     const loggedBytes = this.#reclaimer.cacheBytes + projection.cacheGrowthBytes
-    const cacheBytes = loggedBytes + (this.#parts.volatileItems?.bytes ?? 0)
+    const cacheBytes = loggedBytes + (this.#options.state.volatileItems?.bytes ?? 0)
     const entitledBytes = Math.min(cacheBytes, Math.max(this.cacheFloorBytes, itemBytesMax))
     const leftBytes = this.#freeBytesAfter(projection) + loggedBytes - entitledBytes
     if (leftBytes >= 0) return
@@ -173,26 +180,25 @@ export class LastResort {
   isRecentSession({ key, hash }: ChosenVictim): boolean {
     if (!this.isCrowded(this.cacheFloorBytes) || !mustSurvive(key)) return false
     const keptUse = this.#victims.nextUse()
-    return keptUse !== null && this.#parts.machine.items.uses.get(hash) > keptUse
+    return keptUse !== null && this.#options.state.machine.items.uses.get(hash) > keptUse
   }
 
   get #areClassesKnown(): boolean {
-    const { machine, unapplied } = this.#parts
-    return unapplied.isSettled && !machine.items.evictable?.isCounting
+    const { unapplied, state } = this.#options
+    return unapplied.isSettled && !state.machine.items.evictable?.isCounting
   }
 
   #freeBytesAfter({ growthBytes }: MemoryProjection): number {
-    const usedBytes = this.#parts.machine.items.bytes + growthBytes - this.#reclaimer.pendingBytes
+    const usedBytes =
+      this.#options.state.machine.items.bytes + growthBytes - this.#reclaimer.pendingBytes
     return this.#ceilingBytes() - usedBytes
   }
 
   /** The limit, or the larger size that this leader has found. That size follows the kept items down. */
   #ceilingBytes(): number {
-    const {
-      raft: { term },
-      machine,
-    } = this.#parts
-    const { bytes, keptBytes } = machine.items
+    const { raft, state } = this.#options
+    const { term } = raft
+    const { bytes, keptBytes } = state.machine.items
     const limitBytes = this.#limitBytes()
     if (!this.#areClassesKnown) return limitBytes
     if (this.#ceiling.term !== term || this.#ceiling.limitBytes !== limitBytes) {
@@ -211,7 +217,7 @@ export class LastResort {
 
   /** Stops the growth of the kept items at the expense of sessions that are not kept. */
   #retainFor(victims: readonly ChosenVictim[]): void {
-    const { machine, volatileItems } = this.#parts
+    const { machine, volatileItems } = this.#options.state
     if (!this.isOn || volatileItems) return
     const leftShare = 1 - machine.items.keptBytes / this.#limitBytes()
     const session =

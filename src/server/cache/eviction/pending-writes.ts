@@ -4,10 +4,10 @@
  */
 import { commandsIn } from '../../../protocol/commands/commands.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import { MemoryProjection } from '../../limits/memory-projection.ts'
-import type { Parts } from '../../replica/parts.ts'
-
-type UsedParts = Pick<Parts, 'machine' | 'raft'>
+import type { LogEntry } from '../../log/record.ts'
+import type { Raft } from '../../raft/raft.ts'
 
 /** A projection, and the part of the log that it covers. */
 interface Progress {
@@ -22,25 +22,32 @@ interface Progress {
   batchCount: number
 }
 
+export interface PendingWritesOptions {
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  /** Whether an item's eviction is in flight, so that its memory counts as free. */
+  readonly isChosen: (hash: number) => boolean
+}
+
 export class PendingWrites {
-  readonly #parts: UsedParts
-  readonly #isChosen: (hash: number) => boolean
+  readonly #options: PendingWritesOptions
   #progress: Progress | null = null
 
-  /** @param isChosen Whether an item's eviction is in flight, so that its memory counts as free. */
-  constructor(parts: UsedParts, isChosen: (hash: number) => boolean) {
-    this.#isChosen = isChosen
-    this.#parts = parts
+  constructor(options: PendingWritesOptions) {
+    this.#options = options
   }
 
   /** A projection from the applied state alone. */
   withoutLog(): MemoryProjection {
-    const { machine, raft } = this.#parts
+    const { raft, state } = this.#options
+    const { machine } = state
     return new MemoryProjection({
       bytes: machine.items.bytes,
       isCacheMode: (machine.config.cacheMode ?? raft.config.cacheMode) === 'on',
       lookUp: (key) =>
-        machine.evictsKept && this.#isChosen(hashOf(key)) ? undefined : machine.look(key)?.value,
+        machine.evictsKept && this.#options.isChosen(hashOf(key))
+          ? undefined
+          : machine.look(key)?.value,
       isEvictable: machine.evictsKept ? (key) => machine.items.isEvictableKey(key) : undefined,
     })
   }
@@ -64,8 +71,8 @@ export class PendingWrites {
   }
 
   #current(): Progress {
-    const { term } = this.#parts.raft
-    const { appliedIndex } = this.#parts.machine
+    const { term } = this.#options.raft
+    const { appliedIndex } = this.#options.state.machine
     if (this.#progress?.term !== term || this.#progress.appliedIndex !== appliedIndex) {
       this.#progress = {
         projection: this.withoutLog(),
@@ -81,7 +88,7 @@ export class PendingWrites {
   }
 
   #readLog(progress: Progress): void {
-    const { log } = this.#parts.raft
+    const { log } = this.#options.raft
     const { projection } = progress
     for (const entry of log.slice(progress.index, log.lastIndex, Number.POSITIVE_INFINITY)) {
       const { index, body, config } = entry

@@ -15,16 +15,16 @@ import {
 } from '../../../protocol/commands/removal-lines.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
 import { mustSurvive } from '../../../protocol/possible-sessions.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import { isExpired } from '../../keystore/expiry.ts'
 import { BUCKETS, bucketOf } from '../../keystore/expiry-bounds.ts'
 import type { FoundItem } from '../../keystore/item.ts'
 import { type ItemStore, itemBytes, SMALL_BYTES_MAX } from '../../keystore/item-store.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
+import type { LogEntry } from '../../log/record.ts'
 import { configProtocol } from '../../raft/config.ts'
+import type { Raft } from '../../raft/raft.ts'
 import type { EntryId } from '../../raft/types.ts'
-import type { Parts } from '../../replica/parts.ts'
-
-type UsedParts = Pick<Parts, 'machine' | 'raft'>
 
 /** Whether a write fits: now, once the entries in flight have been applied, or not at all. */
 export type Fit = 'now' | 'soon' | 'never'
@@ -60,11 +60,17 @@ interface Pending {
   readonly set: Set<number>
 }
 
+export interface ReclaimerOptions {
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  /** Proposes one command; returns null if Raft refuses it. */
+  readonly propose: (line: Buffer) => EntryId | null
+}
+
 export class Reclaimer {
   /** Called with the evictable items whose eviction is proposed. */
   onEvicting: (victims: readonly ChosenVictim[]) => void = () => {}
-  readonly #parts: UsedParts
-  readonly #propose: (line: Buffer) => EntryId | null
+  readonly #options: ReclaimerOptions
   readonly #pending: Pending[] = []
   #pendingBytes = 0
   #pendingCacheBytes = 0
@@ -74,17 +80,15 @@ export class Reclaimer {
   /** How many items were examined at this log time, which stands still during a turn. */
   #examined = { timeMs: 0, count: 0 }
 
-  /** @param propose Proposes one command; returns null if Raft refuses it. */
-  constructor(parts: UsedParts, propose: (line: Buffer) => EntryId | null) {
-    this.#parts = parts
-    this.#propose = propose
+  constructor(options: ReclaimerOptions) {
+    this.#options = options
   }
 
   /** The memory that the removals in flight will free. */
   get pendingBytes(): number {
-    const { raft, machine } = this.#parts
+    const { raft, state } = this.#options
     for (let first = this.#pending[0]; first; first = this.#pending[0]) {
-      if (first.id.term === raft.term && first.id.index > machine.appliedIndex) break
+      if (first.id.term === raft.term && first.id.index > state.machine.appliedIndex) break
       this.#pending.shift()
       this.#pendingBytes -= first.bytes
       this.#pendingCacheBytes -= first.cacheBytes
@@ -95,7 +99,7 @@ export class Reclaimer {
 
   /** The size of the evictable items that those removals leave. */
   get cacheBytes(): number {
-    const bytes = this.#parts.machine.items.evictable?.bytes ?? 0
+    const bytes = this.#options.state.machine.items.evictable?.bytes ?? 0
     return this.pendingBytes > 0 ? bytes - this.#pendingCacheBytes : bytes
   }
 
@@ -113,7 +117,7 @@ export class Reclaimer {
 
   /** Proposes to evict evictable items other than that of `key`. @returns the memory that this frees. */
   evictCache(wantedBytes: number, key: string): number {
-    const { items } = this.#parts.machine
+    const { items } = this.#options.state.machine
     const before = this.cacheBytes
     const hash = evictableItem(items, key)?.hash ?? null
     this.#evictExcept(hash, this.pendingBytes + wantedBytes)
@@ -122,7 +126,7 @@ export class Reclaimer {
 
   /** The evictable item that would go next; null if there is none. */
   nextVictim(): ChosenVictim | null {
-    return this.#areListsChanging ? null : nextVictimIn(this.#parts.machine, this.#chosen)
+    return this.#areListsChanging ? null : nextVictimIn(this.#options.state.machine, this.#chosen)
   }
 
   /** Proposes to evict these items. @returns false if Raft refuses that. */
@@ -142,15 +146,16 @@ export class Reclaimer {
   /** A sweep in flight has been credited with the expired items of its buckets. */
   #creditFor({ expiresAtMs, hash, bytes }: ChosenVictim): number {
     const isSwept =
-      isExpired(expiresAtMs, this.#parts.raft.logTimeMs) && this.#sweeping.has(bucketOf(hash))
+      isExpired(expiresAtMs, this.#options.raft.logTimeMs) && this.#sweeping.has(bucketOf(hash))
     return isSwept ? 0 : bytes
   }
 
   /** Under `when-full evict`, applying an eviction would not spare a victim that has become kept. */
   get #areListsChanging(): boolean {
-    const { whenFull, eviction } = this.#parts.raft.config
+    const { whenFull, eviction } = this.#options.raft.config
     return (
-      whenFull !== undefined && (eviction?.version ?? 0) !== this.#parts.machine.evictionVersion
+      whenFull !== undefined &&
+      (eviction?.version ?? 0) !== this.#options.state.machine.evictionVersion
     )
   }
 
@@ -160,7 +165,7 @@ export class Reclaimer {
    * @param key The item that the write changes, if `costBytes` is only its growth. It is not evicted.
    */
   makeRoom(costBytes: number, freeBytes: number, limitBytes: number, key?: string): Fit {
-    const { items } = this.#parts.machine
+    const { items } = this.#options.state.machine
     const { evictable } = items
     const lacking = costBytes - freeBytes
     const wanted =
@@ -182,7 +187,7 @@ export class Reclaimer {
 
   /** Evicts one step of the memory by which the items exceed the limit. */
   trim(excessBytes: number): void {
-    const { evictable } = this.#parts.machine.items
+    const { evictable } = this.#options.state.machine.items
     if (!evictable || this.pendingBytes > 0) return
     const goal = Math.min(excessBytes, STEP_BYTES)
     this.#sweep(goal, true)
@@ -203,8 +208,8 @@ export class Reclaimer {
    * @returns whether none are left.
    */
   #sweep(goalBytes: number, mayEvict: boolean): boolean {
-    const { raft, machine } = this.#parts
-    const { items } = machine
+    const { raft, state } = this.#options
+    const { items } = state.machine
     const timeMs = raft.logTimeMs
     const buckets: number[] = []
     const keys = configProtocol(raft.config) < SINCE.eviction ? ([] as string[]) : null
@@ -269,7 +274,7 @@ export class Reclaimer {
     let id: EntryId | null = null
     let bytes = freedBytes
     for (const line of lines) {
-      id = this.#propose(line)
+      id = this.#options.propose(line)
       if (!id) break
       bytes += itemBytes(line.length, 0) // the proposer counts every command as a new item
     }

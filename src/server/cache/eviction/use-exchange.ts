@@ -9,13 +9,14 @@
  * Use is advice, so nothing waits for this exchange.
  */
 import { HASHES } from '../../../protocol/cluster/hash-ranges.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
 import { decodeUses, encodeUses } from '../../keystore/use-blocks.ts'
-import type { UsesRequest, UsesResp } from '../../peers/peer-messages.ts'
+import type { LogEntry } from '../../log/record.ts'
+import type { PeerMessage, UsesRequest, UsesResp } from '../../peers/peer-messages.ts'
+import type { Raft } from '../../raft/raft.ts'
 import type { Config, ServerId } from '../../raft/types.ts'
-import type { Parts } from '../../replica/parts.ts'
-
-type UsedParts = Pick<Parts, 'machine' | 'options' | 'raft' | 'snapshots'>
+import type { SnapshotExchange } from '../../snapshots/snapshot-exchange.ts'
 
 /** A block takes about 12 kB, so it hardly delays the entries that share its stream. */
 const BLOCK_ITEMS = 1_024
@@ -39,38 +40,46 @@ interface Source {
   held: UsesResp | null
 }
 
+export interface UseExchangeOptions {
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly snapshots: SnapshotExchange
+  readonly send: (message: PeerMessage) => number | null
+  /** Called after a fast pass, if this member had missed the reuse of an item. */
+  readonly onCaughtUp: () => void
+}
+
 export class UseExchange {
-  readonly #parts: UsedParts
-  readonly #onCaughtUp: () => void
+  readonly #options: UseExchangeOptions
   #sources: Source[] = []
   /** The state for which `#sources` was last updated. */
   #seen: { machine: StateMachine; config: Config; leaderId: ServerId | null } | null = null
   /** Whether any item has turned out to be reused since the last call of `onCaughtUp`. */
   #hasLearned = false
 
-  /** @param onCaughtUp Called after a fast pass, if this member had missed the reuse of an item. */
-  constructor(parts: UsedParts, onCaughtUp: () => void) {
-    this.#parts = parts
-    this.#onCaughtUp = onCaughtUp
+  constructor(options: UseExchangeOptions) {
+    this.#options = options
   }
 
   /** Merges answers and sends requests. It needs no timer, because heartbeats cause turns. */
   runDue(nowMs: number): void {
-    const { machine, snapshots } = this.#parts
+    const { snapshots, state } = this.#options
     if (snapshots.isLoading) return
     this.#updateSources()
     for (const source of this.#sources) {
-      if (source.held && source.held.index <= machine.appliedIndex) this.#merge(source, source.held)
+      if (source.held && source.held.index <= state.machine.appliedIndex)
+        this.#merge(source, source.held)
       if (!source.held && nowMs >= source.askedMs + source.waitMs) this.#ask(source, nowMs)
     }
   }
 
   answer({ from, to, first }: UsesRequest): void {
-    const { machine, options, snapshots } = this.#parts
+    const { snapshots, send, state } = this.#options
+    const { machine } = state
     if (snapshots.isLoading) return
     const { block, last } = encodeUses(machine.items, first, BLOCK_ITEMS)
     const index = machine.appliedIndex
-    options.send({ type: 'usesResp', from: to, to: from, range: [first, last], index, block })
+    send({ type: 'usesResp', from: to, to: from, range: [first, last], index, block })
   }
 
   receive(answer: UsesResp): void {
@@ -89,7 +98,8 @@ export class UseExchange {
   }
 
   #updateSources(): void {
-    const { machine, raft } = this.#parts
+    const { raft, state } = this.#options
+    const { machine } = state
     const { config, leaderId } = raft
     const seen = this.#seen
     if (seen?.machine === machine && seen.config === config && seen.leaderId === leaderId) return
@@ -103,8 +113,8 @@ export class UseExchange {
   }
 
   #ask(source: Source, nowMs: number): void {
-    const { options, raft } = this.#parts
-    const stream = options.send({
+    const { raft, send } = this.#options
+    const stream = send({
       type: 'uses',
       from: raft.id,
       to: source.id,
@@ -117,7 +127,7 @@ export class UseExchange {
   }
 
   #merge(source: Source, { range: [first, last], block }: UsesResp): void {
-    const { uses, evictable } = this.#parts.machine.items
+    const { uses, evictable } = this.#options.state.machine.items
     decodeUses(block, (hash, use) => {
       if (!uses.merge(hash, use)) return
       evictable?.policy.readElsewhere(hash)
@@ -132,7 +142,7 @@ export class UseExchange {
     source.waitMs = source.urgentHashes > 0 ? 0 : intervalMs * this.#sources.length
     if (wasUrgent && source.urgentHashes === 0 && this.#hasLearned) {
       this.#hasLearned = false
-      this.#onCaughtUp()
+      this.#options.onCaughtUp()
     }
   }
 }

@@ -8,16 +8,21 @@
  *
  * It consists of the blocks of keystore/use-blocks.ts.
  */
-import type { Disk } from '../../../io/io.ts'
-import { asError } from '../../../io/io.ts'
+import { asError, type Disk, type Io } from '../../../io/io.ts'
+import type { Logger } from '../../../io/logger.ts'
 import { replaceFile } from '../../../io/replace-file.ts'
 import { HASHES } from '../../../protocol/cluster/hash-ranges.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import type { ItemStore } from '../../keystore/item-store.ts'
 import { type ItemUse, usedMsOf } from '../../keystore/item-use.ts'
 import { decodeUses, encodeUses, USE_ENTRY_BYTES } from '../../keystore/use-blocks.ts'
+import type { DiskWatch } from '../../limits/disk-watch.ts'
+import type { FileWatch } from '../../log/file-watch.ts'
 import { groupDirectory } from '../../log/group-directory.ts'
-import type { Parts } from '../../replica/parts.ts'
+import type { LogEntry } from '../../log/record.ts'
+import type { Raft } from '../../raft/raft.ts'
 import type { RestoreOptions } from '../../snapshots/restore.ts'
+import type { SnapshotExchange } from '../../snapshots/snapshot-exchange.ts'
 
 const NAME = 'use'
 const BLOCK_ITEMS = 4_096
@@ -30,32 +35,42 @@ const NEW_ITEMS_MIN = 256
 /** Bounds `TailUses`, which also includes every item that was read after the last write. */
 const TAIL_USES_MAX = 65_536
 
-type UseFileParts = Pick<Parts, 'machine' | 'disk' | 'files' | 'options' | 'raft' | 'snapshots'>
-
 type SaveContext = Pick<RestoreOptions, 'io' | 'logger'>
 
 /** By hash, the saved use of the items that the unapplied end of the log may create. */
 export type TailUses = ReadonlyMap<number, ItemUse>
 
+export interface UseFileOptions {
+  readonly io: Io
+  readonly logger: Logger
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly disk: DiskWatch
+  readonly files: FileWatch
+  readonly snapshots: SnapshotExchange
+  /** The group's directory. */
+  readonly directory: string
+}
+
 export class UseFile {
-  readonly #parts: UseFileParts
-  readonly #directory: string
+  readonly #options: UseFileOptions
   #saving: Promise<void> | null = null
   #isRequested = false
   #tail: { readonly uses: TailUses; readonly lastIndex: number } | null
   #last: { readonly atMs: number; readonly useCount: number; readonly createdCount: number }
 
-  constructor(parts: UseFileParts, directory: string, tailUses: TailUses) {
-    const { useCount, createdCount } = parts.machine.items.uses
-    this.#parts = parts
-    this.#directory = directory
-    this.#tail = { uses: tailUses, lastIndex: parts.raft.log.lastIndex }
-    this.#last = { atMs: parts.options.io.clock.monotonicMs(), useCount, createdCount }
+  constructor(options: UseFileOptions, tailUses: TailUses) {
+    this.#options = options
+    const { io, raft, state } = options
+    const { useCount, createdCount } = state.machine.items.uses
+    this.#tail = { uses: tailUses, lastIndex: raft.log.lastIndex }
+    this.#last = { atMs: io.clock.monotonicMs(), useCount, createdCount }
   }
 
   /** After a crash, the last entries are applied only once a leader has committed them again. */
   maybeRestoreTail(): void {
-    const { machine, snapshots } = this.#parts
+    const { snapshots, state } = this.#options
+    const { machine } = state
     if (!this.#tail || machine.appliedIndex < this.#tail.lastIndex || snapshots.isLoading) return
     for (const [hash, use] of this.#tail.uses) machine.items.uses.merge(hash, use)
     this.#tail = null
@@ -68,8 +83,8 @@ export class UseFile {
 
   /** @param isPeriodic Whether to save an outdated file without a request. */
   saveIfDue(nowMs: number, isPeriodic: boolean): void {
-    const { machine, snapshots } = this.#parts
-    const { uses } = machine.items
+    const { snapshots, state } = this.#options
+    const { uses } = state.machine.items
     const isDue = this.#isRequested || (isPeriodic && this.#isOutdated(nowMs))
     if (!isDue || this.#saving || snapshots.isLoading) return
     this.#isRequested = false
@@ -86,7 +101,7 @@ export class UseFile {
   }
 
   #isOutdated(nowMs: number): boolean {
-    const { uses, count } = this.#parts.machine.items
+    const { uses, count } = this.#options.state.machine.items
     const { atMs, useCount, createdCount } = this.#last
     if (uses.useCount === useCount) return false
     const isOld = nowMs - atMs >= Math.max(INTERVAL_MS_MIN, INTERVAL_MS_PER_ITEM * count)
@@ -94,11 +109,12 @@ export class UseFile {
   }
 
   async #save(): Promise<void> {
-    const { machine, disk: space, files, options } = this.#parts
+    const { disk: space, files, io, logger, directory, state } = this.#options
+    const { machine } = state
     const { items } = machine
     if (files.loss !== null || space.room !== 'enough') return
     if (space.isTightAfter(USE_ENTRY_BYTES * items.count)) return
-    await saveUses(options, this.#directory, items)
+    await saveUses({ io, logger }, directory, items)
   }
 }
 

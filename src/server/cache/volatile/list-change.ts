@@ -6,6 +6,8 @@
  * lists are applied, every write of their keys is logged. If the change fails or the server stops, the
  * moved items are ordinary evictable items on disk.
  */
+import type { Clock } from '../../../io/io.ts'
+import type { Logger } from '../../../io/logger.ts'
 import {
   areSameLists,
   type EvictionLists,
@@ -14,10 +16,12 @@ import {
 } from '../../../protocol/cluster/eviction-settings.ts'
 import type { Changed } from '../../../protocol/cluster/settings.ts'
 import { sizeText } from '../../../protocol/words.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import { EvictionRule } from '../../keystore/evictable.ts'
 import { itemBytes } from '../../keystore/item-store.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
-import type { Parts } from '../../replica/parts.ts'
+import type { DiskConditions } from '../../members/disk-conditions.ts'
+import type { UnappliedKeys } from '../../requests/unapplied.ts'
 import type { Transit } from './transit.ts'
 
 /** How many items are examined in one turn. */
@@ -28,7 +32,12 @@ const TRANSIT_BYTES_MAX = 1024 * 1024
 const FAILURE_MS = 2_000
 
 export interface ListChangeOptions {
-  readonly parts: Pick<Parts, 'machine' | 'unapplied' | 'conditions' | 'options' | 'wake'>
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly state: AppliedState
+  readonly unapplied: UnappliedKeys
+  readonly conditions: DiskConditions
+  readonly wake: () => void
   readonly cache: StateMachine
   readonly transit: Transit
   /** Whether the disk has room for more items. */
@@ -93,7 +102,7 @@ export class ListChange {
     }
     const { phase, count, movedCount } = this.#change
     if (phase === 'moved') return null
-    this.#options.parts.wake()
+    this.#options.wake()
     const why = `${WRITING_KEPT}: ${movedCount} of ${count}`
     return { isDone: false, why }
   }
@@ -108,14 +117,14 @@ export class ListChange {
   }
 
   #commit({ lists, commit }: Change): void {
-    const { machine, unapplied } = this.#options.parts
+    const { unapplied, state } = this.#options
     if (!unapplied.isSettled) return
-    const isApplied = areSameLists(machine.config.eviction ?? NO_EVICTION, lists)
+    const isApplied = areSameLists(state.machine.config.eviction ?? NO_EVICTION, lists)
     if (isApplied || commit().isRefused) this.#change = null
   }
 
   #measure(change: Change): void {
-    const { cache, parts } = this.#options
+    const { cache, state, conditions, wake } = this.#options
     const { items, last } = cache.itemsAfter(change.after, STEP_ITEMS)
     for (const [key, { value }] of items) {
       if (change.rule.allowsKey(key)) continue
@@ -123,16 +132,16 @@ export class ListChange {
       change.bytes += itemBytes(key.length, value.length)
     }
     change.after = last
-    parts.wake()
+    wake()
     if (last !== null) return
-    const roomBytes = parts.conditions.itemLimitBytes - parts.machine.items.bytes
+    const roomBytes = conditions.itemLimitBytes - state.machine.items.bytes
     if (change.bytes > Math.max(0, roomBytes)) this.#fail(change)
     else change.phase = 'moving'
   }
 
   /** Where it has to wait, the next applied entry resumes it. */
   #move(change: Change): void {
-    const { cache, transit, parts, mayLog } = this.#options
+    const { cache, transit, mayLog, wake } = this.#options
     const isFull = (): boolean => transit.machine.items.bytes >= TRANSIT_BYTES_MAX
     if (change.count > 0 && !mayLog()) return this.#fail(change)
     if (isFull()) return
@@ -146,17 +155,17 @@ export class ListChange {
       change.after = key
     }
     if (keys.length < STEP_ITEMS) change.phase = 'moved'
-    parts.wake()
+    wake()
   }
 
   #fail({ lists, bytes }: Change): void {
     const why = `the disk has no room for the ${sizeText(Math.max(bytes, 1024))} of items that would become kept, so the settings are unchanged: free some disk space, and try again`
-    this.#options.parts.options.logger.warn({}, why)
+    this.#options.logger.warn({}, why)
     this.#failure = { lists, why, atMs: this.#nowMs }
     this.#change = null
   }
 
   get #nowMs(): number {
-    return this.#options.parts.options.io.clock.monotonicMs()
+    return this.#options.clock.monotonicMs()
   }
 }

@@ -7,24 +7,30 @@
 import { loadLine } from '../../../protocol/commands/migration-lines.ts'
 import { violated } from '../../../protocol/invariant.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import { isExpired } from '../../keystore/expiry.ts'
 import { StateMachine } from '../../keystore/state-machine.ts'
-import type { Parts } from '../../replica/parts.ts'
+import type { LogEntry } from '../../log/record.ts'
+import type { Raft } from '../../raft/raft.ts'
+import type { UnappliedKeys } from '../../requests/unapplied.ts'
 
-type TransitParts = Pick<Parts, 'raft' | 'machine' | 'unapplied'>
+export interface TransitOptions {
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly unapplied: UnappliedKeys
+  readonly cache: StateMachine
+  /** Logs a line that no client waits for. @returns false if that is refused. */
+  readonly propose: (line: Buffer) => boolean
+}
 
 export class Transit {
   /** Its time stands still. */
   readonly machine = new StateMachine()
-  readonly #parts: TransitParts
-  readonly #cache: StateMachine
-  readonly #propose: (line: Buffer) => boolean
+  readonly #options: TransitOptions
 
-  constructor(parts: TransitParts, cache: StateMachine, propose: (line: Buffer) => boolean) {
-    this.#parts = parts
-    this.#cache = cache
-    this.#propose = propose
-    parts.machine.onLoaded = (key) => this.#arrived(key)
+  constructor(options: TransitOptions) {
+    this.#options = options
+    options.state.machine.onLoaded = (key) => this.#arrived(key)
   }
 
   get isEmpty(): boolean {
@@ -38,17 +44,18 @@ export class Transit {
 
   /** Proposes the key's volatile item, if there is one. @returns false if that has to wait. */
   move(key: string): boolean {
-    const { raft, machine: logged, unapplied } = this.#parts
-    const { items } = this.#cache
+    const { raft, unapplied, state } = this.#options
+    const { machine: logged } = state
+    const { items } = this.#options.cache
     const item = items.look(key)
     if (!item) return true
     // The item would follow a flush in the log, and so survive it.
     if (unapplied.hasAnyFlush) return false
-    const timeMs = Math.max(Math.ceil(raft.logTimeMs), this.#cache.timeMs)
+    const timeMs = Math.max(Math.ceil(raft.logTimeMs), this.#options.cache.timeMs)
     if (!isExpired(item.expiresAtMs, timeMs)) {
       if (isExpired(logged.flushAtMs, timeMs)) return false
       const leftMs = item.expiresAtMs === 0 ? 0 : item.expiresAtMs - timeMs
-      if (!this.#propose(loadLine({ ...item, key, leftMs, flush: logged.flushes.done })))
+      if (!this.#options.propose(loadLine({ ...item, key, leftMs, flush: logged.flushes.done })))
         return false
       const hash = hashOf(key)
       this.machine.items.set(key, item)
@@ -62,8 +69,8 @@ export class Transit {
   #arrived(key: string): void {
     const { items } = this.machine
     const hash = hashOf(key)
-    if (this.#cache.find(key)) violated('a key is in two state machines', { hash })
-    this.#parts.machine.items.uses.set(hash, items.uses.get(hash))
+    if (this.#options.cache.find(key)) violated('a key is in two state machines', { hash })
+    this.#options.state.machine.items.uses.set(hash, items.uses.get(hash))
     items.delete(key)
   }
 }

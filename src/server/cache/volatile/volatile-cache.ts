@@ -6,6 +6,8 @@
  * the two: a write is logged if its key is kept or about to be, if it takes a lock, or if the log has
  * the key.
  */
+import type { Io } from '../../../io/io.ts'
+import type { Logger } from '../../../io/logger.ts'
 import { hasKey } from '../../../protocol/commands/command-shard.ts'
 import { type Command, parseCommand } from '../../../protocol/commands/commands.ts'
 import { PlainCommand } from '../../../protocol/commands/plain-commands.ts'
@@ -24,28 +26,30 @@ import {
 import { hasVerb } from '../../../protocol/commands/table.ts'
 import { violated } from '../../../protocol/invariant.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import { isExpired } from '../../keystore/expiry.ts'
 import { MergedItems } from '../../keystore/merged-items.ts'
 import { rejectionOf } from '../../keystore/rejections.ts'
 import { type Outcome, SESSIONS_MAX } from '../../keystore/sessions.ts'
 import { StateMachine, TOO_MANY_SESSIONS } from '../../keystore/state-machine.ts'
 import { costBound, makesRoom } from '../../limits/capacity-rules.ts'
+import type { FileWatch } from '../../log/file-watch.ts'
+import type { LogEntry } from '../../log/record.ts'
+import type { DiskConditions } from '../../members/disk-conditions.ts'
+import type { GroupClocks } from '../../members/group-clocks.ts'
 import type { WriteOutcome } from '../../peers/peer-outcomes.ts'
 import { asRefusal, NOTHING_TO_EVICT } from '../../peers/refusals.ts'
+import type { Raft } from '../../raft/raft.ts'
 import type { Config } from '../../raft/types.ts'
-import type { Parts } from '../../replica/parts.ts'
 import type { RequestMetrics } from '../../requests/metrics.ts'
+import type { UnappliedKeys } from '../../requests/unapplied.ts'
 import { type ClientState, type Waiter, waiterOf } from '../../requests/writes.ts'
-import type { Proposer } from '../../write/proposer.ts'
+import type { LastResort } from '../eviction/last-resort.ts'
+import type { Reclaimer } from '../eviction/reclaimer.ts'
 import { DeferredWrites } from './deferred-writes.ts'
 import { ListChange } from './list-change.ts'
 import { Transit } from './transit.ts'
-import { VolatileMemory } from './volatile-memory.ts'
-
-type UsedParts = Pick<
-  Parts,
-  'clocks' | 'conditions' | 'files' | 'machine' | 'options' | 'raft' | 'tick' | 'unapplied' | 'wake'
->
+import { type DiskSpace, VolatileMemory } from './volatile-memory.ts'
 
 /** CAS uniques lie above those of the log, in a range for each term. */
 const FIRST_UNIQUE = 2 ** 52
@@ -55,9 +59,22 @@ const FLUSH = Buffer.from('flush_all\r\n')
 const OVERDUE: WriteOutcome = { kind: 'unknown', why: 'the write before it is not confirmed yet' }
 
 export interface VolatileCacheOptions {
-  readonly parts: UsedParts
+  readonly io: Io
+  readonly logger: Logger
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly unapplied: UnappliedKeys
+  readonly clocks: GroupClocks
+  readonly conditions: DiskConditions
+  readonly files: FileWatch
   readonly metrics: RequestMetrics
-  readonly proposer: Proposer
+  readonly reclaimer: Reclaimer
+  readonly lastResort: LastResort
+  readonly diskAdmission: DiskSpace
+  /** Has the memory limit for items, which may change. */
+  readonly limits: { readonly memoryLimitBytes: number }
+  readonly tick: () => void
+  readonly wake: () => void
   /** Logs a client's write. */
   readonly write: (command: Buffer, waiter: Waiter) => void
   /** Logs a line that no client waits for. @returns false if that is refused. */
@@ -74,7 +91,6 @@ export class VolatileCache {
   readonly #deferred = new DeferredWrites()
   readonly #plain = new PlainCommand()
   readonly #options: VolatileCacheOptions
-  readonly #parts: UsedParts
   /** What this cache has last seen of the logged state machine. */
   #config: Config | null = null
   #loggedClearCount: number
@@ -91,17 +107,38 @@ export class VolatileCache {
   #uniqueCount = 0
 
   constructor(options: VolatileCacheOptions) {
-    const { parts } = options
-    this.#options = options
-    this.#parts = parts
+    const { io, logger, raft, state, unapplied, conditions, files, wake } = options
+    const { reclaimer, lastResort, diskAdmission, limits } = options
     const { machine: cache } = this
-    const transit = new Transit(parts, cache, (line) => this.#propose(line))
+    const { machine: logged } = state
+    const propose = (line: Buffer): boolean => this.#propose(line)
+    const transit = new Transit({ raft, state, unapplied, cache, propose })
+    this.#options = options
     this.transit = transit
-    this.listChange = new ListChange({ parts, cache, transit, mayLog: () => this.#mayLog })
-    this.#memory = new VolatileMemory(parts, options.proposer, cache)
-    this.merged = new MergedItems(parts.machine, cache, transit.machine)
-    this.machine.items.removals = parts.machine.items.removals
-    this.#loggedClearCount = parts.machine.items.clearCount
+    this.listChange = new ListChange({
+      clock: io.clock,
+      logger,
+      state,
+      unapplied,
+      conditions,
+      wake,
+      cache,
+      transit,
+      mayLog: () => this.#mayLog,
+    })
+    this.#memory = new VolatileMemory({
+      state,
+      cache,
+      conditions,
+      files,
+      reclaimer,
+      lastResort,
+      diskAdmission,
+      limits,
+    })
+    this.merged = new MergedItems(logged, cache, transit.machine)
+    cache.items.removals = logged.items.removals
+    this.#loggedClearCount = logged.items.clearCount
     this.#follow()
   }
 
@@ -110,7 +147,7 @@ export class VolatileCache {
   /** The state machine, if the key belongs to this cache; otherwise null. */
   machineFor(key: string): StateMachine | null {
     this.#follow()
-    const { machine: logged } = this.#parts
+    const { machine: logged } = this.#options.state
     if (!logged.items.isEvictableKey(key)) return null
     if (!logged.find(key) && !this.transit.machineFor(key)) return this.machine
     if (this.machine.find(key)) violated('a key is in two state machines', { hash: hashOf(key) })
@@ -119,17 +156,18 @@ export class VolatileCache {
 
   /** Whether a delayed flush has yet to remove the evictable items of the log. */
   get isFlushPending(): boolean {
-    if (this.#flushIndex > this.#parts.machine.appliedIndex) return true
+    if (this.#flushIndex > this.#options.state.machine.appliedIndex) return true
     return this.machine.items.clearCount !== this.#clearCount && this.#hasLoggedItems
   }
 
   /** Advances the time, which may remove items. No entry is needed, since they cannot reappear. */
   refreshTime(): void {
-    const { raft, options, machine: logged } = this.#parts
-    const nowMs = options.io.clock.monotonicMs()
+    const { raft, io, state } = this.#options
+    const { machine: logged } = state
+    const nowMs = io.clock.monotonicMs()
     if (nowMs < this.#tickedMs + 1) return
     this.#tickedMs = nowMs
-    this.#parts.tick()
+    this.#options.tick()
     const timeMs = Math.floor(raft.logTimeMs)
     if (timeMs > this.machine.timeMs) this.machine.advanceTime(timeMs)
     if (logged.flushAtMs === this.#flushedAtMs || !isExpired(logged.flushAtMs, timeMs)) return
@@ -140,7 +178,7 @@ export class VolatileCache {
 
   /** Follows the settings and the flushes of the logged state machine. */
   #follow(): void {
-    const { config, items } = this.#parts.machine
+    const { config, items } = this.#options.state.machine
     if (items.clearCount !== this.#loggedClearCount) {
       this.#loggedClearCount = items.clearCount
       this.machine.applyAlone(FLUSH, 0)
@@ -157,7 +195,8 @@ export class VolatileCache {
   /** Whether this write belongs to the cache. @param bytes A command, which may be numbered. */
   accepts(bytes: Buffer): boolean {
     this.#follow()
-    const { machine: logged, unapplied } = this.#parts
+    const { unapplied, state } = this.#options
+    const { machine: logged } = state
     const once = isOnceAt(bytes, 0) ? readOnce(bytes, 0) : null
     // A copy follows its original, wherever the key belongs now.
     if (once && this.machine.sessions.hasSeen(once)) return true
@@ -170,7 +209,7 @@ export class VolatileCache {
     const key = command?.key ?? line.toString('latin1', plain.keyStart, plain.keyEnd)
     if (!this.machineFor(key) || (command && this.#mayTakeLock(command, once))) return false
     if (this.listChange.claims(key)) return false
-    const isAllApplied = logged.appliedIndex === this.#parts.raft.log.lastIndex
+    const isAllApplied = logged.appliedIndex === this.#options.raft.log.lastIndex
     return isAllApplied || !unapplied.hasAny([hashOf(key)])
   }
 
@@ -186,7 +225,7 @@ export class VolatileCache {
     waiter.arrivedUs = this.#options.metrics.at(this.#tickedMs)
     const line = once ? bytes.subarray(once.end) : bytes
     if (hasVerb(line, 'open')) this.#answer(waiter, this.#openSession(line))
-    else this.#write(afterChecked(bytes, once, this.#parts.machine), line, waiter)
+    else this.#write(afterChecked(bytes, once, this.#options.state.machine), line, waiter)
   }
 
   /**
@@ -235,7 +274,7 @@ export class VolatileCache {
       }
       this.#deferred.addOverdue(once, loggedIndex, () => {
         begin()
-        this.#apply(afterChecked(bytes, once, this.#parts.machine), line)
+        this.#apply(afterChecked(bytes, once, this.#options.state.machine), line)
       })
       waiter.arrivedUs = this.#options.metrics.at(this.#tickedMs)
       this.#answer(waiter, OVERDUE)
@@ -245,7 +284,7 @@ export class VolatileCache {
   /** Call it after each command of the entry at `index`, before its outcome is reported. */
   commandApplied(index: number): void {
     this.#reachedIndex = index
-    const { lastApplied } = this.#parts.machine.sessions
+    const { lastApplied } = this.#options.state.machine.sessions
     if (lastApplied && this.#deferred.isAnyOverdue) this.#deferred.runOverdueAfter(lastApplied)
   }
 
@@ -269,7 +308,10 @@ export class VolatileCache {
 
   #isApplied(once: Once, number: number): boolean {
     const write = { ...once, number }
-    return this.machine.sessions.isApplied(write) || this.#parts.machine.sessions.isApplied(write)
+    return (
+      this.machine.sessions.isApplied(write) ||
+      this.#options.state.machine.sessions.isApplied(write)
+    )
   }
 
   /**
@@ -288,13 +330,13 @@ export class VolatileCache {
   }
 
   get #mayLog(): boolean {
-    const { conditions, files } = this.#parts
-    return !conditions.isLogFull && files.loss === null && !this.#options.proposer.disk.isRestricted
+    const { conditions, files } = this.#options
+    return !conditions.isLogFull && files.loss === null && !this.#options.diskAdmission.isRestricted
   }
 
   /** The session is logged too, for its kept writes, but its client need not wait for that. */
   #openSession(line: Buffer): WriteOutcome {
-    if (this.#parts.machine.sessions.clientCount >= SESSIONS_MAX.clients) {
+    if (this.#options.state.machine.sessions.clientCount >= SESSIONS_MAX.clients) {
       return outcomeOf({ reply: TOO_MANY_SESSIONS, sequence: 0 })
     }
     const outcome = outcomeOf(this.machine.applyAlone(line, 0))
@@ -304,7 +346,7 @@ export class VolatileCache {
   }
 
   #propose(line: Buffer): boolean {
-    const { conditions, files } = this.#parts
+    const { conditions, files } = this.#options
     return !conditions.isLogFull && files.loss === null && this.#options.propose(line)
   }
 
@@ -323,7 +365,7 @@ export class VolatileCache {
       costBytes <= this.#memory.itemBytesMax || makesRoom(line) || this.#addsNothing(line)
     if (!fits && !hasVerb(line, 'set')) return NOTHING_TO_EVICT
     const ready = fits
-      ? this.#parts.clocks.byLogTime(line)
+      ? this.#options.clocks.byLogTime(line)
       : refusedSet(parseCommand(line).key, 'no_memory')
     const command = ready === line ? bytes : Buffer.concat([number, ready])
     const { bytes: bytesBefore, clearCount } = this.machine.items
@@ -341,7 +383,7 @@ export class VolatileCache {
 
   /** Whether the log may have evictable items: they were kept, are about to be, or have replaced a lock. */
   get #hasLoggedItems(): boolean {
-    const { evictable } = this.#parts.machine.items
+    const { evictable } = this.#options.state.machine.items
     if (!this.transit.isEmpty) return true
     return evictable !== null && (evictable.bytes > 0 || evictable.isCounting)
   }
@@ -349,7 +391,7 @@ export class VolatileCache {
   #flushLogged(waiter: Waiter, outcome: WriteOutcome): void {
     if (this.machine.flushAtMs !== 0) return this.#answer(waiter, outcome)
     const done = (logged: WriteOutcome): void => {
-      const hasAny = (this.#parts.machine.items.evictable?.bytes ?? 0) > 0
+      const hasAny = (this.#options.state.machine.items.evictable?.bytes ?? 0) > 0
       waiter.done(hasAny || logged.kind === 'unknown' ? logged : outcome)
     }
     this.#options.write(EVICT_ALL, waiterOf(waiter.client, done))
@@ -363,12 +405,12 @@ export class VolatileCache {
 
   /** A term counts once one of its entries is applied, because no restart can then repeat it. */
   #nextUnique(): number {
-    const { raft, machine, options } = this.#parts
-    const term = raft.log.termAt(machine.appliedIndex)
+    const { raft, io, state } = this.#options
+    const term = raft.log.termAt(state.machine.appliedIndex)
     if (term !== this.#term) {
       this.#term = term
       // A restored backup repeats terms, so the range is entered at a random point.
-      this.#uniqueCount = Math.floor((options.io.random.float() * UNIQUES_PER_TERM) / 4)
+      this.#uniqueCount = Math.floor((io.random.float() * UNIQUES_PER_TERM) / 4)
     }
     if (++this.#uniqueCount === UNIQUES_PER_TERM / 2) {
       raft.stepDown()
@@ -383,17 +425,17 @@ export class VolatileCache {
   runDue(): void {
     this.#follow()
     this.refreshTime()
-    this.#deferred.runOverdueThrough(this.#parts.machine.appliedIndex)
+    this.#deferred.runOverdueThrough(this.#options.state.machine.appliedIndex)
     const { items } = this.machine
     if (items.evictable?.isCounting) {
       items.countEvictable()
-      this.#parts.wake()
+      this.#options.wake()
     }
-    if (this.#memory.trim()) this.#parts.wake()
+    if (this.#memory.trim()) this.#options.wake()
     // A delayed flush has become due.
     if (items.clearCount !== this.#clearCount && this.#hasLoggedItems) {
       if (!this.#propose(EVICT_ALL)) return
-      this.#flushIndex = this.#parts.raft.log.lastIndex
+      this.#flushIndex = this.#options.raft.log.lastIndex
     }
     this.#clearCount = items.clearCount
     if (this.#deferred.isEmpty) this.listChange.runDue()

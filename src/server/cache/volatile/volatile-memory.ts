@@ -5,38 +5,55 @@
  * by use. Their evictions are logged, and are credited at once, so that no write waits for the disk.
  */
 import { hashOfCommand } from '../../../protocol/commands/command-shard.ts'
+import type { AppliedState } from '../../keystore/applied-state.ts'
 import { SMALL_BYTES_MAX } from '../../keystore/arena.ts'
 import { idleScoreOf } from '../../keystore/item-use.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
-import type { Parts } from '../../replica/parts.ts'
-import type { Proposer } from '../../write/proposer.ts'
-import { type ChosenVictim, nextVictimIn } from '../eviction/reclaimer.ts'
+import type { FileWatch } from '../../log/file-watch.ts'
+import type { DiskConditions } from '../../members/disk-conditions.ts'
+import type { LastResort } from '../eviction/last-resort.ts'
+import { type ChosenVictim, nextVictimIn, type Reclaimer } from '../eviction/reclaimer.ts'
 
 /** How much is evicted at once, beyond what a write has added. */
 const STEP_BYTES = 256 * 1024
 /** Bounds that credit while the disk stalls. */
 const CREDIT_BYTES_MAX = 16 * 1024 * 1024
 
-type MemoryParts = Pick<Parts, 'machine' | 'conditions' | 'files'>
-type LoggedMemory = Pick<Proposer, 'memoryLimitBytes' | 'reclaimer' | 'lastResort' | 'disk'>
+/** What the disk has space for; see write/disk-admission.ts. */
+export interface DiskSpace {
+  readonly isRestricted: boolean
+  readonly mayMakeRoom: boolean
+}
+
+export interface VolatileMemoryOptions {
+  readonly state: AppliedState
+  readonly cache: StateMachine
+  readonly conditions: DiskConditions
+  readonly files: FileWatch
+  readonly reclaimer: Reclaimer
+  readonly lastResort: LastResort
+  readonly diskAdmission: DiskSpace
+  /** Has the memory limit for items, which may change. */
+  readonly limits: { readonly memoryLimitBytes: number }
+}
 
 export class VolatileMemory {
-  readonly #parts: MemoryParts
-  readonly #logged: LoggedMemory
+  readonly #options: VolatileMemoryOptions
   readonly #cache: StateMachine
   #nextBucket = 0
   readonly #spared = new Set<number>()
 
-  constructor(parts: MemoryParts, logged: LoggedMemory, cache: StateMachine) {
-    this.#parts = parts
-    this.#logged = logged
-    this.#cache = cache
+  constructor(options: VolatileMemoryOptions) {
+    this.#options = options
+    this.#cache = options.cache
   }
 
   /** The size of the largest item for which room can be made. */
   get itemBytesMax(): number {
-    const { memoryLimitBytes, lastResort } = this.#logged
-    return memoryLimitBytes - (lastResort.isOn ? 0 : this.#parts.machine.items.keptBytes)
+    const { limits, lastResort } = this.#options
+    return (
+      limits.memoryLimitBytes - (lastResort.isOn ? 0 : this.#options.state.machine.items.keptBytes)
+    )
   }
 
   /**
@@ -44,7 +61,7 @@ export class VolatileMemory {
    * @param bytesBefore The size of the cache before that write.
    */
   written(line: Buffer, costBytes: number, bytesBefore: number): void {
-    const { lastResort } = this.#logged
+    const { lastResort } = this.#options
     if (this.#excessBytes > 0) this.#evict(costBytes + STEP_BYTES, line)
     const addedBytes = this.#cache.items.bytes - bytesBefore
     if (addedBytes > 0 && lastResort.isOn && this.#mayEvictLogged) {
@@ -58,18 +75,17 @@ export class VolatileMemory {
   }
 
   get #excessBytes(): number {
-    const { memoryLimitBytes, reclaimer, lastResort } = this.#logged
+    const { limits, reclaimer, lastResort } = this.#options
     const { bytes, smallBytes } = this.#cache.items
-    const { items } = this.#parts.machine
-    const overLimit = bytes + items.bytes - reclaimer.pendingBytes - memoryLimitBytes
+    const { items } = this.#options.state.machine
+    const overLimit = bytes + items.bytes - reclaimer.pendingBytes - limits.memoryLimitBytes
     const overFloor = bytes + reclaimer.cacheBytes - lastResort.cacheFloorBytes
     return Math.max(Math.min(overLimit, overFloor), smallBytes - SMALL_BYTES_MAX)
   }
 
   get #mayEvictLogged(): boolean {
-    const { conditions, files } = this.#parts
-    const { disk, reclaimer } = this.#logged
-    if (conditions.isLogFull || files.loss !== null || !disk.mayMakeRoom) return false
+    const { conditions, files, diskAdmission, reclaimer } = this.#options
+    if (conditions.isLogFull || files.loss !== null || !diskAdmission.mayMakeRoom) return false
     return reclaimer.pendingBytes < CREDIT_BYTES_MAX
   }
 
@@ -101,14 +117,15 @@ export class VolatileMemory {
 
   /** Evicts the next logged item, unless the volatile item `rival` has been used less. */
   #evictLoggedBefore(rival: ChosenVictim | null): ChosenVictim | null {
-    const { reclaimer, lastResort } = this.#logged
+    const { reclaimer, lastResort } = this.#options
     const victim = reclaimer.cacheBytes > 0 && this.#mayEvictLogged ? reclaimer.nextVictim() : null
     if (!victim) return null
     const hasPages = rival && this.#cache.items.bytes > lastResort.cacheFloorBytes / 2
     if (hasPages && lastResort.isRecentSession(victim)) return null
     const scoreIn = ({ items }: StateMachine, { hash, bytes }: ChosenVictim): number =>
       idleScoreOf(items.uses.get(hash), bytes, this.#cache.timeMs)
-    if (rival && scoreIn(this.#cache, rival) > scoreIn(this.#parts.machine, victim)) return null
+    if (rival && scoreIn(this.#cache, rival) > scoreIn(this.#options.state.machine, victim))
+      return null
     return reclaimer.evict([victim], 'evictable') ? victim : null
   }
 }

@@ -312,7 +312,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-stopping-leads',
     what: 'leadership goes to a server that is stopping',
-    edits: [['server/replica/parts.js', 'hasToken && stopped.has(id)', 'false']],
+    edits: [['server/replica/wiring/group.js', 'hasToken && stopped.has(id)', 'false']],
   },
   {
     name: 'token-dead-keep-votes',
@@ -352,7 +352,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'token-use-not-sent',
     what: 'a member that has missed reads never learns which sessions are in use',
-    edits: [['server/replica/replica.js', 'this.#useExchange.answer(message)', 'undefined']],
+    edits: [['server/replica/inbox.js', 'useExchange.answer(message)', 'undefined']],
   },
   {
     name: 'token-outdated',
@@ -423,8 +423,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       [
         'server/requests/outage-watch.js',
-        'const hasLeader = facts.hasLeader();',
-        "if (!facts.hasLeader() && this.#leftMs('read') === 0) this.untilMs = nowMs + 1000; const hasLeader = facts.hasLeader() && !(nowMs < this.untilMs);",
+        'const hasLeader = raft.leaderId !== null;',
+        "if (raft.leaderId === null && this.#leftMs('read') === 0) this.untilMs = nowMs + 1000; const hasLeader = raft.leaderId !== null && !(nowMs < this.untilMs);",
       ],
     ],
   },
@@ -642,19 +642,19 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'files-unwatched',
     what: 'a server goes on writing to files that were deleted',
     scenario: halfWorking('a member stops when its directory is gone (a copy: false)'),
-    edits: [['server/replica/replica.js', 'this.#parts.files.start();', '']],
+    edits: [['server/replica/replica.js', 'storage.files.start();', '']],
   },
   {
     name: 'volatile-failed-disk-read',
     what: 'a server whose disk has failed serves cached values that it cannot invalidate',
     edits: [
-      ['server/cache/stale-cache.js', 'if (this.#parts.files.failure)', 'if (false)'],
+      ['server/cache/stale-cache.js', 'if (this.#options.files.failure)', 'if (false)'],
       [
         'server/write/proposer.js',
-        'this.#parts.detached.refused(command);',
-        'if (!this.#parts.files.failure) this.#parts.detached.refused(command);',
+        'this.#options.detached.refused(command);',
+        'if (!this.#options.files.failure) this.#options.detached.refused(command);',
       ],
-      ['server/replica/parts.js', 'this.detached.abandoned(this.raft);', ''],
+      ['server/maintenance/disk-failures.js', 'detached.abandoned(raft);', ''],
     ],
   },
   {
@@ -714,16 +714,17 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'fill-overwrites',
     what: 'an overwrite is acknowledged before it is durable',
-    edits: [['server/cache/fills.js', ' && machine.look(key) === undefined', '']],
+    edits: [['server/write/fill-policy.js', ' && !facts.hasItem(key)', '']],
   },
   {
     name: 'fill-unconfirmed',
     what: 'a leader acknowledges a fill without confirming its term',
     edits: [
+      ['server/replica/wiring/writes.js', 'new Fills({', 'new Fills({ timers: core.timers,'],
       [
         'server/cache/fills.js',
         "raft.readIndex(this.#lastId, 'from' in waiter ? waiter.from : undefined);",
-        'const readId = this.#lastId; this.#parts.options.io.timers.soon(() => this.confirmed(readId));',
+        'const readId = this.#lastId; this.#options.timers.soon(() => this.confirmed(readId));',
       ],
     ],
   },
@@ -784,9 +785,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'a read at the leader passes a flush or an eviction that a follower has applied',
     edits: [
       [
-        'server/replica/replica.js',
-        'this.#reads.indexKnown(id, index, pending);',
-        "this.#reads.indexKnown(id, this.raft.role === 'leader' ? this.machine.appliedIndex : index, pending);",
+        'server/replica/loop.js',
+        'reads.indexKnown(id, index, pending);',
+        "reads.indexKnown(id, raft.role === 'leader' ? this.#options.state.machine.appliedIndex : index, pending);",
       ],
     ],
     scenario: waiting(
@@ -806,7 +807,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'follower-ignores-pending',
     what: 'a follower ignores the pending fills that its read index names',
-    edits: [['server/replica/replica.js', 'this.fills.learn(pending)', '{}']],
+    edits: [['server/replica/wiring/reads.js', 'fills.learn(pending)', '{}']],
   },
   {
     name: 'follower-unchanged-in-flight',
@@ -833,7 +834,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       [
         'server/write/write-path.js',
         'unchangedWrites.logGuessesBefore(command);\n        unchangedWrites.logAll(waiter.client);',
-        "if (this.#options.parts.raft.role === 'leader') unchangedWrites.logAll(waiter.client);",
+        "if (this.#options.raft.role === 'leader') unchangedWrites.logAll(waiter.client);",
       ],
     ],
   },
@@ -1066,7 +1067,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       [
         'server/cache/volatile/volatile-cache.js',
         'const command = ready === line ?',
-        'this.#parts.machine.applyAlone(ready, 1); const command = ready === line ?',
+        'this.#options.state.machine.applyAlone(ready, 1); const command = ready === line ?',
       ],
     ],
   },
@@ -1099,7 +1100,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       'reports no term as a learner, and neither does the proxy',
     ],
     edits: [
-      ['server/replica/replica.js', 'if (!isVoter || log.needsRepair', 'if (log.needsRepair'],
+      ['server/read/client-reads.js', 'if (!isVoter || log.needsRepair', 'if (log.needsRepair'],
       [
         'server/requests/delegation.js',
         'ids.flatMap((id) =>',
@@ -1218,7 +1219,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
         'expiresAtMs',
       ],
-      ['server/read/fetched-items.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
+      ['server/read/read-view.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
     ],
   },
   {
@@ -1648,7 +1649,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
     edits: [
       [
-        'server/replica/parts.js',
+        'server/replica/wiring/core.js',
         'writer.extendEntry(entry, command, count)',
         'writer.extendEntry(entry, command, 1)',
       ],

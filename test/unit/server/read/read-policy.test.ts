@@ -1,6 +1,7 @@
 /** The tables of the read policy. Each row names the facts that differ from an idle leader's. */
 import { expect, test } from 'vitest'
 import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
+import { AppliedState } from '../../../../src/server/keystore/applied-state.ts'
 import type { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import {
   type ConfirmedBy,
@@ -71,7 +72,7 @@ function policyOf(row: Row) {
       mayBeResent: () => facts.mayBeResent,
       itemsFor: () => itemsNamed('log'),
     },
-    machine: () => machine as unknown as StateMachine,
+    state: new AppliedState(machine as unknown as StateMachine),
     volatileItemsFor: (key) => (facts.isVolatile && isPage(key) ? itemsNamed('volatile') : null),
     itemsInTransit: () => (facts.isInTransit ? itemsNamed('transit') : null),
     isCacheFlushPending: () => facts.isFlushPending,

@@ -1,0 +1,18 @@
+/** Holds a replica's items. Its parts keep this holder, because a snapshot replaces the state machine. */
+import type { ItemStore } from './item-store.ts'
+import type { StateMachine } from './state-machine.ts'
+
+export class AppliedState {
+  machine: StateMachine
+  /** The items of a volatile cache, if there is one. */
+  volatileItems: ItemStore | null = null
+
+  constructor(machine: StateMachine) {
+    this.machine = machine
+  }
+
+  get stores(): readonly ItemStore[] {
+    const { items } = this.machine
+    return this.volatileItems ? [items, this.volatileItems] : [items]
+  }
+}

@@ -1,0 +1,94 @@
+/** Where the reads of this server's clients enter a replica. They are confirmed at once, or join the barrier. */
+import type { Clock } from '../../io/io.ts'
+import { NOT_A_VOTER, termLine, voterName } from '../../protocol/memcached/client-confirmation.ts'
+import type { AppliedState } from '../keystore/applied-state.ts'
+import type { LogEntry } from '../log/record.ts'
+import { voterCount } from '../raft/config.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { ClientPace } from '../requests/batch-delay.ts'
+import type { Batching } from '../requests/batching.ts'
+import type { RequestMetrics } from '../requests/metrics.ts'
+import type { ReadPolicy } from './read-policy.ts'
+import type { Reader, Reads } from './reads.ts'
+
+export interface ClientReadsOptions {
+  readonly clock: Clock
+  readonly raft: Raft<LogEntry>
+  readonly state: AppliedState
+  readonly policy: ReadPolicy
+  readonly reads: Reads
+  readonly batching: Batching
+  readonly metrics: RequestMetrics
+  readonly requestTimeoutMs: number
+  readonly clusterId: string
+  readonly isStopped: () => boolean
+  readonly wake: () => void
+  /** This process's incarnation ID. */
+  readonly life: string
+  /** See write/forwarded-fills.ts. */
+  readonly forwardedFills: { urgeLeaderFor(reader: Reader, raft: Raft<LogEntry>): void }
+  readonly attached: { readonly volatileCache: { refreshTime(): void } | null }
+}
+
+export class ClientReads {
+  readonly #options: ClientReadsOptions
+
+  constructor(options: ClientReadsOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Whether reads need no barrier. The result holds until more input is accepted.
+   * @param scope With `keys`, the caller looks up each key by `policy.itemsFor`.
+   */
+  canReadNow(scope: 'keys' | 'shard', client?: ClientPace): boolean {
+    const { policy, batching, metrics } = this.#options
+    const confirmer = policy.confirmerNow(client)
+    if (confirmer === null) return false
+    this.refreshTime()
+    if (scope === 'shard' && policy.forShard(policy.horizon) !== 'now') return false
+    metrics.readsConfirmedBy[confirmer]++
+    metrics.readTimes.add(0)
+    if (client) batching.readAnswered(client)
+    return true
+  }
+
+  barrier(reader: Reader): void {
+    const { raft, policy, reads, batching } = this.#options
+    const { metrics, requestTimeoutMs, wake, forwardedFills } = this.#options
+    const nowMs = batching.requestArrived(reader.pace)
+    // V8 stores whole numbers in place, and allocates an object for each fraction.
+    reader.deadlineMs = Math.ceil(nowMs) + requestTimeoutMs
+    reader.arrivedUs = metrics.at(nowMs)
+    if (policy.confirmerFor(reader.pace) !== 'client') {
+      metrics.readsConfirmedBy.server++
+      forwardedFills.urgeLeaderFor(reader, raft)
+      return reads.add(reader)
+    }
+    metrics.readsConfirmedBy.client++
+    reads.addAt(raft.log.commitIndex, reader)
+    wake()
+  }
+
+  /** Call it before asking the read policy about new requests, which may arrive after a pause. */
+  refreshTime(): void {
+    const { clock, raft, state, attached } = this.#options
+    attached.volatileCache?.refreshTime()
+    if (state.machine.hasExpiring) raft.accountForPause(clock.passedMs())
+  }
+
+  /** The reply to `term`. Only a server that is sure of its vote and its log may confirm a leader. */
+  get termReply(): string {
+    const { raft, clusterId, isStopped, life } = this.#options
+    const { id, term, isVoter, log } = raft
+    if (!isVoter || log.needsRepair || isStopped()) return NOT_A_VOTER
+    return termLine(clusterId, term, voterName(id, life))
+  }
+}
+
+/** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
+export function isOnlyLeader(raft: Raft<LogEntry>, clock: Clock): boolean {
+  const { config, isVoter } = raft
+  if (isVoter && voterCount(config) === 1) return true
+  return config.reads === 'lease' && raft.holdsLease(clock.monotonicMs(), clock.wallMs())
+}
