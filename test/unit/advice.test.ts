@@ -35,8 +35,8 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^src\/http\/dashboard\/server-flag|^bin\/store\/up\/text/, ['status']],
   // Only `serve` has a volatile cache.
   [/^src\/(admin\/memory-problems|server\/replica\/admin)/, ['serve']],
-  [/^src\/server\/token\/peer-address/, ['invite', 'join']],
-  [/^src\/server\/(standalone|token)/, ['serve']],
+  [/^src\/server\/discovery\/token\/peer-address/, ['invite', 'join']],
+  [/^src\/server\/(standalone|discovery\/token)/, ['serve']],
   [/^src\/(admin|auth|http|page|protocol|server)\//, SERVERS],
   [/^src\/options\/(memcached|config-file|prefixes)/, ['serve']],
   [/^src\/lb\//, ['addlb']],
