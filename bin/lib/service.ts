@@ -20,6 +20,7 @@ import { EXIT_CONFIG, settingsExitStatus } from './launch.ts'
 import { warnOfLoopbackName } from './reachability.ts'
 import { printError, reportReady } from './service-manager.ts'
 import { exit, onStopSignal } from './signals.ts'
+import { reportStart } from './start-report.ts'
 
 /** The errors that can pass by themselves while the settings are read. */
 const TRANSIENT = ['EAI_AGAIN', 'EAI_FAIL', 'EIO', 'EMFILE', 'ENETUNREACH', 'ENFILE', 'ENOSPC']
@@ -120,7 +121,9 @@ export function throwOf(directory: string): (error: unknown) => never {
 
 export function failWith(log: Logger, directory: string): (error: Error) => never {
   return (error) => {
-    log.error({ directory }, `stopping: ${explain(explainData(directory, error))}`)
+    const message = explain(explainData(directory, error))
+    log.error({ directory }, `stopping: ${message}`)
+    reportStart({ isStarted: false, message })
     process.exit(
       error instanceof HistoryError || error instanceof SupersededError ? EXIT_CONFIG : 1,
     )

@@ -1,6 +1,5 @@
 /** Tells the user of a command why the server of raftcached-serve.service does not answer. */
 import { existsSync } from 'node:fs'
-import { SERVICE_DIRECTORY } from '../../src/admin/single-server.ts'
 import { StoppedServerError } from '../../src/client/balancer-client.ts'
 import {
   type Address,
@@ -10,6 +9,7 @@ import {
   type StreamHandler,
 } from '../../src/io/io.ts'
 import { runProgram } from '../../src/io/run-program.ts'
+import { SERVICE_DIRECTORY } from '../../src/options/service-paths.ts'
 import { describeUnfinished, readJournal } from '../../src/procedures/journal.ts'
 import { SERVICE } from '../../src/procedures/names.ts'
 import { describeStoppedService } from '../../src/procedures/stopped.ts'

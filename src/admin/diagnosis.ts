@@ -25,7 +25,7 @@ import { memberConditions, processConditions } from './legacy-status.ts'
 import { recoveryAdvice } from './machines.ts'
 import { memoryProblems, volatileSessions } from './memory-problems.ts'
 import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
-import { isUnresponsive, type Observation, ownStatusOf } from './observation.ts'
+import { isUnresponsive, type Observation, ownStatusOf, whyOffline } from './observation.ts'
 import {
   clientAddressText,
   faultsOf,
@@ -56,6 +56,11 @@ const CERTIFICATE_WARNING_S = 14 * 86_400
 const UNREACHABLE_MS = 2_000
 const STALLED_MS = 60_000
 
+const NO_PEER_ADDRESS: Details = {
+  summary: 'This server has no peer address',
+  advice: 'Check the network of this machine. The other machines may still have a leader.',
+}
+
 /** @returns the problems, the most serious first; none for a healthy cluster. */
 export function diagnose(observation: Observation): Problem[] {
   const kind = serverKindOf(observation)
@@ -81,6 +86,7 @@ export function diagnose(observation: Observation): Problem[] {
     ...shards.flatMap(oneDisk),
     ...volatileSessions(observation, shards),
   ]
+    .filter(({ code }) => code !== 'serverUnreachable' || !whyOffline(observation))
     .map((draft) => renderProblem(draft, kind))
     .sort(bySeriousness)
 }
@@ -99,8 +105,9 @@ function leaderless(observed: ObservedShard): ProblemDraft {
   const { shard, status } = observed
   const who = shard === null ? 'no leader' : `shard ${shard} has no leader`
   const text = `${who}: ${whyLeaderless(observed)}`
+  const cause = whyOffline(observed.observation) ? NO_PEER_ADDRESS : {}
   const found = (code: ProblemCode, details?: Details): ProblemDraft =>
-    problem(code, text, { shard, kind: 'noLeader', ...details })
+    problem(code, text, { shard, kind: 'noLeader', ...details, ...cause })
   if (observed.ranges?.length === 0) return found('shardNotReady')
   if (isDataMissing(observed)) return found('dataMissing')
   if (shard === null && status.cluster === null) return found('noCluster')

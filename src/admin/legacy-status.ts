@@ -68,3 +68,8 @@ export function reshardingStage(progress: string): { percent: number | null; sta
 export function isDeclaredDead(note: string | null): boolean {
   return /(^|; )dead /.test(note ?? '')
 }
+
+/** Strips `--evict-after` from a text that quotes the leader's note about an unresponsive voter. */
+export function withoutTimeUntilDead(text: string): string {
+  return text.replace(/, dead after \d+ s/, '')
+}

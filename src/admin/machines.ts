@@ -4,6 +4,7 @@ import { withLogin } from '../client/login.ts'
 import { withClusterKey } from '../client/relay.ts'
 import { type Io, type SharedKey, sleep } from '../io/io.ts'
 import { DEFAULT_RULES } from '../options/defaults.ts'
+import { DIRECTORY_HINT } from '../options/service-paths.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../protocol/cluster/token.ts'
@@ -47,7 +48,7 @@ export async function leaderStatus(cluster: ClusterAccess): Promise<ClusterStatu
 
 /** A machine that is merely cut off sees no majority either, so the advice begins with a second opinion. */
 export function recoveryAdvice(survivor: string, witness = 'another machine'): string {
-  return `run raftcached status on ${witness}; only if no machine has a leader, stop the server on ${survivor}, and run raftcached recover --data DIR there`
+  return `run raftcached status on ${witness}; only if no machine has a leader, stop the server on ${survivor}, and run raftcached recover --data DIR there ${DIRECTORY_HINT}`
 }
 
 /** The members that a token should name: those that answer come first. */
@@ -60,9 +61,9 @@ export function tokenOf({ cluster, members }: ClusterStatus, key: string): Token
 export function describeTolerance(status: ClusterStatus): string {
   const shard = seenByLeader(status)
   const { members, observation } = shard
-  const { voters, mayFail } = toleranceOf(shard)
+  const { voters, votersAlive, mayFail } = toleranceOf(shard)
   const oneDisk = voters.length === 1 ? `, and writes rest on the disk of ${voters[0]?.sip}` : ''
-  const tolerance = `The cluster has ${counted(members.length, 'machine')}${oneDisk}: ${describeMayFail(mayFail, members, 'machine')}.`
+  const tolerance = `The cluster has ${counted(members.length, 'machine')}${oneDisk}: ${describeMayFail({ mayFail, votersAlive }, members, 'machine')}.`
   const unfit = unfitAmong(members, observation)
   const dead = unfit.find(({ cause }) => cause === 'unresponsive')?.member
   if (dead) {

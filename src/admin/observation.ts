@@ -70,3 +70,9 @@ export function isLoginRequired({ silences }: Observation): boolean {
 export function migrationProgress({ told }: Observation): string | null {
   return [...told.values()].find(({ moving }) => moving)?.moving ?? null
 }
+
+/** Why the queried server can reach no other member, whatever their state; null if it may reach them. */
+export function whyOffline({ status: { leader, whyNoAddress } }: Observation): string | null {
+  if (leader !== null || whyNoAddress === undefined) return null
+  return `this server waits for a peer address: ${whyNoAddress}`
+}

@@ -25,7 +25,7 @@ import {
 import { byShard, type ShardPart } from './by-shard.ts'
 import { memberConditions } from './legacy-status.ts'
 import { type MemberStats, statsOf } from './member-stats.ts'
-import { isLoginRequired, isUnresponsive, type Observation } from './observation.ts'
+import { isLoginRequired, isUnresponsive, type Observation, whyOffline } from './observation.ts'
 
 /** One shard, or a whole unsharded cluster. */
 export interface ObservedShard {
@@ -68,6 +68,7 @@ function merge({ shard, observation, ranges }: ShardPart): ObservedShard {
   })
   // If no server has the cluster's data, the load balancers' message gives better advice.
   const isLacking = newest !== null && status.leader === null
+  const whyCutOff = status.leader === null && whyOffline(observation)
   const isSingle = [status, leaderStatus, newest].some((one) => one?.isSingle)
   return {
     shard,
@@ -76,7 +77,7 @@ function merge({ shard, observation, ranges }: ShardPart): ObservedShard {
     ranges,
     status: {
       ...status,
-      whyNoLeader: (isLacking && lackOfVoters(members)) || status.whyNoLeader,
+      whyNoLeader: whyCutOff || (isLacking && lackOfVoters(members)) || status.whyNoLeader,
       membership: status.membership ?? leaderStatus?.membership ?? null,
       reads: status.reads ?? leaderStatus?.reads ?? null,
       ...(isSingle ? { isSingle } : {}),
@@ -211,8 +212,9 @@ function leaderIndex(status: ClusterStatus, leaderStatus: ClusterStatus | null):
 function filled(
   heard: MemberStatus,
   known: MemberStatus | undefined,
-  { answering, silences, samples, told }: Observation,
+  observation: Observation,
 ): MemberStatus {
+  const { answering, silences, samples, told } = observation
   const { id, cip, cport, sip, sport, voter } = heard
   const self = selfOf(told.get(id), id)
   const own = self && { ...self, lastHeardMsAgo: null, note: null }
@@ -222,7 +224,8 @@ function filled(
   const withNote = sources.find((source) => source?.note)
   // A process that only refused the login may be another server at the member's address.
   const isIdentified = answering.has(id) && (told.has(id) || samples.has(id))
-  const isAnswering = answering.has(id) || (silences.has(id) ? false : null)
+  const isAnswering =
+    answering.has(id) || (silences.has(id) && !whyOffline(observation) ? false : null)
   const zone = heard.zone ?? self?.zone
   return {
     id,

@@ -20,11 +20,16 @@ import { type SingleServer, singleServerOf } from './single-server.ts'
 import { mayFailInEach, toleranceOf } from './tolerance.ts'
 
 export interface Overview
-  extends Omit<ClusterStatus, 'members' | 'shards' | 'gate' | 'access' | 'isStandalone'> {
+  extends Omit<
+    ClusterStatus,
+    'members' | 'shards' | 'gate' | 'access' | 'isStandalone' | 'whyNoAddress'
+  > {
   /** Each process's cluster keys and dropped peer traffic; `gates` is the JSON field name. */
   readonly gates: readonly NamedPeerTransport[]
   /** How many more voters can fail in every shard while writes continue. */
   readonly mayFail: number
+  /** How many voters answer, in all shards together. */
+  readonly votersAlive: number
   readonly problems: readonly Problem[]
   /** Settings that differ between servers, which may be intentional. */
   readonly differences: readonly Difference[]
@@ -64,6 +69,7 @@ export function overviewOf(observation: Observation): Overview {
     membership: first.membership,
     reads: first.reads ?? status.reads ?? null, // older versions have only one mode
     mayFail: mayFailInEach(states),
+    votersAlive: sum(states.map((state) => toleranceOf(state).votersAlive)) ?? 0,
     problems: diagnose(observation),
     differences: differencesOf(observation, states),
     balancers: balancers.map(({ host, port, failure }) => ({ host, port, failure })),
@@ -102,7 +108,8 @@ function shardOverview(
   const shard = index ?? 0
   const { ranges = [rangeOf({ index: shard, count })] } = state
   const { leader, membership, reads = null } = status
-  const { voters, alive } = votesOf(members)
+  const { voters } = votesOf(members)
+  const { votersAlive, mayFail } = toleranceOf(state)
   return {
     shard,
     ranges,
@@ -111,8 +118,8 @@ function shardOverview(
     membership,
     reads,
     voters,
-    votersAlive: alive,
-    mayFail: toleranceOf(state).mayFail,
+    votersAlive,
+    mayFail,
     members: members.map(({ id }) => id),
   } satisfies ShardOverview
 }

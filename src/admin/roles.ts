@@ -22,12 +22,12 @@ export function describeVotes({
 
 /** Such as `1 machine may fail now`. @param members Those of one shard. */
 export function describeMayFail(
-  mayFail: number,
+  { mayFail, votersAlive }: Readonly<Record<'votersAlive' | 'mayFail', number>>,
   members: readonly MemberOverview[],
   noun: 'machine' | 'server',
 ): string {
   if (mayFail > 0) return `${counted(mayFail, noun)} may fail now`
-  if (votesOf(members).voters !== 1) return `no ${noun} may fail now`
+  if (votesOf(members).voters !== 1 || votersAlive === 0) return `no ${noun} may fail now`
   const hasLearner = members.some((member) => isMember(member) && !member.voter)
   return `no ${noun} may fail${hasLearner ? ' except a learner' : ''}`
 }

@@ -2,6 +2,7 @@
  * Describes a single server in topics, which the status screen and the web page only lay out. Pure.
  * A fact that the server did not report is omitted, never guessed.
  */
+import { SERVICE_DIRECTORY } from '../options/service-paths.ts'
 import type { Phrase, SingleServerView, ViewTopic } from '../page/snapshot.ts'
 import {
   ALL_KEYS,
@@ -15,7 +16,7 @@ import { printableKey } from '../protocol/printable.ts'
 import { describeAgo, describeSpan, secondsText, shortCountText, shortSizeText } from './format.ts'
 import type { MemberStats } from './member-stats.ts'
 import type { Overview } from './overview.ts'
-import { SERVICE_DIRECTORY, type SingleServer } from './single-server.ts'
+import type { SingleServer } from './single-server.ts'
 
 export type { Phrase, SingleServerView, ViewTopic }
 

@@ -15,9 +15,6 @@ import type { Observation } from './observation.ts'
 
 type Settings = ReadonlyMap<string, string>
 
-/** The data directory of raftcached-serve.service. */
-export const SERVICE_DIRECTORY = '/var/lib/raftcached-serve'
-
 /** Unknown values are null. */
 export interface SingleServer {
   /** Where it listens for clients: `host:port`, or the path of a Unix socket. */

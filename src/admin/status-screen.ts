@@ -6,6 +6,7 @@
  */
 
 import { addressText } from '../io/io.ts'
+import { STAGED_SOCKET } from '../options/service-paths.ts'
 import { settingNamed } from '../protocol/cluster/settings.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 import { printable, printableMessage } from '../protocol/printable.ts'
@@ -14,6 +15,7 @@ import { describeBackup } from './backup-status.ts'
 import { besides, byVersion } from './differences.ts'
 import { describeSpan, limitText, secondsText, shortCountText, shortSizeText } from './format.ts'
 import { isDiskLow } from './gauges.ts'
+import { withoutTimeUntilDead } from './legacy-status.ts'
 import { observationFrom } from './observation.ts'
 import { clientAddressText, isLagging, type MemberOverview, votesOf } from './observed-shard.ts'
 import { type Overview, overviewOf, type ShardOverview } from './overview.ts'
@@ -81,9 +83,11 @@ export function drawScreen(overview: Overview, given: ScreenOptions = PLAIN): st
 }
 
 function problemLines(problem: Problem, look: ScreenOptions): string[] {
-  const { text, kind, severity, shard, advice, commands } = problem
+  const { kind, severity, shard, advice, commands } = problem
   if (kind === 'noLeader' && shard === undefined) return [] // it is in the headline
   const style = severity === 'critical' || kind === 'silent' ? 'red' : 'yellow'
+  // The server's row already says `dead`.
+  const text = kind === 'silent' ? withoutTimeUntilDead(problem.text) : problem.text
   const advised = `${text}. ${advice}`
   const whole = isAdvisory(problem) ? `warning: ${advised}` : commands ? advised : text
   const lines = wrapped(whole, look.columns, '! ').map((line) => look.paint(style, line))
@@ -119,8 +123,10 @@ function headlineOfOne(name: string, overview: Overview, look: ScreenOptions): s
   // Without statistics, problems such as full memory go unseen.
   const well = hasStatistics(overview) ? 'healthy' : 'running'
   const state = worst ? (worst.impact ?? 'reads and writes continue') : well
+  const isStaged = overview.singleServer?.address === STAGED_SOCKET
+  const text = `${name}: ${isStaged ? 'staged, serves no application' : state}`
   const style = worst?.severity === 'critical' ? 'red' : 'bold'
-  return wrapped(`${name}: ${state}`, look.columns).map((line) => look.paint(style, line))
+  return wrapped(text, look.columns).map((line) => look.paint(style, line))
 }
 
 function headlineOfShards(
@@ -142,13 +148,13 @@ function headlineOfShards(
 }
 
 function summary(overview: Overview, look: ScreenOptions): string[] {
-  const { membership, reads, balancers, members, shards } = overview
-  const { voters, alive, majority } = votesOf(members)
+  const { membership, reads, balancers, members, shards, votersAlive } = overview
+  const { voters, majority } = votesOf(members)
   const noun = overview.hasToken ? 'machine' : 'server'
   const facts = [
     ...(shards?.map(describeShard) ?? [
-      voters === 0 ? null : `voters: ${voters}, responding: ${alive}, quorum: ${majority}`,
-      voters === 0 ? null : `tolerance: ${describeMayFail(overview.mayFail, members, noun)}`,
+      voters === 0 ? null : `voters: ${voters}, responding: ${votersAlive}, quorum: ${majority}`,
+      voters === 0 ? null : `tolerance: ${describeMayFail(overview, members, noun)}`,
       membership === null ? null : `membership: ${membership}`,
     ]),
     overview.isSingle && !overview.hasToken

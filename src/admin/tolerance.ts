@@ -31,6 +31,8 @@ export interface Tolerance {
   /** The voters that are reported as dead, or have just failed to answer. */
   readonly missing: readonly MemberOverview[]
   readonly live: readonly MemberOverview[]
+  /** How many of the live voters are known to answer. */
+  readonly votersAlive: number
   /** The live voters beyond a majority, fit or not; negative if the majority is lost. */
   readonly spare: number
   /** The voters that do not count, including the missing voters. */
@@ -54,7 +56,8 @@ export function toleranceOf({ members, observation, status }: Membership): Toler
   const unfit = unfitAmong(voters, observation)
   const spare = spareVoters(voters.length, missing.length)
   const mayFail = status.leader === null ? 0 : Math.max(0, spareVoters(voters.length, unfit.length))
-  return { voters, missing, live, spare, unfit, mayFail }
+  const votersAlive = live.filter(({ alive }) => alive === true).length
+  return { voters, missing, live, votersAlive, spare, unfit, mayFail }
 }
 
 /** The tolerance of the weakest shard that owns keys. */

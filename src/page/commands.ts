@@ -1,6 +1,6 @@
 /** Shows command lines with a button that copies them. */
 import { draw } from './dom.ts'
-import { type Tree, tag } from './tree.ts'
+import { type Tree, tag, unbrokenWords } from './tree.ts'
 
 /** The last copy, which is kept here because each poll redraws the button. */
 let last: { readonly command: string; readonly label: string } | null = null
@@ -10,7 +10,7 @@ export function commandLine(command: string): Tree {
   return tag(
     'span',
     { class: 'command', 'data-key': command },
-    tag('code', {}, command),
+    tag('code', {}, unbrokenWords(command)),
     tag('button', { type: 'button', title: command }, label),
   )
 }

@@ -125,7 +125,7 @@ function drawCluster(snapshot: PageSnapshot): void {
   draw('shards', shardsMap(snapshot))
   for (const id of ['cache', 'figures']) show(id, access.right !== 'login')
   show('usage', access.right === 'admin' || access.right === 'noUsers')
-  show('reshard', access.right === 'admin')
+  show('reshard', access.right === 'admin' && !snapshot.hasToken)
   show('stop-move', access.right === 'admin' && move?.isStopped === false)
   drawEvents()
 }

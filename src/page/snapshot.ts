@@ -21,6 +21,8 @@ export interface PageSnapshot {
   readonly events: readonly ClusterEvent[]
   /** Shown in place of the servers and shards, for a `serve` that has no other member. */
   readonly singleServer?: SingleServerView
+  /** Set in a token cluster, which cannot be resharded. */
+  readonly hasToken?: true
 }
 
 export interface SingleServerView {

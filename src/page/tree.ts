@@ -18,3 +18,10 @@ export function flatten(tree: Tree): (Tag | string)[] {
   if (!tree) return []
   return typeof tree === 'string' || 'name' in tree ? [tree] : tree.flatMap(flatten)
 }
+
+/** Lets a command wrap only between its words, and not after `--`. Browsers also wrap after hyphens. */
+export function unbrokenWords(command: string): Tree {
+  return command
+    .split(/(?<! --) /)
+    .map((word, at) => [at > 0 && ' ', tag('span', { class: 'word' }, word)])
+}

@@ -2,6 +2,7 @@
 import { explain } from '../admin/explain.ts'
 import { pauseText } from '../admin/format.ts'
 import { listenerText } from '../io/listen-points.ts'
+import { STAGED_SOCKET } from '../options/service-paths.ts'
 import type { EvictionLists } from '../protocol/cluster/eviction-settings.ts'
 import { describeList, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
 import type { Token } from '../protocol/cluster/token.ts'
@@ -20,7 +21,6 @@ import {
   MEMCACHED,
   SERVICE,
   SOCKET_DROP_IN,
-  STAGED_SOCKET,
 } from './names.ts'
 import { beginProcedure } from './progress.ts'
 import type { ProcedureRun } from './run.ts'

@@ -1,5 +1,5 @@
 /** The units and files of the procedures. Those outside /run are released formats. */
-import { SERVICE_DIRECTORY } from '../admin/single-server.ts'
+import { SERVICE_DIRECTORY } from '../options/service-paths.ts'
 
 export const MEMCACHED = 'memcached.service'
 export const SERVICE = 'raftcached-serve.service'
@@ -29,7 +29,6 @@ export const DATA_DIRECTORY = SERVICE_DIRECTORY
 export const JOIN_DIRECTORY = '/var/lib/raftcached-join'
 
 export const RUNTIME_UNITS = '/run/systemd/system'
-export const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
 /** In memory, so that a full disk or a power failure leaves nothing behind. */
 export const WORK_DIRECTORY = '/run/raftcached-takeover'
 export const MEMORY_DIRECTORY = `${WORK_DIRECTORY}/memory`

@@ -1,7 +1,8 @@
 /** A raftcached server on a private socket, with the data of the service. */
+import { STAGED_SOCKET } from '../options/service-paths.ts'
 import { variableOf } from '../options/table.ts'
 import type { ClusterPeer } from '../transfer/memcached/peer.ts'
-import { ADDRESSES, SERVICE, SOCKET, STAGED, STAGED_SOCKET, WORK_DIRECTORY } from './names.ts'
+import { ADDRESSES, SERVICE, SOCKET, STAGED, WORK_DIRECTORY } from './names.ts'
 import type { ProcedureRun } from './run.ts'
 import { addUnitFile } from './temporaries.ts'
 import { withoutDependency } from './units.ts'

@@ -1,5 +1,6 @@
 /** The units and files in /run that last until a command ends. While any exists, so does the work directory. */
 import type { ServiceHost } from '../io/service-host.ts'
+import { STAGED_SOCKET } from '../options/service-paths.ts'
 import { variableOf } from '../options/table.ts'
 import { readJournal } from './journal.ts'
 import {
@@ -11,7 +12,6 @@ import {
   SERVICE,
   STAGED,
   STAGED_MEMCACHED,
-  STAGED_SOCKET,
   WORK_DIRECTORY,
   WORLD_READABLE,
 } from './names.ts'

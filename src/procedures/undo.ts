@@ -3,6 +3,7 @@ import { basename } from 'node:path'
 import type { ListenPoint } from '../io/listen-points.ts'
 import { listenerText } from '../io/listen-points.ts'
 import type { ServiceHost } from '../io/service-host.ts'
+import { STAGED_SOCKET } from '../options/service-paths.ts'
 import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
 import type { Departure } from './departure.ts'
 import { planDeparture, planServiceDeparture } from './departure.ts'
@@ -16,7 +17,6 @@ import {
   MEMCACHED,
   SERVICE,
   SOCKET,
-  STAGED_SOCKET,
   WRAPPER,
 } from './names.ts'
 import { runProcedure } from './procedure.ts'

@@ -112,6 +112,7 @@ export class Server {
       clusterId: () => this.group,
       serverId: () => this.id,
       heardBalancers: () => this.balancers,
+      whyNoAddress: () => this.#member.whyNoAddress,
       linkConditions: () => this.#member.linkConditions,
       connectionCount: () => this.#clients.count,
       clientBytes: () => this.#clients.heldBytes,

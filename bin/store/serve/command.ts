@@ -21,18 +21,12 @@ import { runServer, stopGracefully } from '../../lib/run-server.ts'
 import { loadLogger, runService } from '../../lib/service.ts'
 import { addServiceOptions } from '../../lib/service-manager.ts'
 import { defaultDirectory, serverName } from '../../lib/standalone.ts'
+import { isInBackground } from '../../lib/start-report.ts'
 import { StartWatch } from '../../lib/start-watch.ts'
 import { serveEndpoints } from './endpoints.ts'
 import type { ResolvedFlags } from './flags.ts'
 import { assertCompatible, assertHttpPort, flagWarnings, resolveFlags } from './flags.ts'
-import {
-  becomeUser,
-  isInBackground,
-  isRoot,
-  reportingStart,
-  startInBackground,
-  writePidFile,
-} from './process.ts'
+import { becomeUser, isRoot, reportingStart, startInBackground, writePidFile } from './process.ts'
 import { awaitJoinable, serveRoleOf } from './role.ts'
 
 const REMOVED =
@@ -78,7 +72,7 @@ function run(command: Command): Promise<void> {
     const flags = await resolveFlags(command)
     if (startWatch) startWatch.timeoutMs = flags.requestTimeout
     if (flags.check) return check(flags)
-    if (!flags.daemon || isInBackground)
+    if (!flags.daemon || isInBackground())
       return reportingStart(() => serve(flags, inherited, startWatch))
     process.stdout.write(`${await startInBackground(flags.logfile)}\n`)
   }

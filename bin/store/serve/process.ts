@@ -10,17 +10,7 @@ import { assertNoStream } from '../../lib/destination.ts'
 import { io } from '../../lib/io.ts'
 import { isLocalService } from '../../lib/local-service.ts'
 import { throwOf } from '../../lib/service.ts'
-
-/** Set in the background process, which reports the result of its startup on `REPORT_FD`. */
-const BACKGROUND = 'RAFTCACHED_IN_BACKGROUND'
-const REPORT_FD = 3
-
-export const isInBackground = process.env[BACKGROUND] === '1'
-
-interface StartReport {
-  readonly isStarted: boolean
-  readonly message: string
-}
+import { BACKGROUND, REPORT_FD, reportStart, type StartReport } from '../../lib/start-report.ts'
 
 /**
  * Runs this command again in a new session, and waits until it serves clients.
@@ -60,19 +50,10 @@ function openLog(path: string): number {
 
 /** Runs `start`. In the background, also passes its message or error to the waiting parent. */
 export async function reportingStart(start: () => Promise<string>): Promise<void> {
-  const report = (result: StartReport) => {
-    if (!isInBackground) return
-    try {
-      fs.writeSync(REPORT_FD, JSON.stringify(result))
-      fs.closeSync(REPORT_FD)
-    } catch {
-      // The parent was interrupted; the server continues.
-    }
-  }
   try {
-    report({ isStarted: true, message: await start() })
+    reportStart({ isStarted: true, message: await start() })
   } catch (error) {
-    report({ isStarted: false, message: explain(error) })
+    reportStart({ isStarted: false, message: explain(error) })
     throw error
   }
 }

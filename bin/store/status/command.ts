@@ -1,5 +1,6 @@
 /** Declares `raftcached status` and its flags. */
 import type { Command } from 'commander'
+import { explain } from '../../../src/admin/explain.ts'
 import { isOwnAddress } from '../../../src/io/own-addresses.ts'
 import { socketPathOf } from '../../../src/io/unix-address.ts'
 import { parseCount } from '../../../src/options/values.ts'
@@ -45,25 +46,31 @@ Examples:
   for host in a b c; do ssh $host systemctl restart raftcached && raftcached status --wait || break; done`,
     )
     .action(async (flags: ClusterFlags & StatusFlags, command: Command) => {
-      await reportUnfinished(flags)
-      await showStatus(await clusterOf(io, flags), {
-        ...flags,
-        clusterFlags: typedClusterFlags(command),
-      })
+      const unfinished = await reportUnfinished(flags)
+      try {
+        await showStatus(await clusterOf(io, flags), {
+          ...flags,
+          clusterFlags: typedClusterFlags(command),
+        })
+      } catch (error) {
+        const isRepeated = unfinished !== null && explain(error).includes(unfinished)
+        throw isRepeated ? new Error('the server does not answer') : error
+      }
     })
 }
 
-/** Only the local server's status has to do with this machine's procedures. */
+/** Only the local server's status has to do with this machine's procedures. @returns the printed text. */
 async function reportUnfinished({
   server,
   lb,
   json,
   check,
-}: ClusterFlags & StatusFlags): Promise<void> {
+}: ClusterFlags & StatusFlags): Promise<string | null> {
   const isLocal = server ? socketPathOf(server) !== null || isOwnAddress(server.host) : !lb
   const unfinished = isLocal ? await whatIsUnfinished(io.disk) : null
-  if (unfinished === null) return
+  if (unfinished === null) return null
   if (json) printWarning(unfinished)
   else await printing(async (out) => out.line(`! ${unfinished}`))
   if (check) process.exitCode = 1
+  return unfinished
 }

@@ -69,6 +69,7 @@ export function snapshotOf(
     cluster,
     verdict: verdictOf(observation),
     ...(singleServer && { singleServer }),
+    ...(overview.hasToken && { hasToken: true }),
     shards: shards.map((shard) => shardOf(shard, members, heard)),
     move: moveOf(shards, heard),
     requests: requestsOf(heard),

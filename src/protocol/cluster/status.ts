@@ -158,6 +158,8 @@ const CLUSTER_STATUS = {
   isSingle: optional(isBoolean),
   /** Present in a token cluster. Every member then has the client address of the responding server. */
   hasToken: optional(isBoolean),
+  /** Why the answering member of a token cluster has no peer address; absent if it has an address. */
+  whyNoAddress: optional(isText),
   /** In a token cluster: the responding server's `--max-voters` and `--evict-after`; absent before version 0.6. */
   membershipRules: optional(shaped({ votersMax: isNumber, evictAfterMs: isNumber })),
   /** Present if the responding server has no peer port; absent before version 0.5. */

@@ -23,23 +23,27 @@ export interface Identity {
   readonly clusterId: string | null
 }
 
-/** Reads the identity in `directory`, or creates one with a new server ID if there is no data. */
+/**
+ * Reads the identity in `directory`, or creates one with a new server ID if there is no data.
+ * @param otherwise The advice for an operator who cannot put a lost identity back.
+ */
 export async function loadIdentity(
   disk: Disk,
   directory: string,
   random: Random,
+  otherwise: string = adviceOnStartingOver(directory),
 ): Promise<Identity> {
   const path = `${directory}/identity`
   const bytes = await disk.readFile(path)
   if (bytes === null) {
-    assertNew(directory, await disk.list(directory))
+    assertNew(directory, await disk.list(directory), otherwise)
     const identity = { serverId: random.hex(4), clusterId: null }
     await saveIdentity(disk, directory, identity)
     return identity
   }
   const identity = decodeIdentity(bytes)
   if (!identity) {
-    throw new Error(`${path}: damaged; restore the file, or ${adviceOnStartingOver(directory)}`)
+    throw new Error(`${path}: damaged; restore the file, or ${otherwise}`)
   }
   const isIntact = readIdentityCopies(bytes).every((copy) => copy.identity !== null)
   if (!isIntact) await saveIdentity(disk, directory, identity)
@@ -61,8 +65,7 @@ async function removeRestoreMarker(disk: Disk, directory: string): Promise<void>
 }
 
 /** @throws Error on an unfinished restore, or on server data that has lost its identity. */
-function assertNew(directory: string, names: readonly string[]): void {
-  const otherwise = adviceOnStartingOver(directory)
+function assertNew(directory: string, names: readonly string[], otherwise: string): void {
   if (names.includes(RESTORING)) {
     throw new Error(
       `${directory}: raftcached restore has not finished here: run the same command again, or ${otherwise}`,

@@ -226,8 +226,8 @@ export class Members {
     this.#decision = decision
     if (decision.transferLeadership) this.#options.conditions.transferLeadership()
     const next = decision.change && this.#stamped(decision.change)
-    const isProposed = next && !('refused' in raft.proposeConfig(next))
-    if (isProposed && decision.why !== this.#loggedWhy) {
+    if (next && 'refused' in raft.proposeConfig(next)) return
+    if (next && decision.why !== this.#loggedWhy) {
       this.#options.logger.info({ term: raft.term }, `membership: ${decision.why}`)
     }
     this.#loggedWhy = decision.why

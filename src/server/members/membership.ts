@@ -363,24 +363,30 @@ class Membership {
   }
 
   #nothing(learners: readonly ConfigMember[]): MembershipDecision {
-    const votersMax = this.#votersMax
-    const silent = this.#voters.filter((id) => this.#silentMs(id) >= SILENT_MS)
-    const old = this.#old()
-    const awaitsThird = this.#situation.rules.hasToken && this.#config.members.length === 2
-    const ofLearners = awaitsThird
-      ? 'the learner waits for a third machine'
-      : 'learners are catching up'
-    const why =
-      old.length > 0
-        ? `${old.join(', ')}: older version, upgrade required`
-        : silent.length > 0
-          ? `${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not answer`
-          : this.#voters.length >= votersMax && learners.length > 0
-            ? `${votersMax === 1 ? 'one voter is' : `${votersMax} voters are`} enough, ${learners.length} more stand by`
-            : learners.length > 0
-              ? ofLearners
-              : 'every server is a voter'
+    const why = this.#whyNoChange(learners.map(({ id }) => id))
     return { change: null, why, transferLeadership: false, notes: this.#notes }
+  }
+
+  #whyNoChange(learners: readonly ServerId[]): string {
+    const { rules, stopping } = this.#situation
+    const old = this.#old()
+    if (old.length > 0) return `${old.join(', ')}: older version, upgrade required`
+    const stopped = learners.filter((id) => stopping?.has(id))
+    const silent = [...this.#voters, ...learners].filter(
+      (id) => this.#silentMs(id) >= SILENT_MS && !stopped.includes(id),
+    )
+    if (silent.length > 0)
+      return `${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not answer`
+    if (stopped.length > 0)
+      return `${stopped.join(', ')} ${stopped.length === 1 ? 'has' : 'have'} stopped`
+    if (learners.length === 0) return 'every server is a voter'
+    const votersMax = this.#votersMax
+    if (this.#voters.length >= votersMax) {
+      const voters = votersMax === 1 ? 'one voter is' : `${votersMax} voters are`
+      return `${voters} enough, with ${counted(learners.length, 'standby')}`
+    }
+    const awaitsThird = rules.hasToken && this.#config.members.length === 2
+    return awaitsThird ? 'the learner waits for a third machine' : 'learners are catching up'
   }
 
   // ---------------------------------------------------------------- helpers

@@ -122,11 +122,15 @@ async function prepareServer(
   const group = groupIdOf(clusterId, position?.index ?? 0)
   const { term, timeMs } = header
   // The time since the backup counts toward the items' expiry.
-  const passedMs = Math.max(0, io.clock.wallMs() - wallTimeOf(header, timeMs))
+  const takenAtMs = wallTimeOf(header, timeMs)
+  const passedMs = Math.max(0, io.clock.wallMs() - takenAtMs)
   const times = { timeMs, nowMs: Math.floor(timeMs + passedMs) }
   const flushAtMs = 0 // drop any delayed flush, which would delete the restored items
   const members = [{ ...address, id: serverId, voter: true }]
-  const config = configFor(header.config, members, position)
+  const config = withLastBackup(
+    configFor(header.config, members, position),
+    Math.min(takenAtMs, io.clock.wallMs()),
+  )
   await replaceFile(disk, directory, RESTORING, [])
   const last = { term, index: indexOfUniques(header) }
   const beginning = { directory, clusterId: group, group: GROUP, last, ...times, flushAtMs, config }
@@ -145,6 +149,12 @@ function configFor(
   const config = { ...settings, members, floor: 2 }
   if (!position) return config
   return { ...config, protocol: Math.max(configProtocol(config), SINCE.shards), shard: position }
+}
+
+/** The restored backup is the new cluster's last good backup. Its schedule is not carried over. */
+function withLastBackup(config: Config, atMs: number): Config {
+  if (config.shard?.index || configProtocol(config) < SINCE.backupRecord) return config
+  return { ...config, backup: { good: { atMs: Math.floor(atMs), everyMs: 0 } } }
 }
 
 /** Names that a freshly mounted volume may contain: fsck, quota, snapshot and hidden files. */

@@ -60,6 +60,7 @@ export interface ReportsOptions {
   readonly clusterId: () => string | null
   readonly serverId: () => string
   readonly heardBalancers: () => readonly HeardBalancer[]
+  readonly whyNoAddress: () => string | null
   readonly linkConditions: () => readonly HealthCondition[]
   readonly connectionCount: () => number
   /** The memory that the clients' connections hold. */
@@ -216,6 +217,7 @@ export class Reports {
     // More servers would join the other cluster.
     const isRefused = own.some(({ code }) => code === 'foreignData')
     if (this.replica?.raft.config.growth && !isRefused && !hasToken) conditions.push(NOT_REPLICATED)
+    const whyNoAddress = this.#options.whyNoAddress()
     return {
       ...status,
       server: serverId(),
@@ -223,6 +225,7 @@ export class Reports {
       gate: this.transport.status,
       access: this.access,
       ...(hasToken && { hasToken }),
+      ...(whyNoAddress !== null && { whyNoAddress }),
       ...(this.#options.isStandalone && { isStandalone: true }),
       ...(this.openPorts.length > 0 && { openPorts: this.openPorts }),
     }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { describeTolerance } from '../../../src/admin/machines.ts'
+import { describeTolerance, recoveryAdvice } from '../../../src/admin/machines.ts'
 import { describeStatus } from '../../../src/admin/status-screen.ts'
 import { member, status } from '../../support/bin/sightings.ts'
 
@@ -15,4 +15,8 @@ test('with two machines, join and status name the machine that must not be reboo
   const two = status({ members, hasToken: true, isSingle: true })
   expect(describeTolerance(two)).toContain('Do not reboot 10.0.0.1:')
   expect(describeStatus(two).replace(/\s+/g, ' ')).toContain('do not reboot 10.0.0.1,')
+})
+
+test("the advice to recover names the package's data directory", () => {
+  expect(recoveryAdvice('10.0.0.2')).toContain('DIR is /var/lib/raftcached-serve')
 })

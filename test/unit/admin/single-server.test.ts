@@ -207,3 +207,8 @@ test('a server that has a token is not offered a new token file, which invite wo
   expect(screen).not.toContain('cluster.token')
   expect(screen).toContain('raftcached serve --cluster FILE')
 })
+
+test('a server on the socket of an unfinished procedure is not called healthy', () => {
+  const screen = screenOf(seen({ domain_socket: '/run/raftcached-serve/staged.sock' }))
+  expect(screen.replace(/\s+/g, ' ')).toContain('staged.sock: staged, serves no application')
+})

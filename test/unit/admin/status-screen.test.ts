@@ -4,7 +4,14 @@ import { inPlace } from '../../../bin/store/status/show.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import { drawScreen, PLAIN, wrapped } from '../../../src/admin/status-screen.ts'
-import { member, observation, sample, status } from '../../support/bin/sightings.ts'
+import {
+  member,
+  observation,
+  REFUSED,
+  reportedBy,
+  sample,
+  status,
+} from '../../support/bin/sightings.ts'
 
 const screen = (differs: Partial<Observation> = {}) => drawScreen(overviewOf(observation(differs)))
 
@@ -57,7 +64,7 @@ test('one server dead, one catching up, one removed; no metrics', () => {
 cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
 
 ! the cluster may have lost its majority: 1 of 2 voters answer
-! server 00000002, 10.0.0.1:7002, does not answer: silent 12 s, dead after 30 s
+! server 00000002, 10.0.0.1:7002, does not answer: silent 12 s
 
   server    role       clients        position  behind   heard
   00000001  leader     10.0.0.1:7001      1000       0   0.1 s
@@ -198,4 +205,30 @@ test('the commands that protect keys are not wrapped', () => {
   }
   const drawn = screen({ samples: new Map(ids.map((id) => [id, sample(1, told)])) })
   expect(drawn).toContain(`\n    raftcached config keep --add ${prefix}\n`)
+})
+
+test('a voter that has just failed to answer is not counted as responding', () => {
+  expect(screen({ silences: new Map([['00000003', REFUSED]]) })).toContain(
+    'voters: 3, responding: 2, quorum: 2\ntolerance: no server may fail now\n',
+  )
+})
+
+test('a learner may fail only while the sole voter answers', () => {
+  const two = status({ members: [member(1), member(2, { voter: false })], hasToken: true })
+  expect(screen({ status: two })).toContain('no machine may fail except a learner\n')
+  const silences = new Map([['00000001', REFUSED]])
+  expect(screen({ status: two, silences })).toContain('no machine may fail now\n')
+})
+
+test('a server without a peer address does not blame the other members', () => {
+  const others = [member(2, { alive: null }), member(3, { alive: null })]
+  const members = [member(1, { role: 'follower' }), ...others]
+  const own = status({ leader: null, members, hasToken: true, whyNoAddress: 'no route' })
+  const silences = new Map(others.map(({ id }) => [id, REFUSED]))
+  const seen = { status: own, told: reportedBy(1, own), balancers: [], silences }
+  expect(screen(seen)).toContain('no leader: this server waits for a peer address: no route')
+  expect(screen(seen)).not.toMatch(/dead|does not answer|start/)
+  expect(overviewOf(observation(seen)).problems).toMatchObject([
+    { code: 'noQuorum', summary: 'This server has no peer address' },
+  ])
 })

@@ -6,6 +6,7 @@ import { readItem, saveItem } from '../../../src/page/items.ts'
 import { effectOf, type HttpReply, NO_REPLY, NO_SERVER } from '../../../src/page/replies.ts'
 import type { LeadershipPeriod, PageSnapshot } from '../../../src/page/snapshot.ts'
 import { type Question, Sources } from '../../../src/page/sources.ts'
+import { flatten, unbrokenWords } from '../../../src/page/tree.ts'
 import { parseValue, SHOWN_BYTES_MAX, shownAs } from '../../../src/page/values.ts'
 
 const WELL: PageSnapshot = {
@@ -269,4 +270,10 @@ describe('values', () => {
       'first 256 KiB',
     )
   })
+})
+
+test('a command wraps neither inside a flag nor after --', () => {
+  const parts = flatten(unbrokenWords('keep --add -- -a'))
+  const texts = parts.map((part) => (typeof part === 'string' ? part : `[${part.children}]`))
+  expect(texts.join('')).toBe('[keep] [--add] [-- -a]')
 })

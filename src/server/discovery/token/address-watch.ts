@@ -44,6 +44,8 @@ export class AddressWatch {
   #timer: Timer | null = null
   #saving: Promise<void> | null = null
   #lastWarning = ''
+  /** Whether the last check found no address, although a socket may still be bound. */
+  #isWaiting = false
   #hasChosen = false
   #isStopped = false
 
@@ -61,7 +63,7 @@ export class AddressWatch {
 
   /** Why this member has no peer address; null if it has an address. */
   get whyMissing(): string | null {
-    return this.#binding ? null : this.#lastWarning || null
+    return this.#binding && !this.#isWaiting ? null : this.#lastWarning || null
   }
 
   #schedule(): void {
@@ -78,8 +80,12 @@ export class AddressWatch {
 
   async #update(): Promise<void> {
     const { logger, ownAddress, peers, onAdvertised } = this.#options
-    if (await this.#isWorking()) return
+    if (await this.#isWorking()) {
+      this.#isWaiting = false
+      return
+    }
     const choice = await this.#choose()
+    this.#isWaiting = !choice
     if (!choice) return this.#wait()
     const { advertised, bound } = choice
     const ips = (await ownAddress.ownIpsOf(bound)).join()

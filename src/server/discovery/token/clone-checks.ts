@@ -4,7 +4,9 @@
  * The question is a `seek` with a further field, and names no address, so it draws no traffic away from the
  * original. A member before protocol 15 ignores that field, and only says whether it has a leader.
  */
+
 import { type Address, addressText, type Io, sleep, type Timer } from '../../../io/io.ts'
+import { DIRECTORY_HINT } from '../../../options/service-paths.ts'
 import { inParts } from '../../../protocol/cluster/parts.ts'
 import {
   hasShape,
@@ -165,7 +167,7 @@ export class CloneChecks {
     }
     const newer = this.#copy && newerLearnerOf(this.#copy, answers)
     return newer
-      ? `server ${newer} has later writes: start the original, or if that is lost, run raftcached recover --data DIR on the machine of server ${newer}`
+      ? `server ${newer} has later writes: start the original, or if that is lost, run raftcached recover --data DIR on the machine of server ${newer} ${DIRECTORY_HINT}`
       : confirmation
   }
 

@@ -5,6 +5,7 @@
  * Its datagrams are addressed to the cluster, and not to a server ID or an epoch, so a token outlasts
  * replacements and recoveries. A token never founds a cluster.
  */
+
 import {
   type Address,
   addressText,
@@ -14,6 +15,7 @@ import {
   type Timer,
 } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
+import { DIRECTORY_HINT } from '../../../options/service-paths.ts'
 import { epochOf } from '../../../protocol/cluster/cluster-id.ts'
 import { inParts } from '../../../protocol/cluster/parts.ts'
 import {
@@ -142,7 +144,7 @@ export class TokenLink {
     const addresses = this.#options.token.members.map((member) =>
       addressText(peerAddressOf(member)),
     )
-    return `this server has no data, and has found no leader at ${addresses.join(', ')}: run raftcached status on those machines, start them if they are down, and allow TCP and UDP between them; if most of their data is lost, run raftcached recover --data DIR on a survivor`
+    return `this server has no data, and has found no leader at ${addresses.join(', ')}: run raftcached status on those machines, start them if they are down, and allow TCP and UDP between them; if most of their data is lost, run raftcached recover --data DIR on a survivor ${DIRECTORY_HINT}`
   }
 
   heard(id: ServerId, address: Address): void {

@@ -5,6 +5,7 @@
 import { deepEqual, equal, match, notEqual, ok, rejects } from 'node:assert/strict'
 import { sleep } from '../../../../src/io/io.ts'
 import type { ServiceHost } from '../../../../src/io/service-host.ts'
+import { STAGED_SOCKET } from '../../../../src/options/service-paths.ts'
 import { awaitMemcached, examineMemcached } from '../../../../src/procedures/memcached.ts'
 import {
   CONFIG_FILE,
@@ -17,7 +18,6 @@ import {
   SOCKET,
   STAGED,
   STAGED_MEMCACHED,
-  STAGED_SOCKET,
   WORK_DIRECTORY,
   WRAPPER,
 } from '../../../../src/procedures/names.ts'

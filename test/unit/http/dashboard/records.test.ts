@@ -13,7 +13,7 @@ import {
   SECONDS_MAX,
 } from '../../../../src/protocol/cluster/recent.ts'
 import { LeaderHistory } from '../../../../src/server/members/leader-history.ts'
-import { observation } from '../../../support/bin/sightings.ts'
+import { observation, status } from '../../../support/bin/sightings.ts'
 
 const NOW_MS = 10_000
 const NOTHING: Recent = {
@@ -148,4 +148,9 @@ test('requests of all servers are summed per second, and a plan shows what must 
     isStopped: true,
     parts: [{ range: [2 ** 31, 2 ** 32 - 1], from: 0, to: 1 }],
   })
+})
+
+test('the page learns of a token cluster, in which it offers no resharding', () => {
+  const seen = observation({ status: status({ hasToken: true }) })
+  expect(snapshotOf({ atMs: 0, observation: seen, records: [], ownEvents: [] }).hasToken).toBe(true)
 })

@@ -1,10 +1,12 @@
 import { describe, expect, test } from 'vitest'
+import type { Io } from '../../../../src/io/io.ts'
 import {
   type Identity,
   loadIdentity,
   readIdentityCopies,
   saveIdentity,
 } from '../../../../src/server/log/identity.ts'
+import { identifyStandalone } from '../../../../src/server/standalone.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
 import { CRASH_POLICIES, type CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
 
@@ -193,3 +195,13 @@ test.each(['create', 'write', 'datasync', 'rename', 'syncDirectory'] as const)(
     await expect(saveIdentity(disk, 'data', JOINED)).rejects.toMatchObject({ code: 'EIO' })
   },
 )
+
+test('a standalone server with a corrupt identity is referred to a backup, not to a leader', async () => {
+  const disk = await emptyDisk()
+  disk.put(PATH, Buffer.from('garbage'))
+  const io: Partial<Io> = { disk, random: counting() }
+  const address = { cip: 'h', cport: 1, sip: 'h', sport: 2 }
+  await expect(identifyStandalone(io as Io, 'data', address)).rejects.toThrow(
+    /damaged; .* raftcached restore FILE with a backup; no other server has this data$/,
+  )
+})

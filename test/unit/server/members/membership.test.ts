@@ -31,7 +31,7 @@ interface Row {
 
 const CATCHING_UP = 'learners are catching up'
 const ALL_VOTE = 'every server is a voter'
-const ENOUGH = '5 voters are enough, 2 more stand by'
+const ENOUGH = '5 voters are enough, with 2 standbys'
 const SIXTEEN = 'a b c d -e -f -g -h -i -j -k -l -m -n -o -p'
 
 const ROWS: readonly Row[] = [
@@ -132,7 +132,7 @@ const ROWS: readonly Row[] = [
     registered: 'a b c d e f',
     caughtUp: 'a b c d e f',
     next: null,
-    why: '5 voters are enough, 1 more stand by',
+    why: '5 voters are enough, with 1 standby',
   },
   {
     title: 'a future standby still joins',
@@ -326,7 +326,7 @@ const ROWS: readonly Row[] = [
     caughtUp: '',
     silent: 'd:60',
     next: null,
-    why: CATCHING_UP,
+    why: 'd does not answer',
     notes: { d: 'learner, silent 60 s' },
   },
   {
@@ -339,13 +339,23 @@ const ROWS: readonly Row[] = [
     why: 'server d, a learner, is removed: dead 30 s',
   },
   {
+    title: 'stopped learners are not said to catch up',
+    config: 'a b c -d -e floor 3',
+    registered: 'a b c',
+    caughtUp: '',
+    silent: 'd:5',
+    stopping: 'd e',
+    next: null,
+    why: 'd, e have stopped',
+  },
+  {
     title: 'an unreachable learner is not promoted',
     config: 'a b -c floor 2',
     registered: 'a b c',
     caughtUp: 'c',
     silent: 'c:3',
     next: null,
-    why: CATCHING_UP,
+    why: 'c does not answer',
     notes: { c: 'learner, silent 3 s' },
   },
   {

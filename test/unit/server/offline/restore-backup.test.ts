@@ -306,3 +306,28 @@ test('remaining TTLs are preserved, even if log time differed from the wall cloc
   expect(logTimeMs - nowMs).toBe(2 * HOUR_MS)
   await restored.store.close()
 })
+
+test('the restored backup is the last good backup, without the old schedule and failure', async () => {
+  const disk = await withBackup()
+  const io = ioOf(disk)
+  const timeMs = NOW_MS - 60_000
+  const header = { format: 2, clusterId: 'c1', group: 0, index: 4, term: 2, flushAtMs: 0 } as const
+  const backup = { good: { atMs: 1, everyMs: 1_000 }, failed: { atMs: 2, why: 'full' } }
+  const config = { members: [], floor: 2, protocol: SINCE.backupRecord, backup }
+  await writeKeystore(
+    disk,
+    'backups',
+    { ...header, timeMs, config },
+    new StateMachine().items.view(),
+  )
+  const { clusterId } = await restoreBackup(io, 'backups/keystore', SERVERS)
+  const { raftLog, store } = await restore({
+    io,
+    logger: QUIET,
+    directory: DATA,
+    group: 0,
+    clusterId,
+  })
+  expect(raftLog.configs.at(-1)?.config.backup).toEqual({ good: { atMs: timeMs, everyMs: 0 } })
+  await store.close()
+})

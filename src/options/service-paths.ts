@@ -1,0 +1,9 @@
+/** The paths of raftcached-serve.service that status and advice refer to. */
+
+export const SERVICE_DIRECTORY = '/var/lib/raftcached-serve'
+
+/** Follows advice with `--data DIR` for another machine, whose directory is unknown. */
+export const DIRECTORY_HINT = `(with the package, DIR is ${SERVICE_DIRECTORY})`
+
+/** Where a server listens while a procedure prepares it. Applications do not use this socket. */
+export const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'

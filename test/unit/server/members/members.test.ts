@@ -1,0 +1,29 @@
+import { expect, test, vi } from 'vitest'
+import { DEFAULT_RULES } from '../../../../src/options/defaults.ts'
+import { Members, type MembersOptions } from '../../../../src/server/members/members.ts'
+import type { MembershipDecision } from '../../../../src/server/members/membership.ts'
+import { member } from '../../../support/bin/sightings.ts'
+
+test('a change whose first proposal was refused is logged once it is proposed', () => {
+  const config = { members: [member(1), member(2, { voter: false })], floor: 2, protocol: 6 }
+  const proposeConfig = vi
+    .fn()
+    .mockReturnValueOnce({ refused: 'configPending' })
+    .mockReturnValue({ term: 1, index: 2 })
+  const info = vi.fn()
+  const members = new Members({
+    raft: { id: '00000001', term: 1, config, proposeConfig, progressOf: () => undefined },
+    clock: { monotonicMs: () => 0, wallMs: () => 0 },
+    logger: { info },
+    rules: DEFAULT_RULES,
+    protocol: config.protocol,
+    losses: { amend: (decision: MembershipDecision) => decision },
+  } as unknown as MembersOptions)
+  members.change()
+  expect(info).not.toHaveBeenCalled()
+  members.change()
+  members.change()
+  expect(info.mock.calls).toEqual([
+    [{ term: 1 }, 'membership: server 00000002 becomes a voter: has caught up'],
+  ])
+})
