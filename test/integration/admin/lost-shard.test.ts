@@ -18,8 +18,8 @@ import { Host } from '../../simulation/harness/environment/host.ts'
 const NEVER_MS = 3_600_000
 const ADDRESS = { cip: '127.0.0.1', cport: 1, sip: '127.0.0.1', sport: 2 }
 
-async function twoShards(): Promise<SmallCluster> {
-  const cluster = new SmallCluster(() => {}, {}, 1, 2, 4)
+async function twoShards(seed = 1): Promise<SmallCluster> {
+  const cluster = new SmallCluster(() => {}, {}, seed, 2, 4)
   await cluster.pass(4_000)
   return cluster
 }
@@ -44,7 +44,11 @@ function find(cluster: SmallCluster, shard: number, server?: ServerProcess) {
 }
 
 /** Loses the disks of a shard and of the load balancer, and recovers the shard. */
-async function loseAndRecover(cluster: SmallCluster, shard: number): Promise<void> {
+async function loseAndRecover(
+  cluster: SmallCluster,
+  shard: number,
+  uptimeMs = 7_000,
+): Promise<void> {
   const [first, second] = cluster.shards[shard] as [ServerProcess, ServerProcess]
   const { group } = first
   first.swapDisk(NEVER_MS)
@@ -57,7 +61,7 @@ async function loseAndRecover(cluster: SmallCluster, shard: number): Promise<voi
   const io = first.host.boot()
   await outcomeOf(cluster, recoverLost(io, lost, { directory: DATA, address: ADDRESS }))
   first.kill(100)
-  await cluster.pass(7_000)
+  await cluster.pass(uptimeMs)
 }
 
 test.each([0, 1])(
@@ -70,6 +74,22 @@ test.each([0, 1])(
       const survivor = cluster.shards[1 - shard]?.[0]
       expect(await cluster.ask(`add ${key} 0 0 1\r\nx\r\n`, survivor)).toBe('STORED\r\n')
     }
+  },
+)
+
+test.each([3, 4, 6])(
+  'a recovered server reads from the other shard at once (seed %i)',
+  async (seed) => {
+    const cluster = await twoShards(seed)
+    const [recovered] = cluster.shards[1] as [ServerProcess]
+    const key = keys('session:', 20).find((each) => shardOfKey(each, 2) === 0)
+    await loseAndRecover(cluster, 1, 0)
+    const hasTwoVoters = () => recovered.replica?.raft.config.members[1]?.voter === true
+    await cluster.world.runFor(10_000, hasTwoVoters)
+    const connection = cluster.connect(recovered)
+    connection.send(`mg ${key}\r\n`)
+    await cluster.pass(500)
+    expect(connection.replies).toBe('EN\r\n')
   },
 )
 

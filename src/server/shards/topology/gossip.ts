@@ -124,12 +124,16 @@ export class Gossip {
     })
   }
 
-  /** The state of this server's own shard, as applied here. */
+  /**
+   * The state of this server's own shard, as applied here, with this server's actual peer address.
+   * After a recovery or a move, the logged address would keep a receiver from fetching the next view.
+   */
   get ownView(): ShardView {
-    const { group, replica } = this.#options
+    const { group, replica, self, address } = this.#options
     const { term, leaderId: leader, config, log } = replica.raft
     const members = config.members.map(({ id, cip, cport, sip, sport, voter }) => {
-      return { id, cip, cport, sip, sport, voter }
+      const member = { id, cip, cport, sip, sport, voter }
+      return id === self ? { ...member, ...address } : member
     })
     const { config: applied, configIndex: stateIndex, flushes } = replica.machine
     const { done: flush, next: nextFlush } = flushes
