@@ -323,10 +323,13 @@ export class DiskWatch implements LogReserve {
     return this.#reportedBytes < leastBytes && this.#reportedBytes + logBytes >= leastBytes
   }
 
-  /** Whether space is low, and deleting `logBytes` of the log would free enough. */
+  /** Whether space is short, and deleting `logBytes` of the log, or a paced store's log, would help. */
   isShortBy(logBytes: number): boolean {
-    if (this.#room !== 'low') return false
+    if (this.#room === 'enough' || this.#room === 'none') return false
     const space = this.#space
+    // A used reserve file takes far more space than its entries.
+    if (needsCompaction(space)) return true
+    if (this.#room !== 'low') return false
     return roomOf({ ...space, freeBytes: space.freeBytes + logBytes }, 'low') === 'enough'
   }
 
@@ -427,8 +430,7 @@ export class DiskWatch implements LogReserve {
   /** Recreates a missing reserve file. On success, the reported free space is trusted again. */
   #maybeAllocateFile(): void {
     if (this.#file.isWanted || this.#blockedCount > 0 || this.#nowMs < this.#allocateAtMs) return
-    // If the reported free space is accurate, this file must not be what makes space scarce.
-    if (this.#reportedBytes - this.#file.bytes < this.reserveBytes / 2) return
+    if (!this.#fitsFile) return
     this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
     void this.#file.allocate().then((foundBytes) => {
       if (this.#isStopped) return
@@ -437,6 +439,17 @@ export class DiskWatch implements LogReserve {
       this.#leftBytes = this.#hasWriteFailed ? (this.#leftBytes ?? foundBytes) : null
       this.#updateRoom()
     })
+  }
+
+  /**
+   * A new reserve file must not be what makes space scarce, unless writes wait only for that file,
+   * and a snapshot can then free the used file, which is still a segment of the log.
+   */
+  get #fitsFile(): boolean {
+    const { reserveBytes } = this
+    if (this.#reportedBytes - this.#file.bytes >= reserveBytes / 2) return true
+    if (!this.#hasWriteFailed || this.log.compactableBytes < this.#file.bytes) return false
+    return this.#reportedBytes >= this.keptBytes + reserveBytes / 4
   }
 
   get #nowMs(): number {

@@ -813,7 +813,7 @@ export class LogStore {
           `${path}: belongs to cluster ${header.clusterId}, group ${header.group}`,
         )
       }
-      this.#segments.push({ sequence, path, file, header, start })
+      this.#segments.push({ sequence, path, file, header, start, fileBytes: await file.size() })
     }
   }
 
@@ -972,6 +972,7 @@ export class LogStore {
       file: this.#fileAt(path),
       header,
       start: firstLine.length,
+      fileBytes,
     })
     this.#firstIndex = firstIndex
     this.#size = byteCount(chunks)
@@ -1056,5 +1057,5 @@ function byteCount(chunks: readonly Buffer[]): number {
 }
 
 function sizeOf(segments: readonly Segment[]): number {
-  return segments.reduce((sum, { end = 0 }) => sum + end, 0)
+  return segments.reduce((sum, { end = 0, fileBytes = 0 }) => sum + Math.max(end, fileBytes), 0)
 }

@@ -29,6 +29,8 @@ import {
 export interface Segment {
   /** The offset after the last entry; absent if none has been read or written. */
   end?: number
+  /** The file's size when it was found or made of the reserve file, which may far exceed `end`. */
+  readonly fileBytes?: number
   readonly sequence: number
   readonly path: string
   readonly file: ReadableFile

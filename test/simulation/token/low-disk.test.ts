@@ -135,3 +135,33 @@ test('no logout is refused while the log moves into the reserve file', async () 
   expect(connection.replies).toBe('DELETED\r\n'.repeat(keys.length))
   expect(await disk.list('data')).not.toContain('reserve')
 })
+
+test.each<[number[], 'keeps running' | 'restarts']>([
+  [[19], 'keeps running'],
+  [[20], 'restarts'],
+  [[22], 'keeps running'],
+  [[25], 'keeps running'],
+  [[25], 'restarts'],
+  [[20, 20, 20], 'keeps running'],
+])('writes resume once the same %j MiB are free again, if the store %s', async (mibs, how) => {
+  const site = await startSite('cache mode', mibs)
+  const { machines, cluster } = site
+  const restart = (): void => {
+    for (const machine of machines) machine.kill(100)
+  }
+  for (const { host } of machines) host.disk.isTakenByOthers = true
+  restart()
+  await cluster.pass(3_000)
+  for (const { host } of machines) {
+    expect(await host.disk.list('data')).not.toContain('reserve')
+    host.disk.isTakenByOthers = false
+  }
+  if (how === 'restarts') restart()
+  await cluster.pass(RESERVE_FILE_MS)
+  for (const machine of machines) {
+    expect(await send(site, machine, [set('session', 'user'), set('page', 'text')])).toEqual([
+      'STORED',
+    ])
+    expect(await machine.host.disk.list('data')).toContain('reserve')
+  }
+})
