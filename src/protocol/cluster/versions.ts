@@ -96,4 +96,6 @@ export const SINCE = {
   useExchange: 15,
   /** Followers store deletes in the last of their disk space. */
   lastDeletes: 15,
+  /** A leader that steps down for lack of a quorum sends `quorumLost`. */
+  quorumLost: 15,
 } as const

@@ -60,6 +60,8 @@ export const RAFT_DATAGRAMS = {
     timeMs: optional(isCount),
   },
   heartbeatResp: HEARTBEAT_RESP,
+  /** The leader has stepped down, after hearing no quorum for `silentMs`. Since version 15. */
+  quorumLost: { ...IN_TERM, silentMs: isCount },
 }
 
 export const RAFT_FRAMES = {

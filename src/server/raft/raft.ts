@@ -193,6 +193,8 @@ export class Raft<E extends Entry> {
   #leaderContactId: ServerId | null = null
   /** When this server last heard from a quorum as the leader. */
   #quorumContactMs = Number.NEGATIVE_INFINITY
+  /** When a leader last reported the loss of its quorum, and how long that quorum had been silent. */
+  #quorumLoss: { readonly atMs: number; readonly silentMs: number } | null = null
   /** The last leader whose connection closed, and when. */
   #closedLeader: { readonly id: ServerId; readonly atMs: number } | null = null
   #electionDeadlineMs: number
@@ -351,9 +353,11 @@ export class Raft<E extends Entry> {
     return this.#role === 'leader' ? this.#nowMs : this.#leaderContactMs
   }
 
-  /** When this server last heard from a leader, or as the leader from a quorum. */
+  /** When this server last heard from a leader that had a quorum, or as the leader from a quorum. */
   get contactMs(): number {
-    return Math.max(this.#leaderContactMs, this.#quorumContactMs)
+    const heardMs = Math.max(this.#leaderContactMs, this.#quorumContactMs)
+    const loss = this.#quorumLoss
+    return loss && loss.atMs >= heardMs ? loss.atMs - loss.silentMs : heardMs
   }
 
   get isTransferringLeadership(): boolean {
@@ -400,6 +404,7 @@ export class Raft<E extends Entry> {
     if (this.#role === 'leader') {
       const isOverdue = this.#transfer !== null && this.#nowMs >= this.#transfer.untilMs
       if (isOverdue || !this.#hasQuorumContact()) {
+        if (!isOverdue) this.#reportQuorumLoss()
         this.#becomeFollower(this.#term, null)
       } else if (this.#nowMs >= this.#heartbeatDueMs) {
         this.#broadcastHeartbeat()
@@ -746,6 +751,8 @@ export class Raft<E extends Entry> {
         this.#commitTo(Math.min(message.index, this.#matchedIndex))
         this.#readStates.push({ id: message.id, index: message.index, pending: message.pending })
         return
+      case 'quorumLost':
+        return this.#handleQuorumLost(message.from, message.silentMs)
     }
   }
 
@@ -1161,6 +1168,13 @@ export class Raft<E extends Entry> {
     this.#logTime.advanceTo(timeMs, this.#passedMs)
   }
 
+  /** The election deadline and the promise to withhold the vote stay as they are. */
+  #handleQuorumLost(from: ServerId, silentMs: number): void {
+    if (this.#role !== 'follower' || from !== this.#leaderId) return
+    this.#quorumLoss = { atMs: this.#nowMs, silentMs }
+    this.#leaderId = null
+  }
+
   #handleAppend(message: Append<E>): void {
     const { prev, entries } = message
     if (!this.log.matches(prev)) {
@@ -1458,6 +1472,16 @@ export class Raft<E extends Entry> {
     })
     this.#quorumContactMs = quorumMs
     return this.#nowMs - quorumMs <= this.#timing.quorumTimeoutMs
+  }
+
+  /** Heartbeats have hidden the outage from the members that are cut off together with this leader. */
+  #reportQuorumLoss(): void {
+    if (configProtocol(this.config) < SINCE.quorumLost) return
+    const silentMs = Math.floor(this.#nowMs - this.#quorumContactMs)
+    for (const [to, { contactMs, busyMs }] of this.#progress) {
+      if (this.#nowMs - Math.max(contactMs, busyMs) > this.#timing.electionTimeoutMs) continue
+      this.#send({ type: 'quorumLost', from: this.id, to, term: this.#term, silentMs })
+    }
   }
 
   #confirmReads(): void {

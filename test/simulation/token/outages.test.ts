@@ -56,6 +56,23 @@ test('a member that restarts in an outage fails calls at once when its port open
   expect(await repliesWithin(300, cluster, follower, 'get a\r\n')).toBe('END\r\n')
 })
 
+test.each([4, 5])(
+  'a follower that is cut off with the leader of %i counts from the cut',
+  async (count) => {
+    const { site, cluster, leader, follower } = await siteOf(count)
+    const others = site.followers.filter((machine) => machine !== follower)
+    for (const link of bothWays([leader, follower], others)) cluster.network.cuts.add(link)
+    expect(await repliesWithin(REQUEST_TIMEOUT_MS - 200, cluster, follower, GET)).toBe('')
+    await cluster.pass(200)
+    expect(await repliesWithin(AT_ONCE_MS, cluster, follower, set('a', '1') + GET)).toMatch(
+      NO_LEADER,
+    )
+    cluster.network.cuts.clear()
+    await site.until(() => follower.replica?.raft.leaderId !== null)
+    expect(await repliesWithin(400, cluster, follower, 'get a\r\n')).toBe('END\r\n')
+  },
+)
+
 test('a server that has not joined lets calls wait for one timeout in all', async () => {
   const cluster = new SmallCluster(() => {}, {}, 1, 1, 1)
   const [server] = cluster.servers as [Machine]

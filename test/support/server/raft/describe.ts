@@ -107,6 +107,8 @@ function describeBody(message: Message<TestEntry>): string {
       return `last=${describeId(message.last)}${message.handover ? ' handover' : ''}`
     case 'timeoutNow':
       return ''
+    case 'quorumLost':
+      return `silent=${message.silentMs}`
     case 'preVoteResp':
       return message.granted ? 'granted' : 'refused'
     case 'voteResp':
@@ -154,6 +156,8 @@ export function parseMessage(text: string, timeMs: number): Message<TestEntry> {
       return { ...envelope, type, last: id('last'), handover: fields.has('handover') }
     case 'timeoutNow':
       return { ...envelope, type }
+    case 'quorumLost':
+      return { ...envelope, type, silentMs: number('silent') }
     case 'preVoteResp':
       return { ...envelope, type, granted }
     case 'voteResp':

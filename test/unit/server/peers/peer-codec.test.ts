@@ -73,6 +73,7 @@ const DATAGRAMS: readonly PeerMessage[] = [
   { type: 'voteResp', ...route, granted: false, wallMs: 1_750_000_000_000 },
   { type: 'heartbeat', ...route, commitIndex: 41, round: 3 },
   { type: 'heartbeatResp', ...route, round: 3 },
+  { type: 'quorumLost', ...route, silentMs: 1_020 },
   { type: 'stopping', from: 'a', to: 'b' },
   { type: 'stoppingResp', from: 'a', to: 'b', mayStop: true },
   {
