@@ -79,7 +79,7 @@ export async function identifyStandalone(
   directory: string,
   address: Omit<ServerAddress, 'id'>,
 ): Promise<{ readonly identity: Identity; readonly arrival: Arrival }> {
-  const otherwise = `move ${directory} away and run raftcached restore FILE with a backup; no other server has this data`
+  const otherwise = `move ${directory} away and run raftcached restore FILE --data ${directory} with a backup; no other server has this data`
   const found = await loadIdentity(io.disk, directory, io.random, otherwise)
   const { why, settlement } = await checkLocation(io, directory)
   const arrival = { why: null, settlement, isUnconfirmed: why !== null }

@@ -202,6 +202,6 @@ test('a standalone server with a corrupt identity is referred to a backup, not t
   const io: Partial<Io> = { disk, random: counting() }
   const address = { cip: 'h', cport: 1, sip: 'h', sport: 2 }
   await expect(identifyStandalone(io as Io, 'data', address)).rejects.toThrow(
-    /damaged; .* raftcached restore FILE with a backup; no other server has this data$/,
+    /damaged; .* raftcached restore FILE --data data with a backup; no other server has this data$/,
   )
 })
