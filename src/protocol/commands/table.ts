@@ -1,6 +1,6 @@
 /**
  * The table of logged commands. Parsing, validation, routing, permissions, statistics and limits
- * all read it. A new command needs a row here and a case in the state machine.
+ * all read it. docs/internals/architecture.md lists what else a new command needs.
  */
 
 import { CR, SPACE } from '../bytes.ts'
