@@ -236,8 +236,20 @@ function membersTable({ members, shards, hasToken }: Overview, look: ScreenOptio
     hasToken && column.title === 'clients' ? { ...column, title: 'address' } : column,
   )
   const columns = shards ? [SHARD_COLUMN, ...own] : own
-  const rows = members.map((member) => cellsOf(columns, member))
+  const rows = members.map((member) => cellsOf(columns, withoutStaleRole(member, members)))
   return table(columns, rows, look)
+}
+
+/** A failed leader's last report still says that it leads, until the server counts as dead. */
+function withoutStaleRole(
+  member: MemberOverview,
+  members: readonly MemberOverview[],
+): MemberOverview {
+  const { role, term, cluster, shard } = member
+  if (role !== 'leader' || term === null) return member
+  const peers = members.filter((peer) => peer.cluster === cluster && peer.shard === shard)
+  const hasSuccessor = peers.some((peer) => peer.role === 'leader' && (peer.term ?? 0) > term)
+  return hasSuccessor ? { ...member, role: null } : member
 }
 
 const ROLE_STYLES: Record<string, Style> = { 'no member': 'dim', dead: 'red', leader: 'green' }

@@ -80,6 +80,13 @@ load balancer: 10.0.0.9:5002
 `)
 })
 
+test('the leader of an earlier term is not shown as a second leader', () => {
+  const members = [member(1), member(2, { role: 'leader', term: 2 }), member(3)]
+  const drawn = screen({ status: status({ members }) })
+  expect(drawn).toContain('00000001  leader')
+  expect(drawn).toContain('00000002  voter')
+})
+
 test('versions and uptimes are shown, and differences between servers follow the problems', () => {
   const told = { ...figures, store_version: '0.2.0', uptime: 59 }
   const older = { ...figures, limit_maxbytes: 2 ** 28, uptime: 400_000 }
