@@ -11,6 +11,9 @@ const KEYS_A_READ = 50;
 
 [, $address, $prefix] = $argv;
 
+// Standard input is a socket, so PHP would stop waiting for the other programs after a minute.
+stream_set_timeout(STDIN, -1);
+
 function is(mixed $got, mixed $want): void
 {
     if ($got !== $want) {
