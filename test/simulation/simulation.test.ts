@@ -20,7 +20,8 @@ test('a plan with leases spends much of its time under a lease', async () => {
   expect(leaseCount).toBeGreaterThan(eventCount / 5)
 })
 
-test.each(PRESETS.map(({ name }) => name))(
+// The procedures have their own seeds and checks, and no Raft checker: see procedures/sweep.test.ts.
+test.each(PRESETS.map(({ name }) => name).filter((name) => name !== 'procedures'))(
   'the preset %s checks the Raft invariants',
   async (name) => {
     const { entryCount, voteCount } = await cleanResult(
