@@ -10,6 +10,8 @@ const CHEAP: PlanFilter = (plan) =>
   plan.timing === 'slowed' &&
   lacks('slow hardware')(plan) &&
   lacks('small disks')(plan)
+/** Each fault then strikes several times in a run. */
+const FEW_FAULTS: PlanFilter = ({ faults }) => faults.names.length <= 25
 
 /** The first row that matches a name counts. */
 const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[] = [
@@ -45,8 +47,8 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^(read-after-|streamed-)/, CHEAP, has('deep pipelines')],
   [/^(number-twice|run-twice|read-before-noop)/, inPreset('followers')],
   [/^(append-keeps-|unlogged-touch|incr-)/, CHEAP, (plan) => 'mix' in plan && plan.mix === 'all'],
-  [/^silent-loading/, CHEAP, has('slow loading'), lacks('readers')],
-  [/^log-time-by-/, CHEAP, has('set clocks'), lacks('readers')],
+  [/^silent-loading/, CHEAP, FEW_FAULTS, has('slow loading'), lacks('readers')],
+  [/^log-time-by-/, CHEAP, FEW_FAULTS, has('set clocks'), lacks('readers')],
   [/^keep-(write|flush)-/, inPreset('keep'), has('volatile cache')],
   [/^(watch|lock)-/, CHEAP, has('watchers')],
   [/^(lease|promise)-/, CHEAP, has('leases')],
@@ -88,6 +90,7 @@ const FITTING_PLANS: readonly (readonly [name: RegExp, ...needs: PlanFilter[]])[
   [/^token-moved-/, has('moved disks')],
   [/^token-lost-writes-/, has('clone with lost writes')],
   [/^token-images-/, has('images of former members')],
+  [/^token-image-/, has('image of one machine')],
   [/^token-use-/, inPreset('token'), has('returning users')],
   [/^keep-/, inPreset('keep'), ({ topology }) => topology.kind === 'standalone'],
   [/^proxy-(unchained|renumbered)/, inPreset('proxy'), has('lost quorum')],
