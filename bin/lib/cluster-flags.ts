@@ -17,7 +17,7 @@ import { printWarning, warningAbout } from './credentials/secret-file.ts'
 import { readClientTls } from './credentials/tls-files.ts'
 import { io as realIo } from './io.ts'
 import { localServiceAddress } from './local-service.ts'
-import { isOnlyStandalone, isRefused } from './standalone.ts'
+import { isMemcached, isOnlyStandalone, isRefused } from './standalone.ts'
 import { explainingRefusals, whyServiceStopped } from './stopped-service.ts'
 
 const LOCAL_BALANCER: Address = balancersOf(defaultsOf('client'))[0] as Address
@@ -59,10 +59,20 @@ export function typedClusterFlags(command: Command): string {
   return words.join(' ')
 }
 
+function isAddressGiven(command: Command): boolean {
+  const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
+  return ['server', 'lb', 'lbip', 'lbport'].some(isGiven)
+}
+
+/** Whether a command without an address finds no local cluster or server, but finds memcached. */
+export async function findsOnlyMemcached(command: Command): Promise<boolean> {
+  if (isAddressGiven(command) || command.getOptionValue('server')) return false
+  return (await isRefused(realIo, LOCAL_BALANCER)) && isMemcached(realIo, STANDALONE)
+}
+
 /** If no address is given and no local load balancer runs, uses a local `raftcached serve`. */
 export async function defaultToStandalone(command: Command): Promise<void> {
-  const isGiven = (name: string) => (command.getOptionValueSource(name) ?? 'default') !== 'default'
-  if (['server', 'lb', 'lbip', 'lbport'].some(isGiven)) return
+  if (isAddressGiven(command)) return
   const { lbip: host, lbport: port } = command.opts<BalancersFlags>()
   const service = localServiceAddress()
   const isAtDefault = await isOnlyStandalone(realIo, { host, port }, STANDALONE, Boolean(service))

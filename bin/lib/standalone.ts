@@ -29,6 +29,14 @@ export async function isOnlyStandalone(
   )
 }
 
+/** Only memcached reports a version of libevent. */
+export function isMemcached(io: Io, server: Address): Promise<boolean> {
+  return ask(io, server, 'stats', 'server', PROBE_MS).then(
+    (lines) => parseStats(lines).has('libevent'),
+    () => false,
+  )
+}
+
 export function isRefused({ network, timers }: Io, address: Address): Promise<boolean> {
   return new Promise((resolve) => {
     const close = () => stream.destroy()
