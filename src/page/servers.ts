@@ -86,11 +86,12 @@ export function serversTable({ shards, access }: PageSnapshot, period: Period): 
 
 function row(
   server: ServerRow,
-  { leader, reigns }: Shard,
+  { leader, reigns, servers }: Shard,
   period: Period,
   mayChange: boolean,
 ): Tree {
   const { id, address, role, isSilent, isMember } = server
+  const hasOtherVoter = servers.some((other) => other !== server && other.isVoter !== false)
   const button = (change: string, text: string) => {
     const names = { 'data-key': change, 'data-change': `${change} ${id}` }
     return tag(
@@ -117,7 +118,7 @@ function row(
       tag(
         'td',
         { class: 'changes' },
-        id === leader && button('hand-over', 'Transfer leadership'),
+        id === leader && hasOtherVoter && button('hand-over', 'Transfer leadership'),
         isMember && button('remove', 'Remove'),
       ),
   )

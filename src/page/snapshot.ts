@@ -113,6 +113,8 @@ export interface ServerRow {
   readonly address: string
   readonly role: string
   readonly isMember: boolean
+  /** Absent before 0.6.0. */
+  readonly isVoter?: boolean
   readonly isSilent: boolean
   readonly startedMs: number | null
   readonly heardMs: number | null

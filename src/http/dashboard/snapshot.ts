@@ -121,6 +121,7 @@ function rowOf(member: MemberOverview, { atMs, observation, records }: SnapshotI
     address: addressText({ host: cip, port: cport }),
     role: isSilent && !isDeclaredDead(member.note) ? 'unresponsive' : roleOf(member),
     isMember: isMember(member),
+    isVoter: isMember(member) && member.voter === true,
     startedMs: uptimeS === null ? null : atMs - 1_000 * uptimeS,
     heardMs: heardMsAgo === null ? null : atMs - heardMsAgo,
     isBehind: isFarBehind(member, observation),
