@@ -260,7 +260,8 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
     const silence = lastHeardMsAgo === null ? observation.silences.get(server)?.text : undefined
     const note = describeConditions(memberConditions(member))
     const why = note ?? silence ?? `last heard ${describeAgo(lastHeardMsAgo)}`
-    add('serverUnreachable', `does not answer: ${why}`, { advice: startAgain([member]) })
+    const text = why.startsWith('did not answer') ? why : `does not answer: ${why}`
+    add('serverUnreachable', text, { advice: startAgain([member]) })
     return problems
   }
   for (const fault of faultsOf(member)) add(problemCodeOf(fault), fault.text)

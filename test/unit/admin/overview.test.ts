@@ -232,6 +232,12 @@ describe('problems', () => {
     expect(unheard.problems[0]?.text).toMatch(/does not answer: last heard never$/)
   })
 
+  test('the timeout of a query is not repeated as the reason for a silence', () => {
+    const silences = new Map([['00000002', { ...REFUSED, text: 'did not answer within 1000 ms' }]])
+    const { problems } = overviewOf({ ...one({ alive: false, lastHeardMsAgo: null }), silences })
+    expect(problems[0]?.text).toBe('server 00000002, 10.0.0.1:7002, did not answer within 1000 ms')
+  })
+
   test('a nearly full disk is reported once', () => {
     const samples = new Map([['00000002', sample(1, { disk_free: 1, disk_kept_free: 300 })]])
     const note = 'out of disk space: 0 KiB free, 0 KiB kept'
