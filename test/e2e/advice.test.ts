@@ -3,7 +3,7 @@
  * from the status, and adds only what the advice leaves to the operator, such as addresses and paths.
  * test/unit/advice.test.ts parses the commands and flags of all messages.
  */
-import { cpSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
@@ -530,4 +530,22 @@ longTest(
     await expectSessions(leader.cport)
   }),
   3 * MINUTE_MS,
+)
+
+test(
+  'a single server without its identity file: a backup is restored',
+  following(['raftcached restore'], async (operator) => {
+    const served = await serve(operator, '--keep', DJANGO)
+    const backup = join(served.directory, 'backup.keystore')
+    await operator.run('raftcached backup', backup, ...operator.at)
+    await served.kill('SIGTERM')
+    rmSync(join(served.data, 'identity'))
+    await expect(served.start('--keep', DJANGO)).rejects.toThrow(`move ${served.data} away`)
+    renameSync(served.data, `${served.data}.damaged`)
+    const command = quote(served.log, /raftcached restore FILE --data \S+/)
+    await operator.run(command.replace('FILE', backup))
+    await served.start('--keep', DJANGO)
+    await expectSessions(served.port)
+    await storeItems(served.port, SESSIONS)
+  }),
 )
