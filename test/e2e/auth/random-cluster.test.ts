@@ -58,6 +58,22 @@ function randomPipeline(isHttp: boolean) {
   return { key, value, requests, replies }
 }
 
+/** A resumed leader accepts writes until it hears of the new term. */
+const STEP_DOWN_MS = 1_000
+const UNCONFIRMED = 'outcome unknown: leadership changed before it was confirmed'
+
+/** Whether the replies are right up to an unconfirmed write. Later reads may have either value. */
+function isRightUntilUnconfirmed(got: string, replies: string): boolean {
+  const at = got.search(`(SERVER_ERROR |504\\{"error":"unknown","message":")${UNCONFIRMED}`)
+  const acknowledgement = got.startsWith('504', at) ? '204' : 'STORED'
+  return at >= 0 && replies.startsWith(got.slice(0, at) + acknowledgement)
+}
+
+function hasInstalledSnapshot({ log }: TestCluster, cport: number, sinceMs: number): boolean {
+  const line = new RegExp(`"time":"([^"]+)","name":"srv-${cport}".*installed a snapshot`, 'g')
+  return [...log.matchAll(line)].some(([, time = '']) => Date.parse(time) >= sinceMs)
+}
+
 longTest.each(['--tls-optional', '--tls-ca'])(
   'pipelines work with %s, while servers stop, the key rotates and keys migrate',
   { timeout: 600_000 },
@@ -74,7 +90,7 @@ longTest.each(['--tls-optional', '--tls-ca'])(
     cluster.balancerIo = cluster.serversIo = withTls(io, () => own)
     const firstHport = await freePorts(3)
     const places = cluster.servers.map((server, at) => {
-      return { server, hport: firstHport + at, downUntilMs: 0 }
+      return { server, hport: firstHport + at, downUntilMs: 0, pausedUntilMs: 0 }
     })
     cluster.startBalancer()
     for (const { server, hport } of places) cluster.startServer(server, '--hport', `${hport}`)
@@ -86,6 +102,7 @@ longTest.each(['--tls-optional', '--tls-ca'])(
         : tls.connect(port, HOST, { ...own, maxVersion: dice.pick(['TLSv1.2', 'TLSv1.3']) })
     const stored = new Map<string, string>()
     const faults: string[] = []
+    const unconfirmed: { cport: number; startMs: number }[] = []
     let isOver = false
     const work = async () => {
       while (!isOver) {
@@ -102,6 +119,11 @@ longTest.each(['--tls-optional', '--tls-ca'])(
           const error = /ERROR.*|\{"error.*?\}/.exec(got)
           // A leader that was stopped may refuse the writes that it had not replicated.
           if (error?.[0].includes('not stored: another leader took over')) continue
+          // If a snapshot replaces its log instead, that leader cannot learn the outcome of those writes.
+          if (startMs < place.pausedUntilMs && isRightUntilUnconfirmed(got, replies)) {
+            unconfirmed.push({ cport: place.server.cport, startMs })
+            continue
+          }
           // A snapshot or a migration can pass a pipelined read. The replies before it must be right.
           const skippedAt = got.indexOf(`SERVER_ERROR ${WHY_SKIPPED}`)
           if (skippedAt > 0 && replies.startsWith(`${got.slice(0, skippedAt)}VALUE `)) continue
@@ -133,6 +155,9 @@ longTest.each(['--tls-optional', '--tls-ca'])(
         leader?.kill('SIGSTOP')
         await delay(dice.integer(500, 3_000))
         leader?.kill('SIGCONT')
+        for (const each of places) {
+          if (each.server.process === leader) each.pausedUntilMs = Date.now() + STEP_DOWN_MS
+        }
         await rotateKey()
         const child = place.server.process
         place.downUntilMs = Number.POSITIVE_INFINITY
@@ -150,7 +175,10 @@ longTest.each(['--tls-optional', '--tls-ca'])(
       isOver = true
     }
     await Promise.all(workers)
-    expect(faults).toEqual([])
+    expect(faults, faults.join('\n')).toEqual([])
+    for (const { cport, startMs } of unconfirmed) {
+      expect(hasInstalledSnapshot(cluster, cport, startMs), `a snapshot at ${cport}`).toBe(true)
+    }
     expect(cluster.log.includes('installed a snapshot')).toBe(true)
     for (const [key, value] of dice.some([...stored], 40)) {
       const got = await talk(open(dice.pick(cluster.servers).cport), `get ${key}\r\n`)
