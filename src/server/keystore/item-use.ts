@@ -43,7 +43,7 @@ export function afterUse(use: ItemUse, nowMs: number, readCount: 0 | 1): ItemUse
 }
 
 /**
- * Combines this server's record of an item with that of another member or an earlier process.
+ * Combines this server's record of an item with that of another member.
  *
  * A snapshot gives its own time to all its items. That time is only an upper bound, and must not
  * spread, whereas the time of a reused item is always that of a real use. A single read is not
@@ -55,6 +55,13 @@ export function mergedUse(own: ItemUse, other: ItemUse, snapshotMs: number): Ite
   const isUpperBound = !isReused(own) && ownMs <= snapshotMs
   if (isReused(other)) return itemUse(isUpperBound ? otherMs : Math.max(ownMs, otherMs), REUSED)
   return isUpperBound ? itemUse(Math.min(ownMs, otherMs), useCountOf(own)) : own
+}
+
+/** Like `mergedUse`, for the record that this server has saved. No hint repeats its single read. */
+export function restoredUse(own: ItemUse, saved: ItemUse, snapshotMs: number): ItemUse {
+  if (isReused(own) || useCountOf(saved) !== 1) return mergedUse(own, saved, snapshotMs)
+  const replayedMs = usedMsOf(own) > snapshotMs ? usedMsOf(own) : 0
+  return itemUse(Math.max(replayedMs, usedMsOf(saved)), 1)
 }
 
 /** Compares evictable items of different stores. The item with the higher score is evicted first. */

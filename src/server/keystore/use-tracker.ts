@@ -13,6 +13,7 @@ import {
   isReused,
   itemUse,
   mergedUse,
+  restoredUse,
   useCountOf,
   usedMsOf,
 } from './item-use.ts'
@@ -86,14 +87,23 @@ export class UseTracker {
   }
 
   /**
-   * Adds what another member or an earlier process has recorded.
+   * Adds what another member has recorded.
    * @returns whether the item has thereby become reused.
    */
   merge(hash: number, other: ItemUse): boolean {
+    return this.#combine(hash, other, mergedUse)
+  }
+
+  /** Adds what an earlier process of this server has saved. */
+  restore(hash: number, saved: ItemUse): void {
+    this.#combine(hash, saved, restoredUse)
+  }
+
+  #combine(hash: number, other: ItemUse, rule: typeof mergedUse): boolean {
     const location = this.#index.locationOfHash(hash)
     if (location === 0) return false
     const own = this.#arena.useAt(location)
-    const merged = mergedUse(own, other, this.snapshotMs)
+    const merged = rule(own, other, this.snapshotMs)
     if (merged === own) return false
     this.#arena.setUse(location, merged)
     this.useCount++

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
-import { isReused } from '../../../src/server/keystore/item-use.ts'
+import { isReused, useCountOf } from '../../../src/server/keystore/item-use.ts'
 import { CRASH_POLICIES } from '../../support/io/memory-disk.ts'
 import { ReturningUsers, SPREAD_MS, USER_COUNT } from '../harness/clients/returning-users.ts'
 import {
@@ -152,6 +152,26 @@ test.each([1, 3])('even the newest user outlasts a power loss of all %d members'
     for (const machine of machines) machine.losePower({ contents: 'lose', names: 'lose' }, 100)
     await expectLoggedIn()
   }
+})
+
+test.each([
+  ['a snapshot', 1_000, 8],
+  ['the log', 1_000_000, 8],
+  ['the end of the log', 1_000_000, 0],
+])('a restart remembers the first read of an item in %s', async (_, segmentBytes, laterCount) => {
+  const { cluster, users, first } = await invited(segmentBytes)
+  const use = () => first.replica?.machine.items.uses.get(hashOf('session:new')) ?? 0
+  await users.logIn()
+  await cluster.ask('set session:new 0 0 1\r\nu\r\n', first)
+  await cluster.ask('get session:new\r\n', first, 'END\r\n')
+  for (let count = 0; count < laterCount; count++)
+    await cluster.ask(`set session:other 0 0 4000\r\n${`${count}`.repeat(4_000)}\r\n`, first)
+  await cluster.pass(SPREAD_MS)
+  const saved = use()
+  expect(useCountOf(saved)).toBe(1)
+  first.losePower({ contents: 'lose', names: 'lose' }, 100)
+  await cluster.pass(SPREAD_MS)
+  expect(use()).toBe(saved)
 })
 
 describe('with a load balancer', () => {

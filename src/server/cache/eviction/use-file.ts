@@ -72,7 +72,7 @@ export class UseFile {
     const { snapshots, state } = this.#options
     const { machine } = state
     if (!this.#tail || machine.appliedIndex < this.#tail.lastIndex || snapshots.isLoading) return
-    for (const [hash, use] of this.#tail.uses) machine.items.uses.merge(hash, use)
+    for (const [hash, use] of this.#tail.uses) machine.items.uses.restore(hash, use)
     this.#tail = null
   }
 
@@ -150,11 +150,11 @@ export async function restoreUses(
   const tailUses = new Map<number, ItemUse>()
   const bytes = await disk.readFile(`${directory}/${NAME}`).catch(() => null)
   if (!bytes) return tailUses
-  const merge = (hash: number, use: ItemUse): void => {
-    uses.merge(hash, use)
+  const restore = (hash: number, use: ItemUse): void => {
+    uses.restore(hash, use)
     if (usedMsOf(use) >= uses.nowMs && tailUses.size < TAIL_USES_MAX) tailUses.set(hash, use)
   }
-  decodeUses(bytes, merge, uses)
+  decodeUses(bytes, restore, uses)
   items.rerank()
   return tailUses
 }
