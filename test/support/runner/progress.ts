@@ -34,8 +34,9 @@ export class ProgressReporter implements Reporter {
   /** The default reporter gives the reasons only at the end of the run. */
   onTestCaseResult(test: TestCase): void {
     const [error] = test.result().errors ?? []
-    if (error)
-      console.log(`failed: ${test.module.relativeModuleId} > ${test.fullName}: ${error.message}`)
+    if (!error) return
+    console.log(`failed: ${test.module.relativeModuleId} > ${test.fullName}: ${error.message}`)
+    if (error.diff) console.log(error.diff)
   }
 
   onTestModuleEnd(module: TestModule): void {
