@@ -220,10 +220,13 @@ export class ServerProcess extends Process {
 
   /** Its last known ID, which changes with its shard; null before the first start. */
   get id(): string | null {
-    const id = this.#created?.id ?? this.#id
+    if (this.#created) this.noteId(this.#created.id)
+    return this.#id
+  }
+
+  protected noteId(id: string): void {
     if (id !== this.#id && this.#id !== null) this.lostIds.add(this.#id)
     this.#id = id
-    return id
   }
 
   /** Its current or most recent Raft group. */

@@ -122,7 +122,10 @@ export class Machine extends ServerProcess {
       isOnlyAddress: true,
       ...(this.membership && { membership: this.membership }),
     }
-    if ((await identityIn(io.disk, DATA))?.clusterId) return
+    const identity = await identityIn(io.disk, DATA)
+    if (identity?.clusterId) return
+    // A clone may have crashed between saving a new ID and starting with that ID.
+    if (identity) this.noteId(identity.serverId)
     const settings = { memoryBytes: Number.POSITIVE_INFINITY, memorySource: '', users: undefined }
     await retryJoinCheck({ io, ...role, ...settings }, this.logger())
   }
