@@ -49,6 +49,11 @@ export class AppliedHistory {
     return this.#starts.length === 0
   }
 
+  /** All entries from this index on have the term of the last applied entry. */
+  get lastTermFromIndex(): number {
+    return this.#starts.at(-1)?.index ?? this.#index
+  }
+
   get summary(): HistorySummary {
     return {
       index: this.#index,

@@ -151,7 +151,7 @@ export class LocalLog {
     store.commitIndex = last.index
     lag.applied(last.index, clock.monotonicMs())
     forwarder.snapshotInstalled(state.machine)
-    proposals.giveUpTo(last.index)
+    proposals.snapshotInstalled(state.machine, last)
     logger.info({}, `installed a snapshot as of entry ${last.index}`)
     snapshots.installed() // no local snapshot may start before this
   }

@@ -189,8 +189,17 @@ export class Proposals {
 
   readonly #beforeRun = (run: Run): void => this.#options.forwarder.beforeRun(run)
 
-  /** A snapshot has replaced the entries up to `lastIndex`: their outcomes are not known. */
-  giveUpTo(lastIndex: number): void {
+  /**
+   * A snapshot has replaced the entries up to `last`. A proposal is lost if a later term had begun by
+   * its index. The snapshot may contain any other replaced proposal, whose outcome is thus unknown.
+   */
+  snapshotInstalled({ history }: StateMachine, last: EntryId): void {
+    this.#giveUpTo(history.lastTermFromIndex - 1)
+    this.#loseTermsBefore(last.term)
+    this.#giveUpTo(last.index)
+  }
+
+  #giveUpTo(lastIndex: number): void {
     while (this.#proposals.count > 0 && this.#proposals.first <= lastIndex) {
       this.#giveUp(this.#proposals.first)
     }

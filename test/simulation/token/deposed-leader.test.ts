@@ -1,6 +1,7 @@
 /** The writes that a leader has accepted when it is deposed; see write/orphans.ts. */
 import { expect, test } from 'vitest'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../../src/options/defaults.ts'
+import type { Settings } from '../harness/clusters/processes.ts'
 import type { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 import { bothWays } from '../harness/faults/actions/network.ts'
@@ -9,12 +10,13 @@ import { ScriptedSite } from './scripted-site.ts'
 const INCR = 'incr a 1\r\n'
 const PROMPT_MS = 600
 
-async function siteOfThree() {
+async function siteOfThree(settings: Partial<Settings> = {}) {
   const site = new ScriptedSite()
   site.settings = {
     ...site.settings,
     timing: 'shipped',
     requestTimeoutMs: SERVE_REQUEST_TIMEOUT_MS,
+    ...settings,
   }
   await site.grow(3)
   const { cluster } = site
@@ -40,6 +42,45 @@ test('logged writes outlast a cut, and precede the writes that were waiting', as
   cluster.network.cuts.clear()
   await cluster.pass(1_500)
   expect(connection.replies).toBe('STORED\r\nSTORED\r\n6\r\n7\r\n')
+})
+
+/** Ends the cut of `deposed` when the next leader has compacted the entries that `deposed` lacks. */
+async function returnBySnapshot(site: ScriptedSite, deposed: Machine): Promise<void> {
+  const { cluster } = site
+  await site.until(() => site.leader !== undefined && site.leader !== deposed)
+  const next = site.leader as Machine
+  const filler = cluster.connect(next)
+  for (let left = 60; left > 0; left--) {
+    await cluster.pass(20)
+    filler.send(set('filler', 'x'.repeat(1_000)))
+  }
+  const machineBefore = deposed.replica?.machine
+  cluster.network.cuts.clear()
+  await cluster.pass(1_500)
+  expect(deposed.replica?.machine === machineBefore, 'no snapshot was installed').toBe(false)
+}
+
+test('logged writes outlast a cut that ends with a snapshot', async () => {
+  const { site, cluster, leader, connection } = await siteOfThree({ segmentBytes: 1_000 })
+  for (const link of bothWays([leader], site.machines)) cluster.network.cuts.add(link)
+  connection.send(set('a', '1') + set('a', '5') + INCR)
+  await returnBySnapshot(site, leader)
+  expect(connection.replies).toBe('STORED\r\nSTORED\r\n6\r\n')
+})
+
+test('a write that the snapshot contains is not sent again', async () => {
+  const { site, cluster, leader, connection } = await siteOfThree({ segmentBytes: 1_000 })
+  connection.send(set('a', '1'))
+  await cluster.pass(50)
+  const { followers } = site
+  for (const { host } of followers) host.syncDelayMs = [150, 150]
+  connection.send(INCR)
+  await cluster.pass(50)
+  for (const link of bothWays([leader], site.machines)) cluster.network.cuts.add(link)
+  for (const { host } of followers) host.syncDelayMs = host.usualSyncDelayMs
+  connection.send(INCR)
+  await returnBySnapshot(site, leader)
+  expect(connection.replies).toMatch(/^STORED\r\nSERVER_ERROR outcome unknown: .*\r\n3\r\n$/)
 })
 
 test('a leader that gives way for its stalled disk answers its uncommitted writes', async () => {

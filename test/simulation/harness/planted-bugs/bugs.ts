@@ -450,6 +450,15 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [['server/write/orphans.js', 'if (!isLost)', 'if (true)']],
   },
   {
+    name: 'token-cut-repeats-orphans',
+    what: 'a deposed leader resends the writes that its new snapshot contains',
+    scenario: [
+      'simulation/token/deposed-leader.test.ts',
+      'a write that the snapshot contains is not sent again',
+    ],
+    edits: [['server/write/proposals.js', 'history.lastTermFromIndex - 1', '0']],
+  },
+  {
     name: 'token-cut-overtakes-orphans',
     what: 'later writes overtake those that a cut leader has logged',
     edits: [['server/write/forwarder.js', 'this.hasOrphans && this.#knowsLeader', 'false']],
