@@ -26,9 +26,10 @@ const READ: Operation = { kind: 'gets' }
 export interface TrafficOptions {
   /** Of the keys. `session:` is always kept, and locks are taken under `lock:`. */
   readonly prefixes: readonly string[]
-  readonly pickHost: () => string
+  /** Both return null while there is no server. */
+  readonly pickHost: () => string | null
   /** For numbered writes, which a proxy does not accept. */
-  readonly pickServer: () => string
+  readonly pickServer: () => string | null
   readonly depths: readonly number[]
   readonly pauseMsMax: number
   readonly numberedPauseMsMax?: number
@@ -149,7 +150,7 @@ export class Traffic {
     const world = this.#world
     const host = this.#options.pickHost()
     const connection = await this.#connect(host)
-    if (!connection) return
+    if (!host || !connection) return
     const recorder = this.#recorder(host)
     const gapMs = world.pick([0, 0, 10])
     const replies: Promise<void>[] = []
@@ -173,7 +174,7 @@ export class Traffic {
     this.#later(delayMsMax, async () => {
       const host = this.#world.chance(0.5) ? this.#options.pickServer() : this.#options.pickHost()
       const connection = await this.#connect(host)
-      if (!connection) return
+      if (!host || !connection) return
       const recorder = this.#recorder(host)
       const entry = recorder.begin(key, READ)
       this.#end(recorder, entry, await connection.ask(requestOf(entry)))
@@ -231,7 +232,8 @@ export class Traffic {
   }
 
   /** @returns null if the connection does not open. */
-  #connect(host: string): Promise<Connection | null> {
+  #connect(host: string | null): Promise<Connection | null> {
+    if (host === null) return Promise.resolve(null)
     return new Promise((resolve) => {
       const reader = new ReplyReader()
       const waiting: ((reply: WireReply | null) => void)[] = []

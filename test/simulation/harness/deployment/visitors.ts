@@ -66,13 +66,15 @@ export class Visitors {
     this.#driver = driver
     this.#io = new Host(world, network, 'visitors').boot()
     this.limitBytes = plan.settings.limits?.memoryBytes ?? Number.POSITIVE_INFINITY
+    // A delayed request may become due during a restore, while the site lists no machine.
+    const pickHost = () => (servers.length > 0 ? world.pick(servers).host.name : null)
     this.#traffic = new Traffic(cluster, driver, {
       prefixes: ['page:', 'page:', 'session:'],
       depths: plan.depths,
       pauseMsMax: plan.pauseMsMax,
       numberedPauseMsMax: 4 * plan.pauseMsMax,
-      pickHost: () => world.pick(servers).host.name,
-      pickServer: () => (servers.find(({ isLeader }) => isLeader) ?? world.pick(servers)).host.name,
+      pickHost,
+      pickServer: () => servers.find(({ isLeader }) => isLeader)?.host.name ?? pickHost(),
     })
     this.#traffic.isPaused = true
     driver.faults.clientHosts.push('traffic')
