@@ -25,6 +25,6 @@ export function whyNotOwn({ name, prefix }: User, key: string): string | null {
 }
 
 /** A positive number that identifies the user in the log, the same on all servers. */
-export function ownerOf({ name }: User): number {
+export function ownerOf(name: string): number {
   return 1 + createHash('sha256').update(name, 'latin1').digest().readUIntBE(0, 6)
 }

@@ -71,7 +71,7 @@ export function withLogin(io: Io, login: Login | null): Io {
 /**
  * Builds the first request of a stream. A login's flags and exptime are ignored, so this sends
  * invalid ones: a server that requires no login then rejects the line instead of storing the
- * password as a readable item.
+ * password as a readable item. That server still makes the user the owner of the stream's sessions.
  */
 function greeting(login: Login | null): Buffer {
   if (!login) return Buffer.from('version\r\n')

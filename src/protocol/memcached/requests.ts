@@ -144,7 +144,13 @@ export type Request =
    * Reply with this line and continue. It is empty if `noreply` suppresses it.
    * @param bytes The reply for binary protocol clients, as a latin1 string.
    */
-  | { readonly kind: 'answer'; readonly line: string; readonly bytes?: string }
+  | {
+      readonly kind: 'answer'
+      readonly line: string
+      readonly bytes?: string
+      /** The unverified user of an optional login that the connection did not need. */
+      readonly claimedUser?: string
+    }
 
 /**
  * The first word of an internal `stats` request that lists all keys. It contains a space, so no

@@ -59,6 +59,8 @@ const FIRST_KEYS = 100
 const LINE_BYTES_MIN = 4
 const AUTH_LINE_BYTES_MIN = 7
 const AUTH_BYTES_MAX = 16_384
+/** The start of a login that is not a valid `set`, so that no server stores it (client/login.ts). */
+const OPTIONAL_LOGIN = 'set auth - - '
 /** The maximum size of a batch of plain sets, which must fit in a log entry. */
 export const SETS_BYTES_MAX = 16 * 1024
 
@@ -487,7 +489,10 @@ export class RequestDecoder {
     const cas = verb === 'cas' ? canonicalUint64(casText) : ''
     const isKeyGood = key.length <= KEY_BYTES_MAX
     if (!isKeyGood || flags === null || exptime === null || cas === null) {
-      return this.#refuseBlock(valueBytes, noreply ? '' : FORMAT_ERROR)
+      const isLogin = this.line === `${OPTIONAL_LOGIN}${valueBytes}` && valueBytes <= AUTH_BYTES_MAX
+      if (!isLogin) return this.#refuseBlock(valueBytes, noreply ? '' : FORMAT_ERROR)
+      this.#authBytes = valueBytes
+      return null
     }
     // append and prepend keep the item's own flags and exptime.
     const isJoin = verb === 'append' || verb === 'prepend'
@@ -588,6 +593,13 @@ export class RequestDecoder {
     if (this.#end < end + 2) return null
     this.#authBytes = null
     this.#advance(end + 2)
+    const request = this.#parseLogin(start, end)
+    if (this.needsAuth) return request
+    if (request.kind !== 'auth') return answer(FORMAT_ERROR)
+    return { kind: 'answer', line: FORMAT_ERROR, claimedUser: request.user }
+  }
+
+  #parseLogin(start: number, end: number): Request {
     if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF) {
       return answer('CLIENT_ERROR bad command line termination')
     }

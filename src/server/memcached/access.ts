@@ -63,7 +63,7 @@ export class Access {
       else {
         this.#credentials = { user, password }
         this.#user = verdict
-        this.#owner = ownerOf(verdict)
+        this.#owner = ownerOf(verdict.name)
       }
       done(verdict)
     })

@@ -9,6 +9,7 @@
  * client that has half-closed the connection still gets every reply.
  */
 
+import { ownerOf } from '../../auth/permissions.ts'
 import type { Stream } from '../../io/io.ts'
 import { LOWER_G, LOWER_S } from '../../protocol/bytes.ts'
 import { hashOfCommand, hasKey } from '../../protocol/commands/command-shard.ts'
@@ -38,6 +39,7 @@ import type { ClientStore } from '../service/client-store.ts'
 import { itemsNow } from '../service/client-store.ts'
 import { isUnanswered } from '../service/noreply-writes.ts'
 import { outcomeOfRefused, replyLine } from '../service/outcome-lines.ts'
+import { withSessionOwner } from '../service/permission.ts'
 import { Access } from './access.ts'
 import { actionOf, auditedAction, flushAction } from './actions.ts'
 import { answerAdminCommand } from './answers.ts'
@@ -86,6 +88,8 @@ export class Connection extends ClientSocket implements Context {
   #text: RequestDecoder | null
   /** null if no login is required. */
   readonly #access: Access | null
+  /** If no login is required: the user whom the client has named anyway, as a session's owner. */
+  #claimedOwner: number | null = null
   /** Reused for sets or a get that arrive while nothing is in flight, which is the common case. */
   readonly #fastSets = new SetsSlot(this, this.client)
   readonly #fastGet = new GetSlot(this, this.client)
@@ -322,7 +326,19 @@ export class Connection extends ClientSocket implements Context {
     const { isSharded, volatileCache } = this.store
     // A batch of gets has one barrier, which an unavailable shard would fail for all of them.
     const request = this.decoder.next(volatileCache ? 1 : max, isSharded ? 1 : max)
-    return request && this.#access ? this.#access.permit(request, this) : request
+    if (!request) return null
+    return this.#access ? this.#access.permit(request, this) : this.#withClaimedOwner(request)
+  }
+
+  /**
+   * Gives a session its owner although this server has no users yet. After a restart with users, a
+   * user with a prefix can retry a write only in a session that the user owns.
+   */
+  #withClaimedOwner(request: Request): Request {
+    if (request.kind === 'answer' && request.claimedUser !== undefined) {
+      this.#claimedOwner = ownerOf(request.claimedUser)
+    }
+    return this.#claimedOwner === null ? request : withSessionOwner(request, this.#claimedOwner)
   }
 
   get #actor(): Actor {

@@ -71,7 +71,15 @@ export function confined(user: User, owner: number, request: Request): Request {
   // Using another user's sequence numbers would make that user's writes look like duplicates.
   if (request.once && user.prefix !== '')
     return { ...request, once: withOwner(request.once, owner) }
-  // Every session records its owner, who may be given a prefix while the session is open.
+  return withSessionOwner(request, owner)
+}
+
+/**
+ * Adds the owner to a request that opens a session. Every session records its owner, who may be
+ * given a prefix while the session is open.
+ */
+export function withSessionOwner(request: Request, owner: number): Request {
+  if (request.kind !== 'write') return request
   const { command } = request
   return isOpen(command) ? { ...request, command: withOwner(command, owner) } : request
 }

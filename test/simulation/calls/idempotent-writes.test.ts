@@ -1,6 +1,7 @@
 /** The library's idempotent writes across failovers, outages and upgrades. */
 import { expect, test } from 'vitest'
 import type { StoreError } from '../../../src/client/client.ts'
+import { usersOf } from '../../support/auth/users.ts'
 import { longTest } from '../../support/long.ts'
 import { clientOf, started, within } from '../harness/clusters/with-library.ts'
 
@@ -59,4 +60,23 @@ test('after an upgrade writes are sent again when a server dies', async () => {
   await cluster.pass(20)
   cluster.leader?.kill(1_000)
   expect(await within(cluster, 30_000, sum)).toBe(1n)
+})
+
+test.each([
+  ['has not arrived', 0],
+  ['is in the log', 20],
+])('a write that %s when the servers restart with users is applied once', async (_, delayMs) => {
+  const cluster = await started()
+  const login = { user: 'shop', password: 'secret' }
+  const client = await clientOf(cluster, 'c', { timeoutMs: 30_000, login })
+  await within(cluster, 5_000, client.set('sessions/k', '0'))
+  for (const { host } of cluster.servers) host.syncDelayMs = [40, 50]
+  const sum = client.incr('sessions/k')
+  await cluster.pass(delayMs)
+  for (const server of cluster.servers) {
+    server.overrides = { users: usersOf('users 2', 'shop write sessions/* secret') }
+    server.kill(100)
+  }
+  expect(await within(cluster, 30_000, sum)).toBe(1n)
+  expect(await within(cluster, 5_000, client.incr('sessions/k'))).toBe(2n)
 })

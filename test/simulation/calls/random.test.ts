@@ -70,3 +70,24 @@ test.each(seeds)('random library calls match the model: seed %d', async (seed) =
   expect(callCount).toBeGreaterThan(100)
   expect(wrong).toEqual([])
 })
+
+test.each(seeds)('random library calls outlast the addition of users: seed %d', async (seed) => {
+  const libraryRun = new LibraryRun({
+    seed,
+    addsUsers: true,
+    lanes: 50,
+    programs: 2,
+    ms: 8_000,
+    timeoutsMs: [30_000],
+    faults: ['kill', 'kill leader', 'kill all', 'clean stop', 'slow disk', 'client streams break'],
+    faultEveryMs: [300, 1_500],
+    idleChance: 0,
+    abortChance: 0,
+    largeChance: 0,
+    shards: seed % 4 === 0 ? 2 : 1,
+  })
+  await libraryRun.run()
+  const { callCount, wrong } = libraryRun
+  expect(callCount).toBeGreaterThan(100)
+  expect(wrong).toEqual([])
+})

@@ -10,6 +10,7 @@ import type { Io } from '../../../../src/io/io.ts'
 import { isIn } from '../../../../src/protocol/cluster/hash-ranges.ts'
 import { rangesOf } from '../../../../src/protocol/cluster/shard-map.ts'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
+import { usersOf } from '../../../support/auth/users.ts'
 import { settlingPromises } from '../clients/library-counters.ts'
 import { BALANCER_CLIENT_PORT, type Settings } from '../clusters/processes.ts'
 import { SmallCluster } from '../clusters/small-cluster.ts'
@@ -29,6 +30,10 @@ type State = string | null
 /** How long a call may exceed its timeout. */
 const LATE_MS = 60
 
+/** For `addsUsers`. The user is restricted to the prefix of the programs' keys. */
+const LOGIN = { user: 'shop', password: 'secret' }
+const USERS_FILE = ['users 2', 'shop write c* secret']
+
 export interface LibraryPlan {
   readonly seed: number
   readonly lanes: number
@@ -43,6 +48,8 @@ export interface LibraryPlan {
   readonly settings?: Partial<Settings>
   /** Number of shards; default 1. */
   readonly shards?: number
+  /** Whether the programs have a login, which each server requires from its first restart. */
+  readonly addsUsers?: boolean
 }
 
 export class LibraryRun {
@@ -74,6 +81,9 @@ export class LibraryRun {
     const { world } = cluster
     await cluster.settle()
     await cluster.pass(3_000)
+    if (plan.addsUsers) {
+      for (const server of cluster.servers) server.overrides = { users: usersOf(...USERS_FILE) }
+    }
     this.startPrograms()
     const clients = this.programs.map(({ name }) => name)
     const faults = faultsFor(cluster, clients)
@@ -101,9 +111,10 @@ export class LibraryRun {
   }
 
   async #program(program: ProgramIo): Promise<void> {
+    const options = { io: program.io, ...(this.plan.addsUsers && { login: LOGIN }) }
     let client: Client | null = null
     while (!client && !this.isStopped) {
-      client = await connect([`lb:${BALANCER_CLIENT_PORT}`], { io: program.io }).catch(() => null)
+      client = await connect([`lb:${BALANCER_CLIENT_PORT}`], options).catch(() => null)
       if (!client) await program.sleep(500)
     }
     if (!client) return
@@ -164,7 +175,8 @@ export class LibraryRun {
       )
       if (new Set(sessions).size > 1) this.say('servers differ in their sessions')
     }
-    if (cluster.shards.length > 1) return
+    // The writes below reach only one shard, and have no login.
+    if (cluster.shards.length > 1 || this.plan.addsUsers) return
     // Sessions expire only when writes advance the log time.
     for (let left = 17; left > 0; left--) {
       await cluster.pass(4_000)

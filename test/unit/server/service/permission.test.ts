@@ -200,3 +200,30 @@ test.each(['writer', 'admin'])(
     expect(client.say(write)).toBe('STORED\r\n')
   },
 )
+
+const optionalLoginOf = (user: string) => `set auth - - ${user.length + 2}\r\n${user} x\r\n`
+const FORMAT_ERROR = 'CLIENT_ERROR bad command line format\r\n'
+const openSession = (client: ConnectionHarness) => Number(client.say('session\r\n').slice(8))
+
+test.each([
+  ['the same user', optionalLoginOf('own'), 'STORED'],
+  ['another user', optionalLoginOf('writer'), 'SERVER_ERROR session over'],
+  ['no user', 'set auth - - 3\r\nown\r\n', 'SERVER_ERROR session over'],
+  ['an unterminated login', 'set auth - - 5\r\nown xyz', 'SERVER_ERROR session over'],
+])('after users are added, a user with a prefix retries in a session of %s', (_, login, reply) => {
+  for (let cut = 1; cut < login.length; cut++) {
+    const early = new ConnectionHarness(new ReplicaStore())
+    expect(early.say(login.slice(0, cut)) + early.say(login.slice(cut))).toBe(FORMAT_ERROR)
+    expect(early.store.log).toEqual([])
+    const session = openSession(early)
+    const own = as('own', Object.assign(early.store, { users: usersOf(...USERS) }))
+    expect(own.say(`once ${session} 1 0\r\n${set('a/k')}`)).toBe(`${reply}\r\n`)
+  }
+})
+
+test('an optional login after a real login changes neither the user nor the owner', () => {
+  const own = as('own')
+  expect(own.say(optionalLoginOf('admin'))).toBe(FORMAT_ERROR)
+  expect(own.say(set('b/k'))).toMatch(DENIED)
+  expect(own.say(`once ${openSession(own)} 1 0\r\n${set('a/k')}`)).toBe('STORED\r\n')
+})
