@@ -84,7 +84,7 @@ test.each(seeds)('random library calls outlast the addition of users: seed %d', 
     idleChance: 0,
     abortChance: 0,
     largeChance: 0,
-    shards: seed % 4 === 0 ? 2 : 1,
+    shards: seed % 2 === 0 ? 2 : 1,
   })
   await libraryRun.run()
   const { callCount, wrong } = libraryRun
