@@ -21,7 +21,7 @@
  * If users are configured, servers append ` of <owner>`, a number that identifies the user, to each
  * `open`, and to the `once` of a user restricted to some keys. Such a `once` is valid only in a
  * session with the same owner. A server without users appends it to the `open` of a client that has
- * sent an optional login, so that the session stays valid when users are added.
+ * sent a login anyway (client/login.ts), so that the session stays valid when users are added.
  *
  * A session belongs to one shard, and its ID ends with that shard's index. IDs are thus unique
  * across shards, and a misrouted write is never mistaken for one of another session.

@@ -148,7 +148,7 @@ export type Request =
       readonly kind: 'answer'
       readonly line: string
       readonly bytes?: string
-      /** The unverified user of an optional login that the connection did not need. */
+      /** The unverified user of a login that the connection did not need (client/login.ts). */
       readonly claimedUser?: string
     }
 

@@ -75,8 +75,8 @@ export function confined(user: User, owner: number, request: Request): Request {
 }
 
 /**
- * Adds the owner to a request that opens a session. Every session records its owner, who may be
- * given a prefix while the session is open.
+ * Adds the owner to a request that opens a session. A user without a prefix is recorded too,
+ * because the user may be given a prefix while the session is open.
  */
 export function withSessionOwner(request: Request, owner: number): Request {
   if (request.kind !== 'write') return request
