@@ -130,6 +130,7 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
   'test/e2e/auth/random-cluster.test.ts',
+  'test/e2e/http/store-node.test.ts',
   'test/e2e/membership.test.ts',
   'test/e2e/resharding.test.ts',
 ]
