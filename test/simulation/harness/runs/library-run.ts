@@ -5,12 +5,12 @@
  * outcome the lane switches to a new key, and the old key must end with one of the two values.
  */
 
+import { type Account, Users } from '../../../../src/auth/users.ts'
 import { type Client, connect, StoreError } from '../../../../src/client/client.ts'
 import type { Io } from '../../../../src/io/io.ts'
 import { isIn } from '../../../../src/protocol/cluster/hash-ranges.ts'
 import { rangesOf } from '../../../../src/protocol/cluster/shard-map.ts'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
-import { usersOf } from '../../../support/auth/users.ts'
 import { settlingPromises } from '../clients/library-counters.ts'
 import { BALANCER_CLIENT_PORT, type Settings } from '../clusters/processes.ts'
 import { SmallCluster } from '../clusters/small-cluster.ts'
@@ -32,7 +32,13 @@ const LATE_MS = 60
 
 /** For `addsUsers`. The user is restricted to the prefix of the programs' keys. */
 const LOGIN = { user: 'shop', password: 'secret' }
-const USERS_FILE = ['users 2', 'shop write c* secret']
+const ACCOUNT: Account = {
+  name: LOGIN.user,
+  secret: LOGIN.password,
+  isHashed: false,
+  right: 'write',
+  prefix: 'c',
+}
 
 export interface LibraryPlan {
   readonly seed: number
@@ -82,7 +88,7 @@ export class LibraryRun {
     await cluster.settle()
     await cluster.pass(3_000)
     if (plan.addsUsers) {
-      for (const server of cluster.servers) server.overrides = { users: usersOf(...USERS_FILE) }
+      for (const server of cluster.servers) server.overrides = { users: new Users([ACCOUNT]) }
     }
     this.startPrograms()
     const clients = this.programs.map(({ name }) => name)
