@@ -90,7 +90,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/procedures/sweep',
     'simulation/procedures/rules',
   ],
-  simulator: ['simulation/planted-bugs'],
+  simulator: ['simulation/planted-bugs', 'simulation/summary'],
 }
 
 /**

@@ -154,9 +154,6 @@ async function checkSeeds(
   print(describeMissing(missingPairs(samples.filter(({ plan }) => plan.seed < PROCEDURE_SEEDS))))
   print(describeTimes(results))
   print(`${results.length} seeds in ${((performance.now() - startMs) / 1000).toFixed(1)} s`)
-  const undecided = results.filter(({ isUndecided }) => isUndecided).map(({ seed }) => seed)
-  if (undecided.length > 0)
-    print(`${undecided.length} histories undecided: seeds ${undecided.join(' ')}`)
   const [failure] = failures
   if (!failure) {
     print('0 violations')

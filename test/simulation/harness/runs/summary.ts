@@ -48,5 +48,13 @@ export function describeTotals(results: readonly SimulationResult[]): string {
     `${results.reduce((sum, { batchCount }) => sum + batchCount, 0)} batches migrated between shards`,
     `at least ${results.reduce((sum, { evictedCount = 0 }) => sum + evictedCount, 0)} items evicted`,
     `at least ${operationsMin} operations and ${faultsMin} faults per seed`,
+    ...describeUndecided(results),
   ].join('\n')
+}
+
+function describeUndecided(results: readonly SimulationResult[]): string[] {
+  const seeds = results.filter(({ isUndecided }) => isUndecided).map(({ seed }) => seed)
+  if (seeds.length === 0) return []
+  if (seeds.length === 1) return [`1 history undecided: seed ${seeds[0]}`]
+  return [`${seeds.length} histories undecided: seeds ${seeds.join(' ')}`]
 }
