@@ -58,6 +58,7 @@ if (major < 20 || (major === 20 && minor < 19)) {
 }
 
 if (canBuild()) {
+  console.error('raftcached: building')
   run('npm run build --silent')
 } else if (purpose !== 'start' || !areInstalled(dependencies) || !existsSync('dist/bin/store.js')) {
   console.error('raftcached: installing dependencies and building')
