@@ -123,7 +123,7 @@ export function query(
 function startHint(whom: ProcessKind, { port }: Address): string {
   const question = `is it running, and ${PORT_HINTS[whom]}`
   if (whom === 'load balancer')
-    return `${question} start one with: raftcached addlb, or a local store with raftcached up or raftcached serve`
+    return `${question} in a token cluster, name a running member with --server; otherwise start a load balancer with raftcached addlb, or a local store with raftcached up or raftcached serve`
   return port === SERVE_PORT ? 'is it running? start one with: raftcached serve' : question
 }
 

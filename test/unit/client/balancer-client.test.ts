@@ -28,6 +28,7 @@ test.each([
     5002,
     /\(5002 by default\)\? .*raftcached addlb, or .*raftcached up or raftcached serve$/,
   ],
+  ['load balancer', 5002, /in a token cluster, name a running member with --server/],
   ['server', 7002, /is it running, and is that the right port\?$/],
   ['server', 11_211, /is it running\? start one with: raftcached serve$/],
 ] as const)('an unreachable %s on port %i says what to check', async (whom, port, hint) => {
