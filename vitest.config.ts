@@ -6,8 +6,6 @@ import { NO_SKIPS } from './test/support/runner/no-skips.ts'
 import { ProgressReporter } from './test/support/runner/progress.ts'
 
 const ROOT = import.meta.dirname
-/** The simulator sets this variable to run a test against a planted bug. */
-const BUILT_DIRECTORY = process.env.BUILT_DIRECTORY ?? join(ROOT, 'dist')
 
 /**
  * `npm test` has just built `src`, and tests take it from `dist`. Node runs that as it is, which is faster than
@@ -20,7 +18,7 @@ const BUILT: Plugin = {
     if (!process.env.BUILT || !importer || !source.startsWith('.')) return null
     const [, name] =
       /^(src\/(?!page\/).*)\.ts$/.exec(relative(ROOT, join(dirname(importer), source))) ?? []
-    return name === undefined ? null : join(BUILT_DIRECTORY, `${name}.js`)
+    return name === undefined ? null : join(ROOT, 'dist', `${name}.js`)
   },
 }
 

@@ -79,7 +79,7 @@ function stagesOfPart(): Step[][] {
   }
   // With less than a whole core, the emulated server misses its request timeout.
   const plantedBugs = {
-    ...compiled('planted bugs', 'simulation/harness', '--trust-scenarios', '--bug', ...bugs),
+    ...compiled('planted bugs', 'simulation/harness', '--bug', ...bugs),
     isBackground: true,
   }
   const last = [

@@ -5,9 +5,7 @@ import { FaultScheduler } from './harness/faults/scheduler.ts'
 import { applicableFaults, FAULTS, type FaultName } from './harness/faults/table.ts'
 import { describeMissing, missingPairs, type Sample } from './harness/plans/coverage.ts'
 import { balanced, type Setup, STANDALONE } from './harness/plans/plan.ts'
-import { PRESETS, planOf, seedsWhere } from './harness/plans/presets.ts'
-import { PLANTED_BUGS } from './harness/planted-bugs/bugs.ts'
-import { firstSeedToFind, plansToFind } from './harness/planted-bugs/fitting-plans.ts'
+import { PRESETS, planOf } from './harness/plans/presets.ts'
 import { nextSeed } from './harness/runs/run-seeds.ts'
 
 const SEEDS = Array.from({ length: 1_024 }, (_, at) => at)
@@ -39,13 +37,6 @@ test('some plan turns on each fault that has a trigger', () => {
     ([name, { trigger }]) => trigger.kind !== 'script' && !drawn.has(name),
   )
   expect(unused).toEqual([])
-})
-
-test('some plan fits each planted bug', () => {
-  for (const bug of PLANTED_BUGS) {
-    const seeds = seedsWhere(plansToFind(bug), { first: firstSeedToFind(bug) })
-    expect(seeds.next().done, bug.name).toBe(false)
-  }
 })
 
 test('a pair is missing if its fault applies, and has struck in no plan with its feature', () => {

@@ -6,8 +6,8 @@
  * npm run sim -- --procedures       runs the procedures, whose range counts from their first seed
  * npm run sim -- --minutes 40       sets a time limit; without --seeds, runs until then
  * npm run sim -- --seed 17 --trace  replays one seed and prints its plan and every event
- * npm run sim -- --bug NAME         plants a bug, and looks for it with seeds or its scenario
- * npm run sim -- --bugs             does so for every bug (with --shards: every sharding bug)
+ * npm run sim -- --bug NAME         plants a bug, and looks for it in the seeds that fit its plan
+ * npm run sim -- --bugs             does so for every bug that fits the selected presets
  *
  * Exits with status 1 at the first violation, printing the plan, the checker and the last events.
  * With --bug, exits with status 1 if the bug is not found.
@@ -30,7 +30,8 @@ import {
   simulate,
 } from './plans/presets.ts'
 import { PLANTED_BUGS } from './planted-bugs/bugs.ts'
-import { findBugs, needsShards } from './planted-bugs/find-bugs.ts'
+import { findBugs } from './planted-bugs/find-bugs.ts'
+import { fits, samplePlans } from './planted-bugs/traits.ts'
 import { type Failure, type RunOptions, runSeeds } from './runs/run-seeds.ts'
 import { describeTimes, describeTotals } from './runs/summary.ts'
 
@@ -48,8 +49,6 @@ interface Flags {
   readonly trace?: boolean
   readonly bug?: readonly string[]
   readonly bugs?: boolean
-  readonly rareSeeds?: number
-  readonly trustScenarios?: boolean
   readonly record?: boolean
 }
 
@@ -60,20 +59,18 @@ async function main(): Promise<number> {
   const program = new Command('sim')
     .description('Runs the cluster under simulated time and faults, from seeds.')
     .option('--seeds <first-last>', 'seeds to run (default: 1-200)')
-    .option('--shards', 'only sharded seeds; with --bugs, only sharding bugs')
+    .option('--shards', 'only sharded seeds')
     .option('--readme', 'only seeds with a deployment that the README recommends')
     .option('--workers <count>', 'processes that run seeds (default: one per core)', Number)
     .option('--keep-going', 'list all failing seeds instead of stopping at the first')
-    .option('--minutes <number>', 'start no new seed after this time', Number)
+    .option('--minutes <number>', 'start no new seed after this time; for each planted bug', Number)
     .option('--seed <number>', 'one seed', Number)
     .option('--trace', 'print the plan and every event of that seed')
     .option(
       '--bug <names...>',
       `plant these bugs: ${PLANTED_BUGS.map(({ name }) => name).join(', ')}`,
     )
-    .option('--bugs', 'plant every bug in turn')
-    .option('--rare-seeds <count>', "seeds to try before a bug's scenario (default: 0)", Number)
-    .option('--trust-scenarios', 'do not check that a scenario passes without its bug')
+    .option('--bugs', 'plant in turn every bug that fits the selected seeds')
     .option('--record', 'save the seed that finds each bug, to be tried first next time')
   for (const { name, what } of PRESETS) program.option(`--${name}`, `only seeds with ${what}`)
   const flags = program.parse().opts<Flags>()
@@ -81,24 +78,8 @@ async function main(): Promise<number> {
   if (workerCount !== undefined && !(isCount(workerCount) && workerCount > 0)) {
     program.error('--workers takes a count above 0')
   }
-  if (flags.bugs || flags.bug) {
-    const { bug: names, shards, rareSeeds, trustScenarios, record } = flags
-    const unknown = names?.find((name) => !PLANTED_BUGS.some((bug) => bug.name === name))
-    if (unknown !== undefined) program.error(`there is no bug named ${unknown}: see --help`)
-    if (rareSeeds !== undefined && !isCount(rareSeeds)) program.error('--rare-seeds takes a count')
-    const planted = PLANTED_BUGS.filter(
-      (bug) => names?.includes(bug.name) ?? (!shards || needsShards(bug)),
-    )
-    return (await findBugs(planted, {
-      rareSeedCount: rareSeeds,
-      areScenariosTrusted: trustScenarios,
-      isRecording: record,
-      workerCount,
-    }))
-      ? 0
-      : 1
-  }
   if (flags.seed !== undefined && !isCount(flags.seed)) program.error('--seed takes a count')
+  if (flags.seed !== undefined && (flags.bugs || flags.bug)) program.error('--seed plants no bug')
   if (flags.seed !== undefined) return replay(flags.seed, flags.trace === true)
   const { minutes, seeds = minutes === undefined ? '1-200' : '1-1000000000' } = flags
   if (!/^\d+(-\d+)?$/.test(seeds)) program.error('--seeds takes a range, such as 1-500')
@@ -111,11 +92,23 @@ async function main(): Promise<number> {
   )
   if (flags.procedures && named.length > 1) program.error('--procedures takes no other preset')
   const presets = named.length > 0 ? named : PRESETS
-  const seedsOf = (some: readonly Preset[]): Generator<number> => {
-    const isWanted: PlanFilter = ({ seed, topology }) =>
+  const isIn = (some: readonly Preset[]): PlanFilter => {
+    return ({ seed, topology }) =>
       some.includes(presetOf(seed)) && (!flags.shards || topology.shards > 1)
-    return seedsWhere(isWanted, { first, last })
   }
+  if (flags.bugs || flags.bug) {
+    const { bug: names, record: isRecording } = flags
+    const unknown = names?.find((name) => !PLANTED_BUGS.some((bug) => bug.name === name))
+    if (unknown !== undefined) program.error(`there is no bug named ${unknown}: see --help`)
+    const isWanted = isIn(presets)
+    const plans = names ? [] : samplePlans().filter(isWanted)
+    const bugs = PLANTED_BUGS.filter(
+      (bug) => names?.includes(bug.name) ?? plans.some((plan) => fits(bug, plan)),
+    )
+    if (bugs.length === 0) program.error('no planted bug fits such seeds')
+    return (await findBugs(bugs, { isWanted, minutes, workerCount, isRecording })) ? 0 : 1
+  }
+  const seedsOf = (some: readonly Preset[]) => seedsWhere(isIn(some), { first, last })
   if (seedsOf(presets).next().done) program.error(`--seeds ${seeds} names no such seed`)
   // The README's deployments get as much time as all other presets together.
   const families = [

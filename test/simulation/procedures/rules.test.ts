@@ -1,4 +1,4 @@
-/** The interruptions at which one rule of the procedures decides. The planted bugs name these tests. */
+/** The interruptions at which one rule of the procedures decides. */
 import { expect, test } from 'vitest'
 import { PROCEDURE_SEEDS } from '../harness/plans/presets.ts'
 import type { Interruption } from '../harness/procedures/command.ts'

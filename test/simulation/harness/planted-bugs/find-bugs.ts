@@ -1,22 +1,20 @@
-/** Plants bugs, looks for each with seeds or its scenario, and prints a table of the results. */
+/** Plants bugs, looks for each with seeds, and prints a table of the results. */
 
-import { execFile } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { dirname, join } from 'node:path'
-import { planOf, seedsWhere } from '../plans/presets.ts'
+import { join } from 'node:path'
+import { ROOT } from '../../../support/root.ts'
+import { type PlanFilter, PROCEDURE_SEEDS, planOf, seedsWhere } from '../plans/presets.ts'
 import { COMPILED, runSeeds } from '../runs/run-seeds.ts'
-import { type PlantedBug, plant, type Scenario } from './bugs.ts'
-import { firstSeedToFind, plansToFind } from './fitting-plans.ts'
+import { type PlantedBug, plant } from './plant.ts'
+import { fits } from './traits.ts'
 
-/** A bug without a scenario must be found within this many seeds. */
+/** A bug must be found within this many seeds. */
 const BUG_SEEDS_MAX = 2_000
 const SLOWEST_COUNT = 5
 const EVIDENCE_LENGTH_MAX = 120
-const ROOT = dirname(COMPILED)
-const VITEST = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs')
-/** Failures that prove nothing: a patch uses a name that no longer exists, or the machine is busy. */
-const INCONCLUSIVE = /\b(Type|Reference|Syntax)Error\b|\b(Test|Hook) timed out/
+/** Failures that prove nothing: a patch uses a name that no longer exists. */
+const INCONCLUSIVE = /\b(Type|Reference|Syntax)Error\b/
 
 /**
  * The seed that last found each bug, by name. A change of the code can make a seed miss its bug,
@@ -25,27 +23,22 @@ const INCONCLUSIVE = /\b(Type|Reference|Syntax)Error\b|\b(Test|Hook) timed out/
 const FINDING_SEEDS_PATH = join(ROOT, 'test', 'testdata', 'finding-seeds.json')
 
 interface Finding {
-  /** The seeds or the scenario that found the bug; null if none did. */
+  /** The seed that found the bug; null if none did. */
   readonly by: string | null
   /** The violation, or why there was none. */
   readonly evidence: string
 }
 
 interface Search {
-  /** The seeds to try for a bug with a scenario, before that scenario. */
-  readonly rareSeedCount?: number | undefined
-  /** The caller runs all tests, which shows that each scenario passes without its bug. */
-  readonly areScenariosTrusted?: boolean | undefined
+  readonly isWanted: PlanFilter
+  /** No seed starts after this time, which counts for each bug. */
+  readonly minutes?: number | undefined
   readonly workerCount?: number | undefined
   readonly isRecording?: boolean | undefined
 }
 
 const cleanSeeds = new Map<number, Promise<boolean>>()
 const findingSeeds: Record<string, number> = JSON.parse(readFileSync(FINDING_SEEDS_PATH, 'utf8'))
-
-export function needsShards({ name }: PlantedBug): boolean {
-  return /^(shard|move)-/.test(name)
-}
 
 /**
  * Looks for as many bugs at once as there are cores.
@@ -85,21 +78,20 @@ export async function findBugs(bugs: readonly PlantedBug[], search: Search): Pro
 }
 
 async function findBug(bug: PlantedBug, search: Search, workerCount: number): Promise<Finding> {
-  const count = bug.scenario ? (search.rareSeedCount ?? 0) : BUG_SEEDS_MAX
   const compiled = plant(bug, COMPILED)
   try {
-    const seeds = seedsToFind(bug, count)
-    const { results, failures } = await runSeeds([seeds], { compiled, workerCount })
+    const seeds = seedsToFind(bug, search.isWanted)
+    const { minutes } = search
+    const { results, failures } = await runSeeds([seeds], { compiled, workerCount, minutes })
     const [failed] = failures
     if (failed?.isCrash) return { by: null, evidence: `seed ${failed.seed}: ${failed.message}` }
     if (failed) {
       if (!(await isClean(failed.seed))) {
         return { by: null, evidence: `seed ${failed.seed} fails without the bug, too` }
       }
-      if (search.isRecording && !bug.scenario) recordSeed(bug, failed.seed)
+      if (search.isRecording) recordSeed(bug, failed.seed)
       return { by: `seed ${failed.seed} (${results.length} tried)`, evidence: failed.message }
     }
-    if (bug.scenario) return await findByScenario(bug.scenario, compiled, search)
     return { by: null, evidence: `no violation in ${results.length} seeds` }
   } catch (error) {
     return { by: null, evidence: `the search failed: ${error}` }
@@ -122,53 +114,12 @@ function isClean(seed: number): Promise<boolean> {
   return clean
 }
 
-function* seedsToFind(bug: PlantedBug, count: number): Generator<number> {
-  const isFitting = plansToFind(bug)
+function* seedsToFind(bug: PlantedBug, isWanted: PlanFilter): Generator<number> {
+  const isFitting: PlanFilter = (plan) => isWanted(plan) && fits(bug, plan)
   const recorded = findingSeeds[bug.name]
   if (recorded !== undefined && isFitting(planOf(recorded))) yield recorded
   yield* seedsWhere((plan) => plan.seed !== recorded && isFitting(plan), {
-    first: firstSeedToFind(bug),
-    count,
+    first: bug.plan.includes('procedures') ? PROCEDURE_SEEDS : 1,
+    count: BUG_SEEDS_MAX,
   })
-}
-
-/** A scenario finds a bug if it fails with the bug and passes without it. */
-async function findByScenario(
-  scenario: Scenario,
-  planted: string,
-  search: Search,
-): Promise<Finding> {
-  const failure = await failureOf(scenario, planted)
-  if (failure === null) return { by: null, evidence: 'its scenario passes' }
-  if (!search.areScenariosTrusted && (await failureOf(scenario, COMPILED)) !== null) {
-    return { by: null, evidence: 'its scenario fails without the bug, too' }
-  }
-  return { by: 'its scenario', evidence: failure }
-}
-
-interface TestResult {
-  readonly title: string
-  readonly status: string
-  readonly failureMessages: readonly string[]
-}
-
-/** Runs a scenario against a compiled tree. @returns null if it passes. */
-async function failureOf([file, title]: Scenario, compiled: string): Promise<string | null> {
-  const pattern = `${title.replace(/\W/g, '\\$&')}$`
-  const args = [VITEST, 'run', join('test', file), '--testNamePattern', pattern, '--reporter=json']
-  // The output of a planted bug must never become the expected output.
-  const env = { ...process.env, BUILT: '1', BUILT_DIRECTORY: compiled, REWRITE: '' }
-  const options = { cwd: ROOT, env }
-  const output = await new Promise<string>((resolve) => {
-    execFile(process.execPath, args, options, (_error, stdout) => resolve(stdout))
-  })
-  const report: { testResults: { assertionResults: TestResult[] }[] } = JSON.parse(
-    output.slice(output.indexOf('{"numTotalTestSuites"')),
-  )
-  const tests = report.testResults.flatMap(({ assertionResults }) => assertionResults)
-  const test = tests.find((each) => each.title === title)
-  if (!test) throw new Error(`${file} has no test "${title}"`)
-  if (test.status === 'failed') return test.failureMessages.join('\n')
-  if (test.status === 'passed') return null
-  throw new Error(`the test "${title}" did not run`)
 }

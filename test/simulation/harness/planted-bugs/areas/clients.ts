@@ -1,0 +1,53 @@
+/** Bugs in the library, the proxy and watches. */
+import type { Bugs } from '../plant.ts'
+
+export const CLIENT_BUGS: Bugs = {
+  'watch-lost-delete': {
+    what: 'a watch misses a key that was deleted while it had no subscription',
+    plan: ['cheap', 'watchers'],
+    edits: [['client/watch/watch.js', 'for (const key of scan.unseen)', 'for (const key of [])']],
+  },
+  'watch-unconfirmed': {
+    what: 'a server serves watches without confirming that its data is current',
+    plan: ['cheap', 'watchers'],
+    edits: [['server/watch/watches.js', 'replica.barrier(reader);', 'reader.done(null);']],
+  },
+  'proxy-renumbered': {
+    what: 'the proxy gives a write a new number although an earlier attempt may have been applied',
+    plan: ['proxy', 'lost quorum'],
+    edits: [['proxy/pipeline.js', 'if (!isInDoubt(operation))\n', 'if (true)\n']],
+  },
+  'proxy-unchained': {
+    what: "the proxy's pipelined writes do not name their predecessors",
+    plan: ['proxy', 'lost quorum'],
+    edits: [['proxy/pipeline.js', 'before?.number?.number', '0']],
+  },
+  'proxy-unfair': {
+    what: "the proxy keeps the charge of a client's large request, which in the end blocks others",
+    plan: ['proxy'],
+    edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
+  },
+  'reads-old-probe': {
+    what: "a voter's reply confirms reads that began after it was asked",
+    plan: ['cheap', 'readers', 'no leases'],
+    edits: [
+      ['client/cluster/term-probes.js', 'Math.max(covered, requestCount)', 'requestCount + 3'],
+    ],
+  },
+  'reads-delivered-early': {
+    what: 'a client delivers a value before the voters have confirmed it',
+    plan: ['cheap', 'readers', 'no leases'],
+    edits: [['client/cluster/read-gate.js', 'if (number <= probes.confirmedCount)', 'if (true)']],
+  },
+  'lock-release-any': {
+    what: 'releasing a lock deletes it whoever holds it',
+    plan: ['cheap', 'watchers'],
+    edits: [
+      [
+        'client/lock.js',
+        'deleteIfRequest(this.#grant.name, this.token)',
+        "{ ...deleteIfRequest(this.#grant.name, 0n), text: 'md ' + this.#grant.name + '\\r\\n' }",
+      ],
+    ],
+  },
+}

@@ -1,0 +1,84 @@
+/** Bugs in the choice of the items that are kept or evicted. */
+import type { Bugs } from '../plant.ts'
+
+export const EVICTION_BUGS: Bugs = {
+  'token-use-not-sent': {
+    what: 'a member that has missed reads never learns which sessions are in use',
+    plan: ['token', 'returning users'],
+    edits: [['server/replica/inbox.js', 'useExchange.answer(message)', 'undefined']],
+  },
+  'keep-lock-evicted': {
+    what: 'a lock is evicted like any kept item',
+    plan: ['keep', 'no peers'],
+    edits: [
+      [
+        'server/keystore/item-store.js',
+        'return (this.#arena.marks(location) & PINNED) !== 0;',
+        'return false;',
+      ],
+    ],
+  },
+  'keep-evicted-with-room': {
+    what: 'a kept item is evicted although evictable items could make room',
+    plan: ['keep', 'no peers'],
+    edits: [
+      [
+        'server/cache/eviction/last-resort.js',
+        'return keptBytes > this.#limitBytes() - this.cacheFloorBytes;',
+        'return true;',
+      ],
+      ['server/cache/eviction/last-resort.js', 'Math.min(lackingBytes, spareBytes)', '0'],
+    ],
+  },
+  'keep-write-overwritten': {
+    what: 'an item that becomes kept overwrites a write that arrived while it was in transit',
+    plan: ['keep', 'volatile cache'],
+    edits: [
+      [
+        'server/cache/volatile/volatile-cache.js',
+        'if (!logged.find(key) && !this.transit.machineFor(key))',
+        'if (!logged.find(key)) return this.transit.machineFor(key) ?? this.machine; if (false)',
+      ],
+      [
+        'server/cache/volatile/volatile-cache.js',
+        'if (this.listChange.claims(key))',
+        'if (this.transit.machineFor(key)) return true;\nif (this.listChange.claims(key))',
+      ],
+    ],
+  },
+  'keep-write-unlogged': {
+    what: 'a key that is about to become kept is written to the volatile cache',
+    plan: ['keep', 'volatile cache'],
+    edits: [
+      ['server/cache/volatile/volatile-cache.js', 'if (this.listChange.claims(key))', 'if (false)'],
+    ],
+  },
+  'keep-flush-spares-logged': {
+    what: 'a flush spares the items that have become evictable on disk',
+    plan: ['keep', 'volatile cache'],
+    edits: [
+      ['server/cache/volatile/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false'],
+    ],
+  },
+  'keep-start-undoes-config': {
+    what: 'a start with unchanged options applies them again',
+    plan: ['keep', 'no peers'],
+    edits: [
+      [
+        'protocol/cluster/start-options.js',
+        'const record = stored.startOptions;',
+        'return options;\nconst record = null;',
+      ],
+      [
+        'protocol/cluster/start-options.js',
+        'return unionOf(wanted, withoutPrefixes(',
+        'return given ?? unionOf(given, withoutPrefixes(',
+      ],
+    ],
+  },
+  'move-evict-kept': {
+    what: 'items are evicted although their keys are kept',
+    plan: ['moving', 'eviction'],
+    edits: [['server/keystore/evictable.js', '!hasPrefix(key, this.#keep)', 'true']],
+  },
+}

@@ -1,0 +1,199 @@
+/** Bugs in routing between shards, and in migrations. */
+import type { Bugs } from '../plant.ts'
+
+export const SHARD_BUGS: Bugs = {
+  'move-watch-wipe': {
+    what: 'a watch stays with the shard that its keys have left',
+    plan: ['moving', 'watchers'],
+    edits: [['server/watch/watches.js', 'if (lost.length === 0)', 'if (true)']],
+  },
+  'cache-flush-migrating': {
+    what: "a flush in cache mode passes over the hashes that have left a step's shard",
+    plan: ['general', 'shards', 'cache mode'],
+    edits: [['server/keystore/state-machine.js', 'Math.min(last, owned[1])', 'last']],
+  },
+  'shard-unconfirmed': {
+    what: 'a server reads for another shard without confirming that its data is current',
+    plan: ['moving', 'many import faults'],
+    edits: [
+      [
+        'server/shards/routing/reads-for-others.js',
+        "if (waiting.length === 0 && replica.canReadNow('keys') && isReady())",
+        'if (true)',
+      ],
+    ],
+  },
+  'shard-half-flushed': {
+    what: 'a flush_all clears only the shard of the server that receives it',
+    plan: ['moving'],
+    edits: [
+      ['server/shards/routing/flush-all.js', 'unconfirmed: [ALL_HASHES]', 'unconfirmed: []'],
+      ['server/shards/routing/flush-all.js', 'shard < known.length', 'false'],
+    ],
+  },
+  'shard-forgotten': {
+    what: 'a restarted server assumes that it owns all keys',
+    plan: ['moving'],
+    edits: [
+      [
+        'server/lifecycle/sharding.js',
+        'replica.machine.config.shard ?? this.#known?.position',
+        'undefined',
+      ],
+    ],
+  },
+  'shard-lifetime': {
+    what: "another shard's items report their expiry in that shard's log time",
+    plan: ['moving'],
+    edits: [
+      [
+        'server/shards/routing/reads-for-others.js',
+        'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
+        'expiresAtMs',
+      ],
+      ['server/read/read-view.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
+    ],
+  },
+  'shard-mixed-up': {
+    what: 'reads batched into one request to another shard all get the first items of the reply',
+    plan: ['moving'],
+    edits: [
+      [
+        'server/shards/routing/remote-reads.js',
+        'const found = new Map();',
+        'const found = new Map(); start = 0;',
+      ],
+    ],
+  },
+  'move-late-answer': {
+    what: 'a reply about an earlier migration batch is applied to the current one',
+    plan: ['moving', 'many import faults'],
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'return taken?.id === outgoing.id ? taken : null;',
+        'return taken ?? null;',
+      ],
+    ],
+  },
+  'move-part-missing': {
+    what: 'the target shard does not log the last items of a batch',
+    plan: ['moving'],
+    edits: [['server/shards/migration/migrator.js', 'of entries) {', 'of entries.slice(0, -1)) {']],
+  },
+  'move-gone-too-soon': {
+    what: 'the source shard deletes items before the target has them',
+    plan: ['moving'],
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'outgoing && outcomeOf(outgoing, group, others)',
+        'outgoing && (outcomeOf(outgoing, group, others) ?? { isTaken: true })',
+      ],
+    ],
+  },
+  'move-unordered': {
+    what: 'writes that wait for a migration resume in reverse order',
+    plan: ['moving'],
+    edits: [
+      [
+        'server/shards/routing/held-writes.js',
+        'others.splice(others.findLastIndex((other) => other.number <= number) + 1, 0, held)',
+        'others.unshift(held)',
+      ],
+    ],
+  },
+  'move-new-unique': {
+    what: "an item's CAS unique changes when it migrates",
+    plan: ['moving'],
+    edits: [
+      [
+        'server/shards/migration/migrator.js',
+        'loadLine({ key, flags, leftMs, casUnique,',
+        'loadLine({ key, flags, leftMs, casUnique: casUnique + 1,',
+      ],
+    ],
+  },
+  'move-taken-twice': {
+    what: 'a batch is imported twice',
+    plan: ['moving', 'many import faults'],
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'if (outgoing.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
+        'if (false)',
+      ],
+    ],
+  },
+  'move-late-taken': {
+    what: 'a late import acknowledgement deletes items that have migrated back',
+    plan: ['moving', 'many import faults'],
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'leaving && overlap(leaving.range, outgoing.range)',
+        'false',
+      ],
+      [
+        'server/shards/migration/planner.js',
+        'if (outgoing && outcome) {',
+        'if (outgoing && outcome && !first) {',
+      ],
+    ],
+  },
+  'move-asks-once': {
+    what: 'the target shard does not retry an unanswered request for items',
+    plan: ['moving', 'many import faults'],
+    edits: [['server/shards/migration/migrator.js', 'nowMs >= pull.dueMs', 'pull.to === null']],
+  },
+  'move-recovered-unique': {
+    what: 'a recovered shard ignores the CAS uniques that other shards have issued',
+    plan: ['moving', 'recovery'],
+    edits: [['server/shards/migration/recovery.js', 'Math.max(0, highest - lastSequence)', '0']],
+  },
+  'move-still-written': {
+    what: 'a shard accepts writes for keys that have migrated away',
+    plan: ['moving'],
+    edits: [['server/write/proposer.js', '!acceptsHash(shard, hash, epoch)', 'false']],
+  },
+  'move-still-read': {
+    what: 'a shard serves reads for keys that have migrated away',
+    plan: ['moving'],
+    edits: [
+      ['server/shards/routing/reads-for-others.js', '!replica.hasHash(hashOf(key))', 'false'],
+    ],
+  },
+  'move-counts-as-stored': {
+    what: 'a write to a key that has migrated away is reported as stored',
+    plan: ['moving'],
+    edits: [
+      [
+        'server/write/outbox.js',
+        'return MOVED_OUTCOME;',
+        "return { ...outcome, reply: 'STORED' };",
+      ],
+    ],
+  },
+  'move-unique-again': {
+    what: 'a shard reuses the CAS uniques of imported items',
+    plan: ['moving'],
+    edits: [['server/keystore/state-machine.js', 'this.#sequenceOffset = offset;', '']],
+  },
+  'move-past-flush': {
+    what: 'a batch that migrates during a flush_all keeps its items',
+    plan: ['moving'],
+    edits: [['server/keystore/state-machine.js', 'if (flush < this.#flushes.done)', 'if (false)']],
+  },
+  'move-old-lifetime': {
+    what: "migrated items keep their expiry in the source shard's log time",
+    plan: ['moving'],
+    edits: [
+      [
+        'server/shards/migration/migrator.js',
+        'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
+        'expiresAtMs',
+      ],
+      ['server/keystore/state-machine.js', 'leftMs === 0 ? 0 : this.#timeMs + leftMs', 'leftMs'],
+    ],
+  },
+}
