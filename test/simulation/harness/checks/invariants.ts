@@ -20,6 +20,7 @@ import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { DATA, type ServerProcess, Violation } from '../clusters/processes.ts'
 import type { Host } from '../environment/host.ts'
+import type { Invariant } from './names.ts'
 import type { Ownership } from './ownership.ts'
 
 /** Sharded runs have many sessions; a digest per entry would cost a tenth of the run time. */
@@ -373,8 +374,8 @@ export class Checkers {
   }
 }
 
-export function fail(checker: string, what: string): never {
-  throw new Violation(`${checker}: ${what}`)
+export function fail(checker: Invariant, what: string): never {
+  throw new Violation(checker, what)
 }
 
 export function digestOf({ items, flushAtMs, sessions }: StateMachine): number {

@@ -116,7 +116,7 @@ export class RaftChecks {
     this.counts.voteCount++
     if (known === candidate) return
     const what = `${host.name} in term ${term}: for ${known} and for ${candidate}`
-    this.#defer(new Violation(`one vote a term: ${what}`))
+    this.#defer(new Violation('one vote a term', what))
   }
 }
 

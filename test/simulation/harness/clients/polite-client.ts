@@ -1,6 +1,7 @@
 /** Clients that send one request at a time. They may get an error only from an unhealthy shard. */
 import type { Client } from '../../../../src/client/client.ts'
 import type { Io, Stream } from '../../../../src/io/io.ts'
+import type { Invariant } from '../checks/names.ts'
 import type { ShardHealth } from '../checks/shard-health.ts'
 import { CLIENT_PORT } from '../clusters/processes.ts'
 import type { SmallCluster } from '../clusters/small-cluster.ts'
@@ -19,7 +20,7 @@ export interface PoliteOptions {
   readonly health: ShardHealth
   /** Whether a write may lack a sequence number, and so fail with any server that it reaches. */
   readonly mayLackNumber: boolean
-  readonly onWrong: (checker: string, what: string) => void
+  readonly onWrong: (checker: Invariant, what: string) => void
 }
 
 export class PoliteClient {

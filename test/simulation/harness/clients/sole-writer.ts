@@ -37,8 +37,8 @@ export class SoleWriter {
         const value = this.#values.get(key)
         if (reply.startsWith(value ? `VA ${value.length}\r\n${value}\r\n` : 'EN')) continue
         fail(
-          `received writes take effect (${style})`,
-          JSON.stringify({ at: target.host.name, key, reply, sent }),
+          'received writes take effect',
+          JSON.stringify({ style, at: target.host.name, key, reply, sent }),
         )
       }
     }
@@ -105,7 +105,7 @@ export class SoleWriter {
     target.stopCleanly(50)
     await world.runFor(2_000)
     const reply = await connect(other).ask(`mg ${key} v\r\nmn\r\n`, 'MN\r\n')
-    if (reply.startsWith('EN')) fail('received writes take effect (shutdown)', key)
+    if (reply.startsWith('EN')) fail('a shutdown completes the received writes', key)
   }
 
   async #send(writer: TimedClient, style: Style, keys: readonly string[]): Promise<string> {

@@ -3,6 +3,7 @@
  * pieces to its own keys, so each read shows whether every write took effect once and in order.
  */
 import type { Io, Stream } from '../../../../src/io/io.ts'
+import type { Invariant } from '../checks/names.ts'
 import { CLIENT_PORT } from '../clusters/processes.ts'
 import type { SmallCluster } from '../clusters/small-cluster.ts'
 import { ReplyReader, type WireReply } from '../codecs/replies.ts'
@@ -13,7 +14,7 @@ export interface StreamingOptions {
   readonly mayVanish: boolean
   /** Whether all keys are in one shard, so that CAS uniques show the order of writes across keys. */
   readonly isOneShard: boolean
-  readonly onWrong: (checker: string, what: string) => void
+  readonly onWrong: (checker: Invariant, what: string) => void
 }
 
 interface Key {

@@ -129,7 +129,7 @@ export class Watchers {
   #spawn(task: Promise<void>): void {
     task.catch((error) => {
       const isFailure = error instanceof StoreError
-      this.#pending ??= isFailure ? new Violation(`a watch never fails: ${error.message}`) : error
+      this.#pending ??= isFailure ? new Violation('a watch never fails', error.message) : error
     })
   }
 

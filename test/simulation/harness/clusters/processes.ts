@@ -13,6 +13,7 @@ import { DEFAULT_TIMING, type RaftTiming } from '../../../../src/server/raft/raf
 import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { Server, type ServerOptions } from '../../../../src/server/server.ts'
 import type { CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import type { Invariant } from '../checks/names.ts'
 import { Host } from '../environment/host.ts'
 import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
@@ -64,7 +65,11 @@ export const SLOWNESS: SlownessRules = { lateMs: 50, slowMs: 250, graceMs: 1_000
 export const DISK_RESERVE_BYTES = 16 * 1024 * 1024
 
 /** Thrown by checkers; ends the run. */
-export class Violation extends Error {}
+export class Violation extends Error {
+  constructor(checker: Invariant, what: string) {
+    super(`${checker}: ${what}`)
+  }
+}
 
 /** A supervised process on a host. */
 export abstract class Process {

@@ -37,6 +37,6 @@ export class ProxyProcess extends Process {
   }
 
   onFailure({ stack }: Error): void {
-    throw new Violation(`no process ends by itself: proxy: ${stack}`)
+    throw new Violation('no process ends by itself', `proxy: ${stack}`)
   }
 }

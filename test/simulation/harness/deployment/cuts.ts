@@ -2,6 +2,7 @@
 import type { Io } from '../../../../src/io/io.ts'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../../../src/options/defaults.ts'
 import { fail } from '../checks/invariants.ts'
+import type { Invariant } from '../checks/names.ts'
 import { type TimedParts, timedCall } from '../clients/timed-call.ts'
 import type { Machine } from '../clusters/token-machine.ts'
 import { Host } from '../environment/host.ts'
@@ -114,7 +115,7 @@ class Calls {
     for (let left = CALL_COUNT; left > 0; left--) world.after(world.between(0, spanMs), call)
   }
 
-  expectSuccess(machine: Machine, checker: string): void {
+  expectSuccess(machine: Machine, checker: Invariant): void {
     const key = this.#newKey()
     const [requests, replies] = this.#site.world.pick(SCRIPTS)(key)
     this.#expect(machine, checker, key, [[0, requests]], replies)
@@ -147,7 +148,13 @@ class Calls {
     return this.#site.until(() => (this.#openCount > 0 ? 'a call has no reply' : null))
   }
 
-  #expect(machine: Machine, checker: string, key: string, parts: TimedParts, wanted: string): void {
+  #expect(
+    machine: Machine,
+    checker: Invariant,
+    key: string,
+    parts: TimedParts,
+    wanted: string,
+  ): void {
     const { driver, visitors } = this.#site
     this.#call(machine, parts, (reply) => {
       if (reply === wanted || (visitors.evicted.has(key) && !reply.includes('ERROR'))) return

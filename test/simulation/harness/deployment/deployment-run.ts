@@ -131,7 +131,7 @@ export class DeploymentRun {
     site.forget(machine)
     BREAKAGES[breakage](site, machine)
     await world.runFor(1_500)
-    await site.checkServing(`the others serve while one machine is ${breakage}`)
+    await site.checkServing('the others serve while one machine is broken')
     if (VISIBLE_BREAKAGES.includes(breakage)) await this.#checkTolerance()
   }
 

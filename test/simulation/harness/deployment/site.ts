@@ -10,6 +10,7 @@ import { memberOf, voterCount } from '../../../../src/server/raft/config.ts'
 import { SettingError, SupersededError } from '../../../../src/server/setting-error.ts'
 import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
 import { fail } from '../checks/invariants.ts'
+import type { Invariant } from '../checks/names.ts'
 import { settingsOf } from '../clusters/small-cluster.ts'
 import { Machine } from '../clusters/token-machine.ts'
 import { Host } from '../environment/host.ts'
@@ -188,12 +189,15 @@ export class Site {
 
   // ---------------------------------------------------------------- checks
 
-  until(whyNot: () => string | null, checker = PROGRESS): Promise<void> {
+  until(whyNot: () => string | null, checker: Invariant = PROGRESS): Promise<void> {
     return waitUntil(this.world, whyNot, { timeoutMs: HEAL_MS, checker })
   }
 
   /** Waits until every machine accepts a login, and checks that no earlier login or logout is lost. */
-  async checkServing(checker = PROGRESS, whyEarly = (): string | null => null): Promise<void> {
+  async checkServing(
+    checker: Invariant = PROGRESS,
+    whyEarly = (): string | null => null,
+  ): Promise<void> {
     let why: string | null = 'no login was tried'
     await waitUntil(this.world, () => whyEarly() ?? why, {
       timeoutMs: HEAL_MS,
@@ -231,7 +235,7 @@ export class Site {
   /** @param mayServe Whether the servers may open their client ports before they stop. */
   async checkRefusing(
     machines: readonly Machine[],
-    checker: string,
+    checker: Invariant,
     mayServe = true,
   ): Promise<void> {
     this.onEvent = () => {

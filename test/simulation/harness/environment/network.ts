@@ -20,6 +20,7 @@ import type {
 } from '../../../../src/io/io.ts'
 import '../../../support/protocol/poison-loans.ts'
 import { DATAGRAM_BYTES_MAX } from '../../../../src/protocol/cluster/parts.ts'
+import { fail } from '../checks/invariants.ts'
 import type { Keyring } from '../faults/keyring.ts'
 import { AddressPlan } from './address-plan.ts'
 import type { Host } from './host.ts'
@@ -246,7 +247,9 @@ export class SimNetwork {
     const isOlder = this.olderHosts.has(from.name) || this.olderHosts.has(to.host)
     if (bytes.length > DATAGRAM_BYTES_MAX && !isOlder) {
       const start = Buffer.from(bytes).toString('latin1', 0, 100)
-      throw new Error(`${from.name} sent a datagram of ${bytes.length} bytes: ${start}`)
+      world.soon(() =>
+        fail('a datagram fits one packet', `${from.name}, ${bytes.length} bytes: ${start}`),
+      )
     }
     this.onSent?.(bytes, to, null)
     const isVote = this.onDatagram(from, this.keyring?.see(bytes, local, to) ?? bytes)

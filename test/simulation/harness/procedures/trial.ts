@@ -2,6 +2,7 @@
 import { type ProcedureName, readJournal } from '../../../../src/procedures/journal.ts'
 import { MEMCACHED, SERVICE } from '../../../../src/procedures/names.ts'
 import { fail } from '../checks/invariants.ts'
+import type { Invariant } from '../checks/names.ts'
 import type { ClientStats } from '../clients/memcached-client.ts'
 import type { World } from '../environment/world.ts'
 import { completeIn } from '../service-host/complete.ts'
@@ -170,7 +171,7 @@ export class ProcedureTrial {
     if (describe() !== before) fail('a repetition changes nothing', `\n${before}\n${describe()}`)
   }
 
-  async #runUndisturbed(checker: string): Promise<void> {
+  async #runUndisturbed(checker: Invariant): Promise<void> {
     const { end, output } = await this.#run(this.#scenario.procedure)
     if (end !== 'success' && !NOTHING_TO_DO.test(output))
       fail(checker, `${output.split('\n').at(-1)}`)
@@ -221,7 +222,7 @@ export class ProcedureTrial {
     })
   }
 
-  async #checkGoal(goal: Goal, checker: string): Promise<void> {
+  async #checkGoal(goal: Goal, checker: Invariant): Promise<void> {
     if (goal !== 'left') await this.#awaitServing(this.#users, checker)
     const differences = await this.#differencesFrom(goal)
     if (differences.length > 0) fail(checker, `wrong for "${goal}": ${differences.join(', ')}`)
@@ -233,7 +234,7 @@ export class ProcedureTrial {
     )
   }
 
-  async #awaitServing(users: MachineUsers, checker: string): Promise<void> {
+  async #awaitServing(users: MachineUsers, checker: Invariant): Promise<void> {
     const endMs = this.#world.nowMs + SERVE_MS
     for (let reply = await this.#probe(users); reply !== 'HD'; reply = await this.#probe(users)) {
       if (this.#world.nowMs > endMs) fail(checker, `a login gets "${reply}"`)

@@ -5,6 +5,7 @@
 
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import { fail } from '../checks/invariants.ts'
+import type { Invariant } from '../checks/names.ts'
 import { RaftChecks } from '../checks/raft-checks.ts'
 import { checkUniques } from '../checks/uniques.ts'
 import { type ClientStats, emptyStats } from '../clients/memcached-client.ts'
@@ -60,7 +61,7 @@ export interface SimulationResult {
 export interface WaitOptions {
   readonly timeoutMs: number
   /** The invariant that is violated after the timeout; by default `PROGRESS`. */
-  readonly checker?: string
+  readonly checker?: Invariant
   /** Advances the world between two polls; by default for 100 ms. */
   readonly pass?: () => Promise<void>
 }
@@ -115,8 +116,8 @@ export class Driver {
   }
 
   /** Like `fail`, but deferred. */
-  failLater(checker: string, what: string): void {
-    this.defer(new Violation(`${checker}: ${what}`))
+  failLater(checker: Invariant, what: string): void {
+    this.defer(new Violation(checker, what))
   }
 
   /**

@@ -11,6 +11,7 @@
 import { connect } from '../../../../src/client/client.ts'
 import type { Dice } from '../../../support/random.ts'
 import { fail } from '../checks/invariants.ts'
+import type { Invariant } from '../checks/names.ts'
 import { ShardHealth } from '../checks/shard-health.ts'
 import { SimClient } from '../clients/memcached-client.ts'
 import { Neighbours, SECOND_BALANCER, startSecondCluster } from '../clients/noisy-neighbours.ts'
@@ -174,7 +175,8 @@ export class ProxyRun {
     this.#driver.checkHistory()
   }
 
-  readonly #onWrong = (checker: string, what: string): void => this.#driver.failLater(checker, what)
+  readonly #onWrong = (checker: Invariant, what: string): void =>
+    this.#driver.failLater(checker, what)
 
   async #startPoliteClients(): Promise<PoliteClient[]> {
     const cluster = this.#cluster

@@ -2,6 +2,7 @@ import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
 import type { Dice } from '../../../support/random.ts'
 import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
+import type { Invariant } from '../checks/names.ts'
 import { checkLockReadBack, checkSessionLocks } from '../clients/session-locks.ts'
 import { SoleWriter } from '../clients/sole-writer.ts'
 import { Traffic } from '../clients/traffic.ts'
@@ -245,7 +246,7 @@ export class VolatileRun {
     const { faults } = this.#driver
     const session = `session:failing${this.#count++}`
     const page = `page:failing${this.#count++}`
-    const check = async (checker: string, request: string, expected: RegExp) => {
+    const check = async (checker: Invariant, request: string, expected: RegExp) => {
       const reply = await ask(request)
       if (!expected.test(reply)) fail(checker, JSON.stringify({ request, reply }))
     }
