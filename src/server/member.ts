@@ -424,6 +424,7 @@ export class Member {
       token,
       electionTimeoutMs: this.#timing.electionTimeoutMs,
       id: this.id,
+      self: this.#state.self,
       life: this.#peers.life,
       clusterId: () => this.group,
       replica: () => this.#state.replica,

@@ -38,7 +38,7 @@ export interface PresenceOptions {
   /** With a token, a copy can become a new member instead (discovery/token/clone-checks.ts). */
   readonly clones?:
     | {
-        readonly whyWaiting: string
+        readonly whyWaiting: string | null
         readonly found: Token['members']
         mayConfirm(id: ServerId): boolean
         adviceInsteadOf(confirmation: string): string

@@ -30,7 +30,14 @@ import type { Config, ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { SupersededError } from '../../setting-error.ts'
 import type { Position } from '../relocation/confirmation.ts'
-import { HOLDINGS, type Holdings, judgeCopy, newerLearnerOf } from './clone-rules.ts'
+import {
+  type CopyPlace,
+  HOLDINGS,
+  type Holdings,
+  isInPlace,
+  judgeCopy,
+  newerLearnerOf,
+} from './clone-rules.ts'
 import { adviceOnSuperseded } from './directory.ts'
 import type { SplitGuard } from './split-guard.ts'
 
@@ -74,6 +81,7 @@ export interface CloneChecksOptions {
   readonly directory: string
   readonly token: Pick<Token, 'cluster' | 'members'>
   readonly id: ServerId
+  readonly self: CopyPlace['self']
   readonly life: string
   readonly readToken?: (() => Promise<Pick<Token, 'members'>>) | undefined
   readonly electionTimeoutMs: number
@@ -98,6 +106,7 @@ export class CloneChecks {
   /** null unless this server is a copy that awaits its verdict. */
   #copy: Holdings | null = null
   #startMs = 0
+  #isSought = false
   /** When members before protocol 15 last answered, and since when they have named no leader. */
   #older: { readonly atMs: number; readonly leaderlessMs: number } | null = null
   #timer: Timer | null = null
@@ -139,7 +148,7 @@ export class CloneChecks {
   /** Whether this member's word that the original is silent may count towards taking the original's ID. */
   mayConfirm(id: ServerId): boolean {
     const answers = this.#recentAnswers
-    if (!this.#copy || judgeCopy(this.#copy, answers).kind !== 'claim') return false
+    if (!this.#copy || judgeCopy(this.#copy, answers, this.#place).kind !== 'claim') return false
     if (this.#older && this.#isRecent(this.#older.atMs))
       return !this.#isRecent(this.#older.leaderlessMs)
     return answers.some((answer) => answer.id === id)
@@ -152,9 +161,10 @@ export class CloneChecks {
       .map(([id, { from }]) => ({ id, sip: from.host, sport: from.port }))
   }
 
-  /** What the copy waits for, as a sentence continuing `this server`. */
-  get whyWaiting(): string {
-    return this.#older && this.#isRecent(this.#older.atMs)
+  /** What the copy waits for, as a sentence continuing `this server`; null if that is its confirmation. */
+  get whyWaiting(): string | null {
+    if (this.#copy && isInPlace(this.#copy, this.#copy, this.#place)) return null
+    return this.#place.hasOlderPeer
       ? 'joins as a new member once the leader has been upgraded'
       : 'joins as a new member once it finds a leader that has all of its data'
   }
@@ -206,7 +216,7 @@ export class CloneChecks {
     const copy = this.#copy
     if (!copy) return
     this.#addAddresses([...members.map(peerAddressOf), ...answer.askers])
-    const verdict = judgeCopy(copy, this.#recentAnswers)
+    const verdict = judgeCopy(copy, this.#recentAnswers, this.#place)
     if (verdict.kind !== 'join' && verdict.kind !== 'stop') return
     this.stop()
     if (verdict.kind === 'join') this.#options.onRedundant(verdict.leader.members)
@@ -215,6 +225,7 @@ export class CloneChecks {
 
   #onSeek(seek: Shaped<typeof PLAIN_SEEK>, from: Address): void {
     this.#addAddresses(seek.leader ? [from, peerAddressOf(seek.leader)] : [from])
+    if (seek.type === 'seek') this.#isSought = true
     if (seek.type === 'seek' || seek.cluster !== this.#copy?.cluster) return
     const [atMs, before] = [this.#nowMs, this.#older]
     const isStillLeaderless = before && this.#isRecent(before.atMs) && !seek.leader
@@ -234,6 +245,15 @@ export class CloneChecks {
   #addAddresses(addresses: readonly Address[]): void {
     for (const address of addresses)
       if (this.#addresses.size < ADDRESSES_MAX) this.#addresses.set(addressText(address), address)
+  }
+
+  get #place(): CopyPlace {
+    return {
+      self: this.#options.self,
+      isSought: this.#isSought,
+      isOverdue: !this.#isRecent(this.#startMs),
+      hasOlderPeer: this.#older !== null && this.#isRecent(this.#older.atMs),
+    }
   }
 
   get #recentAnswers(): Holdings[] {

@@ -2,7 +2,8 @@
  * Decides what becomes of a token member whose data directory is a detected copy. Pure.
  *
  * The copy may be a clone, whose original must be left alone, or a moved directory, which may have the only
- * data. A cluster that works without the copy needs no such distinction, so the copy becomes a new member.
+ * data. A cluster that works without the copy needs no such distinction, so the copy becomes a new member,
+ * unless it runs in the place of its original.
  *
  * See "Clones" in docs/internals/token-clusters.md.
  */
@@ -18,6 +19,7 @@ import {
   shaped,
 } from '../../../protocol/cluster/shape.ts'
 import { MEMBERS_MAX, quorumSize } from '../../../protocol/cluster/status.ts'
+import type { Token } from '../../../protocol/cluster/token.ts'
 import { AppliedHistory, HISTORY } from '../../keystore/history.ts'
 import { LINEAGE_MAX, missedChangeMs } from '../../members/lineage.ts'
 import { isUpToDate } from '../../raft/term-runs.ts'
@@ -50,15 +52,66 @@ export type CopyVerdict =
   /** `claim`: ask for the original's ID, as a moved directory does (discovery/relocation/confirmation.ts). */
   | { readonly kind: 'claim' | 'wait' }
 
+/** Where a copy runs, and what it has observed there. */
+export interface CopyPlace {
+  /** The peer address that it advertises. */
+  readonly self: Token['members'][number]
+  /** Whether a member has sought it unasked. Behind NAT, a clone advertises an address that leads elsewhere. */
+  readonly isSought: boolean
+  /** Whether every running member has had the time to answer, and to seek it. */
+  readonly isOverdue: boolean
+  /** Whether a member before protocol 15 answers. Such a member does not tell what it holds. */
+  readonly hasOlderPeer: boolean
+}
+
 /** @param answers The recent answers of other servers. */
-export function judgeCopy(copy: Holdings, answers: readonly Holdings[]): CopyVerdict {
+export function judgeCopy(
+  copy: Holdings,
+  answers: readonly Holdings[],
+  place: CopyPlace,
+): CopyVerdict {
+  const peers = answers.filter(({ cluster }) => cluster === copy.cluster)
   const leaders = answers.filter(({ state }) => state === 'leading')
   const holder = leaders.find((leader) => holdsAll(leader, copy))
-  if (holder) return { kind: 'join', leader: holder }
+  if (holder) return judgeRedundant(copy, holder, peers, place)
   const rival = leaders.find((leader) => prevailsOver(leader, copy))
   if (rival) return { kind: 'stop', leader: rival }
-  const peers = answers.filter(({ cluster }) => cluster === copy.cluster)
   return { kind: mayBeNeeded(copy, peers) ? 'claim' : 'wait' }
+}
+
+/**
+ * A copy in its original's place keeps its ID. As a new member, it would leave a voter behind that never answers
+ * again. If another of three directories moved during its download, nobody could lead or confirm that move.
+ *
+ * The address only chooses between two safe outcomes. A claim still needs the word of every other voter, each
+ * of which then refuses the original. The leader has all of the copy's committed entries, so the copy is no
+ * fork, and if it is outdated, the confirmation gives it a repair target. Members confirm each other even
+ * while they are copies or under repair, so moves may overlap.
+ */
+function judgeRedundant(
+  copy: Holdings,
+  leader: Holdings,
+  peers: readonly Holdings[],
+  place: CopyPlace,
+): CopyVerdict {
+  if (!isInPlace(copy, leader, place) || hasOriginal(copy, peers)) return { kind: 'join', leader }
+  const voters = votersIn(leader)
+  const allAnswer = voters.every((voter) => [copy, ...peers].some(({ id }) => id === voter))
+  const isStuck = place.isOverdue && !(place.isSought && allAnswer)
+  // The leader's answer may be from before the next member stopped.
+  if (isStuck && canElect(voters, peers)) return { kind: 'join', leader }
+  return { kind: place.isSought ? 'claim' : 'wait' }
+}
+
+/** Whether the log of `witness` has the copy's ID at the copy's address, and the peers could confirm a move. */
+export function isInPlace(
+  copy: Holdings,
+  witness: Holdings,
+  { self, hasOlderPeer }: CopyPlace,
+): boolean {
+  if (hasOlderPeer || [copy, witness].some((each) => votersIn(each).length < 3)) return false
+  const listed = witness.members.find(({ id }) => id === copy.id)
+  return listed?.sip === self.sip && listed.sport === self.sport
 }
 
 /** A learner whose writes would be lost if an operator confirmed this copy of a sole voter. */
@@ -94,7 +147,7 @@ function prevailsOver(leader: Holdings, copy: Holdings): boolean {
 
 /** Whether the cluster may be unable to elect a leader unless the copy votes, and the peers may allow that vote. */
 function mayBeNeeded(copy: Holdings, peers: readonly Holdings[]): boolean {
-  if (peers.some(({ id, state }) => id === copy.id && state !== 'copy')) return false
+  if (hasOriginal(copy, peers)) return false
   if (peers.some((peer) => peer.state === 'leading' && !lacksChange(peer, copy))) return false
   const newest = peers.reduce((a, b) => (isUpToDate(a.last, b.last) ? a : b), copy)
   const voters = votersIn(newest)
@@ -102,10 +155,18 @@ function mayBeNeeded(copy: Holdings, peers: readonly Holdings[]): boolean {
   // A sole voter leads without its peers, and one of two voters can make itself the sole voter.
   // No peer can stop such an original, so only the operator may replace it.
   if (voters.length <= 2) return false
+  return !canElect(voters, peers)
+}
+
+function hasOriginal(copy: Holdings, peers: readonly Holdings[]): boolean {
+  return peers.some(({ id, state }) => id === copy.id && state !== 'copy')
+}
+
+function canElect(voters: readonly ServerId[], peers: readonly Holdings[]): boolean {
   const able = peers.filter(
     ({ id, state }) => voters.includes(id) && (state === 'running' || state === 'leading'),
   )
-  return able.length < quorumSize(voters.length)
+  return able.length >= quorumSize(voters.length)
 }
 
 function votersIn({ members }: Holdings): ServerId[] {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import {
+  type CopyPlace,
   type CopyVerdict,
   type Holdings,
   judgeCopy,
@@ -8,7 +9,12 @@ import {
 /** Capital letters are voters. */
 function members(ids: string) {
   return {
-    members: [...ids].map((id) => ({ id: id.toLowerCase(), voter: id < 'a', sip: id, sport: 1 })),
+    members: [...ids].map((id) => ({
+      id: id.toLowerCase(),
+      voter: id < 'a',
+      sip: id.toLowerCase(),
+      sport: 1,
+    })),
   }
 }
 
@@ -29,6 +35,9 @@ function server(id: string, state: Holdings['state'], ...changes: Partial<Holdin
 }
 
 const leader = (...changes: Partial<Holdings>[]) => server('b', 'leading', ...changes)
+const self = { id: 'a', sip: 'a', sport: 1 }
+const IN_PLACE = { self, isSought: true, isOverdue: false, hasOlderPeer: false }
+const ELSEWHERE = { ...IN_PLACE, self: { ...self, sip: 'z' } }
 const RECOVERED = { cluster: 'c.1-b' }
 
 test.each<[string, string, Holdings[], CopyVerdict['kind']]>([
@@ -79,5 +88,31 @@ test.each<[string, string, Holdings[], CopyVerdict['kind']]>([
     'wait',
   ],
 ])('the verdict on a copy if %s', (_, ids, answers, verdict) => {
-  expect(judgeCopy(server('a', 'copy', members(ids)), answers).kind).toBe(verdict)
+  expect(judgeCopy(server('a', 'copy', members(ids)), answers, ELSEWHERE).kind).toBe(verdict)
+})
+
+const running = (ids: string) => [...ids].map((id) => server(id, 'running'))
+const ALL = [leader(), ...running('c')]
+const THREE_OF_FIVE = [leader(members('ABCDE')), ...running('cd')]
+const LATE = { isOverdue: true }
+
+test.each<[string, Holdings[], Partial<CopyPlace>, CopyVerdict['kind']]>([
+  ['all voters answer', ALL, LATE, 'claim'],
+  ['its stop has made it a learner', [leader(members('aBCD'))], {}, 'claim'],
+  ['the next of three members has stopped', [leader()], LATE, 'claim'],
+  ['one of five voters has yet to answer', THREE_OF_FIVE, {}, 'claim'],
+  ['one of five voters is down', THREE_OF_FIVE, LATE, 'join'],
+  ['no member has sought it yet', ALL, { isSought: false }, 'wait'],
+  ['that address leads elsewhere', ALL, { ...LATE, isSought: false }, 'join'],
+  ['its port differs', ALL, { self: { ...self, sport: 2 } }, 'join'],
+  ['the original answers', [...ALL, ...running('a')], {}, 'join'],
+  ['a member is older', [leader()], { hasOlderPeer: true }, 'join'],
+  ['two voters are left', [leader(members('AB'))], {}, 'join'],
+  ['the leader was rolled back', [leader(log(30, [1, 8]))], {}, 'stop'],
+])("the verdict on a copy at its original's address if %s", (_, answers, place, verdict) => {
+  expect(judgeCopy(server('a', 'copy'), answers, { ...IN_PLACE, ...place }).kind).toBe(verdict)
+})
+
+test('the old copy of a sole voter does not keep its ID', () => {
+  expect(judgeCopy(server('a', 'copy', members('A')), ALL, IN_PLACE).kind).toBe('join')
 })

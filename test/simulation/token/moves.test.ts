@@ -1,0 +1,61 @@
+/** The data directories of token members move to other disks of the same machines. */
+import { expect, test } from 'vitest'
+import { grown, turnOff } from '../harness/clusters/grown-cluster.ts'
+import type { Machine } from '../harness/clusters/token-machine.ts'
+
+function copyOf({ host }: Machine) {
+  return host.disk.copied(host.diskOptions, false)
+}
+
+function expectVoters(machines: Machine[], ids: Machine['id'][]) {
+  for (const { replica } of machines) {
+    const voters = replica?.raft.config.members.filter(({ voter }) => voter)
+    expect(voters?.map(({ id }) => id).sort()).toEqual(ids.toSorted())
+    expect(replica?.raft.leaderId).toBeTruthy()
+    expect(replica?.raft.log.needsRepair).toBe(false)
+  }
+}
+
+// The shorter pauses end before the previous move is confirmed.
+test.each([
+  [3, 700],
+  [3, 1_500],
+  [3, 4_000],
+  [5, 1_500],
+])('%i members that move %i ms apart keep their IDs', async (count, pauseMs) => {
+  const { machines, pass } = await grown(count)
+  const ids = machines.map(({ id }) => id)
+  for (const order of [machines, machines.toReversed()]) {
+    for (const machine of order) {
+      machine.restoreCopy(copyOf(machine), 500)
+      await pass(pauseMs)
+    }
+    await pass(6_000)
+    expectVoters(machines, ids)
+  }
+})
+
+test('an outdated copy keeps its ID, and is repaired', async () => {
+  const { machines, pass } = await grown(3)
+  const ids = machines.map(({ id }) => id)
+  const outdated = copyOf(machines[2])
+  machines[0].kill(100)
+  await pass(3_000)
+  machines[2].restoreCopy(outdated, 0)
+  await pass(6_000)
+  expectVoters(machines, ids)
+})
+
+test('a moved member waits for a voter that stops during the confirmation', async () => {
+  const { machines, pass } = await grown(3)
+  const ids = machines.map(({ id }) => id)
+  const [leader, , moved] = machines
+  moved.restoreCopy(copyOf(moved), 0)
+  await pass(800)
+  turnOff(leader)
+  await pass(20_000)
+  expect(moved.server?.gateway.whyNoReplica).toContain(`waits until ${leader.id} confirms`)
+  leader.startAfter(0)
+  await pass(6_000)
+  expectVoters(machines, ids)
+})
