@@ -83,7 +83,7 @@ export function describeTolerance(status: ClusterStatus): string {
 }
 
 /** A token cluster has one shard. No member is queried, so a short silence counts as a failed query. */
-function seenByLeader(status: ClusterStatus): ObservedShard {
+export function seenByLeader(status: ClusterStatus): ObservedShard {
   const members = status.members.map((member) => ({ ...member, alive: isAnswering(member) }))
   return observedShards(observationFrom({ ...status, members }))[0] as ObservedShard
 }

@@ -3,7 +3,8 @@
  * cluster. The operator then takes the plan's steps, and after each the site must become healthy by itself.
  */
 
-import { describeTolerance } from '../../../../src/admin/machines.ts'
+import { seenByLeader } from '../../../../src/admin/machines.ts'
+import { toleranceOf } from '../../../../src/admin/tolerance.ts'
 import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { totalOf } from '../../../../src/server/keystore/merged-items.ts'
 import { whyDifferent } from '../checks/convergence.ts'
@@ -140,8 +141,8 @@ export class DeploymentRun {
     const site = this.#site
     const status = site.leader?.replica?.info.status()
     if (!status) return
-    const count = Number(/(\d+) machines? may fail/.exec(describeTolerance(status))?.[1] ?? 0)
-    for (let left = count; left > 0; left--) site.destroy(site.world.pick(site.machines))
+    const { mayFail } = toleranceOf(seenByLeader(status))
+    for (let left = mayFail; left > 0; left--) site.destroy(site.world.pick(site.machines))
     await site.checkServing('the others serve after the promised number of machines has failed')
   }
 }
