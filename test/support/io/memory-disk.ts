@@ -287,7 +287,10 @@ export class MemoryDisk implements Disk {
   hasDurably(prefix: string, bytes: Buffer): boolean {
     for (const [path, { durable }] of this.#directories) {
       if (!path.startsWith(prefix)) continue
-      for (const inode of durable.values()) if (inode.durable.includes(bytes)) return true
+      for (const [name, inode] of durable) {
+        // The reserve file has megabytes of filler.
+        if (name !== 'reserve' && inode.durable.includes(bytes)) return true
+      }
     }
     return false
   }
@@ -653,6 +656,8 @@ class Inode {
 /** A growable buffer. */
 class Contents {
   #buffer = Buffer.alloc(0)
+  /** A copy shares the buffer until either side changes. Every crash copies all files. */
+  #isShared = false
   length = 0
 
   read(offset: number, length: number): Buffer {
@@ -670,17 +675,21 @@ class Contents {
   }
 
   extend(length: number): void {
-    if (length > this.#buffer.length) {
-      const grown = Buffer.alloc(Math.max(length, 2 * this.#buffer.length))
-      grown.set(this.#buffer)
+    if (length > this.#buffer.length || this.#isShared) {
+      const grown = Buffer.alloc(Math.max(length, 2 * this.length))
+      grown.set(this.#buffer.subarray(0, this.length))
       this.#buffer = grown
+      this.#isShared = false
     }
     this.length = Math.max(this.length, length)
   }
 
   copy(): Contents {
     const copy = new Contents()
-    copy.write(this.#buffer.subarray(0, this.length), 0)
+    copy.#buffer = this.#buffer
+    copy.length = this.length
+    copy.#isShared = true
+    this.#isShared = true
     return copy
   }
 }
