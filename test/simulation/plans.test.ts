@@ -31,6 +31,20 @@ test('a plan is plain data, and depends only on its seed', () => {
   expect(structuredClone(SEEDS.map(planOf))).toEqual(backwards.reverse())
 })
 
+test.each(['standalone', 'token'])('half of the %s seeds have the shipped settings', (name) => {
+  const plans = [...seedsWhere(({ preset }) => preset === name, { count: 1_000 })].map(planOf)
+  const shipped = plans.filter(({ features }) => features.includes('shipped settings'))
+  expect(shipped.length / plans.length).toBeCloseTo(0.5, 1)
+  for (const { timing, features, settings } of shipped) {
+    expect(timing).toBe('shipped')
+    expect(features).not.toContain('leases')
+    expect(settings).toMatchObject({
+      requestTimeoutMs: 4_500,
+      limits: { memoryBytes: 64 * 2 ** 20, diskReserveBytes: null },
+    })
+  }
+})
+
 test('some plan turns on each fault that has a trigger', () => {
   const drawn = new Set<string>(SEEDS.flatMap((seed) => planOf(seed).faults.names))
   const unused = Object.entries(FAULTS).filter(

@@ -173,6 +173,7 @@ export interface Settings {
   readonly batchBytes: number
   /** Overrides the client memory limit. */
   readonly clientMemoryBytes?: number
+  readonly connectionsMax?: number
   /** By default, each host is its own zone. */
   readonly zoneOf?: (host: string) => string | undefined
 }
@@ -309,7 +310,7 @@ export class ServerProcess extends Process {
     const { epoch } = this.host
     const { evictAfterMs, segmentBytes, snapshotChunkBytes, scrubIntervalMs } = this.#settings
     const { limits, oldProtocol, batchBytes, requestTimeoutMs, slowness } = this.#settings
-    const { clientMemoryBytes, timing = 'slowed' } = this.#settings
+    const { clientMemoryBytes, connectionsMax, timing = 'slowed' } = this.#settings
     const zone = this.#settings.zoneOf?.(name)
     if (this.#isOld || this.overrides.protocol) this.network.olderHosts.add(name)
     const options: ServerOptions = {
@@ -327,6 +328,7 @@ export class ServerProcess extends Process {
       membership: { evictAfterMs, votersMax: 5 },
       ...(this.#isOld ? { protocol: oldProtocol } : {}),
       ...(clientMemoryBytes === undefined ? {} : { clientMemoryBytes }),
+      ...(connectionsMax === undefined ? {} : { connectionsMax }),
       ...(zone === undefined ? {} : { zone }),
       segmentBytes,
       snapshotChunkBytes,

@@ -1,8 +1,10 @@
 /** Draws the plans of the README's two deployments: one `raftcached serve`, and a token cluster. */
-import { DEFAULT_RULES, SERVE_REQUEST_TIMEOUT_MS } from '../../../../src/options/defaults.ts'
-import { DEFAULT_LIMITS } from '../../../../src/server/limits/capacity-rules.ts'
+import { defaultsOf } from '../../../../src/options/table.ts'
+import { DEFAULT_LIMITS, DEFAULT_SLOWNESS } from '../../../../src/server/limits/capacity-rules.ts'
+import { DEFAULT_TIMING } from '../../../../src/server/raft/raft.ts'
+import { SNAPSHOT_CHUNK_BYTES } from '../../../../src/server/snapshots/snapshot-chunks.ts'
 import type { Dice } from '../../../support/random.ts'
-import { DISK_RESERVE_BYTES } from '../clusters/processes.ts'
+import { DISK_RESERVE_BYTES, type Settings } from '../clusters/processes.ts'
 import { drawFaults } from '../plans/draw-faults.ts'
 import { chosen, type Drawn, type Setup, STANDALONE, type Topology } from '../plans/plan.ts'
 import { BREAKAGES, type Breakage } from './breakages.ts'
@@ -10,6 +12,21 @@ import type { SitePlan } from './site.ts'
 import { STEPS, type StepName } from './steps.ts'
 
 const FULL_BYTES = 32_000
+const DEFAULT_FLAGS = defaultsOf('serve')
+
+/** The defaults of `raftcached serve`. The type leaves no setting to the simulator's defaults. */
+const SHIPPED_SETTINGS: Omit<Settings, 'oldProtocol'> = {
+  limits: { ...DEFAULT_LIMITS, memoryBytes: DEFAULT_FLAGS.memoryLimit },
+  requestTimeoutMs: DEFAULT_FLAGS.requestTimeout,
+  evictAfterMs: DEFAULT_FLAGS.evictAfter,
+  segmentBytes: DEFAULT_FLAGS.segmentBytes,
+  scrubIntervalMs: DEFAULT_FLAGS.scrubInterval,
+  connectionsMax: DEFAULT_FLAGS.maxConnections,
+  snapshotChunkBytes: SNAPSHOT_CHUNK_BYTES,
+  batchBytes: DEFAULT_TIMING.batchBytes,
+  slowness: DEFAULT_SLOWNESS,
+  oldRatio: 0,
+}
 
 export interface DeploymentPlan extends SitePlan {
   /** What the operator does, in order. */
@@ -52,35 +69,25 @@ function drawPlan(
   breakage: Breakage | null,
 ): Drawn<DeploymentPlan> {
   const hasToken = topology.kind === 'token'
-  const isFull = dice.chance(0.5)
-  const isCacheMode = dice.chance(0.9)
+  const isShipped = dice.chance(0.5)
+  const isFull = !isShipped && dice.chance(0.7)
+  const isCacheMode = isShipped || dice.chance(0.8)
   const isLossless = !steps.some((name) => STEPS[name].isLossy)
   const isTimed = steps.some((name) => STEPS[name].isTimed)
-  const setup: Setup = {
+  const drawn: Setup = {
     topology,
-    timing: hasToken && dice.chance(0.3) && !isTimed ? 'slowed' : 'shipped',
+    timing: hasToken && !isShipped && !isTimed && dice.chance(0.6) ? 'slowed' : 'shipped',
     features: chosen({
+      'shipped settings': isShipped,
       eviction: true,
       'when-full evict': true,
       'cache mode': isCacheMode,
       'volatile cache': isCacheMode && dice.chance(0.35),
       'full store': isFull,
       'cluster key': hasToken,
-      leases: hasToken && dice.chance(0.15),
+      leases: hasToken && !isShipped && dice.chance(0.3),
     }),
-    settings: {
-      limits: {
-        memoryBytes: isFull ? FULL_BYTES : Number.POSITIVE_INFINITY,
-        diskReserveBytes: DISK_RESERVE_BYTES,
-      },
-      segmentBytes: dice.pick([4_000, 16_000, 16_000, 100_000]),
-      snapshotChunkBytes: dice.pick([2_000, 100_000]),
-      evictAfterMs: dice.pick([4_000, 4_000, 8_000, 30_000]),
-      ...(isTimed && {
-        requestTimeoutMs: SERVE_REQUEST_TIMEOUT_MS,
-        evictAfterMs: DEFAULT_RULES.evictAfterMs,
-      }),
-    },
+    settings: isShipped ? SHIPPED_SETTINGS : drawSmallSettings(dice, isFull, isTimed),
     clients: chosen({
       traffic: true,
       logins: true,
@@ -95,7 +102,8 @@ function drawPlan(
       ...chosen({ flush: isCacheMode && dice.chance(0.3) }),
     ],
   }
-  const plan: Drawn<DeploymentPlan> = {
+  const setup = dice.chance(0.15) ? onLowDisks(drawn) : drawn
+  return {
     ...setup,
     faults: drawFaults(dice, setup, {
       meanMs: dice.pick([300, 700, 1_500]),
@@ -109,15 +117,29 @@ function drawPlan(
     depths: dice.pick([[1], [1, 1, 2, 4], [1, 4, 8]]),
     breakage,
   }
-  return dice.chance(0.15) ? onLowDisks(plan) : plan
+}
+
+/** Small limits make evictions, compactions, snapshots and removals happen within seconds. */
+function drawSmallSettings(dice: Dice, isFull: boolean, isTimed: boolean): Setup['settings'] {
+  const { requestTimeoutMs, evictAfterMs } = SHIPPED_SETTINGS
+  return {
+    limits: {
+      memoryBytes: isFull ? FULL_BYTES : Number.POSITIVE_INFINITY,
+      diskReserveBytes: DISK_RESERVE_BYTES,
+    },
+    segmentBytes: dice.pick([4_000, 4_000, 16_000, 16_000, 100_000]),
+    snapshotChunkBytes: dice.pick([2_000, 100_000]),
+    evictAfterMs: dice.pick([4_000, 4_000, 8_000]),
+    ...(isTimed && { requestTimeoutMs, evictAfterMs }),
+  }
 }
 
 /** The servers have the default reserve, and other programs have left them little space. */
-function onLowDisks(plan: Drawn<DeploymentPlan>): Drawn<DeploymentPlan> {
-  const limits = { ...DEFAULT_LIMITS, ...plan.settings.limits, diskReserveBytes: null }
+function onLowDisks(setup: Setup): Setup {
+  const limits = { ...DEFAULT_LIMITS, ...setup.settings.limits, diskReserveBytes: null }
   return {
-    ...plan,
-    features: [...plan.features, 'low disks'],
-    settings: { ...plan.settings, limits },
+    ...setup,
+    features: [...setup.features, 'low disks'],
+    settings: { ...setup.settings, limits },
   }
 }

@@ -14,6 +14,7 @@ export interface Topology {
 }
 
 export type Feature =
+  | 'shipped settings'
   | 'leases'
   | 'eviction'
   | 'cache mode'
