@@ -22,6 +22,9 @@ const NEW_KEY_RATIO = 0.15
 const TIMEOUT_MS = 4_000
 const PROVISIONAL = 'PROVISIONAL '
 const READ: Operation = { kind: 'gets' }
+const UPDATE_RATIO = 0.35
+/** Numeric values have one length, and are so far apart that no counter reaches another value. */
+const NUMBERS = { first: 1e9, step: 1_000 }
 
 export interface TrafficOptions {
   /** Of the keys. `session:` is always kept, and locks are taken under `lock:`. */
@@ -35,6 +38,8 @@ export interface TrafficOptions {
   readonly numberedPauseMsMax?: number
   /** Reads each stored item at once and again later, which shows an item that appears late. */
   readonly readsTwice?: boolean
+  /** Also sends the other commands of real pages, which depend on an existing item. */
+  readonly updatesItems?: boolean
 }
 
 interface Connection {
@@ -51,6 +56,8 @@ export class Traffic {
   readonly #options: TrafficOptions
   readonly #io: Io
   readonly #keys: string[] = []
+  /** The CAS unique that was last seen, by key. */
+  readonly #uniques = new Map<string, string>()
   #count = 0
 
   constructor(
@@ -132,9 +139,28 @@ export class Traffic {
     return key
   }
 
+  #drawRead(key: string): Operation {
+    if (!this.#options.updatesItems) return READ
+    return this.#world.pick<Operation>([
+      { kind: 'get' },
+      { kind: this.#world.pick(['gat', 'gats'] as const), exptime: exptimeOf(key) },
+    ])
+  }
+
   #drawWrite(key: string): Operation {
     const world = this.#world
-    const item = { value: `v${this.#count++}`, exptime: exptimeOf(key) }
+    const { updatesItems } = this.#options
+    const count = this.#count++
+    const value = updatesItems ? `${NUMBERS.first + count * NUMBERS.step}` : `v${count}`
+    const item = { value, exptime: exptimeOf(key) }
+    if (updatesItems && world.chance(UPDATE_RATIO)) {
+      return world.pick<Operation>([
+        { kind: 'touch', exptime: item.exptime },
+        { kind: world.pick(['incr', 'incr', 'decr'] as const), delta: 1 },
+        { kind: world.pick(['append', 'append', 'prepend'] as const), value: `v${count}` },
+        { kind: 'cas', ...item, unique: this.#uniques.get(key) ?? '1' },
+      ])
+    }
     if (key.startsWith('lock:') && world.chance(0.3))
       return { kind: 'ms', mode: world.pick(['S', 'E'] as const), value: item.value }
     return world.pick<Operation>([
@@ -157,7 +183,8 @@ export class Traffic {
     let previous: HistoryEntry | undefined
     for (let left = world.pick(this.#options.depths); left > 0; left--) {
       const key = this.#drawKey()
-      const entry = recorder.begin(key, world.chance(0.2) ? READ : this.#drawWrite(key), previous)
+      const operation = world.chance(0.2) ? this.#drawRead(key) : this.#drawWrite(key)
+      const entry = recorder.begin(key, operation, previous)
       previous = entry
       replies.push(
         connection.ask(requestOf(entry)).then((reply) => this.#end(recorder, entry, reply)),
@@ -219,6 +246,7 @@ export class Traffic {
     const what = () => `${describe(entry)} -> ${reply?.hits[0]?.value ?? reply?.line}`
     this.#world.trace(entry.client, what)
     stats.operationCount++
+    if (entry.reply?.unique) this.#uniques.set(entry.key, entry.reply.unique)
     if (outcome === 'surprise') stats.surprises.push(what())
     if (outcome === 'unknown') stats.unknownCount++
     if (outcome === 'refused') {

@@ -4,8 +4,8 @@
  */
 import { EXPLICIT_MIN, type MetaSet, type Operation } from '../linearizability/model.ts'
 
-/** The command set: basic commands, all of memcached's, or those plus raftcached's extensions. */
-export type Mix = 'plain' | 'memcached' | 'all'
+/** The command set: basic commands, memcached's without or with `flush_all`, or also raftcached's extensions. */
+export type Mix = 'plain' | 'items' | 'memcached' | 'all'
 
 /** Share of basic commands in the larger mixes; they find the most bugs. */
 const PLAIN_RATIO = 0.5
@@ -44,7 +44,7 @@ export class Workload {
     if (this.#mix === 'plain' || this.#random() < PLAIN_RATIO) return this.#plain(key)
     if (this.#isReader) return this.#anyRead()
     if (this.#random() < 0.3) return this.#anyRead()
-    if (this.#random() < FLUSH_RATIO)
+    if (this.#mix !== 'items' && this.#random() < FLUSH_RATIO)
       return { kind: 'flush_all', delay: this.#pick([0, 0, 1, 2, 3]) }
     return isNumber(key) ? this.#count(key) : this.#write(key)
   }

@@ -1,5 +1,5 @@
 /**
- * The clients of a site: pages and sessions whose history is checked, users who log in and out once, a
+ * The clients of a site: pages and sessions whose history is checked, users who log in, return and log out, a
  * crawler, and flushes. A kept item may be missing only after an eviction, and each eviction is checked.
  */
 import type { Io } from '../../../../src/io/io.ts'
@@ -12,6 +12,7 @@ import { SimClient } from '../clients/memcached-client.ts'
 import { ReturningUsers } from '../clients/returning-users.ts'
 import { Traffic } from '../clients/traffic.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
+import { encode } from '../codecs/requests.ts'
 import { Host } from '../environment/host.ts'
 import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
@@ -21,7 +22,7 @@ import type { Setup } from '../plans/plan.ts'
 import type { Driver } from '../runs/driver.ts'
 
 /** All but the first are those of the steady clients. */
-export const KEPT_PREFIXES = ['session:', 'k', 'mortal', 'deep']
+export const KEPT_PREFIXES = ['session:', 'k', 'n', 'mortal', 'deep']
 const REPLY_MS = 400
 /** This long after a pause, a healthy site has answered the last delayed request. */
 const DRAIN_MS = 3_000
@@ -29,6 +30,11 @@ const DRAIN_MS = 3_000
 export const SLACK_BYTES = 4_500
 /** A flush is recorded for the keys of this many recent operations. */
 const FLUSHED_COUNT = 60
+const DAY_S = 86_400
+/** The lifetimes of a session. They differ by far more than any clock jumps. */
+const LIFETIMES_S = { login: 10 * DAY_S, renewed: 29 * DAY_S }
+
+type SessionState = 'logged in' | 'renewed' | 'logged out'
 
 export interface VisitorPlan extends Setup {
   /** The clients' pace, and the lengths of their pipelines. */
@@ -48,8 +54,8 @@ export class Visitors {
   readonly #driver: Driver
   readonly #io: Io
   readonly #traffic: Traffic
-  /** By key: whether the last acknowledged request was a login, or a logout. */
-  readonly #sessions = new Map<string, boolean>()
+  /** By key: the result of the last acknowledged request. */
+  readonly #sessions = new Map<string, SessionState>()
   readonly #steady: { isStopped: boolean }[] = []
   #pipelines: DeepPipelines | null = null
   /** The size of the crawler's writes that may still be in flight. */
@@ -73,6 +79,7 @@ export class Visitors {
       depths: plan.depths,
       pauseMsMax: plan.pauseMsMax,
       numberedPauseMsMax: 4 * plan.pauseMsMax,
+      updatesItems: true,
       pickHost,
       pickServer: () => servers.find(({ isLeader }) => isLeader)?.host.name ?? pickHost(),
     })
@@ -81,6 +88,7 @@ export class Visitors {
     const hasReturning = plan.clients.includes('returning users')
     this.returning = hasReturning ? new ReturningUsers(world, this.#io, servers) : null
     this.#repeat(400, () => this.#logIn(world.pick(servers)))
+    this.#repeat(1_000, () => this.#renew())
     this.#repeat(1_000, () => this.#logOut())
     if (plan.clients.includes('crawler')) this.#repeat(300, () => this.crawl(world.integer(1, 4)))
     if (plan.actions.includes('flush')) this.#repeat(2_000, () => this.#flush())
@@ -91,7 +99,7 @@ export class Visitors {
     const [world, network, servers] = [this.#world, this.#network, this.#servers]
     const { history, stats, faults } = this.#driver
     const { clients } = this.#plan
-    const keys = ['k1', 'k2', 'k3', 'k4']
+    const keys = ['k1', 'k2', 'k3', 'n1']
     for (const name of clients.includes('memcached') ? ['reader', 'c1', 'c2'] : []) {
       const isReader = name === 'reader'
       this.#steady.push(
@@ -105,7 +113,7 @@ export class Visitors {
           history,
           stats,
           1_500,
-          'plain',
+          'items',
           isReader,
           () => faults.lastMs,
         ),
@@ -141,8 +149,8 @@ export class Visitors {
 
   /** Accepts the loss of the logins and logouts that this server lacks; without a server, of all. */
   acceptLosses(survivor?: ServerProcess): void {
-    for (const [key, isLoggedIn] of this.#sessions)
-      if (!survivor || hasItem(survivor, key) !== isLoggedIn) this.#sessions.delete(key)
+    for (const [key, state] of this.#sessions)
+      if (!survivor || stateAt(survivor, key) !== state) this.#sessions.delete(key)
   }
 
   #repeat(pauseMsMax: number, act: () => void): void {
@@ -165,10 +173,22 @@ export class Visitors {
   #logIn(via: ServerProcess, onFailure: (reply: string) => void = () => {}): void {
     const key = `session:login-${this.#count++}`
     const onReply = (reply: string): void => {
-      if (reply.startsWith('STORED\r\n')) this.#sessions.set(key, true)
+      if (reply.startsWith('STORED\r\n')) this.#sessions.set(key, 'logged in')
       if (reply !== 'STORED\r\nEN\r\n') onFailure(reply)
     }
-    this.#ask(`set ${key} 0 0 1\r\nv\r\nmg page:absent\r\n`, onReply, via)
+    this.#ask(`set ${key} 0 ${LIFETIMES_S.login} 1\r\nv\r\nmg page:absent\r\n`, onReply, via)
+  }
+
+  /** As PHP does, a page connects, extends the lifetime of its session, and quits. */
+  #renew(): void {
+    if (this.#sessions.size === 0) return
+    const key = this.#world.pick([...this.#sessions.keys()])
+    const kind = this.#world.pick(['touch', 'touch', 'gat', 'mg'] as const)
+    const request = encode([key], { kind, exptime: LIFETIMES_S.renewed })
+    this.#ask(`version\r\n${request}quit\r\n`, (reply) => {
+      if (/^(TOUCHED|VA)/m.test(reply) && this.#sessions.get(key) === 'logged in')
+        this.#sessions.set(key, 'renewed')
+    })
   }
 
   #logOut(): void {
@@ -176,7 +196,7 @@ export class Visitors {
     const key = this.#world.pick([...this.#sessions.keys()])
     this.#sessions.delete(key)
     this.#ask(`delete ${key}\r\n`, (reply) => {
-      if (/^(DELETED|NOT_FOUND)/.test(reply)) this.#sessions.set(key, false)
+      if (/^(DELETED|NOT_FOUND)/.test(reply)) this.#sessions.set(key, 'logged out')
     })
   }
 
@@ -224,11 +244,13 @@ export class Visitors {
     this.#unconfirmedBytes = 0
     const appliedOf = ({ replica }: ServerProcess): number => replica?.machine.appliedIndex ?? 0
     const newest = this.#servers.reduce((a, b) => (appliedOf(a) >= appliedOf(b) ? a : b))
-    for (const [key, isLoggedIn] of this.#sessions) {
-      const isStored = hasItem(newest, key)
-      if (isStored && !isLoggedIn) fail('no logout is undone', key)
-      if (!isStored && isLoggedIn && !this.evicted.has(key))
-        fail('no acknowledged write is lost', key)
+    for (const [key, state] of this.#sessions) {
+      const stored = stateAt(newest, key)
+      if (stored === state) continue
+      if (state === 'logged out') fail('no logout is undone', key)
+      // A renewal may take effect without an acknowledgement.
+      const isLost = stored === 'logged out' ? !this.evicted.has(key) : state === 'renewed'
+      if (isLost) fail('no acknowledged write is lost', `${key} was ${state}, but is ${stored}`)
     }
   }
 
@@ -267,6 +289,9 @@ export class Visitors {
 }
 
 /** Unlike a read, this does not count as a use of the item. */
-function hasItem({ replica }: ServerProcess, key: string): boolean {
-  return replica?.machine.look(key) !== undefined
+function stateAt({ replica }: ServerProcess, key: string): SessionState {
+  const item = replica?.machine.look(key)
+  if (!replica || !item) return 'logged out'
+  const leftS = (item.expiresAtMs - replica.machine.timeMs) / 1_000
+  return leftS > 2 * LIFETIMES_S.login ? 'renewed' : 'logged in'
 }
