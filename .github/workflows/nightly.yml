@@ -24,8 +24,10 @@ jobs:
         run: |
           first=$((GITHUB_RUN_NUMBER * 100000))
           last=$((first + 99999))
-          npm run sim -- --seeds "$first-$last" --minutes 110
-          npm run sim -- --seeds "$first-$last" --minutes 10 --procedures
+          status=0
+          npm run sim -- --seeds "$first-$last" --minutes 110 --keep-going || status=1
+          npm run sim -- --seeds "$first-$last" --minutes 10 --keep-going --procedures || status=1
+          exit $status
 
   all:
     runs-on: ubuntu-latest

@@ -194,8 +194,8 @@ export class ServerProcess extends Process {
   copy: ServerProcess | null = null
   /** Until then, a request to remove it may be in progress. */
   leavesUntilMs = 0
-  /** The operator is about to remove this server without a replacement. */
-  willLeave = false
+  /** Another program has taken its disk space before the reserve file was complete. */
+  lacksReserveFile = false
   /** Called when it exits by itself. A `Driver` replaces this with its rule on exits. */
   onExit: (process: ServerProcess, error: Error) => void
   /** Like `server`, but a token member is here during its start, in which it takes part in Raft. */

@@ -49,12 +49,30 @@ export class Machine extends ServerProcess {
   startOptions: StartOptions = { evicts: false }
   /** `--max-voters` and `--evict-after`, if they are given. */
   membership: MembershipRules | undefined
+  /** The server's ID when its disk was last replaced by a copy. */
+  copiedId: string | null = null
   /** Oldest first. */
   readonly images: Image[] = []
 
   get address(): Token['members'][number] {
     const sip = this.network.addresses.advertisedBy(this.host.name, this.givenHost)
     return { id: this.id ?? '', sip, sport: this.peerPort }
+  }
+
+  /** Whether its directory is a copy that is neither confirmed nor a new member. */
+  get isWaitingCopy(): boolean {
+    return this.isCorrupt && !this.replica && this.id === this.copiedId
+  }
+
+  /** Moves the data to a new disk, as the guide describes. */
+  moveDisk(downMs: number): void {
+    this.restoreCopy(this.host.disk.copied(this.host.diskOptions, false), downMs)
+  }
+
+  /** Stops the server, runs `raftcached moved`, and starts the server. */
+  confirmMove(): void {
+    this.needsConfirmation = true
+    this.kill(100)
   }
 
   takeImage(): void {
@@ -79,9 +97,8 @@ export class Machine extends ServerProcess {
     this.host.disk = disk.copied(this.host.diskOptions, true)
   }
 
-  /** Once the copy is confirmed, the peers refuse the earlier images as duplicates. */
   override restoreCopy(copied: MemoryDisk, downMs: number): void {
-    this.images.length = 0
+    this.copiedId = this.id
     super.restoreCopy(copied, downMs)
   }
 

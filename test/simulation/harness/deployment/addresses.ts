@@ -7,6 +7,7 @@ import type { Machine } from '../clusters/token-machine.ts'
 import { DOMAIN } from '../environment/address-plan.ts'
 import { interrupted } from './changes.ts'
 import type { Site } from './site.ts'
+import { reinvite } from './stalls.ts'
 
 /** No machine ever has this address. */
 export const VACANT_IP = '10.0.9.9'
@@ -71,13 +72,13 @@ export async function renumber(site: Site): Promise<void> {
   await world.runFor(RECORD_MS)
   for (const machine of machines) assign(site, machine, newIpOf(site, machine))
   await interrupted(site)
-  // A copy that awaits its verdict serves no command, so the operator asks a running member.
-  await site.until(() => (machines.some(({ replica }) => replica) ? null : 'no member runs'))
-  const inviter = world.pick(machines.filter(({ replica }) => replica))
-  const others = machines.filter((machine) => machine !== inviter)
-  for (const machine of others) machine.token = { ...token, members: [inviter.address] }
+  const [first, second] = world.shuffle(machines) as [Machine, Machine]
+  if (first.isWaitingCopy) site.driver.meetLimit('invite at a copy')
+  const inviter = first.isWaitingCopy ? second : first
+  await site.until(() => (inviter.replica ? null : `${inviter.host.name} does not run`))
+  reinvite(site, inviter)
   await restoreAddresses(site)
-  for (const machine of others) machine.token = token
+  for (const machine of machines) machine.token = token
 }
 
 /** A member advertises a name, which resolves slowly, and only some time after the boot. */

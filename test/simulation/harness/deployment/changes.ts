@@ -12,7 +12,6 @@ export function join(site: Site): Promise<void> {
 export async function leave(site: Site): Promise<void> {
   const machine = site.world.pick(site.machines)
   if (site.world.chance(0.2)) return leaveCalmly(site, machine)
-  machine.willLeave = true
   let awaitRemoval = async (): Promise<void> => {}
   await interrupted(site, () => {
     site.forget(machine)

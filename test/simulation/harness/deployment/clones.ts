@@ -27,7 +27,7 @@ export async function bootClones(site: Site, count: number): Promise<void> {
   if (fate === 'is cut off') site.isolate([original])
   if (fate !== 'runs') await world.runFor(world.between(2_000, 8_000))
   site.reconnect()
-  // A clone that crashes just after it has taken a new ID knows only the addresses in its token.
+  // Not drawn: 'crash of a clone with an outdated token'.
   const isTokenCurrent = namesMachine(site, image.token?.members ?? [])
   for (const machine of machines) machine.leavesUntilMs = world.nowMs + site.plan.faultsMs + 1
   if (fate === 'runs' && isTokenCurrent) await site.amidFaults()
@@ -43,10 +43,7 @@ export async function moveDisks(site: Site): Promise<void> {
   const soleVoter = machines.length === 2 ? site.leader : undefined
   const soleVoterId = soleVoter?.id
   const moved = world.shuffle(machines).slice(0, world.integer(1, machines.length))
-  for (const machine of moved) {
-    const { host } = machine
-    machine.restoreCopy(host.disk.copied(host.diskOptions, false), world.pick([0, 0, 2_000]))
-  }
+  for (const machine of moved) machine.moveDisk(world.pick([0, 0, 2_000]))
   if (soleVoterId && moved.includes(soleVoter)) await confirmSoleVoter(site, soleVoter, soleVoterId)
 }
 
@@ -66,7 +63,7 @@ export async function moveMajority(site: Site): Promise<void> {
   for (const original of site.world.shuffle(site.machines).slice(0, 2)) {
     addClone(site, freshImage(original))
     site.destroy(original)
-    // The two old disks would still be a majority of their own.
+    // Not drawn: 'originals of a copied majority'.
     original.swapDisk(0)
   }
   await site.checkHealthy()
@@ -130,7 +127,7 @@ export async function cloneLostWrites(site: Site): Promise<void> {
   const { world, machines, visitors, driver } = site
   await visitors.drain()
   const earlier = machines.map(freshImage)
-  // If only the lineage shows the rollback, a sole voter does not stop the copy.
+  // Not drawn: 'old rollback of a sole voter'.
   const isLongAgo = machines.length > 2 && world.chance(0.5)
   if (isLongAgo) await extendLineage(site)
   // The disk learns of a commit with a later write.
@@ -168,8 +165,8 @@ async function confirmSoleVoter(site: Site, copy: Machine, id: Image['id']): Pro
   forbidId(site, [copy], id)
   await site.world.runFor(CLAIM_MS)
   site.onEvent = () => {}
-  copy.needsConfirmation = true
-  copy.kill(100)
+  site.driver.meetLimit('copy among fewer than three voters')
+  copy.confirmMove()
 }
 
 function forbidId(site: Site, copies: readonly Machine[], id: Image['id']): void {

@@ -1,17 +1,23 @@
 /** Network cuts as the only fault: a short cut causes no error, and in a long cut calls fail at once. */
 import type { Io } from '../../../../src/io/io.ts'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../../../src/options/defaults.ts'
+import { WHY_SKIPPED } from '../../../../src/server/memcached/pinned-reads.ts'
 import { fail } from '../checks/invariants.ts'
 import type { Invariant } from '../checks/names.ts'
 import { type TimedParts, timedCall } from '../clients/timed-call.ts'
 import type { Machine } from '../clusters/token-machine.ts'
 import { Host } from '../environment/host.ts'
 import { SYN_RETRY_MS } from '../environment/network.ts'
+import type { LimitName } from '../known-limits.ts'
+import { awaitReplication } from './clones.ts'
 import type { Site } from './site.ts'
 
 const NO_ERROR = 'a short cut causes no error'
 const AT_ONCE = 'calls fail at once in a long outage'
 const WORKS_AGAIN = 'calls work again as soon as there is a leader'
+
+const SKIPPED_READ = `SERVER_ERROR ${WHY_SKIPPED}`
+const HIDDEN_WRITE = /^SERVER_ERROR outcome unknown.*leadership changed/
 
 const SHORT_MS = 3_000
 const CALL_COUNT = 10
@@ -99,8 +105,10 @@ function cutSome(site: Site): readonly Machine[] {
 class Calls {
   readonly refusedKeys: string[] = []
   readonly #site: Site
-  /** A new host, whose DNS cache has no address from before an earlier step. */
+  /** A new host with an empty DNS cache. Not drawn: 'client with an outdated address'. */
   readonly #io: Io
+  /** Judge the errors that a snapshot may explain, which can arrive before that snapshot. */
+  readonly #lateChecks: (() => void)[] = []
   #count = 0
   #openCount = 0
 
@@ -144,8 +152,10 @@ class Calls {
     })
   }
 
-  finish(): Promise<void> {
-    return this.#site.until(() => (this.#openCount > 0 ? 'a call has no reply' : null))
+  async finish(): Promise<void> {
+    await this.#site.until(() => (this.#openCount > 0 ? 'a call has no reply' : null))
+    if (this.#lateChecks.length > 0) await awaitReplication(this.#site)
+    for (const check of this.#lateChecks) check()
   }
 
   #expect(
@@ -156,9 +166,18 @@ class Calls {
     wanted: string,
   ): void {
     const { driver, visitors } = this.#site
+    const { isLeader } = machine
+    const state = machine.replica?.machine
     this.#call(machine, parts, (reply) => {
       if (reply === wanted || (visitors.evicted.has(key) && !reply.includes('ERROR'))) return
-      driver.failLater(checker, `${machine.host.name}, ${key}: ${JSON.stringify(reply)}`)
+      const what = `${machine.host.name}, ${key}: ${JSON.stringify(reply)}`
+      const limits = snapshotLimitsIn(reply, wanted, isLeader)
+      if (!limits) return driver.failLater(checker, what)
+      this.#lateChecks.push(() => {
+        // Only a snapshot replaces the state machine.
+        if (machine.replica?.machine === state) fail(checker, what)
+        for (const name of limits) driver.meetLimit(name)
+      })
     })
   }
 
@@ -173,6 +192,25 @@ class Calls {
   #newKey(): string {
     return `session:cut-${Math.floor(this.#site.world.nowMs)}-${this.#count++}`
   }
+}
+
+/** @returns the limits that explain every wrong line of a reply; null if there is another wrong line. */
+export function snapshotLimitsIn(
+  reply: string,
+  wanted: string,
+  wasLeader: boolean,
+): LimitName[] | null {
+  const [lines, wantedLines] = [reply.split('\r\n'), wanted.split('\r\n')]
+  if (lines.length !== wantedLines.length) return null
+  const limits: LimitName[] = []
+  for (const [at, line] of lines.entries()) {
+    if (line === wantedLines[at]) continue
+    if (line === SKIPPED_READ && wantedLines[at + 1] === 'STORED')
+      limits.push('read skipped by a snapshot')
+    else if (HIDDEN_WRITE.test(line) && wasLeader) limits.push('write hidden by a snapshot')
+    else return null
+  }
+  return limits
 }
 
 function store(verb: string, key: string, value: string): string {

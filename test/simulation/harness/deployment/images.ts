@@ -70,7 +70,7 @@ export async function restoreAny(site: Site): Promise<void> {
   const all = site.machines.splice(0)
   for (const machine of all.filter(() => world.chance(0.6))) {
     const { id, group, peerPort } = machine
-    // Servers that do not know each other's addresses never meet.
+    // Not drawn: 'images without a common address'.
     const fits = (image: Image): boolean =>
       image.id === id && image.group === group && image.peerPort === peerPort
     site.destroy(machine)
@@ -87,9 +87,11 @@ export async function restoreAny(site: Site): Promise<void> {
   for (const other of others) site.destroy(other)
   for (const survivor of hasLeader ? [] : site.machines) await recover(site, survivor)
   await site.checkServing()
-  // An image may list machines that have left since.
-  for (const address of site.leader?.replica?.raft.config.members ?? [])
-    if (!all.some(({ host }) => host.name === address.sip)) await site.remove({ address })()
+  for (const address of site.leader?.replica?.raft.config.members ?? []) {
+    if (all.some(({ host }) => host.name === address.sip)) continue
+    site.driver.meetLimit('former member in an image')
+    await site.remove({ address })()
+  }
   site.rejoin(others)
   // The later images are of a history that was given up.
   for (const { images } of all) images.length = 0

@@ -82,7 +82,7 @@ export async function recoverByMistake(site: Site): Promise<void> {
     if (world.chance(0.5)) visitors.resume()
     await world.runFor(NOTICED_MS)
     visitors.pause()
-    // If both sides have rebooted, nothing shows whose clock is wrong.
+    // Not drawn: 'wrong clock after reboots of both sides'.
     rebootSome(site, hasWrongClock ? [machine] : [machine, ...site.machines])
     await world.runFor(world.pick([0, 3_000]))
     site.reconnect()

@@ -126,11 +126,27 @@ function restartAmidFaults(site: Site, going: readonly Machine[]): Promise<void>
   })
 }
 
-/** Stops the machines at once or one after another, while the clients use the other machines. */
+/** A member whose disk was full serves clients for some seconds before it stores entries again. */
 async function shutDown(site: Site, going: readonly Machine[]): Promise<void> {
-  const { world, visitors } = site
-  // A member whose disk was full serves clients for some seconds before it stores entries again.
+  const { machines, driver } = site
+  const staying = machines.filter((machine) => !going.includes(machine))
+  const isDiskBlocked = staying.some(({ replica }) => replica?.info.isDiskBlocked)
+  await stopMachines(site, going)
+  const hasVote = ({ address }: Machine): boolean =>
+    staying.some(({ replica }) => replica && memberOf(replica.raft.config, address.id)?.voter)
+  const neededVotes = Math.max(0, 3 - staying.length)
+  if (!isDiskBlocked || going.filter(hasVote).length <= neededVotes) return
+  driver.meetLimit('shutdown beside a full disk')
+  for (const machine of going) site.turnOn(machine)
+  machines.push(...going)
+  await site.checkServing()
   await awaitReplication(site)
+  await stopMachines(site, going)
+}
+
+/** Stops the machines at once or one after another, while the clients use the other machines. */
+async function stopMachines(site: Site, going: readonly Machine[]): Promise<void> {
+  const { world, visitors } = site
   const all = [...site.machines]
   const gapMsMax = world.pick([0, 0, 30, 300, 3_000])
   site.onEvent = () => {

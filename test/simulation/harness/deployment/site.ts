@@ -17,6 +17,7 @@ import { Host } from '../environment/host.ts'
 import { SimNetwork } from '../environment/network.ts'
 import { type OnTrace, World } from '../environment/world.ts'
 import { bothWays } from '../faults/actions/network.ts'
+import { KNOWN_LIMITS, LIMIT_NAMES } from '../known-limits.ts'
 import type { Plan } from '../plans/plan.ts'
 import { Driver, PROGRESS, waitUntil } from '../runs/driver.ts'
 import { KEPT_PREFIXES, type VisitorPlan, Visitors } from './visitors.ts'
@@ -190,7 +191,27 @@ export class Site {
   // ---------------------------------------------------------------- checks
 
   until(whyNot: () => string | null, checker: Invariant = PROGRESS): Promise<void> {
-    return waitUntil(this.world, whyNot, { timeoutMs: HEAL_MS, checker })
+    return waitUntil(this.world, whyNot, {
+      timeoutMs: HEAL_MS,
+      checker,
+      maybeRemedy: this.#newRemedies(),
+    })
+  }
+
+  /** In one wait, the operator tries the remedy of each known limit at most once. */
+  #newRemedies(): () => boolean {
+    const untried = new Set(LIMIT_NAMES)
+    return () => {
+      for (const name of untried) {
+        const remedy = KNOWN_LIMITS[name].remedyAt?.(this)
+        if (!remedy) continue
+        untried.delete(name)
+        this.driver.meetLimit(name)
+        remedy()
+        return true
+      }
+      return false
+    }
   }
 
   /** Waits until every machine accepts a login, and checks that no earlier login or logout is lost. */
@@ -202,6 +223,7 @@ export class Site {
     await waitUntil(this.world, () => whyEarly() ?? why, {
       timeoutMs: HEAL_MS,
       checker,
+      maybeRemedy: this.#newRemedies(),
       pass: async () => {
         why = whyEarly() ?? (await this.visitors.whyNotServed(this.machines))
         if (why !== null) await this.world.runFor(100)

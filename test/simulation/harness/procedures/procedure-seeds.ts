@@ -98,6 +98,7 @@ export async function runProcedurePlan(
     seed,
     violation,
     faults,
+    limits: new Set(),
     stats,
     isUndecided: false,
     state: scenario,

@@ -15,6 +15,7 @@ import type { World } from '../environment/world.ts'
 import type { Cluster } from '../faults/context.ts'
 import { FaultScheduler } from '../faults/scheduler.ts'
 import type { FaultKind } from '../faults/table.ts'
+import type { LimitName } from '../known-limits.ts'
 import {
   byKey,
   findViolation,
@@ -44,6 +45,7 @@ export interface SimulationResult {
   /** The servers' state at the violation. */
   readonly state: string
   readonly faults: ReadonlyMap<FaultKind, number>
+  readonly limits: ReadonlySet<LimitName>
   readonly stats: ClientStats
   /** Numbers of committed entries and of votes that the Raft invariants were checked on. */
   readonly entryCount: number
@@ -64,6 +66,8 @@ export interface WaitOptions {
   readonly checker?: Invariant
   /** Advances the world between two polls; by default for 100 ms. */
   readonly pass?: () => Promise<void>
+  /** Called at the timeout. @returns true if an operator has acted, which starts the wait again. */
+  readonly maybeRemedy?: () => boolean
 }
 
 /**
@@ -74,11 +78,14 @@ export interface WaitOptions {
 export async function waitUntil(
   world: World,
   whyNot: () => string | null,
-  { timeoutMs, checker = PROGRESS, pass = () => world.runFor(POLL_MS) }: WaitOptions,
+  { timeoutMs, checker = PROGRESS, pass = () => world.runFor(POLL_MS), maybeRemedy }: WaitOptions,
 ): Promise<void> {
-  const endMs = world.nowMs + timeoutMs
+  let endMs = world.nowMs + timeoutMs
   for (let why = whyNot(); why !== null; why = whyNot()) {
-    if (world.nowMs > endMs) fail(checker, why)
+    if (world.nowMs > endMs) {
+      if (!maybeRemedy?.()) fail(checker, why)
+      endMs = world.nowMs + timeoutMs
+    }
     await pass()
   }
 }
@@ -93,6 +100,7 @@ export class Driver {
   onExit: (server: ServerProcess, error: Error) => boolean = () => false
   readonly #plan: Plan
   readonly #cluster: Cluster
+  readonly #limits = new Set<LimitName>()
   #deferred: unknown = null
 
   /**
@@ -113,6 +121,12 @@ export class Driver {
   /** Throws after the current event: a server would treat an exception as its own failure. */
   defer(error: unknown): void {
     this.#deferred ??= error
+  }
+
+  /** Records that the seed has met a row of known-limits.ts. */
+  meetLimit(name: LimitName): void {
+    this.#cluster.world.trace('!', () => `known limit: ${name}`)
+    this.#limits.add(name)
   }
 
   /** Like `fail`, but deferred. */
@@ -147,6 +161,7 @@ export class Driver {
       isUndecided,
       state: servers.map(describeServer).join('\n'),
       faults: this.faults.counts,
+      limits: this.#limits,
       stats: this.stats,
       ...this.raft.counts,
       batchCount: this.raft.ownership.importedCount,
@@ -160,7 +175,7 @@ export class Driver {
     const { network, servers } = this.#cluster
     for (const server of servers) {
       server.onExit = this.#checkExit
-      if (server.host.disk.isOverrun) fail('the disk reserve is never used up', server.host.name)
+      if (server.host.disk.isOverrun) this.#checkOverrun(server)
     }
     this.raft.check()
     const [surprise] = this.stats.surprises
@@ -168,6 +183,12 @@ export class Driver {
     // Until two histories are compared, each side finds the other's messages impossible.
     if (!this.raft.isComplete) network.invalidMessage = null
     if (network.invalidMessage) fail('no valid message is rejected', network.invalidMessage)
+  }
+
+  #checkOverrun({ host, lacksReserveFile }: ServerProcess): void {
+    if (!lacksReserveFile) fail('the disk reserve is never used up', host.name)
+    this.meetLimit('incomplete reserve file')
+    host.disk.isOverrun = false
   }
 
   /** A process may exit only on a disk error, on a full disk at startup, or if the preset allows it. */

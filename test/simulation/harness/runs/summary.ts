@@ -1,4 +1,5 @@
 /** Sums up the results of seeds for the report of a run. */
+import { LIMIT_NAMES, NOT_DRAWN } from '../known-limits.ts'
 import { PRESETS, presetOf } from '../plans/presets.ts'
 import type { SimulationResult } from './driver.ts'
 import type { TimedResult } from './run-seeds.ts'
@@ -48,8 +49,18 @@ export function describeTotals(results: readonly SimulationResult[]): string {
     `${results.reduce((sum, { batchCount }) => sum + batchCount, 0)} batches migrated between shards`,
     `at least ${results.reduce((sum, { evictedCount = 0 }) => sum + evictedCount, 0)} items evicted`,
     `at least ${operationsMin} operations and ${faultsMin} faults per seed`,
+    ...describeLimits(results),
     ...describeUndecided(results),
   ].join('\n')
+}
+
+function describeLimits(results: readonly SimulationResult[]): string[] {
+  const lines = LIMIT_NAMES.map((name) => {
+    const met = results.filter(({ limits }) => limits.has(name))
+    return `  ${name}: ${met.length}${met[0] ? `, such as seed ${met[0].seed}` : ''}`
+  })
+  const notDrawn = Object.keys(NOT_DRAWN).map((name) => `  ${name}: not drawn`)
+  return ['seeds that met a known limit:', ...lines, ...notDrawn]
 }
 
 function describeUndecided(results: readonly SimulationResult[]): string[] {

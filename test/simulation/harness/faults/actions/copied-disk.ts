@@ -37,11 +37,10 @@ export const restoreCopy: FaultAction = ({ world, servers, isStopped }) => {
 
 /** All voters must be healthy: they hold what the copy lacks, and must all confirm it. */
 function areWhole(servers: readonly ServerProcess[]): boolean {
-  const votersMin = VOTERS_MIN + servers.filter(({ willLeave }) => willLeave).length
   const ids = new Set(servers.map(({ id }) => id))
   return servers.every(({ host, replica, isCorrupt, copy }) => {
     const voters = replica ? voterIds(replica.raft.config) : []
-    const areAllHere = voters.length >= votersMin && voters.every((id) => ids.has(id))
+    const areAllHere = voters.length >= VOTERS_MIN && voters.every((id) => ids.has(id))
     return host.isUp && !isCorrupt && copy === null && areAllHere
   })
 }

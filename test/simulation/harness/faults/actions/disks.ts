@@ -51,12 +51,15 @@ export const useReserve: FaultAction = (context) => {
   const { world, servers, setup } = context
   const reserveBytes = setup.settings.limits?.diskReserveBytes ?? defaultReserveBytes(0, Infinity)
   const victims = world.chance(0.3) ? servers : world.shuffle(servers).slice(0, world.integer(1, 2))
-  for (const { host } of victims) {
+  for (const server of victims) {
+    const { host } = server
     // The default reserve file is as large as this reserve, and may run out of space while it is written.
-    if (setup.settings.limits?.diskReserveBytes === null && !hasReserveFile(host)) continue
+    if (setup.settings.limits?.diskReserveBytes === null && !hasReserveFile(host))
+      server.lacksReserveFile = true
     host.disk.roomBytes = Math.floor(world.between(0.3, 0.95) * reserveBytes)
     context.endAfter(lastingMs(context), () => {
       host.disk.roomBytes = Number.MAX_SAFE_INTEGER
+      server.lacksReserveFile = false
     })
   }
   return true

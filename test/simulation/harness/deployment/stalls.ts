@@ -1,0 +1,45 @@
+/** Recognizes the known limits at which a site stalls, and performs the manual's remedy for each. */
+import { voterIds } from '../../../../src/server/raft/config.ts'
+import type { Machine } from '../clusters/token-machine.ts'
+import type { Site } from './site.ts'
+
+/** @returns null unless the site is at exactly this limit. */
+export type FindRemedy = (site: Site) => (() => void) | null
+
+export const reuniteAroundCopy: FindRemedy = (site) => {
+  const kept = site.machines.filter(({ address, host }) => address.sip === host.name)
+  const inviter = site.machines.find(({ replica }) => replica)
+  if (site.leader || !inviter || kept.length !== 1 || !kept[0]?.isWaitingCopy) return null
+  return () => reinvite(site, inviter)
+}
+
+export const confirmCopy: FindRemedy = (site) => {
+  const copy = site.machines.find(({ isWaitingCopy }) => isWaitingCopy)
+  const voters = newestVoters(site)
+  if (!copy || voters.length > 2 || !voters.includes(copy.address.id)) return null
+  return () => copy.confirmMove()
+}
+
+export const removeFormerId: FindRemedy = (site) => {
+  const voters = newestVoters(site)
+  const former = site.machines.find(
+    ({ id, copiedId }) => copiedId !== null && copiedId !== id && voters.includes(copiedId),
+  )
+  if (!former || !site.leader || site.machines.length !== 2) return null
+  return () => site.remove({ address: { ...former.address, id: former.copiedId ?? '' } })
+}
+
+/** `raftcached invite` on one machine, and `join` on the others, which adds the address to their tokens. */
+export function reinvite(site: Site, inviter: Machine): void {
+  for (const machine of site.machines) {
+    const { token } = machine
+    if (machine === inviter || !token) continue
+    machine.token = { ...token, members: [inviter.address, ...token.members] }
+  }
+}
+
+function newestVoters({ machines }: Site): readonly string[] {
+  const running = machines.flatMap(({ replica }) => replica?.raft ?? [])
+  const [newest] = running.sort((a, b) => b.log.lastIndex - a.log.lastIndex)
+  return newest ? voterIds(newest.config) : []
+}

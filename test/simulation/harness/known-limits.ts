@@ -1,0 +1,97 @@
+/**
+ * The table of known limits: situations in which the product fails a request or needs an operator, and says
+ * so in the manual. Any other failure of a seed is a new bug.
+ *
+ * A row excuses only its own error or wait, and every other check goes on. So a situation that can lose a
+ * write or return a wrong value cannot be excused, and is listed as not drawn.
+ */
+import * as stalls from './deployment/stalls.ts'
+
+export interface KnownLimit {
+  readonly what: string
+  /** The section that tells the user, relative to docs/. */
+  readonly manual: string
+  /** Recognizes the limit once a wait has timed out. The check or step that meets any other row counts it. */
+  readonly remedyAt?: stalls.FindRemedy
+}
+
+const AVAILABILITY = 'concepts/guarantees.md#availability'
+const IMAGES = 'guides/scale-and-renumber.md#make-an-image'
+const ADDRESSES = 'guides/scale-and-renumber.md#change-addresses'
+const LOST_MAJORITY = 'guides/scale-and-renumber.md#what-still-loses-the-majority'
+const MOVES = 'guides/manage-members.md#move-a-data-directory'
+const SPLITS = 'internals/token-clusters.md#when-two-clusters-meet'
+const CLONES = 'internals/token-clusters.md#clones'
+
+const DRAWN = {
+  'read skipped by a snapshot': {
+    what: 'A server returns from a cut by a snapshot, and fails a read that is pipelined before a write.',
+    manual: AVAILABILITY,
+  },
+  'write hidden by a snapshot': {
+    what: 'A deposed leader returns from a cut by a snapshot, and does not know the outcome of its writes.',
+    manual: AVAILABILITY,
+  },
+  'incomplete reserve file': {
+    what: 'Another program takes the disk space while the reserve file is written, so a write runs out of space.',
+    manual: 'internals/storage.md#admission-control',
+  },
+  'only a copy keeps its address': {
+    what: 'The members have new addresses, and a waiting copy does not introduce them. The operator invites and joins.',
+    manual: ADDRESSES,
+    remedyAt: stalls.reuniteAroundCopy,
+  },
+  'invite at a copy': {
+    what: 'A waiting copy prints no token. The operator asks another machine.',
+    manual: ADDRESSES,
+  },
+  'copy among fewer than three voters': {
+    what: 'No peer can confirm the copy, also if a member has just left. The operator runs `moved`.',
+    manual: MOVES,
+    remedyAt: stalls.confirmCopy,
+  },
+  'former ID of a copy': {
+    what: 'A copy takes a new ID while one of three members leaves, so its old ID keeps a vote. The operator removes that ID.',
+    manual: MOVES,
+    remedyAt: stalls.removeFormerId,
+  },
+  'former member in an image': {
+    what: 'Restored machines list a member that has left since. The operator removes that member.',
+    manual: 'guides/recover.md#in-a-token-cluster',
+  },
+  'shutdown beside a full disk': {
+    what: 'A member that stores no entries takes no vote from a machine that shuts down. The operator starts that machine again.',
+    manual: LOST_MAJORITY,
+  },
+} satisfies Record<string, KnownLimit>
+
+export const NOT_DRAWN: Readonly<Record<string, KnownLimit>> = {
+  'originals of a copied majority': {
+    what: 'The old disks of a moved majority are a quorum of their own, so both sides could accept writes.',
+    manual: IMAGES,
+  },
+  'client with an outdated address': {
+    what: 'A client on another machine has cached the former address of a member during a timed cut, and never connects.',
+    manual: ADDRESSES,
+  },
+  'crash of a clone with an outdated token': {
+    what: 'A clone that crashes just after it has taken a new ID knows only the addresses in its token.',
+    manual: CLONES,
+  },
+  'old rollback of a sole voter': {
+    what: 'If only the lineage shows a rollback, a sole voter does not stop a later copy.',
+    manual: CLONES,
+  },
+  'images without a common address': {
+    what: "Restored servers that do not know each other's addresses never meet, and both serve.",
+    manual: SPLITS,
+  },
+  'wrong clock after reboots of both sides': {
+    what: 'After a mistaken recovery, nothing then shows whose clock is wrong.',
+    manual: SPLITS,
+  },
+}
+
+export type LimitName = keyof typeof DRAWN
+export const KNOWN_LIMITS: Readonly<Record<LimitName, KnownLimit>> = DRAWN
+export const LIMIT_NAMES = Object.keys(DRAWN) as LimitName[]
