@@ -9,6 +9,7 @@ import type { Site } from './site.ts'
 
 /** A copy that claims an ID has been confirmed by then. */
 const CLAIM_MS = 8_000
+const THIN_BYTES_PER_MS = 20
 
 /** The original runs, reboots, is cut off, or has left long ago. */
 export async function bootClones(site: Site, count: number): Promise<void> {
@@ -45,6 +46,26 @@ export async function moveDisks(site: Site): Promise<void> {
   const moved = world.shuffle(machines).slice(0, world.integer(1, machines.length))
   for (const machine of moved) machine.moveDisk(world.pick([0, 0, 2_000]))
   if (soleVoterId && moved.includes(soleVoter)) await confirmSoleVoter(site, soleVoter, soleVoterId)
+}
+
+/** Each machine's data moves as soon as the previous machine has a leader again, or even earlier. */
+export async function moveDisksInTurn(site: Site): Promise<void> {
+  const { world, network, machines, visitors } = site
+  const isHasty = world.chance(0.25)
+  visitors.resume()
+  for (const machine of world.shuffle(machines)) {
+    const { host } = machine
+    machine.stopCleanly(CLAIM_MS)
+    await site.until(() => (machine.server ? `${host.name} has not stopped` : null))
+    // A download would outlast the next member's stop.
+    if (world.chance(0.5)) network.thinTo.set(host.name, THIN_BYTES_PER_MS)
+    machine.moveDisk(world.pick([0, 500]))
+    if (isHasty) await world.runFor(world.between(0, 1_500))
+    else
+      await site.until(() => (machine.replica?.raft.leaderId ? null : `${host.name} has no leader`))
+  }
+  network.thinTo.clear()
+  visitors.pause()
 }
 
 /** No machine is left at the addresses in the image's token. */

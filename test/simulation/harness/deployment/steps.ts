@@ -78,6 +78,7 @@ const ROWS = {
     weightAt: (count) => (count === 3 ? 1 : 0),
   },
   'moved disks': { take: clones.moveDisks, weightAt: from(2, 1) },
+  'disks moved in turn': { take: clones.moveDisksInTurn, weightAt: from(3, 2) },
   'replaced sole voter': {
     take: clones.replaceSoleVoter,
     isLossy: true,

@@ -50,6 +50,7 @@ export type Action =
   | 'clone'
   | 'two clones'
   | 'moved disks'
+  | 'disks moved in turn'
   | 'moved majority'
   | 'vacant address'
   | 'clone with an outdated token'
