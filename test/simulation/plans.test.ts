@@ -5,7 +5,7 @@ import { FaultScheduler } from './harness/faults/scheduler.ts'
 import { applicableFaults, FAULTS, type FaultName } from './harness/faults/table.ts'
 import { describeMissing, missingPairs, type Sample } from './harness/plans/coverage.ts'
 import { balanced, type Setup, STANDALONE } from './harness/plans/plan.ts'
-import { PRESETS, planOf } from './harness/plans/presets.ts'
+import { PRESETS, planOf, seedsWhere } from './harness/plans/presets.ts'
 import { nextSeed } from './harness/runs/run-seeds.ts'
 
 const SEEDS = Array.from({ length: 1_024 }, (_, at) => at)

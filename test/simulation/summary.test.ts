@@ -10,6 +10,7 @@ function resultOf(seed: number, isUndecided: boolean): SimulationResult {
     violation: null,
     state: '',
     faults: new Map(),
+    limits: new Set(seed > 1 ? ['invite at a copy'] : []),
     stats: { operationCount: 9, storedCount: 5, refusedCount: 1, unknownCount: 3, surprises: [] },
     entryCount: 5,
     voteCount: 2,
@@ -23,6 +24,13 @@ function resultOf(seed: number, isUndecided: boolean): SimulationResult {
 
 test('the totals of a single seed say that its history is undecided', () => {
   expect(describeTotals([resultOf(17, true)])).toMatch(/^1 history undecided: seed 17$/m)
+})
+
+test('the totals count the seeds of each known limit, and name the limits that are not drawn', () => {
+  const totals = describeTotals([1, 2, 3].map((seed) => resultOf(seed, false)))
+  expect(totals).toContain('invite at a copy: 2, such as seed 2\n')
+  expect(totals).toContain('read skipped by a snapshot: 0\n')
+  expect(totals).toContain('originals of a copied majority: not drawn')
 })
 
 test('the totals list only the seeds whose histories are undecided', () => {

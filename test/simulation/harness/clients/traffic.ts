@@ -151,13 +151,16 @@ export class Traffic {
     const world = this.#world
     const { updatesItems } = this.#options
     const count = this.#count++
-    const value = updatesItems ? `${NUMBERS.first + count * NUMBERS.step}` : `v${count}`
+    // The checker's search assumes that a key holds either numbers or texts.
+    const isCounter = updatesItems && /[0-2]$/.test(key)
+    const value = isCounter ? `${NUMBERS.first + count * NUMBERS.step}` : `v${count}`
     const item = { value, exptime: exptimeOf(key) }
     if (updatesItems && world.chance(UPDATE_RATIO)) {
       return world.pick<Operation>([
         { kind: 'touch', exptime: item.exptime },
-        { kind: world.pick(['incr', 'incr', 'decr'] as const), delta: 1 },
-        { kind: world.pick(['append', 'append', 'prepend'] as const), value: `v${count}` },
+        isCounter
+          ? { kind: world.pick(['incr', 'incr', 'decr'] as const), delta: 1 }
+          : { kind: world.pick(['append', 'append', 'prepend'] as const), value },
         { kind: 'cas', ...item, unique: this.#uniques.get(key) ?? '1' },
       ])
     }
