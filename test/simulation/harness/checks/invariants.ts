@@ -29,6 +29,17 @@ const DIGEST_EVERY = 4
 const DIGEST_ITEMS = 16
 const DIGEST_BYTES = 64 * 1024
 
+type CheckedHost = Pick<Host, 'name' | 'disk' | 'monotonicMs' | 'wallMs'>
+
+/** What the Raft invariants need to know of a server. */
+export interface CheckedServer
+  extends Pick<
+    ServerProcess,
+    'id' | 'group' | 'replica' | 'lostIds' | 'isCorrupt' | 'hasLostFiles' | 'directory' | 'keys'
+  > {
+  readonly host: CheckedHost
+}
+
 interface Committed {
   readonly record: string
   /** Digest of the state after this entry; null if skipped. */
@@ -39,11 +50,11 @@ interface Committed {
 /** What the checkers of a group get from their run; see raft-checks.ts. */
 interface Run {
   /** The servers of all shards: one may have been in this shard before its disk was replaced. */
-  readonly servers: readonly ServerProcess[]
+  readonly servers: readonly CheckedServer[]
   readonly ownership: Ownership
   readonly counts: { entryCount: number; leaseCount: number }
   readonly comparesLargeStoresOften: boolean
-  isChecked(server: ServerProcess): boolean
+  isChecked(server: CheckedServer): boolean
   defer(error: unknown): void
 }
 
@@ -53,7 +64,7 @@ export class Checkers {
   readonly #run: Run
   readonly #watched = new WeakSet<StateMachine>()
   /** Each server's current or most recent replica. */
-  readonly #lastReplicas = new Map<ServerProcess, Replica>()
+  readonly #lastReplicas = new Map<CheckedServer, Replica>()
   readonly #leaders = new Map<number, string>()
   /** By log index. An entry applied on any server must be identical on all, permanently. */
   readonly #committed = new Map<number, Committed>()
@@ -69,14 +80,14 @@ export class Checkers {
     this.#run = run
   }
 
-  get #members(): ServerProcess[] {
+  get #members(): CheckedServer[] {
     return this.#run.servers.filter(
       (server) => server.group === this.group && this.#run.isChecked(server),
     )
   }
 
   /** Call after each event, for each running member. */
-  check(server: ServerProcess, replica: Replica): void {
+  check(server: CheckedServer, replica: Replica): void {
     const { host } = server
     // Installing a snapshot replaces the state machine.
     if (!this.#watched.has(replica.machine)) {
@@ -85,7 +96,7 @@ export class Checkers {
     }
     if (!server.hasLostFiles && !replica.raft.log.needsRepair) server.isCorrupt = false
     if (replica.raft.role === 'leader') {
-      this.#checkLeader(host, replica)
+      this.#checkLeader(server, replica)
       this.#checkProgress(host, replica)
       this.#checkLease(host, replica)
     } else this.#leading.delete(replica)
@@ -94,10 +105,10 @@ export class Checkers {
   // ---------------------------------------------------------------- invariants
 
   /** A sole voter counts as leader only once its vote for itself is durable. */
-  #checkLeader(host: Host, { raft }: Replica): void {
+  #checkLeader({ host, directory }: CheckedServer, { raft }: Replica): void {
     const known = this.#leaders.get(raft.term)
     if (known === raft.id) return
-    if (!host.disk.hasDurably(DATA, Buffer.from(`vote ${raft.term} ${raft.id} `))) return
+    if (!host.disk.hasDurably(directory, Buffer.from(`vote ${raft.term} ${raft.id} `))) return
     if (known === undefined) this.#leaders.set(raft.term, raft.id)
     else if (known !== raft.id) {
       fail('one leader a term', `term ${raft.term}: ${known} and ${raft.id} (${host.name})`)
@@ -108,7 +119,7 @@ export class Checkers {
    * A leader commits by counting only entries of its own term (thesis 3.6.2), and
    * appends a configuration only after the one before it is committed (4.1).
    */
-  #checkProgress(host: Host, replica: Replica): void {
+  #checkProgress(host: CheckedHost, replica: Replica): void {
     const { log, term } = replica.raft
     const { commitIndex } = log
     const configIndex = log.config?.index ?? 0
@@ -134,7 +145,7 @@ export class Checkers {
   }
 
   /** While a lease is valid, no later term has a leader, and local reads are not stale. */
-  #checkLease(host: Host, replica: Replica): void {
+  #checkLease(host: CheckedHost, replica: Replica): void {
     const { raft, machine } = replica
     if (!raft.holdsLease(host.monotonicMs, host.wallMs)) return
     this.#run.counts.leaseCount++
@@ -149,7 +160,7 @@ export class Checkers {
     }
   }
 
-  #watch(server: ServerProcess, replica: Replica): void {
+  #watch(server: CheckedServer, replica: Replica): void {
     const { host } = server
     const { machine } = replica
     this.#watched.add(machine)
@@ -191,7 +202,7 @@ export class Checkers {
   }
 
   /** Checks each snapshot that the server has written, just before it replaces the previous one. */
-  #watchSnapshots(server: ServerProcess): void {
+  #watchSnapshots(server: CheckedServer): void {
     const { host } = server
     const { disk } = host
     disk.onMutation = ({ kind, path }) => {
@@ -204,7 +215,7 @@ export class Checkers {
   }
 
   /** Reads a copy, so that the check does not change the course of a seed. */
-  async #checkSnapshot(host: Host, bytes: Buffer): Promise<void> {
+  async #checkSnapshot(host: CheckedHost, bytes: Buffer): Promise<void> {
     const disk = new MemoryDisk()
     const path = `${DATA}/keystore`
     await disk.makeDirectory(DATA)
@@ -231,7 +242,7 @@ export class Checkers {
     }
   }
 
-  #applied(host: Host, replica: Replica, entry: LogEntry): void {
+  #applied(host: CheckedHost, replica: Replica, entry: LogEntry): void {
     const { index } = entry
     const record = entry.record.toString('latin1')
     const known = this.#committed.get(index)
@@ -265,7 +276,7 @@ export class Checkers {
     return appliedIndex % interval === 0
   }
 
-  #checkDigest(host: Host, machine: StateMachine): void {
+  #checkDigest(host: CheckedHost, machine: StateMachine): void {
     const known = this.#committed.get(machine.appliedIndex)
     if (known?.digest != null && known.digest !== digestOf(machine)) {
       fail('equal keystores at equal index', `${host.name} at ${machine.appliedIndex}`)
@@ -289,7 +300,7 @@ export class Checkers {
       // A recovery gives a server another group, and discards its log.
       const hasLeft = group !== null && group !== this.group
       // Data that was corrupted later was durable when it was acknowledged.
-      if (isCorrupt || hasLeft || host.disk.hasDurably(`${DATA}/groups`, entry.record))
+      if (isCorrupt || hasLeft || host.disk.hasDurably(`${server.directory}/groups`, entry.record))
         holders.add(id)
     }
     const isMajority = (config: Config | undefined) => {

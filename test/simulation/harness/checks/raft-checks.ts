@@ -1,9 +1,9 @@
 /** Applies the Raft invariants to every group of a run, and checks every vote that is sent. */
-import { type ServerProcess, Violation } from '../clusters/processes.ts'
+import { Violation } from '../clusters/processes.ts'
 import type { Host } from '../environment/host.ts'
 import type { Cluster } from '../faults/context.ts'
 import { unsealVote } from '../faults/keyring.ts'
-import { Checkers } from './invariants.ts'
+import { type CheckedServer, Checkers } from './invariants.ts'
 import { Ownership } from './ownership.ts'
 
 /** A vote as sent on the wire. */
@@ -13,26 +13,30 @@ interface Vote {
   readonly candidate: string
 }
 
-export class RaftChecks {
+export class RaftChecks<S extends CheckedServer> {
   readonly ownership: Ownership
   /** The entries and votes that were checked, and the events at which a lease was valid. */
   readonly counts = { entryCount: 0, voteCount: 0, leaseCount: 0 }
   /** By default, the larger a store is, the less often its replicas are compared. */
   comparesLargeStoresOften = false
-  readonly #servers: readonly ServerProcess[]
+  readonly #servers: readonly S[]
   readonly #defer: (error: unknown) => void
-  readonly #onVote: (voter: ServerProcess) => void
+  readonly #onVote: (voter: S) => void
   readonly #groups = new Map<string | null, Checkers>()
   /** The candidates, by group, voter and term. */
   readonly #votes = new Map<string, string>()
-  readonly #excluded = new Set<ServerProcess>()
+  readonly #excluded = new Set<CheckedServer>()
   #isSuspended = false
 
   /** @param defer Receives the violations that are found inside a server's code. */
   constructor(
-    { world, network, servers }: Cluster,
+    {
+      world,
+      network,
+      servers,
+    }: Pick<Cluster, 'world' | 'network'> & { readonly servers: readonly S[] },
     defer: (error: unknown) => void,
-    onVote: (voter: ServerProcess) => void,
+    onVote: (voter: S) => void,
   ) {
     this.ownership = new Ownership((line) => world.trace('!', line))
     this.#servers = servers
@@ -52,7 +56,7 @@ export class RaftChecks {
   }
 
   /** Stops checking one server, whose disk then counts as lost. Call before the disk is replaced. */
-  exclude(server: ServerProcess): void {
+  exclude(server: CheckedServer): void {
     this.#excluded.add(server)
   }
 
@@ -79,7 +83,7 @@ export class RaftChecks {
     for (const checkers of this.#groups.values()) checkers.checkConverged()
   }
 
-  #isChecked(server: ServerProcess): boolean {
+  #isChecked(server: CheckedServer): boolean {
     return !this.#isSuspended && !this.#excluded.has(server)
   }
 
@@ -98,9 +102,9 @@ export class RaftChecks {
 
   /** @returns whether the datagram is a vote. */
   #checkDatagram(from: Host, bytes: Uint8Array): boolean {
-    const server = this.#servers.find(({ host }) => host === from)
+    const server = this.#servers.find(({ host }) => host.name === from.name)
     const sent = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-    const keys = server?.overrides.keys
+    const keys = server?.keys
     const vote = voteIn(keys ? unsealVote(sent, keys) : sent)
     // A duplicate's votes count only once it has replaced the original.
     if (!vote || !server) return vote !== null
@@ -109,7 +113,7 @@ export class RaftChecks {
     return true
   }
 
-  #checkVote({ host, group }: ServerProcess, { voter, term, candidate }: Vote): void {
+  #checkVote({ host, group }: CheckedServer, { voter, term, candidate }: Vote): void {
     const key = `${group} ${voter} ${term}`
     const known = this.#votes.get(key) ?? candidate
     this.#votes.set(key, known)

@@ -179,6 +179,7 @@ export interface Settings {
 }
 
 export class ServerProcess extends Process {
+  readonly directory: string = DATA
   /** Options that a test sets for the next starts. */
   overrides: Partial<ServerOptions> = {}
   server: Server | null = null
@@ -250,6 +251,11 @@ export class ServerProcess extends Process {
     return this.host.isUp ? (this.#created?.replica ?? null) : null
   }
 
+  /** The keys of a token member. */
+  get keys(): ServerOptions['keys'] {
+    return this.overrides.keys
+  }
+
   /** Whether it takes itself for a leader, rightly or not. */
   get isLeader(): boolean {
     return this.replica?.raft.role === 'leader'
@@ -317,7 +323,7 @@ export class ServerProcess extends Process {
       io,
       logger: this.logger(),
       keys: this.network.keyring?.keysFor(this),
-      directory: DATA,
+      directory: this.directory,
       client: { host: name, port: CLIENT_PORT },
       peer: { host: name, port: PEER_PORT },
       advertiseCip: name,

@@ -73,10 +73,12 @@ export async function runProcedurePlan(
   const world = new World(seed, onTrace)
   const faults = new Map<FaultKind, number>()
   let stats = emptyStats()
+  let raftCounts = { entryCount: 0, voteCount: 0, leaseCount: 0 }
   let violation: string | null = null
   try {
     const trial = await ProcedureTrial.begin(world, PROCEDURE_SCENARIOS[scenario])
     stats = trial.stats
+    raftCounts = trial.raftCounts
     for (const { obstacle, kind, share, delayMs } of attempts) {
       const points = (await sweepPointsOf(scenario, obstacle)).filter(
         (point) => point.kind === kind,
@@ -102,11 +104,9 @@ export async function runProcedurePlan(
     stats,
     isUndecided: false,
     state: scenario,
-    entryCount: 0,
-    voteCount: 0,
+    ...raftCounts,
     batchCount: 0,
     evictedCount: 0,
-    leaseCount: 0,
     eventCount: world.eventCount,
     simulatedMs: world.nowMs,
   }

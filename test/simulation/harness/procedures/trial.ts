@@ -1,9 +1,11 @@
 /** One run of a scenario: disturbed attempts under users, one undisturbed rerun, and a repetition. */
 import { type ProcedureName, readJournal } from '../../../../src/procedures/journal.ts'
 import { MEMCACHED, SERVICE } from '../../../../src/procedures/names.ts'
-import { fail } from '../checks/invariants.ts'
+import { type CheckedServer, fail } from '../checks/invariants.ts'
 import type { Invariant } from '../checks/names.ts'
+import { RaftChecks } from '../checks/raft-checks.ts'
 import type { ClientStats } from '../clients/memcached-client.ts'
+import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
 import { completeIn } from '../service-host/complete.ts'
 import type { ModelMachine } from '../service-host/machine.ts'
@@ -36,7 +38,10 @@ export interface Disturbance {
   readonly obstacle?: Obstacle | undefined
 }
 
+type RaftCounts = RaftChecks<CheckedServer>['counts']
+
 export class ProcedureTrial {
+  readonly raftCounts: RaftCounts
   readonly #world: World
   readonly #scenario: ProcedureScenario
   readonly #machine: ModelMachine
@@ -50,7 +55,13 @@ export class ProcedureTrial {
   /** When a boot has last started an empty memcached. */
   #emptiedMs = 0
 
-  private constructor(scenario: ProcedureScenario, machine: ModelMachine, witness = machine) {
+  private constructor(
+    scenario: ProcedureScenario,
+    raftCounts: RaftCounts,
+    machine: ModelMachine,
+    witness = machine,
+  ) {
+    this.raftCounts = raftCounts
     this.#world = machine.world
     this.#scenario = scenario
     this.#machine = machine
@@ -63,6 +74,7 @@ export class ProcedureTrial {
   static async begin(world: World, scenario: ProcedureScenario): Promise<ProcedureTrial> {
     const machines = await bootScenario(world, scenario)
     let machine = machines.at(-1) as ModelMachine
+    const raftCounts = checkRaft(machine.network, machines)
     if (scenario.from === 'leader' || scenario.from === 'follower') {
       const status = await completeIn(world, 'an election', () => clusterStatusAt(machine))
       const leader = status?.members.find(({ id }) => id === status.leader)
@@ -75,6 +87,7 @@ export class ProcedureTrial {
       await completeIn(world, 'a start', () => machine.manager.start(SERVICE))
     const trial = new ProcedureTrial(
       scenario,
+      raftCounts,
       machine,
       machines.find((each) => each !== machine),
     )
@@ -245,4 +258,21 @@ export class ProcedureTrial {
   #probe(users: MachineUsers): Promise<string> {
     return completeIn(this.#world, 'a login', () => users.probe())
   }
+}
+
+/** From now on, checks the Raft invariants after every event. */
+function checkRaft(network: SimNetwork, machines: readonly ModelMachine[]): RaftCounts {
+  const { world } = network
+  const servers = machines.map(({ server }) => server)
+  const deferred: unknown[] = []
+  const checks = new RaftChecks(
+    { world, network, servers },
+    (error) => deferred.push(error),
+    () => {},
+  )
+  world.onEvent = () => {
+    if (deferred.length > 0) throw deferred[0]
+    checks.check()
+  }
+  return checks.counts
 }

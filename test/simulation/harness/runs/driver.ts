@@ -95,7 +95,7 @@ export class Driver {
   /** The operations whose linearizability `checkHistory` checks. */
   readonly history: HistoryEntry[] = []
   readonly faults: FaultScheduler
-  readonly raft: RaftChecks
+  readonly raft: RaftChecks<ServerProcess>
   /** Called for each server that exits by itself. @returns true to allow an exit that no disk has caused. */
   onExit: (server: ServerProcess, error: Error) => boolean = () => false
   readonly #plan: Plan

@@ -31,6 +31,7 @@ import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
 import { ModelFiles } from './file-system.ts'
 import { runMemcachedProgram } from './memcached-program.ts'
+import { ObservedServer } from './observed-server.ts'
 import { ModelProcess } from './process.ts'
 import { runServeProgram } from './serve-program.ts'
 import { ModelManager, SYSTEMD_VERSION, type UnitProgram } from './service-manager.ts'
@@ -55,6 +56,7 @@ export class ModelMachine {
   readonly machineId: string
   /** The process that has taken each lock and each port. */
   readonly holders = new Map<string, ModelProcess>()
+  readonly server = new ObservedServer(this)
   files: ModelFiles
   manager: ModelManager
   enabled: Set<string>

@@ -15,6 +15,7 @@ import { SettingError, SupersededError } from '../../../../src/server/setting-er
 import {
   peerRole,
   type ServerRole,
+  type ServerSetup,
   standaloneRole,
   startOptionsOf,
   startServer,
@@ -67,7 +68,7 @@ async function serve(
     ? await memberRole(process, given.cluster, given, client, logger)
     : standaloneRole(client, given)
   let stop = (): void => process.exit()
-  const server = await startServer(flags, {
+  const setup: ServerSetup = {
     ...role,
     ...(flags.socket ? { socket: { path: flags.socket, mode: flags.socketMode } } : {}),
     io,
@@ -79,7 +80,10 @@ async function serve(
     areSocketsKept: inherited !== null,
     onLeave: () => io.timers.soon(() => stop()),
     onFailure,
-  })
+  }
+  const server = await startServer(flags, setup, (created) =>
+    process.machine.server.observe(process, created, role.keys),
+  )
   stop = () => {
     if (!server.isStopped) server.stop().then(() => process.exit(), onFailure)
   }
