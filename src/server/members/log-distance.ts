@@ -2,6 +2,7 @@
  * Estimates how many log bytes follow an entry by interpolating between sampled indexes. Entries
  * written before this process started are not counted.
  */
+import { violated } from '../../protocol/invariant.ts'
 
 /** With more marks than this, every other one is dropped. */
 const MARKS_MAX = 1_000
@@ -13,6 +14,7 @@ interface Mark {
 }
 
 export class LogDistance {
+  /** Invariant: the bytes never decrease, or a distant learner could count as caught up. */
   #marks: Mark[] = []
   #bytes = 0
 
@@ -24,6 +26,14 @@ export class LogDistance {
   /** Records the current last index of the log. */
   mark(index: number): void {
     while ((this.#marks.at(-1)?.index ?? -1) >= index) this.#marks.pop() // entries were replaced
+    const markedBytes = this.#marks.at(-1)?.bytes ?? 0
+    if (this.#bytes < markedBytes) {
+      violated('the total of logged bytes has decreased', {
+        index,
+        bytes: this.#bytes,
+        markedBytes,
+      })
+    }
     this.#marks.push({ index, bytes: this.#bytes })
     if (this.#marks.length <= MARKS_MAX) return
     this.#marks = this.#marks.filter((_, at) => at % 2 === 0)

@@ -7,6 +7,7 @@ import type { Address, Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { Registration, Report } from '../../protocol/cluster/balancer.ts'
 import { forDisplay, type Noted, noted } from '../../protocol/cluster/conditions.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import { memberOf } from '../raft/config.ts'
@@ -251,6 +252,7 @@ export class Members {
     // This server itself.
     if (!progress) return { silentMs: 0, isLive: true, lag: 0, isCaughtUp: true, protocol }
     const lag = this.#raft.log.lastIndex - progress.matchIndex
+    if (lag < 0) violated("a member is ahead of its leader's log", { id, lag })
     const isNear = lag <= CAUGHT_UP.entries && bytesBehind(progress.matchIndex) <= CAUGHT_UP.bytes
     return {
       silentMs: this.#nowMs - progress.contactMs,

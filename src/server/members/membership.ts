@@ -53,7 +53,7 @@ export interface Health {
   readonly silentMs: number
   /** Only live members count toward the quorum after a change. */
   readonly isLive: boolean
-  /** The number of entries in the leader's log that the member is not known to have. */
+  /** How many of the leader's entries the member is not known to have. Invariant: never negative. */
   readonly lag: number
   /** Whether it has (nearly) all of the log. */
   readonly isCaughtUp: boolean

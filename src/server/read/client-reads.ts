@@ -1,5 +1,6 @@
 /** Where the reads of this server's clients enter a replica. They are confirmed at once, or join the barrier. */
 import type { Clock } from '../../io/io.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { NOT_A_VOTER, termLine, voterName } from '../../protocol/memcached/client-confirmation.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -14,6 +15,7 @@ import type { Reader, Reads } from './reads.ts'
 export interface ClientReadsOptions {
   readonly clock: Clock
   readonly raft: Raft<LogEntry>
+  /** Invariant: the machine has applied nothing beyond the commit index. */
   readonly state: AppliedState
   readonly policy: ReadPolicy
   readonly reads: Reads
@@ -42,9 +44,14 @@ export class ClientReads {
    * @param scope With `keys`, the caller looks up each key by `policy.itemsFor`.
    */
   canReadNow(scope: 'keys' | 'shard', client?: ClientPace): boolean {
-    const { policy, batching, metrics } = this.#options
+    const { raft, state, policy, batching, metrics } = this.#options
     const confirmer = policy.confirmerNow(client)
     if (confirmer === null) return false
+    const { appliedIndex } = state.machine
+    const { commitIndex } = raft.log
+    if (appliedIndex > commitIndex) {
+      violated('reads would see uncommitted entries', { appliedIndex, commitIndex })
+    }
     this.refreshTime()
     if (scope === 'shard' && policy.forShard(policy.horizon) !== 'now') return false
     metrics.readsConfirmedBy[confirmer]++

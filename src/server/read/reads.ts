@@ -4,6 +4,8 @@
  * the previous one. While it is in flight, new reads queue for the next. A confirmed read then waits
  * for the obstacles that the read policy finds.
  */
+
+import { violated } from '../../protocol/invariant.ts'
 import { PendingRequests } from '../peers/pending-requests.ts'
 import type { PendingKeys } from '../raft/types.ts'
 import { ClientPace } from '../requests/batch-delay.ts'
@@ -92,6 +94,8 @@ export class Reads {
   /** At most one request, with the reads that wait for its index. */
   readonly #asked: PendingRequests<{ reads: Reader[] }>
   #unapplied: UnappliedReads[] = []
+  /** The applied index at the last `serve`. Invariant: it never decreases, even with a snapshot. */
+  #servedIndex = 0
 
   constructor(options: ReadsOptions) {
     this.#options = options
@@ -157,6 +161,10 @@ export class Reads {
   }
 
   serve(appliedIndex: number): void {
+    if (appliedIndex < this.#servedIndex) {
+      violated('reads would see an older state', { appliedIndex, servedIndex: this.#servedIndex })
+    }
+    this.#servedIndex = appliedIndex
     if (this.#unapplied.length === 0) return
     const served = this.#unapplied.filter(({ index }) => index <= appliedIndex)
     if (served.length === 0) return

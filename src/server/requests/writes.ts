@@ -9,6 +9,10 @@ import { ClientPace } from './batch-delay.ts'
  * later writes wait too. A new leader is sent none until the previous one has answered them all.
  */
 export class ClientState extends ClientPace {
+  /**
+   * How many writes wait for a leader. Invariant: this count and the next two are never negative,
+   * which would let a write overtake an earlier write.
+   */
   waitingCount = 0
   /** How many writes were forwarded in a session, which keeps their order across leaders. */
   numberedCount = 0

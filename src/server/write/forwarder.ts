@@ -10,6 +10,7 @@ import { hashOfCommand, routeOfCommand } from '../../protocol/commands/command-s
 import { parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
 import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { concatBuffers } from '../../protocol/mapped-memory.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
 import { LegacyForwarder } from '../compat/legacy-forwarder.ts'
@@ -106,10 +107,14 @@ export class Forwarder {
     isOutboxFull: false,
   }
   #count = 0
-  /** All writes that were not proposed here and have no outcome yet, by their number. */
+  /**
+   * All writes that were not proposed here and have no outcome yet, by their number.
+   * Invariant: the numbers are unique, and below `#count`.
+   */
   readonly #writes = new IndexRing<Write>()
   /** Writes that wait to be proposed or forwarded. */
   #waiting: Write[] = []
+  /** The size of their commands. Invariant: never negative. */
   #waitingBytes = 0
   #retryAtMs = 0
   /** Set after the leader refused a write for lack of disk space: refuse locally for a while. */
@@ -208,6 +213,9 @@ export class Forwarder {
   }
 
   #keep(command: Buffer, waiter: Waiter, number = this.#count++): Write {
+    if (number >= this.#count || this.#writes.get(number)) {
+      violated("a write's position is not free", { number, count: this.#count })
+    }
     const plain = withoutNumber(command)
     const isGet = hasVerb(plain, 'get')
     const item = isGet ? this.#local?.state.machine.look(parseCommand(plain).key) : undefined
@@ -361,6 +369,12 @@ export class Forwarder {
     if (write.isNumbered) client.numberedCount--
     write.waitsFor = null
     write.isNumbered = false
+    const { waitingCount, numberedCount, forwardedCount } = client
+    const waitingBytes = this.#waitingBytes
+    if (waitingCount < 0 || numberedCount < 0 || forwardedCount < 0 || waitingBytes < 0) {
+      const facts = { waitingCount, numberedCount, forwardedCount, waitingBytes }
+      violated('a count of writes in flight is negative', facts)
+    }
   }
 
   get isIdle(): boolean {

@@ -9,6 +9,7 @@ import { type BackoffRange, retryDelayMs } from '../../protocol/backoff.ts'
 import { NO_BYTES } from '../../protocol/bytes.ts'
 import { MOVED_REPLY } from '../../protocol/commands/migration-lines.ts'
 import { GAP, NO_SESSION, OPEN, VOID, VOIDED } from '../../protocol/commands/session-lines.ts'
+import { violated } from '../../protocol/invariant.ts'
 import type { Sessions } from '../keystore/sessions.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Forward } from '../peers/peer-messages.ts'
@@ -44,6 +45,7 @@ interface SentRun<T> {
   readonly number: number
   /** A write becomes null once its outcome in the log is known. */
   readonly writes: (T | null)[]
+  /** Invariant: the number of `writes` that are not null. */
   leftCount: number
   readonly bytes: number
   /** The lowest epoch of its writes. */
@@ -74,12 +76,13 @@ export class Outbox<T extends Outgoing> {
   readonly #options: OutboxOptions<T>
   /** Writes that are not in a batch yet. */
   #queue: T[] = []
-  /** Batches with pending outcomes, by number, in order. */
+  /** Batches with pending outcomes, by number, in order. Invariant: all belong to `#session`. */
   readonly #runs = new Map<number, SentRun<T>>()
   #session: number | null = null
-  /** The total size of `#runs`. */
+  /** Invariant: the total size of `#runs`. */
   #runBytes = 0
   #lastRun = 0
+  /** The leader may discard the outcomes up to here. Invariant: confirmedRun <= heardRun <= lastRun. */
   #confirmedRun = 0
   #usedMs = 0
   /** The ID of the pending request to open a session; null if there is none. */
@@ -278,7 +281,12 @@ export class Outbox<T extends Outgoing> {
     )
     const { id: from, leaderId, term } = this.#options.raft
     const epoch = runs.reduce((lowest, run) => Math.min(lowest, run.epoch), Number.MAX_SAFE_INTEGER)
-    const about = { id: this.#session as number, heard: this.#heardRun }
+    const heard = this.#heardRun
+    if (heard < this.#confirmedRun || heard > this.#lastRun) {
+      const facts = { confirmedRun: this.#confirmedRun, heard, lastRun: this.#lastRun }
+      violated('the numbers of forwarded batches are out of order', facts)
+    }
+    const about = { id: this.#session as number, heard }
     const acceptsFills =
       !isAgain &&
       runs.length > 0 &&
@@ -339,6 +347,8 @@ export class Outbox<T extends Outgoing> {
   }
 
   #setSession(id: number | null): void {
+    // The numbers begin again, so an old batch would get the outcomes of a new batch.
+    if (this.#runs.size > 0) violated('a batch outlives its session', { count: this.#runs.size })
     this.#session = id
     this.#lastRun = 0
     this.#confirmedRun = 0
@@ -416,12 +426,18 @@ export class Outbox<T extends Outgoing> {
   #settle(run: SentRun<T>, at: number, outcome: Applied): void {
     const write = run.writes[at] as T
     run.writes[at] = null
-    if (--run.leftCount === 0) {
-      this.#runs.delete(run.number)
-      this.#runBytes -= run.bytes
-      this.#burstBytes *= 2
-    }
+    if (--run.leftCount === 0) this.#complete(run)
     this.#options.finish(write, outcomeFor(write, outcome))
+  }
+
+  #complete({ number, writes, bytes }: SentRun<T>): void {
+    if (writes.some(Boolean)) violated('a batch ends before its writes', { number })
+    this.#runs.delete(number)
+    this.#runBytes -= bytes
+    this.#burstBytes *= 2
+    if (this.#runs.size === 0 && this.#runBytes !== 0) {
+      violated('an empty outbox has a size', { number, runBytes: this.#runBytes })
+    }
   }
 
   #heard(nowMs: number): void {

@@ -3,6 +3,7 @@
  * gives every write one outcome: its reply, the loss of its entry, or a timeout.
  */
 import type { Run } from '../../protocol/commands/session-lines.ts'
+import { violated } from '../../protocol/invariant.ts'
 import type { CommandReply } from '../../protocol/memcached/replies.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -37,14 +38,15 @@ export interface ProposalsOptions {
 }
 
 export class Proposals {
-  /** How many commands are proposed and not applied yet. */
+  /** How many commands are proposed and not applied yet. Invariant: the sum over `#proposals`. */
   count = 0
   /** No proposal times out before this. */
   dueMs = Number.POSITIVE_INFINITY
   readonly #options: ProposalsOptions
-  /** By the index of the entry. */
+  /** By the index of the entry. Invariant: only a later term replaces a proposal. */
   readonly #proposals = new IndexRing<Proposed>()
   readonly #moved = new WeakSet<object>()
+  /** How many writes have no outcome yet. Invariant: each write is subtracted once. */
   #awaitedCount = 0
   #appliedTerm = 0
 
@@ -87,6 +89,9 @@ export class Proposals {
       before.commandCount += write.count
       return
     }
+    if (before && before.term > term) {
+      violated('a proposal replaces that of a later term', { index, term, laterTerm: before.term })
+    }
     // This server may have proposed another entry at this index when it led in an earlier term.
     // That one may still be in another server's log, so its outcome is not known.
     this.#giveUp(index)
@@ -124,7 +129,9 @@ export class Proposals {
       return
     }
     const { writes } = this.#proposals.get(index) as Proposed
-    writes[writes.indexOf(waiter)] = { count: waiter.count }
+    const at = writes.indexOf(waiter)
+    if (at === -1) violated('an early reply is for a write that does not wait', { index })
+    writes[at] = { count: waiter.count }
     this.#settle(waiter, outcome)
     this.#options.onAnswered?.()
   }
@@ -216,12 +223,14 @@ export class Proposals {
     if (!proposed) return undefined
     this.#proposals.delete(index)
     this.count -= proposed.commandCount
+    if (this.count < 0) violated('the count of proposals is negative', { index, count: this.count })
     return proposed
   }
 
   #settle(write: Waiter | RemoteWrite | Unawaited, outcome: WriteOutcome, isLost = false): void {
     if (!('done' in write || 'from' in write)) return
     if (!('isAnswered' in write)) this.#awaitedCount--
+    if (this.#awaitedCount < 0) violated('a write has a second outcome', { kind: outcome.kind })
     if ('done' in write && this.#options.settleOrphan(write, isLost)) return
     if ('done' in write) this.#options.forwarder.tell(write, outcome)
     else this.#options.onRemoteOutcome(write, outcome)
