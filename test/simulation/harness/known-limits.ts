@@ -9,19 +9,19 @@ import * as stalls from './deployment/stalls.ts'
 
 export interface KnownLimit {
   readonly what: string
-  /** The section that tells the user, relative to docs/. */
+  /** The section that describes the limit. */
   readonly manual: string
   /** Recognizes the limit once a wait has timed out. The check or step that meets any other row counts it. */
   readonly remedyAt?: stalls.FindRemedy
 }
 
-const AVAILABILITY = 'concepts/guarantees.md#availability'
-const IMAGES = 'guides/scale-and-renumber.md#make-an-image'
-const ADDRESSES = 'guides/scale-and-renumber.md#change-addresses'
-const LOST_MAJORITY = 'guides/scale-and-renumber.md#what-still-loses-the-majority'
-const MOVES = 'guides/manage-members.md#move-a-data-directory'
-const SPLITS = 'internals/token-clusters.md#when-two-clusters-meet'
-const CLONES = 'internals/token-clusters.md#clones'
+const AVAILABILITY = 'docs/concepts/guarantees.md#availability'
+const IMAGES = 'docs/guides/scale-and-renumber.md#make-an-image'
+const ADDRESSES = 'docs/guides/scale-and-renumber.md#change-addresses'
+const LOST_MAJORITY = 'docs/guides/scale-and-renumber.md#what-still-loses-the-majority'
+const MOVES = 'docs/guides/manage-members.md#move-a-data-directory'
+const SPLITS = 'docs/internals/token-clusters.md#when-two-clusters-meet'
+const CLONES = 'docs/internals/token-clusters.md#clones'
 
 const DRAWN = {
   'read skipped by a snapshot': {
@@ -34,7 +34,7 @@ const DRAWN = {
   },
   'incomplete reserve file': {
     what: 'Another program takes the disk space while the reserve file is written, so a write runs out of space.',
-    manual: 'internals/storage.md#admission-control',
+    manual: 'docs/internals/storage.md#admission-control',
   },
   'only a copy keeps its address': {
     what: 'The members have new addresses, and a waiting copy does not introduce them. The operator invites and joins.',
@@ -57,7 +57,7 @@ const DRAWN = {
   },
   'former member in an image': {
     what: 'Restored machines list a member that has left since. The operator removes that member.',
-    manual: 'guides/recover.md#in-a-token-cluster',
+    manual: 'docs/guides/recover.md#in-a-token-cluster',
   },
   'shutdown beside a full disk': {
     what: 'A member that stores no entries takes no vote from a machine that shuts down. The operator starts that machine again.',

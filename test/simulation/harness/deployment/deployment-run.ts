@@ -26,11 +26,16 @@ const START_MS = 10_000
 /** A sole voter serves within this time of its start. It is less than the slowed election timeout. */
 const RESTART_MS = 1_000
 
+type Script = (site: Site) => Promise<void>
+
 export class DeploymentRun {
   readonly #plan: DeploymentPlan
   readonly #site: Site
+  readonly #script: Script | undefined
 
-  constructor(plan: DeploymentPlan, onTrace: OnTrace) {
+  /** @param script Takes the place of each step. */
+  constructor(plan: DeploymentPlan, onTrace: OnTrace, script?: Script) {
+    this.#script = script
     this.#plan = plan
     this.#site = new Site(plan, onTrace)
   }
@@ -60,7 +65,7 @@ export class DeploymentRun {
     visitors.startSteadyClients()
     for (const name of steps) {
       if (name !== 'nothing') driver.faults.count(name)
-      await STEPS[name].take(site)
+      await (this.#script ?? STEPS[name].take)(site)
       await this.#settle()
     }
     visitors.stopSteadyClients()

@@ -127,7 +127,7 @@ function restartAmidFaults(site: Site, going: readonly Machine[]): Promise<void>
 }
 
 /** A member whose disk was full serves clients for some seconds before it stores entries again. */
-async function shutDown(site: Site, going: readonly Machine[]): Promise<void> {
+export async function shutDown(site: Site, going: readonly Machine[]): Promise<void> {
   const { machines, driver } = site
   const staying = machines.filter((machine) => !going.includes(machine))
   const isDiskBlocked = staying.some(({ replica }) => replica?.info.isDiskBlocked)
