@@ -12,7 +12,6 @@ import { runProgram } from '../../src/io/run-program.ts'
 import { SERVICE_DIRECTORY } from '../../src/options/service-paths.ts'
 import { describeUnfinished, readJournal } from '../../src/procedures/journal.ts'
 import { SERVICE } from '../../src/procedures/names.ts'
-import { describeStoppedService } from '../../src/procedures/stopped.ts'
 
 /** Exists while the service is enabled. */
 const UNIT_LINK = `/etc/systemd/system/multi-user.target.wants/${SERVICE}`
@@ -26,14 +25,12 @@ export async function whyServiceStopped(
   const unfinished = await whatIsUnfinished(disk)
   if (unfinished) return `the server does not answer, and ${unfinished}`
   if (!existsSync(directory)) return null
-  const { REMOVED_MARKER, whySuperseded } = await import(
-    '../../src/server/discovery/token/directory.ts'
-  )
-  const isRemoved = existsSync(`${directory}/${REMOVED_MARKER}`)
+  const { marksIn, NO_MARKS } = await import('../../src/server/discovery/token/directory.ts')
+  const { describeStoppedService } = await import('../../src/procedures/stopped.ts')
   // Only root can read the directory. Other users are referred to the journal.
-  const superseded = await whySuperseded(disk, directory).catch(() => null)
+  const marks = await marksIn(disk, directory).catch(() => NO_MARKS)
   const failure = isEnabled ? await lastFailure().catch(() => null) : null
-  return describeStoppedService(isEnabled, { isRemoved, superseded }, failure)
+  return describeStoppedService(isEnabled, marks, failure)
 }
 
 /** The last error in the journal of the service. @throws Error unless the service has failed. */

@@ -81,10 +81,10 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   const upTo = `entry ${lastIndex} of term ${lastTerm}, written ${writtenAt}`
   const lines = [
     `server ${serverId} of ${shard ? `shard ${shard.index}, ` : ''}cluster ${clusterId}: its log ends at ${upTo}`,
-    ...(recovery.whySuperseded
+    ...(recovery.whyOutdated
       ? [
           printableMessage(
-            `WARNING: another machine probably has newer data: ${recovery.whySuperseded}.`,
+            `WARNING: another machine probably has newer data: ${recovery.whyOutdated}.`,
           ),
         ]
       : []),

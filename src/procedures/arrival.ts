@@ -7,6 +7,7 @@ import type { EvictionLists } from '../protocol/cluster/eviction-settings.ts'
 import { describeList, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import { counted, shellWord } from '../protocol/words.ts'
+import { mayServe } from '../server/discovery/token/directory.ts'
 import type { GivenAddress } from '../server/discovery/token/peer-address.ts'
 import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
 import { listsIn, selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
@@ -66,8 +67,7 @@ export async function arriveEmpty(
       `a process other than ${MEMCACHED} holds ${listenerText(listener)}: stop it, and copy its sessions later with raftcached client import --from-memcached HOST:PORT`,
     )
   })
-  const mayResume =
-    token && data.clusterId === admitted.clusterId && !data.isRemoved && !data.superseded
+  const mayResume = token && data.clusterId === admitted.clusterId && mayServe(data)
   const options = await prepareMembership(host, admitted.token, admitted.given)
   await enter(run, options, mayResume && !(data.isCopy && admitted.refusesCopies) ? null : data)
 }

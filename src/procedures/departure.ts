@@ -16,6 +16,8 @@ import { keyOf } from '../auth/cluster-keys.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import { describeRefusal } from '../server/discovery/token/directory.ts'
+import { DATA_DIRECTORY } from './names.ts'
 import type { ProcedureRun } from './run.ts'
 import { serviceAccess, stopService } from './service.ts'
 import type { HostState } from './state.ts'
@@ -84,7 +86,12 @@ export async function planServiceDeparture(
   const { journal, isServiceActive, data } = state
   if (isServiceActive && !journal && !data.isRemoved)
     return planDeparture(run, await serviceAccess(run), token)
-  const departure = await planRemoval(run, data.serverId ?? '-', token, data.superseded)
+  const departure = await planRemoval(
+    run,
+    data.serverId ?? '-',
+    token,
+    data.superseded && describeRefusal(data, DATA_DIRECTORY),
+  )
   if (hasJoined(state)) return departure
   // A server that waits for its cluster can join until it has stopped, and its ID is known only then.
   const leave = async (): Promise<string | null> => {

@@ -3,6 +3,7 @@ import { awaitSettled, describeTolerance, tokenOf } from '../admin/machines.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import { SINCE } from '../protocol/cluster/versions.ts'
+import { mayServe } from '../server/discovery/token/directory.ts'
 import { memberAddress } from '../server/discovery/token/peer-address.ts'
 import type { MemberRequest } from './admission.ts'
 import { checkAdmission, isAtAddress, moveMember } from './admission.ts'
@@ -54,7 +55,7 @@ export function joinRoute(state: HostState, taken: ReadonlySet<JoinStep>): JoinS
   const asMember = ['renew', 'addresses', 'move', 'settle', 'finish'] as const
   if (taken.has('start') || taken.has('renew')) return [...asMember]
   if (state.isMemcachedActive) return ['accept', 'test', 'fromMemcached']
-  const mayStart = token !== null && (data.isMarkedAside || !(data.isRemoved || data.superseded))
+  const mayStart = token !== null && (data.isMarkedAside || mayServe(data))
   if (mayStart && journal && journal.origin !== 'none') return ['accept', 'start']
   if (mayStart && hasJoined(state) && state.isServiceActive && !data.isCopy)
     return ['accept', journal ? 'start' : 'renew']
@@ -115,7 +116,7 @@ export function joinCluster(run: ProcedureRun, request: JoinRequest): Promise<vo
 
 /** Whether the machine has a member's data, with which its server may start. */
 function isReturning(state: HostState): boolean {
-  return hasJoined(state) && !state.data.isRemoved && !state.data.superseded
+  return hasJoined(state) && mayServe(state.data)
 }
 
 async function assertMayJoin(

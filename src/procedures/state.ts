@@ -2,12 +2,7 @@
 import type { ServiceHost } from '../io/service-host.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { Token } from '../protocol/cluster/token.ts'
-import {
-  isServerFile,
-  REMOVED_MARKER,
-  SET_ASIDE_MARKER,
-  whySuperseded,
-} from '../server/discovery/token/directory.ts'
+import { type DirectoryMarks, isServerFile, marksIn } from '../server/discovery/token/directory.ts'
 import { isDetectedCopy } from '../server/log/fingerprint.ts'
 import { identityIn } from '../server/log/identity.ts'
 import type { Journal } from './journal.ts'
@@ -15,18 +10,13 @@ import { readJournal } from './journal.ts'
 import { serviceToken } from './membership.ts'
 import { DATA_DIRECTORY, HOLD_FILE, MEMCACHED, SERVICE, SOCKET } from './names.ts'
 
-export interface DataState {
+export interface DataState extends DirectoryMarks {
   /** Whether a server has files there, apart from data that is set aside. */
   readonly hasFiles: boolean
   readonly serverId: string | null
   readonly clusterId: string | null
   /** Whether the data is a clone or has moved, so that the server ID may be that of another machine. */
   readonly isCopy: boolean
-  readonly isRemoved: boolean
-  /** Whether the next start as a member sets the data aside. */
-  readonly isMarkedAside: boolean
-  /** Why the data must not be served again; null if it may be. */
-  readonly superseded: string | null
 }
 
 export interface HostState {
@@ -70,9 +60,7 @@ export async function observeData(host: ServiceHost): Promise<DataState> {
     serverId: identity?.serverId ?? null,
     clusterId: identity?.clusterId ?? null,
     isCopy: await isDetectedCopy(host.io, DATA_DIRECTORY),
-    isRemoved: names.includes(REMOVED_MARKER),
-    isMarkedAside: names.includes(SET_ASIDE_MARKER),
-    superseded: await whySuperseded(disk, DATA_DIRECTORY),
+    ...(await marksIn(disk, DATA_DIRECTORY)),
   }
 }
 

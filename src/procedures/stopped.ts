@@ -1,6 +1,6 @@
 /** Says why the server of raftcached-serve.service does not answer. Pure. */
-import { SERVICE } from './names.ts'
-import type { DataState } from './state.ts'
+import { type DirectoryMarks, describeRefusal } from '../server/discovery/token/directory.ts'
+import { DATA_DIRECTORY, SERVICE } from './names.ts'
 
 /**
  * @param failure The error that has ended the server, if it is known.
@@ -8,17 +8,16 @@ import type { DataState } from './state.ts'
  */
 export function describeStoppedService(
   isEnabled: boolean,
-  { isRemoved, superseded }: Pick<DataState, 'isRemoved' | 'superseded'>,
+  marks: DirectoryMarks,
   failure: string | null = null,
 ): string | null {
-  if (isRemoved) {
+  if (marks.isRemoved) {
     return 'this machine is no longer in its cluster: to add it again, run sudo raftcached join TOKEN; raftcached invite on a member prints the token'
   }
   if (!isEnabled) return null
-  if (failure && !superseded) {
-    return `${SERVICE} is not running: ${failure}; then start it with sudo systemctl start ${SERVICE}`
-  }
-  return superseded
-    ? `${SERVICE} has stopped: ${superseded}`
+  const refusal = describeRefusal(marks, DATA_DIRECTORY)
+  if (refusal !== null) return `${SERVICE} has stopped: ${refusal}`
+  return failure
+    ? `${SERVICE} is not running: ${failure}; then start it with sudo systemctl start ${SERVICE}`
     : `${SERVICE} is not running: see why with sudo journalctl --unit ${SERVICE}, and start it with sudo systemctl start ${SERVICE}`
 }

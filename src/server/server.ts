@@ -11,7 +11,7 @@ import { describeConditions } from '../protocol/cluster/conditions.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import type { HeardBalancer } from './discovery/balancer-link.ts'
 import { retryJoinCheck } from './discovery/token/await-admission.ts'
-import { prepareDirectory, whySuperseded } from './discovery/token/directory.ts'
+import { prepareDirectory } from './discovery/token/directory.ts'
 import type { Joiner } from './discovery/token/join-checks.ts'
 import { forget, identify } from './identify.ts'
 import { advertisedAddress, type MemberOptions } from './lifecycle/member-options.ts'
@@ -31,7 +31,6 @@ import { Backups } from './service/backup.ts'
 import { ClientGateway } from './service/client-gateway.ts'
 import type { OpenTunnel } from './service/client-services.ts'
 import { Reports } from './service/reports.ts'
-import { SettingError } from './setting-error.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
 import { identifyStandalone } from './standalone.ts'
@@ -169,9 +168,7 @@ export class Server {
     if (!lock) throw new Error(`${directory} is in use by another process`)
     const open = async () => {
       await options.beforeOpen?.()
-      if (options.token) await prepareDirectory(io.disk, directory, options.token.cluster)
-      const why = await whySuperseded(io.disk, directory)
-      if (why !== null) throw new SettingError(why)
+      await prepareDirectory(io.disk, directory, options.token?.cluster)
       return options.standalone
         ? identifyStandalone(io, directory, advertisedAddress(options))
         : identify(options)

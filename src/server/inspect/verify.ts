@@ -13,6 +13,7 @@ import { isKnownMigrationLine } from '../../protocol/commands/migration-lines.ts
 import { isRemovalLine } from '../../protocol/commands/removal-lines.ts'
 import { isRunLine } from '../../protocol/commands/session-lines.ts'
 import { counted } from '../../protocol/words.ts'
+import { describeRefusal, marksIn } from '../discovery/token/directory.ts'
 import {
   KeystoreCorruptError,
   type KeystoreHeader,
@@ -84,6 +85,7 @@ class Verifier {
       this.#report({ kind: 'damage', path: this.#path('vote'), what })
     }
     await this.#noteLeftovers()
+    if (this.#data.isServer) await this.#noteMarks()
     const { lastIndex, commitIndex } = log
     return { corruptionCount: this.#corruptionCount, lastIndex, commitIndex }
   }
@@ -251,6 +253,15 @@ class Verifier {
         this.#report({ kind: 'note', path: `${directory}/${name}`, what })
       }
     }
+  }
+
+  async #noteMarks(): Promise<void> {
+    const { path } = this.#data
+    const marks = await marksIn(this.#disk, path)
+    const what = marks.isMarkedAside
+      ? 'a join is unfinished, so the next start as a member sets this data aside'
+      : describeRefusal(marks, path)
+    if (what !== null) this.#report({ kind: 'note', path, what })
   }
 
   #path(name: string): string {

@@ -72,12 +72,13 @@ export async function checkLocation(io: Io, directory: string): Promise<Arrival>
   return { why, settlement: known }
 }
 
-/** Whether the directory has moved, and awaits its confirmation. Changes no file. */
+/** Whether a start would treat the directory as a possible copy. Changes no file. */
 export async function isDetectedCopy(io: Io, directory: string): Promise<boolean> {
   const path = `${directory}/${FINGERPRINT_FILE}`
   const bytes = await io.disk.readFile(path)
-  const known = bytes && decodeFingerprint(bytes)
-  return known !== null && whyMoved(known, await here(io, path)) !== null
+  if (bytes === null) return false
+  const known = decodeFingerprint(bytes)
+  return known === null || whyMoved(known, await here(io, path)) !== null
 }
 
 /** Like `writeFingerprint`, but a full disk must not prevent startup: the next start retries. */

@@ -17,9 +17,9 @@ import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { peerAddressOf } from '../../protocol/cluster/token.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { carryUses } from '../cache/eviction/use-file.ts'
+import { clearMarks, marksIn, whyOutdated } from '../discovery/token/directory.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
-import { deleteFingerprint } from '../log/fingerprint.ts'
 import { GROUP, groupDirectory } from '../log/group-directory.ts'
 import { loadIdentity, saveIdentity } from '../log/identity.ts'
 import { LogStore } from '../log/log-store.ts'
@@ -51,8 +51,8 @@ export interface Recovery {
   readonly lastIndex: number
   readonly lastTimeMs: number
   readonly kind: ServerKind
-  /** Why the server has stopped for another side of its token cluster; null if it has not. */
-  readonly whySuperseded: string | null
+  /** Why the server was not allowed to serve this data; null if it was. */
+  readonly whyOutdated: string | null
   /** What damage has cost such a server; null if there is none. */
   readonly losses: Losses | null
   /** For any other server: how many entries after `lastIndex` are lost to damage. */
@@ -92,7 +92,11 @@ export async function recover(
     const { machine, configs, ...survivor } = await readSurvivor(options, serverId)
     const { lastTerm, lastIndex, lastTimeMs } = survivor
     const own = configs.findLast((each) => memberOf(each, serverId))
-    const member = own && memberOf(own, serverId)
+    const marks = await marksIn(disk, directory)
+    // A snapshot from after a removal has replaced every configuration that included the server.
+    const member = own
+      ? memberOf(own, serverId)
+      : marks.isRemoved && { ...FIRST_ADDRESS, id: serverId }
     // Settings come from the newest configuration, which may not include this server.
     const config = configs.at(-1)
     if (!member || !config)
@@ -137,9 +141,7 @@ export async function recover(
       // Rewrite the shard file, because its checksum includes the group ID.
       if (shards) await writeShardFile(io, directory, newClusterId, shards)
       await raiseVote(disk, directory, serverId, term)
-      // Recovery declares this directory authoritative, even if it is a copy. The state of the
-      // other servers no longer matters.
-      await deleteFingerprint(disk, directory)
+      await clearMarks(disk, directory)
     }
     return {
       serverId,
@@ -147,7 +149,7 @@ export async function recover(
       newClusterId,
       shard: config.shard ?? null,
       kind: serverKindIn(config),
-      whySuperseded: superseded?.why ?? null,
+      whyOutdated: whyOutdated(marks),
       ...survivor,
     }
   } finally {

@@ -167,7 +167,7 @@ test('another recovery warns of the record, clears it, and prevails', async () =
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
   const preview = recoverDirectory(first.host.boot(), logger, DATA, false)
   await pass(500)
-  expect((await preview).whySuperseded).toContain('has been recovered at m2')
+  expect((await preview).whyOutdated).toContain('has been recovered at m2')
   await recover(first)
   second.startAfter(0)
   await pass(5_000)

@@ -6,13 +6,14 @@ import type { Io } from '../../../io/io.ts'
 import { checkLocation, writeFingerprint } from '../../log/fingerprint.ts'
 import { type Identity, loadIdentity } from '../../log/identity.ts'
 import { VoteFile } from '../../log/vote-file.ts'
+import { describeRefusal, marksIn } from '../token/directory.ts'
 
 export interface Moved extends Identity {
   /** Why confirmation was needed; null if it was not, and nothing was changed. */
   readonly why: string | null
 }
 
-/** @throws Error if the directory is in use or is not a data directory. */
+/** @throws Error if the directory is in use, is not a data directory, or may not serve. */
 export async function confirmMoved(io: Io, directory: string): Promise<Moved> {
   const { disk, clock, random } = io
   if ((await disk.readFile(`${directory}/identity`)) === null) {
@@ -22,6 +23,8 @@ export async function confirmMoved(io: Io, directory: string): Promise<Moved> {
   if (!lock) throw new Error(`${directory} is in use: stop the server first`)
   try {
     const identity = await loadIdentity(disk, directory, random)
+    const refusal = describeRefusal(await marksIn(disk, directory), directory)
+    if (refusal !== null) throw new Error(refusal)
     const { why, settlement } = await checkLocation(io, directory)
     // A server without a cluster becomes a new server when it starts.
     if (why === null || identity.clusterId === null) return { ...identity, why: null }

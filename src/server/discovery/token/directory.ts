@@ -1,7 +1,13 @@
-/** The marker files by which a data directory enters and leaves a token cluster. */
+/**
+ * Says whether a data directory may serve, from the marker files by which it enters and leaves a token cluster.
+ * The start, `recover`, `moved`, `verify`, `status` and `join` all ask here, so that their advice agrees.
+ *
+ * A directory that is a copy (log/fingerprint.ts) may start, and its peers then decide (clone-rules.ts).
+ */
 import type { Disk } from '../../../io/io.ts'
 import { replaceFile } from '../../../io/replace-file.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
+import { deleteFingerprint } from '../../log/fingerprint.ts'
 import { identityIn } from '../../log/identity.ts'
 import { splitFilesIn } from '../../log/split-files.ts'
 import { SettingError } from '../../setting-error.ts'
@@ -14,6 +20,7 @@ export const SET_ASIDE_PREFIX = 'before-join-'
 /** Begins the name of a subdirectory that belongs to root. */
 export const INTERRUPTED_PREFIX = 'interrupted-takeover-'
 
+const JOIN_ADVICE = 'run raftcached join with a current token, or start with an empty --data'
 export const REJOIN_ADVICE =
   'run raftcached join with a current token, which sets the data aside, or start with an empty data directory'
 
@@ -21,14 +28,50 @@ export function adviceOnSuperseded(directory: string): string {
   return `${REJOIN_ADVICE}. That needs a leader: if the status on the other machines shows none, first recover one of those, and not this machine. Nothing in ${directory} was deleted: to export its items, see "Get the items of a stopped server" in the recovery guide`
 }
 
-/** @returns why the directory's data must not be served again (split-guard.ts); null if it may be. */
-export async function whySuperseded(disk: Disk, directory: string): Promise<string | null> {
+export interface DirectoryMarks {
+  readonly isRemoved: boolean
+  /** Whether the next start as a member sets the data aside, together with its other marks. */
+  readonly isMarkedAside: boolean
+  /** Why the cluster goes on without this data (split-guard.ts); null if it does not. */
+  readonly superseded: string | null
+}
+
+export const NO_MARKS: DirectoryMarks = { isRemoved: false, isMarkedAside: false, superseded: null }
+
+/** Changes nothing, and needs no lock. */
+export async function marksIn(disk: Disk, directory: string): Promise<DirectoryMarks> {
+  const names = await disk.list(directory)
+  return {
+    isRemoved: names.includes(REMOVED_MARKER),
+    isMarkedAside: names.includes(SET_ASIDE_MARKER),
+    superseded: await whySuperseded(disk, directory),
+  }
+}
+
+async function whySuperseded(disk: Disk, directory: string): Promise<string | null> {
   const cluster = (await identityIn(disk, directory))?.clusterId
   if (!cluster) return null
   const { superseded } = splitFilesIn(disk, directory, cluster)
   if (!(await superseded.exists())) return null
-  const { why = "this server's data is outdated" } = (await superseded.read()) ?? {}
-  return `${why}: ${adviceOnSuperseded(directory)}`
+  return (await superseded.read())?.why ?? "this server's data is outdated"
+}
+
+/** @returns why a member must not serve this data; null if it may. */
+export function whyOutdated({ isRemoved, superseded }: DirectoryMarks): string | null {
+  return superseded ?? (isRemoved ? 'this server was removed from its cluster' : null)
+}
+
+export function mayServe(marks: DirectoryMarks): boolean {
+  return whyOutdated(marks) === null
+}
+
+/** Like `whyOutdated`, and adds what the operator can do. */
+export function describeRefusal(marks: DirectoryMarks, directory: string): string | null {
+  if (mayServe(marks)) return null
+  const advice = marks.superseded
+    ? adviceOnSuperseded(directory)
+    : `to add it again, ${JOIN_ADVICE}; if no other machine has the data any more, run raftcached recover --data ${directory}`
+  return `${whyOutdated(marks)}: ${advice}`
 }
 
 export async function markRemoved(disk: Disk, directory: string): Promise<void> {
@@ -36,24 +79,37 @@ export async function markRemoved(disk: Disk, directory: string): Promise<void> 
 }
 
 /**
+ * Lets a recovered directory serve, even if it is a copy. Call it once the identity names the new epoch,
+ * so that a crash cannot release the old data. The file `superseded` stays behind with that data.
+ */
+export async function clearMarks(disk: Disk, directory: string): Promise<void> {
+  for (const name of await disk.list(directory))
+    if (name === REMOVED_MARKER || name === SET_ASIDE_MARKER)
+      await disk.remove(`${directory}/${name}`)
+  await disk.syncDirectory(directory)
+  await deleteFingerprint(disk, directory)
+}
+
+/**
  * Call it once the directory is locked.
- * @param cluster The ID in the token.
+ * @param cluster The ID in the token, if the server has one.
  * @throws SettingError unless the data may be served.
  */
 export async function prepareDirectory(
   disk: Disk,
   directory: string,
-  cluster: string,
+  cluster: string | undefined,
 ): Promise<void> {
-  await setAsideIfMarked(disk, directory)
-  const advice = 'run raftcached join with a current token, or start with an empty --data'
-  if ((await disk.list(directory)).includes(REMOVED_MARKER)) {
-    throw new SettingError(`this server was removed from its cluster: to add it again, ${advice}`)
-  }
+  if (cluster !== undefined) await setAsideIfMarked(disk, directory)
+  const marks = await marksIn(disk, directory)
+  // A recovery by 0.6.0 has left the mark of a removal in place, and such a server may have run alone since.
+  if (cluster === undefined && !marks.superseded) return
+  const refusal = describeRefusal(marks, directory)
+  if (refusal !== null) throw new SettingError(refusal)
   const own = (await identityIn(disk, directory))?.clusterId
   if (own && originOf(own) !== cluster) {
     throw new SettingError(
-      `${directory} has the data of cluster ${originOf(own)}, but the token is for cluster ${cluster}: after a restore, start without --cluster (RAFTCACHED_CLUSTER); otherwise ${advice}`,
+      `${directory} has the data of cluster ${originOf(own)}, but the token is for cluster ${cluster}: after a restore, start without --cluster (RAFTCACHED_CLUSTER); otherwise ${JOIN_ADVICE}`,
     )
   }
 }

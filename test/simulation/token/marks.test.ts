@@ -1,0 +1,37 @@
+/** The start and the offline commands agree on whether a data directory may serve. */
+
+import { expect, test } from 'vitest'
+import { replaceFile } from '../../../src/io/replace-file.ts'
+import { confirmMoved } from '../../../src/server/discovery/relocation/moved.ts'
+import { prepareDirectory } from '../../../src/server/discovery/token/directory.ts'
+import { verify } from '../../../src/server/inspect/verify.ts'
+import { recover } from '../../../src/server/offline/recover.ts'
+import { grown, turnOff } from '../harness/clusters/grown-cluster.ts'
+import { DATA } from '../harness/clusters/processes.ts'
+
+test.each([
+  ['removed', DATA, 'was removed from its cluster'],
+  ['superseded', `${DATA}/groups/0`, 'is outdated'],
+  ['set-aside', DATA, 'sets this data aside'],
+])('the mark %s is reported until a recovery, which then serves', async (name, at, why) => {
+  const cluster = await grown(2)
+  const [first, marked] = cluster.machines
+  const { id, token } = marked
+  turnOff(first, marked)
+  const io = marked.host.boot()
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const askAll = async () => {
+    await replaceFile(io.disk, at, name, [Buffer.from('before-join-1')])
+    const { whyOutdated } = await recover(io, logger, DATA, false)
+    const lines: string[] = []
+    expect((await verify(io.disk, DATA, ({ what }) => lines.push(what))).corruptionCount).toBe(0)
+    expect(lines.at(-1)).toContain(why)
+    if (name === 'set-aside') return
+    expect(whyOutdated).toContain(why)
+    await expect(confirmMoved(io, DATA)).rejects.toThrow(why)
+    await expect(prepareDirectory(io.disk, DATA, token?.cluster)).rejects.toThrow(why)
+  }
+  await Promise.all([askAll(), cluster.pass(2_000)])
+  await cluster.recover(marked)
+  expect(marked.replica?.raft.leaderId).toBe(id)
+})
