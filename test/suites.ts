@@ -27,6 +27,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/token/token',
     'simulation/token/round-trips',
     'simulation/token/splits',
+    'simulation/token/moves',
     'simulation/token/two-voters',
     'e2e/token-cluster',
     'simulation/half-open-network',

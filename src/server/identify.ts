@@ -1,6 +1,7 @@
 /** Loads a server's identity from its data directory, and replaces it when necessary. */
 import type { Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
+import type { OwnAddress } from './discovery/token/own-address.ts'
 import { type Arrival, checkLocation, UNSETTLED, writeFingerprint } from './log/fingerprint.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
@@ -11,6 +12,7 @@ interface IdentifyOptions {
   readonly io: Io
   readonly logger: Logger
   readonly directory: string
+  readonly ownAddress?: OwnAddress | undefined
 }
 
 /**
@@ -63,9 +65,10 @@ export async function renew(options: IdentifyOptions): Promise<Identity> {
 
 /** Gives the directory a new server ID. The old data is deleted when it joins a cluster. */
 export async function forget(
-  { io, directory }: IdentifyOptions,
+  { io, directory, ownAddress }: IdentifyOptions,
   serverId = io.random.hex(4),
 ): Promise<Identity> {
+  await ownAddress?.saveListing()
   const renewed = { serverId, clusterId: null }
   await saveIdentity(io.disk, directory, renewed)
   await writeFingerprint(io, directory, UNSETTLED)

@@ -1,6 +1,9 @@
 /** The data directories of token members move to other disks of the same machines. */
 import { expect, test } from 'vitest'
+import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
+import { OwnAddress } from '../../../src/server/discovery/token/own-address.ts'
 import { grown, turnOff } from '../harness/clusters/grown-cluster.ts'
+import { DATA } from '../harness/clusters/processes.ts'
 import type { Machine } from '../harness/clusters/token-machine.ts'
 
 function copyOf({ host }: Machine) {
@@ -58,4 +61,26 @@ test('a moved member waits for a voter that stops during the confirmation', asyn
   leader.startAfter(0)
   await pass(6_000)
   expectVoters(machines, ids)
+})
+
+test('a member that takes a new ID keeps the address that its token lists', async () => {
+  const { machines, pass } = await grown(2)
+  const [first, moved] = machines
+  moved.peerPort = 7_000
+  const { id, sip, sport } = moved.address
+  const token = {
+    cluster: first.group ?? '',
+    key: 'key 1',
+    members: [first.address, moved.address],
+  }
+  moved.token = token
+  moved.restoreCopy(copyOf(moved), 0)
+  await pass(3_000)
+  expect(moved.id).not.toBe(id)
+  turnOff(moved)
+  const network = moved.network.addresses.hostNetwork(moved.host.name, moved.host.boot())
+  const keys = new ClusterKeys([token.key])
+  const opening = OwnAddress.open({ network, directory: DATA, given: {}, token, keys })
+  await pass(1_000)
+  expect(await opening).toMatchObject({ preferredHost: sip, port: sport })
 })

@@ -10,8 +10,10 @@ import { type Address, type Disk, isLoopback } from '../../../io/io.ts'
 import { replaceFile } from '../../../io/replace-file.ts'
 import type { HostNetwork } from '../../../io/service-host.ts'
 import { PEER_PORT } from '../../../options/defaults.ts'
+import { isName, isPort, optional, type Shaped } from '../../../protocol/cluster/shape.ts'
 import { peerAddressOf, type Token } from '../../../protocol/cluster/token.ts'
 import { identityIn } from '../../log/identity.ts'
+import { JsonFile } from '../../log/json-file.ts'
 import { type AddressChoice, chooseAddress, type PreferredHost } from './address-rules.ts'
 import { isEchoed } from './join-checks.ts'
 import { type GivenAddress, routesTo } from './peer-address.ts'
@@ -19,6 +21,10 @@ import { type GivenAddress, routesTo } from './peer-address.ts'
 export const DIRECT_FILE = 'direct-address'
 /** How long a start waits for another member to answer at an address that this machine lacks. */
 const ECHO_MS = 500
+
+/** A member's entry in its token. A clone keeps only the port of its original. */
+const LISTING = { id: optional(isName), sip: optional(isName), sport: isPort }
+type Listing = Shaped<typeof LISTING>
 
 export interface OwnAddressOptions {
   readonly network: HostNetwork
@@ -34,28 +40,35 @@ export async function directHostIn(disk: Disk, directory: string): Promise<strin
   return bytes?.toString().trim()
 }
 
+function listingFile({ network, directory }: OwnAddressOptions): JsonFile<typeof LISTING> {
+  return new JsonFile(network.io.disk, directory, 'listed-address', LISTING)
+}
+
 export class OwnAddress {
   readonly port: number
   readonly preferredHost: string | undefined
   /** Whether the preferred host has belonged to this machine, or is known not to lead to this machine. */
   isDirect = false
   readonly #options: OwnAddressOptions
+  readonly #listed: Listing | null
   readonly #invited: readonly Address[]
 
-  private constructor(options: OwnAddressOptions, serverId: string | undefined) {
+  private constructor(options: OwnAddressOptions, listed: Listing | null) {
     const { given, token } = options
-    const listed = token.members.find(({ id }) => id === serverId)
+    this.#listed = listed
     this.#options = options
-    this.#invited = token.members.filter(({ id }) => id !== serverId).map(peerAddressOf)
+    this.#invited = token.members.filter(({ id }) => id !== listed?.id).map(peerAddressOf)
     this.port = given.sport ?? listed?.sport ?? PEER_PORT
     this.preferredHost = given.sip ?? listed?.sip
   }
 
   /** Call it while the peer port is closed, so that only another member can answer there. */
   static async open(options: OwnAddressOptions): Promise<OwnAddress> {
-    const { network, directory, keys } = options
+    const { network, directory, token, keys } = options
     const { io } = network
-    const address = new OwnAddress(options, (await identityIn(io.disk, directory))?.serverId)
+    const identity = await identityIn(io.disk, directory)
+    const listed = token.members.find(({ id }) => id === identity?.serverId)
+    const address = new OwnAddress(options, listed ?? (await listingFile(options).read()))
     const { preferredHost: host, port } = address
     address.isDirect = host !== undefined && host === (await directHostIn(io.disk, directory))
     const choice = address.isDirect ? null : await address.choose()
@@ -109,6 +122,14 @@ export class OwnAddress {
     const { disk } = network.io
     if ((await directHostIn(disk, directory)) === this.preferredHost) return
     await replaceFile(disk, directory, DIRECT_FILE, [Buffer.from(`${this.preferredHost}\n`)])
+  }
+
+  /** Call it before the server takes a new ID, under which its next start would not find it in the token. */
+  async saveListing(): Promise<void> {
+    if (!this.#listed) return
+    const { sip, sport } = this.#listed
+    const isSameHost = (await this.choose())?.advertised === sip
+    await listingFile(this.#options).write(isSameHost ? this.#listed : { sport })
   }
 
   get whyWaiting(): string {
