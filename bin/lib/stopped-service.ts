@@ -25,7 +25,7 @@ export async function whyServiceStopped(
   const unfinished = await whatIsUnfinished(disk)
   if (unfinished) return `the server does not answer, and ${unfinished}`
   if (!existsSync(directory)) return null
-  const { marksIn, NO_MARKS } = await import('../../src/server/discovery/token/directory.ts')
+  const { marksIn, NO_MARKS } = await import('../../src/server/log/directory-marks.ts')
   const { describeStoppedService } = await import('../../src/procedures/stopped.ts')
   // Only root can read the directory. Other users are referred to the journal.
   const marks = await marksIn(disk, directory).catch(() => NO_MARKS)

@@ -7,7 +7,7 @@ import {
   REMOVED_MARKER,
   SET_ASIDE_MARKER,
   SET_ASIDE_PREFIX,
-} from '../server/discovery/token/directory.ts'
+} from '../server/log/directory-marks.ts'
 import { readJournal, updateJournal } from './journal.ts'
 import { DATA_DIRECTORY, WORLD_READABLE } from './names.ts'
 import type { ProcedureRun } from './run.ts'

@@ -2,7 +2,7 @@
 import type { ServiceHost } from '../io/service-host.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
 import type { Token } from '../protocol/cluster/token.ts'
-import { type DirectoryMarks, isServerFile, marksIn } from '../server/discovery/token/directory.ts'
+import { type DirectoryMarks, isServerFile, marksIn } from '../server/log/directory-marks.ts'
 import { isDetectedCopy } from '../server/log/fingerprint.ts'
 import { identityIn } from '../server/log/identity.ts'
 import type { Journal } from './journal.ts'

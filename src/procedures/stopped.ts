@@ -1,5 +1,5 @@
 /** Says why the server of raftcached-serve.service does not answer. Pure. */
-import { type DirectoryMarks, describeRefusal } from '../server/discovery/token/directory.ts'
+import { type DirectoryMarks, describeRefusal } from '../server/log/directory-marks.ts'
 import { DATA_DIRECTORY, SERVICE } from './names.ts'
 
 /**

@@ -13,12 +13,12 @@ import { isKnownMigrationLine } from '../../protocol/commands/migration-lines.ts
 import { isRemovalLine } from '../../protocol/commands/removal-lines.ts'
 import { isRunLine } from '../../protocol/commands/session-lines.ts'
 import { counted } from '../../protocol/words.ts'
-import { describeRefusal, marksIn } from '../discovery/token/directory.ts'
 import {
   KeystoreCorruptError,
   type KeystoreHeader,
   readKeystore,
 } from '../keystore/keystore-file.ts'
+import { describeRefusal, marksIn } from '../log/directory-marks.ts'
 import { decodeFingerprint, FINGERPRINT_FILE } from '../log/fingerprint.ts'
 import { readIdentityCopies } from '../log/identity.ts'
 import type { LogEntry } from '../log/record.ts'

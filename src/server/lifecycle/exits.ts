@@ -1,7 +1,7 @@
 /** Ends a member that must not go on: it was removed, it is a copy, or its history differs. */
 import type { CloneChecks } from '../discovery/token/clone-checks.ts'
-import { markRemoved } from '../discovery/token/directory.ts'
 import type { TokenLink } from '../discovery/token/token-link.ts'
+import { markRemoved } from '../log/directory-marks.ts'
 import { markSuperseded } from '../log/fingerprint.ts'
 import type { HistoryError } from '../peers/history-checks.ts'
 import type { Peers } from '../peers/peers.ts'

@@ -3,10 +3,10 @@
  * Used when the other voters cannot confirm it.
  */
 import type { Io } from '../../../io/io.ts'
+import { describeRefusal, marksIn } from '../../log/directory-marks.ts'
 import { checkLocation, writeFingerprint } from '../../log/fingerprint.ts'
 import { type Identity, loadIdentity } from '../../log/identity.ts'
 import { VoteFile } from '../../log/vote-file.ts'
-import { describeRefusal, marksIn } from '../token/directory.ts'
 
 export interface Moved extends Identity {
   /** Why confirmation was needed; null if it was not, and nothing was changed. */

@@ -24,6 +24,7 @@ import { MEMBERS_MAX } from '../../../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../../../protocol/cluster/token.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
+import { adviceOnSuperseded } from '../../log/directory-marks.ts'
 import { splitFilesIn } from '../../log/split-files.ts'
 import { configProtocol } from '../../raft/config.ts'
 import type { Config, ServerId } from '../../raft/types.ts'
@@ -38,7 +39,6 @@ import {
   judgeCopy,
   newerLearnerOf,
 } from './clone-rules.ts'
-import { adviceOnSuperseded } from './directory.ts'
 import type { SplitGuard } from './split-guard.ts'
 
 const ASK_MS = 100

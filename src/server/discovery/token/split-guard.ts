@@ -4,6 +4,7 @@ import { epochOf } from '../../../protocol/cluster/cluster-id.ts'
 import { MEMBERS_MAX } from '../../../protocol/cluster/status.ts'
 import { peerAddressOf } from '../../../protocol/cluster/token.ts'
 import { SINCE } from '../../../protocol/cluster/versions.ts'
+import { adviceOnSuperseded, REJOIN_ADVICE } from '../../log/directory-marks.ts'
 import {
   FORMER_MAX,
   type LoneRecovery,
@@ -15,7 +16,6 @@ import { configProtocol, quorumValue, voterCount, voterIds } from '../../raft/co
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { SupersededError } from '../../setting-error.ts'
-import { adviceOnSuperseded, REJOIN_ADVICE } from './directory.ts'
 import { MajorityPeriods } from './majority-periods.ts'
 import { isRival, judgeSplit, type Side, type Standing, type StopReason } from './split-rules.ts'
 

@@ -6,10 +6,7 @@ import type { StartOptions } from '../../../../src/protocol/cluster/start-option
 import type { Token } from '../../../../src/protocol/cluster/token.ts'
 import { confirmMoved } from '../../../../src/server/discovery/relocation/moved.ts'
 import { retryJoinCheck } from '../../../../src/server/discovery/token/await-admission.ts'
-import {
-  SET_ASIDE_MARKER,
-  SET_ASIDE_PREFIX,
-} from '../../../../src/server/discovery/token/directory.ts'
+import { SET_ASIDE_MARKER, SET_ASIDE_PREFIX } from '../../../../src/server/log/directory-marks.ts'
 import { identityIn } from '../../../../src/server/log/identity.ts'
 import type { MembershipRules } from '../../../../src/server/members/membership.ts'
 import { recover } from '../../../../src/server/offline/recover.ts'

@@ -6,7 +6,7 @@ import { io } from '../../../../bin/lib/io.ts'
 import { explainingRefusals, whyServiceStopped } from '../../../../bin/lib/stopped-service.ts'
 import { fetchStatus } from '../../../../src/admin/fetch-status.ts'
 import type { Io, Stream } from '../../../../src/io/io.ts'
-import { REMOVED_MARKER } from '../../../../src/server/discovery/token/directory.ts'
+import { REMOVED_MARKER } from '../../../../src/server/log/directory-marks.ts'
 import { saveIdentity } from '../../../../src/server/log/identity.ts'
 import { splitFilesIn } from '../../../../src/server/log/split-files.ts'
 

@@ -16,9 +16,7 @@ export const COPY_BUGS: Bugs = {
   'token-superseded-returns': {
     what: 'a superseded server forgets that at its next start',
     plan: ['token', 'recovery'],
-    edits: [
-      ['server/discovery/token/directory.js', 'if (!(await superseded.exists()))', 'if (true)'],
-    ],
+    edits: [['server/log/directory-marks.js', 'if (!(await superseded.exists()))', 'if (true)']],
   },
   'token-mistake-prevails': {
     what: 'a mistaken recovery stops the majority',

@@ -72,9 +72,7 @@ export const MEMBER_BUGS: Bugs = {
   'token-removed-returns': {
     what: 'a restart revives a removed member',
     plan: ['token', 'leave'],
-    edits: [
-      ['server/discovery/token/directory.js', '.includes(REMOVED_MARKER)', '.includes(null)'],
-    ],
+    edits: [['server/log/directory-marks.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
   },
   'token-restart-waits': {
     what: 'a sole voter with a learner waits for an election timeout',

@@ -4,13 +4,13 @@
  *
  * A directory that is a copy (log/fingerprint.ts) may start, and its peers then decide (clone-rules.ts).
  */
-import type { Disk } from '../../../io/io.ts'
-import { replaceFile } from '../../../io/replace-file.ts'
-import { originOf } from '../../../protocol/cluster/cluster-id.ts'
-import { deleteFingerprint } from '../../log/fingerprint.ts'
-import { identityIn } from '../../log/identity.ts'
-import { splitFilesIn } from '../../log/split-files.ts'
-import { SettingError } from '../../setting-error.ts'
+import type { Disk } from '../../io/io.ts'
+import { replaceFile } from '../../io/replace-file.ts'
+import { originOf } from '../../protocol/cluster/cluster-id.ts'
+import { SettingError } from '../setting-error.ts'
+import { deleteFingerprint } from './fingerprint.ts'
+import { identityIn } from './identity.ts'
+import { splitFilesIn } from './split-files.ts'
 
 /** The server was removed on request. A service manager must not bring it back. */
 export const REMOVED_MARKER = 'removed'
