@@ -2,6 +2,7 @@ import { dirname, join, relative } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
 import { filesOf, GUEST_FILE, runsAlone } from './test/suites.ts'
 import { COMPILER_FLAGS } from './test/support/runner/compiler-flags.ts'
+import { NO_EMPTY_RUN } from './test/support/runner/no-empty-run.ts'
 import { NO_SKIPS } from './test/support/runner/no-skips.ts'
 import { ProgressReporter } from './test/support/runner/progress.ts'
 
@@ -55,6 +56,7 @@ export default defineConfig({
   test: {
     reporters: [
       'default',
+      NO_EMPTY_RUN,
       ...(CI ? [NO_SKIPS] : []),
       ...(isSlowRun ? [new ProgressReporter(Number(PARTS ?? 1))] : []),
     ],
