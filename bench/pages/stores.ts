@@ -32,9 +32,7 @@ export async function startStores(): Promise<Stores> {
   const memcached = await startMemcached(LIMIT_MIB, REMOTE_HOST)
   const volatile = await startSingleServer('--volatile-cache')
   const durable = await startSingleServer()
-  const cluster = await TestTokenCluster.prepare([MEMBER, MEMBER, MEMBER], SETTINGS)
-  atEnd(() => cluster.stop())
-  await cluster.form(READY_MS)
+  const cluster = await startCluster(3)
   const leader = await cluster.leader()
   const follower = cluster.servers.find((server) => server !== leader) as ServerProcess
   return {
@@ -57,4 +55,12 @@ async function startSingleServer(...flags: string[]): Promise<Endpoint> {
   atEnd(() => server.stop())
   await server.start('-l', REMOTE_HOST, ...SETTINGS, ...flags)
   return { host: REMOTE_HOST, port: server.port }
+}
+
+async function startCluster(memberCount: number): Promise<TestTokenCluster> {
+  const cluster = new TestTokenCluster(SETTINGS)
+  atEnd(() => cluster.stop())
+  while (cluster.servers.length < memberCount) await cluster.addServer(MEMBER)
+  await cluster.form(READY_MS)
+  return cluster
 }

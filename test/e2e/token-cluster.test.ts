@@ -1,114 +1,105 @@
 /** `invite`, `serve` and `leave` with `--cluster`, as real processes that require a login. */
-import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
+
+import type { ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { afterEach, beforeEach, expect, test } from 'vitest'
 import { ioForMembers } from '../../src/admin/cluster.ts'
-import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { ask } from '../../src/client/balancer-client.ts'
 import { withLogin } from '../../src/client/login.ts'
 import { withRelay } from '../../src/client/relay.ts'
+import type { ServerProcess } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { io } from '../support/processes.ts'
 import { runCli, tryCli } from '../support/run-cli.ts'
-import { TestStandalone } from '../support/standalone.ts'
+import { TestTokenCluster } from '../support/token-cluster.ts'
 
 const local = (port: number) => ({ host: '127.0.0.1', port })
+const login = { user: 'shop', password: 'secret' }
+const shop = withLogin(io, login)
 
-async function prepare() {
-  const served = await TestStandalone.prepare()
-  onTestFinished(() => served.stop())
-  const [token, users] = [join(served.directory, 'token'), join(served.directory, 'users')]
+let cluster: TestTokenCluster
+let first: ServerProcess
+beforeEach(async () => {
+  cluster = new TestTokenCluster()
+  const users = join(cluster.directory, 'users')
   writeFileSync(users, 'users 2\nanna admin * secret\nshop write * secret\n', { mode: 0o600 })
-  const peer = local(served.port + 2)
-  const flags = ['--server', served.address, '--auth-file', users]
-  return {
-    served,
-    token,
-    users,
-    peer,
-    start: () => served.start('-Y', users, '--cluster', token, '--sport', `${peer.port}`),
-    store: (...args: string[]) => runCli('store', [...args, ...flags]),
-    client: (...args: string[]) => runCli('client', [...args, ...flags]),
-  }
+  cluster.sharedFlags.push('-Y', users)
+  cluster.commandFlags.push('--auth-file', users)
+  cluster.serversIo = shop
+  first = await cluster.addServer()
+})
+afterEach(() => cluster.stop())
+
+function clientAt({ cport }: ServerProcess, ...args: string[]) {
+  return runCli('client', [...args, '--server', `127.0.0.1:${cport}`, ...cluster.commandFlags])
+}
+
+async function expectFailedStart(server: ServerProcess, error: string): Promise<void> {
+  cluster.log = ''
+  cluster.startServer(server)
+  await once(server.process as ChildProcess, 'close')
+  expect(cluster.log).toContain(error)
+  expect(cluster.log).not.toContain('listening on')
 }
 
 test('a server grows to three machines, which relay commands, and shrinks to another one', async () => {
-  const [first, second, third] = [await prepare(), await prepare(), await prepare()]
-  await first.served.start('-Y', first.users)
-  await first.client('set', 'session', 'kept')
-  const address = `127.0.0.1:${first.peer.port}`
-  const { stdout: token } = await first.store(
-    'invite',
-    '--cluster',
-    first.token,
-    '--address',
-    address,
-  )
+  const [second, third] = [await cluster.addServer(), await cluster.addServer()]
+  await cluster.startAlone()
+  await clientAt(first, 'set', 'session', 'kept')
+  const token = await cluster.grow()
   expect(token).toMatch(/^raftcached1_\S+\n$/)
-  await first.served.kill('SIGTERM')
-  await first.start()
-  for (const other of [second, third]) {
-    copyFileSync(first.token, other.token)
-    await other.start()
-  }
-
-  const via = local(second.served.port)
-  const login = { user: 'shop', password: 'secret' }
-  const shop = withLogin(io, login)
-  const status = () => fetchStatus(shop, [via], 'server')
-  await eventually(
-    'three voters',
-    async () => (await status()).members.filter(({ voter }) => voter).length === 3,
-  )
 
   // The relay needs a login at both members, keeps the role, and leads only to members.
+  const via = local(second.cport)
   const access = { asked: [via], whom: 'server', io: shop, servers: shop, login } as const
-  const relayed = ioForMembers(access, await status())
-  const replyOf = (by: typeof io, request: string, to = first.peer) =>
+  const relayed = ioForMembers(access, await cluster.statusAt(second))
+  const replyOf = (by: typeof io, request: string, to = local(first.sport)) =>
     ask(by, to, `${request}\r\nget-servers`, 'server', 5_000).then(String, String)
   expect(await replyOf(relayed, 'version')).toContain('VERSION')
   expect(await replyOf(relayed, 'cache-mode on')).toContain('denied')
   expect(await replyOf(withRelay(io, via), 'get session')).toContain('unauthenticated')
   expect(await replyOf(withLogin(withRelay(shop, via), null), 'get session')).toContain('login')
-  expect(await replyOf(relayed, 'version', local(first.served.port))).toContain('not a member')
-  await second.store('config', 'keep', '--add', 'session')
+  expect(await replyOf(relayed, 'version', local(first.cport))).toContain('not a member')
+  await cluster.runAt(second, 'config', 'keep', '--add', 'session')
 
-  await first.store('leave', '--cluster', first.token)
-  await eventually('its stop', () => first.served.log.includes('removed from the cluster'))
-  expect(first.served.log).not.toContain(token.slice(20, 60))
-  await first.served.kill()
-  await expect(first.start()).rejects.toThrow('was removed from its cluster')
-  const { stdout } = await third.store('leave', '--cluster', third.token)
-  expect(stdout).toContain('The cluster has 1 machine')
-  await second.client('append', 'session', '!')
-  expect((await second.client('get', 'session')).stdout).toContain('kept!')
+  let ownLog = ''
+  first.process?.stderr?.on('data', (chunk) => {
+    ownLog += chunk
+  })
+  await cluster.leave(first)
+  await eventually('its stop', () => ownLog.includes('removed from the cluster'))
+  expect(cluster.log).not.toContain(token.slice(20, 60))
+  await cluster.killServer(first)
+  await expectFailedStart(first, 'was removed from its cluster')
+  expect(await cluster.leave(third)).toContain('The cluster has 1 machine')
+  await clientAt(second, 'append', 'session', '!')
+  expect((await clientAt(second, 'get', 'session')).stdout).toContain('kept!')
 })
 
 test.each(['invite', 'leave'])('%s refuses a server without --cluster', async (name) => {
-  const { served } = await prepare()
+  const address = `127.0.0.1:${first.cport}`
   // With no systemctl to find, a command that misses the error cannot touch this machine's service.
-  const env = { PATH: served.directory }
-  const typed = await tryCli('store', [name, '--server', served.address], { env })
+  const env = { PATH: cluster.directory }
+  const typed = await tryCli('store', [name, '--server', address], { env })
   expect(typed.code).not.toBe(0)
   expect(typed.stderr).toContain('error: --server needs --cluster')
-  const set = await tryCli('store', [name], { env: { ...env, RAFTCACHED_SERVER: served.address } })
+  const set = await tryCli('store', [name], { env: { ...env, RAFTCACHED_SERVER: address } })
   expect(set.code).toBe(typed.code)
   expect(set.stderr).toContain('unset RAFTCACHED_SERVER')
 })
 
 test('restored data with a leftover token is served by following the error', async () => {
-  const { served, token, users, peer, start, store, client } = await prepare()
-  await served.start('-Y', users)
-  await client('set', 'session', 'kept')
-  const backup = join(served.directory, 'backup')
-  await store('backup', backup)
-  await store('invite', '--cluster', token, '--address', `127.0.0.1:${peer.port}`)
-  await served.kill()
-  rmSync(served.data, { recursive: true })
-  await runCli('store', ['restore', backup, '--data', served.data])
-  await expect(start()).rejects.toThrow(
-    'after a restore, start without --cluster (RAFTCACHED_CLUSTER)',
-  )
-  await served.start('-Y', users)
-  expect((await client('get', 'session')).stdout).toContain('kept')
+  await cluster.startAlone()
+  await clientAt(first, 'set', 'session', 'kept')
+  const backup = join(cluster.directory, 'backup')
+  await cluster.runAt(first, 'backup', backup)
+  await cluster.invite(first)
+  await cluster.killServer(first)
+  rmSync(first.directory, { recursive: true })
+  await runCli('store', ['restore', backup, '--data', first.directory])
+  await expectFailedStart(first, 'after a restore, start without --cluster (RAFTCACHED_CLUSTER)')
+  await cluster.startAlone()
+  expect((await clientAt(first, 'get', 'session')).stdout).toContain('kept')
 })

@@ -35,10 +35,10 @@ export interface Places {
   readonly shards?: number
 }
 
-const LOOPBACK: Place = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
+export const LOOPBACK: Place = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
 
 export interface ServerProcess {
-  readonly place: Place
+  place: Place
   readonly cport: number
   readonly sport: number
   readonly directory: string
@@ -53,12 +53,23 @@ export abstract class ProcessCluster {
   readonly sharedFlags: string[] = []
   /** The standard error output of all processes. */
   log = ''
+  /** Used to reach the servers. Replace it if they require a login. */
+  serversIo: Io = io
 
   abstract startServer(server: ServerProcess): void
   abstract status(): Promise<ClusterStatus>
   abstract ready(timeoutMs?: number): Promise<void>
   /** The server that leads now, if a leader is known. */
   abstract findLeader(): Promise<ServerProcess | undefined>
+
+  /** Allocates ports and a directory for another server, without starting it. */
+  async addServer(place = LOOPBACK): Promise<ServerProcess> {
+    const cport = await freePorts(2)
+    const directory = join(this.directory, `srv-${this.servers.length + 1}`)
+    const server = { place, cport, sport: cport + 1, directory, process: null }
+    this.servers.push(server)
+    return server
+  }
 
   /** Waits for a leader. */
   leader(): Promise<ServerProcess> {
@@ -104,8 +115,6 @@ export class TestCluster extends ProcessCluster {
   /** Flags for every server. */
   readonly #flags: readonly string[]
   #balancer: ChildProcess | null = null
-  /** Used to reach the servers. Replace it if they require a login. */
-  serversIo: Io = io
   balancerIo: Io = io
 
   private constructor(firstPort: number, places: Places, flags: readonly string[]) {
@@ -135,15 +144,6 @@ export class TestCluster extends ProcessCluster {
       throw error
     })
     return cluster
-  }
-
-  /** Allocates ports and a directory for another server, without starting it. */
-  async addServer(place = LOOPBACK): Promise<ServerProcess> {
-    const cport = await freePorts(2)
-    const directory = join(this.directory, `srv-${this.servers.length + 1}`)
-    const server = { place, cport, sport: cport + 1, directory, process: null }
-    this.servers.push(server)
-    return server
   }
 
   /** Starts the processes without waiting for them. */

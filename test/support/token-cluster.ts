@@ -1,113 +1,152 @@
-/** A token cluster of real `raftcached serve` processes, formed with `invite` and without systemd. */
-import { once } from 'node:events'
-import { copyFileSync } from 'node:fs'
-import { join } from 'node:path'
+/** Token clusters of real `raftcached serve` processes, formed with `invite` and without systemd. */
+import { execFile } from 'node:child_process'
+import { copyFileSync, rmSync } from 'node:fs'
+import { promisify } from 'node:util'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
-import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
-import { type Place, ProcessCluster, type ServerProcess } from './cluster.ts'
+import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
+import { LOOPBACK, type Place, ProcessCluster, type ServerProcess } from './cluster.ts'
 import { eventually } from './eventually.ts'
-import { freePorts } from './ports.ts'
-import { io } from './processes.ts'
+import { commandPath } from './processes.ts'
 
+/** The default of `--max-voters`. */
+const VOTERS_MAX = 5
+
+export interface TokenMachine {
+  readonly tokenPath: string
+  /** Runs `raftcached invite`. @returns its output. */
+  invite(): Promise<string>
+  /** Stops the server if it runs, and starts it with the token. */
+  restart(): Promise<void>
+}
+
+/**
+ * The first machine, which serves alone, invites the others, and so leads at first.
+ * @returns the output of `invite`.
+ */
+export async function inviteAll([first, ...others]: readonly TokenMachine[]): Promise<string> {
+  if (!first) throw new Error('a cluster needs a machine')
+  rmSync(first.tokenPath, { force: true })
+  const output = await first.invite()
+  await first.restart()
+  for (const other of others) {
+    copyFileSync(first.tokenPath, other.tokenPath)
+    await other.restart()
+  }
+  return output
+}
+
+export function tokenOf({ directory }: ServerProcess): string {
+  return `${directory}.token`
+}
+
+/** A cluster of any size. Add its servers with `addServer`, and then call `form`. */
 export class TestTokenCluster extends ProcessCluster {
-  /** Flags for every server. */
-  readonly #flags: readonly string[]
+  /** Flags for every command that is run from now on, such as a login. */
+  readonly commandFlags: string[] = []
 
-  private constructor(firstPort: number, places: readonly Place[], flags: readonly string[]) {
+  /** @param flags For every server. */
+  constructor(flags: readonly string[] = []) {
     super()
-    this.#flags = flags
-    for (const [k, place] of places.entries()) {
-      this.servers.push({
-        place: { ...place, isPlain: true },
-        cport: firstPort + 2 * k,
-        sport: firstPort + 2 * k + 1,
-        directory: join(this.directory, `srv-${k + 1}`),
-        process: null,
-      })
-    }
+    this.sharedFlags.push(...flags)
   }
 
-  /** Allocates ports and directories without starting any process. */
-  static async prepare(
-    places: readonly Place[],
-    flags: readonly string[],
-  ): Promise<TestTokenCluster> {
-    return new TestTokenCluster(await freePorts(2 * places.length), places, flags)
+  /** Starts all servers, and waits until they are ready. */
+  async form(timeoutMs?: number): Promise<void> {
+    await this.startAlone([], timeoutMs)
+    await this.grow(timeoutMs)
   }
 
-  /** The first server starts alone, and invites the others. Resolves once all servers vote. */
-  async form(timeoutMs: number): Promise<void> {
-    const [first, ...others] = this.servers
+  /** Starts the first server without a token, and waits until it leads. */
+  async startAlone(flags: readonly string[] = [], timeoutMs?: number): Promise<void> {
+    const [first] = this.servers
     if (!first) throw new Error('a cluster needs a server')
-    this.#serve(first, [])
+    this.#serve(first, flags)
     await eventually('the first server leads', () => this.findLeader(), timeoutMs)
-    const address = `${first.place.sip}:${first.sport}`
-    await this.runAt(first, 'invite', '--cluster', tokenOf(first), '--address', address)
-    await this.killServer(first, 'SIGTERM')
-    for (const other of others) copyFileSync(tokenOf(first), tokenOf(other))
-    for (const server of this.servers) this.startServer(server)
-    await this.ready(timeoutMs)
   }
 
+  /** Follows `startAlone`, and waits until all servers are ready. @returns the output of `invite`. */
+  async grow(timeoutMs?: number): Promise<string> {
+    const machines = this.servers.map((server) => ({
+      tokenPath: tokenOf(server),
+      invite: () => this.invite(server),
+      restart: () => this.restartServer(server),
+    }))
+    const output = await inviteAll(machines)
+    await this.ready(timeoutMs)
+    return output
+  }
+
+  invite(server: ServerProcess): Promise<string> {
+    const address = `${server.place.sip}:${server.sport}`
+    return this.runAt(server, 'invite', '--cluster', tokenOf(server), '--address', address)
+  }
+
+  leave(server: ServerProcess): Promise<string> {
+    return this.runAt(server, 'leave', '--cluster', tokenOf(server))
+  }
+
+  /** On loopback, the server must find its own address. */
   startServer(server: ServerProcess): void {
     const { place, sport } = server
-    this.#serve(server, ['--cluster', tokenOf(server), '--sip', place.sip, '--sport', `${sport}`])
+    const address = place.sip === LOOPBACK.sip ? [] : ['--sip', place.sip]
+    this.#serve(server, ['--cluster', tokenOf(server), ...address, '--sport', `${sport}`])
   }
 
-  /** Runs a subcommand of `raftcached` on the server's machine. */
-  async runAt({ place, cport }: ServerProcess, ...args: string[]): Promise<void> {
-    const child = this.spawn(place, [...args, '--server', `${place.cip}:${cport}`])
-    const [status] = await once(child, 'close')
-    if (status !== 0) throw new Error(`raftcached ${args.join(' ')} failed: ${this.log}`)
+  async restartServer(server: ServerProcess): Promise<void> {
+    await this.killServer(server, 'SIGTERM')
+    this.startServer(server)
+  }
+
+  /** Runs a subcommand of `raftcached` on the server's machine. @returns its output. */
+  async runAt({ place, cport }: ServerProcess, ...args: string[]): Promise<string> {
+    const [program = '', ...prefix] = [...place.command, process.execPath, commandPath('store')]
+    const flags = ['--server', `${place.cip}:${cport}`, ...this.commandFlags]
+    return (await promisify(execFile)(program, [...prefix, ...args, ...flags])).stdout
   }
 
   status(): Promise<ClusterStatus> {
-    return Promise.any(this.servers.map(statusAt))
+    return Promise.any(this.servers.map((server) => this.statusAt(server)))
+  }
+
+  statusAt({ place, cport }: ServerProcess): Promise<ClusterStatus> {
+    return fetchStatus(this.serversIo, [{ host: place.cip, port: cport }], 'server')
   }
 
   /** The first server to answer that it leads. */
   findLeader(): Promise<ServerProcess | undefined> {
     const claims = this.servers.map(async (server) => {
-      const status = await statusAt(server)
+      const status = await this.statusAt(server)
       if (status.leader !== status.server) throw new Error(`server ${server.cport} does not lead`)
       return server
     })
     return Promise.any(claims).catch(() => undefined)
   }
 
-  /** Waits until all servers are voters that have applied every entry committed so far. */
+  /** Waits until every server knows all voters, and has applied every entry committed so far. */
   async ready(timeoutMs = 20_000): Promise<void> {
     const readCommitIndex = async () => {
       const leader = await this.findLeader()
-      return leader && (await memberAt(leader))?.commitIndex
+      return leader && selfIn(await this.statusAt(leader))?.commitIndex
     }
     const committed = await eventually('a leader', readCommitIndex, timeoutMs)
-    const areReady = async () => {
-      const members = await Promise.all(this.servers.map(memberAt))
-      return members.every((member) => member?.voter && (member.appliedIndex ?? 0) >= committed)
+    const voterCount = this.servers.length < 3 ? 1 : Math.min(this.servers.length, VOTERS_MAX)
+    const isReady = async (server: ServerProcess) => {
+      const status = await this.statusAt(server)
+      const voters = status.members.filter(({ voter }) => voter)
+      return voters.length === voterCount && (selfIn(status)?.appliedIndex ?? 0) >= committed
     }
-    await eventually('every server a voter and up to date', areReady, timeoutMs)
+    const areReady = async () => (await Promise.all(this.servers.map(isReady))).every(Boolean)
+    await eventually(`${voterCount} voters, and every server up to date`, areReady, timeoutMs)
   }
 
   #serve(server: ServerProcess, flags: readonly string[]): void {
-    const { place, cport, directory } = server
-    const own = ['-l', place.cip, '-p', cport, '--hport', 0, '--data', directory]
-    server.process = this.spawn(place, ['serve', ...own, ...this.#flags, ...flags])
+    const place: Place = { ...server.place, isPlain: true }
+    const own = ['-l', place.cip, '-p', server.cport, '--hport', 0, '--data', server.directory]
+    server.process = this.spawn(place, ['serve', ...own, ...flags])
   }
 }
 
-function tokenOf({ directory }: ServerProcess): string {
-  return `${directory}.token`
-}
-
-function statusAt({ place, cport }: ServerProcess): Promise<ClusterStatus> {
-  return fetchStatus(io, [{ host: place.cip, port: cport }], 'server')
-}
-
-/** What the server reports about itself. */
-async function memberAt(
-  server: ServerProcess,
-): Promise<ClusterStatus['members'][number] | undefined> {
-  const status = await statusAt(server)
-  return status.members.find(({ id }) => id === status.server)
+/** What a server reports about itself. */
+function selfIn({ members, server }: ClusterStatus): MemberStatus | undefined {
+  return members.find(({ id }) => id === server)
 }

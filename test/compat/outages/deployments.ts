@@ -1,8 +1,10 @@
 /** The columns of the table: a store, and a web machine that runs the three sites. */
+import { join } from 'node:path'
+import { eventually } from '../../support/eventually.ts'
+import { inviteAll, type TokenMachine } from '../../support/token-cluster.ts'
 import { FRAMEWORKS, SiteWorker, TAKEOVER_SETTINGS } from '../keep/frameworks.ts'
 import { Bridge } from '../package/network.ts'
-import { Machine } from './machine.ts'
-import { giveRole, startTokenCluster } from './token-cluster.ts'
+import { Machine, START_TIMEOUT_MS } from './machine.ts'
 
 export const STORES = [
   'memcached',
@@ -66,8 +68,40 @@ export async function startStore(
       server.serve('0.0.0.0', TAKEOVER_FLAGS)
       break
     case 'Three machines':
-      await startTokenCluster(atFollower ? servers.toReversed() : servers, VOLATILE_FLAGS)
+      await startCluster(atFollower ? servers.toReversed() : servers)
       await giveRole(server, atFollower ? 'follower' : 'leader')
   }
   await server.untilServing()
+}
+
+/** Resolves once all machines vote. */
+async function startCluster(machines: readonly Machine[]): Promise<void> {
+  const first = machines[0] as Machine
+  first.serve('127.0.0.1', VOLATILE_FLAGS)
+  await first.untilServing()
+  await inviteAll(machines.map(withToken))
+  await Promise.all(machines.map((machine) => machine.untilServing()))
+  const whole = `voters: ${machines.length}, responding: ${machines.length}`
+  const isWhole = async () => (await first.run('raftcached status')).includes(whole)
+  await eventually(whole, isWhole, START_TIMEOUT_MS)
+}
+
+function withToken(machine: Machine): TokenMachine {
+  const tokenPath = join(machine.directory, 'token')
+  const restart = async () => {
+    await machine.stop('SIGTERM')
+    machine.serve('127.0.0.1', [...VOLATILE_FLAGS, '--cluster', tokenPath])
+  }
+  return { tokenPath, invite: () => machine.run('raftcached invite --cluster token'), restart }
+}
+
+/** Transfers the leadership until the machine has the role. */
+async function giveRole(machine: Machine, role: 'leader' | 'follower'): Promise<void> {
+  const hasRole = async () => {
+    const status = await machine.run('raftcached status')
+    if (new RegExp(` ${role} +${machine.address}:`).test(status)) return true
+    await machine.run('raftcached transfer-leadership')
+    return false
+  }
+  await eventually(`${machine.address} is a ${role}`, hasRole, START_TIMEOUT_MS)
 }

@@ -1,92 +1,60 @@
 /** Token clusters in which machines of release 4312e6b meet machines of this version. */
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
-import { fetchStatus } from '../../../src/admin/fetch-status.ts'
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { afterEach, beforeEach, expect, test } from 'vitest'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
+import { LOOPBACK, type ServerProcess } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
 import { keysOf, missingItems, storeItems } from '../../support/items.ts'
-import { commandPath, io } from '../../support/processes.ts'
-import { TestStandalone } from '../../support/standalone.ts'
+import { placeOf } from '../../support/other-build.ts'
+import { TestTokenCluster, tokenOf } from '../../support/token-cluster.ts'
 import { buildRelease } from './build.ts'
-import { run } from './files.ts'
 
 const TEST_MS = 180_000
 const READY_MS = 60_000
 const SETTINGS = ['--keep', 'session:', '--cache-mode', '--when-full', 'evict']
 const UPGRADED = `every server speaks protocol ${PROTOCOL}`
 
-const tokenOf = (machine: TestStandalone): string => join(machine.directory, 'token')
-const peerPortOf = (machine: TestStandalone): number => machine.port + 2
+let cluster: TestTokenCluster
+beforeEach(() => {
+  cluster = new TestTokenCluster()
+})
+afterEach(async ({ task }) => {
+  if (task.result?.state === 'fail') console.error(cluster.log.slice(-12_000))
+  await cluster.stop()
+})
 
-async function prepare(version: 'release' | 'current'): Promise<TestStandalone> {
-  const machine = await TestStandalone.prepare()
-  onTestFinished(async ({ task }) => {
-    if (task.result?.state === 'fail') console.error(machine.log.slice(-4_000))
-    await machine.stop()
-  })
-  if (version === 'release') {
-    machine.program = join(await buildRelease('4312e6b'), 'dist', 'bin', 'store.js')
-  }
-  return machine
-}
-
-/** Runs a command with the machine's own version. */
-async function commandAt(machine: TestStandalone, ...args: string[]): Promise<void> {
-  await run(process.execPath, [machine.program, ...args, '--server', machine.address])
-}
-
-function startMember(machine: TestStandalone): Promise<void> {
-  return machine.start('--cluster', tokenOf(machine), '--sport', `${peerPortOf(machine)}`)
-}
-
-async function awaitVoters(machine: TestStandalone, count: number): Promise<void> {
-  const hasVoters = async () => {
-    const { members } = await fetchStatus(io, [{ host: '127.0.0.1', port: machine.port }], 'server')
-    return members.filter(({ voter }) => voter).length === count
-  }
-  await eventually(`${count} voters`, hasVoters, READY_MS)
+async function addReleased(): Promise<ServerProcess> {
+  return cluster.addServer(placeOf(await buildRelease('4312e6b')))
 }
 
 /** @returns the sessions that the first machine had before the others joined. */
-async function form(first: TestStandalone, ...others: TestStandalone[]): Promise<string[]> {
+async function form(first: ServerProcess): Promise<string[]> {
   const sessions = keysOf('session:', 50)
-  await first.start(...SETTINGS)
-  await storeItems(first.port, sessions)
-  const address = `127.0.0.1:${peerPortOf(first)}`
-  await commandAt(first, 'invite', '--cluster', tokenOf(first), '--address', address)
-  await first.kill('SIGTERM')
-  await startMember(first)
-  for (const other of others) {
-    copyFileSync(tokenOf(first), tokenOf(other))
-    await startMember(other)
-  }
-  await awaitVoters(first, 1 + others.length)
+  await cluster.startAlone(SETTINGS, READY_MS)
+  await storeItems(first.cport, sessions)
+  await cluster.grow(READY_MS)
   return sessions
 }
 
-async function addSession(machine: TestStandalone, sessions: string[]): Promise<void> {
+async function addSession(machine: ServerProcess, sessions: string[]): Promise<void> {
   const added = keysOf('session:', 1, sessions.length)
-  await storeItems(machine.port, added)
+  await storeItems(machine.cport, added)
   sessions.push(...added)
 }
 
-async function upgrade(machine: TestStandalone): Promise<void> {
-  await machine.kill('SIGTERM')
-  machine.program = commandPath('store')
-  await startMember(machine)
-  await commandAt(machine, 'status', '--wait')
+async function upgrade(machine: ServerProcess): Promise<void> {
+  machine.place = LOOPBACK
+  await cluster.restartServer(machine)
+  await eventually('it listens', () => cluster.statusAt(machine), READY_MS)
+  await cluster.runAt(machine, 'status', '--wait')
 }
 
 test(
   'a token cluster of release 4312e6b upgrades under load, and refuses and loses nothing',
   async () => {
-    const machines = [
-      await prepare('release'),
-      await prepare('release'),
-      await prepare('release'),
-    ] as const
-    const sessions = await form(...machines)
+    const machines = [await addReleased(), await addReleased(), await addReleased()] as const
+    const sessions = await form(machines[0])
     const token = readFileSync(tokenOf(machines[0]))
     for (const machine of machines) {
       const others = machines.filter((other) => other !== machine)
@@ -99,14 +67,14 @@ test(
       })
       await Promise.all([upgraded, write()])
     }
-    await eventually('the new protocol', () => machines.some(({ log }) => log.includes(UPGRADED)))
+    await eventually('the new protocol', () => cluster.log.includes(UPGRADED))
     // The release has written this token.
-    const joining = await prepare('current')
+    const joining = await cluster.addServer()
     writeFileSync(tokenOf(joining), token)
-    await startMember(joining)
-    await awaitVoters(joining, 4)
-    for (const { port } of [...machines, joining])
-      expect(await missingItems(port, sessions)).toEqual([])
+    cluster.startServer(joining)
+    await cluster.ready(READY_MS)
+    for (const { cport } of [...machines, joining])
+      expect(await missingItems(cport, sessions)).toEqual([])
   },
   TEST_MS,
 )
@@ -114,14 +82,17 @@ test(
 test(
   'a machine of this version joins a token cluster of release 4312e6b, whose leader then leaves',
   async () => {
-    const [first, second] = [await prepare('release'), await prepare('release')]
-    const joining = await prepare('current')
-    const sessions = await form(first, second, joining)
+    const [first, second] = [await addReleased(), await addReleased()]
+    const joining = await cluster.addServer()
+    const sessions = await form(first)
     await addSession(joining, sessions)
-    await commandAt(first, 'leave', '--cluster', tokenOf(first))
-    await awaitVoters(joining, 1)
+    await cluster.leave(first)
+    const voters = async () =>
+      (await cluster.statusAt(joining)).members.filter(({ voter }) => voter)
+    await eventually('one voter', async () => (await voters()).length === 1, READY_MS)
     for (const machine of [second, joining]) await addSession(machine, sessions)
-    for (const { port } of [second, joining]) expect(await missingItems(port, sessions)).toEqual([])
+    for (const { cport } of [second, joining])
+      expect(await missingItems(cport, sessions)).toEqual([])
   },
   TEST_MS,
 )

@@ -55,7 +55,8 @@ async function withBalancer(options: DeploymentOptions): Promise<Deployment> {
 }
 
 async function withToken({ places, reads }: DeploymentOptions): Promise<Deployment> {
-  const cluster = await TestTokenCluster.prepare(places.servers, SERVE_SETTINGS)
+  const cluster = new TestTokenCluster(SERVE_SETTINGS)
+  for (const place of places.servers) await cluster.addServer(place)
   return {
     cluster,
     requestTimeoutMs: 4_500,
