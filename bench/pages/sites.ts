@@ -1,24 +1,15 @@
-/**
- * The rows of the table. The programs beside this file serve one page for each line `ACTION GROUP`,
- * and answer `MILLISECONDS RESULT`. The result is checked, because frameworks hide a store's errors.
- *
- *     render   reads the 20 fragments of GROUP, and fills the misses   the number of misses
- *     delete   deletes ten of these fragments, one by one              the number deleted
- *     login    starts a session, and gives the session a new ID        the user
- *     visit    reads the session of the last login                     the user
- */
-import { join } from 'node:path'
-import { type Framework, SiteProcess } from '../../test/compat/keep/frameworks.ts'
-import { ROOT } from '../../test/support/root.ts'
+/** The rows of the table. Each page's result is checked, because frameworks hide a store's errors. */
+import { type Framework, Site } from '../../test/support/sites/site.ts'
 import { atEnd } from '../ending.ts'
 import type { Store } from './stores.ts'
 
 /** A fragment, and the contents of a session. Rails would compress 1 KiB or more. */
 const DATA = 'x'.repeat(900)
+const USER = 'alice'
 
 export interface Page {
   readonly name: string
-  readonly action: 'render' | 'delete' | 'login' | 'visit'
+  readonly action: 'render' | 'delete' | 'login' | 'user'
   readonly result: string
 }
 
@@ -29,18 +20,19 @@ export const PAGES: readonly Page[] = [
   FILLS,
   { name: 'cached fragments', action: 'render', result: '0' },
   { name: 'deletes', action: 'delete', result: '10' },
-  { name: 'a login', action: 'login', result: 'alice' },
-  { name: 'a logged-in user', action: 'visit', result: 'alice' },
+  { name: 'a login', action: 'login', result: USER },
+  { name: 'a logged-in user', action: 'user', result: USER },
 ]
 
 let groupCount = 0
 
-export class TimedSite extends SiteProcess {
+export class TimedSite extends Site {
   readonly store: Store
   #group = 0
+  #cookie = '-'
 
   constructor(framework: Framework, store: Store) {
-    super(join(ROOT, 'bench/pages'), framework, `${store.host}:${store.port}`, DATA)
+    super(framework, `${store.host}:${store.port}`, { data: DATA })
     this.store = store
     atEnd(() => this.stop())
   }
@@ -48,10 +40,13 @@ export class TimedSite extends SiteProcess {
   /** @returns the milliseconds that the page took, by the site's clock. */
   async time(page: Page): Promise<number> {
     if (page === FILLS) this.#group = ++groupCount
-    const reply = await this.ask(`${page.action} ${this.#group}`)
-    const [ms, result] = reply.split(' ')
-    if (result === page.result) return Number(ms)
+    const { action } = page
+    const { body, cookie, ms } = await (action === 'user'
+      ? this.open(action, this.#cookie)
+      : this.open(`${action}/${action === 'login' ? USER : this.#group}`))
+    if (action === 'login') this.#cookie = cookie
+    if (body === page.result) return ms
     const where = `${this.framework}, ${page.name} (${this.store.name})`
-    throw new Error(`${where}: expected the result ${page.result}, but the reply is "${reply}"`)
+    throw new Error(`${where}: expected the result ${page.result}, but the reply is "${body}"`)
   }
 }

@@ -2,8 +2,9 @@
  * The columns of the table. memcached and the single servers are one hop away from the sites. A
  * member of the token cluster is on the sites' machine, and one hop away from the other members.
  */
-import { TAKEOVER_SETTINGS } from '../../test/compat/keep/frameworks.ts'
+
 import type { Place, ServerProcess } from '../../test/support/cluster.ts'
+import { TAKEOVER_SETTINGS } from '../../test/support/sites/site.ts'
 import { TestStandalone } from '../../test/support/standalone.ts'
 import { TestTokenCluster } from '../../test/support/token-cluster.ts'
 import { atEnd } from '../ending.ts'

@@ -1,6 +1,6 @@
 /** The stores take turns, one page at a time, so that drift in the machine's speed affects all equally. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FRAMEWORKS } from '../../test/compat/keep/frameworks.ts'
+import { FRAMEWORKS } from '../../test/support/sites/site.ts'
 import { median } from '../results.ts'
 import { PAGES, type Page, type TimedSite } from './sites.ts'
 

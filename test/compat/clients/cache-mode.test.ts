@@ -1,12 +1,5 @@
-/**
- * Flushes in cache mode, through a proxy. The programs in frameworks/ repeatedly cache pages, create
- * a session, clear the cache and read the pages again:
- *
- *     program: clearing
- *     test:    stop
- *     program: 12 clears, 0 old pages, 0 sessions lost
- */
-import { join } from 'node:path'
+/** Flushes in cache mode, through a proxy. */
+
 import { expect, onTestFinished, test } from 'vitest'
 import { connect } from '../../../src/client/client.ts'
 import { TestCluster } from '../../support/cluster.ts'
@@ -14,12 +7,8 @@ import { longTest } from '../../support/long.ts'
 import { kill } from '../../support/processes.ts'
 import { startProxy } from '../../support/proxy.ts'
 import { runCli } from '../../support/run-cli.ts'
+import { repeat, startSite, Visitors } from '../../support/sites/traffic.ts'
 import { TextClient } from '../../support/text-client.ts'
-import { blocksOf } from '../examples/pages.ts'
-import { PYTHON } from './libraries.ts'
-import { Program } from './program.ts'
-
-const GUIDE = 'docs/guides/connect-a-client.md'
 
 async function start(serverCount: number) {
   const cluster = await TestCluster.start(serverCount, '--memory-limit', '512m')
@@ -48,30 +37,30 @@ async function fill(port: number, prefix: string, count: number): Promise<void> 
   client.close()
 }
 
-test('Django and ActiveSupport clear their cache during a reshard', {
+test('Django and Rails clear their cache during a reshard', {
   timeout: 180_000,
 }, async () => {
   const { store, port, library } = await start(4)
   const lock = await library.lock('job')
   await fill(port, '_session_id:idle', 10_000)
-  const run = (interpreter: string, name: string, settings = '') => {
-    const path = join(import.meta.dirname, 'frameworks', name)
-    const own = settings.replaceAll('127.0.0.1:11211', `127.0.0.1:${port}`)
-    const program = new Program('env', [`SETTINGS=${own}`, interpreter, path])
-    onTestFinished(() => program.stop())
-    return program
-  }
-  const programs = [
-    run(PYTHON, 'clear.py', blocksOf('python', GUIDE)[0]),
-    run('ruby', 'clear.rb', blocksOf('ruby', GUIDE)[0]?.split('\n')[0]),
-  ]
-  for (const program of programs) await program.hear(/^clearing$/m)
+  const settings = (guide: string) => guide.replace('socket_timeout: 6', 'socket_timeout: 10')
+  const starting = (['Django', 'Rails'] as const).map(async (name) => {
+    const site = startSite(name, `127.0.0.1:${port}`, { settings })
+    const visitors = new Visitors(site)
+    const clear = async () => {
+      await visitors.add()
+      expect((await site.open('clear')).body, `old pages of ${name}`).toBe('0')
+    }
+    await clear()
+    return { visitors, stop: repeat(site, clear, 0) }
+  })
+  const sites = await Promise.all(starting)
   await store('shards', '2')
-  for (const program of programs) program.say('stop')
-  for (const program of programs) {
-    const line = await program.hear(/^\d+ clears.*$/m)
-    expect(line).toMatch(/, 0 old pages, 0 sessions lost$/)
-    expect(Number.parseInt(line, 10)).toBeGreaterThan(2)
+  const reports = await Promise.all(sites.map(({ stop }) => stop()))
+  expect(reports.flatMap(({ errors }) => errors)).toEqual([])
+  for (const { visitors } of sites) {
+    await visitors.visitAll()
+    expect(visitors.count).toBeGreaterThan(2)
   }
   expect(await library.get('job')).not.toBeNull()
   expect(lock.signal.aborted).toBe(false)

@@ -1,36 +1,25 @@
 /**
  * Web frameworks against `raftcached serve`, with the settings and prefixes of "Connect a memcached client".
- *
- * The programs in frameworks/ cache pages and create sessions. Any error ends them, except at the
- * crash:
- *
- *     program: overflowed            it has written more than the memory limit, and continues
- *     program: disconnected          it has noticed the crash
- *     test:    restarted             it writes as much again, and reads all its sessions
- *     program: 61 sessions, 0 lost
  */
-import { execFile } from 'node:child_process'
-import { join } from 'node:path'
-import { promisify } from 'node:util'
-import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
-import { longTest } from '../../support/long.ts'
-import { TestStandalone } from '../../support/standalone.ts'
-import { blocksOf, readPage } from '../examples/pages.ts'
-import { PYTHON } from './libraries.ts'
-import { Program } from './program.ts'
 
-const GUIDE = 'docs/guides/connect-a-client.md'
-const run = promisify(execFile)
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { eventually } from '../../support/eventually.ts'
+import { longTest } from '../../support/long.ts'
+import { startSite, Visitors } from '../../support/sites/traffic.ts'
+import { TestStandalone } from '../../support/standalone.ts'
+import { readPage } from '../examples/pages.ts'
+
+/** Together, the two sites cache more than twice the memory limit. */
+const PAGE_COUNT = 120
+/** Django raises the error, and Rails logs it. */
+const DISCONNECTED = /Connection\w+Error|BrokenPipeError|MemcacheUnexpectedCloseError|Dalli/
 
 let served: TestStandalone
 beforeEach(async () => {
   served = await TestStandalone.prepare()
 })
 afterEach(() => served.stop())
-
-function settingsOf(language: string, at = 0): string {
-  return blocksOf(language, GUIDE)[at]?.replaceAll('127.0.0.1:11211', served.address) ?? ''
-}
 
 function prefixOf(framework: string): string {
   const [software, store = ''] = framework.split(' with ')
@@ -51,86 +40,57 @@ async function expectOnlyEvictions(): Promise<void> {
   expect((await served.stats('items'))['items:1:outofmemory']).toBe('0')
 }
 
-test('Django and ActiveSupport overflow it through kill -9, and lose no session', async () => {
+let lastPage = 0
+
+/** Caches new pages, and creates a session after every fourth. */
+async function browse(visitors: Visitors, pageCount: number, pauseMs = 0): Promise<void> {
+  for (let count = 1; count <= pageCount; count++) {
+    await visitors.site.open(`large/${++lastPage}`)
+    if (count % 4 === 0) await visitors.add()
+    await sleep(pauseMs)
+  }
+}
+
+test('Django and Rails overflow it through kill -9, and lose no session', async () => {
   const flags = ['-m', '4', '--keep', prefixOf('Django'), prefixOf('Rails with `:cache_store`')]
   await served.start(...flags)
-  const start = (interpreter: string, name: string, settings: string) => {
-    const path = join(import.meta.dirname, 'frameworks', name)
-    const program = new Program('env', [`SETTINGS=${settings}`, interpreter, path])
-    onTestFinished(() => program.stop())
-    return program
-  }
-  const programs = [
-    start(PYTHON, 'overflow.py', settingsOf('python')),
-    start('ruby', 'overflow.rb', settingsOf('ruby').split('\n')[0] ?? ''),
-  ]
-  const hear = (line: RegExp) => Promise.all(programs.map((program) => program.hear(line)))
+  const sites = [startSite('Django', served.address), startSite('Rails', served.address)]
+  const groups = sites.map((site) => new Visitors(site))
+  const overflow = () => Promise.all(groups.map((visitors) => browse(visitors, PAGE_COUNT)))
 
-  await hear(/^overflowed$/m)
+  await overflow()
+  const failing = groups.map((visitors) => browse(visitors, Infinity, 10).catch(String))
   await expectOnlyEvictions()
   await served.kill()
-  await hear(/^disconnected$/m)
+  for (const error of await Promise.all(failing)) expect(error).toMatch(DISCONNECTED)
   await served.start(...flags)
-  for (const program of programs) program.say('restarted')
+  for (const site of sites) await eventually('it reconnects', () => site.open('large/probe'))
+  await overflow()
 
-  for (const line of await hear(/^\d+ sessions, \d+ lost$/m)) {
-    expect(line).toMatch(/, 0 lost$/)
-    expect(Number.parseInt(line, 10)).toBeGreaterThanOrEqual(60)
+  for (const visitors of groups) {
+    const { body } = await visitors.site.open('large/0')
+    expect((await visitors.site.open('large/0')).body, 'a cached page').toBe(body)
+    await visitors.visitAll()
+    expect(visitors.count).toBeGreaterThanOrEqual(60)
   }
   await expectOnlyEvictions()
 })
 
-const rails = (settings: string) => `
-require "logger"; require "active_support/all"; require "action_dispatch"; require "dalli"
-config = ActiveSupport::OrderedOptions.new
-def config.session_store(name, **options) = self.session = [name, options]
-${settings}
-name, options = config.session
-options[:cache] = ActiveSupport::Cache.lookup_store(*config.cache_store) if name == :cache_store
-site = ->(env) { env["rack.session"]["user"] = 1; [200, {}, []] }
-ActionDispatch::Session.const_get(name.to_s.camelize).new(site, options).call(Rack::MockRequest.env_for("/"))`
+const memCacheStore = () =>
+  `config.session_store :mem_cache_store, memcache_server: "${served.address}"`
 
-/** For some of the key patterns, a command that creates one session. */
-const SESSIONS: Readonly<Record<string, () => [string, ...string[]]>> = {
-  'Rails with `:cache_store`': () => ['ruby', '-e', rails(settingsOf('ruby'))],
-  'Rails with `:mem_cache_store`': () => [
-    'ruby',
-    '-e',
-    rails(`config.session_store :mem_cache_store, memcache_server: "${served.address}"`),
-  ],
-  'Flask-Session': () => [
-    PYTHON,
-    '-c',
-    `import flask
-app = flask.Flask("site")
-${settingsOf('python', 1)}
-@app.route("/")
-def visit():
-    flask.session["visits"] = flask.session.get("visits", 0) + 1
-    return str(flask.session["visits"])
-visitor = app.test_client()
-assert [visitor.get("/").text, visitor.get("/").text] == ["1", "2"]
-assert cache.set("page", "text") and cache.get("page") == "text" and cache.delete("page")`,
-  ],
-  PHP: () => [
-    'php',
-    ...settingsOf('ini')
-      .trim()
-      .split('\n')
-      .map((line) => `-d${line.replace(' = ', '=')}`),
-    '-r',
-    'session_start(); $_SESSION["user"] = 1; session_write_close();',
-  ],
-}
-
-longTest.each(Object.entries(SESSIONS))(
-  '%s has the prefix in the manual',
-  async (name, command) => {
-    await served.start()
-    const [program, ...args] = command()
-    await run(program, args)
-    const client = await served.connect()
-    expect(await client.request('stats cachedump 1 0\r\n')).toContain(`ITEM ${prefixOf(name)}`)
-    expect(await client.line()).toBe('END')
-  },
-)
+longTest.each([
+  ['Rails with `:cache_store`', 'Rails', {}],
+  ['Rails with `:mem_cache_store`', 'Rails', { settings: memCacheStore }],
+  ['Flask-Session', 'Flask', {}],
+  ['PHP', 'PHP', {}],
+] as const)('%s has the prefix in the manual', async (name, framework, options) => {
+  await served.start()
+  const site = startSite(framework, served.address, options)
+  const { cookie } = await site.open('visits')
+  expect((await site.open('visits', cookie)).body).toBe('2')
+  if (framework === 'Flask') await site.open('echo/text', cookie)
+  const client = await served.connect()
+  expect(await client.request('stats cachedump 1 0\r\n')).toContain(`ITEM ${prefixOf(name)}`)
+  expect(await client.line()).toBe('END')
+})

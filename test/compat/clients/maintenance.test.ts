@@ -1,13 +1,8 @@
 /**
  * Users of web frameworks stay logged in through maintenance, with the settings of "Connect a
  * memcached client". LONG=1 restarts ten times, grows 64 MB, and prints the longest pauses.
- *
- * The programs in frameworks/ let ten users visit continuously:
- *
- *     program: ready                the users are logged in
- *     test:    LABEL
- *     program: LABEL: 812 0 0 340   visits, logouts, errors and the longest visit in ms since the last
  */
+
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
@@ -18,12 +13,9 @@ import { placeOf } from '../../support/other-build.ts'
 import { freePorts } from '../../support/ports.ts'
 import { runCli } from '../../support/run-cli.ts'
 import { ServiceManager } from '../../support/service-manager.ts'
-import { blocksOf } from '../examples/pages.ts'
+import { repeat, startSite, Visitors } from '../../support/sites/traffic.ts'
 import { buildRelease } from '../release/build.ts'
-import { PYTHON } from './libraries.ts'
-import { Program } from './program.ts'
 
-const GUIDE = 'docs/guides/connect-a-client.md'
 const RESTARTS = process.env.LONG ? 10 : 2
 const GROWN_BYTES = process.env.LONG ? 64_000_000 : 2_000_000
 /** A process serves younger connections for longer before it stops, which would prolong the pause. */
@@ -31,38 +23,29 @@ const PEACE_MS = 2_000
 const READY_MS = 60_000
 const TIMEOUT_MS = 180_000
 
-/** @returns a function that checks what the users have noticed since its last call. */
+/**
+ * Ten users of each site visit continuously.
+ * @returns a function that checks what the users have noticed since its last call.
+ */
 async function startVisitors(port: number): Promise<(label: string) => Promise<void>> {
-  const settingsOf = (language: string, at = 0) => {
-    return blocksOf(language, GUIDE)[at]?.replaceAll('11211', `${port}`) ?? ''
-  }
-  const start = (settings: string, command: string[], name: string, ...args: string[]) => {
-    const path = join(import.meta.dirname, 'frameworks', name)
-    const program = new Program('env', [`SETTINGS=${settings}`, ...command, path, ...args])
-    onTestFinished(() => program.stop())
-    return program
-  }
-  const ini = settingsOf('ini').trim().split('\n')
-  const programs = {
-    Django: start(settingsOf('python'), [PYTHON], 'visitors.py', 'django'),
-    Flask: start(settingsOf('python', 1), [PYTHON], 'visitors.py', 'flask'),
-    ActiveSupport: start(settingsOf('ruby'), ['ruby'], 'visitors.rb'),
-    PHP: start('', ['php', ...ini.map((line) => `-d${line.replace(' = ', '=')}`)], 'visitors.php'),
-  }
-  await Promise.all(Object.values(programs).map((program) => program.hear(/^ready$/m)))
+  const starting = (['Django', 'Flask', 'Rails', 'PHP'] as const).map(async (name) => {
+    const visitors = new Visitors(startSite(name, `127.0.0.1:${port}`))
+    await visitors.add(10)
+    const browse = () => repeat(visitors.site, () => visitors.visit(), 20)
+    let stop = browse()
+    return async (label: string) => {
+      const { rounds, errors, slowestMs } = await stop()
+      stop = browse()
+      if (process.env.LONG)
+        console.log(`${label}, ${name}: ${rounds} visits, longest ${slowestMs} ms`)
+      expect.soft(errors, `${label}, ${name}`).toEqual([])
+      expect(rounds).toBeGreaterThan(0)
+    }
+  })
+  const checks = await Promise.all(starting)
   return async (label) => {
     await delay(500)
-    for (const [name, program] of Object.entries(programs)) {
-      program.say(label)
-      const line = await program.hear(new RegExp(`(?<=^${label}: ).*\n`, 'm'))
-      const [visits, logouts, errors, longestMs] = line.split(' ').map(Number)
-      if (process.env.LONG)
-        console.log(`${label}, ${name}: ${visits} visits, longest ${longestMs} ms`)
-      expect
-        .soft({ logouts, errors }, `${label}, ${name}: ${program.errors}`)
-        .toEqual({ logouts: 0, errors: 0 })
-      expect(visits).toBeGreaterThan(0)
-    }
+    for (const check of checks) await check(label)
   }
 }
 

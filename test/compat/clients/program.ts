@@ -59,11 +59,6 @@ export class Program {
     return found
   }
 
-  /** The end of its standard error output. */
-  get errors(): string {
-    return this.#errors
-  }
-
   say(line: string): void {
     this.#child.stdin.write(`${line}\n`)
   }

@@ -15,9 +15,9 @@ import { freePorts } from '../../support/ports.ts'
 import { makeDirectory } from '../../support/processes.ts'
 import { Dice } from '../../support/random.ts'
 import { ServiceManager } from '../../support/service-manager.ts'
+import { APPLICATIONS, ask, drawId, sessionRequest } from '../../support/sites/applications.ts'
+import { FRAMEWORKS, type Framework, Site } from '../../support/sites/site.ts'
 import { startRealMemcached } from '../copy/servers.ts'
-import { APPLICATIONS, ask, drawId, sessionRequest } from './applications.ts'
-import { FRAMEWORKS, type Framework, SiteWorker } from './frameworks.ts'
 import { dryRunFlags, withClient } from './servers.ts'
 
 const MIB = 2 ** 20
@@ -45,12 +45,12 @@ function startSite(framework: Framework, port: number) {
   const data = String.fromCharCode(
     ...Array.from({ length: DATA_BYTES }, () => dice.integer(33, 126)),
   )
-  const worker = new SiteWorker(framework, `127.0.0.1:${port}`, data)
+  const worker = new Site(framework, `127.0.0.1:${port}`, { data })
   onTestFinished(() => worker.stop())
   const failures: string[] = []
   const page = async (cookie: string, name: string): Promise<User> => {
-    const served = await worker.page(cookie, name)
-    if (served.isServed && !served.errors) return served
+    const served = await worker.tryOpen(`home/${name}/menu`, cookie)
+    if (served.isServed && !served.errors) return { cookie: served.cookie, name: served.body }
     failures.push(served.errors)
     return { cookie: '-', name: '-' }
   }

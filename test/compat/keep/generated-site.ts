@@ -3,7 +3,6 @@
  * depend only on the seed. Their requests also depend on the server, because a miss causes a fill or a login.
  */
 import type { Dice } from '../../support/random.ts'
-import type { Reply, TextClient } from '../../support/text-client.ts'
 import {
   APPLICATIONS,
   type Application,
@@ -13,7 +12,8 @@ import {
   type Request,
   type Step,
   sessionRequest,
-} from './applications.ts'
+} from '../../support/sites/applications.ts'
+import type { Reply, TextClient } from '../../support/text-client.ts'
 import { withClient } from './servers.ts'
 
 export const PAGE_PREFIX = ':1:views.decorators.cache.cache_page.'

@@ -1,7 +1,7 @@
 /** The users of one site, who read pages, log in and log out during an outage, and what they see. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import type { Framework, Page, SiteWorker } from '../keep/frameworks.ts'
+import type { Page, Site } from '../../support/sites/site.ts'
 
 /** The manual defines these phrases below its table. No cell has the last one. */
 export const SYMPTOMS = [
@@ -29,12 +29,12 @@ export interface Wait {
 }
 
 export class Audience {
-  readonly framework: Framework
+  readonly framework: string
   readonly symptoms = new Set<Symptom>()
   readonly waits: Wait[] = []
   /** Every page from the outage on, for the report of a failure. */
   readonly trace: string[] = []
-  readonly #worker: SiteWorker
+  readonly #worker: Site
   /** Logged-in users who have opened no page during the outage. */
   readonly #absent: User[] = []
   readonly #visitors: User[] = []
@@ -45,7 +45,7 @@ export class Audience {
   #pageCount = 0
   #beganMs: number | null = null
 
-  constructor(worker: SiteWorker) {
+  constructor(worker: Site) {
     this.framework = worker.framework
     this.#worker = worker
   }
@@ -88,26 +88,26 @@ export class Audience {
 
   async #read(user: User): Promise<void> {
     this.#visitors.push(user)
-    const { isServed, name } = await this.#open(user)
+    const { isServed, body } = await this.#open(user)
     if (!isServed) this.symptoms.add('pages fail')
-    else if (name !== user.name) this.#unrecognized.add(user)
+    else if (body !== user.name) this.#unrecognized.add(user)
   }
 
   /** @returns null unless the page after the login recognizes the user. */
   async #logIn(): Promise<User | null> {
     const user = { cookie: '-', name: `user${this.#pageCount}` }
     if (!(await this.#open(user, user.name)).isServed) return null
-    return (await this.#open(user)).name === user.name ? user : null
+    return (await this.#open(user)).body === user.name ? user : null
   }
 
   async #stillLoggedIn(users: readonly User[]): Promise<User[]> {
     const staying: User[] = []
     for (const user of users) {
-      const { isServed, name, errors } = await this.#open(user)
+      const { isServed, body, errors } = await this.#open(user)
       const isLocked = errors.includes('Unable to clear session lock')
       if (isLocked) this.symptoms.add('sessions stay locked')
       else if (!isServed || errors) this.symptoms.add('the site does not recover')
-      if (isLocked || name === user.name) staying.push(user)
+      if (isLocked || body === user.name) staying.push(user)
     }
     return staying
   }
@@ -115,12 +115,14 @@ export class Audience {
   /** Every page has a fragment that is not cached yet. */
   async #open(user: User, action = '-'): Promise<Page> {
     const openedMs = performance.now()
-    const page = await this.#worker.page(user.cookie, action, `card${this.#pageCount++}`)
+    const fragment = `card${this.#pageCount++}`
+    const url = action === 'logout' ? action : `home/${action}/${fragment}`
+    const page = await this.#worker.tryOpen(url, user.cookie)
     user.cookie = page.cookie
     if (this.#beganMs !== null) {
       const atMs = Math.round(openedMs - this.#beganMs)
       const ms = Math.round(performance.now() - openedMs)
-      const outcome = page.isServed ? page.name : 'failed'
+      const outcome = page.isServed ? page.body : 'failed'
       this.waits.push({ atMs, ms })
       this.trace.push(
         `${this.framework} at ${atMs} for ${ms} ms: ${user.name} ${action}: ${outcome} ${page.errors}`,

@@ -1,8 +1,8 @@
 /** The columns of the table: a store, and a web machine that runs the three sites. */
 import { join } from 'node:path'
 import { eventually } from '../../support/eventually.ts'
+import { FRAMEWORKS, Site, TAKEOVER_SETTINGS } from '../../support/sites/site.ts'
 import { inviteAll, type TokenMachine } from '../../support/token-cluster.ts'
-import { FRAMEWORKS, SiteWorker, TAKEOVER_SETTINGS } from '../keep/frameworks.ts'
 import { Bridge } from '../package/network.ts'
 import { Machine, START_TIMEOUT_MS } from './machine.ts'
 
@@ -22,7 +22,7 @@ const VOLATILE_FLAGS = [...TAKEOVER_FLAGS, '--volatile-cache']
 export interface Deployment {
   readonly store: Store
   readonly web: Machine
-  readonly workers: readonly SiteWorker[]
+  readonly workers: readonly Site[]
   /** The machine whose server the sites use. In a cluster, that is the web machine. */
   readonly server: Machine
   /** The other members of a cluster. */
@@ -41,7 +41,7 @@ export async function createDeployment(store: Store): Promise<Deployment> {
   const peers = isCluster ? [second, await Machine.create(bridge, 3)] : []
   const address = `${isCluster ? '127.0.0.1' : server.address}:11211`
   const workers = FRAMEWORKS.map(
-    (framework) => new SiteWorker(framework, address, 'cart', web.wrapper),
+    (framework) => new Site(framework, address, { wrapper: web.wrapper }),
   )
   const close = async () => {
     for (const worker of workers) await worker.stop()

@@ -1,7 +1,7 @@
 /** The rows of the table, by the text of their first cell. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import { APPLICATIONS } from '../keep/applications.ts'
+import { APPLICATIONS } from '../../support/sites/applications.ts'
 import { type Deployment, LIMIT_MIB } from './deployments.ts'
 import type { Machine } from './machine.ts'
 

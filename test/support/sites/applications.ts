@@ -1,6 +1,6 @@
 /** The keys and requests of sessions. Those of Django, Rails and PHP are as `memcached -vv` logs them. */
-import type { Dice } from '../../support/random.ts'
-import type { Reply, TextClient } from '../../support/text-client.ts'
+import type { Dice } from '../random.ts'
+import type { Reply, TextClient } from '../text-client.ts'
 
 export type Verb = 'get' | 'add' | 'set' | 'touch' | 'delete'
 export type Step = Verb | 'lock' | 'unlock'
