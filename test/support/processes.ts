@@ -8,6 +8,9 @@ import { ROOT } from './root.ts'
 
 export const io = createNodeIo()
 
+/** Debian's interpreter, which sees Debian's packages; another one may be first in PATH. */
+export const PYTHON = '/usr/bin/python3'
+
 /** The path of a built command. */
 export function commandPath(name: 'store' | 'client' | 'raftcached'): string {
   return join(ROOT, 'dist', 'bin', `${name}.js`)

@@ -4,11 +4,11 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { readPage } from '../../support/docs/pages.ts'
 import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
 import { startSite, Visitors } from '../../support/sites/traffic.ts'
 import { TestStandalone } from '../../support/standalone.ts'
-import { readPage } from '../examples/pages.ts'
 
 /** Together, the two sites cache more than twice the memory limit. */
 const PAGE_COUNT = 120

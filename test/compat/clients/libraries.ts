@@ -1,7 +1,9 @@
 /** The client libraries under test, their test programs and their requirements. */
+
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { PYTHON } from '../../support/processes.ts'
 
 export interface Library {
   readonly name: string
@@ -12,8 +14,6 @@ export interface Library {
   readonly command: (address: string, prefix: string) => [string, ...string[]]
 }
 
-/** Debian's interpreter, which sees Debian's packages; another one may be first in PATH. */
-export const PYTHON = '/usr/bin/python3'
 export const SPYMEMCACHED = '/usr/share/java/spymemcached.jar'
 const SYMFONY = '/usr/share/php/Symfony/Component'
 

@@ -5,7 +5,8 @@
  * Each program in `lists` sets and gets one key after another, and prints a line for each: the
  * start (Unix milliseconds), the duration in milliseconds, and 1 if both calls succeeded.
  */
-import { PYTHON, SPYMEMCACHED } from './libraries.ts'
+import { PYTHON } from '../../support/processes.ts'
+import { SPYMEMCACHED } from './libraries.ts'
 
 type Command = readonly [string, ...string[]]
 

@@ -7,13 +7,19 @@ import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { TestCluster } from '../../support/cluster.ts'
+import {
+  blocksOf,
+  commandsOf,
+  type Ports,
+  printedBy,
+  readPage,
+  withPorts,
+} from '../../support/docs/pages.ts'
 import { PAGES } from '../../support/docs/transcripts.ts'
 import { HttpCluster } from '../../support/http/cluster.ts'
-import { commandPath, kill, makeDirectory } from '../../support/processes.ts'
+import { commandPath, kill, makeDirectory, PYTHON } from '../../support/processes.ts'
 import { type ProxyProcess, startProxy } from '../../support/proxy.ts'
 import { ROOT } from '../../support/root.ts'
-import { PYTHON } from '../clients/libraries.ts'
-import { blocksOf, commandsOf, type Ports, printedBy, readPage, withPorts } from './pages.ts'
 import { Script } from './script.ts'
 
 const guide = (name: string): string => `docs/guides/${name}`

@@ -1,7 +1,7 @@
 /** The guides add TLS and users to running servers, and no request of an application fails. */
 import { describe, test } from 'vitest'
+import { blocksIn } from '../../support/docs/pages.ts'
 import { stepsIn } from '../../support/docs/transcripts.ts'
-import { blocksIn } from './pages.ts'
 import {
   addSettings,
   canCreateMachines,

@@ -5,9 +5,9 @@
 import { describe, expect, test } from 'vitest'
 import { DEFAULT_RULES } from '../../../src/options/defaults.ts'
 import { shellWord } from '../../../src/protocol/words.ts'
+import { blocksIn, printedBy } from '../../support/docs/pages.ts'
 import { type Step, stepsIn } from '../../support/docs/transcripts.ts'
 import { longDescribe } from '../../support/long.ts'
-import { blocksIn, printedBy } from './pages.ts'
 import {
   addSettings,
   canCreateMachines,

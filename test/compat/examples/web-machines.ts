@@ -4,6 +4,7 @@
  */
 import { spawnSync } from 'node:child_process'
 import { shellWord } from '../../../src/protocol/words.ts'
+import { readPage } from '../../support/docs/pages.ts'
 import {
   canRunPages,
   hiddenStep,
@@ -12,7 +13,6 @@ import {
   runPage,
   type Step,
 } from '../../support/docs/transcripts.ts'
-import { readPage } from './pages.ts'
 
 export const GUIDE_TIMEOUT = { timeout: PAGE_TIMEOUT_MS + 5_000 }
 

@@ -4,9 +4,9 @@ import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
+import { commandsOf } from '../../support/docs/pages.ts'
 import { makeDirectory } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
-import { commandsOf } from '../examples/pages.ts'
 
 const MANIFEST = {
   name: 'raftcached',

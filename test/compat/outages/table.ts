@@ -1,5 +1,5 @@
 /** Reads the table of docs/concepts/outages.md, and puts observations into its words. */
-import { readPage } from '../examples/pages.ts'
+import { readPage } from '../../support/docs/pages.ts'
 import { type Audience, SYMPTOMS } from './audience.ts'
 
 export const EMPTY_CELL = '–'

@@ -4,10 +4,10 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync }
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { readPage } from '../../support/docs/pages.ts'
 import { longDescribe } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
 import { makeDirectory } from '../../support/processes.ts'
-import { readPage } from '../examples/pages.ts'
 import { buildPackages } from './build.ts'
 
 const SLOW = { timeout: 600_000 }

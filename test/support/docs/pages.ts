@@ -1,7 +1,7 @@
 /** Extracts the examples from the pages of the manual. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ROOT } from '../../support/root.ts'
+import { ROOT } from '../root.ts'
 
 /** The ports that replace 5002, 7001 to 7003 and 8001 to 8003. */
 export interface Ports {
