@@ -135,7 +135,11 @@ export class TestTokenCluster extends ProcessCluster {
       const voters = status.members.filter(({ voter }) => voter)
       return voters.length === voterCount && (selfIn(status)?.appliedIndex ?? 0) >= committed
     }
-    const areReady = async () => (await Promise.all(this.servers.map(isReady))).every(Boolean)
+    // In turn: while one server refuses connections, unfinished requests would pile up at the others.
+    const areReady = async () => {
+      for (const server of this.servers) if (!(await isReady(server))) return false
+      return true
+    }
     await eventually(`${voterCount} voters, and every server up to date`, areReady, timeoutMs)
   }
 
