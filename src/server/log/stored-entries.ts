@@ -1,10 +1,13 @@
 /** Reads entries from the segments, using a sparse index with one mark about every 64 KiB. */
 import { basename } from 'node:path'
+import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
 import { type LogEntry, RecordReader } from './record.ts'
 import type { Segment } from './scan.ts'
 
 const MARK_BYTES = 64 * 1024
 const READ_CHUNK_BYTES = 256 * 1024
+/** Limits for reading ahead, because those entries are parsed without a pause. */
+const READ_AHEAD_MAX = { bytes: 4 * MIB, entries: 2_048 } as const
 
 export class LogCorruptError extends Error {}
 
@@ -14,6 +17,8 @@ interface Mark {
   readonly segment: Segment
   readonly offset: number
 }
+
+type ReadAt = (offset: number, length: number) => Promise<Buffer>
 
 export class StoredEntries {
   readonly #reader: RecordReader
@@ -68,9 +73,12 @@ export class StoredEntries {
     let bytes = 0
     // Copy the marks: segments compacted meanwhile stay readable until this read finishes.
     const marks = this.#marks.slice(this.#markAt(firstIndex), this.#markAt(lastIndex) + 2)
+    const readAhead = new ReadAhead(marks)
     for (const [at, mark] of marks.entries()) {
       const stopIndex = Math.min(marks[at + 1]?.index ?? Infinity, lastIndex + 1)
-      for await (const entry of this.#entriesFrom(mark, stopIndex)) {
+      const readAt: ReadAt = (offset, length) =>
+        readAhead.read(at, offset, length, bytesMax - bytes)
+      for await (const entry of this.#entriesFrom(mark, stopIndex, readAt)) {
         if (entry.index < firstIndex) continue
         bytes += entry.bytes
         if (entries.length > 0 && bytes > bytesMax) return entries
@@ -82,11 +90,11 @@ export class StoredEntries {
   }
 
   /** Yields the entries of one run, up to but excluding `stopIndex`. */
-  async *#entriesFrom(mark: Mark, stopIndex: number): AsyncGenerator<LogEntry> {
+  async *#entriesFrom(mark: Mark, stopIndex: number, readAt: ReadAt): AsyncGenerator<LogEntry> {
     let position = mark.offset
     let wanted = READ_CHUNK_BYTES
     for (let next = mark.index; next < stopIndex; ) {
-      const bytes = await mark.segment.file.read(position, wanted)
+      const bytes = await readAt(position, wanted)
       let at = 0
       /** Full size of a partially read record. */
       let length = 0
@@ -133,6 +141,50 @@ export class StoredEntries {
       else high = middle
     }
     return low
+  }
+}
+
+/**
+ * Serves the reads for consecutive marks from few reads of the file. Each of those waits for a turn of
+ * the event loop, in which a busy leader may log megabytes. With a read for every mark, a follower
+ * would get old entries more slowly than clients add new entries.
+ */
+class ReadAhead {
+  readonly #marks: readonly Mark[]
+  #segment: Segment | null = null
+  #offset = 0
+  /** The end of the last read. `#bytes` ends earlier only if the file does. */
+  #end = 0
+  #bytes: Buffer = NO_BYTES
+
+  constructor(marks: readonly Mark[]) {
+    this.#marks = marks
+  }
+
+  /** Reads from the segment of mark `at`. @param leftBytes How much more the caller will need. */
+  async read(at: number, offset: number, length: number, leftBytes: number): Promise<Buffer> {
+    const { segment } = this.#marks[at] as Mark
+    if (segment !== this.#segment || offset < this.#offset || offset + length > this.#end) {
+      this.#segment = segment
+      this.#offset = offset
+      this.#end = Math.max(offset + length, this.#lastMark(at, leftBytes).offset + READ_CHUNK_BYTES)
+      this.#bytes = await segment.file.read(offset, this.#end - offset)
+    }
+    const start = offset - this.#offset
+    return this.#bytes.subarray(start, start + length)
+  }
+
+  /** The first mark after `at` that is beyond a limit, or else the last mark of that segment. */
+  #lastMark(at: number, leftBytes: number): Mark {
+    const first = this.#marks[at] as Mark
+    const bytesMax = Math.min(leftBytes, READ_AHEAD_MAX.bytes)
+    let last = first
+    for (let next = at + 1; this.#marks[next]?.segment === first.segment; next++) {
+      last = this.#marks[next] as Mark
+      if (last.offset - first.offset > bytesMax) break
+      if (last.index - first.index > READ_AHEAD_MAX.entries) break
+    }
+    return last
   }
 }
 
