@@ -70,6 +70,10 @@ export const NOT_DRAWN: Readonly<Record<string, KnownLimit>> = {
     what: 'The old disks of a moved majority are a quorum of their own, so both sides could accept writes.',
     manual: IMAGES,
   },
+  'moves in turn to other addresses': {
+    what: 'Such a copy takes a new ID. If the next of three members stops during its download, the cluster needs `moved`.',
+    manual: MOVES,
+  },
   'client with an outdated address': {
     what: 'A client on another machine has cached the former address of a member during a timed cut, and never connects.',
     manual: ADDRESSES,

@@ -96,15 +96,18 @@ export function nextSeed(families: readonly Family[]): { seed: number; family: F
 /** Starts its process when it is needed. */
 class SeedWorker {
   readonly #script: string
+  readonly #compilerFlags: readonly string[]
   #child: ChildProcess | null = null
 
   constructor(compiled: string) {
     this.#script = join(compiled, WORKER)
+    // Full optimization pays after a few seeds, and the search for a planted bug is usually shorter.
+    this.#compilerFlags = compiled === COMPILED ? [] : COMPILER_FLAGS
   }
 
   /** @returns the result, or why the process has ended. */
   run(seed: number): Promise<TimedResult | string> {
-    const execArgv = [...process.execArgv, ...COMPILER_FLAGS, YOUNG_FLAG]
+    const execArgv = [...process.execArgv, ...this.#compilerFlags, YOUNG_FLAG]
     this.#child ??= fork(this.#script, { execArgv, serialization: 'advanced' })
     const child = this.#child.removeAllListeners('close').removeAllListeners('error')
     return new Promise((resolve) => {
