@@ -1,5 +1,6 @@
 /** `raftcached moved`: confirms that a relocated data directory is its server's only one in use. */
 import type { Command } from 'commander'
+import { printableMessage } from '../../src/protocol/printable.ts'
 import { confirmMoved } from '../../src/server/discovery/relocation/moved.ts'
 import { io } from '../lib/io.ts'
 import { keepOwner } from '../lib/keep-owner.ts'
@@ -24,16 +25,17 @@ Example:
 }
 
 async function confirmMove(directory: string): Promise<void> {
-  const { serverId, clusterId, why } = await confirmMoved(io, directory)
+  const { serverId, clusterId, why, refusal } = await confirmMoved(io, directory)
   keepOwner(directory)
+  const next = refusal === null ? 'start the server' : printableMessage(`but ${refusal}`)
   if (why === null) {
     process.stdout.write(
-      `nothing to confirm: the data directory of server ${serverId}, ${directory}, has not moved; start the server\n`,
+      `nothing to confirm: the data directory of server ${serverId}, ${directory}, has not moved; ${next}\n`,
     )
     return
   }
   process.stdout.write(
-    `confirmed: ${directory} is now the data directory of server ${serverId} of cluster ${clusterId}; start the server. ` +
+    `confirmed: ${directory} is now the data directory of server ${serverId} of cluster ${clusterId}; ${next}. ` +
       `The original is stopped if it contacts the other members. Writes that it acknowledged after the copy was made are not in this directory.\n`,
   )
 }

@@ -1,7 +1,7 @@
 /** A problem or observation about one of a server's files. */
 
 export interface Finding {
-  /** `note` is no corruption: a normal result of a crash, a shutdown or a removal. */
+  /** `note` is not corruption: a normal result of a crash, a shutdown or a removal. */
   readonly kind: 'damage' | 'note'
   readonly path: string
   /** Byte offset, if the finding concerns one position in the file. */

@@ -28,7 +28,7 @@ test.each([
     expect(lines.at(-1)).toContain(why)
     if (name === 'set-aside') return
     expect(whyOutdated).toContain(why)
-    await expect(confirmMoved(io, DATA)).rejects.toThrow(why)
+    expect((await confirmMoved(io, DATA)).refusal).toContain(why)
     await expect(prepareDirectory(io.disk, DATA, token?.cluster)).rejects.toThrow(why)
   }
   await Promise.all([askAll(), cluster.pass(2_000)])
