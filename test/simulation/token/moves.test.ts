@@ -63,6 +63,21 @@ test('a moved member waits for a voter that stops during the confirmation', asyn
   expectVoters(machines, ids)
 })
 
+test('a voter with a full disk confirms no move, so the moved member advises `moved`', async () => {
+  const { machines, pass } = await grown(3)
+  const [leader, full, moved] = machines
+  const { id } = moved
+  full.host.disk.isFull = true
+  moved.moveDisk(0)
+  await pass(10_000)
+  expect(moved.server?.gateway.whyNoReplica).toMatch(
+    RegExp(`${full.id} confirms.*raftcached moved`),
+  )
+  moved.confirmMove()
+  await pass(3_000)
+  expect(moved.replica?.raft).toMatchObject({ id, isVoter: true, leaderId: leader.id })
+})
+
 test('a member that takes a new ID keeps the address that its token lists', async () => {
   const { machines, pass } = await grown(2)
   const [first, moved] = machines
@@ -83,4 +98,10 @@ test('a member that takes a new ID keeps the address that its token lists', asyn
   const opening = OwnAddress.open({ network, directory: DATA, given: {}, token, keys })
   await pass(1_000)
   expect(await opening).toMatchObject({ preferredHost: sip, port: sport })
+
+  // A later join has tested the default port.
+  moved.host.disk.put(`${DATA}/set-aside`, Buffer.from('before-join-1'))
+  const joining = OwnAddress.open({ network, directory: DATA, given: {}, token, keys })
+  await pass(1_000)
+  expect(await joining).toMatchObject({ preferredHost: undefined, port: 6_001 })
 })

@@ -12,6 +12,7 @@ import type { HostNetwork } from '../../../io/service-host.ts'
 import { PEER_PORT } from '../../../options/defaults.ts'
 import { isName, isPort, optional, type Shaped } from '../../../protocol/cluster/shape.ts'
 import { peerAddressOf, type Token } from '../../../protocol/cluster/token.ts'
+import { marksIn } from '../../log/directory-marks.ts'
 import { identityIn } from '../../log/identity.ts'
 import { JsonFile } from '../../log/json-file.ts'
 import { type AddressChoice, chooseAddress, type PreferredHost } from './address-rules.ts'
@@ -44,6 +45,14 @@ function listingFile({ network, directory }: OwnAddressOptions): JsonFile<typeof
   return new JsonFile(network.io.disk, directory, 'listed-address', LISTING)
 }
 
+/** A join has tested the new member's address, so the listing of the data that it sets aside is void. */
+async function savedListing(options: OwnAddressOptions): Promise<Listing | null> {
+  const listing = await listingFile(options).read()
+  if (!listing) return null
+  const { isMarkedAside } = await marksIn(options.network.io.disk, options.directory)
+  return isMarkedAside ? null : listing
+}
+
 export class OwnAddress {
   readonly port: number
   readonly preferredHost: string | undefined
@@ -68,7 +77,7 @@ export class OwnAddress {
     const { io } = network
     const identity = await identityIn(io.disk, directory)
     const listed = token.members.find(({ id }) => id === identity?.serverId)
-    const address = new OwnAddress(options, listed ?? (await listingFile(options).read()))
+    const address = new OwnAddress(options, listed ?? (await savedListing(options)))
     const { preferredHost: host, port } = address
     address.isDirect = host !== undefined && host === (await directHostIn(io.disk, directory))
     const choice = address.isDirect ? null : await address.choose()
