@@ -57,7 +57,7 @@ const DRAWN = {
   },
   'former member in an image': {
     what: 'Restored machines list a member that has left since. The operator removes that member.',
-    manual: 'docs/guides/recover.md#in-a-token-cluster',
+    manual: IMAGES,
   },
   'shutdown beside a full disk': {
     what: 'A member that stores no entries takes no vote from a machine that shuts down. The operator starts that machine again.',
@@ -70,13 +70,17 @@ export const NOT_DRAWN: Readonly<Record<string, KnownLimit>> = {
     what: 'The old disks of a moved majority are a quorum of their own, so both sides could accept writes.',
     manual: IMAGES,
   },
+  'move beside a disk that stays full': {
+    what: 'A voter that cannot record a move does not confirm it, so the copy needs `moved`.',
+    manual: MOVES,
+  },
   'moves in turn to other addresses': {
     what: 'Such a copy takes a new ID. If the next of three members stops during its download, the cluster needs `moved`.',
     manual: MOVES,
   },
   'client with an outdated address': {
-    what: 'A client on another machine has cached the former address of a member during a timed cut, and never connects.',
-    manual: ADDRESSES,
+    what: 'A remote client has cached the former address of a member, and never connects. Applications use their own machine.',
+    manual: 'docs/guides/survive-a-dead-machine.md',
   },
   'crash of a clone with an outdated token': {
     what: 'A clone that crashes just after it has taken a new ID knows only the addresses in its token.',

@@ -251,6 +251,10 @@ export class ServerProcess extends Process {
     return this.host.isUp ? (this.#created?.replica ?? null) : null
   }
 
+  protected get whyNoReplica(): string | undefined {
+    return this.#created?.gateway.whyNoReplica
+  }
+
   /** The keys of a token member. */
   get keys(): ServerOptions['keys'] {
     return this.overrides.keys

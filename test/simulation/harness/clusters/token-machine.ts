@@ -56,9 +56,9 @@ export class Machine extends ServerProcess {
     return { id: this.id ?? '', sip, sport: this.peerPort }
   }
 
-  /** Whether its directory is a copy that is neither confirmed nor a new member. */
+  /** Whether its server says that the directory is a copy, which awaits its verdict. */
   get isWaitingCopy(): boolean {
-    return this.isCorrupt && !this.replica && this.id === this.copiedId
+    return !this.replica && /raftcached moved/.test(this.whyNoReplica ?? '')
   }
 
   /** Moves the data to a new disk, as the guide describes. */

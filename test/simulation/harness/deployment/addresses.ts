@@ -73,6 +73,7 @@ export async function renumber(site: Site): Promise<void> {
   for (const machine of machines) assign(site, machine, newIpOf(site, machine))
   await interrupted(site)
   const [first, second] = world.shuffle(machines) as [Machine, Machine]
+  await site.until(() => (first.replica || first.isWaitingCopy ? null : 'a server does not start'))
   if (first.isWaitingCopy) site.driver.meetLimit('invite at a copy')
   const inviter = first.isWaitingCopy ? second : first
   await site.until(() => (inviter.replica ? null : `${inviter.host.name} does not run`))

@@ -130,12 +130,13 @@ function restartAmidFaults(site: Site, going: readonly Machine[]): Promise<void>
 export async function shutDown(site: Site, going: readonly Machine[]): Promise<void> {
   const { machines, driver } = site
   const staying = machines.filter((machine) => !going.includes(machine))
-  const isDiskBlocked = staying.some(({ replica }) => replica?.info.isDiskBlocked)
+  const storing = staying.filter(({ replica }) => !replica?.info.isDiskBlocked)
+  const isShortOfDisks = storing.length < Math.min(3, staying.length)
   await stopMachines(site, going)
   const hasVote = ({ address }: Machine): boolean =>
     staying.some(({ replica }) => replica && memberOf(replica.raft.config, address.id)?.voter)
   const neededVotes = Math.max(0, 3 - staying.length)
-  if (!isDiskBlocked || going.filter(hasVote).length <= neededVotes) return
+  if (!isShortOfDisks || going.filter(hasVote).length <= neededVotes) return
   driver.meetLimit('shutdown beside a full disk')
   for (const machine of going) site.turnOn(machine)
   machines.push(...going)

@@ -16,7 +16,8 @@ export const reuniteAroundCopy: FindRemedy = (site) => {
 export const confirmCopy: FindRemedy = (site) => {
   const copy = site.machines.find(({ isWaitingCopy }) => isWaitingCopy)
   const voters = newestVoters(site)
-  if (!copy || voters.length > 2 || !voters.includes(copy.address.id)) return null
+  if (!copy || site.machines.length > 2 || voters.length > 2 || !voters.includes(copy.address.id))
+    return null
   return () => copy.confirmMove()
 }
 

@@ -12,6 +12,7 @@ import { type ClientStats, emptyStats } from '../clients/memcached-client.ts'
 import { type ServerProcess, Violation } from '../clusters/processes.ts'
 import { describe, describeReply } from '../codecs/requests.ts'
 import type { World } from '../environment/world.ts'
+import { hasReserveFile } from '../faults/actions/disks.ts'
 import type { Cluster } from '../faults/context.ts'
 import { FaultScheduler } from '../faults/scheduler.ts'
 import type { FaultKind } from '../faults/table.ts'
@@ -186,7 +187,8 @@ export class Driver {
   }
 
   #checkOverrun({ host, lacksReserveFile }: ServerProcess): void {
-    if (!lacksReserveFile) fail('the disk reserve is never used up', host.name)
+    if (!lacksReserveFile || hasReserveFile(host))
+      fail('the disk reserve is never used up', host.name)
     this.meetLimit('incomplete reserve file')
     host.disk.isOverrun = false
   }

@@ -65,7 +65,7 @@ export const useReserve: FaultAction = (context) => {
   return true
 }
 
-function hasReserveFile({ disk }: Host): boolean {
+export function hasReserveFile({ disk }: Host): boolean {
   const wholeBytes = reserveFileBytes(largestReserveBytes(disk.diskBytes))
   return disk.files().includes(RESERVE_PATH) && disk.bytes(RESERVE_PATH).length === wholeBytes
 }
