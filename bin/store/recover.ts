@@ -33,7 +33,8 @@ const AFTER_START: Advice = {
     'It accepts writes at once, unless it has a load balancer: then it needs a second server.',
 }
 const OLD_MEMBERS: Advice = {
-  token: 'This server stops them, but stops itself instead if they have a majority now.',
+  token:
+    'This server stops them, but stops itself instead if two or more of them form a majority now.',
   otherwise:
     'Unless a load balancer knows of the recovery, a majority of them would keep running the old cluster.',
 }

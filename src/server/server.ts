@@ -304,7 +304,7 @@ export class Server {
   /** @param members The present members, which the token in an old image lacks. */
   #joinAsNew(members: Token['members']): void {
     const { token } = this.#options
-    const why = `this is a copy of server ${this.id}, and the leader has all of its data: joining as a new server`
+    const why = `this is a copy of server ${this.id}, and the leader has all of its data: joining as a new server; run raftcached status --wait before you stop another server`
     const current = token && { ...token, members }
     this.#replaceMember(why, async () => {
       if (current) await this.#testInheritedAddress(current)

@@ -87,9 +87,10 @@ export class ArrivalCheck {
   /** Persists the confirmation, if one was needed. Call it once the replica is open. */
   async settle(): Promise<void> {
     const { state, presence } = this.#parts
-    const { io, directory } = this.#options
+    const { io, logger, directory } = this.#options
     if (this.#confirmed) {
       await writeFingerprint(io, directory, this.#confirmed)
+      logger.info({ directory }, 'the other servers have confirmed the move of the data directory')
       state.arrival = { why: null, settlement: this.#confirmed }
       this.#confirmed = null
     }
