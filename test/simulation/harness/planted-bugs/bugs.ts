@@ -7,6 +7,7 @@ import { EVICTION_BUGS } from './areas/eviction.ts'
 import { FILL_BUGS } from './areas/fills.ts'
 import { MEMBER_BUGS } from './areas/members.ts'
 import { OUTAGE_BUGS } from './areas/outages.ts'
+import { PROCEDURE_BUGS } from './areas/procedures.ts'
 import { RAFT_BUGS } from './areas/raft.ts'
 import { SHARD_BUGS } from './areas/shards.ts'
 import { STORAGE_BUGS } from './areas/storage.ts'
@@ -23,6 +24,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   FILL_BUGS,
   MEMBER_BUGS,
   OUTAGE_BUGS,
+  PROCEDURE_BUGS,
   RAFT_BUGS,
   SHARD_BUGS,
   STORAGE_BUGS,

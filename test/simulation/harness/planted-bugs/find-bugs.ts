@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { ROOT } from '../../../support/root.ts'
 import { type PlanFilter, PROCEDURE_SEEDS, planOf, seedsWhere } from '../plans/presets.ts'
-import { COMPILED, runSeeds } from '../runs/run-seeds.ts'
+import { COMPILED, type RunOptions, runSeeds } from '../runs/run-seeds.ts'
 import { type PlantedBug, plant } from './plant.ts'
 import { fits } from './traits.ts'
 
@@ -56,11 +56,10 @@ export async function findBugs(bugs: readonly PlantedBug[], search: Search): Pro
       const { by, evidence } = await findBug(bug, search, workerCount)
       const { name, what } = bug
       const seconds = Math.round((performance.now() - startMs) / 1000)
-      const isFound = by !== null && !INCONCLUSIVE.test(evidence)
       times.push({ name, seconds })
-      if (!isFound) missed.push(name)
+      if (by === null) missed.push(name)
       const summary = evidence.split('\n')[0]?.slice(0, EVIDENCE_LENGTH_MAX)
-      const cells = [name, what, isFound ? by : 'NOT FOUND', `${seconds} s`, summary]
+      const cells = [name, what, by ?? 'NOT FOUND', `${seconds} s`, summary]
       process.stdout.write(`| ${cells.join(' | ')} |\n`)
     }
   }
@@ -80,23 +79,36 @@ export async function findBugs(bugs: readonly PlantedBug[], search: Search): Pro
 async function findBug(bug: PlantedBug, search: Search, workerCount: number): Promise<Finding> {
   const compiled = plant(bug, COMPILED)
   try {
-    const seeds = seedsToFind(bug, search.isWanted)
-    const { minutes } = search
-    const { results, failures } = await runSeeds([seeds], { compiled, workerCount, minutes })
-    const [failed] = failures
-    if (failed?.isCrash) return { by: null, evidence: `seed ${failed.seed}: ${failed.message}` }
-    if (failed) {
-      if (!(await isClean(failed.seed))) {
-        return { by: null, evidence: `seed ${failed.seed} fails without the bug, too` }
-      }
-      if (search.isRecording) recordSeed(bug, failed.seed)
-      return { by: `seed ${failed.seed} (${results.length} tried)`, evidence: failed.message }
-    }
-    return { by: null, evidence: `no violation in ${results.length} seeds` }
+    return await searchSeeds(bug, search, { compiled, workerCount })
   } catch (error) {
     return { by: null, evidence: `the search failed: ${error}` }
   } finally {
     rmSync(compiled, { recursive: true })
+  }
+}
+
+/** Passes over the seeds in which the bug first violates another invariant than it names. */
+async function searchSeeds(bug: PlantedBug, search: Search, options: RunOptions): Promise<Finding> {
+  const seeds = seedsToFind(bug, search.isWanted)
+  const endMs = performance.now() + (search.minutes ?? Number.POSITIVE_INFINITY) * 60_000
+  let triedCount = 0
+  let otherwise = 'no violation'
+  for (;;) {
+    const minutes = (endMs - performance.now()) / 60_000
+    const { results, failures } = await runSeeds([seeds], { ...options, minutes })
+    triedCount += results.length
+    if (!failures[0]) return { by: null, evidence: `in ${triedCount} seeds, ${otherwise}` }
+    const { seed, message, isCrash } = failures[0]
+    if (isCrash || INCONCLUSIVE.test(message))
+      return { by: null, evidence: `seed ${seed}: ${message}` }
+    if (bug.trips && !message.startsWith(`${bug.trips}: `)) {
+      otherwise = `only other violations, such as ${message}`
+      continue
+    }
+    if (!(await isClean(seed)))
+      return { by: null, evidence: `seed ${seed} fails without the bug, too` }
+    if (search.isRecording) recordSeed(bug, seed)
+    return { by: `seed ${seed} (${triedCount} tried)`, evidence: message }
   }
 }
 

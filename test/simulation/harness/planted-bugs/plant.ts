@@ -9,6 +9,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import type { Invariant } from '../checks/names.ts'
 
 export interface PlantedBug {
   readonly name: string
@@ -16,6 +17,8 @@ export interface PlantedBug {
   readonly what: string
   /** The traits of the cheapest plans in which the bug can show; see traits.ts. */
   readonly plan: readonly string[]
+  /** If given, only a violation of this invariant counts as finding the bug. */
+  readonly trips?: Invariant
   /** Paths are relative to dist-test/src. The text to find must occur exactly once in its file. */
   readonly edits: readonly (readonly [file: string, find: string, replace: string])[]
 }

@@ -27,9 +27,12 @@ export function traitsOf(plan: Plan): string[] {
     'many import faults': (faults.ratios.import ?? 0) > 0.1,
     'binary only': 'binaryRatio' in plan && plan.binaryRatio === 1,
     'all commands': 'mix' in plan && plan.mix === 'all',
-    breakage: 'breakage' in plan && plan.breakage !== null,
+    'slowed timing': timing === 'slowed',
+    'stays out of space': 'breakage' in plan && plan.breakage === 'out of space',
+    'tiny segments': plan.settings.segmentBytes === 1_000,
   })
-  return [preset, ...features, ...clients, ...actions, ...faults.names, ...derived]
+  const scenario = 'scenario' in plan ? [`${plan.scenario}`] : []
+  return [preset, ...scenario, ...features, ...clients, ...actions, ...faults.names, ...derived]
 }
 
 export function fits(bug: PlantedBug, plan: Plan): boolean {

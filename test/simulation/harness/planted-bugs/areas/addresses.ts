@@ -5,6 +5,7 @@ export const ADDRESS_BUGS: Bugs = {
   'token-late-link-local': {
     what: 'a member takes a link-local address while it waits for DHCP',
     plan: ['token', 'late address'],
+    trips: 'no link-local address is chosen',
     edits: [['server/discovery/token/address-rules.js', '!LINK_LOCAL.test(ip) && ', '']],
   },
   'token-vacant-kept': {
@@ -22,6 +23,7 @@ export const ADDRESS_BUGS: Bugs = {
   'token-late-goes-public': {
     what: 'a member replaces a late private address with a public address',
     plan: ['token', 'late address'],
+    trips: 'a private member opens no public port',
     edits: [['server/discovery/token/address-rules.js', '!isPublic(ip) ||', 'true ||']],
   },
   'token-late-wildcard': {
@@ -59,6 +61,7 @@ export const ADDRESS_BUGS: Bugs = {
   'token-dns-awaited': {
     what: 'a start waits for the lookup of its own name',
     plan: ['token', 'slow DNS'],
+    trips: 'a member becomes ready without its address',
     edits: [
       [
         'server/discovery/token/own-address.js',

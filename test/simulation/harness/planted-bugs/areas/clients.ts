@@ -5,26 +5,31 @@ export const CLIENT_BUGS: Bugs = {
   'watch-lost-delete': {
     what: 'a watch misses a key that was deleted while it had no subscription',
     plan: ['cheap', 'watchers'],
+    trips: 'a watch that lags says so',
     edits: [['client/watch/watch.js', 'for (const key of scan.unseen)', 'for (const key of [])']],
   },
   'watch-unconfirmed': {
     what: 'a server serves watches without confirming that its data is current',
     plan: ['cheap', 'watchers'],
+    trips: 'a watch never goes backwards',
     edits: [['server/watch/watches.js', 'replica.barrier(reader);', 'reader.done(null);']],
   },
   'proxy-renumbered': {
     what: 'the proxy gives a write a new number although an earlier attempt may have been applied',
     plan: ['proxy', 'lost quorum'],
+    trips: 'a write takes effect once',
     edits: [['proxy/pipeline.js', 'if (!isInDoubt(operation))\n', 'if (true)\n']],
   },
   'proxy-unchained': {
     what: "the proxy's pipelined writes do not name their predecessors",
     plan: ['proxy', 'lost quorum'],
+    trips: 'requests take effect in order',
     edits: [['proxy/pipeline.js', 'before?.number?.number', '0']],
   },
   'proxy-unfair': {
     what: "the proxy keeps the charge of a client's large request, which in the end blocks others",
     plan: ['proxy'],
+    trips: 'a healthy shard serves polite clients',
     edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
   },
   'reads-old-probe': {
@@ -37,11 +42,13 @@ export const CLIENT_BUGS: Bugs = {
   'reads-delivered-early': {
     what: 'a client delivers a value before the voters have confirmed it',
     plan: ['cheap', 'readers', 'no leases'],
+    trips: 'no read returns an old value',
     edits: [['client/cluster/read-gate.js', 'if (number <= probes.confirmedCount)', 'if (true)']],
   },
   'lock-release-any': {
     what: 'releasing a lock deletes it whoever holds it',
     plan: ['cheap', 'watchers'],
+    trips: 'a holder releases only its own lock',
     edits: [
       [
         'client/lock.js',
@@ -49,5 +56,35 @@ export const CLIENT_BUGS: Bugs = {
         "{ ...deleteIfRequest(this.#grant.name, 0n), text: 'md ' + this.#grant.name + '\\r\\n' }",
       ],
     ],
+  },
+  'lock-token-constant': {
+    what: 'every lock has the same fencing token',
+    plan: ['cheap', 'watchers', 'no readers', 'no cache mode'],
+    trips: 'fencing tokens rise',
+    edits: [['client/lock.js', 'this.token = grant.token;', 'this.token = 1n;']],
+  },
+  'watch-gives-up': {
+    what: 'a watch ends when its connection is lost',
+    plan: ['cheap', 'watchers', 'no readers', 'no cache mode'],
+    trips: 'a watch never fails',
+    edits: [['client/watch/watch.js', 'this.lastError = error;', 'return this.end(error);']],
+  },
+  'watch-wrong-flags': {
+    what: 'a watch delivers items with other flags',
+    plan: ['cheap', 'watchers', 'no readers', 'no cache mode'],
+    trips: 'a watch holds only written values',
+    edits: [
+      [
+        'client/watch/watch.js',
+        'report(key, item);',
+        'report(key, item && { ...item, flags: 77 });',
+      ],
+    ],
+  },
+  'watch-never-synced': {
+    what: 'a watch never reports that it is in sync',
+    plan: ['cheap', 'no cache mode', 'no readers', 'two servers', 'no deep pipelines', 'watchers'],
+    trips: 'a watch converges on the store',
+    edits: [['client/watch/watch.js', 'this.#markSynced(scan.ranges);', '']],
   },
 }

@@ -21,11 +21,13 @@ export const COMMAND_BUGS: Bugs = {
   'noreply-undoes-write': {
     what: 'a write to a volatile cache stops waiting for a deferred noreply write after 2 s',
     plan: ['volatile'],
+    trips: 'no noreply write undoes a later write',
     edits: [['server/memcached/connection.js', "delays('write',", "delays('read',"]],
   },
   'closed-drops-writes': {
     what: 'a connection that closes drops the writes that it has received',
     plan: ['volatile'],
+    trips: 'received writes take effect',
     edits: [['server/memcached/client-socket.js', 'isOver || !isInputLeft', 'true']],
   },
   'incr-where-asked': {
@@ -113,6 +115,7 @@ export const COMMAND_BUGS: Bugs = {
   'read-after-next-write': {
     what: 'a follower executes pinned reads after the write behind them if it starts a batch',
     plan: ['cheap', 'deep pipelines'],
+    trips: 'pipelined requests take effect in order',
     edits: [
       [
         'server/write/forwarder.js',
@@ -134,6 +137,53 @@ export const COMMAND_BUGS: Bugs = {
         'server/memcached/read-queue.js',
         'this.isChanging = false;',
         'this.isChanging = false; this.streamed = null;',
+      ],
+    ],
+  },
+  'unique-constant': {
+    what: 'every set gives its item the same CAS unique',
+    plan: ['moving', 'no watchers'],
+    trips: 'a CAS unique names one version',
+    edits: [['server/keystore/state-machine.js', 'casUnique: sequence,', 'casUnique: 1,']],
+  },
+  'touch-lost': {
+    what: 'a touch is acknowledged, but its item keeps the old expiry',
+    plan: ['standalone', 'no full store'],
+    trips: 'no acknowledged write is lost',
+    edits: [
+      [
+        'server/keystore/state-machine.js',
+        "this.#applyGet(key, new Map([['exptime', command.exptime]]), sequence);",
+        '',
+      ],
+    ],
+  },
+  'delete-lost': {
+    what: 'a delete is acknowledged, but its item stays',
+    plan: ['standalone', 'no full store'],
+    trips: 'no logout is undone',
+    edits: [
+      [
+        'server/keystore/state-machine.js',
+        'if (command.isDelete) {',
+        'if (command.isDelete) { return DELETED;',
+      ],
+      [
+        'server/keystore/state-machine.js',
+        "if (!isCleared && !options.has('stale')) {",
+        "if (!isCleared && !options.has('stale')) { return DELETED;",
+      ],
+    ],
+  },
+  'append-unique-falls': {
+    what: 'each append gets a lower CAS unique',
+    plan: ['proxy', 'no shards', 'no older version'],
+    trips: 'writes take effect in order',
+    edits: [
+      [
+        'server/keystore/state-machine.js',
+        'const joined = { ...item,',
+        'const joined = { ...item, casUnique: current.casUnique - 1,',
       ],
     ],
   },

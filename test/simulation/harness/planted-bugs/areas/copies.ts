@@ -5,6 +5,7 @@ export const COPY_BUGS: Bugs = {
   'token-recovery-ignored': {
     what: 'old members go on serving after a recovery',
     plan: ['token', 'recovery'],
+    trips: 'one cluster serves',
     edits: [
       [
         'server/discovery/token/split-rules.js',
@@ -16,6 +17,7 @@ export const COPY_BUGS: Bugs = {
   'token-superseded-returns': {
     what: 'a superseded server forgets that at its next start',
     plan: ['token', 'recovery'],
+    trips: 'a superseded server never serves again',
     edits: [['server/log/directory-marks.js', 'if (!(await superseded.exists()))', 'if (true)']],
   },
   'token-mistake-prevails': {
@@ -33,6 +35,7 @@ export const COPY_BUGS: Bugs = {
   'token-image-leads': {
     what: 'the image of a sole voter goes on as a second cluster',
     plan: ['token', 'image of one machine'],
+    trips: 'an outdated image stops',
     edits: [
       [
         'server/discovery/token/split-rules.js',
@@ -44,6 +47,7 @@ export const COPY_BUGS: Bugs = {
   'token-images-outvote': {
     what: 'the images of machines that have left go on as a second cluster',
     plan: ['token', 'images of former members'],
+    trips: 'images of former members stop',
     edits: [
       ['server/discovery/token/split-rules.js', 'return other.leads || hasLeft', 'return false'],
     ],
@@ -77,6 +81,7 @@ export const COPY_BUGS: Bugs = {
   'token-lost-writes-deleted': {
     what: 'a copy deletes writes that the leader lacks',
     plan: ['token', 'clone with lost writes'],
+    trips: 'a copy keeps the writes that the cluster has lost',
     edits: [
       ['server/discovery/token/clone-rules.js', 'return !hasForked(leader, copy) && ', 'return '],
     ],
@@ -89,6 +94,7 @@ export const COPY_BUGS: Bugs = {
   'token-clone-draws-traffic': {
     what: "a clone's seek changes the address of its original",
     plan: ['token', 'clone'],
+    trips: 'a clone draws no traffic away from its original',
     edits: [
       [
         'server/discovery/token/clone-checks.js',
@@ -110,11 +116,13 @@ export const COPY_BUGS: Bugs = {
   'token-replaced-leads': {
     what: 'a sole voter leads although its learner follows a confirmed copy',
     plan: ['token', 'replaced sole voter'],
+    trips: 'a replaced sole voter does not lead beside its copy',
     edits: [['server/discovery/token/clone-checks.js', 'answer.settledMs > settledMs', 'false']],
   },
   'token-older-leader-ignored': {
     what: 'a clone takes the ID of its original under a leader of an older version',
     plan: ['token', 'clone before an upgrade'],
+    trips: 'no detected copy votes beside its original',
     edits: [
       [
         'server/discovery/token/clone-checks.js',
@@ -126,6 +134,7 @@ export const COPY_BUGS: Bugs = {
   'token-old-epoch-deleted': {
     what: 'a clone from before a recovery deletes its data',
     plan: ['token', 'clone after a recovery'],
+    trips: 'a copy from before a recovery stops, and keeps its data',
     edits: [
       [
         'server/discovery/token/clone-rules.js',
@@ -164,11 +173,36 @@ export const COPY_BUGS: Bugs = {
   'rollback-terms-only': {
     what: 'servers compare only the terms of their histories',
     plan: ['rollback'],
+    trips: 'all serving members agree',
     edits: [['server/peers/history-checks.js', 'if (history.differsFrom(report))', 'if (false)']],
   },
   'rollback-history-unsaved': {
     what: 'a snapshot omits the checksums of its history',
     plan: ['rollback'],
     edits: [['server/snapshots/keystore-files.js', 'machine.history.isEmpty ?', 'true ?']],
+  },
+  'rollback-stops-both': {
+    what: 'both sides stop when their histories differ',
+    plan: ['rollback'],
+    trips: 'no majority is stopped',
+    edits: [
+      [
+        'server/peers/history-checks.js',
+        'leadsSinceMs === null || heardMs - leadsSinceMs < 3 * quorumTimeoutMs',
+        '!before',
+      ],
+    ],
+  },
+  'token-mistake-stays': {
+    what: 'a server goes on after a mistaken recovery',
+    plan: ['token', 'mistaken recovery'],
+    trips: 'the majority outlasts a mistaken recovery',
+    edits: [
+      [
+        'server/discovery/token/split-rules.js',
+        "hasServed ? 'mistaken' : 'needless'",
+        "'continue'",
+      ],
+    ],
   },
 }

@@ -5,11 +5,13 @@ export const EVICTION_BUGS: Bugs = {
   'token-use-not-sent': {
     what: 'a member that has missed reads never learns which sessions are in use',
     plan: ['token', 'returning users'],
+    trips: 'returning users stay logged in',
     edits: [['server/replica/inbox.js', 'useExchange.answer(message)', 'undefined']],
   },
   'keep-lock-evicted': {
     what: 'a lock is evicted like any kept item',
     plan: ['keep', 'no peers'],
+    trips: 'a lock is never evicted',
     edits: [
       [
         'server/keystore/item-store.js',
@@ -21,6 +23,7 @@ export const EVICTION_BUGS: Bugs = {
   'keep-evicted-with-room': {
     what: 'a kept item is evicted although evictable items could make room',
     plan: ['keep', 'no peers'],
+    trips: 'no kept item is evicted while there is room',
     edits: [
       [
         'server/cache/eviction/last-resort.js',
@@ -33,6 +36,7 @@ export const EVICTION_BUGS: Bugs = {
   'keep-write-overwritten': {
     what: 'an item that becomes kept overwrites a write that arrived while it was in transit',
     plan: ['keep', 'volatile cache'],
+    trips: 'no old value returns',
     edits: [
       [
         'server/cache/volatile/volatile-cache.js',
@@ -49,6 +53,7 @@ export const EVICTION_BUGS: Bugs = {
   'keep-write-unlogged': {
     what: 'a key that is about to become kept is written to the volatile cache',
     plan: ['keep', 'volatile cache'],
+    trips: 'no item is lost without a reason',
     edits: [
       ['server/cache/volatile/volatile-cache.js', 'if (this.listChange.claims(key))', 'if (false)'],
     ],
@@ -56,6 +61,7 @@ export const EVICTION_BUGS: Bugs = {
   'keep-flush-spares-logged': {
     what: 'a flush spares the items that have become evictable on disk',
     plan: ['keep', 'volatile cache'],
+    trips: 'a flush removes the evictable items',
     edits: [
       ['server/cache/volatile/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false'],
     ],
@@ -63,6 +69,7 @@ export const EVICTION_BUGS: Bugs = {
   'keep-start-undoes-config': {
     what: 'a start with unchanged options applies them again',
     plan: ['keep', 'no peers'],
+    trips: 'a restart keeps the lists',
     edits: [
       [
         'protocol/cluster/start-options.js',
@@ -80,5 +87,13 @@ export const EVICTION_BUGS: Bugs = {
     what: 'items are evicted although their keys are kept',
     plan: ['moving', 'eviction'],
     edits: [['server/keystore/evictable.js', '!hasPrefix(key, this.#keep)', 'true']],
+  },
+  'keep-never-evicts': {
+    what: 'when-full evict finds no kept item to evict',
+    plan: ['keep', 'no peers'],
+    trips: 'when-full evict refuses no write',
+    edits: [
+      ['server/cache/eviction/last-resort.js', 'this.#victims.choose(lackingBytes, key)', '[]'],
+    ],
   },
 }

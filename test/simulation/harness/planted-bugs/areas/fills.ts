@@ -47,6 +47,7 @@ export const FILL_BUGS: Bugs = {
   'follower-fill-behind-gap': {
     what: 'a fill is acknowledged behind a batch that the log lacks',
     plan: ['followers', 'refused batches', 'no older version'],
+    trips: 'an acknowledged fill is applied with its entry',
     edits: [['server/write/forward-server.js', 'acceptsFills && isNext', 'acceptsFills']],
   },
   'follower-fill-not-voided': {
@@ -89,6 +90,7 @@ export const FILL_BUGS: Bugs = {
   'follower-older-fills': {
     what: 'a follower asks for early replies although a member is too old for that',
     plan: ['followers', 'older version'],
+    trips: 'an older member understands every message',
     edits: [
       ['server/write/forwarder.js', 'this.#options.groupProtocol() >= SINCE.followerFills', 'true'],
     ],

@@ -10,6 +10,7 @@ export const MEMBER_BUGS: Bugs = {
   'token-stop-keeps-vote': {
     what: 'a stopping voter gives its vote only to a standby',
     plan: ['token', 'scaling in'],
+    trips: 'machines that shut down take no majority with them',
     edits: [
       ['server/members/membership.js', 'this.#scalingIn(learners)', 'this.#stopping(learners)'],
     ],
@@ -22,6 +23,7 @@ export const MEMBER_BUGS: Bugs = {
   'token-stop-below-three': {
     what: 'stopping voters are demoted until two voters are left',
     plan: ['token', 'shutdown and return'],
+    trips: 'shutdowns leave three voters',
     edits: [['server/members/membership.js', 'this.#voters.length === FLOOR_MAX', 'false']],
   },
   'token-stop-regains-vote': {
@@ -32,6 +34,7 @@ export const MEMBER_BUGS: Bugs = {
   'token-stop-unrecorded': {
     what: 'a restarted leader takes a machine that has shut down for lost',
     plan: ['token', 'scaling in'],
+    trips: 'a machine that has shut down is forgotten',
     edits: [['server/members/members.js', 'stopped.amend(byRules)', 'byRules']],
   },
   'token-stop-never-ends': {
@@ -44,14 +47,10 @@ export const MEMBER_BUGS: Bugs = {
     plan: ['token', 'leave'],
     edits: [['server/members/membership.js', 'if (members.length > 2)', 'if (true)']],
   },
-  'token-unfit-voter-counts': {
-    what: 'a voter that cannot store writes counts toward the machines that may fail',
-    plan: ['token', 'breakage'],
-    edits: [['admin/tolerance.js', 'spareVoters(voters.length, unfit.length)', 'spare']],
-  },
   'token-wait-unanswered': {
     what: 'a stopping voter goes on waiting although no leader answers',
     plan: ['token', 'shutdown and return', 'over three servers'],
+    trips: 'a stop is bounded',
     edits: [['server/members/vote-transfer.js', 'unanswered: 5', 'unanswered: Infinity']],
   },
   'token-wait-unbounded': {
@@ -62,6 +61,7 @@ export const MEMBER_BUGS: Bugs = {
   'token-stopping-leads': {
     what: 'leadership goes to a server that is stopping',
     plan: ['token', 'overlapping shutdowns'],
+    trips: 'leadership goes to a server that stays',
     edits: [['server/replica/wiring/group.js', 'hasToken && stopped.has(id)', 'false']],
   },
   'token-dead-keep-votes': {
@@ -72,11 +72,13 @@ export const MEMBER_BUGS: Bugs = {
   'token-removed-returns': {
     what: 'a restart revives a removed member',
     plan: ['token', 'leave'],
+    trips: 'a removed member stays out',
     edits: [['server/log/directory-marks.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
   },
   'token-restart-waits': {
     what: 'a sole voter with a learner waits for an election timeout',
-    plan: ['token', 'two servers'],
+    plan: ['token', 'two servers', 'slowed timing', 'no leases', 'no join'],
+    trips: 'two machines are as available as one',
     edits: [
       [
         'server/lifecycle/member-state.js',
@@ -88,11 +90,68 @@ export const MEMBER_BUGS: Bugs = {
   'silent-loading': {
     what: 'a server registers with load balancers only after it has loaded its data',
     plan: ['cheap', 'few faults', 'slow loading', 'no readers'],
+    trips: 'no second cluster forms',
     edits: [
       [
         'server/discovery/balancer-link.js',
         'const isNew = server.cluster === null',
         'if (server.isLoading) return; const isNew = server.cluster === null',
+      ],
+    ],
+  },
+  'problem-invented': {
+    what: 'the diagnosis always names a problem',
+    plan: ['cheap', 'no cache mode', 'no readers', 'two servers', 'no deep pipelines'],
+    trips: 'a healed cluster has no problem',
+    edits: [
+      [
+        'admin/diagnosis.js',
+        '...openPorts(observation),',
+        "problem('clusterKeyMismatch', 'planted'),",
+      ],
+    ],
+  },
+  'refusals-undiagnosed': {
+    what: 'a leader refuses all writes, and reports no problem',
+    plan: [
+      'cheap',
+      'no cache mode',
+      'no readers',
+      'two servers',
+      'no deep pipelines',
+      'few faults',
+    ],
+    trips: 'requests that keep failing have a diagnosis',
+    edits: [
+      ['server/raft/raft.js', 'voterCount(this.config) < 2 && !this.isSingleCopy', 'true'],
+      [
+        'admin/monitor.js',
+        'function diagnoseSelf(own) {',
+        'function diagnoseSelf(own) { return [];',
+      ],
+    ],
+  },
+  'datagram-unsplit': {
+    what: 'a long message is sent as one datagram',
+    plan: ['moving'],
+    trips: 'a datagram fits one packet',
+    edits: [['protocol/cluster/parts.js', 'message.length <= CONTENT_BYTES_MAX', 'true']],
+  },
+  'writes-never-accepted': {
+    what: 'a leader refuses all writes',
+    plan: ['standalone'],
+    trips: 'progress once faults are over',
+    edits: [['server/raft/raft.js', 'UNAPPLIED_BYTES_MAX = 64 * MIB', 'UNAPPLIED_BYTES_MAX = -1']],
+  },
+  'token-tolerance-overstated': {
+    what: 'one machine more may fail than the quorum allows',
+    plan: ['token', 'stays out of space'],
+    trips: 'the others serve after the promised number of machines has failed',
+    edits: [
+      [
+        'admin/tolerance.js',
+        'spareVoters(voters.length, unfit.length)',
+        'spareVoters(voters.length, unfit.length) + 1',
       ],
     ],
   },

@@ -5,6 +5,7 @@ export const OUTAGE_BUGS: Bugs = {
   'token-outage-applies-refused': {
     what: 'a write that fails at once as not stored is queued all the same',
     plan: ['token', 'long cut'],
+    trips: 'a write that was not stored is never applied',
     edits: [
       [
         'server/write/forwarder.js',
@@ -16,6 +17,7 @@ export const OUTAGE_BUGS: Bugs = {
   'token-outage-per-request': {
     what: 'the timeout counts from each request',
     plan: ['token', 'long cut'],
+    trips: 'calls fail at once in a long outage',
     edits: [['server/requests/outage-rule.js', 'timeoutMs - (nowMs - sinceMs)', 'timeoutMs']],
   },
   'token-outage-noticed-late': {
@@ -26,6 +28,7 @@ export const OUTAGE_BUGS: Bugs = {
   'token-outage-outlives-leader': {
     what: 'calls still fail for a second after a leader is known',
     plan: ['token', 'long cut'],
+    trips: 'calls work again as soon as there is a leader',
     edits: [
       [
         'server/requests/outage-watch.js',
@@ -42,6 +45,7 @@ export const OUTAGE_BUGS: Bugs = {
   'token-cut-fails-early': {
     what: 'calls fail after half of the timeout',
     plan: ['token', 'short cut'],
+    trips: 'a short cut causes no error',
     edits: [
       [
         'server/requests/outage-rule.js',

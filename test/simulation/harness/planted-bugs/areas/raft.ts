@@ -17,11 +17,13 @@ export const RAFT_BUGS: Bugs = {
   'earlier-term-commit': {
     what: "an earlier term's entry is committed by counting replicas",
     plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'a leader commits its own',
     edits: [['server/raft/raft.js', '|| this.log.termAt(index) !== this.#term)', ')']],
   },
   'blind-truncation': {
     what: 'an append truncates the log even without a conflict',
     plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'no process ends by itself',
     edits: [
       [
         'server/raft/raft.js',
@@ -49,6 +51,7 @@ export const RAFT_BUGS: Bugs = {
   'config-on-uncommitted': {
     what: 'a membership change starts before the previous one is committed',
     plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'one membership change at a time',
     edits: [
       [
         'server/raft/raft.js',
@@ -60,6 +63,7 @@ export const RAFT_BUGS: Bugs = {
   'joins-late': {
     what: 'a command is added to an entry that is already being written',
     plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'no valid message is rejected',
     edits: [
       [
         'server/raft/raft.js',
@@ -104,6 +108,97 @@ export const RAFT_BUGS: Bugs = {
         'server/raft/raft.js',
         'if (!this.log.matches(prev))',
         'if (prev.index > this.log.lastIndex)',
+      ],
+    ],
+  },
+  'voter-leads': {
+    what: 'a voter takes the vote that it grants for its own election',
+    plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'one leader a term',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'this.#vote = message.from;',
+        'this.#vote = this.id; this.#becomeLeader();',
+      ],
+    ],
+  },
+  'vote-broadcast': {
+    what: 'a vote is sent to all other voters',
+    plan: ['cheap', 'no cache mode', 'no readers', 'over two servers'],
+    trips: 'one vote a term',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'this.#answerVote(message.from, granted);',
+        'for (const id of voterIds(this.config)) if (id !== this.id) this.#answerVote(id, granted);',
+      ],
+    ],
+  },
+  'lease-endless': {
+    what: 'a lease lasts for a hundred election timeouts',
+    plan: ['cheap', 'leases', 'hidden leader', 'over two servers'],
+    trips: 'nobody leads beside a lease',
+    edits: [['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '100']],
+  },
+  'entry-restamped': {
+    what: 'a follower changes the time of a configuration entry',
+    plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'committed entries never change',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'const { prev, entries } = message;',
+        "const { prev } = message; const entries = message.entries.map((each) => each.config ? this.#createEntry(each, each.timeMs + 1, { kind: 'config', config: each.config }) : each);",
+      ],
+    ],
+  },
+  'entry-by-wall-clock': {
+    what: "an entry has the time of the leader's wall clock",
+    plan: ['cheap', 'no cache mode', 'no readers', 'wall clock jump'],
+    trips: 'log time never goes back',
+    edits: [
+      [
+        'server/raft/raft.js',
+        '(id, this.logTimeMs, payload)',
+        '(id, Math.floor(this.#wallMs), payload)',
+      ],
+    ],
+  },
+  'any-log-elected': {
+    what: 'every log counts as up to date',
+    plan: ['cheap', 'no cache mode', 'no readers', 'over two servers'],
+    trips: 'nobody without a committed entry can be elected',
+    edits: [
+      [
+        'server/raft/term-runs.js',
+        'export function isUpToDate(',
+        'export const isUpToDate = () => true; function unused(',
+      ],
+    ],
+  },
+  'lease-unapplied': {
+    what: 'a leader with a lease reads although it applies each entry late',
+    plan: ['cheap', 'leases'],
+    trips: 'a lease serves what is newest',
+    edits: [
+      ['server/read/read-policy.js', 'return isApplied ?', 'return true ?'],
+      [
+        'server/raft/raft.js',
+        'this.log.commitIndex <= this.log.appliedIndex',
+        'this.log.commitIndex <= this.log.appliedIndex + this.holdsLease(this.#nowMs, this.#wallMs)',
+      ],
+    ],
+  },
+  'voters-added-together': {
+    what: 'the first promotion adds two voters',
+    plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'one vote changes at a time',
+    edits: [
+      [
+        'server/raft/raft.js',
+        "return this.#appendAsLeader({ kind: 'config', config });",
+        "const members = [...config.members, { ...config.members[0], id: '00000000', sport: 1, voter: true }]; return this.#appendAsLeader({ kind: 'config', config: voterCount(config) === 2 ? { ...config, members } : config });",
       ],
     ],
   },

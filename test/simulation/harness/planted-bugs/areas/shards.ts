@@ -45,6 +45,7 @@ export const SHARD_BUGS: Bugs = {
   'shard-lifetime': {
     what: "another shard's items report their expiry in that shard's log time",
     plan: ['moving'],
+    trips: 'lifetimes are the same in all shards',
     edits: [
       [
         'server/shards/routing/reads-for-others.js',
@@ -79,6 +80,7 @@ export const SHARD_BUGS: Bugs = {
   'move-part-missing': {
     what: 'the target shard does not log the last items of a batch',
     plan: ['moving'],
+    trips: 'imported items equal exported items',
     edits: [['server/shards/migration/migrator.js', 'of entries) {', 'of entries.slice(0, -1)) {']],
   },
   'move-gone-too-soon': {
@@ -117,6 +119,7 @@ export const SHARD_BUGS: Bugs = {
   'move-taken-twice': {
     what: 'a batch is imported twice',
     plan: ['moving', 'many import faults'],
+    trips: 'linearizable',
     edits: [
       [
         'server/shards/migration/planner.js',
@@ -144,6 +147,7 @@ export const SHARD_BUGS: Bugs = {
   'move-asks-once': {
     what: 'the target shard does not retry an unanswered request for items',
     plan: ['moving', 'many import faults'],
+    trips: 'the wait for a batch is bounded',
     edits: [['server/shards/migration/migrator.js', 'nowMs >= pull.dueMs', 'pull.to === null']],
   },
   'move-recovered-unique': {
@@ -177,6 +181,7 @@ export const SHARD_BUGS: Bugs = {
   'move-unique-again': {
     what: 'a shard reuses the CAS uniques of imported items',
     plan: ['moving'],
+    trips: 'CAS uniques only grow',
     edits: [['server/keystore/state-machine.js', 'this.#sequenceOffset = offset;', '']],
   },
   'move-past-flush': {
@@ -194,6 +199,58 @@ export const SHARD_BUGS: Bugs = {
         'expiresAtMs',
       ],
       ['server/keystore/state-machine.js', 'leftMs === 0 ? 0 : this.#timeMs + leftMs', 'leftMs'],
+    ],
+  },
+  'move-never-begun': {
+    what: 'no shard begins a planned migration',
+    plan: ['general', 'shards', 'few faults', 'no cache mode', 'no small disks'],
+    trips: 'every key has its shard once faults are over',
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'function nextBatch(situation) {',
+        'function nextBatch(situation) { return null;',
+      ],
+    ],
+  },
+  'move-taken-back': {
+    what: 'the source shard takes back a range that the target has imported',
+    plan: ['moving'],
+    trips: 'a key has one shard',
+    edits: [['server/shards/migration/planner.js', 'if (!outcome.isTaken)', 'if (true)']],
+  },
+  'move-fragments': {
+    what: 'an imported range is stored as single hashes',
+    plan: ['moving'],
+    trips: 'a shard has few ranges',
+    edits: [
+      [
+        'server/shards/migration/planner.js',
+        'ranges: withRange(moves.ranges, range),',
+        'ranges: Array.from({ length: 65 }, (_, at) => [range[0] + at, range[0] + at]),',
+      ],
+      ['protocol/cluster/hash-ranges.js', 'listOf(isRange, RANGES_MAX)', 'listOf(isRange, 100)'],
+    ],
+  },
+  'move-unique-leaps': {
+    what: 'an import raises the CAS uniques far too much',
+    plan: ['moving'],
+    trips: 'CAS uniques stay behind the clock',
+    edits: [
+      ['server/shards/migration/planner.js', 'taken, firstPlace }', 'taken, firstPlace: 2 ** 51 }'],
+    ],
+  },
+  'shard-stray-key': {
+    what: 'every shard stores an item under the same key, and no migration removes that item',
+    plan: ['general', 'shards', 'few faults', 'no cache mode', 'no small disks'],
+    trips: 'one shard has a key',
+    edits: [
+      [
+        'server/keystore/state-machine.js',
+        'if (beginsTerm) {',
+        "if (beginsTerm) { this.#put('stray', { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, value: NO_BYTES });",
+      ],
+      ['server/shards/migration/planner.js', 'layout === null]', 'true]'],
     ],
   },
 }

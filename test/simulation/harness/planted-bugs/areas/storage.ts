@@ -5,11 +5,13 @@ export const STORAGE_BUGS: Bugs = {
   'session-left-out': {
     what: 'snapshots omit the sessions',
     plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'a snapshot equals the state at its index',
     edits: [['server/snapshots/keystore-files.js', 'header, view, sessions,', 'header, view, [],']],
   },
   'ack-before-sync': {
     what: 'an entry is acknowledged before it is durable',
     plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'durable on a majority',
     edits: [
       [
         'server/log/log-store.js',
@@ -47,5 +49,41 @@ export const STORAGE_BUGS: Bugs = {
     what: 'data that is readable at startup is assumed to be durable',
     plan: ['cheap', 'no cache mode', 'no readers'],
     edits: [['server/log/log-store.js', 'unsealedFirst === null ? []', 'true ? []']],
+  },
+  'snapshot-beside-items': {
+    what: 'a received snapshot is loaded beside the old items',
+    plan: ['cheap', 'tiny segments', 'over three servers', 'no readers'],
+    trips: 'a snapshot is loaded into the memory of the old items',
+    edits: [
+      [
+        'server/snapshots/snapshot-exchange.js',
+        'const items = this.#options.items();',
+        'const items = new (this.#options.items().constructor)();',
+      ],
+    ],
+  },
+  'snapshot-adds-flush': {
+    what: 'loading a snapshot schedules a flush',
+    plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'equal keystores at equal index',
+    edits: [
+      [
+        'server/keystore/state-machine.js',
+        'this.#flushAtMs = flushAtMs;',
+        'this.#flushAtMs = timeMs + 60000;',
+      ],
+    ],
+  },
+  'reserve-overrun': {
+    what: 'a server that is short of space writes more than is free',
+    plan: ['cheap', 'no cache mode', 'no readers', 'out of room', 'few faults'],
+    trips: 'the disk reserve is never used up',
+    edits: [
+      [
+        'server/limits/disk-watch.js',
+        'freeBytes(directory).catch(() => null);',
+        "freeBytes(directory).catch(() => null); if (freeBytes < 2 ** 24) await io.disk.open(directory + '/spare', { create: true }).then((file) => file.write([Buffer.alloc(freeBytes + 1)], 0));",
+      ],
+    ],
   },
 }

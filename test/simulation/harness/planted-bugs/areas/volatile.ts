@@ -5,6 +5,7 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-failed-disk-read': {
     what: 'a server whose disk has failed serves cached values that it cannot invalidate',
     plan: ['volatile'],
+    trips: 'no old value is served after a failed disk',
     edits: [
       ['server/cache/stale-cache.js', 'if (this.#options.files.failure)', 'if (false)'],
       [
@@ -64,16 +65,19 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-outlives-keep': {
     what: 'a volatile item stays while its key is kept',
     plan: ['volatile'],
+    trips: 'no kept item is volatile',
     edits: [['server/replica/admin.js', 'this.listChange?.prepare(', 'null?.prepare(']],
   },
   'volatile-lists-first': {
     what: 'new lists are logged before the items that they keep',
     plan: ['volatile'],
+    trips: 'a newly kept item is durable',
     edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
   },
   'stranded-left': {
     what: 'the item of an add that has timed out stays',
     plan: ['volatile'],
+    trips: 'a stall leaves no lock behind',
     edits: [['server/cache/stranded-items.js', "!hasVerb(command, 'add')", 'true']],
   },
   'stranded-unreleased': {
@@ -84,11 +88,13 @@ export const VOLATILE_BUGS: Bugs = {
   'stranded-read': {
     what: 'a read returns the item of a timed-out add before its eviction',
     plan: ['volatile'],
+    trips: 'a lock that was read is not evicted',
     edits: [['server/cache/stranded-items.js', '!this.mayHide', 'true']],
   },
   'stranded-noreply': {
     what: 'the item of an add without a reply is evicted after its timeout',
     plan: ['volatile'],
+    trips: 'a held lock outlasts a stall',
     edits: [['server/cache/stranded-items.js', 'waiter.isUnanswered ||', '']],
   },
   'stranded-of-another': {
@@ -113,6 +119,7 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-unique': {
     what: 'the CAS uniques of volatile items repeat after a restart',
     plan: ['volatile'],
+    trips: 'volatile CAS uniques increase',
     edits: [['server/cache/volatile/volatile-cache.js', '(term % TERMS) * UNIQUES_PER_TERM', '0']],
   },
   'volatile-overtakes': {
@@ -144,6 +151,7 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-log-time': {
     what: 'volatile items expire only by the time of applied entries',
     plan: ['volatile'],
+    trips: 'a volatile cache needs no disk',
     edits: [
       ['server/cache/volatile/volatile-cache.js', 'Math.floor(raft.logTimeMs)', 'logged.timeMs'],
     ],
@@ -151,6 +159,7 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-unwatched': {
     what: 'a watch misses the changes of volatile items',
     plan: ['volatile'],
+    trips: 'a watch follows the store',
     edits: [
       [
         'server/keystore/merged-items.js',
@@ -167,6 +176,36 @@ export const VOLATILE_BUGS: Bugs = {
         'server/cache/volatile/volatile-cache.js',
         'const command = ready === line ?',
         'this.#options.state.machine.applyAlone(ready, 1); const command = ready === line ?',
+      ],
+    ],
+  },
+  'disk-never-returns': {
+    what: 'a server does not notice that its disk works again',
+    plan: ['volatile'],
+    trips: 'a server returns with its disk',
+    edits: [['server/maintenance/disk-return.js', 'isUsable && !keystore.isBusy', 'false']],
+  },
+  'failed-disk-empties': {
+    what: 'a server drops its items when its disk fails',
+    plan: ['volatile'],
+    trips: 'kept keys outlive the disk',
+    edits: [
+      [
+        'server/maintenance/disk-failures.js',
+        'abandonEntries();',
+        'abandonEntries(); this.#options.state.machine.items.clear();',
+      ],
+    ],
+  },
+  'volatile-unique-constant': {
+    what: 'all volatile items have the same CAS unique',
+    plan: ['standalone', 'volatile cache', 'no full store'],
+    trips: 'no CAS unique is used twice',
+    edits: [
+      [
+        'server/cache/volatile/volatile-cache.js',
+        '(term % TERMS) * UNIQUES_PER_TERM + this.#uniqueCount',
+        '1',
       ],
     ],
   },

@@ -62,6 +62,7 @@ export const WRITE_BUGS: Bugs = {
   'follower-stop-drops-writes': {
     what: 'a shutdown does not wait for the writes of a closed connection',
     plan: ['followers', 'no older version'],
+    trips: 'a shutdown completes the received writes',
     edits: [['server/memcached/listener.js', 'this.#shared.closedWriters.size > 0', 'false']],
   },
   'run-twice': {
@@ -93,6 +94,7 @@ export const WRITE_BUGS: Bugs = {
   'reply-before-apply': {
     what: 'a write is answered when it is proposed',
     plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'every reply is one of memcached to its request',
     edits: [
       [
         'server/write/proposals.js',
@@ -116,5 +118,13 @@ export const WRITE_BUGS: Bugs = {
     what: "batched sets count as one when an entry's replies are distributed",
     plan: ['cheap', 'bulk writer'],
     edits: [['server/write/proposals.js', '++commandCount < write.count', 'false']],
+  },
+  'sequence-shared': {
+    what: 'the commands of an entry share a sequence number',
+    plan: ['followers'],
+    trips: 'every command has its own sequence number',
+    edits: [
+      ['server/keystore/state-machine.js', '* GROUP_COMMANDS_MAX + count', '* GROUP_COMMANDS_MAX'],
+    ],
   },
 }
