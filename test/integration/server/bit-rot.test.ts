@@ -12,7 +12,8 @@
 import { beforeAll, describe, expect, test } from 'vitest'
 import { readerOf } from '../../../src/server/read/reads.ts'
 import type { Replica } from '../../../src/server/replica/replica.ts'
-import type { CrashPolicy, MemoryDisk } from '../../support/io/memory-disk.ts'
+import type { MemoryDisk } from '../../support/io/memory-disk.ts'
+import { KEEP } from '../../support/io/memory-disk.ts'
 import { unlessHung } from '../../support/runner/hang-guard.ts'
 import {
   CheckingClient,
@@ -26,7 +27,6 @@ import {
   ThreeNodes,
 } from '../../support/server/three-nodes.ts'
 
-const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
 const BITS = process.env.LONG ? [0, 1, 2, 3, 4, 5, 6, 7] : null
 const SEGMENT_BYTES = 100
 const ROTTEN = 'c'

@@ -7,7 +7,7 @@
  */
 import { expect, test } from 'vitest'
 import { readerOf } from '../../../src/server/read/reads.ts'
-import { CRASH_POLICIES, type CrashPolicy } from '../../support/io/memory-disk.ts'
+import { CRASH_POLICIES, KEEP } from '../../support/io/memory-disk.ts'
 import {
   CheckingClient,
   createDisks,
@@ -19,7 +19,6 @@ import {
   ThreeNodes,
 } from '../../support/server/three-nodes.ts'
 
-const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
 const POLICIES = process.env.LONG
   ? CRASH_POLICIES
   : CRASH_POLICIES.filter(({ contents, names }) => contents === names && names !== 'keep')

@@ -28,6 +28,9 @@ export interface CrashPolicy {
   readonly names: Fate
 }
 
+export const LOSE: CrashPolicy = { contents: 'lose', names: 'lose' }
+export const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
+
 /** The randomized policies give a different result for each crash. */
 export const CRASH_POLICIES: readonly CrashPolicy[] = [
   { contents: 'lose', names: 'lose' },

@@ -14,7 +14,7 @@ import type { Config } from '../../../src/server/raft/types.ts'
 import { Replica } from '../../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { settle } from '../io/manual-timers.ts'
-import { type CrashPolicy, MemoryDisk } from '../io/memory-disk.ts'
+import { LOSE, MemoryDisk } from '../io/memory-disk.ts'
 import { seededRandom } from '../random.ts'
 
 export const IDS = ['a', 'b', 'c']
@@ -23,7 +23,6 @@ export const DATA = 'data'
 export const GROUP = `${DATA}/groups/0`
 const STEP_MS = 10
 const TIMEOUT_MS = 10_000
-const LOSE: CrashPolicy = { contents: 'lose', names: 'lose' }
 const SILENT = { info: () => {}, warn: () => {}, error: () => {} }
 
 export const CONFIG: Config = {

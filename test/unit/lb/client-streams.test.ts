@@ -2,9 +2,10 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { Address, Io, Stream, StreamHandler } from '../../../src/io/io.ts'
 import { Balancer } from '../../../src/lb/lb.ts'
-import { encodeDatagram, type Report, SERVERS_MAX } from '../../../src/protocol/cluster/balancer.ts'
+import { SERVERS_MAX } from '../../../src/protocol/cluster/balancer.ts'
 import { ManualTimers, settle } from '../../support/io/manual-timers.ts'
 import { MemoryDisk } from '../../support/io/memory-disk.ts'
+import { registration } from '../../support/lb/reports.ts'
 
 const ADDRESS = { host: 'lb', port: 1 }
 const CONNECTIONS_MAX = 2_000
@@ -175,24 +176,7 @@ async function pass(seconds: number, eachSecond = () => {}): Promise<void> {
 
 /** A server registers. With many of them the answer to `status` is long. */
 function register(id: string): void {
-  const server: Report = {
-    id,
-    cip: id,
-    cport: 1,
-    sip: id,
-    sport: 1,
-    cluster: null,
-    role: 'follower',
-    voter: true,
-    term: 2,
-    leader: null,
-    lastTerm: 2,
-    lastIndex: 9,
-    commitIndex: 9,
-    appliedIndex: 9,
-    requestCount: 0,
-  }
-  hear(encodeDatagram({ type: 'register', place: 0, server }), { host: id, port: 1 })
+  hear(registration(id, null), { host: id, port: 1 })
 }
 
 test('a client that does not read gets no more replies until it does, and then all of them', async () => {

@@ -18,6 +18,7 @@ import {
   type ToBalancer,
   type ToServer,
 } from '../../../src/protocol/cluster/balancer.ts'
+import { emptyReport } from '../../support/lb/reports.ts'
 
 const STEP_MS = 10
 const REGISTER_MS = 1_000
@@ -1026,24 +1027,7 @@ function member(fields: Partial<Report> = {}): Partial<Report> {
 }
 
 function reportOf(id: string, fields: Partial<Report> = {}): Report {
-  return {
-    id,
-    cip: `${id}.example`,
-    cport: 11_211,
-    sip: `${id}.example`,
-    sport: 7_000,
-    cluster: null,
-    role: 'follower',
-    voter: false,
-    term: 0,
-    leader: null,
-    lastTerm: 0,
-    lastIndex: 0,
-    commitIndex: 0,
-    appliedIndex: 0,
-    requestCount: 0,
-    ...fields,
-  }
+  return { ...emptyReport(id, `${id}.example`, 11_211, 7_000), ...fields }
 }
 
 /** What a follower reports once it hears its leader no more. */

@@ -6,27 +6,10 @@ import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
 import { ShardCoordinators } from '../../../src/lb/shards.ts'
 import type { Report } from '../../../src/protocol/cluster/balancer.ts'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
+import { emptyReport } from '../../support/lb/reports.ts'
 
 function reportOf(id: string, differs: Partial<Report> = {}): Report {
-  return {
-    id,
-    cip: id,
-    cport: 7001,
-    sip: id,
-    sport: 6001,
-    protocol: PROTOCOL,
-    cluster: null,
-    role: 'follower',
-    voter: false,
-    term: 0,
-    leader: null,
-    lastTerm: 0,
-    lastIndex: 0,
-    commitIndex: 0,
-    appliedIndex: 0,
-    requestCount: 0,
-    ...differs,
-  }
+  return { ...emptyReport(id), protocol: PROTOCOL, ...differs }
 }
 
 test.each([true, false])(

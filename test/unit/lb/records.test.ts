@@ -4,45 +4,20 @@ import type { Address, Io } from '../../../src/io/io.ts'
 import { replaceFile } from '../../../src/io/replace-file.ts'
 import { Balancer } from '../../../src/lb/lb.ts'
 import { checkedLine } from '../../../src/protocol/checked-line.ts'
-import {
-  digestOf,
-  encodeDatagram,
-  type Report,
-  type ToBalancer,
-} from '../../../src/protocol/cluster/balancer.ts'
+import { digestOf, encodeDatagram } from '../../../src/protocol/cluster/balancer.ts'
 import { isPart, Reassembly } from '../../../src/protocol/cluster/parts.ts'
 import { ManualTimers } from '../../support/io/manual-timers.ts'
 import { MemoryDisk } from '../../support/io/memory-disk.ts'
-
-function register(id: string, cluster: string, differs: Partial<Report> = {}): Buffer {
-  const server: Report = {
-    id,
-    cip: id,
-    cport: 1,
-    sip: id,
-    sport: 1,
-    cluster,
-    role: 'follower',
-    voter: true,
-    term: 2,
-    leader: null,
-    lastTerm: 2,
-    lastIndex: 9,
-    commitIndex: 9,
-    appliedIndex: 9,
-    requestCount: 0,
-    ...differs,
-  }
-  return encodeDatagram({ type: 'register', place: 0, server } satisfies ToBalancer)
-}
+import { registration } from '../../support/lb/reports.ts'
 
 /** A load balancer on this disk, and what it warns of. */
-async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) {
+async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number, nowMs = () => 0) {
+  const failures: Error[] = []
   const warnings: string[] = []
   const sent: Buffer[] = []
   let hear: (bytes: Buffer, from: Address) => void = () => {}
   const io: Io = {
-    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => 0 },
+    clock: { monotonicMs: nowMs, passedMs: nowMs, wallMs: nowMs },
     random: { float: () => 0, hex: () => 'f00d' },
     timers,
     disk,
@@ -66,16 +41,16 @@ async function startOn(disk: MemoryDisk, timers: ManualTimers, shards?: number) 
     server: address,
     directory: '/lb',
     ...(shards === undefined ? {} : { shards }),
-    onFailure: () => {},
+    onFailure: (error) => failures.push(error),
   })
-  return { balancer, warnings, hear, sent }
+  return { balancer, warnings, failures, hear, sent }
 }
 
 test('a leader counts as one of the reporting servers, not as an extra one', async () => {
   const { balancer, hear } = await startOn(new MemoryDisk(), new ManualTimers())
   const roles = { a: 'leader', b: 'follower' } as const
   for (const [id, role] of Object.entries(roles)) {
-    hear(register(id, 'c1', { role, leader: 'a' }), { host: id, port: 1 })
+    hear(registration(id, 'c1', { role, leader: 'a' }), { host: id, port: 1 })
   }
   expect(balancer.servers.map(({ id }) => id)).toEqual(['a', 'b'])
   await balancer.stop()
@@ -91,11 +66,14 @@ test('an older server gets 64 neighbours in one datagram, and a current one all,
     return JSON.parse(`${whole}`)
   }
   for (let at = 0; at < 70; at++) {
-    hear(register(`s${at}`, at < 64 ? 'c1-1' : 'c1-2', { shards: 3 }), { host: `s${at}`, port: 1 })
+    hear(registration(`s${at}`, at < 64 ? 'c1-1' : 'c1-2', { shards: 3 }), {
+      host: `s${at}`,
+      port: 1,
+    })
   }
-  const current = register('new', 'c1', { shards: 3, protocol: 11 })
+  const current = registration('new', 'c1', { shards: 3, protocol: 11 })
   hear(current, { host: 'any', port: 1 })
-  const older = answerTo(register('old', 'c1', { shards: 3, protocol: 10 })).neighbours
+  const older = answerTo(registration('old', 'c1', { shards: 3, protocol: 10 })).neighbours
   expect([older.length, sent.some(isPart)]).toEqual([64, false])
   expect(older).toContainEqual(expect.objectContaining({ cluster: 'c1-2' }))
   const { neighbours } = answerTo(current)
@@ -129,36 +107,14 @@ test.each([
 test('a member reports a cluster and then its recovered copy: the last is kept', async () => {
   const disk = new MemoryDisk()
   let nowMs = 0
-  let hear: (bytes: Buffer, from: { host: string; port: number }) => void = () => {}
-  const io: Io = {
-    clock: { monotonicMs: () => nowMs, passedMs: () => nowMs, wallMs: () => nowMs },
-    random: { float: () => 0, hex: () => 'f00d' },
-    timers: new ManualTimers(),
+  const { balancer, hear, failures } = await startOn(
     disk,
-    network: {
-      bindDatagrams: async (_, onDatagram) => {
-        hear = onDatagram
-        return { send: () => {}, close: async () => {} }
-      },
-      listen: async () => ({ close: async () => {} }),
-      listenAtFile: () => Promise.reject() as never,
-      connect: () => Promise.reject() as never,
-    },
-    process: null as never,
-  }
-  const logger = { info() {}, warn() {}, error() {} } as never
-  const address = { host: 'lb', port: 1 }
-  const failures: Error[] = []
-  const balancer = await Balancer.start({
-    io,
-    logger,
-    client: address,
-    server: address,
-    directory: '/lb',
-    onFailure: (error) => failures.push(error),
-  })
-  hear(register('b', 'c1'), { host: 'b', port: 1 })
-  for (; nowMs <= 4_000; nowMs += 1_000) hear(register('a', 'c1.1-a'), { host: 'a', port: 1 })
+    new ManualTimers(),
+    undefined,
+    () => nowMs,
+  )
+  hear(registration('b', 'c1'), { host: 'b', port: 1 })
+  for (; nowMs <= 4_000; nowMs += 1_000) hear(registration('a', 'c1.1-a'), { host: 'a', port: 1 })
   for (let turn = 0; turn < 100; turn++) await new Promise(setImmediate)
   expect(failures).toEqual([])
   expect(`${await disk.readFile('/lb/cluster')}`).toMatch(/^cluster c1\.1-a - [0-9a-f]{8}\n$/)

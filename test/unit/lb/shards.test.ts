@@ -6,30 +6,12 @@ import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
 import { ShardCoordinators } from '../../../src/lb/shards.ts'
 import type { Report } from '../../../src/protocol/cluster/balancer.ts'
 import { SINCE } from '../../../src/protocol/cluster/versions.ts'
+import { emptyReport } from '../../support/lb/reports.ts'
 
 const TICK_MS = 50
 
 function reportOf(at: number, differs: Partial<Report> = {}): Report {
-  const host = `10.0.0.${at}`
-  return {
-    id: `s${at}`,
-    cip: host,
-    cport: 7001,
-    sip: host,
-    sport: 6001,
-    cluster: null,
-    role: 'follower',
-    voter: false,
-    term: 0,
-    leader: null,
-    lastTerm: 0,
-    lastIndex: 0,
-    commitIndex: 0,
-    appliedIndex: 0,
-    requestCount: 0,
-    protocol: SINCE.shards,
-    ...differs,
-  }
+  return { ...emptyReport(`s${at}`, `10.0.0.${at}`), protocol: SINCE.shards, ...differs }
 }
 
 /** A load balancer and servers that register, in virtual time. */

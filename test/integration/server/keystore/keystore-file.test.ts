@@ -18,13 +18,11 @@ import {
   readKeystoreHeader,
   writeKeystore,
 } from '../../../../src/server/keystore/keystore-file.ts'
-import { CRASH_POLICIES, type CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { CRASH_POLICIES, KEEP, LOSE, MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { foundItems, type KeyedItem } from '../../../support/server/keystore/found-items.ts'
 
 const DIRECTORY = 'data/groups/0'
 const PATH = `${DIRECTORY}/keystore`
-const LOSE: CrashPolicy = { contents: 'lose', names: 'lose' }
-const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
 
 const UNUSED = { isFetched: false, accessedS: 0 }
 

@@ -11,6 +11,8 @@ import { ManualTimers, settle } from '../../../support/io/manual-timers.ts'
 import {
   CRASH_POLICIES,
   type CrashPolicy,
+  KEEP,
+  LOSE,
   MemoryDisk,
   type Mutation,
 } from '../../../support/io/memory-disk.ts'
@@ -25,9 +27,6 @@ import {
   type Step,
   segmentPath,
 } from '../../../support/server/log/log-harness.ts'
-
-const LOSE: CrashPolicy = { contents: 'lose', names: 'lose' }
-const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
 
 /** What a scrub reads through. */
 const asItIs = (file: ReadableFile) => file

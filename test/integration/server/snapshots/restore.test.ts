@@ -16,7 +16,8 @@ import { RaftLog } from '../../../../src/server/raft/raft-log.ts'
 import type { Config, EntryId, Payload } from '../../../../src/server/raft/types.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
 import { ManualTimers, settle } from '../../../support/io/manual-timers.ts'
-import { type CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { KEEP, LOSE, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { offlineIo } from '../../../support/io/offline-io.ts'
 
 const DATA = 'data'
 const GROUP = `${DATA}/groups/0`
@@ -24,8 +25,6 @@ const CLUSTER = 'cluster-1'
 const SELF = 'me'
 const VOTE = { term: 7, vote: 'b' }
 const SEGMENT_BYTES = 250
-const LOSE: CrashPolicy = { contents: 'lose', names: 'lose' }
-const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
 const BITS = process.env.LONG ? [0, 1, 2, 3, 4, 5, 6, 7] : null
 
 function configOf(...ids: string[]): Config {
@@ -34,14 +33,7 @@ function configOf(...ids: string[]): Config {
 }
 
 function ioOf(disk: MemoryDisk): Io {
-  return {
-    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => 5_000 },
-    random: { float: () => 0, hex: () => 'b0b0' },
-    timers: new ManualTimers(),
-    disk,
-    network: null as never,
-    process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
-  }
+  return { ...offlineIo(disk), timers: new ManualTimers() }
 }
 
 function set(key: string, value: string): Payload {

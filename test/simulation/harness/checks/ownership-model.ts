@@ -32,6 +32,7 @@ import {
   withImported,
 } from '../../../../src/server/shards/migration/planner.ts'
 import { ShardTable } from '../../../../src/server/shards/topology/shard-table.ts'
+import { UNHINDERED } from '../../../support/server/migration.ts'
 import { World } from '../environment/world.ts'
 
 const FAULT_STEPS = 600
@@ -197,18 +198,11 @@ export class OwnershipModel {
   #step(group: Group, declines: boolean): void {
     const own = group.state
     const step = nextStep({
+      ...UNHINDERED,
       ...group.situation(),
       own,
       group: group.id,
-      settings: {},
       itemCount: widthOf(rangesOf(own)) / 1_000_000,
-      itemBytes: 0,
-      lastSequence: 0,
-      wallMs: 0,
-      batchSize: { count: 1_000, bytes: 1e6 },
-      fits: () => true,
-      mayMigrateTo: () => true,
-      memoryOf: () => ({ isRecent: true }),
     })
     if (!step) return
     if (step.kind !== 'take') return this.#commit(group, step.state)

@@ -8,11 +8,9 @@ import {
 } from '../../../../src/server/log/identity.ts'
 import { identifyStandalone } from '../../../../src/server/standalone.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import { CRASH_POLICIES, type CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { CRASH_POLICIES, KEEP, LOSE, MemoryDisk } from '../../../support/io/memory-disk.ts'
 
 const PATH = 'data/identity'
-const LOSE: CrashPolicy = { contents: 'lose', names: 'lose' }
-const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
 const JOINED: Identity = { serverId: '00000001', clusterId: 'c-1' }
 
 async function emptyDisk(): Promise<MemoryDisk> {

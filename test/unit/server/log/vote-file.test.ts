@@ -2,14 +2,12 @@ import { describe, expect, test } from 'vitest'
 import { VoteCorruptError, VoteFile } from '../../../../src/server/log/vote-file.ts'
 import type { HardState } from '../../../../src/server/raft/types.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import { CRASH_POLICIES, type CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { CRASH_POLICIES, KEEP, LOSE, MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { seededRandom } from '../../../support/random.ts'
 
 const PATH = 'data/vote'
 const OWNER = 'aabbccdd'
 const COPY_BYTES = 4096
-const LOSE: CrashPolicy = { contents: 'lose', names: 'lose' }
-const KEEP: CrashPolicy = { contents: 'keep', names: 'keep' }
 
 const STATES: readonly HardState[] = [
   { term: 1, vote: 'aabbccdd' },

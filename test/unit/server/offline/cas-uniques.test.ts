@@ -20,6 +20,7 @@ import {
 } from '../../../../src/server/shards/migration/recovery.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { offlineIo } from '../../../support/io/offline-io.ts'
 
 const START_MS = Date.UTC(2027, 0, 1)
 const MINUTE_MS = 60_000
@@ -38,12 +39,8 @@ const CONFIG: Config = {
 
 function ioAt(wallMs: number, disk = new MemoryDisk()): Io {
   return {
-    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => wallMs },
+    ...offlineIo(disk, wallMs),
     random: { float: () => 0, hex: (byteCount) => 'b0'.repeat(byteCount) },
-    timers: { after: () => ({ cancel: () => {} }), soon: queueMicrotask },
-    disk,
-    network: null as never,
-    process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
   }
 }
 

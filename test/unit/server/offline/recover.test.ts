@@ -1,6 +1,5 @@
 /** Recovery without a quorum, on a disk that may fail at any moment. */
 import { expect, test } from 'vitest'
-import type { Io } from '../../../../src/io/io.ts'
 import type { Logger } from '../../../../src/io/logger.ts'
 import { INDEX_GAP } from '../../../../src/protocol/index-gap.ts'
 import { verify } from '../../../../src/server/inspect/verify.ts'
@@ -13,6 +12,7 @@ import { recover } from '../../../../src/server/offline/recover.ts'
 import type { Config, Payload } from '../../../../src/server/raft/types.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { offlineIo } from '../../../support/io/offline-io.ts'
 
 const DATA = 'data'
 /** The first entry after a recovery of four, with a clock that was never set. */
@@ -32,20 +32,8 @@ const PAYLOADS: readonly Payload[] = [
   SET,
 ]
 
-/** What a recovery needs of the world. */
-function ioOf(disk: MemoryDisk): Io {
-  return {
-    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => 5_000 },
-    random: { float: () => 0, hex: () => 'b0b0' },
-    timers: { after: () => ({ cancel: () => {} }), soon: queueMicrotask },
-    disk,
-    network: null as never,
-    process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
-  }
-}
-
 async function openLog(disk: MemoryDisk, clusterId: string) {
-  const { timers } = ioOf(disk)
+  const { timers } = offlineIo(disk)
   const directory = `${groupDirectory(DATA, 0, clusterId)}/log`
   return LogStore.open({ disk, timers, directory, clusterId, group: 0 })
 }
@@ -66,18 +54,17 @@ async function survivor(): Promise<MemoryDisk> {
 }
 
 async function clusterOf(disk: MemoryDisk): Promise<string | null> {
-  return (await loadIdentity(disk, DATA, ioOf(disk).random)).clusterId
+  return (await loadIdentity(disk, DATA, offlineIo(disk).random)).clusterId
+}
+
+function startRecovered(disk: MemoryDisk) {
+  const io = offlineIo(disk)
+  return restore({ io, logger: QUIET, directory: DATA, group: 0, clusterId: 'old.1-a' })
 }
 
 async function expectRecovered(disk: MemoryDisk): Promise<void> {
   expect(await clusterOf(disk)).toBe('old.1-a')
-  const restored = await restore({
-    io: ioOf(disk),
-    logger: QUIET,
-    directory: DATA,
-    group: 0,
-    clusterId: 'old.1-a',
-  })
+  const restored = await startRecovered(disk)
   expect(restored.machine.get('k')).toMatchObject({ value: Buffer.from('v'), casUnique: 4 })
   expect(restored.summary).toMatchObject({
     base: { term: 2, index: 4 + INDEX_GAP },
@@ -95,7 +82,7 @@ async function expectRecovered(disk: MemoryDisk): Promise<void> {
 test('without force, nothing changes and the current state is reported', async () => {
   const disk = await survivor()
   const { mutationCount } = disk
-  expect(await recover(ioOf(disk), QUIET, DATA, false)).toMatchObject({
+  expect(await recover(offlineIo(disk), QUIET, DATA, false)).toMatchObject({
     serverId: 'a',
     clusterId: 'old',
     newClusterId: 'old.1-a',
@@ -108,7 +95,7 @@ test('without force, nothing changes and the current state is reported', async (
 
 test('with force, the log continues in the next epoch with only this server', async () => {
   const disk = await survivor()
-  await recover(ioOf(disk), QUIET, DATA, true)
+  await recover(offlineIo(disk), QUIET, DATA, true)
   await expectRecovered(disk)
 })
 
@@ -117,12 +104,12 @@ test('a power loss leaves the recovery unstarted or complete, and it can be repe
     const disk = await survivor()
     disk.haltAt = disk.mutationCount + at
     const isDone = await Promise.race([
-      recover(ioOf(disk), QUIET, DATA, true).then(() => true),
+      recover(offlineIo(disk), QUIET, DATA, true).then(() => true),
       disk.halted.then(() => false),
     ])
     if (isDone) return expect(at).toBeGreaterThan(10)
     const next = disk.crash({ contents: 'lose', names: 'lose' })
-    if ((await clusterOf(next)) === 'old') await recover(ioOf(next), QUIET, DATA, true)
+    if ((await clusterOf(next)) === 'old') await recover(offlineIo(next), QUIET, DATA, true)
     await expectRecovered(next)
   }
 })
@@ -131,7 +118,7 @@ test('the result is intact, even if the vote file was corrupt', async () => {
   for (const isDamaged of [false, true]) {
     const disk = await survivor()
     if (isDamaged) for (const offset of [0, 4096]) disk.flipBit(`${DATA}/vote`, offset)
-    await recover(ioOf(disk), QUIET, DATA, true)
+    await recover(offlineIo(disk), QUIET, DATA, true)
     const lines: unknown[] = []
     expect(await verify(disk, DATA, (line) => lines.push(line))).toMatchObject({
       corruptionCount: 0,
@@ -143,14 +130,8 @@ test('CAS uniques of lost writes that a client has read are not reused', async (
   const disk = await survivor()
   // What the others have, and the survivor has not, up to the end of a long day.
   const lostUniques = [5, 6, 100_000_000]
-  await recover(ioOf(disk), QUIET, DATA, true)
-  const { machine, store } = await restore({
-    io: ioOf(disk),
-    logger: QUIET,
-    directory: DATA,
-    group: 0,
-    clusterId: 'old.1-a',
-  })
+  await recover(offlineIo(disk), QUIET, DATA, true)
+  const { machine, store } = await startRecovered(disk)
   const writer = new RecordWriter('old.1-a')
   const apply = (text: string) => {
     const payload = { kind: 'command', command: Buffer.from(text) } as const
@@ -172,14 +153,8 @@ test('limits and modes keep their last values, even if this server is no longer 
   const writer = new RecordWriter('old')
   log.append([writer.createEntry({ index: 5, term: 2 }, 1_000, { kind: 'config', config })])
   await log.close()
-  await recover(ioOf(disk), QUIET, DATA, true)
-  const { raftLog, store } = await restore({
-    io: ioOf(disk),
-    logger: QUIET,
-    directory: DATA,
-    group: 0,
-    clusterId: 'old.1-a',
-  })
+  await recover(offlineIo(disk), QUIET, DATA, true)
+  const { raftLog, store } = await startRecovered(disk)
   const alone = { members: [{ ...MEMBER, id: 'a', voter: true }], floor: 2, itemSizeMax: 4_096 }
   expect(raftLog.configs.at(-1)?.config).toEqual(alone)
   await store.close()
@@ -188,7 +163,7 @@ test('limits and modes keep their last values, even if this server is no longer 
 test('a missing vote file is re-created', async () => {
   const disk = await survivor()
   await disk.remove(`${DATA}/vote`)
-  await recover(ioOf(disk), QUIET, DATA, true)
+  await recover(offlineIo(disk), QUIET, DATA, true)
   const { file, hardState } = await VoteFile.open(disk, DATA, 'a')
   expect(hardState).toEqual({ term: 3, vote: '' })
   await file.close()
@@ -197,7 +172,9 @@ test('a missing vote file is re-created', async () => {
 test('a directory without member data is refused', async () => {
   const disk = new MemoryDisk()
   await disk.makeDirectory(DATA)
-  await expect(recover(ioOf(disk), QUIET, DATA, true)).rejects.toThrow("is no server's data")
+  await expect(recover(offlineIo(disk), QUIET, DATA, true)).rejects.toThrow("is no server's data")
   await saveIdentity(disk, DATA, { serverId: 'a', clusterId: null })
-  await expect(recover(ioOf(disk), QUIET, DATA, true)).rejects.toThrow('has joined no cluster yet')
+  await expect(recover(offlineIo(disk), QUIET, DATA, true)).rejects.toThrow(
+    'has joined no cluster yet',
+  )
 })

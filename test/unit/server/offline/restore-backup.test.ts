@@ -14,6 +14,7 @@ import { restoreBackup } from '../../../../src/server/offline/restore-backup.ts'
 import { readShardFile } from '../../../../src/server/shards/topology/shard-file.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { offlineIo } from '../../../support/io/offline-io.ts'
 import { seededRandom } from '../../../support/random.ts'
 import { ITEMS, makeData } from '../../../support/server/inspect/data.ts'
 
@@ -31,14 +32,7 @@ function ioOf(disk: MemoryDisk): Io {
   const random = seededRandom(disk.mutationCount)
   const hex = (byteCount: number) =>
     Array.from({ length: 2 * byteCount }, () => Math.floor(random() * 16).toString(16)).join('')
-  return {
-    clock: { monotonicMs: () => 0, passedMs: () => 0, wallMs: () => NOW_MS },
-    random: { float: random, hex },
-    timers: { after: () => ({ cancel: () => {} }), soon: queueMicrotask },
-    disk,
-    network: null as never,
-    process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
-  }
+  return { ...offlineIo(disk, NOW_MS), random: { float: random, hex } }
 }
 
 /** A disk with a backup as of entry 2/4. */

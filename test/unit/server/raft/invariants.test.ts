@@ -8,6 +8,7 @@ import type { Progress } from '../../../../src/server/raft/progress.ts'
 import { Raft } from '../../../../src/server/raft/raft.ts'
 import type { EntryId } from '../../../../src/server/raft/types.ts'
 import { seededRandom } from '../../../support/random.ts'
+import { firstStart } from '../../../support/server/raft/first-start.ts'
 
 const ADDRESS = { voter: true, cip: 'h', cport: 1, sip: 'h', sport: 1 }
 const CONFIG = { members: ['a', 'b', 'c'].map((id) => ({ ...ADDRESS, id })), floor: 2 }
@@ -16,24 +17,7 @@ const entryOf = (id: EntryId) => ({ ...id, timeMs: 0, bytes: 10 }) as LogEntry
 
 function startVoter(): Raft<LogEntry> {
   const first = { ...entryOf({ term: 1, index: 1 }), config: CONFIG } as unknown as LogEntry
-  return new Raft<LogEntry>({
-    id: 'a',
-    hardState: { term: 1, vote: '' },
-    nowMs: 0,
-    wallMs: 0,
-    passedMs: 0,
-    logTimeMs: 0,
-    random: () => 0,
-    log: {
-      termRuns: [first],
-      tail: [first],
-      lastIndex: 1,
-      lastTimeMs: 0,
-      commitIndex: 1,
-      configs: [{ index: 1, config: CONFIG }],
-    },
-    createEntry: entryOf,
-  })
+  return new Raft<LogEntry>({ ...firstStart(first, CONFIG), createEntry: entryOf })
 }
 
 /** Does the driver's work at once. */

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { DEFAULT_TIMING, Raft } from '../../../../src/server/raft/raft.ts'
 import type { Ready } from '../../../../src/server/raft/ready.ts'
 import type { Entry } from '../../../../src/server/raft/types.ts'
+import { firstStart } from '../../../support/server/raft/first-start.ts'
 
 interface Joinable extends Entry {
   bytes: number
@@ -29,21 +30,7 @@ function start(voters: readonly string[], learners: readonly string[] = []) {
     isClosed: true,
   }
   const raft = new Raft<Joinable>({
-    id: 'a',
-    hardState: { term: 1, vote: '' },
-    nowMs: 0,
-    wallMs: 0,
-    passedMs: 0,
-    logTimeMs: 0,
-    random: () => 0,
-    log: {
-      termRuns: [first],
-      tail: [first],
-      lastIndex: 1,
-      lastTimeMs: 0,
-      commitIndex: 1,
-      configs: [{ index: 1, config }],
-    },
+    ...firstStart(first, config),
     timing: { ...DEFAULT_TIMING, batchBytes: 1_000 },
     createEntry: (id, timeMs, payload) => {
       const commands = payload.kind === 'command' ? [String(payload.command)] : []

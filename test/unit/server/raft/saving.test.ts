@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { Raft } from '../../../../src/server/raft/raft.ts'
 import type { Entry } from '../../../../src/server/raft/types.ts'
+import { firstStart } from '../../../support/server/raft/first-start.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -10,21 +11,7 @@ function startVoter(): Raft<Entry> {
   const config = { members: ['a', 'b', 'c'].map((id) => ({ ...member, id })), floor: 2 }
   const first: Entry = { term: 1, index: 1, timeMs: 0, bytes: 10, config }
   return new Raft<Entry>({
-    id: 'a',
-    hardState: { term: 1, vote: '' },
-    nowMs: 0,
-    wallMs: 0,
-    passedMs: 0,
-    logTimeMs: 0,
-    random: () => 0,
-    log: {
-      termRuns: [first],
-      tail: [first],
-      lastIndex: 1,
-      lastTimeMs: 0,
-      commitIndex: 1,
-      configs: [{ index: 1, config }],
-    },
+    ...firstStart(first, config),
     createEntry: (id, timeMs) => ({ ...id, timeMs, bytes: 10 }),
   })
 }

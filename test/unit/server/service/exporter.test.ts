@@ -7,38 +7,7 @@
 import { expect, test } from 'vitest'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import { type ServerFacts, statsReply } from '../../../../src/server/service/stats-reply.ts'
-
-const FACTS: ServerFacts = {
-  pid: 42,
-  uptimeS: 100,
-  wallMs: 1_700_000_000_999,
-  userCpuMs: 1_500,
-  systemCpuMs: 0.25,
-  itemCount: 30_000,
-  itemBytes: 3_000_001,
-  itemsAfter: () => null,
-  logTimeAheadMs: 0,
-  memoryLimitBytes: Number.POSITIVE_INFINITY,
-  logSyncCount: 7,
-  disk: {
-    freeBytes: 5e9,
-    keptBytes: 3e8,
-    warningBytes: 6e8,
-    logBytes: 1_000,
-    keystoreBytes: 2_000,
-  },
-  settings: { reads: 'lease' },
-  connectionsMax: 10_000,
-  idleTimeoutS: 0,
-  verbosity: 1,
-  client: { host: '127.0.0.1', port: 11_211 },
-  isAuthNeeded: false,
-  mayShutDown: false,
-  version: '0.2.0',
-  balancers: [],
-  connectionCount: 2,
-  connections: () => [],
-}
+import { SERVER_FACTS } from '../../../support/server/facts.ts'
 
 const OPERATIONS = ['get', 'delete', 'incr', 'decr', 'cas', 'touch']
 
@@ -149,7 +118,7 @@ function expectNumbers(values: Values, names: readonly string[]): void {
 }
 
 test('the exporter finds every value, as a number', () => {
-  const { general, slabs, items } = read(new Stats(), FACTS)
+  const { general, slabs, items } = read(new Stats(), SERVER_FACTS)
   expectNumbers(general, GENERAL)
   for (const name of ['rusage_user', 'rusage_system']) {
     expect(general.get(name)).toMatch(/^\d+\.\d{6}$/)
@@ -169,13 +138,17 @@ test('the exporter finds every value, as a number', () => {
 })
 
 test('a server without items reports no class', () => {
-  const { general, slabs, items } = read(new Stats(), { ...FACTS, itemCount: 0, itemBytes: 0 })
+  const { general, slabs, items } = read(new Stats(), {
+    ...SERVER_FACTS,
+    itemCount: 0,
+    itemBytes: 0,
+  })
   expectNumbers(general, GENERAL)
   expect([slabs.size, items.size]).toEqual([0, 0])
 })
 
 test('the exporter can parse the settings', () => {
-  const lines = linesOf(['settings'], new Stats(), FACTS)
+  const lines = linesOf(['settings'], new Stats(), SERVER_FACTS)
   for (const line of lines) expect(line).toMatch(/^STAT \w+ [^ ]+$/)
   expect(lines).toContain('STAT maxconns 10000')
   expect(lines).toContain('STAT lru_crawler no') // with `yes` it would look for more
@@ -192,7 +165,7 @@ test('the values that the exporter derives are correct and never negative', () =
   write('touch', 'TOUCHED')
   stats.read('k', true)
   stats.read('k', false)
-  const { general, slabs, items } = read(stats, FACTS)
+  const { general, slabs, items } = read(stats, SERVER_FACTS)
   const sum = (values: Values, ...names: string[]) =>
     names.reduce((total, name) => total + Number(values.get(name)), 0)
   const ofClass = slabs.get(1) as Values

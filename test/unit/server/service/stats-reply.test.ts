@@ -3,37 +3,17 @@ import { Removals, type StoredItem } from '../../../../src/server/keystore/item-
 import type { PartsOfReply } from '../../../../src/server/service/dump-reply.ts'
 import { Stats } from '../../../../src/server/service/stats.ts'
 import { type ServerFacts, statsReply } from '../../../../src/server/service/stats-reply.ts'
+import { SERVER_FACTS } from '../../../support/server/facts.ts'
 
 const FACTS: ServerFacts = {
-  pid: 42,
-  uptimeS: 100,
-  wallMs: 1_700_000_000_999,
-  userCpuMs: 1_500,
-  systemCpuMs: 0.25,
+  ...SERVER_FACTS,
   itemCount: 3,
   itemBytes: 240,
   memoryLimitBytes: 2 ** 30,
-  logSyncCount: 7,
-  disk: {
-    freeBytes: 5e9,
-    keptBytes: 3e8,
-    warningBytes: 6e8,
-    logBytes: 1_000,
-    keystoreBytes: 2_000,
-  },
-  settings: { reads: 'lease' },
-  connectionsMax: 10_000,
-  idleTimeoutS: 0,
-  verbosity: 1,
-  client: { host: '127.0.0.1', port: 11_211 },
-  isAuthNeeded: false,
-  mayShutDown: false,
-  version: '0.2.0',
   balancers: [
     { host: 'lb1', port: 5_001 },
     { host: 'lb2', port: 5_001 },
   ],
-  connectionCount: 2,
   connections: () => [
     { remote: { host: '::1', port: 5 }, idleS: 0 },
     { remote: { host: '10.0.0.1', port: 6 }, idleS: 30 },
@@ -45,7 +25,6 @@ const FACTS: ServerFacts = {
       ? { items: items.slice(0, 2), last: 'no line' }
       : { items: items.slice(2), last: null }
   },
-  logTimeAheadMs: 0,
 }
 
 function item(key: string, valueBytes: number, expiresAtMs = 0): readonly [string, StoredItem] {

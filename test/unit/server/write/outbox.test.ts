@@ -5,6 +5,7 @@ import type { Outgoing } from '../../../../src/server/requests/writes.ts'
 import { Outbox, RUN_COMMANDS_MAX } from '../../../../src/server/write/outbox.ts'
 
 const SESSION = 7
+const NON_MEMBER = { isMember: false, appliesSoon: () => false }
 
 const applied = (reply: string, index: number) => ({ kind: 'applied', reply, index }) as const
 
@@ -22,7 +23,7 @@ const write = (): Outgoing => ({
   whyNotTaken: '',
 })
 
-test('a write that the leader has applied is not sent again in a new session', () => {
+function createOutbox(differs: Partial<ConstructorParameters<typeof Outbox<Outgoing>>[0]> = {}) {
   const sent: Forward[] = []
   const finished: Outgoing[] = []
   const outbox = new Outbox<Outgoing>({
@@ -33,7 +34,13 @@ test('a write that the leader has applied is not sent again in a new session', (
     nextId: () => 1,
     send: (message) => sent.push(message) > 0,
     finish: (each) => void finished.push(each),
+    ...differs,
   })
+  return { outbox, sent, finished }
+}
+
+test('a write that the leader has applied is not sent again in a new session', () => {
+  const { outbox, sent, finished } = createOutbox()
   const writes = [write(), write()]
   for (const each of writes) outbox.add(each)
   outbox.send(0)
@@ -53,16 +60,7 @@ test.each([
   ['is not final if a newer leader may have applied the write', ['old', 'new'], 0],
 ])('a refusal for lack of space %s', (_, leaders, finishedCount) => {
   const raft = { id: 'follower', term: 1, leaderId: 'old' }
-  const finished: Outgoing[] = []
-  const outbox = new Outbox<Outgoing>({
-    raft,
-    isMember: true,
-    appliesSoon: () => true,
-    onFilled: () => {},
-    nextId: () => 1,
-    send: () => true,
-    finish: (each) => void finished.push(each),
-  })
+  const { outbox, finished } = createOutbox({ raft })
   outbox.add(write())
   outbox.send(0)
   outbox.opened(1, applied('OPEN', SESSION), 0)
@@ -79,15 +77,9 @@ test.each([
   ['refusal', { kind: 'refused', why: 'an earlier write was refused' } as const],
   ['outcome', applied('STORED', 9)],
 ])('a batch whose %s was lost is resent while later batches get %j', (_, outcome) => {
-  const sent: Forward[] = []
-  const outbox = new Outbox<Outgoing>({
+  const { outbox, sent } = createOutbox({
     raft: { id: 'server', term: 1, leaderId: 'leader' },
-    isMember: false,
-    appliesSoon: () => false,
-    onFilled: () => {},
-    nextId: () => 1,
-    send: (message) => sent.push(message) > 0,
-    finish: () => {},
+    ...NON_MEMBER,
   })
   const short = () => ({ ...write(), command: Buffer.alloc(10), waiter: {} })
   outbox.add(short())
@@ -108,16 +100,7 @@ test.each([
 })
 
 test('no batch is resent while the oldest batches keep completing', () => {
-  const sent: Forward[] = []
-  const outbox = new Outbox<Outgoing>({
-    raft: { id: 'follower', term: 1, leaderId: 'leader' },
-    isMember: true,
-    appliesSoon: () => true,
-    onFilled: () => {},
-    nextId: () => 1,
-    send: (message) => sent.push(message) > 0,
-    finish: () => {},
-  })
+  const { outbox, sent } = createOutbox()
   for (let count = 0; count < 10; count++) outbox.add(write())
   outbox.send(0)
   outbox.opened(1, applied('OPEN', SESSION), 0)
@@ -133,16 +116,7 @@ test('no batch is resent while the oldest batches keep completing', () => {
 /** An outbox with a session. `resend` returns the numbers of the batches that it sends again. */
 function openOutbox() {
   const raft = { id: 'server', term: 1, leaderId: 'leader' }
-  const sent: Forward[] = []
-  const outbox = new Outbox<Outgoing>({
-    raft,
-    isMember: false,
-    appliesSoon: () => false,
-    onFilled: () => {},
-    nextId: () => 1,
-    send: (message) => sent.push(message) > 0,
-    finish: () => {},
-  })
+  const { outbox, sent } = createOutbox({ raft, ...NON_MEMBER })
   const add = (count: number, bytes: number, nowMs: number) => {
     for (let at = 0; at < count; at++) {
       outbox.add({ ...write(), command: Buffer.alloc(bytes), waiter: {} })
@@ -197,16 +171,7 @@ test.each([
   ['a large gat', {}, 100_000, true, false],
   ['a large gat at a follower that is behind', {}, 100_000, false, true],
 ])('values are requested sparingly: %s', (_, waiter, valueBytes, appliesSoon, isRequested) => {
-  const sent: Forward[] = []
-  const outbox = new Outbox<Outgoing>({
-    raft: { id: 'a', term: 1, leaderId: 'b' },
-    isMember: true,
-    appliesSoon: () => appliesSoon,
-    nextId: () => 1,
-    send: (message) => sent.push(message) > 0,
-    finish: () => {},
-    onFilled: () => {},
-  })
+  const { outbox, sent } = createOutbox({ appliesSoon: () => appliesSoon })
   outbox.add({ ...write(), isGet: true, valueBytes, waiter })
   outbox.send(0)
   outbox.opened(1, applied('OPEN', SESSION), 0)

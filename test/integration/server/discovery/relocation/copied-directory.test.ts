@@ -8,23 +8,12 @@ import {
   DATA,
   ServerProcess,
   type Settings,
-  SLOWNESS,
 } from '../../../../simulation/harness/clusters/processes.ts'
+import { SETTINGS } from '../../../../simulation/harness/clusters/small-cluster.ts'
 import { SimNetwork } from '../../../../simulation/harness/environment/network.ts'
 import { World } from '../../../../simulation/harness/environment/world.ts'
 
-const SETTINGS: Settings = {
-  limits: { memoryBytes: Number.POSITIVE_INFINITY, diskReserveBytes: 0 },
-  requestTimeoutMs: 2_000,
-  slowness: SLOWNESS,
-  evictAfterMs: 60_000,
-  segmentBytes: 1_000_000,
-  snapshotChunkBytes: 100_000,
-  oldRatio: 0,
-  oldProtocol: 6,
-  scrubIntervalMs: 1_000_000,
-  batchBytes: 0,
-}
+const RELOCATION_SETTINGS: Settings = { ...SETTINGS, evictAfterMs: 60_000, batchBytes: 0 }
 
 class RelocationCluster {
   readonly world = new World(1)
@@ -53,7 +42,7 @@ class RelocationCluster {
       this.network,
       name,
       ['lb'],
-      SETTINGS,
+      RELOCATION_SETTINGS,
       ({ host }, error) => void this.ends.push(`${host.name}: ${error.message}`),
     )
     this.servers.push(server)

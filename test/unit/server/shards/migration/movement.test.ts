@@ -18,6 +18,7 @@ import {
 } from '../../../../../src/server/shards/migration/planner.ts'
 import { World } from '../../../../simulation/harness/environment/world.ts'
 import { longTest } from '../../../../support/long.ts'
+import { UNHINDERED } from '../../../../support/server/migration.ts'
 
 /** Shard leaders that take their steps in random order. A group exists as soon as it is planned. */
 class Leaders {
@@ -99,18 +100,12 @@ class Leaders {
     const own = this.#stateOf(index)
     const others = this.#shards.map((view, shard) => (shard === index ? null : view))
     const step = nextStep({
+      ...UNHINDERED,
       own,
       group: this.#shards[index]?.group ?? '',
-      settings: {},
       others,
       itemCount: widthOf(rangesOf(own)),
-      itemBytes: 0,
-      lastSequence: 0,
-      wallMs: 0,
       batchSize: { count: this.#batchWidth, bytes: 1 },
-      fits: () => true,
-      mayMigrateTo: () => true,
-      memoryOf: () => ({ isRecent: true }),
     })
     if (step?.kind === 'change') this.#log(index, step.state)
     for (const { outgoing, from } of step?.kind === 'take' ? step.offers.slice(0, 1) : []) {

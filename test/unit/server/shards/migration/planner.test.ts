@@ -27,6 +27,7 @@ import {
   withImported,
 } from '../../../../../src/server/shards/migration/planner.ts'
 import { World } from '../../../../simulation/harness/environment/world.ts'
+import { UNHINDERED } from '../../../../support/server/migration.ts'
 
 const COUNT = 3
 
@@ -60,18 +61,11 @@ class Shards {
     const own = this.states[index] as ShardState
     const others = known.map((view, shard) => (shard === index ? null : view))
     const step = nextStep({
+      ...UNHINDERED,
       own,
       group: this.groups[index] as string,
-      settings: {},
       others,
       itemCount: widthOf(rangesOf(own)) / 400_000,
-      itemBytes: 0,
-      lastSequence: 0,
-      wallMs: 0,
-      batchSize: { count: 1_000, bytes: 1e6 },
-      fits: () => true,
-      mayMigrateTo: () => true,
-      memoryOf: () => ({ isRecent: true }),
     })
     if (!step) return false
     if (step.kind === 'change') this.gone[index]?.push(...step.gone)

@@ -21,6 +21,7 @@ import {
   withImported,
 } from '../../../../../src/server/shards/migration/planner.ts'
 import { ShardTable } from '../../../../../src/server/shards/topology/shard-table.ts'
+import { UNHINDERED } from '../../../../support/server/migration.ts'
 
 const VOTERS = [{ voter: true }, { voter: true }]
 
@@ -48,18 +49,11 @@ class Pair {
       }
     })
     const step = nextStep({
+      ...UNHINDERED,
       own,
       group: groupIdOf('c', index),
-      settings: {},
       others,
       itemCount: 4_000,
-      lastSequence: 0,
-      wallMs: 0,
-      batchSize: { count: 1_000, bytes: 1e6 },
-      fits: () => true,
-      itemBytes: 0,
-      mayMigrateTo: () => true,
-      memoryOf: () => ({ isRecent: true }),
     })
     if (!step) return
     if (step.kind !== 'take') this.states[index] = step.state
@@ -102,20 +96,7 @@ function recovering(state: ShardState, rest: Partial<MigrationState> = {}): Shar
 
 /** The state of the recovered shard 0 after one step. */
 function nextOfFirst(own: ShardState, others: (KnownShard | null)[]): ShardState {
-  const step = nextStep({
-    own,
-    others,
-    group: 'c.1-ab',
-    settings: {},
-    itemCount: 0,
-    itemBytes: 0,
-    lastSequence: 0,
-    wallMs: 0,
-    batchSize: { count: 1_000, bytes: 1e6 },
-    fits: () => true,
-    mayMigrateTo: () => true,
-    memoryOf: () => ({ isRecent: true }),
-  })
+  const step = nextStep({ ...UNHINDERED, own, others, group: 'c.1-ab', itemCount: 0 })
   return step?.kind === 'change' ? step.state : own
 }
 
@@ -158,18 +139,11 @@ test('a migration older than the last one is not accepted again', () => {
   const theirs = { index: 0, count: 2 }
   const state = { ...theirs, moves: { ...migrationStateOf(theirs), epoch: 5, gift } }
   const step = nextStep({
+    ...UNHINDERED,
     own: { ...own, moves },
     group: 'c-1',
-    settings: {},
     itemCount: 100,
-    itemBytes: 0,
     others: [{ group: 'c', leader: null, members: VOTERS, state, stateIndex: 1, flush: 0 }, null],
-    lastSequence: 0,
-    wallMs: 0,
-    batchSize: { count: 1_000, bytes: 1e6 },
-    fits: () => true,
-    mayMigrateTo: () => true,
-    memoryOf: () => ({ isRecent: true }),
   })
   expect(step).toBe(null)
 })
@@ -192,21 +166,14 @@ test('a group bootstrapped for an earlier plan retires once it learns the curren
     const moves = { ...migrationStateOf(own), ranges: [], had: [], ...known }
     const state = { index: 1, count: 1, moves }
     const step = nextStep({
+      ...UNHINDERED,
       own,
       group: 'c',
-      settings: {},
       itemCount: 0,
-      itemBytes: 0,
       others: [null],
       surplus: [
         { group: 'c-1-aaaa', leader: 'x', members: VOTERS, state, stateIndex: 1, flush: 0 },
       ],
-      lastSequence: 0,
-      wallMs: 0,
-      batchSize: { count: 1_000, bytes: 1e6 },
-      fits: () => true,
-      mayMigrateTo: () => true,
-      memoryOf: () => ({ isRecent: true }),
     })
     return step?.kind === 'change' ? step.state.moves?.plan?.ended : []
   }
