@@ -1,5 +1,5 @@
 /** The library against mock servers: where each request is sent, and which ones are retried. */
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { CALLS_MAX } from '../../../src/client/caller.ts'
 import { type Client, connect, StoreError } from '../../../src/client/client.ts'
 import {
@@ -39,12 +39,14 @@ interface Played {
   readonly client: Client
 }
 
+/** After the test, the client is closed and must leave nothing behind. */
 async function play(options = {}): Promise<Played> {
   const cluster = new FakeCluster()
   const balancer = cluster.balancer(1, [FOLLOWER, LEADER], LEADER)
   const leader = cluster.node(LEADER, answerOf)
   const follower = cluster.node(FOLLOWER, answerOf)
   const client = await cluster.connect(LB, options)
+  onTestFinished(() => end({ cluster, client }))
   return { cluster, balancer, leader, follower, client }
 }
 
@@ -61,7 +63,6 @@ describe('connect', () => {
     expect(played.balancer.requests).toEqual(['status'])
     expect(played.leader.connectCount + played.follower.connectCount).toBe(0)
     expect(played.cluster.openCount).toBe(0)
-    await end(played)
   })
 
   test('reaches servers with a wildcard address at the host that it queried', async () => {
@@ -148,12 +149,10 @@ describe('requests', () => {
     expect(reads).toEqual(['get first\r\n', 'get b\r\nget none-after\r\n'])
     expect(writes?.slice(2)).toEqual(['set a 0 0 1\r\nA\r\nincr c 1\r\ndelete d\r\n'])
     expect(played.follower.connectCount).toBe(0)
-    await end(played)
   })
 
   test('with long values between short ones', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     const long = 'x'.repeat(5_000)
     await cluster.run(
       Promise.all([client.set('a', '1'), client.set('b', long), client.set('c', '2')]),
@@ -163,12 +162,10 @@ describe('requests', () => {
       `set b 0 0 5000\r\n${long}`,
       'set c 0 0 1\r\n2',
     ])
-    await end(played)
   })
 
   test('wait while the socket is full, and can be cancelled meanwhile', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     await cluster.run(client.set('first', ''))
     leader.connection.acceptsWrites = false
     const big = client.set('big', 'x'.repeat(300_000))
@@ -185,12 +182,10 @@ describe('requests', () => {
       'big',
       'kept',
     ])
-    await end(played)
   })
 
   test('that are invalid are rejected, and nothing is sent', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     for (const wrong of [
       () => client.get('a b'),
       () => client.set('', ''),
@@ -204,13 +199,11 @@ describe('requests', () => {
       })
     }
     expect(leader.connectCount).toBe(0)
-    await end(played)
   })
 
   test('without keys need no server', async () => {
     const played = await play()
     expect(await played.cluster.run(played.client.get([]))).toEqual(new Map())
-    await end(played)
   })
 
   test('beyond the bound are refused', async () => {
@@ -222,13 +215,11 @@ describe('requests', () => {
     await expect(client.set('k', 'v')).rejects.toMatchObject({ code: 'busy', definite: true })
     await cluster.advance(5_000)
     expect(calls.every(({ isOver }) => isOver)).toBe(true)
-    await end(played)
   })
 })
 
 test('queued values are bounded too, and count until their call completes', async () => {
-  const played = await play()
-  const { cluster, client, leader, follower } = played
+  const { cluster, client, leader, follower } = await play()
   const value = Buffer.alloc(16 * 1024 * 1024)
   const abort = new AbortController()
   await cluster.run(client.set('k', value, { signal: abort.signal }))
@@ -245,7 +236,6 @@ test('queued values are bounded too, and count until their call completes', asyn
       Array(16).fill('unreachable'),
     )
   }
-  await end(played)
 })
 
 /** What becomes of one call, in a cluster where something happens to it once. */
@@ -263,8 +253,7 @@ describe('retries', () => {
     ['read', UNCONFIRMED],
     ['read', 'SERVER_ERROR stopping\r\n'],
   ])('retries a %s that is answered %j', async (what, line) => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     leader.answer = (request) => {
       leader.answer = answerOf
       return request === '' ? null : line
@@ -276,7 +265,6 @@ describe('retries', () => {
     await cluster.advance(20)
     expect(call.isOver && !call.error).toBe(true)
     expect(leader.requests).toHaveLength(2)
-    await end(played)
   })
 
   test.each<[What, string, string, boolean]>([
@@ -293,8 +281,7 @@ describe('retries', () => {
     ['read', 'SERVER_ERROR out of memory writing get response\r\n', 'tooLarge', true],
     ['read', 'ERROR\r\n', 'protocol', true],
   ])('does not retry a %s that is answered %j', async (what, line, code, definite) => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     leader.answer = () => line
     const call = watch(CALLS[what](client))
     await cluster.advance(4_000)
@@ -303,26 +290,22 @@ describe('retries', () => {
       new RegExp(`^(get|set|incr) k: [^\\r\\n]*server host:${LEADER}[^\\r\\n]*$`),
     )
     expect([...leader.requests, ...follower.requests]).toHaveLength(1)
-    await end(played)
   })
 
   test.each<What>(['read', 'write', 'incr'])(
     'retries a %s on another server if the connection is refused',
     async (what) => {
-      const played = await play()
-      const { cluster, client, leader, follower } = played
+      const { cluster, client, leader, follower } = await play()
       leader.onConnect = 'refuses'
       await cluster.run(CALLS[what](client))
       expect([leader.requests.length, follower.requests.length]).toEqual([0, 1])
-      await end(played)
     },
   )
 
   test.each<What>(['read', 'write', 'incr'])(
     'retries a %s that was waiting for the login when the connection was lost',
     async (what) => {
-      const played = await play()
-      const { cluster, client, leader, follower } = played
+      const { cluster, client, leader, follower } = await play()
       leader.greeting = ''
       const call = CALLS[what](client)
       await cluster.settle()
@@ -330,13 +313,11 @@ describe('retries', () => {
       leader.connection.lose('ECONNRESET')
       await cluster.run(call)
       expect([leader.requests.length, follower.requests.length]).toEqual([0, 1])
-      await end(played)
     },
   )
 
   test.each<What>(['read', 'write'])('a %s whose server refuses the login', async (what) => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     leader.onConnect = 'silent'
     const call = watch(CALLS[what](client))
     await cluster.advance(999)
@@ -344,12 +325,10 @@ describe('retries', () => {
     await cluster.advance(1)
     expect([call.isOver, call.error]).toEqual([true, undefined])
     expect(follower.calls).toHaveLength(1)
-    await end(played)
   })
 
   test('unsent requests go to another server in call order', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     leader.greeting = ''
     const calls = ['a', 'b', 'c'].map((key) => client.set(key, ''))
     await cluster.settle()
@@ -357,14 +336,12 @@ describe('retries', () => {
     const late = client.set('d', '')
     await cluster.run(Promise.all([...calls, late]))
     expect(follower.requests.map((request) => request.split(' ')[1])).toEqual(['a', 'b', 'c', 'd'])
-    await end(played)
   })
 
   test.each(['lost', 'ended'])(
     'retries a read on another server if its connection is %s',
     async (how) => {
-      const played = await play()
-      const { cluster, client, leader, follower } = played
+      const { cluster, client, leader, follower } = await play()
       leader.answer = () => null
       const call = watch(client.get('k'))
       await cluster.settle()
@@ -374,13 +351,11 @@ describe('retries', () => {
       await cluster.advance(20)
       expect(String(call.value)).toBe('k')
       expect([leader.requests.length, follower.requests.length]).toEqual([1, 1])
-      await end(played)
     },
   )
 
   test.each(['lost', 'ended'])('does not retry a write if its connection is %s', async (how) => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     leader.answer = () => null
     const call = watch(client.incr('k'))
     await cluster.settle()
@@ -390,12 +365,10 @@ describe('retries', () => {
     expect(call.error).toBeInstanceOf(StoreError)
     expect(call.error).toMatchObject({ code: 'unknown', definite: false })
     expect([leader.requests.length, follower.requests.length]).toEqual([1, 0])
-    await end(played)
   })
 
   test('on a lost connection, only requests that were already answered get a reply', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     leader.answer = (request) => (request.includes('one') ? 'STORED\r\n' : null)
     const [one, two] = [watch(client.set('one', '')), watch(client.set('two', ''))]
     await cluster.settle()
@@ -403,12 +376,10 @@ describe('retries', () => {
     await cluster.settle()
     expect(one).toEqual({ isOver: true, value: undefined })
     expect(two.error).toMatchObject({ code: 'unknown', definite: false })
-    await end(played)
   })
 
   test('backoff grows until the timeout, and the last failure is the error', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     const atMs: number[] = []
     leader.answer = () => {
       atMs.push(cluster.nowMs)
@@ -425,7 +396,6 @@ describe('retries', () => {
     const pauses = atMs.slice(1).map((ms, at) => Math.round(ms - (atMs[at] ?? 0)))
     expect(pauses).toEqual([15, 30, 60, 120, 240, 480, 750, 750, 750, 750].slice(0, pauses.length))
     expect(pauses.length).toBeGreaterThan(7)
-    await end(played)
   })
 
   /** As a server that has no leader: it waits for one. */
@@ -449,12 +419,10 @@ describe('retries', () => {
     )
     expect([...leader.calls, ...follower.calls]).toHaveLength(2)
     await cluster.advance(1_000)
-    await end(played)
   })
 
   test('a write that was refused and then unanswered reports both, and is not definite', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     leader.answer = () => {
       leader.answer = () => null
       return NO_LEADER
@@ -465,12 +433,10 @@ describe('retries', () => {
     expect((call.error as StoreError).message).toMatch(
       /did not answer within 5000 ms: it may have happened: .*; before that: not stored: no leader/,
     )
-    await end(played)
   })
 
   test('a server that sends an unsolicited reply is not trusted', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     follower.onConnect = 'refuses'
     leader.answer = () => 'STORED\r\nSTORED\r\n'
     expect(await cluster.run(client.set('k', 'v'))).toBeUndefined()
@@ -479,7 +445,6 @@ describe('retries', () => {
     const call = watch(client.set('k', 'v'))
     await cluster.advance(20)
     expect(call.error).toMatchObject({ code: 'unknown', definite: false })
-    await end(played)
   })
 })
 
@@ -490,8 +455,7 @@ describe('timeouts and abort signals', () => {
   ] as const)(
     'a sent %s times out with definite %s, and its late reply is discarded',
     async (what, definite) => {
-      const played = await play()
-      const { cluster, client, leader } = played
+      const { cluster, client, leader } = await play()
       const ask = (key: string, options = {}): Promise<unknown> =>
         what === 'read' ? client.get(key, options).then(String) : client.set(key, 'v', options)
       await cluster.run(ask('first'))
@@ -505,13 +469,11 @@ describe('timeouts and abort signals', () => {
       leader.connection.send(what === 'read' ? 'VALUE k 0 3\r\nold\r\nEND\r\n' : 'STORED\r\n')
       expect(await cluster.run(ask('next'))).toBe(what === 'read' ? 'next' : undefined)
       expect(leader.connectCount).toBe(1)
-      await end(played)
     },
   )
 
   test('an unsent request of any kind times out as definite', async () => {
-    const played = await play({ timeoutMs: 700 })
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play({ timeoutMs: 700 })
     leader.onConnect = 'refuses'
     follower.onConnect = 'refuses'
     const calls = [watch(client.get('k')), watch(client.set('k', 'v'))]
@@ -525,15 +487,13 @@ describe('timeouts and abort signals', () => {
     // Servers were tried again and again, but not all the time.
     expect(leader.connectCount).toBeGreaterThan(2)
     expect(leader.connectCount).toBeLessThan(15)
-    await end(played)
   })
 
   test.each([
     ['read', true],
     ['write', false],
   ] as const)('a signal aborts a sent %s: definite %s', async (what, definite) => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     leader.answer = () => null
     const abort = new AbortController()
     const options = { signal: abort.signal }
@@ -544,12 +504,10 @@ describe('timeouts and abort signals', () => {
     abort.abort()
     await cluster.settle()
     expect(call.error).toMatchObject({ code: 'aborted', definite })
-    await end(played)
   })
 
   test('a signal aborts unsent requests, even if it fired before the call', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     const abort = new AbortController()
     const call = watch(client.set('k', 'v', { signal: abort.signal }))
     abort.abort()
@@ -559,12 +517,10 @@ describe('timeouts and abort signals', () => {
       expect(error).toMatchObject({ code: 'aborted', definite: true })
     }
     expect(leader.requests).toEqual([])
-    await end(played)
   })
 
   test('a request aborted while no server was reachable is never sent', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     leader.onConnect = 'refuses'
     follower.onConnect = 'refuses'
     const abort = new AbortController()
@@ -577,12 +533,10 @@ describe('timeouts and abort signals', () => {
     expect(call.error).toMatchObject({ code: 'aborted', definite: true })
     expect(kept).toEqual({ isOver: true, value: undefined })
     expect([...leader.requests, ...follower.requests]).toEqual(['set kept 0 0 0\r\n'])
-    await end(played)
   })
 
   test('calls share one listener per signal, and remove it when they complete', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     let listenerCount = 0
     let listenersMost = 0
     class CountedSignal extends EventTarget {
@@ -608,12 +562,10 @@ describe('timeouts and abort signals', () => {
     for (const { error } of late) expect(error).toMatchObject({ code: 'aborted' })
     expect(listenersMost).toBe(1)
     await expect(first).resolves.toBeUndefined()
-    await end(played)
   })
 
   test('a stalled server gets no more requests; reads fail over, writes wait for it', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     leader.answer = () => null
     const [read, write] = [watch(client.get('read')), watch(client.set('write', ''))]
     await cluster.advance(1_100)
@@ -628,12 +580,10 @@ describe('timeouts and abort signals', () => {
     leader.answer = answerOf
     await cluster.run(client.set('again', ''))
     expect(leader.requests.at(-1)).toContain('again')
-    await end(played)
   })
 
   test('reads do not wait behind writes for which there is no server', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     await cluster.run(client.set('first', ''))
     follower.onConnect = 'refuses'
     leader.answer = (request) => (request.startsWith('set') ? null : answerOf(request))
@@ -652,12 +602,10 @@ describe('timeouts and abort signals', () => {
     await cluster.advance(5_000)
     expect(sent.error).toMatchObject({ code: 'timeout', definite: false })
     expect(tried.error).toMatchObject({ code: 'unreachable', definite: true })
-    await end(played)
   })
 
   test('reads return to a stalled sole server over a new connection', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     follower.onConnect = 'refuses'
     leader.answer = () => null
     const calls = [watch(client.get('a')), watch(client.get('b'))]
@@ -667,12 +615,10 @@ describe('timeouts and abort signals', () => {
     await cluster.advance(2_000)
     expect(calls.map(({ value }) => String(value))).toEqual(['a', 'b'])
     expect(leader.requests).toHaveLength(4)
-    await end(played)
   })
 
   test('unsent requests of a stalled server fail over, including writes', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     await cluster.run(client.set('first', ''))
     leader.answer = () => null
     leader.connection.acceptsWrites = false
@@ -685,25 +631,21 @@ describe('timeouts and abort signals', () => {
     expect(follower.calls).toEqual(['set unsent 0 0 0\r\n'])
     await cluster.advance(4_000)
     expect(sent.error).toMatchObject({ code: 'timeout', definite: false })
-    await end(played)
   })
 
   test('a stalled connection without pending calls is closed', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     leader.answer = () => null
     const call = watch(client.set('k', 'v', { timeoutMs: 2_000 }))
     await cluster.advance(2_000)
     expect(call.error).toMatchObject({ code: 'timeout', definite: false })
     expect(cluster.openCount).toBe(0)
-    await end(played)
   })
 })
 
 describe('servers that only this client cannot reach', () => {
   test('an unresponsive server delays one round of calls, and the others serve the rest', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     leader.onConnect = 'silent'
     const first = watch(client.get('k'))
     await cluster.advance(1_100)
@@ -719,7 +661,6 @@ describe('servers that only this client cannot reach', () => {
     await cluster.advance(100)
     await cluster.run(client.get('back'))
     expect(leader.requests.at(-1)).toContain('back')
-    await end(played)
   })
 
   test('uses the configured addresses if the advertised ones are unreachable', async () => {
@@ -739,8 +680,7 @@ describe('servers that only this client cannot reach', () => {
 })
 
 test('a reply that arrived while the program was busy is accepted after the timeout', async () => {
-  const played = await play()
-  const { cluster, client, leader } = played
+  const { cluster, client, leader } = await play()
   await cluster.run(client.set('warm', ''))
   leader.answer = () => null
   const call = watch(client.incr('n', 1, { timeoutMs: 500 }))
@@ -748,12 +688,10 @@ test('a reply that arrived while the program was busy is accepted after the time
   leader.connection.send('1\r\n')
   await cluster.beBusy(700)
   expect(call).toMatchObject({ isOver: true, value: 1n })
-  await end(played)
 })
 
 test('a value is sent as it was when the call was made, though its Buffer is used again', async () => {
-  const played = await play()
-  const { cluster, client, leader } = played
+  const { cluster, client, leader } = await play()
   await cluster.run(client.set('warm', ''))
   leader.answer = () => null
   const value = Buffer.alloc(100_000, 'A')
@@ -767,13 +705,11 @@ test('a value is sent as it was when the call was made, though its Buffer is use
   const { chunks } = leader.connection
   expect(Buffer.concat(chunks).includes('AAAA')).toBe(true)
   expect(Buffer.concat(chunks).includes('BBBB')).toBe(false)
-  await end(played)
 })
 
 describe('the list of servers', () => {
   test('is refreshed when the leader is lost, and calls follow the new leader', async () => {
-    const played = await play()
-    const { cluster, client, balancer, leader, follower } = played
+    const { cluster, client, balancer, leader, follower } = await play()
     const third = cluster.node(THIRD, answerOf)
     await cluster.run(client.set('before', ''))
     balancer.answer = statusAnswer([LEADER, FOLLOWER, THIRD], THIRD)
@@ -786,12 +722,10 @@ describe('the list of servers', () => {
     expect(call).toEqual({ isOver: true, value: undefined })
     expect(third.requests.at(-1)).toContain('last')
     expect(follower.requests.length + third.requests.length).toBe(2)
-    await end(played)
   })
 
   test('comes from a server when no load balancer answers', async () => {
-    const played = await play()
-    const { cluster, client, balancer, leader, follower } = played
+    const { cluster, client, balancer, leader, follower } = await play()
     const third = cluster.node(THIRD, answerOf)
     const know = statusAnswer([FOLLOWER, THIRD], THIRD)
     follower.answer = (request, connection) =>
@@ -804,12 +738,10 @@ describe('the list of servers', () => {
     await cluster.advance(500)
     expect(call).toEqual({ isOver: true, value: undefined })
     expect(third.requests).toEqual(['set k 0 0 1\r\nv'])
-    await end(played)
   })
 
   test('is polled while there is no leader, and calls go to any server', async () => {
-    const played = await play()
-    const { cluster, client, balancer, leader, follower } = played
+    const { cluster, client, balancer, leader, follower } = await play()
     balancer.answer = statusAnswer([LEADER, FOLLOWER], null)
     leader.onConnect = 'refuses'
     follower.answer = (request) => (request === 'status' ? 'SERVER_ERROR\r\nend\r\n' : NO_LEADER)
@@ -823,12 +755,10 @@ describe('the list of servers', () => {
     follower.answer = answerOf
     await cluster.advance(1_000)
     expect(call).toEqual({ isOver: true, value: undefined })
-    await end(played)
   })
 
   test('drops connections to servers that have left', async () => {
-    const played = await play()
-    const { cluster, client, balancer, leader, follower } = played
+    const { cluster, client, balancer, leader, follower } = await play()
     await cluster.run(client.get('k', { read: 'local' }))
     expect(leader.connection.isClosed).toBe(false)
     balancer.answer = statusAnswer([FOLLOWER], FOLLOWER)
@@ -838,12 +768,10 @@ describe('the list of servers', () => {
     await cluster.advance(1_000)
     expect(() => leader.connection).toThrow('0 connections are open')
     expect(follower.requests.at(-1)).toBe('get-local k')
-    await end(played)
   })
 
   test('is refreshed periodically in a healthy cluster', async () => {
-    const played = await play()
-    const { cluster, client, balancer, follower } = played
+    const { cluster, client, balancer, follower } = await play()
     balancer.answer = statusAnswer([LEADER, FOLLOWER], FOLLOWER)
     await cluster.run(client.set('k', 'v'))
     expect(follower.requests).toEqual([])
@@ -852,14 +780,12 @@ describe('the list of servers', () => {
     await cluster.run(client.set('k', 'v'))
     expect(balancer.requests).toEqual(['status', 'status'])
     expect(follower.requests).toHaveLength(1)
-    await end(played)
   })
 })
 
 describe('local reads', () => {
   test('are all answered by the same connected server', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     await cluster.run(client.set('k', 'v'))
     for (let count = 0; count < 3; count++) {
       expect(String(await cluster.run(client.get('k', { read: 'local' })))).toBe('k')
@@ -868,18 +794,15 @@ describe('local reads', () => {
     const several = await cluster.run(client.gets(['k'], { read: 'local' }))
     expect(several.get('k')).toEqual({ value: Buffer.from('k'), flags: 0, casUnique: 1n })
     expect(follower.connectCount).toBe(0)
-    await end(played)
   })
 
   test('fail over when that server is lost', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     await cluster.run(client.get('k', { read: 'local' }))
     leader.onConnect = 'refuses'
     leader.connection.lose('ECONNRESET')
     expect(String(await cluster.run(client.get('k', { read: 'local' })))).toBe('k')
     expect(follower.requests).toEqual(['get-local k'])
-    await end(played)
   })
 })
 
@@ -927,19 +850,16 @@ describe('a login', () => {
   })
 
   test('is not blamed when a server has too many connections', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     leader.greeting = 'ERROR Too many open connections\r\n'
     await cluster.run(client.set('k', 'v'))
     expect([leader.requests.length, follower.requests.length]).toEqual([0, 1])
-    await end(played)
   })
 })
 
 describe('close', () => {
   test('waits for calls in flight, rejects later calls, and is idempotent', async () => {
-    const played = await play()
-    const { cluster, client, leader } = played
+    const { cluster, client, leader } = await play()
     leader.answer = () => null
     const call = watch(client.set('k', 'v'))
     await cluster.settle()
@@ -953,12 +873,10 @@ describe('close', () => {
     expect(call).toEqual({ isOver: true, value: undefined })
     expect(closing.isOver).toBe(true)
     await cluster.run(client.finalize())
-    await end(played)
   })
 
   test('completes within the timeout of earlier calls, even if no server answers', async () => {
-    const played = await play()
-    const { cluster, client, leader, follower } = played
+    const { cluster, client, leader, follower } = await play()
     leader.onConnect = 'silent'
     follower.onConnect = 'refuses'
     const call = watch(client.set('k', 'v', { timeoutMs: 2_500 }))
@@ -968,7 +886,6 @@ describe('close', () => {
     await cluster.advance(1)
     expect(call.error).toMatchObject({ definite: true })
     expect(closing.isOver).toBe(true)
-    await end(played)
   })
 
   test('of ten thousand clients leaves no connection, timer or listener', async () => {

@@ -21,7 +21,6 @@ import {
   DATA,
   type Disks,
   GROUP,
-  IDS,
   itemsAfter,
   itemsOf,
   ThreeNodes,
@@ -49,9 +48,7 @@ async function createScene(): Promise<Scene> {
   const disks = await createDisks()
   const world = new ThreeNodes(disks, { segmentBytes: SEGMENT_BYTES })
   const client = new CheckingClient()
-  for (const id of IDS) await world.start(id)
-  world.node('a').admin.campaign()
-  await world.until(() => world.node('a').raft.role === 'leader')
+  await world.startAll('a')
   for (let round = 0; round < 5; round++) await client.write(world, 'a', 2)
   await world.until(() => itemsOf(world.node('b')) === itemsAfter(client.issuedCount))
   world.kill('b')

@@ -24,9 +24,7 @@ const POLICIES = process.env.LONG
   : CRASH_POLICIES.filter(({ contents, names }) => contents === names && names !== 'keep')
 
 async function run(world: ThreeNodes, client: CheckingClient): Promise<void> {
-  for (const id of IDS) await world.start(id)
-  world.node('a').admin.campaign()
-  await world.until(() => world.node('a').raft.role === 'leader')
+  await world.startAll('a')
   await client.write(world, 'a', 1)
   await client.write(world, 'a', 3)
   await client.write(world, 'b', 2)

@@ -133,6 +133,13 @@ export class ThreeNodes {
     node.start()
   }
 
+  /** Starts every server, and waits for a leader. @param candidate Campaigns at once, and must win. */
+  async startAll(candidate?: string): Promise<void> {
+    for (const id of IDS) await this.start(id)
+    if (candidate) this.node(candidate).admin.campaign()
+    await this.until(() => (candidate ? this.node(candidate) : this.leader)?.raft.role === 'leader')
+  }
+
   async stop(id: string): Promise<void> {
     const stopped = this.node(id).stop()
     await this.until(() => stopped)

@@ -7,8 +7,7 @@ const VALUE = 'v'.repeat(1_000)
 
 test('data queued for a peer is not overwritten', async () => {
   const world = new ThreeNodes(await createDisks(), { segmentBytes: 64 * 1024 })
-  for (const id of IDS) await world.start(id)
-  await world.until(() => world.leader !== undefined)
+  await world.startAll()
   const leader = world.leader?.raft.id ?? ''
   world.stuck = IDS.find((id) => id !== leader) ?? ''
 

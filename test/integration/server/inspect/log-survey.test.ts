@@ -126,8 +126,7 @@ async function threeSegments(): Promise<MemoryDisk> {
   const harness = new LogHarness()
   await harness.open()
   for (let round = 0; round < 3; round++) {
-    harness.append(10, 10, 10)
-    await settle()
+    await harness.write(10, 10, 10)
     if (round < 2) await reopen(harness)
   }
   await harness.close()
@@ -251,8 +250,7 @@ describe('a server that writes concurrently', () => {
     const harness = new LogHarness(undefined, hasRoom ? 200_000 : undefined)
     await harness.open()
     for (let round = 0; round < 3; round++) {
-      harness.append(300, 300)
-      await settle()
+      await harness.write(300, 300)
     }
     if (isSealed) harness.timers.fire()
     await settle()
@@ -264,8 +262,7 @@ describe('a server that writes concurrently', () => {
     let readCount = 0
     const disk = readOnlyDisk(harness.disk, async () => {
       if (!isDue(++readCount)) return
-      harness.append(400)
-      await settle()
+      await harness.write(400)
     })
     const survey = await LogSurvey.run({ disk, ...options })
     await survey.close()

@@ -27,9 +27,7 @@ async function started(): Promise<{
   disks: MemoryDisk[]
 }> {
   const world = new ThreeNodes(await createDisks(), { segmentBytes: 10_000 })
-  for (const id of IDS) await world.start(id)
-  world.node('a').admin.campaign()
-  await world.until(() => world.leader !== undefined)
+  await world.startAll('a')
   const client = new CheckingClient()
   await client.write(world, 'a', 3)
   await world.advance(7_000)
@@ -118,9 +116,7 @@ test('the log is retained for a follower only while that causes no refusals', as
   world.returning = { ...DEFAULT_CATCH_UP, nearBytes: 50_000 }
   // Of this 2 MiB are the reserve.
   for (const disk of world.disks.values()) disk.freeBytes = async () => 2_600_000 - disk.usedBytes
-  for (const id of IDS) await world.start(id)
-  world.node('a').admin.campaign()
-  await world.until(() => world.leader !== undefined)
+  await world.startAll('a')
   world.stuck = 'c'
   const kinds = new Set<string>()
   for (let count = 0; count < 600; count++) {

@@ -29,9 +29,7 @@ function resize(disk: MemoryDisk, bytes: number): void {
 async function started(diskBytes: number, segmentBytes = SEGMENT_BYTES): Promise<ThreeNodes> {
   const world = new ThreeNodes(await createDisks(), { segmentBytes })
   for (const disk of world.disks.values()) resize(disk, diskBytes)
-  for (const id of IDS) await world.start(id)
-  world.node('a').admin.campaign()
-  await world.until(() => world.leader !== undefined)
+  await world.startAll('a')
   return world
 }
 
@@ -71,9 +69,7 @@ async function startedAgain(disks: ReadonlyMap<string, MemoryDisk>): Promise<Thr
     { segmentBytes: SEGMENT_BYTES },
   )
   for (const [id, disk] of world.disks) resize(disk, (id === 'c' ? 2.5 : 100) * DATA_BYTES)
-  for (const id of IDS) await world.start(id)
-  world.node('a').admin.campaign()
-  await world.until(() => world.leader !== undefined)
+  await world.startAll('a')
   return world
 }
 

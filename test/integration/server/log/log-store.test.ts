@@ -83,8 +83,7 @@ describe('append', () => {
   test('an entry is reported stable after a datasync, not before', async () => {
     const harness = await opened()
     const release = harness.disk.hold('datasync')
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(harness.disk.bytes(segmentPath(1)).includes('set key1')).toBe(true)
     expect(harness.reports).toEqual([])
     release()
@@ -98,11 +97,9 @@ describe('append', () => {
     harness.disk.onMutation = (mutation) => mutations.push(mutation)
     const { syncCount } = harness.log
     const release = harness.disk.hold('datasync')
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.append(10, 20)
-    harness.append(30)
-    await settle()
+    await harness.write(30)
     expect(mutations.map(({ kind }) => kind)).toEqual(['write', 'datasync'])
     release()
     await settle()
@@ -119,8 +116,7 @@ describe('append', () => {
     const harness = await opened()
     const mutations: Mutation[] = []
     harness.disk.onMutation = (mutation) => mutations.push(mutation)
-    harness.append(1_900_000, 1_900_000, 1_900_000, 10)
-    await settle()
+    await harness.write(1_900_000, 1_900_000, 1_900_000, 10)
     expect(harness.reports.map(({ index }) => index)).toEqual([2, 4])
     const writes = mutations.filter(({ kind }) => kind === 'write')
     for (const { bytes } of writes) expect(bytes?.length).toBeLessThan(4_200_000)
@@ -138,12 +134,10 @@ describe('append', () => {
 
   test('an entry with an earlier index replaces the suffix, also after reopening', async () => {
     const harness = await opened()
-    harness.append(10, 20, 30)
-    await settle()
+    await harness.write(10, 20, 30)
     harness.append(40)
     harness.supersede(2, 50)
-    harness.append(60)
-    await settle()
+    await harness.write(60)
     expect(harness.reports.at(-1)).toEqual({ term: 2, index: 3 })
     await harness.checkRead(1, 3)
     await harness.close()
@@ -170,8 +164,7 @@ test('operations that wait for the log are not starved by writes', async () => {
     await new Promise((resolve) => queueMicrotask(() => resolve(null)))
   }
   while (!isDone) {
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(harness.lastIndex).toBeLessThan(200)
   }
   await ended
@@ -182,20 +175,16 @@ test('operations that wait for the log are not starved by writes', async () => {
 describe('seals', () => {
   test('the next batch begins with a seal for the one before', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.commit(1)
-    harness.append(10)
-    await settle()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
+    await harness.write(10)
     expect(contentsOf(harness.disk, 1)).toEqual(['1/1', 'seal 1/1', '1/2', 'seal 2/1', '1/3'])
   })
 
   test('an idle log seals its newest batch without a sync, once', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(harness.timers.waitingCount).toBe(1)
     const mutations: Mutation[] = []
     harness.disk.onMutation = (mutation) => mutations.push(mutation)
@@ -210,24 +199,19 @@ describe('seals', () => {
 
   test('the batch after an unsynced seal begins without one', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.timers.fire()
     await settle()
-    harness.append(10)
-    await settle()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
+    await harness.write(10)
     expect(contentsOf(harness.disk, 1)).toEqual(['1/1', 'seal 1/0', '1/2', 'seal 2/0', '1/3'])
   })
 
   test('a batch in flight postpones the idle seal', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     const release = harness.disk.hold('datasync')
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.timers.fire()
     release()
     await settle()
@@ -239,10 +223,8 @@ describe('seals', () => {
 
   test('a newer batch postpones the idle seal without another timer', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
+    await harness.write(10)
     expect(harness.timers.waitingCount).toBe(1)
     harness.timers.fire()
     await settle()
@@ -256,12 +238,10 @@ describe('seals', () => {
 
   test('entries queued during an idle seal are written after it', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     const release = harness.disk.hold('write')
     harness.timers.fire()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(contentsOf(harness.disk, 1)).toEqual(['1/1'])
     release()
     await settle()
@@ -271,8 +251,7 @@ describe('seals', () => {
 
   test('the newest sealed commit index is recovered', async () => {
     const harness = await opened()
-    harness.append(10, 10, 10)
-    await settle()
+    await harness.write(10, 10, 10)
     harness.commit(2)
     await harness.close()
     await harness.open()
@@ -282,8 +261,7 @@ describe('seals', () => {
 
   test('a seal names no commit index past its own entry', async () => {
     const harness = await opened()
-    harness.append(10, 10)
-    await settle()
+    await harness.write(10, 10)
     harness.log.commitIndex = 7
     await harness.log.close()
     const { summary } = await LogStore.open({
@@ -300,8 +278,7 @@ describe('seals', () => {
   test('a commit index beyond entries that queued ones replace is not sealed', async () => {
     const harness = await opened()
     const release = harness.disk.hold('datasync')
-    harness.append(10, 10, 10)
-    await settle()
+    await harness.write(10, 10, 10)
     harness.supersede(2, 20, 20, 20)
     harness.log.commitIndex = 3
     release()
@@ -323,14 +300,12 @@ describe('reading', () => {
   test('any range, across batches, seals and replaced entries', async () => {
     const harness = await opened()
     for (const size of [10, 600, 20]) {
-      harness.append(size, size)
-      await settle()
+      await harness.write(size, size)
     }
     harness.timers.fire()
     harness.supersede(4, 30, 40)
     await settle()
-    harness.append(50)
-    await settle()
+    await harness.write(50)
     harness.supersede(6, 60, 70)
     await settle()
     for (let first = 1; first <= 7; first++) {
@@ -340,8 +315,7 @@ describe('reading', () => {
 
   test('returns as many entries as fit, and at least one', async () => {
     const harness = await opened()
-    harness.append(100, 200, 300, 400)
-    await settle()
+    await harness.write(100, 200, 300, 400)
     for (const bytesMax of [0, 1, 140, 400, 800, 10_000]) {
       await harness.checkRead(1, 4, bytesMax)
       await harness.checkRead(3, 4, bytesMax)
@@ -351,8 +325,7 @@ describe('reading', () => {
   test('far into a long log, before and after reopening', async () => {
     const harness = await opened()
     for (let batch = 0; batch < 20; batch++) {
-      harness.append(...Array.from({ length: 50 }, (_, at) => 100 + ((at * 37) % 900)))
-      await settle()
+      await harness.write(...Array.from({ length: 50 }, (_, at) => 100 + ((at * 37) % 900)))
     }
     const ranges = [
       [1, 1000],
@@ -369,8 +342,7 @@ describe('reading', () => {
 
   test('records larger than the read buffer', async () => {
     const harness = await opened()
-    harness.append(10, 700_000, 1_500_000, 10, 300_000, 10)
-    await settle()
+    await harness.write(10, 700_000, 1_500_000, 10, 300_000, 10)
     for (let first = 1; first <= 6; first++) await harness.checkRead(first, 6)
     await harness.close()
     await harness.open()
@@ -380,8 +352,7 @@ describe('reading', () => {
   test('across segments', async () => {
     const harness = await opened()
     for (let round = 0; round < 4; round++) {
-      harness.append(10, 500)
-      await settle()
+      await harness.write(10, 500)
       harness.restartOn(harness.disk.crash(LOSE))
       await harness.open()
     }
@@ -391,8 +362,7 @@ describe('reading', () => {
 
   test('corruption is an error with its location, and never yields another entry', async () => {
     const harness = await opened()
-    harness.append(10, 10, 10)
-    await settle()
+    await harness.write(10, 10, 10)
     const offset = harness.disk.bytes(segmentPath(1)).indexOf('set key2')
     harness.disk.flipBit(segmentPath(1), offset)
     await expect(harness.log.read(1, 3, Infinity)).rejects.toThrow(LogCorruptError)
@@ -402,11 +372,9 @@ describe('reading', () => {
 
   test('a length that points past the end is an error, even if another segment follows', async () => {
     const harness = await opened()
-    harness.append(100, 100, 100)
-    await settle()
+    await harness.write(100, 100, 100)
     await harness.log.endSegment()
-    harness.append(100, 100)
-    await settle()
+    await harness.write(100, 100)
     const [, , third] = await harness.log.read(1, 3, Infinity)
     const at = harness.disk.bytes(segmentPath(1)).indexOf(third?.record ?? '')
     const [, length = ''] = /^\d+ \d+ \d+ (\d+) /.exec(`${third?.record}`) ?? []
@@ -427,12 +395,10 @@ describe('reading', () => {
 describe('reopening', () => {
   test('after a clean close, a new segment starts and the old one is unchanged', async () => {
     const harness = await opened()
-    harness.append(10, 10)
-    await settle()
+    await harness.write(10, 10)
     await harness.close()
     await harness.open()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(await segments(harness.disk)).toEqual(['000000000001.log', '000000000002.log'])
     expect(contentsOf(harness.disk, 1)).toEqual(['1/1', '1/2', 'seal 2/0'])
     expect(await harness.firstIndexOfNewestSegment()).toBe(3)
@@ -453,8 +419,7 @@ describe('reopening', () => {
   test('close writes what is queued first', async () => {
     const harness = await opened()
     const release = harness.disk.hold('datasync')
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.append(20)
     const closing = harness.close()
     release()
@@ -472,8 +437,7 @@ describe('reopening', () => {
   async function closeBehindIdleSeal(seed: number) {
     const harness = new LogHarness(new MemoryDisk({ random: seededRandom(seed) }))
     await harness.open()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     const releaseWrite = harness.disk.hold('write')
     harness.timers.fire()
     harness.append(1500)
@@ -519,10 +483,8 @@ describe('reopening', () => {
 
   test('after a crash, entries past the last seal are rewritten to a new, synced segment', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
-    harness.append(10, 10)
-    await settle()
+    await harness.write(10)
+    await harness.write(10, 10)
     harness.restartOn(harness.disk.crash(LOSE))
     await harness.open()
     expect(await segments(harness.disk)).toEqual(['000000000001.log', '000000000002.log'])
@@ -536,8 +498,7 @@ describe('reopening', () => {
 
   test('a fully superseded segment is durably removed', async () => {
     const harness = await opened()
-    harness.append(10, 10)
-    await settle()
+    await harness.write(10, 10)
     harness.restartOn(harness.disk.crash(LOSE))
     await harness.open()
     expect(await segments(harness.disk)).toEqual(['000000000002.log'])
@@ -551,8 +512,7 @@ describe('reopening', () => {
 
   test('partially created segments are removed', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     await harness.close()
     harness.disk.put(`${segmentPath(2)}.tmp`, Buffer.from('log 1 clus'))
     await harness.open()
@@ -607,8 +567,7 @@ describe('many segments', () => {
     let opened = counting(harness.disk)
     await harness.open()
     for (let count = 0; count < 50; count++) {
-      harness.append(600)
-      await settle()
+      await harness.write(600)
     }
     expect((await segments(harness.disk)).length).toBeGreaterThan(20)
     expect(opened.count).toBe(2)
@@ -627,8 +586,7 @@ describe('many segments', () => {
     const harness = new LogHarness(undefined, 1_000)
     await harness.open()
     for (let count = 0; count < 50; count++) {
-      harness.append(600, 10)
-      await settle()
+      await harness.write(600, 10)
     }
     harness.commit(81)
     harness.compact(80)
@@ -641,8 +599,7 @@ describe('many segments', () => {
     const harness = await opened()
     const counts: number[] = []
     for (let round = 1; round <= 40; round++) {
-      harness.append(10, 300)
-      await settle()
+      await harness.write(10, 300)
       if (round % 3 === 0) harness.timers.fire()
       if (round % 5 === 0) harness.supersede(harness.lastIndex, 20, 30)
       else harness.commit(harness.lastIndex)
@@ -659,11 +616,9 @@ describe('many segments', () => {
   test('a crash at any point of the merge loses nothing', async () => {
     const harness = await opened()
     for (let round = 1; round <= 8; round++) {
-      harness.append(10, 40)
-      await settle()
+      await harness.write(10, 40)
       harness.commit(harness.lastIndex - 1)
-      harness.append(50)
-      await settle()
+      await harness.write(50)
       if (round === 5) harness.supersede(harness.lastIndex, 20, 30)
       await settle()
       if (round === 8) break
@@ -710,8 +665,7 @@ describe('crash', () => {
   ]
 
   async function checkGoesOn(harness: LogHarness): Promise<void> {
-    harness.append(40, 700)
-    await settle()
+    await harness.write(40, 700)
     expect(harness.failures).toEqual([])
     expect(harness.reports.at(-1)?.index).toBe(harness.lastIndex)
     await harness.checkRead(harness.summary.base.index + 1, harness.lastIndex)
@@ -868,22 +822,19 @@ describe('crash', () => {
 
   test('entries that replace ones before their segment survive the next crash', async () => {
     const harness = await opened()
-    harness.append(10, 10, 10, 10, 10)
-    await settle()
+    await harness.write(10, 10, 10, 10, 10)
     harness.timers.fire()
     await settle()
     // A torn batch: the next segment begins at 6.
     const release = harness.disk.hold('datasync')
-    harness.append(2000)
-    await settle()
+    await harness.write(2000)
     harness.restartOn(harness.disk.crash({ contents: 'torn', names: 'keep' }))
     release()
     await harness.open()
     expect(harness.summary.lastIndex).toBe(5)
     harness.supersede(3, 20, 20)
     await settle()
-    harness.append(20)
-    await settle()
+    await harness.write(20)
     // 2/3 and 2/4 are sealed in that segment, 2/5 is not and is written again.
     harness.restartOn(harness.disk.crash(LOSE))
     await harness.open()
@@ -899,8 +850,7 @@ describe('crash', () => {
     await run(harness, next)
     // The third begins at 6; the fourth at 3, so that nothing is left in the second and third.
     harness.supersede(3, 20)
-    harness.append(10, 10, 10)
-    await settle()
+    await harness.write(10, 10, 10)
     harness.timers.fire()
     for (let round = 0; round < 3; round++) {
       await run(harness, next)
@@ -947,12 +897,9 @@ describe('corruption', () => {
   /** Two sealed batches and one that is not. */
   async function sealedLog(): Promise<LogHarness> {
     const harness = await opened()
-    harness.append(10, 10)
-    await settle()
-    harness.append(10)
-    await settle()
-    harness.append(10, 10)
-    await settle()
+    await harness.write(10, 10)
+    await harness.write(10)
+    await harness.write(10, 10)
     expect(contentsOf(harness.disk, 1)).toEqual([
       '1/1',
       '1/2',
@@ -1058,8 +1005,7 @@ describe('corruption', () => {
     const harness = new LogHarness(undefined, 80)
     await harness.open()
     for (const size of [10, 10]) {
-      harness.append(size)
-      await settle()
+      await harness.write(size)
     }
     expect(contentsOf(harness.disk, 2)).toEqual(['1/2'])
     const headerBytes = harness.disk.bytes(segmentPath(2)).indexOf('\n') + 1
@@ -1077,8 +1023,7 @@ describe('corruption', () => {
     const harness = await sealedLog()
     harness.restartOn(harness.disk.crash(LOSE))
     await harness.open()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(await segments(harness.disk)).toHaveLength(2)
     const repairTarget = { term: 1, index: 6 }
     const damaged = harness.disk.crash(KEEP)
@@ -1103,8 +1048,7 @@ describe('corruption', () => {
     const harness = new LogHarness(undefined, 160)
     await harness.open()
     for (let batch = 0; batch < 6; batch++) {
-      harness.append(10)
-      await settle()
+      await harness.write(10)
     }
     expect(await segments(harness.disk)).toHaveLength(3)
     await harness.close()
@@ -1112,8 +1056,7 @@ describe('corruption', () => {
     await harness.openOnly()
     expect(harness.summary).toMatchObject({ lastIndex: 1, repairTarget: { term: 1, index: 6 } })
     expect(await harness.heal()).toBe(true)
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     for (let round = 0; round < 2; round++) {
       harness.restartOn(harness.disk.crash(LOSE))
       await harness.open()
@@ -1132,8 +1075,7 @@ describe('corruption', () => {
     const harness = new LogHarness(undefined, 160)
     await harness.open()
     for (let batch = 0; batch < 6; batch++) {
-      harness.append(10)
-      await settle()
+      await harness.write(10)
     }
     const entries = await harness.log.read(1, 6, Infinity)
     await harness.close()
@@ -1163,8 +1105,7 @@ describe('corruption', () => {
       await harness.close()
       await harness.openOnly()
       expect(harness.summary).toMatchObject({ lastIndex: index - 1, repairTarget: NO_ENTRY })
-      harness.append(10)
-      await settle()
+      await harness.write(10)
       expect(harness.reports.at(-1)?.index).toBe(index)
     }
   })
@@ -1212,12 +1153,10 @@ describe('corruption', () => {
   // The entries replaced must not come back in the place of damaged ones.
   test('in an earlier segment, in entries that had replaced others: they need repair', async () => {
     const harness = await opened()
-    harness.append(10, 10, 10, 10, 10)
-    await settle()
+    await harness.write(10, 10, 10, 10, 10)
     harness.supersede(3, 20, 20)
     await settle()
-    harness.append(20)
-    await settle()
+    await harness.write(20)
     harness.restartOn(harness.disk.crash(LOSE))
     await harness.open()
     expect(contentsOf(harness.disk, 2)).toEqual(['2/5', 'seal 5/0'])
@@ -1292,13 +1231,11 @@ describe('scrub', () => {
     const harness = await opened()
     for (let round = 0; round < 2; round++) {
       for (let batch = 0; batch < 2; batch++) {
-        harness.append(10)
-        await settle()
+        await harness.write(10)
       }
       await harness.log.endSegment()
     }
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     return harness
   }
 
@@ -1325,8 +1262,7 @@ describe('scrub', () => {
     await harness.open()
     const write = async () => {
       for (let count = 0; count < 10; count++) {
-        harness.append(500)
-        await settle()
+        await harness.write(500)
         harness.commit(harness.stableIndex)
       }
     }
@@ -1369,11 +1305,9 @@ describe('a disk that fails', () => {
     'a failed %s is reported once and ends all writing',
     async (kind) => {
       const harness = await opened()
-      harness.append(10)
-      await settle()
+      await harness.write(10)
       harness.disk.fail(kind)
-      harness.append(10)
-      await settle()
+      await harness.write(10)
       expect(harness.failures).toHaveLength(1)
       expect(harness.failures[0]).toMatchObject({ code: 'EIO' })
       const { mutationCount } = harness.disk
@@ -1391,8 +1325,7 @@ describe('a disk that fails', () => {
     const harness = await opened()
     harness.disk.fail('datasync')
     const release = harness.disk.hold('datasync')
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.append(10)
     release()
     await settle()
@@ -1405,11 +1338,9 @@ describe('a disk that fails', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const harness = new LogHarness(new MemoryDisk({ random: seededRandom(seed) }))
       await harness.open()
-      harness.append(10, 700)
-      await settle()
+      await harness.write(10, 700)
       harness.disk.fail('datasync')
-      harness.append(20, 1500)
-      await settle()
+      await harness.write(20, 1500)
       expect(harness.failures).toHaveLength(1)
       harness.restartOn(harness.disk.kill())
       await harness.open()
@@ -1424,8 +1355,7 @@ describe('a disk that fails', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const harness = new LogHarness(new MemoryDisk({ random: seededRandom(seed) }))
       await harness.open()
-      harness.append(10, 700)
-      await settle()
+      await harness.write(10, 700)
       harness.restartOn(harness.disk.kill())
       // The first sync is of the new segment's entries, the second of the seal behind them.
       harness.disk.fail('datasync', 2)
@@ -1434,8 +1364,7 @@ describe('a disk that fails', () => {
       harness.restartOn(harness.disk.kill())
       await harness.open()
       for (const index of [3, 4]) {
-        harness.append(20)
-        await settle()
+        await harness.write(20)
         expect(harness.reports.at(-1)?.index).toBe(index)
       }
       const again = await crashed(harness, LOSE)
@@ -1445,26 +1374,22 @@ describe('a disk that fails', () => {
 
   test('a failed idle seal is reported', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.disk.fail('write')
     harness.timers.fire()
     await settle()
     expect(harness.failures).toHaveLength(1)
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(harness.reports).toEqual([{ term: 1, index: 1 }])
   })
 
   test('entries queued while an idle seal fails are never written', async () => {
     const harness = await opened()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.disk.fail('write')
     const release = harness.disk.hold('write')
     harness.timers.fire()
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     release()
     await settle()
     expect(harness.failures).toHaveLength(1)
@@ -1474,8 +1399,7 @@ describe('a disk that fails', () => {
   test('a failed restart after a snapshot is reported, and nothing more is written', async () => {
     for (const kind of ['create', 'write', 'datasync', 'rename', 'syncDirectory'] as const) {
       const harness = await opened()
-      harness.append(10)
-      await settle()
+      await harness.write(10)
       harness.disk.fail(kind)
       await expect(harness.log.reset({ term: 2, index: 9 })).rejects.toMatchObject({ code: 'EIO' })
       expect(harness.failures).toHaveLength(1)
@@ -1489,8 +1413,7 @@ describe('a disk that fails', () => {
   test('any failure while opening rejects, and the next opening finds everything', async () => {
     for (const kind of ['create', 'write', 'datasync', 'rename', 'syncDirectory'] as const) {
       const harness = await opened()
-      harness.append(10, 700)
-      await settle()
+      await harness.write(10, 700)
       const disk = harness.disk.kill()
       disk.fail(kind)
       await expect(harness.fork(disk).openOnly()).rejects.toMatchObject({ code: 'EIO' })
@@ -1522,11 +1445,9 @@ describe('a device that loses sectors', () => {
     const lost = new Set<string>()
     const harness = new LogHarness(losing(new MemoryDisk(), lost))
     await harness.open()
-    harness.append(10, 10)
-    await settle()
+    await harness.write(10, 10)
     await goOn(harness)
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     lost.add(segmentPath(1))
     await expect(harness.log.read(1, 2, Infinity)).rejects.toThrow(/0001\.log.*entry 1 /)
     const damage = await harness.log.scrub(asItIs)
@@ -1693,8 +1614,7 @@ describe('against a model', () => {
       case 'failSync': {
         await settle()
         harness.disk.fail('datasync')
-        harness.append(600, 10)
-        await settle()
+        await harness.write(600, 10)
         expect(harness.failures).toHaveLength(1)
         await restart(harness.disk.kill())
         return restart(harness.disk.crash(action.policy))

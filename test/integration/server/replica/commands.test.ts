@@ -12,8 +12,7 @@ async function start(
 ): Promise<ThreeNodes> {
   const world = new ThreeNodes(await createDisks(config))
   for (const id of old) world.protocols.set(id, spoken)
-  for (const id of IDS) await world.start(id)
-  await world.until(() => world.leader !== undefined)
+  await world.startAll()
   return world
 }
 
@@ -219,8 +218,7 @@ describe('the value size limit', () => {
     expect(lengths).toEqual([2_040, 2_040, 2_040])
 
     for (const id of IDS) world.kill(id)
-    for (const id of IDS) await world.start(id)
-    await world.until(() => world.leader !== undefined)
+    await world.startAll()
     expect(IDS.map((id) => world.node(id).raft.config.itemSizeMax)).toEqual([2_048, 2_048, 2_048])
     expect(await write(world, 'a', append)).toMatchObject({ reply: 'NOT_STORED' })
   })
@@ -241,8 +239,7 @@ test('a pending flush takes effect without further writes, and after a restart',
   expect(await write(world, 'b', 'flush_all 30\r\n')).toMatchObject({ reply: 'OK' })
   await world.advance(10_000)
   for (const id of IDS) await world.stop(id) // each leaves a keystore file
-  for (const id of IDS) await world.start(id)
-  await world.until(() => world.leader !== undefined)
+  await world.startAll()
   expect(await valuesAt(world, 'k')).toEqual(['x', 'x', 'x'])
   await world.advance(25_000)
   expect(await valuesAt(world, 'k')).toEqual([undefined, undefined, undefined])

@@ -26,8 +26,7 @@ function holdSnapshot(disk: MemoryDisk): () => void {
 
 async function fullCluster(): Promise<{ world: ThreeNodes; leader: string }> {
   const world = new ThreeNodes(await createDisks(), { segmentBytes: SEGMENT_BYTES })
-  for (const id of IDS) await world.start(id)
-  await world.until(() => world.leader !== undefined)
+  await world.startAll()
   const leader = world.leader?.raft.id ?? ''
   for (let nth = 0; nth < KEYS; nth++) await write(world, leader, setOf(nth))
   return { world, leader }

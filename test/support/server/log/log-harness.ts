@@ -154,6 +154,12 @@ export class LogHarness {
     this.#appendFrom(this.lastIndex + 1, valueBytes)
   }
 
+  /** Appends entries, and lets the log write them as far as its disk allows. */
+  write(...valueBytes: number[]): Promise<void> {
+    this.append(...valueBytes)
+    return settle()
+  }
+
   /** Queues entries of a new term that replace those from `index` on. */
   supersede(index: number, ...valueBytes: number[]): void {
     if (index <= this.#commitIndex) throw new Error(`${index} is committed`)

@@ -40,13 +40,11 @@ async function surveyed(disk: MemoryDisk) {
 describe('preallocated space in the newest segment', () => {
   test('matches the segment length, is added after a batch, and is overwritten by later ones', async () => {
     const { harness, mutations } = await opened()
-    harness.append(400)
-    await settle()
+    await harness.write(400)
     const { length } = harness.disk.bytes(segmentPath(1))
     expect(roomOf(harness.disk)).toBe(length / 2)
     expect(mutations.filter(isRoom)).toHaveLength(1)
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(harness.disk.bytes(segmentPath(1))).toHaveLength(length)
     expect(harness.reports.at(-1)?.index).toBe(2)
     await harness.checkRead(1, 2)
@@ -55,8 +53,7 @@ describe('preallocated space in the newest segment', () => {
   test('ends where another segment follows', async () => {
     const { harness } = await opened()
     for (let count = 0; count < 12; count++) {
-      harness.append(300)
-      await settle()
+      await harness.write(300)
     }
     expect(harness.disk.bytes(segmentPath(1)).length).toBeGreaterThanOrEqual(SEGMENT_BYTES)
     expect(roomOf(harness.disk)).toBe(0)
@@ -67,26 +64,21 @@ describe('preallocated space in the newest segment', () => {
   test('is not added to a small log, or by a long batch', async () => {
     const harness = new LogHarness()
     await harness.open()
-    harness.append(10, 1_000)
-    await settle()
+    await harness.write(10, 1_000)
     expect(roomOf(harness.disk)).toBe(0)
-    harness.append(200_000)
-    await settle()
+    await harness.write(200_000)
     expect(roomOf(harness.disk)).toBe(0)
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(roomOf(harness.disk)).toBeGreaterThan(200_000)
   })
 
   test('is not added while the disk is low on space, and resumes later', async () => {
     const { harness } = await opened()
     harness.log.mayPreallocate = () => false
-    harness.append(400)
-    await settle()
+    await harness.write(400)
     expect(roomOf(harness.disk)).toBe(0)
     harness.log.mayPreallocate = () => true
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     expect(roomOf(harness.disk)).toBeGreaterThan(0)
   })
 
@@ -98,8 +90,7 @@ describe('preallocated space in the newest segment', () => {
         mutations.push(mutation)
         if (isRoom(mutation)) release = harness.disk.hold('write')
       }
-      harness.append(400)
-      await settle()
+      await harness.write(400)
       const begun = mutations.length
       if (later === 'batch') harness.append(10)
       else harness.timers.fire()
@@ -109,8 +100,7 @@ describe('preallocated space in the newest segment', () => {
       release()
       await settle()
       expect(mutations.length).toBeGreaterThan(begun)
-      harness.append(10)
-      await settle()
+      await harness.write(10)
       await harness.checkRead(1, harness.lastIndex)
       expect(harness.lastIndex).toBe(harness.reports.at(-1)?.index)
     }
@@ -123,8 +113,7 @@ describe('preallocated space in the newest segment', () => {
       mutations.push(mutation)
       if (isRoom(mutation)) release = harness.disk.hold('write')
     }
-    harness.append(400)
-    await settle()
+    await harness.write(400)
     const ended = harness.log.endSegment()
     await settle()
     const kinds = () => mutations.map(({ kind }) => kind)
@@ -138,10 +127,8 @@ describe('preallocated space in the newest segment', () => {
 
   test('is neither corruption nor a torn tail, to startup and to offline readers', async () => {
     const { harness } = await opened()
-    harness.append(400, 10)
-    await settle()
-    harness.append(10)
-    await settle()
+    await harness.write(400, 10)
+    await harness.write(10)
     expect(roomOf(harness.disk)).toBeGreaterThan(100)
     const survey = await surveyed(harness.disk)
     expect([survey.lastIndex, survey.findings]).toEqual([3, []])
@@ -150,8 +137,7 @@ describe('preallocated space in the newest segment', () => {
     expect(harness.summary.lastIndex).toBe(3)
     // Behind it stands another segment now.
     expect((await surveyed(harness.disk)).findings).toEqual([])
-    harness.append(10)
-    await settle()
+    await harness.write(10)
     harness.restartOn(harness.disk.kill())
     await harness.open()
     expect(harness.summary.lastIndex).toBe(4)
@@ -162,8 +148,7 @@ describe('preallocated space in the newest segment', () => {
       const { harness } = await opened(new MemoryDisk({ random: seededRandom(seed) }))
       harness.disk.haltAt = harness.disk.mutationCount + 1 + (seed % 15)
       for (let count = 0; count < 6; count++) {
-        harness.append(100 + 10 * seed, 1_000)
-        await settle()
+        await harness.write(100 + 10 * seed, 1_000)
       }
       for (const policy of CRASH_POLICIES) {
         const next = harness.fork(harness.disk.crash(policy))
@@ -175,10 +160,8 @@ describe('preallocated space in the newest segment', () => {
 
   test('a corrupt record before it is detected by the seal after it', async () => {
     const { harness } = await opened()
-    harness.append(400)
-    await settle()
-    harness.append(10)
-    await settle()
+    await harness.write(400)
+    await harness.write(10)
     harness.disk.flipBit(segmentPath(1), 200)
     const next = harness.fork(harness.disk.kill())
     await next.openOnly()
@@ -190,8 +173,7 @@ describe('preallocated space in the newest segment', () => {
     const { harness, mutations } = await opened()
     harness.disk.fail('write', 2, 'ENOSPC')
     for (let count = 0; count < 3; count++) {
-      harness.append(400)
-      await settle()
+      await harness.write(400)
     }
     expect(harness.failures).toEqual([])
     expect(harness.reports.at(-1)?.index).toBe(3)
@@ -207,10 +189,8 @@ describe('preallocated space in the newest segment', () => {
       if (isRoom(mutation)) release = harness.disk.hold('write')
     }
     harness.disk.fail('write', 2)
-    harness.append(400)
-    await settle()
-    harness.append(10)
-    await settle()
+    await harness.write(400)
+    await harness.write(10)
     const { length } = mutations
     release()
     await settle()
@@ -223,13 +203,11 @@ describe('preallocated space in the newest segment', () => {
     for (const kind of ['write', 'datasync'] as const) {
       const { harness, mutations } = await opened()
       harness.disk.fail(kind, 2)
-      harness.append(400)
-      await settle()
+      await harness.write(400)
       expect(harness.failures).toHaveLength(1)
       expect(harness.failures[0]).toMatchObject({ code: 'EIO' })
       const { length } = mutations
-      harness.append(10)
-      await settle()
+      await harness.write(10)
       expect(mutations).toHaveLength(length)
       expect(harness.reports).toEqual([{ term: 1, index: 1 }])
     }

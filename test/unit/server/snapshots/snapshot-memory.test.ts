@@ -7,7 +7,7 @@ import {
   type ClientGatewayOptions,
 } from '../../../../src/server/service/client-gateway.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
-import { createDisks, GROUP, IDS, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
+import { createDisks, GROUP, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
 
 const KEY_COUNT = 20
 
@@ -20,9 +20,7 @@ async function setAll(world: ThreeNodes, value: string): Promise<void> {
 /** Server c is down with old values, and the log that it lacks is compacted. */
 async function withServerBehind(): Promise<ThreeNodes> {
   const world = new ThreeNodes(await createDisks())
-  for (const id of IDS) await world.start(id)
-  world.node('a').admin.campaign()
-  await world.until(() => world.node('a').raft.role === 'leader')
+  await world.startAll('a')
   await setAll(world, 'old')
   await world.advance(200)
   await world.stop('c')
