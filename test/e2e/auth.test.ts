@@ -37,12 +37,6 @@ async function leaderAndFollower(): Promise<[ServerProcess, ServerProcess]> {
   return [leader, follower]
 }
 
-async function open({ cport }: ServerProcess): Promise<TextClient> {
-  const client = await TextClient.connect(cport)
-  if (!client) throw new Error(`nobody listens at ${cport}`)
-  return client
-}
-
 function logIn(client: TextClient, user: string, password: string): Promise<string> {
   const token = `${user} ${password}`
   return client.request(`set auth 0 0 ${Buffer.byteLength(token)}\r\n${token}\r\n`)
@@ -51,7 +45,7 @@ function logIn(client: TextClient, user: string, password: string): Promise<stri
 describe('a memcached client', () => {
   test('is refused before it has logged in, whatever the command', async () => {
     for (const server of await leaderAndFollower()) {
-      const client = await open(server)
+      const client = await TextClient.open(server.cport)
       const requests = ['get k', 'mg k v', 'delete k', 'flush_all', 'stats', 'version', 'shutdown']
       const own = ['status', 'backup', 'item-size-max 2048', 'read-mode lease']
       for (const request of [...requests, ...own]) {
@@ -63,7 +57,7 @@ describe('a memcached client', () => {
 
   test('is rejected with a wrong password and accepted with the right one', async () => {
     for (const server of await leaderAndFollower()) {
-      const client = await open(server)
+      const client = await TextClient.open(server.cport)
       const failure = 'CLIENT_ERROR authentication failure'
       expect(await logIn(client, 'anna', 'wrong')).toBe(failure)
       expect(await logIn(client, 'anna', 'builder')).toBe(failure)
@@ -74,7 +68,7 @@ describe('a memcached client', () => {
       expect((await client.get(['k', 'auth'])).get('k')).toBe(`at ${server.cport}`)
       // What named the user was no key.
       expect((await client.get(['auth'])).size).toBe(0)
-      const second = await open(server)
+      const second = await TextClient.open(server.cport)
       expect(await second.request('get k\r\n')).toBe('CLIENT_ERROR unauthenticated')
       second.close()
       client.close()

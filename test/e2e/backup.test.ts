@@ -1,13 +1,14 @@
 /** `raftcached backup` of a cluster under load, `raftcached restore`, and the cluster that begins with it. */
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { TestCluster } from '../support/cluster.ts'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
 import { Load } from '../support/load.ts'
-import { io, makeDirectory } from '../support/processes.ts'
+import { io } from '../support/processes.ts'
 import { type Ended, tryCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
@@ -17,7 +18,7 @@ let directory: string
 let clusters: TestCluster[] = []
 
 beforeEach(() => {
-  directory = makeDirectory()
+  directory = testDirectory()
 })
 
 afterEach(async (context) => {
@@ -26,7 +27,6 @@ afterEach(async (context) => {
   }
   await Promise.all(clusters.map((cluster) => cluster.stop()))
   clusters = []
-  rmSync(directory, { recursive: true, force: true })
 })
 
 function store(...args: (string | number)[]): Promise<Ended> {

@@ -64,8 +64,7 @@ test('writes go to the leader of their shard, and multi-key calls span all shard
 
 /** Asks the server that leads a shard, in lines. */
 async function talkTo(shard: number): Promise<(request: string) => Promise<string>> {
-  const client = await TextClient.connect((await leaderOf(shard)).cport)
-  if (!client) throw new Error('no server answers')
+  const client = await TextClient.open((await leaderOf(shard)).cport)
   closing.push(() => client.close())
   return (request) => client.request(`${request}\r\n`)
 }

@@ -3,15 +3,16 @@
  * status, and with an import that is interrupted.
  */
 import { spawn } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { statusReply } from '../support/client/fake-cluster.ts'
 import { TestCluster } from '../support/cluster.ts'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
-import { commandPath, makeDirectory } from '../support/processes.ts'
+import { commandPath } from '../support/processes.ts'
 import type { Ended } from '../support/run-cli.ts'
 import { KEYS, Terminal } from '../support/terminal.ts'
 import { TextClient } from '../support/text-client.ts'
@@ -31,10 +32,8 @@ beforeAll(async () => {
 afterAll(() => cluster.stop())
 
 beforeEach(() => {
-  directory = makeDirectory()
+  directory = testDirectory()
 })
-
-afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 /** @param shell What runs the command, where something else does. */
 function start(

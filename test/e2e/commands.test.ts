@@ -1,6 +1,6 @@
 /** The commands themselves: `raftcached up`, clear refusals, clean ends. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -8,9 +8,10 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { EXIT } from '../../bin/client/outcome.ts'
 import { MEMBER_NODE_FLAGS } from '../../bin/store/up/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
-import { commandPath, io, kill, makeDirectory } from '../support/processes.ts'
+import { commandPath, io, kill } from '../support/processes.ts'
 import { runCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
@@ -22,14 +23,13 @@ let firstPort: number
 const started: ChildProcess[] = []
 
 beforeEach(async () => {
-  directory = makeDirectory()
+  directory = testDirectory()
   firstPort = await freePorts(20)
 })
 
 afterEach(async () => {
   for (const child of started.splice(0)) await kill(child)
   await eventually('no member left', async () => (await memberPids()).length === 0)
-  rmSync(directory, { recursive: true, force: true })
 })
 
 interface Running {
@@ -57,20 +57,15 @@ function startIn(environment: NodeJS.ProcessEnv, ...args: (string | number)[]): 
   return { child, output: () => output }
 }
 
+/** The port flags of `up`, except `--cport`. */
+function otherPorts(): (string | number)[] {
+  return ['--sport', firstPort + 5, '--lbcport', firstPort + 10, '--lbsport', firstPort + 11]
+}
+
 async function up(...flags: string[]): Promise<Running> {
   // What it takes from there is for itself: its members know their load balancer.
   const environment = { RAFTCACHED_LB: '127.0.0.1:1', RAFTCACHED_CPORT: String(firstPort) }
-  const running = startIn(
-    environment,
-    'up',
-    '--sport',
-    firstPort + 5,
-    '--lbcport',
-    firstPort + 10,
-    '--lbsport',
-    firstPort + 11,
-    ...flags,
-  )
+  const running = startIn(environment, 'up', ...otherPorts(), ...flags)
   await eventually(
     'the table',
     () => running.output().includes('Press Ctrl-C to stop the cluster'),
@@ -188,8 +183,7 @@ describe('raftcached up', () => {
     expect(running.output()).toMatch(
       /raftcached.js client get greeting .*--auth-file \/.*\/users\n/,
     )
-    const client = await TextClient.connect(firstPort)
-    if (!client) throw new Error('nobody listens')
+    const client = await TextClient.open(firstPort)
     expect(await client.request('get k\r\n')).toBe('CLIENT_ERROR unauthenticated')
     expect(await client.request('set auth 0 0 11\r\nanna secret\r\n')).toBe('STORED')
     const settings: string[] = []
@@ -218,17 +212,7 @@ describe('raftcached up', () => {
     'its members exit when it is killed with -9 after %i ms, during their startup',
     { timeout: 60_000 },
     async (afterMs) => {
-      const running = start(
-        'up',
-        '--cport',
-        firstPort,
-        '--sport',
-        firstPort + 5,
-        '--lbcport',
-        firstPort + 10,
-        '--lbsport',
-        firstPort + 11,
-      )
+      const running = start('up', '--cport', firstPort, ...otherPorts())
       await new Promise((resolve) => setTimeout(resolve, afterMs))
       await kill(running.child)
       await new Promise((resolve) => setTimeout(resolve, 500))
@@ -238,17 +222,7 @@ describe('raftcached up', () => {
 
   test('exits with one clear line if a port is in use', { timeout: 60_000 }, async () => {
     const blocker = net.createServer().listen(firstPort + 1, '127.0.0.1')
-    const running = start(
-      'up',
-      '--cport',
-      firstPort,
-      '--sport',
-      firstPort + 5,
-      '--lbcport',
-      firstPort + 10,
-      '--lbsport',
-      firstPort + 11,
-    )
+    const running = start('up', '--cport', firstPort, ...otherPorts())
     const code = await new Promise((resolve) => running.child.once('exit', resolve))
     blocker.close()
     expect(code).toBe(1)

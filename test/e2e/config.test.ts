@@ -4,10 +4,10 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { withClient } from '../support/items.ts'
 import { longTest } from '../support/long.ts'
 import { commandPath } from '../support/processes.ts'
 import { type Ended, runCli } from '../support/run-cli.ts'
-import { TextClient } from '../support/text-client.ts'
 
 const MIB = 1024 * 1024
 const LARGE = 'x'.repeat(3 * MIB)
@@ -24,15 +24,6 @@ afterAll(() => cluster?.stop())
 const config = (...args: string[]) => runCli('store', ['config', ...args])
 const itemSize = (...args: string[]) => config('item-size', ...args)
 const balancer = () => ['--lbport', `${cluster.lbcport}`]
-
-async function withClient<T>(
-  { cport }: ServerProcess,
-  use: (client: TextClient) => Promise<T>,
-): Promise<T> {
-  const client = await TextClient.connect(cport)
-  if (!client) throw new Error(`nobody listens at ${cport}`)
-  return use(client).finally(() => client.close())
-}
 
 async function leaderAndFollowers(): Promise<[ServerProcess, ServerProcess, ServerProcess]> {
   const leader = await cluster.leader()
@@ -57,20 +48,20 @@ test('a raised size limit survives kill -9 of all servers, and lowering it keeps
     'item-size: values may have up to 1048576 bytes\n',
   )
   for (const server of cluster.servers) {
-    expect(await withClient(server, (client) => client.set('large', LARGE))).toBe(TOO_LARGE)
+    expect(await withClient(server.cport, (client) => client.set('large', LARGE))).toBe(TOO_LARGE)
   }
   const raised = 'item-size: values may have up to 4194304 bytes\n'
   expect((await itemSize('4m', ...balancer())).stdout).toBe(raised)
   await cluster.ready() // every server has applied it
   const [, follower, another] = await leaderAndFollowers()
-  expect(await withClient(follower, (client) => client.set('large', LARGE))).toBe('STORED')
+  expect(await withClient(follower.cport, (client) => client.set('large', LARGE))).toBe('STORED')
 
   await cluster.killAll()
   cluster.startBalancer()
   for (const server of cluster.servers) cluster.startServer(server)
   await cluster.ready()
   const read = async (server: ServerProcess) =>
-    (await withClient(server, (client) => client.get(['large']))).get('large') === LARGE
+    (await withClient(server.cport, (client) => client.get(['large']))).get('large') === LARGE
   expect(await read(another)).toBe(true)
   // Asked of a follower, without a load balancer.
   const atServer = ['--server', `127.0.0.1:${another.cport}`]
@@ -81,10 +72,10 @@ test('a raised size limit survives kill -9 of all servers, and lowering it keeps
   await cluster.ready()
   for (const server of cluster.servers) {
     const longer = 'y'.repeat(MIB + 1)
-    expect(await withClient(server, (client) => client.set('large', longer))).toBe(TOO_LARGE)
+    expect(await withClient(server.cport, (client) => client.set('large', longer))).toBe(TOO_LARGE)
     expect(await read(server)).toBe(true)
     const longest = 'y'.repeat(MIB)
-    expect(await withClient(server, (client) => client.set('other', longest))).toBe('STORED')
+    expect(await withClient(server.cport, (client) => client.set('other', longest))).toBe('STORED')
   }
   expect((await itemSize(...balancer())).stdout).toBe(lowered)
 })

@@ -62,12 +62,6 @@ function canMount(): boolean {
 const isAble = process.platform === 'linux' && canMount()
 if (!isAble) console.log('skipped: disks that are full unsaid; they need root, to mount small ones')
 
-async function connect({ cport }: ServerProcess): Promise<TextClient> {
-  const client = await TextClient.connect(cport)
-  if (!client) throw new Error(`nobody listens on ${cport}`)
-  return client
-}
-
 test.skipIf(!isAble)(
   'a full disk that reports free space: writes are refused until space is freed, and no server dies',
   { timeout: 90_000 },
@@ -97,7 +91,7 @@ test.skipIf(!isAble)(
 
     const stored: string[] = []
     const write = async (server: ServerProcess): Promise<string> => {
-      const client = await connect(server)
+      const client = await TextClient.open(server.cport)
       const key = `k${stored.length}`
       const reply = await client.set(key, VALUE)
       if (reply === 'STORED') stored.push(key)
@@ -113,7 +107,7 @@ test.skipIf(!isAble)(
     })
     expect([...replies].filter((reply) => reply !== 'STORED' && reply !== OUT)).toEqual([])
     for (const server of servers) {
-      const client = await connect(server)
+      const client = await TextClient.open(server.cport)
       const found = await client.get(stored)
       client.close()
       expect(found.size).toBe(stored.length)

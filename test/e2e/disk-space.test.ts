@@ -97,17 +97,11 @@ afterEach(() => {
   for (const server of cluster?.servers ?? []) free(server)
 })
 
-async function connect(server: ServerProcess): Promise<TextClient> {
-  const client = await TextClient.connect(server.cport)
-  if (!client) throw new Error(`nobody listens on ${server.cport}`)
-  return client
-}
-
 let written = 0
 
 /** Writes once, by way of this server. */
 async function write(server: ServerProcess, rest = ''): Promise<string> {
-  const client = await connect(server)
+  const client = await TextClient.open(server.cport)
   const key = `k${written++}`
   const value = `v-${key}${rest}`
   const reply = await client.set(key, value)
@@ -119,7 +113,7 @@ async function write(server: ServerProcess, rest = ''): Promise<string> {
 /** Everything that was acknowledged is read, on every one of these, and none has died. */
 async function expectAllThere(servers: readonly ServerProcess[] = cluster.servers): Promise<void> {
   for (const server of servers) {
-    const client = await connect(server)
+    const client = await TextClient.open(server.cport)
     const found = await client.get([...stored.keys()])
     expect([...stored].filter(([key, value]) => found.get(key) !== value)).toEqual([])
     client.close()
@@ -156,7 +150,7 @@ test.skipIf(!isAble)(
     await eventually('a write that it does not apply', async () => {
       const isStored = (await write(leader, value)) === 'STORED'
       await expectAllThere([leader])
-      const client = await connect(leader)
+      const client = await TextClient.open(leader.cport)
       const local = await client.request(`get-local k${written - 1}\r\n`)
       client.close()
       return isStored && local === 'END'
@@ -204,7 +198,7 @@ test.skipIf(!isAble)(
     const server = cluster.servers[0]
     if (!server) throw new Error('unreachable')
     for (const each of cluster.servers) fill(each, 2 * RESERVE_BYTES)
-    const client = await connect(server)
+    const client = await TextClient.open(server.cport)
     const value = 'x'.repeat(100_000)
     await eventually('a refusal', async () => {
       const key = `large${written++}`

@@ -99,19 +99,13 @@ async function overwrite({ cport }: ServerProcess, roundCount: number): Promise<
 }
 
 async function expectAll(server: ServerProcess, round: number): Promise<void> {
-  const client = await connect(server)
+  const client = await TextClient.open(server.cport)
   for (let first = 0; first < KEY_COUNT; first += 100) {
     const ats = Array.from({ length: 100 }, (_, at) => first + at)
     const found = await client.get(ats.map(keyOf))
     expect(ats.filter((at) => found.get(keyOf(at)) !== valueFor(at, round))).toEqual([])
   }
   client.close()
-}
-
-async function connect({ cport }: ServerProcess): Promise<TextClient> {
-  const client = await TextClient.connect(cport)
-  if (!client) throw new Error(`nobody listens on ${cport}`)
-  return client
 }
 
 test('files take at most three times the live data and two segments', {
@@ -164,7 +158,7 @@ longTest('a small data set is not rewritten', { timeout: 60_000 }, async () => {
     }
   }
   const timer = setInterval(look, WATCH_MS)
-  const client = await connect(await cluster.leader())
+  const client = await TextClient.open((await cluster.leader()).cport)
   try {
     const startMs = performance.now()
     for (let at = 0; at < SLOW_COUNT; at++) {

@@ -45,7 +45,7 @@ let greedy: ChildProcess | null = null
 beforeAll(async () => {
   cluster = await TestCluster.start(3, '--client-memory', `${CLIENT_MEMORY}`)
   leader = await cluster.leader()
-  const client = await connected()
+  const client = await TextClient.open(leader.cport)
   const value = 'x'.repeat(60 * 1024)
   for (let at = 0; at < VALUE_COUNT; at++) expect(await client.set(`v${at}`, value)).toBe('STORED')
   client.close()
@@ -53,12 +53,6 @@ beforeAll(async () => {
 
 afterEach(() => greedy?.kill('SIGKILL'))
 afterAll(() => cluster?.stop())
-
-async function connected(): Promise<TextClient> {
-  const client = await TextClient.connect(leader.cport)
-  if (!client) throw new Error('the leader takes no client')
-  return client
-}
 
 function rssBytes(): number {
   const status = readFileSync(`/proc/${leader.process?.pid}/status`, 'utf8')
@@ -70,7 +64,7 @@ test.each(KINDS)(
   { timeout: 60_000 },
   async (kind, count) => {
     const before = { bytes: rssBytes(), ...(await cluster.status()) }
-    const client = await connected()
+    const client = await TextClient.open(leader.cport)
     let endMs = Number.POSITIVE_INFINITY
     const script = join(import.meta.dirname, '../support/greedy-clients.mjs')
     greedy = spawn(process.execPath, [script, `${leader.cport}`, kind, `${count}`])

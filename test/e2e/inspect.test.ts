@@ -10,11 +10,12 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import { LogStore } from '../../src/server/log/log-store.ts'
 import { RecordWriter } from '../../src/server/log/record.ts'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
-import { commandPath, io, makeDirectory } from '../support/processes.ts'
+import { commandPath, io } from '../support/processes.ts'
 import { type Ended, tryCli } from '../support/run-cli.ts'
 import { appendTo, makeData } from '../support/server/inspect/data.ts'
 
@@ -22,12 +23,10 @@ let directory: string
 let data: string
 
 beforeEach(async () => {
-  directory = makeDirectory()
+  directory = testDirectory()
   data = join(directory, 'srv')
   await makeData(io.disk, data)
 })
-
-afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 function store(...args: string[]): Promise<Ended> {
   return tryCli('store', args, { cwd: directory })

@@ -1,20 +1,20 @@
 /** The proxy's audit trail, with a real server that decides what a user may do. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
-import { commandPath, kill, makeDirectory } from '../support/processes.ts'
+import { commandPath, kill } from '../support/processes.ts'
 
 test('the proxy logs every permitted request, and only a few of those that are denied', async () => {
-  const directory = makeDirectory()
+  const directory = testDirectory()
   const children: ChildProcess[] = []
   onTestFinished(async () => {
     await Promise.all(children.map((child) => kill(child)))
-    rmSync(directory, { recursive: true })
   })
   const run = (line: string, readyPort: number) => {
     const args = [commandPath('store'), ...line.split(' '), '--hport', String(readyPort)]

@@ -1,15 +1,16 @@
 /** The proxy's commands, with real processes. Its behaviour is tested in test/simulation/proxy. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, rmSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import tls from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { makePair } from '../support/auth/certificates.ts'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
-import { commandPath, kill, makeDirectory } from '../support/processes.ts'
+import { commandPath, kill } from '../support/processes.ts'
 
 async function ask(socket: net.Socket, request: string): Promise<string> {
   socket.write(`${request}quit\r\n`)
@@ -17,11 +18,10 @@ async function ask(socket: net.Socket, request: string): Promise<string> {
 }
 
 test('a proxy runs in a load balancer with TLS, and alone on a Unix socket', async () => {
-  const directory = makeDirectory()
+  const directory = testDirectory()
   const children: ChildProcess[] = []
   onTestFinished(async () => {
     await Promise.all(children.map((child) => kill(child)))
-    rmSync(directory, { recursive: true })
   })
   const run = (line: string) => {
     const args = [commandPath('store'), ...line.split(' ')]

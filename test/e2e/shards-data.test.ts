@@ -1,14 +1,14 @@
 /** Clusters of two shards: backups, what is restored from them, lists of keys, and a recovery. */
-import { readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { releaseFile } from '../compat/release/files.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
 import { longTest } from '../support/long.ts'
 import { freePorts } from '../support/ports.ts'
-import { makeDirectory } from '../support/processes.ts'
 import { tryCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
@@ -21,7 +21,7 @@ let directory: string
 let clusters: TestCluster[] = []
 
 beforeEach(() => {
-  directory = makeDirectory()
+  directory = testDirectory()
 })
 
 afterEach(async (context) => {
@@ -30,7 +30,6 @@ afterEach(async (context) => {
   }
   await Promise.all(clusters.map((cluster) => cluster.stop()))
   clusters = []
-  rmSync(directory, { recursive: true, force: true })
 })
 
 /** @returns what it prints. */

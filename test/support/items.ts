@@ -11,8 +11,7 @@ export async function withClient<T>(
   port: number,
   use: (client: TextClient) => Promise<T>,
 ): Promise<T> {
-  const client = await TextClient.connect(port)
-  if (!client) throw new Error(`port ${port} refuses connections`)
+  const client = await TextClient.open(port)
   return use(client).finally(() => client.close())
 }
 

@@ -74,8 +74,7 @@ export class Load {
 
   /** Checks that this server returns every acknowledged write and no rejected write. */
   async check(server: ServerProcess): Promise<void> {
-    const client = await TextClient.connect(server.cport)
-    if (!client) throw new Error(`no server is listening on port ${server.cport}`)
+    const client = await TextClient.open(server.cport)
     const read = async (keys: string[]) => {
       const found = new Map<string, string>()
       for (let at = 0; at < keys.length; at += READ_KEYS) {

@@ -59,6 +59,13 @@ export class TextClient {
     })
   }
 
+  /** Connects to a loopback port. @throws Error if that fails. */
+  static async open(port: number): Promise<TextClient> {
+    const client = await TextClient.connect(port)
+    if (!client) throw new Error(`port ${port} refuses connections`)
+    return client
+  }
+
   get isClosed(): boolean {
     return this.#isClosed
   }

@@ -1,10 +1,10 @@
 /** The rules of the test suites: every test file runs somewhere, and computation has no timeout. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { ALONE, ALONE_IF_LONG, filesOf } from '../suites.ts'
-import { makeDirectory } from '../support/processes.ts'
+import { testDirectory } from '../support/directories.ts'
 import { ROOT } from '../support/root.ts'
 import { unlessHung } from '../support/runner/hang-guard.ts'
 import { orphanedTests } from '../support/runner/orphans.ts'
@@ -14,8 +14,7 @@ test('every test file belongs to a suite', () => {
 })
 
 test('a test file outside the suites, or with another extension, is found', () => {
-  const root = makeDirectory()
-  onTestFinished(() => rmSync(root, { recursive: true }))
+  const root = testDirectory()
   const orphans = ['src/a.test.ts', 'test/new/a.test.ts', 'test/unit/a.spec.ts', 'test/unit/b.ts']
   for (const path of [...orphans, 'test/unit/a.test.ts', 'node_modules/a/a.test.js']) {
     mkdirSync(dirname(join(root, path)), { recursive: true })

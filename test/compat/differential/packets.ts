@@ -16,6 +16,7 @@ import {
   key,
   value,
 } from '../../stress/fuzz/words.ts'
+import { longWord, word } from '../../support/protocol/packets.ts'
 import type { Dice } from '../../support/random.ts'
 import { hasLongKey, OPCODES, type OpcodeName, type Packet, packet } from './packet.ts'
 
@@ -45,20 +46,6 @@ const LAST_VALUE_BYTES_MAX = 1_000
 const NUMBER_MAX = 0xffffffff
 
 type Generate = (dice: Dice, taste: Features) => Packet
-
-/** Big-endian, of 32 bits. */
-function word(number: number | string): string {
-  const bytes = Buffer.alloc(4)
-  bytes.writeUInt32BE(Number(number))
-  return bytes.toString('latin1')
-}
-
-/** Big-endian, of 64 bits. */
-function longWord(text: string): string {
-  const bytes = Buffer.alloc(8)
-  bytes.writeBigUInt64BE(BigInt(text))
-  return bytes.toString('latin1')
-}
 
 const exptime = (dice: Dice) => dice.pick(dice.chance(0.15) ? ODD_EXPTIMES : EXPTIMES)
 

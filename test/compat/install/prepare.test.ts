@@ -1,15 +1,14 @@
 /** The real prepare.mjs in a tiny package whose dependencies are installed. */
 import { execFile } from 'node:child_process'
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { expect, onTestFinished, test } from 'vitest'
-import { makeDirectory } from '../../support/processes.ts'
+import { expect, test } from 'vitest'
+import { testDirectory } from '../../support/directories.ts'
 import { ROOT } from '../../support/root.ts'
 
 test('npm start announces the build before the compiler runs', async () => {
-  const cwd = makeDirectory()
-  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  const cwd = testDirectory()
   const compiler = join(cwd, 'node_modules', 'typescript', 'bin')
   mkdirSync(compiler, { recursive: true })
   writeFileSync(join(compiler, 'tsc'), '')

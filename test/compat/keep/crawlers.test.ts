@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { memoryOf } from '../../../bench/cache/resident.ts'
 import { peakMemoryBytes } from '../../../src/server/limits/peak-memory.ts'
+import { withClient } from '../../support/items.ts'
 import { longTest } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
 import { makeDirectory } from '../../support/processes.ts'
@@ -18,7 +19,7 @@ import { ServiceManager } from '../../support/service-manager.ts'
 import { APPLICATIONS, ask, drawId, sessionRequest } from '../../support/sites/applications.ts'
 import { FRAMEWORKS, type Framework, Site } from '../../support/sites/site.ts'
 import { startRealMemcached } from '../copy/servers.ts'
-import { dryRunFlags, withClient } from './servers.ts'
+import { dryRunFlags } from './servers.ts'
 
 const MIB = 2 ** 20
 const LIMIT_MIB = 64

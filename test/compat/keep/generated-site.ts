@@ -2,6 +2,8 @@
  * Generates the pages of a site, and serves them from a server while judging its replies. The pages
  * depend only on the seed. Their requests also depend on the server, because a miss causes a fill or a login.
  */
+
+import { withClient } from '../../support/items.ts'
 import type { Dice } from '../../support/random.ts'
 import {
   APPLICATIONS,
@@ -14,7 +16,6 @@ import {
   sessionRequest,
 } from '../../support/sites/applications.ts'
 import type { Reply, TextClient } from '../../support/text-client.ts'
-import { withClient } from './servers.ts'
 
 export const PAGE_PREFIX = ':1:views.decorators.cache.cache_page.'
 export const FRAGMENT_PREFIX = ':1:template.cache.'

@@ -1,8 +1,7 @@
-/** Connections, and the commands that raftcached prints, as a shell reads them. */
+/** The commands that raftcached prints, as a shell reads them. */
 import { execFileSync } from 'node:child_process'
 import { expect } from 'vitest'
 import { runCli } from '../../support/run-cli.ts'
-import { TextClient } from '../../support/text-client.ts'
 
 /** The arguments of a printed `store` command. */
 export function argumentsOf(command: string): string[] {
@@ -19,13 +18,4 @@ export async function dryRunFlags(memcachedPort: number): Promise<string[]> {
   const args = argumentsOf(/^This command fits: (.*)/m.exec(stdout)?.[1] ?? '')
   expect(args.slice(0, 3)).toEqual(['serve', '-p', `${memcachedPort}`])
   return args.slice(3, args.indexOf('--data'))
-}
-
-export async function withClient<T>(
-  port: number,
-  use: (client: TextClient) => Promise<T>,
-): Promise<T> {
-  const client = await TextClient.connect(port)
-  if (!client) throw new Error(`port ${port} refuses connections`)
-  return use(client).finally(() => client.close())
 }

@@ -1,18 +1,12 @@
 /** What the commands say to somebody who sets up the guards for the first time. */
-import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { makePair } from '../../support/auth/certificates.ts'
+import { testDirectory } from '../../support/directories.ts'
 import { longTest } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
-import { commandPath, makeDirectory } from '../../support/processes.ts'
+import { commandPath } from '../../support/processes.ts'
 import { KEYS, Terminal } from '../../support/terminal.ts'
-
-function newDirectory(): string {
-  const directory = makeDirectory()
-  onTestFinished(() => rmSync(directory, { recursive: true }))
-  return directory
-}
 
 function store(words: string): Terminal {
   const terminal = new Terminal([process.execPath, commandPath('store'), words])
@@ -21,7 +15,7 @@ function store(words: string): Terminal {
 }
 
 longTest('raftcached passwd hides the password, and says how a user becomes an admin', async () => {
-  const path = join(newDirectory(), 'users')
+  const path = join(testDirectory(), 'users')
   const passwd = async (flags: string, keys = 'secret\rsecret\r') => {
     const terminal = store(`passwd shop ${path} ${flags}`)
     await terminal.until('password for shop: ')
@@ -37,7 +31,7 @@ longTest('raftcached passwd hides the password, and says how a user becomes an a
 })
 
 longTest('raftcached up says why its load balancer rejects it', async () => {
-  const [directory, first] = [newDirectory(), await freePorts(12)]
+  const [directory, first] = [testDirectory(), await freePorts(12)]
   const [own, other] = [makePair(directory, 'own'), makePair(directory, 'other')]
   const ports = ['cport', 'sport', 'lbcport', 'lbsport'].map(
     (name, at) => `--${name} ${first + 3 * at}`,

@@ -1,6 +1,5 @@
 /** The diagnosis of certificates, and of data that no running server uses. */
-import { rmSync } from 'node:fs'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { readCertificates } from '../../../bin/lib/credentials/tls-files.ts'
 import { diagnose } from '../../../src/admin/diagnosis.ts'
 import { diagnoseSelf } from '../../../src/admin/monitor.ts'
@@ -8,10 +7,10 @@ import { tlsStatusOf } from '../../../src/auth/tls-mode.ts'
 import type { ClusterStatus, ShardStatus } from '../../../src/protocol/cluster/status.ts'
 import { makePair } from '../../support/auth/certificates.ts'
 import { member, observation, status } from '../../support/bin/sightings.ts'
-import { io, makeDirectory } from '../../support/processes.ts'
+import { suiteDirectory } from '../../support/directories.ts'
+import { io } from '../../support/processes.ts'
 
-const directory = makeDirectory()
-afterAll(() => rmSync(directory, { recursive: true }))
+const directory = suiteDirectory()
 
 /** The problems in a load balancer's status. */
 function problemsIn(differs: Partial<ClusterStatus>) {

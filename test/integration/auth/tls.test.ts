@@ -1,26 +1,25 @@
 /** Streams with TLS, over real sockets. */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
 import net from 'node:net'
 import tls from 'node:tls'
-import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { ClusterKeys, keyOf } from '../../../src/auth/cluster-keys.ts'
 import { listenHttp } from '../../../src/io/http.ts'
 import type { ConnectTls, ListenTls, Stream } from '../../../src/io/io.ts'
 import { asClient } from '../../../src/io/tls.ts'
 import { makePair } from '../../support/auth/certificates.ts'
+import { suiteDirectory } from '../../support/directories.ts'
 import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/ports.ts'
-import { io, makeDirectory } from '../../support/processes.ts'
+import { io } from '../../support/processes.ts'
 
-const directory = makeDirectory()
+const directory = suiteDirectory()
 const authority = makePair(directory, 'authority')
 const signed = makePair(directory, 'signed', authority)
 const stranger = makePair(directory, 'stranger')
 const elsewhere = makePair(directory, 'elsewhere', authority, '127.0.0.9')
 const ca = authority.cert
-afterAll(() => rmSync(directory, { recursive: true }))
 
 /** A port that answers with what it was sent, once its client has ended. */
 async function echo(options?: ListenTls) {

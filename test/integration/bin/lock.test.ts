@@ -1,11 +1,11 @@
 /** `raftcached client lock` with real commands and a lock that the test controls. */
-import { readFileSync, rmSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
+import { afterEach, expect, test, vi } from 'vitest'
 import { readProcess } from '../../../bin/client/job/process-table.ts'
 import { runLock } from '../../../bin/client/lock.ts'
 import type { Client } from '../../../src/client/api.ts'
-import { makeDirectory } from '../../support/processes.ts'
+import { testDirectory } from '../../support/directories.ts'
 
 const hangupListeners = process.listeners('SIGHUP')
 
@@ -41,8 +41,7 @@ test('SIGUSR2 goes to the command', async () => {
 })
 
 test('a stop signal that is reported after the exit still ends the leftover processes', async () => {
-  const directory = makeDirectory()
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = testDirectory()
   const path = join(directory, 'pid')
   process.once('SIGCHLD', () => setImmediate(() => process.emit('SIGINT', 'SIGINT')))
   await run(['sh', '-c', 'sleep 20 & echo $! >"$0"', path])

@@ -29,14 +29,14 @@ export function requestPacket(
 }
 
 /** 32 bits. */
-export function word(number: number): string {
+export function word(number: number | string): string {
   const bytes = Buffer.alloc(4)
-  bytes.writeUInt32BE(number)
+  bytes.writeUInt32BE(Number(number))
   return bytes.toString('latin1')
 }
 
 /** 64 bits. */
-export function longWord(number: number | bigint): string {
+export function longWord(number: number | bigint | string): string {
   const bytes = Buffer.alloc(8)
   bytes.writeBigUInt64BE(BigInt(number))
   return bytes.toString('latin1')

@@ -1,7 +1,4 @@
 /** An embedded server leaves its host process alone. Vitest fails on an uncaught error. */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import timers from 'node:timers'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { serve } from '../../../bin/embedded.ts'
@@ -11,17 +8,17 @@ import { ItemStore } from '../../../src/server/keystore/item-store.ts'
 import { StateMachine } from '../../../src/server/keystore/state-machine.ts'
 import { Raft } from '../../../src/server/raft/raft.ts'
 import { RaftLog } from '../../../src/server/raft/raft-log.ts'
+import { testDirectory } from '../../support/directories.ts'
 import { TextClient } from '../../support/text-client.ts'
 
 let data: string
 
 beforeEach(() => {
-  data = mkdtempSync(join(tmpdir(), 'embedded-'))
+  data = testDirectory()
 })
 
 afterEach(() => {
   vi.restoreAllMocks()
-  rmSync(data, { recursive: true, force: true })
 })
 
 const fail = () => violated('planted', { index: 7 })

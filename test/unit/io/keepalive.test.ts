@@ -1,10 +1,9 @@
 /** TCP keepalive detects machines that vanish, and keeps firewalls from forgetting a connection. */
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import net from 'node:net'
 import { afterEach, expect, test, vi } from 'vitest'
 import type { Stream } from '../../../src/io/io.ts'
 import { createNodeIo } from '../../../src/io/node-js.ts'
+import { freePorts } from '../../support/ports.ts'
 
 /** In the system's table of sockets: the timer that runs is the one that asks for a silent peer. */
 const KEEPALIVE_TIMER = '02'
@@ -31,7 +30,7 @@ test.runIf(process.platform === 'linux').for([false, true])(
   'both ends probe an idle connection within 25 s (shared reads: %s)',
   async (hasSharedReads) => {
     const { network } = createNodeIo()
-    const address = { host: '127.0.0.1', port: (await freePort()).port }
+    const address = { host: '127.0.0.1', port: await freePorts(1) }
     const ignoring = { onData: () => {}, onEnd: () => {}, onClose: () => {} }
     const accepted: Stream[] = []
     const onStream = (stream: Stream) => {
@@ -55,11 +54,3 @@ test.runIf(process.platform === 'linux').for([false, true])(
     }
   },
 )
-
-async function freePort(): Promise<net.AddressInfo> {
-  const server = net.createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const address = server.address() as net.AddressInfo
-  server.close()
-  return address
-}

@@ -1,11 +1,11 @@
-import { chmodSync, rmSync, statSync } from 'node:fs'
+import { chmodSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { replaceFile } from '../../../src/io/replace-file.ts'
-import { io, makeDirectory } from '../../support/processes.ts'
+import { suiteDirectory } from '../../support/directories.ts'
+import { io } from '../../support/processes.ts'
 
-const directory = makeDirectory()
-afterEach(() => rmSync(directory, { recursive: true }))
+const directory = suiteDirectory()
 
 const modeOf = (path: string) => statSync(path).mode & 0o777
 

@@ -1,17 +1,16 @@
 /** Durable writes to real files, including a file that is renamed meanwhile. */
 import fs from 'node:fs'
-import os from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { createNodeIo } from '../../../src/io/node-js.ts'
+import { testDirectory } from '../../support/directories.ts'
 
 let directory: string
 const { disk } = createNodeIo()
 
 beforeEach(() => {
-  directory = fs.mkdtempSync(join(os.tmpdir(), 'raftcached-'))
+  directory = testDirectory()
 })
-afterEach(() => fs.rmSync(directory, { recursive: true, force: true }))
 
 /** The flags of what this process has open of a file, in octal, as the system says. */
 function openFlagsOf(path: string): number[] {

@@ -3,6 +3,7 @@ import net from 'node:net'
 import { afterEach, expect, test } from 'vitest'
 import type { Listener, Stream, StreamHandler } from '../../../src/io/io.ts'
 import { createNodeIo } from '../../../src/io/node-js.ts'
+import { freePorts } from '../../support/ports.ts'
 
 const closing: (() => void)[] = []
 afterEach(() => {
@@ -20,7 +21,7 @@ interface Accepted {
 /** A listener with shared reads, and what it accepted; `onAccepted` may act before anything is read. */
 async function listen(onAccepted: (accepted: Accepted) => Partial<StreamHandler> = () => ({})) {
   const accepted: Accepted[] = []
-  const port = await freePort()
+  const port = await freePorts(1)
   const listener: Listener = await createNodeIo().network.listen(
     { host: '127.0.0.1', port },
     (stream) => {
@@ -53,14 +54,6 @@ async function listen(onAccepted: (accepted: Accepted) => Partial<StreamHandler>
     return socket
   }
   return { accepted, connect }
-}
-
-async function freePort(): Promise<number> {
-  const server = net.createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as net.AddressInfo
-  server.close()
-  return port
 }
 
 async function until(isTrue: () => boolean): Promise<void> {

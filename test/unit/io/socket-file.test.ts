@@ -4,20 +4,18 @@ import {
   existsSync,
   lstatSync,
   mkdirSync,
-  mkdtempSync,
   readFileSync,
   renameSync,
-  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import net from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { Listener } from '../../../src/io/io.ts'
 import { createNodeIo } from '../../../src/io/node-js.ts'
 import { SOCKET_PATH_BYTES_MAX } from '../../../src/io/socket-file.ts'
+import { testDirectory } from '../../support/directories.ts'
 
 const { network } = createNodeIo()
 let directory: string
@@ -25,13 +23,12 @@ let path: string
 const listeners: Listener[] = []
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'raftcached-socket-'))
+  directory = testDirectory()
   path = join(directory, 's')
 })
 
 afterEach(async () => {
   for (const listener of listeners.splice(0)) await listener.close()
-  rmSync(directory, { recursive: true })
 })
 
 /** A listener that answers with what it was sent, and with where that came from. */

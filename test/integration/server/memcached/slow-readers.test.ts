@@ -1,15 +1,15 @@
 /** Clients on real sockets that read long values slowly, while those values keep changing. */
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
 import net from 'node:net'
 import tls from 'node:tls'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import type { ServerTls, Stream } from '../../../../src/io/io.ts'
 import { LITTLE_BYTES } from '../../../../src/server/limits/client-memory.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import { makePair } from '../../../support/auth/certificates.ts'
+import { suiteDirectory } from '../../../support/directories.ts'
 import { freePorts } from '../../../support/ports.ts'
-import { io, makeDirectory } from '../../../support/processes.ts'
+import { io } from '../../../support/processes.ts'
 import { seededRandom } from '../../../support/random.ts'
 import { ReplicaStore } from '../../../support/server/memcached/client.ts'
 import { KIB, MIB } from '../../../support/server/memcached/crowd.ts'
@@ -23,8 +23,7 @@ const GET_COUNT = 150
 const PROTOCOLS = ['text', 'text', 'many', 'meta', 'binary'] as const
 type Protocol = (typeof PROTOCOLS)[number]
 
-const directory = makeDirectory()
-afterAll(() => rmSync(directory, { recursive: true }))
+const directory = suiteDirectory()
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
 /** A version is stored in the item's flags, and determines its key and all of its bytes. */

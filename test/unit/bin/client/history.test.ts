@@ -1,30 +1,20 @@
 import { execFileSync } from 'node:child_process'
-import {
-  closeSync,
-  constants,
-  openSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, constants, openSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { HISTORY_LINES_MAX, History, historyPath } from '../../../../bin/client/history.ts'
-import { makeDirectory } from '../../../support/processes.ts'
+import { testDirectory } from '../../../support/directories.ts'
 
 let directory: string
 let path: string
 let warnings: string[]
 
 beforeEach(() => {
-  directory = makeDirectory()
+  directory = testDirectory()
   path = join(directory, 'history')
   warnings = []
 })
-
-afterEach(() => rmSync(directory, { recursive: true }))
 
 const open = (at: string | null = path) => new History(at, (text) => warnings.push(text))
 const modeOf = (file: string) => statSync(file).mode & 0o777

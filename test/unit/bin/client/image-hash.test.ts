@@ -1,16 +1,15 @@
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { averageHash, hashImage } from '../../../../bin/client/image-hash.ts'
 import { FileError } from '../../../../src/transfer/errors.ts'
-import { io, makeDirectory } from '../../../support/processes.ts'
+import { suiteDirectory } from '../../../support/directories.ts'
+import { io } from '../../../support/processes.ts'
 import { ROOT } from '../../../support/root.ts'
 
 const IMAGES = join(ROOT, 'test', 'testdata', 'images')
 const hashes: Record<string, string> = JSON.parse(readFileSync(join(IMAGES, 'hashes.json'), 'utf8'))
-const directory = makeDirectory()
-afterAll(() => rm(directory, { recursive: true }))
+const directory = suiteDirectory()
 
 test.each(Object.entries(hashes))('%s has the hash that Pillow gives it', async (name, hash) => {
   expect(await hashImage(io.disk, join(IMAGES, name))).toBe(hash)

@@ -1,17 +1,16 @@
-import { closeSync, openSync, rmSync } from 'node:fs'
+import { closeSync, openSync } from 'node:fs'
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
 import { assertNoDirectory, readValue } from '../../../../bin/client/input.ts'
 import { ITEM_SIZE_BOUNDS } from '../../../../src/protocol/bounds.ts'
 import { FileError } from '../../../../src/transfer/errors.ts'
-import { makeDirectory } from '../../../support/processes.ts'
+import { testDirectory } from '../../../support/directories.ts'
 
 test('a directory is not read as an empty value', () => {
-  const directory = makeDirectory()
+  const directory = testDirectory()
   const fd = openSync(directory, 'r')
   expect(() => assertNoDirectory(fd)).toThrow(FileError)
   closeSync(fd)
-  rmSync(directory, { recursive: true })
 })
 
 test('the whole input is the value', async () => {

@@ -2,22 +2,21 @@
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { HISTORY_LINES_MAX, History } from '../../../../bin/client/history.ts'
 import { addKey } from '../../../../bin/lib/credentials/key-file.ts'
 import { destinationOf, regularFilesOnly } from '../../../../bin/lib/destination.ts'
 import { writePidFile } from '../../../../bin/store/serve/process.ts'
 import { LogFile } from '../../../../bin/store/up/log-file.ts'
 import type { Logger } from '../../../../src/io/logger.ts'
-import { io, makeDirectory } from '../../../support/processes.ts'
+import { testDirectory } from '../../../support/directories.ts'
+import { io } from '../../../support/processes.ts'
 
 let directory: string
 
 beforeEach(() => {
-  directory = fs.realpathSync(makeDirectory())
+  directory = fs.realpathSync(testDirectory())
 })
-
-afterEach(() => fs.rmSync(directory, { recursive: true }))
 
 const at = (name: string): string => join(directory, name)
 

@@ -1,22 +1,21 @@
 import { execFileSync } from 'node:child_process'
-import fs, { closeSync, mkdtempSync, openSync, readFileSync, readSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import fs, { closeSync, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { LossyOutput } from '../../../../bin/lib/lossy-output.ts'
+import { testDirectory } from '../../../support/directories.ts'
 import { eventually } from '../../../support/eventually.ts'
 
 let directory: string
 let path: string
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'raftcached-test-'))
+  directory = testDirectory()
   path = join(directory, 'log')
 })
 
 afterEach(() => {
   vi.restoreAllMocks()
-  rmSync(directory, { recursive: true })
 })
 
 test.each([

@@ -1,7 +1,6 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { io } from '../../../../bin/lib/io.ts'
 import { explainingRefusals, whyServiceStopped } from '../../../../bin/lib/stopped-service.ts'
 import { fetchStatus } from '../../../../src/admin/fetch-status.ts'
@@ -9,10 +8,10 @@ import type { Io, Stream } from '../../../../src/io/io.ts'
 import { REMOVED_MARKER } from '../../../../src/server/log/directory-marks.ts'
 import { saveIdentity } from '../../../../src/server/log/identity.ts'
 import { splitFilesIn } from '../../../../src/server/log/split-files.ts'
+import { testDirectory } from '../../../support/directories.ts'
 
 test('a stopped service is to be started, and a superseded or removed machine to join again', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'stopped-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = testDirectory()
   const why = (isEnabled: boolean) => whyServiceStopped(io.disk, directory, isEnabled)
   expect(await why(false)).toBe(null)
   expect(await why(true)).toContain('sudo systemctl start raftcached-serve.service')

@@ -1,6 +1,5 @@
 /** Which files `raftcached backup --to` deletes, and when `--every` runs. */
-import { rmSync } from 'node:fs'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import type { ClusterAccess } from '../../../../src/admin/cluster.ts'
 import { recordBackup } from '../../../../src/admin/record-backup.ts'
 import type { KeystoreHeader } from '../../../../src/server/keystore/keystore-file.ts'
@@ -10,8 +9,9 @@ import { runSchedule } from '../../../../src/transfer/backup/schedule.ts'
 import { backupFile } from '../../../support/bin/backup-file.ts'
 import { member, status } from '../../../support/bin/sightings.ts'
 import { FakeCluster, watch } from '../../../support/client/fake-cluster.ts'
+import { testDirectory } from '../../../support/directories.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
-import { makeDirectory, io as realIo } from '../../../support/processes.ts'
+import { io as realIo } from '../../../support/processes.ts'
 
 const FILE = backupFile([['k', 'v']])
 const nameAt = (time: string, id = 'c1'): string => `raftcached-${id}-${time}Z.keystore`
@@ -125,8 +125,7 @@ test('a recovered cluster continues the rotation, unless its predecessor still r
 })
 
 test('the locks of two clusters in one directory are independent', async () => {
-  const directory = makeDirectory()
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = testDirectory()
   const locks = []
   for (const id of ['c1', 'c2', 'c1']) {
     locks.push(await realIo.disk.lock(`${directory}/.raftcached-${id}.lock`))

@@ -1,7 +1,7 @@
 /** Failures of backups and exports, against mock servers. */
-import { rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { EXIT, exitStatusOf } from '../../../../bin/client/outcome.ts'
 import { explain } from '../../../../src/admin/explain.ts'
 import { withLogin } from '../../../../src/client/login.ts'
@@ -9,17 +9,16 @@ import type { Io } from '../../../../src/io/io.ts'
 import { takeBackup } from '../../../../src/transfer/backup/take.ts'
 import { exportFile } from '../../../../src/transfer/export.ts'
 import { FakeCluster, watch } from '../../../support/client/fake-cluster.ts'
-import { io, makeDirectory } from '../../../support/processes.ts'
+import { testDirectory } from '../../../support/directories.ts'
+import { io } from '../../../support/processes.ts'
 
 let directory: string
 let played: FakeCluster
 
 beforeEach(() => {
-  directory = makeDirectory()
+  directory = testDirectory()
   played = new FakeCluster()
 })
-
-afterEach(() => rmSync(directory, { recursive: true }))
 
 /** @returns what taking it from these servers fails with. */
 async function failure(ports: readonly number[], disk: Io['disk'] = io.disk): Promise<Error> {

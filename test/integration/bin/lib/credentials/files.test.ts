@@ -1,16 +1,16 @@
 /** Error handling for credential and certificate files. */
-import { rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { warningAbout } from '../../../../../bin/lib/credentials/secret-file.ts'
 import { watchTls, watchUsers } from '../../../../../bin/lib/credentials/security.ts'
 import { watchFiles } from '../../../../../bin/lib/credentials/watched-files.ts'
 import { makePair } from '../../../../support/auth/certificates.ts'
+import { suiteDirectory } from '../../../../support/directories.ts'
 import { eventually } from '../../../../support/eventually.ts'
-import { io, makeDirectory } from '../../../../support/processes.ts'
+import { io } from '../../../../support/processes.ts'
 
-const directory = makeDirectory()
-afterAll(() => rmSync(directory, { recursive: true }))
+const directory = suiteDirectory()
 const newLogger = () => ({ debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() })
 
 test('a change that could not be read is tried again, and reported once', async () => {

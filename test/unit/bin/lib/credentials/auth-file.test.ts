@@ -1,10 +1,11 @@
 import { execFileSync } from 'node:child_process'
-import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { firstLogin, parseAuthFile } from '../../../../../bin/lib/credentials/auth-file.ts'
 import { warningAbout } from '../../../../../bin/lib/credentials/secret-file.ts'
-import { commandPath, makeDirectory } from '../../../../support/processes.ts'
+import { testDirectory } from '../../../../support/directories.ts'
+import { commandPath } from '../../../../support/processes.ts'
 
 const parse = (text: string) => parseAuthFile(Buffer.from(text), 'users')
 
@@ -60,7 +61,7 @@ test('invalid UTF-8 is refused, and valid UTF-8 is compared byte by byte', () =>
 })
 
 test('a file that others can read is named in a warning', () => {
-  const directory = makeDirectory()
+  const directory = testDirectory()
   const path = join(directory, 'users')
   expect(warningAbout(path)).toBeNull() // who reads it says that it is missing
   writeFileSync(path, 'anna:secret')
@@ -68,7 +69,6 @@ test('a file that others can read is named in a warning', () => {
   expect(warningAbout(path)).toContain(path)
   chmodSync(path, 0o640) // a group may be made for this
   expect(warningAbout(path)).toBeNull()
-  rmSync(directory, { recursive: true })
 })
 
 const HASH = `$scrypt$ln=15,r=8,p=1$${'a'.repeat(22)}$${'b'.repeat(43)}`
@@ -133,8 +133,7 @@ test.each([
   ['# staff\nusers 2\nanna admin * secret\n', '# staff\nusers 2\nanna admin * secret\n'],
   ['# nobody yet\n', 'users 2\n# nobody yet\n'],
 ])('raftcached passwd keeps the comments of %j', (before, after) => {
-  const directory = makeDirectory()
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = testDirectory()
   const path = join(directory, 'users')
   writeFileSync(path, before)
   execFileSync(process.execPath, [commandPath('store'), 'passwd', 'users', path], { input: 'new' })

@@ -1,13 +1,14 @@
-import { chmodSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { chmodSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { addKey, readKeyFile } from '../../../../../bin/lib/credentials/key-file.ts'
 import {
   describeKeyMismatches,
   describePeerTransports,
 } from '../../../../../src/admin/peer-security.ts'
 import { parseKeyFile } from '../../../../../src/auth/key-lines.ts'
-import { io, makeDirectory } from '../../../../support/processes.ts'
+import { testDirectory } from '../../../../support/directories.ts'
+import { io } from '../../../../support/processes.ts'
 
 const KEY = '5f0c9e1d7b3a48c2a6e4d8f1903b7c25'
 const parse = (text: string) => parseKeyFile(Buffer.from(text), 'keys')
@@ -41,8 +42,7 @@ test.each([
 })
 
 test('keygen appends to a key file, also through a link, and leaves other files unchanged', async () => {
-  const directory = makeDirectory()
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = testDirectory()
   const [path, link] = [join(directory, 'keys'), join(directory, 'link')]
   const told = await addKey(io, path)
   const [first = ''] = await readKeyFile(io.disk, path)

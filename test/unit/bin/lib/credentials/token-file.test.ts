@@ -1,7 +1,7 @@
-import { rmSync, statSync, writeFileSync } from 'node:fs'
+import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import {
   addKey,
   readKeyFile,
@@ -10,7 +10,8 @@ import {
 } from '../../../../../bin/lib/credentials/key-file.ts'
 import { readTokenInput } from '../../../../../bin/store/machines/token-input.ts'
 import { encodeToken } from '../../../../../src/protocol/cluster/token.ts'
-import { io, makeDirectory } from '../../../../support/processes.ts'
+import { testDirectory } from '../../../../support/directories.ts'
+import { io } from '../../../../support/processes.ts'
 
 const KEY = '5f0c9e1d7b3a48c2a6e4d8f1903b7c25'.repeat(2)
 const TOKEN = { cluster: '52601f00', key: KEY, members: [{ id: 'a', sip: 'web1', sport: 6001 }] }
@@ -18,8 +19,7 @@ const RENEWED = { ...TOKEN, members: [{ id: 'b', sip: 'web2', sport: 6001 }] }
 const TEXT = encodeToken(TOKEN)
 
 function fileWith(contents?: string | Buffer): string {
-  const directory = makeDirectory()
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = testDirectory()
   const path = join(directory, 'token')
   if (contents !== undefined) writeFileSync(path, contents)
   return path

@@ -1,20 +1,18 @@
 /** Which existing files `raftcached backup FILE` may replace. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { destinationOf } from '../../../../../bin/lib/destination.ts'
 import { io } from '../../../../../bin/lib/io.ts'
 import { checkTarget } from '../../../../../bin/store/backup/target.ts'
 import { backupFile } from '../../../../support/bin/backup-file.ts'
+import { testDirectory } from '../../../../support/directories.ts'
 
 let path: string
 
 beforeEach(() => {
-  path = join(mkdtempSync(join(tmpdir(), 'backup-target-')), 'b')
+  path = join(testDirectory(), 'b')
 })
-
-afterEach(() => rmSync(join(path, '..'), { recursive: true }))
 
 test('an unrelated FILE.tmp is overwritten only with --force', async () => {
   writeFileSync(`${path}.tmp`, 'my notes')

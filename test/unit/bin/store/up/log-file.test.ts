@@ -1,17 +1,15 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, unlinkSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, unlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { LogFile } from '../../../../../bin/store/up/log-file.ts'
+import { testDirectory } from '../../../../support/directories.ts'
 
 let directory: string
 const textOf = (name: string) => readFileSync(join(directory, name), 'utf8')
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'raftcached-test-'))
+  directory = testDirectory()
 })
-
-afterEach(() => rmSync(directory, { recursive: true }))
 
 test('is appended to, also by the next process, and keeps one file before the newest', () => {
   for (const line of ['a\n', 'b\n']) new LogFile(join(directory, 'log'), 6).write(line)

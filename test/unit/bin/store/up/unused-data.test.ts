@@ -1,11 +1,10 @@
-import { rmSync } from 'node:fs'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { unusedDataPorts } from '../../../../../bin/store/up/unused-data.ts'
 import { saveIdentity } from '../../../../../src/server/log/identity.ts'
-import { io, makeDirectory } from '../../../../support/processes.ts'
+import { suiteDirectory } from '../../../../support/directories.ts'
+import { io } from '../../../../support/processes.ts'
 
-const data = makeDirectory()
-afterAll(() => rmSync(data, { recursive: true }))
+const data = suiteDirectory()
 
 test('raftcached up finds the data of servers that it does not start', async () => {
   const clusters = { 'srv-999': 'c1', 'srv-7001': 'c1', 'srv-7002': 'c1', 'srv-7005': null }
