@@ -8,9 +8,7 @@ import { SmallCluster } from './harness/clusters/small-cluster.ts'
 const SET = `set key 0 0 100\r\n${'x'.repeat(100)}\r\n`
 
 async function started(settings = {}) {
-  const cluster = new SmallCluster(() => {}, settings)
-  await cluster.settle()
-  await cluster.pass(2_000)
+  const cluster = await new SmallCluster(() => {}, settings).ready(2_000)
   const { world, network, balancers, servers } = cluster
   const operator = new Operator(world, network, balancers)
   const leader = cluster.leader as ServerProcess

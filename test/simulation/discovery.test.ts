@@ -25,9 +25,7 @@ async function expectMembers(
 }
 
 test('every server lists the members of all shards, in both protocols', async () => {
-  const cluster = new SmallCluster(undefined, {}, 1, 2)
-  await cluster.settle()
-  await cluster.pass(2_000)
+  const cluster = await new SmallCluster(undefined, {}, 1, 2).ready(2_000)
   const poll = async (ending: string) => {
     const versions: number[] = []
     for (const server of cluster.servers) {
@@ -46,9 +44,7 @@ test('every server lists the members of all shards, in both protocols', async ()
 })
 
 test('a client that polls any server follows a change of members', async () => {
-  const cluster = new SmallCluster(undefined, { evictAfterMs: 3_000 }, 1, 1, 4)
-  await cluster.settle()
-  await cluster.pass(1_000)
+  const cluster = await new SmallCluster(undefined, { evictAfterMs: 3_000 }, 1, 1, 4).ready(1_000)
   const gone = cluster.servers.find((server) => server !== cluster.leader) as ServerProcess
   const others = cluster.servers.filter((server) => server !== gone)
   const before = await expectMembers(cluster, gone, cluster.servers)

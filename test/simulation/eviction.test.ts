@@ -5,6 +5,7 @@ import { Gossip } from '../../src/server/shards/topology/gossip.ts'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
 import { Operator } from './harness/checks/diagnosis.ts'
 import { digestOf } from './harness/checks/invariants.ts'
+import { keys } from './harness/clusters/cache-mode.ts'
 import type { ServerProcess, Settings } from './harness/clusters/processes.ts'
 import { leaderOf, reshard } from './harness/clusters/resharding.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
@@ -35,12 +36,7 @@ async function startStandalone(memoryBytes: number, evicts: boolean) {
     ownLimitBytes: memoryBytes as number | undefined,
     keep: [] as string[],
   }
-  const prepare = ({ servers }: SmallCluster) => {
-    for (const each of servers) {
-      each.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
-    }
-  }
-  const cluster = new SmallCluster(prepare, { limits }, 1, 1, 1)
+  const cluster = SmallCluster.standalone(standalone, { limits })
   const server = cluster.servers[0] as ServerProcess
   const started = () => cluster.world.runFor(5_000, () => !!server.server)
   await started()
@@ -51,10 +47,6 @@ async function startStandalone(memoryBytes: number, evicts: boolean) {
     await started()
   }
   return { cluster, server, restart }
-}
-
-function keys(prefix: string, count: number): string[] {
-  return Array.from({ length: count }, (_, at) => `${prefix}${at}`)
 }
 
 /** Repeats an `eviction` request until the shard's leader has finished or refused it. */

@@ -8,9 +8,7 @@ const SET = Buffer.from('set k 0 0 1\r\nx\r\n')
 
 /** How long the writes of so many clients took, in ms, the fastest first. */
 async function writeTimes(clientCount: number, where: 'leader' | 'followers'): Promise<number[]> {
-  const cluster = new SmallCluster()
-  await cluster.settle()
-  await cluster.pass(2_000)
+  const cluster = await new SmallCluster().ready(2_000)
   const { world, network, leader } = cluster
   Object.assign(network.weather, { delayMsMin: 0.03, delayMsMax: 0.06 })
   for (const host of cluster.hosts) host.syncDelayMs = [0.3, 0.5]

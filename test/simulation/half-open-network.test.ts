@@ -18,9 +18,7 @@ import { PORT_FAULTS, type PortFault } from './harness/environment/network.ts'
 const SET = 'set k 0 0 1\r\nx\r\n'
 
 async function started(seed = 1, shards = 1, settings: Partial<Settings> = {}) {
-  const cluster = new SmallCluster(() => {}, settings, seed, shards)
-  await cluster.settle()
-  await cluster.pass(5_000)
+  const cluster = await new SmallCluster(() => {}, settings, seed, shards).ready(5_000)
   const leader = cluster.leader as ServerProcess
   const followers = cluster.servers.filter((server) => server !== leader)
   return { cluster, leader, followers: followers as [ServerProcess, ServerProcess] }

@@ -1,6 +1,5 @@
 /** No request sees an item that expired while servers were paused. */
 import { expect, test } from 'vitest'
-import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
@@ -8,13 +7,7 @@ const PAUSE_MS = 7_000
 const SET = 'set token 0 2 1\r\n1\r\n'
 
 async function startStandalone(): Promise<SmallCluster> {
-  const standalone = { evicts: false, keep: [] }
-  const prepare = ({ servers }: SmallCluster) => {
-    for (const server of servers) {
-      server.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
-    }
-  }
-  const cluster = new SmallCluster(prepare, {}, 1, 1, 1)
+  const cluster = SmallCluster.standalone({ evicts: false, keep: [] })
   await cluster.world.runUntil(5_000, () => cluster.leader !== null)
   return cluster
 }

@@ -23,9 +23,7 @@ const keyIn = (shard: number, count: number) =>
   ''
 
 async function started(...args: ConstructorParameters<typeof SmallCluster>) {
-  const cluster = new SmallCluster(...args)
-  await cluster.settle()
-  await cluster.pass(1_000)
+  const cluster = await new SmallCluster(...args).ready(1_000)
   const leader = cluster.leaderOf(0) as ServerProcess
   const follower = cluster.shards[0]?.find((server) => server !== leader) as ServerProcess
   return { cluster, leader, follower }

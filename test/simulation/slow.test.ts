@@ -6,11 +6,8 @@ import type { Host } from './harness/environment/host.ts'
 
 const VALUE_BYTES = 1024 * 1024
 
-async function started(): Promise<SmallCluster> {
-  const cluster = new SmallCluster()
-  await cluster.settle()
-  await cluster.pass(2_000)
-  return cluster
+function started(): Promise<SmallCluster> {
+  return new SmallCluster().ready(2_000)
 }
 
 function termOf(cluster: SmallCluster): number {

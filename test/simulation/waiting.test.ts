@@ -1,7 +1,6 @@
 /** A request waits only for what it depends on: reads, writes that change nothing, fills, idle disks. */
 
 import { describe, expect, test } from 'vitest'
-import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
 import { followerOf, keys, leaderOf, started } from './harness/clusters/cache-mode.ts'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
@@ -25,15 +24,7 @@ function stall(servers: readonly ServerProcess[]): () => void {
 }
 
 async function standalone(): Promise<Scenario> {
-  const prepare = ({ servers }: SmallCluster) => {
-    for (const server of servers)
-      server.overrides = {
-        standalone: { evicts: false, keep: [] },
-        balancers: [],
-        timing: STANDALONE_TIMING,
-      }
-  }
-  const scenario = new Scenario(new SmallCluster(prepare, {}, 1, 1, 1))
+  const scenario = new Scenario(SmallCluster.standalone({ evicts: false, keep: [] }))
   await scenario.cluster.pass(2_000)
   return scenario
 }

@@ -37,9 +37,7 @@ describe('the setting', () => {
   })
 
   test('is refused while a member is older, and a flush of all items still works', async () => {
-    const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 })
-    await cluster.settle()
-    await cluster.pass(1_000)
+    const cluster = await new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 }).ready(1_000)
     await configure(cluster, 'eviction evict all')
     expect(await configure(cluster, 'cache-mode on')).toMatch(/^refused /)
     expect(await cluster.ask('flush_all 0 all\r\n')).toBe('OK\r\n')

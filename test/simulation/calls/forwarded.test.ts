@@ -11,9 +11,7 @@ const VALUE_BYTES = 1024 * 1024
 test.each([100, 10, 5])(
   'a value of 1 MiB that a follower forwards at %d Mbit/s crosses each link once',
   async (mbit) => {
-    const cluster = new SmallCluster(() => {}, { requestTimeoutMs: 20_000 })
-    await cluster.settle()
-    await cluster.pass(2_000)
+    const cluster = await new SmallCluster(() => {}, { requestTimeoutMs: 20_000 }).ready(2_000)
     const { network } = cluster
     const follower = cluster.servers.find((server) => server !== cluster.leader)
     const small = (command: string) => {

@@ -5,9 +5,7 @@ import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { Host } from '../harness/environment/host.ts'
 
 test('servers keep serving gat of large values while they write keystore files', async () => {
-  const cluster = new SmallCluster(() => {}, { requestTimeoutMs: 10_000 })
-  await cluster.settle()
-  await cluster.pass(3_000)
+  const cluster = await new SmallCluster(() => {}, { requestTimeoutMs: 10_000 }).ready(3_000)
   const follower = cluster.servers.find((server) => server !== cluster.leader) as ServerProcess
   const value = 'x'.repeat(1_000_000)
   await cluster.ask(`set k 0 0 ${value.length}\r\n${value}\r\n`)

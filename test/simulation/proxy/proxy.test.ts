@@ -1,7 +1,6 @@
 /** The proxy in front of a simulated cluster. `npm run sim -- --proxy` runs more random seeds. */
 
 import { expect, test } from 'vitest'
-import type { Stream } from '../../../src/io/io.ts'
 import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
 import { Operation } from '../../../src/proxy/operation.ts'
 import { Pipeline } from '../../../src/proxy/pipeline.ts'
@@ -14,59 +13,25 @@ import { longWord, replyPackets, requestPacket, word } from '../../support/proto
 import { StreamingClient } from '../harness/clients/streaming-client.ts'
 import {
   BALANCER_CLIENT_PORT,
-  CLIENT_PORT,
   type Process,
   type ServerProcess,
 } from '../harness/clusters/processes.ts'
 import { ProxyProcess } from '../harness/clusters/proxy-process.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { chosenSeeds, within } from '../harness/clusters/with-library.ts'
+import { Scenario, set } from '../harness/clusters/with-proxy.ts'
 import { Host } from '../harness/environment/host.ts'
 import { inPreset } from '../harness/plans/presets.ts'
 import { cleanResult } from '../harness/runs/clean-results.ts'
-
-class Client {
-  text = ''
-  isClosed = false
-  readonly stream: Stream
-  readonly #cluster: SmallCluster
-  static #count = 0
-
-  constructor(cluster: SmallCluster, { host }: Process) {
-    const { network } = new Host(cluster.world, cluster.network, `app${++Client.#count}`).boot()
-    const onClose = () => {
-      this.isClosed = true
-    }
-    const onData = (chunk: Buffer) => {
-      this.text += chunk.toString('latin1')
-    }
-    const address = { host: host.name, port: CLIENT_PORT }
-    this.#cluster = cluster
-    this.stream = network.connect(address, { onData, onEnd: onClose, onClose })
-  }
-
-  /** @returns what arrives until the text ends with `end`, or the connection closes. */
-  async ask(request: string, end: string | null = '\r\n'): Promise<string> {
-    const { world } = this.#cluster
-    this.stream.write(request)
-    const isDone = () => this.isClosed || (end !== null && this.text.endsWith(end))
-    await world.runFor(20_000, isDone)
-    const { text } = this
-    this.text = ''
-    return text
-  }
-}
 
 async function start(
   shards: number,
   options: Partial<ProxyOptions> = {},
   prepare?: (cluster: SmallCluster) => void,
 ) {
-  const cluster = new SmallCluster(prepare, {}, 1, shards)
-  const process = new ProxyProcess(cluster, options)
-  await cluster.settle()
-  await cluster.pass(2_000)
-  return { cluster, process, connect: (to: Process = process) => new Client(cluster, to) }
+  const scenario = await new Scenario(new SmallCluster(prepare, {}, 1, shards), options).ready()
+  const connect = (to?: Process) => Object.assign(scenario.connect(to), { replyMsMax: 20_000 })
+  return { ...scenario, connect }
 }
 
 /** The half of a proxy that talks to the cluster. @param hosts Its load balancers. */
@@ -79,7 +44,6 @@ function upstreamOf({ world, network }: SmallCluster, ...hosts: string[]): Upstr
   return upstream
 }
 
-const set = (key: string, value: string) => `set ${key} 0 0 ${value.length}\r\n${value}\r\n`
 const MANY_KEYS = Array.from({ length: 3_000 }, (_, at) => `key-${at % 40}`)
 const LONG_VALUE = 'VALUE a 0 1\r\nEND\r\n'.repeat(5_000)
 

@@ -6,15 +6,9 @@ import { Destinations } from '../../../src/server/shards/routing/destinations.ts
 import type { ShardRouter } from '../../../src/server/shards/shards.ts'
 import { longTest } from '../../support/long.ts'
 import type { ServerProcess } from '../harness/clusters/processes.ts'
-import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import { clusterOf, Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { clientOf, within } from '../harness/clusters/with-library.ts'
-
-async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
-  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
-  await cluster.pass(7_000)
-  return cluster
-}
 
 test('a request that names its plan undoes neither a cancel nor a later plan', async () => {
   const cluster = await clusterOf(1, 4)

@@ -2,15 +2,9 @@
 import { expect, test } from 'vitest'
 import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import type { ServerProcess } from '../harness/clusters/processes.ts'
-import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
-import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { clusterOf, Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import type { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { clientOf, within } from '../harness/clusters/with-library.ts'
-
-async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
-  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
-  await cluster.pass(7_000)
-  return cluster
-}
 
 /** Asks for so many shards, and does not wait for them. */
 function plan(cluster: SmallCluster, count: number): void {

@@ -22,9 +22,7 @@ async function moveOne(cluster: SmallCluster): Promise<string> {
 longTest(
   'rebalancing does not replace a manually moved server, and a shard keeps two',
   async () => {
-    const cluster = new SmallCluster(() => {}, {}, 1, 2)
-    await cluster.settle()
-    await cluster.pass(1_000)
+    const cluster = await new SmallCluster(() => {}, {}, 1, 2).ready(1_000)
     expect(await moveOne(cluster)).toMatch(/^done/)
     await cluster.pass(13_000)
     expect(cluster.shards.map(({ length }) => length)).toEqual([2, 4])

@@ -2,14 +2,8 @@
 import { expect, test } from 'vitest'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { longTest } from '../../support/long.ts'
-import { Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
-import { SmallCluster } from '../harness/clusters/small-cluster.ts'
-
-async function clusterOf(shards: number, serverCount: number): Promise<SmallCluster> {
-  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
-  await cluster.pass(6_000)
-  return cluster
-}
+import { clusterOf, Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
+import type { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
 /** Notes of each piece how much it has, and from when to when it is on its way. */
 function watchPieces({ world, servers }: SmallCluster) {
@@ -34,7 +28,7 @@ function watchPieces({ world, servers }: SmallCluster) {
 }
 
 test('a delayed flush_all from before resharding applies to keys that have migrated', async () => {
-  const cluster = await clusterOf(1, 4)
+  const cluster = await clusterOf(1, 4, 6_000)
   const keys = new Keys(cluster, 50)
   await keys.store()
   await cluster.ask('flush_all 15\r\n')
@@ -48,7 +42,7 @@ test('a delayed flush_all from before resharding applies to keys that have migra
 longTest(
   'a delayed flush_all that was postponed too late for one shard spares keys that migrate later',
   async () => {
-    const cluster = await clusterOf(2, 4)
+    const cluster = await clusterOf(2, 4, 6_000)
     await cluster.ask('flush_all 5\r\n')
     for (const server of cluster.servers) if (server.shard === 1) server.kill(6_000)
     for (const server of cluster.servers)
@@ -62,7 +56,7 @@ longTest(
 )
 
 longTest('a source shard that is down does not block the batch of another', async () => {
-  const cluster = await clusterOf(3, 6)
+  const cluster = await clusterOf(3, 6, 6_000)
   await new Keys(cluster, 9_000).store()
   const movesIn = (shard: number) => leaderOf(cluster, shard)?.replica?.machine.config.shard?.moves
   leaderOf(cluster, 0)?.server?.admin.reshard(1)
@@ -79,7 +73,7 @@ longTest('a source shard that is down does not block the batch of another', asyn
 longTest(
   'a server that leaves its shard does not block its clients to write a keystore file',
   async () => {
-    const cluster = await clusterOf(1, 4)
+    const cluster = await clusterOf(1, 4, 6_000)
     await new Keys(cluster, 50).store()
     const written: string[] = []
     cluster.world.onTrace = (line) => void (/ write \S+keystore/.test(line) && written.push(line))
@@ -89,7 +83,7 @@ longTest(
 )
 
 longTest('a batch is small if large values have adjacent hashes', async () => {
-  const cluster = await clusterOf(2, 4)
+  const cluster = await clusterOf(2, 4, 6_000)
   const close = Array.from({ length: 9_000 }, (_, at) => `k${at}`).filter(
     (key) => hashOf(key) >>> 24 === 200,
   )
@@ -105,7 +99,7 @@ longTest.each([
 ])(
   'over 1 Mbit/s, none of %i values of %i bytes is unavailable for %i ms',
   async (count, bytes, ms) => {
-    const cluster = await clusterOf(2, 4)
+    const cluster = await clusterOf(2, 4, 6_000)
     await new Keys(cluster, count).store(bytes)
     for (const { name } of cluster.hosts) cluster.network.thinTo.set(name, 125)
     const { most } = watchPieces(cluster)
@@ -115,7 +109,7 @@ longTest.each([
 )
 
 longTest('with syncs of a second, batches grow to their full size', async () => {
-  const cluster = await clusterOf(2, 4)
+  const cluster = await clusterOf(2, 4, 6_000)
   await new Keys(cluster, 8_000).store()
   for (const host of cluster.hosts) host.syncDelayMs = [800, 1_000]
   const { pieces } = watchPieces(cluster)
@@ -126,7 +120,7 @@ longTest('with syncs of a second, batches grow to their full size', async () => 
 longTest(
   'under client load, batches are in flight for little more than half of the time',
   async () => {
-    const cluster = await clusterOf(2, 4)
+    const cluster = await clusterOf(2, 4, 6_000)
     await new Keys(cluster, 20_000).store()
     const talks = cluster.servers.map((server) => cluster.connect(server))
     const ask = () => {
@@ -143,7 +137,7 @@ longTest(
 )
 
 longTest('a full target shard reports that, and accepts the keys once it has space', async () => {
-  const cluster = await clusterOf(2, 4)
+  const cluster = await clusterOf(2, 4, 6_000)
   const keys = new Keys(cluster, 1_000)
   await keys.store(100)
   const admin = leaderOf(cluster, 0)?.server?.admin
@@ -157,7 +151,7 @@ longTest('a full target shard reports that, and accepts the keys once it has spa
 })
 
 longTest('the maximum number of shards is halved, and with LONG=1 restored', async () => {
-  const cluster = await clusterOf(16, 32)
+  const cluster = await clusterOf(16, 32, 6_000)
   const keys = new Keys(cluster, 500)
   await keys.store()
   for (const count of process.env.LONG ? [8, 16] : [8]) {

@@ -7,9 +7,7 @@ import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { clientOf, within } from '../harness/clusters/with-library.ts'
 
 test('the write succeeds although that shard has lost its quorum', async () => {
-  const cluster = new SmallCluster(() => {}, {}, 1, 2)
-  await cluster.settle()
-  await cluster.pass(3_000)
+  const cluster = await new SmallCluster(() => {}, {}, 1, 2).ready(3_000)
   const client = await clientOf(cluster, 'program')
   const key = [...'abcdefgh'].find((each) => shardOfKey(each, 2) === 1) as string
   await within(cluster, 5_000, client.set(key, 'old'))

@@ -6,11 +6,8 @@ import { CLIENT_PORT, type ServerProcess, type Settings } from '../harness/clust
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { Host } from '../harness/environment/host.ts'
 
-async function started(settings: Partial<Settings> = {}): Promise<SmallCluster> {
-  const cluster = new SmallCluster(() => {}, settings, 1, 2)
-  await cluster.settle()
-  await cluster.pass(3_000)
-  return cluster
+function started(settings: Partial<Settings> = {}): Promise<SmallCluster> {
+  return new SmallCluster(() => {}, settings, 1, 2).ready(3_000)
 }
 
 /** So many keys of a shard. */

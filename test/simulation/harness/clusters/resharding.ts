@@ -1,7 +1,14 @@
 /** Helpers for resharding a small cluster and counting its keys. */
 import { expect } from 'vitest'
 import type { ServerProcess } from './processes.ts'
-import type { SmallCluster } from './small-cluster.ts'
+import { SmallCluster } from './small-cluster.ts'
+
+/** A cluster that has run for `uptimeMs`. */
+export async function clusterOf(shards: number, serverCount: number, uptimeMs = 7_000) {
+  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
+  await cluster.pass(uptimeMs)
+  return cluster
+}
 
 export function leaderOf({ servers }: SmallCluster, shard: number): ServerProcess | undefined {
   return servers.find((each) => each.shard === shard && each.replica?.raft.role === 'leader')

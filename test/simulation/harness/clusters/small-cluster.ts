@@ -2,6 +2,8 @@
 
 import { DEFAULT_COORDINATOR_TIMING } from '../../../../src/lb/coordinator.ts'
 import { Balancer } from '../../../../src/lb/lb.ts'
+import type { StartOptions } from '../../../../src/protocol/cluster/start-options.ts'
+import { STANDALONE_TIMING } from '../../../../src/server/standalone.ts'
 import { Host } from '../environment/host.ts'
 import { SimNetwork } from '../environment/network.ts'
 import { type OnTrace, World } from '../environment/world.ts'
@@ -102,6 +104,16 @@ export class SmallCluster {
     return cluster
   }
 
+  /** One server, as under `raftcached serve`. */
+  static standalone(standalone: StartOptions, settings: Partial<Settings> = {}): SmallCluster {
+    const prepare = ({ servers }: SmallCluster) => {
+      for (const server of servers) {
+        server.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
+      }
+    }
+    return new SmallCluster(prepare, settings, 1, 1, 1)
+  }
+
   get hosts(): readonly Host[] {
     return this.servers.map(({ host }) => host)
   }
@@ -134,6 +146,13 @@ export class SmallCluster {
       })
     await this.world.runFor(20_000, isSettled)
     if (!isSettled()) throw new Error('no cluster within 20 s')
+  }
+
+  /** Waits until the cluster has settled, and has then been idle for `idleMs`. */
+  async ready(idleMs: number): Promise<this> {
+    await this.settle()
+    await this.pass(idleMs)
+    return this
   }
 
   /** A connection to that server, on which requests can be sent without waiting. */

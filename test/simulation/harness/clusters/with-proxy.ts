@@ -6,14 +6,13 @@ import { CLIENT_PORT, type Process } from './processes.ts'
 import { ProxyProcess } from './proxy-process.ts'
 import { SmallCluster } from './small-cluster.ts'
 
-const REPLY_MS_MAX = 30_000
-
 export class TimedClient {
   /** What has arrived since the last `reply`. */
   text = ''
   isClosed = false
   /** The simulated time from the last `send` to the latest input. */
   tookMs = 0
+  replyMsMax = 30_000
   readonly stream: Stream
   readonly #cluster: SmallCluster
   #sentMs = 0
@@ -40,7 +39,7 @@ export class TimedClient {
   async reply(end: string | null = '\r\n'): Promise<string> {
     const { world } = this.#cluster
     const isDone = () => this.isClosed || (end !== null && this.text.endsWith(end))
-    await world.runFor(REPLY_MS_MAX, isDone)
+    await world.runFor(this.replyMsMax, isDone)
     const { text } = this
     this.text = ''
     return text
