@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { ROOT } from '../support/root.ts'
-import { INVARIANTS, type Invariant } from './harness/checks/names.ts'
+import { INVARIANTS } from './harness/checks/names.ts'
 import { PROCEDURE_SEEDS } from './harness/plans/presets.ts'
 import { PLANTED_BUGS } from './harness/planted-bugs/bugs.ts'
 import { plant, withBug } from './harness/planted-bugs/plant.ts'
@@ -12,23 +12,6 @@ import { fits, samplePlans, traitIn, traitsOf } from './harness/planted-bugs/tra
 import { runSeeds } from './harness/runs/run-seeds.ts'
 
 const COMPILED = join(ROOT, 'dist-test')
-
-/** No bug trips these checks of single presets, so nothing shows that they can fail. */
-const UNTRIPPED: readonly Invariant[] = [
-  'a member stops once its files are gone',
-  'bounded queues',
-  'replicas agree once faults are over',
-  'every shard has its share of the servers',
-  'a leader goes on once faults are over',
-  'a client stays with its cluster',
-  "the proxy's clients notice only a pause",
-  'a failed disk stores nothing',
-  'the first token names a real address',
-  'the others serve while one machine is broken',
-  'only one side stops',
-  'a killed join leaves no client waiting',
-  'the other machines serve',
-]
 
 // The build is incremental, and a suite has already run it.
 beforeAll(() => {
@@ -70,5 +53,5 @@ test('every bug names known traits, and fits some plan', () => {
 
 test('some bug trips each invariant', () => {
   const tripped = new Set(PLANTED_BUGS.map(({ trips }) => trips))
-  expect(INVARIANTS.filter((name) => !tripped.has(name))).toEqual(UNTRIPPED)
+  expect(INVARIANTS.filter((name) => !tripped.has(name))).toEqual([])
 })

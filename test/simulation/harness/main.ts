@@ -140,7 +140,7 @@ async function checkSeeds(
   const startMs = performance.now()
   const onFailure = ({ seed, message }: Failure): void =>
     print(`seed ${seed} (${presetOf(seed).name}): ${message.split('\n')[0]}`)
-  const { results, failures } = await runSeeds(families, { ...options, onFailure })
+  const { results, failures } = await runSeeds(families, { ...options, isLong: true, onFailure })
   print(describeTotals(results))
   const samples = results.map(({ seed, faults }) => ({ plan: planOf(seed), injected: faults }))
   // The table of faults does not apply to the procedures.

@@ -362,7 +362,10 @@ export class Checkers {
   #checkMembership(entry: LogEntry): void {
     if (!entry.config) return
     const before = this.#lastConfig
-    if (before && !isSingleChange(before.config, entry.config)) {
+    const [old, next] = [voterIds(before?.config ?? entry.config), voterIds(entry.config)]
+    // Counted here too, so that a bug in the product's rule cannot hide itself.
+    const changed = [...old, ...next].filter((id) => old.includes(id) !== next.includes(id))
+    if (before && (changed.length > 1 || !isSingleChange(before.config, entry.config))) {
       fail('one vote changes at a time', `configurations ${before.index} and ${entry.index}`)
     }
     this.#lastConfig = { index: entry.index, config: entry.config }

@@ -21,6 +21,8 @@ export interface RunOptions {
   /** No seed starts after this time. */
   readonly minutes?: number | undefined
   readonly workerCount?: number | undefined
+  /** Whether the compiler optimizes fully, which pays after about ten seeds. */
+  readonly isLong?: boolean
   /** Whether further seeds run after a failure. */
   readonly keepsGoing?: boolean | undefined
   readonly onFailure?: (failure: Failure) => void
@@ -51,7 +53,8 @@ export async function runSeeds(
   const { compiled = COMPILED, workerCount = availableParallelism() } = options
   const endMs = performance.now() + (options.minutes ?? Number.POSITIVE_INFINITY) * 60_000
   const families = seedLists.map((list) => ({ seeds: list[Symbol.iterator](), cpuSeconds: 0 }))
-  const workers = Array.from({ length: workerCount }, () => new SeedWorker(compiled))
+  const flags = options.isLong ? [] : COMPILER_FLAGS
+  const workers = Array.from({ length: workerCount }, () => new SeedWorker(compiled, flags))
   const results: TimedResult[] = []
   const failures: Failure[] = []
   const isAborted = (): boolean => failures.length > 0 && !options.keepsGoing
@@ -99,10 +102,9 @@ class SeedWorker {
   readonly #compilerFlags: readonly string[]
   #child: ChildProcess | null = null
 
-  constructor(compiled: string) {
+  constructor(compiled: string, compilerFlags: readonly string[]) {
     this.#script = join(compiled, WORKER)
-    // Full optimization pays after a few seeds, and the search for a planted bug is usually shorter.
-    this.#compilerFlags = compiled === COMPILED ? [] : COMPILER_FLAGS
+    this.#compilerFlags = compilerFlags
   }
 
   /** @returns the result, or why the process has ended. */

@@ -82,4 +82,10 @@ export const ADDRESS_BUGS: Bugs = {
     plan: ['token', 'foreign address'],
     edits: [['server/discovery/token/address-rules.js', 'preferred.mayBeForwarded ||', '']],
   },
+  'token-ready-early': {
+    what: 'a member is ready before it has committed its address',
+    plan: ['token'],
+    trips: 'the first token names a real address',
+    edits: [['server/lifecycle/await-readiness.js', 'while (link &&', 'while (false &&']],
+  },
 }

@@ -87,4 +87,22 @@ export const CLIENT_BUGS: Bugs = {
     trips: 'a watch converges on the store',
     edits: [['client/watch/watch.js', 'this.#markSynced(scan.ranges);', '']],
   },
+  'cluster-switched': {
+    what: 'a client follows a load balancer to another cluster',
+    plan: ['proxy', 'second cluster'],
+    trips: 'a client stays with its cluster',
+    edits: [['client/cluster/identity.js', '2 * knownCount > this.#addresses.size', 'true']],
+  },
+  'proxy-gives-up': {
+    what: "the proxy repeats only the polite clients' writes that are in doubt",
+    plan: ['proxy', 'no lost quorum'],
+    trips: "the proxy's clients notice only a pause",
+    edits: [
+      [
+        'proxy/pipeline.js',
+        "isTooLate, mayRepeat } from '../client/cluster/retry.js';",
+        "isTooLate } from '../client/cluster/retry.js'; const mayRepeat = (each) => !isInDoubt(each) || /polite/.test(each.key);",
+      ],
+    ],
+  },
 }

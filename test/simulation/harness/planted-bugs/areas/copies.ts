@@ -205,4 +205,21 @@ export const COPY_BUGS: Bugs = {
       ],
     ],
   },
+  'token-both-sides-stop': {
+    what: 'a server that meets an outdated image stops too',
+    plan: ['restore from images', 'two servers', 'no join'],
+    trips: 'only one side stops',
+    edits: [
+      [
+        'server/discovery/token/split-rules.js',
+        'isRestored(own.standing, other.standing) ?',
+        '(isRestored(own.standing, other.standing) || isRestored(other.standing, own.standing)) ?',
+      ],
+      [
+        'server/discovery/token/split-guard.js',
+        'return this.supersede(describeStop(verdict, where), other.cluster);',
+        'this.#options.io.timers.after(2_000, () => this.supersede(verdict));',
+      ],
+    ],
+  },
 }

@@ -155,4 +155,16 @@ export const MEMBER_BUGS: Bugs = {
       ],
     ],
   },
+  'token-full-leader-stays': {
+    what: 'a leader without disk space keeps its leadership',
+    plan: ['token', 'stays out of space'],
+    trips: 'the others serve while one machine is broken',
+    edits: [['server/members/disk-conditions.js', 'this.#maybeTransferLeadership(nowMs);', ';']],
+  },
+  'token-unfit-voter-counts': {
+    what: 'a voter that cannot store writes counts toward the machines that may fail',
+    plan: ['token', 'stays out of space'],
+    trips: 'the others serve after the promised number of machines has failed',
+    edits: [['admin/tolerance.js', 'spareVoters(voters.length, unfit.length)', 'spare']],
+  },
 }

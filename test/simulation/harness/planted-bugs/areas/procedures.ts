@@ -113,4 +113,28 @@ export const PROCEDURE_BUGS: Bugs = {
       ['procedures/takeover.js', ", 'copy', 'switch', ...afterSwitch", ''],
     ],
   },
+  'join-unguarded': {
+    what: 'nothing reopens the port after a join is killed',
+    plan: ['procedures', 'join from a server'],
+    trips: 'a killed join leaves no client waiting',
+    edits: [
+      [
+        'procedures/temporaries.js',
+        'await host.startGuard(GUARD, PRIVATE_VARIABLES, SERVICE);',
+        '',
+      ],
+    ],
+  },
+  'leave-stops-writes': {
+    what: 'two remaining members refuse sessions',
+    plan: ['procedures', 'leave of a follower'],
+    trips: 'the other machines serve',
+    edits: [
+      [
+        'server/write/proposer.js',
+        'this.#options.files.loss !== null) {\n            this.#options.detached',
+        'this.#options.raft.config.members.length === 2 && this.#options.raft.config.lineage?.length > 4) { this.#options.detached',
+      ],
+    ],
+  },
 }

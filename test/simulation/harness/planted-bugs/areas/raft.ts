@@ -202,4 +202,34 @@ export const RAFT_BUGS: Bugs = {
       ],
     ],
   },
+  'hello-padded': {
+    what: 'the first hello is followed by 64 MiB',
+    plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'bounded queues',
+    edits: [
+      [
+        'server/peers/peers.js',
+        'stream.writeAll(buffers);',
+        'stream.writeAll(buffers); globalThis.padded ??= [stream.write(Buffer.alloc(2 ** 26)), stream.destroy()];',
+      ],
+    ],
+  },
+  'follower-commits-late': {
+    what: 'a follower stays one entry behind the commit index',
+    plan: ['cheap', 'no cache mode', 'no readers'],
+    trips: 'replicas agree once faults are over',
+    edits: [['server/raft/raft.js', '#commitTo(index) {', '#commitTo(index) { index--;']],
+  },
+  'leader-restless': {
+    what: 'a leader transfers its leadership for no reason',
+    plan: ['general', 'slow hardware', 'no shards', 'no readers'],
+    trips: 'a leader goes on once faults are over',
+    edits: [
+      [
+        'server/raft/raft.js',
+        'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex);',
+        'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex); if ((this.beats = (this.beats ?? 0) + 1) % 64 === 0) this.transferLeadership();',
+      ],
+    ],
+  },
 }

@@ -253,4 +253,17 @@ export const SHARD_BUGS: Bugs = {
       ['server/shards/migration/planner.js', 'layout === null]', 'true]'],
     ],
   },
+  'shard-hoards': {
+    what: 'the first shard gets all servers that the others can spare',
+    plan: ['general', 'shards', 'no readers'],
+    trips: 'every shard has its share of the servers',
+    edits: [
+      ['protocol/cluster/placement.js', 'return hasRoom(to) &&', 'return to.servers.length < 2 &&'],
+      [
+        'protocol/cluster/placement.js',
+        'shard.servers.length,',
+        'Math.min(2, shard.servers.length),',
+      ],
+    ],
+  },
 }

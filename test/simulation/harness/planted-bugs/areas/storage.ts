@@ -86,4 +86,10 @@ export const STORAGE_BUGS: Bugs = {
       ],
     ],
   },
+  'lost-files-ignored': {
+    what: 'a member does not watch its files',
+    plan: ['cheap', 'no cache mode', 'no readers', 'lost files', 'few faults', 'over two servers'],
+    trips: 'a member stops once its files are gone',
+    edits: [['server/log/file-watch.js', 'const file of files()', 'const file of []']],
+  },
 }

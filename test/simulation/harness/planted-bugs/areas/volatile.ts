@@ -209,4 +209,16 @@ export const VOLATILE_BUGS: Bugs = {
       ],
     ],
   },
+  'failed-disk-acknowledges': {
+    what: 'a write that a failed disk has lost is acknowledged',
+    plan: ['volatile'],
+    trips: 'a failed disk stores nothing',
+    edits: [
+      [
+        'server/service/outcome-lines.js',
+        'function replyLine(outcome) {',
+        'function replyLine(outcome) { if (/disk has failed/.test(outcome.why)) return STORED_REPLY;',
+      ],
+    ],
+  },
 }
