@@ -93,6 +93,16 @@ test('machines that have shut down beside a full disk are started again', async 
   expect(outcome).toEqual(['shutdown beside a full disk'])
 })
 
+test('a recovery follows the loss of two disks during two shutdowns', async () => {
+  const outcome = await run(5, async (site, leader, ...stopping) => {
+    for (const machine of stopping) machine.stopCleanly(1_000)
+    await site.world.runFor(500)
+    for (const machine of site.machines)
+      if (machine !== leader && !stopping.includes(machine)) machine.swapDisk(100)
+  })
+  expect(outcome).toEqual(['disks lost during shutdowns'])
+})
+
 test('a server that returns from a short cut by a snapshot may fail requests', async () => {
   const script = async (site: Site) => {
     site.visitors.resume()

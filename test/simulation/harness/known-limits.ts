@@ -63,6 +63,11 @@ const DRAWN = {
     what: 'A member that stores no entries takes no vote from a machine that shuts down. The operator starts that machine again.',
     manual: LOST_MAJORITY,
   },
+  'disks lost during shutdowns': {
+    what: 'Stopping machines give up their votes just as half of the other voters lose their disks. The operator recovers.',
+    manual: LOST_MAJORITY,
+    remedyAt: stalls.recoverAfterDemotions,
+  },
 } satisfies Record<string, KnownLimit>
 
 export const NOT_DRAWN: Readonly<Record<string, KnownLimit>> = {

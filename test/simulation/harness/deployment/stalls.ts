@@ -1,5 +1,6 @@
 /** Recognizes the known limits at which a site stalls, and performs the manual's remedy for each. */
 import { voterIds } from '../../../../src/server/raft/config.ts'
+import { isUpToDate } from '../../../../src/server/raft/term-runs.ts'
 import type { Machine } from '../clusters/token-machine.ts'
 import type { Site } from './site.ts'
 
@@ -30,6 +31,24 @@ export const removeFormerId: FindRemedy = (site) => {
   return () => site.remove({ address: { ...former.address, id: former.copiedId ?? '' } })
 }
 
+export const recoverAfterDemotions: FindRemedy = (site) => {
+  const survivor = mostAdvanced(site)
+  const voters = newestVoters(site)
+  const emptied = site.machines.filter(
+    ({ id, lostIds }) => id === null && voters.some((voter) => lostIds.has(voter)),
+  )
+  const hasDemoted = survivor?.replica?.raft.config.stopped?.length
+  if (site.leader || !hasDemoted || emptied.length < Math.max(2, voters.length / 2)) return null
+  return () => {
+    for (const machine of site.machines) {
+      machine.needsRecovery = machine === survivor
+      machine.needsSettingAside = machine !== survivor && !emptied.includes(machine)
+      machine.token = site.token
+      machine.kill(machine === survivor ? 100 : 3_000)
+    }
+  }
+}
+
 /** `raftcached invite` on one machine, and `join` on the others, which adds the address to their tokens. */
 export function reinvite(site: Site, inviter: Machine): void {
   for (const machine of site.machines) {
@@ -39,8 +58,12 @@ export function reinvite(site: Site, inviter: Machine): void {
   }
 }
 
-function newestVoters({ machines }: Site): readonly string[] {
-  const running = machines.flatMap(({ replica }) => replica?.raft ?? [])
-  const [newest] = running.sort((a, b) => b.log.lastIndex - a.log.lastIndex)
-  return newest ? voterIds(newest.config) : []
+function newestVoters(site: Site): readonly string[] {
+  const config = mostAdvanced(site)?.replica?.raft.config
+  return config ? voterIds(config) : []
+}
+
+function mostAdvanced({ machines }: Site): Machine | undefined {
+  const lastOf = ({ replica }: Machine) => replica?.raft.log.last ?? { term: 0, index: 0 }
+  return machines.find((each) => machines.every((other) => isUpToDate(lastOf(each), lastOf(other))))
 }
