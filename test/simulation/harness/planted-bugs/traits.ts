@@ -22,6 +22,7 @@ export function traitsOf(plan: Plan): string[] {
     'two servers': topology.servers === 2,
     'over two servers': topology.servers > 2,
     'over three servers': topology.servers > 3,
+    'spare servers': topology.servers > 2 * topology.shards + 1,
     // Each fault then strikes several times in a run.
     'few faults': faults.names.length <= 25,
     'many import faults': (faults.ratios.import ?? 0) > 0.1,
@@ -29,6 +30,7 @@ export function traitsOf(plan: Plan): string[] {
     'all commands': 'mix' in plan && plan.mix === 'all',
     'slowed timing': timing === 'slowed',
     'stays out of space': 'breakage' in plan && plan.breakage === 'out of space',
+    'stays hung': 'breakage' in plan && plan.breakage === 'with a hung disk',
     'tiny segments': plan.settings.segmentBytes === 1_000,
   })
   const scenario = 'scenario' in plan ? [`${plan.scenario}`] : []

@@ -94,14 +94,14 @@ export const CLIENT_BUGS: Bugs = {
     edits: [['client/cluster/identity.js', '2 * knownCount > this.#addresses.size', 'true']],
   },
   'proxy-gives-up': {
-    what: "the proxy repeats only the polite clients' writes that are in doubt",
+    what: 'the proxy does not repeat a pipelined request after a lost connection',
     plan: ['proxy', 'no lost quorum'],
     trips: "the proxy's clients notice only a pause",
     edits: [
       [
         'proxy/pipeline.js',
-        "isTooLate, mayRepeat } from '../client/cluster/retry.js';",
-        "isTooLate } from '../client/cluster/retry.js'; const mayRepeat = (each) => !isInDoubt(each) || /polite/.test(each.key);",
+        'if (mayRepeat(operation))',
+        'if (mayRepeat(operation) && !operation.later)',
       ],
     ],
   },

@@ -143,18 +143,6 @@ export const MEMBER_BUGS: Bugs = {
     trips: 'progress once faults are over',
     edits: [['server/raft/raft.js', 'UNAPPLIED_BYTES_MAX = 64 * MIB', 'UNAPPLIED_BYTES_MAX = -1']],
   },
-  'token-tolerance-overstated': {
-    what: 'one machine more may fail than the quorum allows',
-    plan: ['token', 'stays out of space'],
-    trips: 'the others serve after the promised number of machines has failed',
-    edits: [
-      [
-        'admin/tolerance.js',
-        'spareVoters(voters.length, unfit.length)',
-        'spareVoters(voters.length, unfit.length) + 1',
-      ],
-    ],
-  },
   'token-full-leader-stays': {
     what: 'a leader without disk space keeps its leadership',
     plan: ['token', 'stays out of space'],
@@ -163,7 +151,7 @@ export const MEMBER_BUGS: Bugs = {
   },
   'token-unfit-voter-counts': {
     what: 'a voter that cannot store writes counts toward the machines that may fail',
-    plan: ['token', 'stays out of space'],
+    plan: ['token', 'stays hung'],
     trips: 'the others serve after the promised number of machines has failed',
     edits: [['admin/tolerance.js', 'spareVoters(voters.length, unfit.length)', 'spare']],
   },

@@ -255,7 +255,7 @@ export const SHARD_BUGS: Bugs = {
   },
   'shard-hoards': {
     what: 'the first shard gets all servers that the others can spare',
-    plan: ['general', 'shards', 'no readers'],
+    plan: ['general', 'shards', 'spare servers'],
     trips: 'every shard has its share of the servers',
     edits: [
       ['protocol/cluster/placement.js', 'return hasRoom(to) &&', 'return to.servers.length < 2 &&'],
