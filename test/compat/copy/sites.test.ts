@@ -1,19 +1,13 @@
 /** Django and PHP sites move from memcached and back while they are used. LONG=1: 100,000 sessions each. */
-import { spawn } from 'node:child_process'
-import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { longTest } from '../../support/long.ts'
-import { kill } from '../../support/processes.ts'
 import { seededRandom } from '../../support/random.ts'
+import { type Framework, Site } from '../../support/sites/site.ts'
 import { startCopy, startRealMemcached, startStore } from './servers.ts'
 
 const USER_COUNT = process.env.LONG ? 100_000 : 500
 const GROUP_COUNT = 4
-const SITES = {
-  Django: ['/usr/bin/python3', '-I', `${import.meta.dirname}/site.py`],
-  PHP: ['php', `${import.meta.dirname}/site.php`],
-} as const
 const KEEP = ['--keep', ':1:django.contrib.sessions.cache', 'memc.sess.key.']
 
 interface User {
@@ -25,7 +19,7 @@ interface User {
   visitNumber?: number
 }
 
-async function startSite(name: keyof typeof SITES, serverCount: number) {
+async function startSite(name: Framework, serverCount: number) {
   const store = await startStore(
     '-m',
     '256',
@@ -41,17 +35,17 @@ async function startSite(name: keyof typeof SITES, serverCount: number) {
     addresses.slice(0, 2).join(),
     addresses[0] as string,
   ]
-  const [program, ...args] = SITES[name]
-  const child = spawn(program, [...args, ring, earlierRing, back, store.address], {
-    stdio: ['pipe', 'pipe', 'inherit'],
-  })
-  onTestFinished(() => kill(child, 'SIGKILL'))
-  const waiting: ((line: string) => void)[] = []
-  createInterface({ input: child.stdout }).on('line', (line) => waiting.shift()?.(line))
-  const request = ({ id, servers }: User, action: string, value = '-') => {
-    child.stdin.write(`${servers} ${action} ${id} ${value}\n`)
-    return new Promise<string>((resolve) => waiting.push(resolve))
+  const sites = new Map<string, Site>()
+  for (const servers of new Set([ring, earlierRing, back, store.address])) {
+    const settings = (guide: string) =>
+      guide.replace(back, servers).replace('persistent = Off', 'persistent = On')
+    const site = new Site(name, back, { settings })
+    onTestFinished(() => site.stop())
+    sites.set(servers, site)
+    await site.open('session/check/-', 'x'.repeat(32))
   }
+  const request = async ({ id, servers }: User, action: string, value = '-') =>
+    (await (sites.get(servers) as Site).open(`session/${action}/${value}`, id)).body
   const forAll = async (act: (user: User) => Promise<unknown>) => {
     for (let first = 0; first < users.length; first += 500)
       await Promise.all(users.slice(first, first + 500).map(act))

@@ -48,6 +48,18 @@ def logout_page(request):
     return HttpResponse("-")
 
 
+def session_page(request, action, name):
+    session = request.session
+    if action == "login":
+        cache.set(session.cache_key, {"user": name}, settings.SESSION_COOKIE_AGE)
+    found = session.get("user", "-")
+    if action == "change" and found != "-":
+        session["user"] = name
+    if action == "logout":
+        session.flush()
+    return HttpResponse(found)
+
+
 def home_page(request, name, fragment):
     response = user_page(request) if name == "-" else login_page(request, name)
     cache.get_or_set(f"template.cache.{fragment}", "html")

@@ -10,11 +10,11 @@ function connect(): Memcached {
     return $cache;
 }
 
-function start_session(): void {
+function start_session(array $options = []): void {
     global $cookie, $isServed;
     if ($cookie === '-') $cookie = session_create_id();
     session_id($cookie);
-    $isServed = session_start();
+    $isServed = session_start($options);
 }
 
 function user_page(): string {
@@ -35,6 +35,15 @@ function logout_page(): string {
     $_SESSION = [];
     session_destroy();
     return '-';
+}
+
+function session_page(string $action, string $name): string {
+    start_session(['read_and_close' => $action === 'check']);
+    if ($action === 'login') $_SESSION['user'] = $name;
+    $found = $_SESSION['user'] ?? '-';
+    if ($action === 'change' && $found !== '-') $_SESSION['user'] = $name;
+    if ($action !== 'check' && ($action === 'logout' || $found === '-')) session_destroy();
+    return $found;
 }
 
 function home_page(string $name, string $fragment): string {

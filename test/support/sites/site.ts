@@ -16,6 +16,8 @@
  *
  *     large/NUMBER         Django, Rails: caches a random page of 40 kB      the same while cached
  *     clear                Django, Rails: caches pages, clears the cache     the number left
+ *     session/ACTION/NAME  Django, PHP: login, read, check, change, logout   the user it found
+ *                          under the cookie's own ID
  *     hits                 Django: counts with `incr`                        the count
  *     echo/TEXT            Flask: caches, reads and deletes TEXT             TEXT
  */
