@@ -2,7 +2,8 @@
 
 import pylibmc
 
-from failover import address, failover, prefix, raises, until_gone
+from commands import check_common, key, values
+from failover import address, failover, raises, until_gone
 
 client = pylibmc.Client(
     [address],
@@ -19,39 +20,9 @@ client = pylibmc.Client(
     },
 )
 
-
-def key(name):
-    return prefix + name
-
-
-values = {
-    "string": "a value with \r\n in it",
-    "unicode": "Grüße, 世界 🌍",
-    "int": 42,
-    "bool": True,
-    "pickled": {"nested": [1, ("two", None)], 3.5: b"bytes"},
-    "binary": bytes(range(256)),
-    "empty": "",
-    "large": bytes(at * 7 % 256 ^ at >> 8 & 255 for at in range(900_000)),
-}
-for name, value in values.items():
-    assert client.set(key(name), value) is True
-    assert client.get(key(name)) == value, name
+check_common(client)
 assert client.set(key("compressed"), "x" * 2_000_000, min_compress_len=1000) is True
 assert client.get(key("compressed")) == "x" * 2_000_000
-assert client.get(key("missing")) is None
-assert client.get_multi([key("string"), key("missing"), key("int")]) == {
-    key("string"): values["string"],
-    key("int"): 42,
-}
-assert client.set_multi({key("m1"): "1", key("m2"): "2"}) == []
-assert client.delete_multi([key("m1"), key("m2")]) is True
-assert client.get_multi([key("m1"), key("m2")]) == {}
-
-assert client.add(key("a"), "middle") is True
-assert client.add(key("a"), "x") is False
-assert client.replace(key("a"), "MIDDLE") is True
-assert client.replace(key("missing"), "x") is False
 assert client.append(key("a"), " end") is True
 assert client.prepend(key("a"), "begin ") is True
 assert client.append(key("missing"), "x") is False
@@ -64,9 +35,6 @@ assert client.cas(key("a"), "too late", cas) is False
 raises(pylibmc.NotFound, client.cas, key("missing"), "x", cas)
 assert client.get(key("a")) == "swapped"
 
-client.set(key("count"), 10)
-assert client.incr(key("count"), 5) == 15
-assert client.decr(key("count"), 20) == 0
 raises(pylibmc.NotFound, client.incr, key("missing"), 1)
 raises(pylibmc.Error, client.incr, key("a"), 1)
 

@@ -9,7 +9,8 @@ from pymemcache.exceptions import (
 )
 from pymemcache.serde import pickle_serde
 
-from failover import address, failover, prefix, raises, until_gone
+from commands import check_common, key, values
+from failover import address, failover, raises, until_gone
 
 client = Client(
     address,
@@ -20,38 +21,9 @@ client = Client(
     timeout=10,
 )
 
-
-def key(name):
-    return prefix + name
-
-
-values = {
-    "string": "a value with \r\n in it",
-    "unicode": "Grüße, 世界 🌍",
-    "Schlüssel-世界": "a unicode key",
-    "int": 42,
-    "pickled": {"nested": [1, ("two", None)], 3.5: b"bytes"},
-    "binary": bytes(range(256)),
-    "empty": "",
-    "large": bytes(at * 7 % 256 ^ at >> 8 & 255 for at in range(900_000)),
-}
-for name, value in values.items():
-    assert client.set(key(name), value) is True
-    assert client.get(key(name)) == value, name
-assert client.get(key("missing")) is None
+values["Schlüssel-世界"] = "a unicode key"
+check_common(client)
 assert client.get(key("missing"), "default") == "default"
-assert client.get_many([key("string"), key("missing"), key("int")]) == {
-    key("string"): values["string"],
-    key("int"): 42,
-}
-assert client.set_many({key("m1"): "1", key("m2"): "2"}) == []
-assert client.delete_many([key("m1"), key("m2")]) is True
-assert client.get_many([key("m1"), key("m2")]) == {}
-
-assert client.add(key("a"), "middle") is True
-assert client.add(key("a"), "x") is False
-assert client.replace(key("a"), "MIDDLE") is True
-assert client.replace(key("missing"), "x") is False
 assert client.append(key("a"), " end") is True
 assert client.prepend(key("a"), "begin ") is True
 assert client.append(key("missing"), "x") is False
@@ -65,9 +37,6 @@ assert client.cas(key("missing"), "x", cas) is None
 assert list(client.gets_many([key("a"), key("missing")])) == [key("a")]
 assert client.get(key("a")) == "swapped"
 
-client.set(key("count"), 10)
-assert client.incr(key("count"), 5) == 15
-assert client.decr(key("count"), 20) == 0
 assert client.incr(key("missing"), 1) is None
 raises(MemcacheClientError, client.incr, key("a"), 1)
 
