@@ -24,7 +24,6 @@ test('no two bugs have the same name', () => {
 
 test('the patch of every bug applies', () => {
   for (const bug of PLANTED_BUGS) {
-    expect.soft(bug.edits, bug.name).not.toEqual([])
     expect.soft(() => withBug(bug, COMPILED), bug.name).not.toThrow()
   }
 })

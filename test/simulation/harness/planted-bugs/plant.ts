@@ -11,6 +11,9 @@ import {
 import { join } from 'node:path'
 import type { Invariant } from '../checks/names.ts'
 
+/** The path is relative to dist-test/src. The text to find must occur exactly once in its file. */
+type Edit = readonly [file: string, find: string, replace: string]
+
 export interface PlantedBug {
   readonly name: string
   /** Describes the bug in the results table. */
@@ -19,8 +22,9 @@ export interface PlantedBug {
   readonly plan: readonly string[]
   /** If given, only a violation of this invariant counts as finding the bug. */
   readonly trips?: Invariant
-  /** Paths are relative to dist-test/src. The text to find must occur exactly once in its file. */
-  readonly edits: readonly (readonly [file: string, find: string, replace: string])[]
+  readonly edit: Edit
+  /** For the few bugs that must also disable a second safeguard. */
+  readonly moreEdits?: readonly Edit[]
 }
 
 /** By name. */
@@ -31,9 +35,12 @@ export type Bugs = Readonly<Record<string, Omit<PlantedBug, 'name'>>>
  * @returns the patched source files.
  * @throws Error if an edit no longer matches the code.
  */
-export function withBug({ name, edits }: PlantedBug, compiled: string): Map<string, string> {
+export function withBug(
+  { name, edit, moreEdits = [] }: PlantedBug,
+  compiled: string,
+): Map<string, string> {
   const files = new Map<string, string>()
-  for (const [file, find, replace] of edits) {
+  for (const [file, find, replace] of [edit, ...moreEdits]) {
     const text = files.get(file) ?? readFileSync(join(compiled, 'src', file), 'utf8')
     const count = text.split(find).length - 1
     if (count !== 1)

@@ -6,103 +6,95 @@ export const CLIENT_BUGS: Bugs = {
     what: 'a watch misses a key that was deleted while it had no subscription',
     plan: ['cheap', 'watchers'],
     trips: 'a watch that lags says so',
-    edits: [['client/watch/watch.js', 'for (const key of scan.unseen)', 'for (const key of [])']],
+    edit: ['client/watch/watch.js', 'for (const key of scan.unseen)', 'for (const key of [])'],
   },
   'watch-unconfirmed': {
     what: 'a server serves watches without confirming that its data is current',
     plan: ['cheap', 'watchers'],
     trips: 'a watch never goes backwards',
-    edits: [['server/watch/watches.js', 'replica.barrier(reader);', 'reader.done(null);']],
+    edit: ['server/watch/watches.js', 'replica.barrier(reader);', 'reader.done(null);'],
   },
   'proxy-renumbered': {
     what: 'the proxy gives a write a new number although an earlier attempt may have been applied',
     plan: ['proxy', 'lost quorum'],
     trips: 'a write takes effect once',
-    edits: [['proxy/pipeline.js', 'if (!isInDoubt(operation))\n', 'if (true)\n']],
+    edit: ['proxy/pipeline.js', 'if (!isInDoubt(operation))\n', 'if (true)\n'],
   },
   'proxy-unchained': {
     what: "the proxy's pipelined writes do not name their predecessors",
     plan: ['proxy', 'lost quorum'],
     trips: 'requests take effect in order',
-    edits: [['proxy/pipeline.js', 'before?.number?.number', '0']],
+    edit: ['proxy/pipeline.js', 'before?.number?.number', '0'],
   },
   'proxy-unfair': {
     what: "the proxy keeps the charge of a client's large request, which in the end blocks others",
     plan: ['proxy'],
     trips: 'a healthy shard serves polite clients',
-    edits: [['proxy/window.js', 'this.#largeBytes -= largeBytes;', '']],
+    edit: ['proxy/window.js', 'this.#largeBytes -= largeBytes;', ''],
   },
   'reads-old-probe': {
     what: "a voter's reply confirms reads that began after it was asked",
     plan: ['cheap', 'readers', 'no leases'],
-    edits: [
-      ['client/cluster/term-probes.js', 'Math.max(covered, requestCount)', 'requestCount + 3'],
-    ],
+    edit: ['client/cluster/term-probes.js', 'Math.max(covered, requestCount)', 'requestCount + 3'],
   },
   'reads-delivered-early': {
     what: 'a client delivers a value before the voters have confirmed it',
     plan: ['cheap', 'readers', 'no leases'],
     trips: 'no read returns an old value',
-    edits: [['client/cluster/read-gate.js', 'if (number <= probes.confirmedCount)', 'if (true)']],
+    edit: ['client/cluster/read-gate.js', 'if (number <= probes.confirmedCount)', 'if (true)'],
   },
   'lock-release-any': {
     what: 'releasing a lock deletes it whoever holds it',
     plan: ['cheap', 'watchers'],
     trips: 'a holder releases only its own lock',
-    edits: [
-      [
-        'client/lock.js',
-        'deleteIfRequest(this.#grant.name, this.token)',
-        "{ ...deleteIfRequest(this.#grant.name, 0n), text: 'md ' + this.#grant.name + '\\r\\n' }",
-      ],
+    edit: [
+      'client/lock.js',
+      'deleteIfRequest(this.#grant.name, this.token)',
+      "{ ...deleteIfRequest(this.#grant.name, 0n), text: 'md ' + this.#grant.name + '\\r\\n' }",
     ],
   },
   'lock-token-constant': {
     what: 'every lock has the same fencing token',
     plan: ['cheap', 'watchers', 'no readers', 'no cache mode'],
     trips: 'fencing tokens rise',
-    edits: [['client/lock.js', 'this.token = grant.token;', 'this.token = 1n;']],
+    edit: ['client/lock.js', 'this.token = grant.token;', 'this.token = 1n;'],
   },
   'watch-gives-up': {
     what: 'a watch ends when its connection is lost',
     plan: ['cheap', 'watchers', 'no readers', 'no cache mode'],
     trips: 'a watch never fails',
-    edits: [['client/watch/watch.js', 'this.lastError = error;', 'return this.end(error);']],
+    edit: ['client/watch/watch.js', 'this.lastError = error;', 'return this.end(error);'],
   },
   'watch-wrong-flags': {
     what: 'a watch delivers items with other flags',
     plan: ['cheap', 'watchers', 'no readers', 'no cache mode'],
     trips: 'a watch holds only written values',
-    edits: [
-      [
-        'client/watch/watch.js',
-        'report(key, item);',
-        'report(key, item && { ...item, flags: 77 });',
-      ],
+    edit: [
+      'client/watch/watch.js',
+      'report(key, item);',
+      'report(key, item && { ...item, flags: 77 });',
     ],
   },
   'watch-never-synced': {
     what: 'a watch never reports that it is in sync',
     plan: ['cheap', 'no cache mode', 'no readers', 'two servers', 'no deep pipelines', 'watchers'],
     trips: 'a watch converges on the store',
-    edits: [['client/watch/watch.js', 'this.#markSynced(scan.ranges);', '']],
+    edit: ['client/watch/watch.js', 'this.#markSynced(scan.ranges);', ''],
   },
   'cluster-switched': {
     what: 'a client follows a load balancer to another cluster',
     plan: ['proxy', 'second cluster'],
     trips: 'a client stays with its cluster',
-    edits: [['client/cluster/identity.js', '2 * knownCount > this.#addresses.size', 'true']],
+    edit: ['client/cluster/identity.js', '2 * knownCount > this.#addresses.size', 'true'],
   },
   'proxy-gives-up': {
     what: 'the proxy does not repeat a pipelined request after a lost connection',
     plan: ['proxy', 'no lost quorum'],
     trips: "the proxy's clients notice only a pause",
-    edits: [
-      [
-        'proxy/pipeline.js',
-        'if (mayRepeat(operation))',
-        'if (mayRepeat(operation) && !operation.later)',
-      ],
+    edit: [
+      'proxy/pipeline.js',
+      'if (mayRepeat(operation))',
+      'if (mayRepeat(operation) && !operation.later)',
     ],
   },
 }

@@ -5,45 +5,43 @@ export const COMMAND_BUGS: Bugs = {
   'noreply-not-awaited': {
     what: "a server's read does not wait for a noreply write of its key",
     plan: ['volatile'],
-    edits: [
-      [
-        'server/memcached/connection.js',
-        'this.writes.isInFlight(slot.number) && isUnanswered(request)',
-        'false',
-      ],
+    edit: [
+      'server/memcached/connection.js',
+      'this.writes.isInFlight(slot.number) && isUnanswered(request)',
+      'false',
     ],
   },
   'noreply-not-awaited-by-proxy': {
     what: "a proxy's read does not wait for a noreply write of its key",
     plan: ['volatile'],
-    edits: [['proxy/connection.js', 'if (isUnanswered(request))', 'if (false)']],
+    edit: ['proxy/connection.js', 'if (isUnanswered(request))', 'if (false)'],
   },
   'noreply-undoes-write': {
     what: 'a write to a volatile cache stops waiting for a deferred noreply write after 2 s',
     plan: ['volatile'],
     trips: 'no noreply write undoes a later write',
-    edits: [['server/memcached/connection.js', "delays('write',", "delays('read',"]],
+    edit: ['server/memcached/connection.js', "delays('write',", "delays('read',"],
   },
   'closed-drops-writes': {
     what: 'a connection that closes drops the writes that it has received',
     plan: ['volatile'],
     trips: 'received writes take effect',
-    edits: [['server/memcached/client-socket.js', 'isOver || !isInputLeft', 'true']],
+    edit: ['server/memcached/client-socket.js', 'isOver || !isInputLeft', 'true'],
   },
   'incr-where-asked': {
     what: 'the receiving server executes an increment as a read and a set',
     plan: ['cheap', 'all commands'],
-    edits: [
-      [
-        'server/memcached/connection.js',
-        'this.store.write(command, slot);',
-        `{ const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
+    edit: [
+      'server/memcached/connection.js',
+      'this.store.write(command, slot);',
+      `{ const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
         const held = verb === 'incr' && !meta ? this.store.localView.itemsFor(key)?.get(key) : undefined;
         const sum = held && String(BigInt(String(held.value).trim()) + BigInt(delta));
         const set = held && Buffer.from(\`set \${key} \${held.flags} 0 \${sum.length}\\r\\n\${sum}\\r\\n\`);
         slot.sum = sum;
         this.store.write(set ?? command, slot); }`,
-      ],
+    ],
+    moreEdits: [
       [
         'server/memcached/connection.js',
         'const line = replyLine(outcome);\n        slot.audit',
@@ -54,74 +52,64 @@ export const COMMAND_BUGS: Bugs = {
   'unlogged-touch': {
     what: 'a get-and-touch changes only its reply, not the item',
     plan: ['cheap', 'all commands'],
-    edits: [
-      [
-        'server/memcached/touching-reads.js',
-        'change = after === undefined ? null : canonicalGet(key, options)',
-        'change = null',
-      ],
+    edit: [
+      'server/memcached/touching-reads.js',
+      'change = after === undefined ? null : canonicalGet(key, options)',
+      'change = null',
     ],
   },
   'append-keeps-unique': {
     what: "an append keeps the item's CAS unique",
     plan: ['cheap', 'all commands'],
-    edits: [
-      [
-        'server/keystore/state-machine.js',
-        'const joined = { ...item, flags,',
-        'const joined = { ...item, casUnique: current.casUnique, flags,',
-      ],
+    edit: [
+      'server/keystore/state-machine.js',
+      'const joined = { ...item, flags,',
+      'const joined = { ...item, casUnique: current.casUnique, flags,',
     ],
   },
   'neighbours-unique': {
     what: "a batched binary set is answered with the previous set's CAS unique",
     plan: ['cheap', 'binary only'],
-    edits: [
-      [
-        'protocol/memcached/binary-replies.js',
-        'let cas = lastUnique - packets.length;',
-        'let cas = lastUnique - packets.length - (packets.length > 1 ? 1 : 0);',
-      ],
+    edit: [
+      'protocol/memcached/binary-replies.js',
+      'let cas = lastUnique - packets.length;',
+      'let cas = lastUnique - packets.length - (packets.length > 1 ? 1 : 0);',
     ],
   },
   'failed-get-missed': {
     what: 'a failed binary get is reported as a miss',
     plan: ['cheap', 'binary only'],
-    edits: [
-      [
-        'protocol/memcached/binary-replies.js',
-        'export function failurePacket(packet, failure) {',
-        `export function failurePacket(packet, failure) {
+    edit: [
+      'protocol/memcached/binary-replies.js',
+      'export function failurePacket(packet, failure) {',
+      `export function failurePacket(packet, failure) {
     if (packet.opcode === OPCODE.get && failure !== 'NOT_FOUND') return missPacket(packet);`,
-      ],
     ],
   },
   'quiet-failure': {
     what: 'a failed quiet binary write gets no reply, which implies success',
     plan: ['cheap', 'binary only'],
-    edits: [
-      [
-        'protocol/memcached/binary-replies.js',
-        'return errorPacket(packet, status, why);',
-        "return packet.isQuiet ? '' : errorPacket(packet, status, why);",
-      ],
+    edit: [
+      'protocol/memcached/binary-replies.js',
+      'return errorPacket(packet, status, why);',
+      "return packet.isQuiet ? '' : errorPacket(packet, status, why);",
     ],
   },
   'read-after-old-write': {
     what: 'a pipelined read is confirmed by a write that was submitted before the read arrived',
     plan: ['cheap', 'deep pipelines'],
-    edits: [['server/memcached/read-queue.js', 'writes.count > writes.countAtInput', 'true']],
+    edit: ['server/memcached/read-queue.js', 'writes.count > writes.countAtInput', 'true'],
   },
   'read-after-next-write': {
     what: 'a follower executes pinned reads after the write behind them if it starts a batch',
     plan: ['cheap', 'deep pipelines'],
     trips: 'pipelined requests take effect in order',
-    edits: [
-      [
-        'server/write/forwarder.js',
-        'this.#outbox.beforeApply(run, 0);',
-        'this.first = () => this.#outbox.beforeApply(run, 0);',
-      ],
+    edit: [
+      'server/write/forwarder.js',
+      'this.#outbox.beforeApply(run, 0);',
+      'this.first = () => this.#outbox.beforeApply(run, 0);',
+    ],
+    moreEdits: [
       [
         'server/write/forwarder.js',
         'this.#outbox.applied(run.run,',
@@ -132,42 +120,38 @@ export const COMMAND_BUGS: Bugs = {
   'streamed-gat-overtaken': {
     what: 'a write overtakes the rest of a streamed gat once a part of it has been logged',
     plan: ['cheap', 'deep pipelines'],
-    edits: [
-      [
-        'server/memcached/read-queue.js',
-        'this.isChanging = false;',
-        'this.isChanging = false; this.streamed = null;',
-      ],
+    edit: [
+      'server/memcached/read-queue.js',
+      'this.isChanging = false;',
+      'this.isChanging = false; this.streamed = null;',
     ],
   },
   'unique-constant': {
     what: 'every set gives its item the same CAS unique',
     plan: ['moving', 'no watchers'],
     trips: 'a CAS unique names one version',
-    edits: [['server/keystore/state-machine.js', 'casUnique: sequence,', 'casUnique: 1,']],
+    edit: ['server/keystore/state-machine.js', 'casUnique: sequence,', 'casUnique: 1,'],
   },
   'touch-lost': {
     what: 'a touch is acknowledged, but its item keeps the old expiry',
     plan: ['standalone', 'no full store'],
     trips: 'no acknowledged write is lost',
-    edits: [
-      [
-        'server/keystore/state-machine.js',
-        "this.#applyGet(key, new Map([['exptime', command.exptime]]), sequence);",
-        '',
-      ],
+    edit: [
+      'server/keystore/state-machine.js',
+      "this.#applyGet(key, new Map([['exptime', command.exptime]]), sequence);",
+      '',
     ],
   },
   'delete-lost': {
     what: 'a delete is acknowledged, but its item stays',
     plan: ['standalone', 'no full store'],
     trips: 'no logout is undone',
-    edits: [
-      [
-        'server/keystore/state-machine.js',
-        'if (command.isDelete) {',
-        'if (command.isDelete) { return DELETED;',
-      ],
+    edit: [
+      'server/keystore/state-machine.js',
+      'if (command.isDelete) {',
+      'if (command.isDelete) { return DELETED;',
+    ],
+    moreEdits: [
       [
         'server/keystore/state-machine.js',
         "if (!isCleared && !options.has('stale')) {",
@@ -179,12 +163,10 @@ export const COMMAND_BUGS: Bugs = {
     what: 'each append gets a lower CAS unique',
     plan: ['proxy', 'no shards', 'no older version'],
     trips: 'writes take effect in order',
-    edits: [
-      [
-        'server/keystore/state-machine.js',
-        'const joined = { ...item,',
-        'const joined = { ...item, casUnique: current.casUnique - 1,',
-      ],
+    edit: [
+      'server/keystore/state-machine.js',
+      'const joined = { ...item,',
+      'const joined = { ...item, casUnique: current.casUnique - 1,',
     ],
   },
 }

@@ -6,101 +6,97 @@ export const COPY_BUGS: Bugs = {
     what: 'old members go on serving after a recovery',
     plan: ['token', 'recovery'],
     trips: 'one cluster serves',
-    edits: [
-      [
-        'server/discovery/token/split-rules.js',
-        'return judgeOldMember(own, other)',
-        "return 'continue'",
-      ],
+    edit: [
+      'server/discovery/token/split-rules.js',
+      'return judgeOldMember(own, other)',
+      "return 'continue'",
     ],
   },
   'token-superseded-returns': {
     what: 'a superseded server forgets that at its next start',
     plan: ['token', 'recovery'],
     trips: 'a superseded server never serves again',
-    edits: [['server/log/directory-marks.js', 'if (!(await superseded.exists()))', 'if (true)']],
+    edit: ['server/log/directory-marks.js', 'if (!(await superseded.exists()))', 'if (true)'],
   },
   'token-mistake-prevails': {
     what: 'a mistaken recovery stops the majority',
     plan: ['token', 'mistaken recovery'],
-    edits: [['server/discovery/token/split-rules.js', 'if (standing.hadMajority)', 'if (false)']],
+    edit: ['server/discovery/token/split-rules.js', 'if (standing.hadMajority)', 'if (false)'],
   },
   'token-majority-forgotten': {
     what: 'a restart makes the majority yield to a mistaken recovery',
     plan: ['token', 'mistaken recovery'],
-    edits: [
-      ['server/discovery/token/split-guard.js', '(await files.majority.read())?.periods', '[]'],
-    ],
+    edit: ['server/discovery/token/split-guard.js', '(await files.majority.read())?.periods', '[]'],
   },
   'token-image-leads': {
     what: 'the image of a sole voter goes on as a second cluster',
     plan: ['token', 'image of one machine'],
     trips: 'an outdated image stops',
-    edits: [
-      [
-        'server/discovery/token/split-rules.js',
-        'if (missedMs === null)',
-        'if (missedMs === null || own.soleLineage)',
-      ],
+    edit: [
+      'server/discovery/token/split-rules.js',
+      'if (missedMs === null)',
+      'if (missedMs === null || own.soleLineage)',
     ],
   },
   'token-images-outvote': {
     what: 'the images of machines that have left go on as a second cluster',
     plan: ['token', 'images of former members'],
     trips: 'images of former members stop',
-    edits: [
-      ['server/discovery/token/split-rules.js', 'return other.leads || hasLeft', 'return false'],
+    edit: [
+      'server/discovery/token/split-rules.js',
+      'return other.leads || hasLeft',
+      'return false',
     ],
   },
   'token-clone-waits': {
     what: 'a clone never becomes a new member',
     plan: ['token', 'clone'],
-    edits: [['server/discovery/token/clone-rules.js', 'if (holder)', 'if (false)']],
+    edit: ['server/discovery/token/clone-rules.js', 'if (holder)', 'if (false)'],
   },
   'token-clone-usurps': {
     what: 'a clone takes the ID of an original that is away',
     plan: ['token', 'clone', 'two servers'],
-    edits: [['server/discovery/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'true ?']],
+    edit: ['server/discovery/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'true ?'],
   },
   'token-moved-waits': {
     what: 'a moved directory never gets back the vote that the cluster needs',
     plan: ['token', 'moved disks'],
-    edits: [['server/discovery/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'false ?']],
+    edit: ['server/discovery/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'false ?'],
   },
   'token-moved-deleted': {
     what: 'a moved directory is deleted although no leader has a quorum without it',
     plan: ['token', 'moved disks'],
-    edits: [
-      [
-        'server/discovery/token/clone-rules.js',
-        "answers.filter(({ state }) => state === 'leading')",
-        'answers',
-      ],
+    edit: [
+      'server/discovery/token/clone-rules.js',
+      "answers.filter(({ state }) => state === 'leading')",
+      'answers',
     ],
   },
   'token-lost-writes-deleted': {
     what: 'a copy deletes writes that the leader lacks',
     plan: ['token', 'clone with lost writes'],
     trips: 'a copy keeps the writes that the cluster has lost',
-    edits: [
-      ['server/discovery/token/clone-rules.js', 'return !hasForked(leader, copy) && ', 'return '],
+    edit: [
+      'server/discovery/token/clone-rules.js',
+      'return !hasForked(leader, copy) && ',
+      'return ',
     ],
   },
   'token-lineage-ignored': {
     what: 'a copy deletes writes that were lost in a rollback, which only the lineage still shows',
     plan: ['token', 'clone with lost writes', 'over two servers'],
-    edits: [['server/discovery/token/clone-rules.js', ' && !lacksChange(leader, copy)', '']],
+    edit: ['server/discovery/token/clone-rules.js', ' && !lacksChange(leader, copy)', ''],
   },
   'token-clone-draws-traffic': {
     what: "a clone's seek changes the address of its original",
     plan: ['token', 'clone'],
     trips: 'a clone draws no traffic away from its original',
-    edits: [
-      [
-        'server/discovery/token/clone-checks.js',
-        'this.#answer(message.copy, from);',
-        'this.#answer(message.copy, from); this.#options.onAsked(message.copy.id, from);',
-      ],
+    edit: [
+      'server/discovery/token/clone-checks.js',
+      'this.#answer(message.copy, from);',
+      'this.#answer(message.copy, from); this.#options.onAsked(message.copy.id, from);',
+    ],
+    moreEdits: [
       [
         'server/member.js',
         'new CloneChecks({',
@@ -111,110 +107,98 @@ export const COPY_BUGS: Bugs = {
   'token-sole-copy-claims': {
     what: 'the copy of a sole voter takes its ID without the operator',
     plan: ['token', 'moved disks', 'no join', 'two servers'],
-    edits: [['server/discovery/token/clone-rules.js', 'voters.length <= 2', 'false']],
+    edit: ['server/discovery/token/clone-rules.js', 'voters.length <= 2', 'false'],
   },
   'token-replaced-leads': {
     what: 'a sole voter leads although its learner follows a confirmed copy',
     plan: ['token', 'replaced sole voter'],
     trips: 'a replaced sole voter does not lead beside its copy',
-    edits: [['server/discovery/token/clone-checks.js', 'answer.settledMs > settledMs', 'false']],
+    edit: ['server/discovery/token/clone-checks.js', 'answer.settledMs > settledMs', 'false'],
   },
   'token-older-leader-ignored': {
     what: 'a clone takes the ID of its original under a leader of an older version',
     plan: ['token', 'clone before an upgrade'],
     trips: 'no detected copy votes beside its original',
-    edits: [
-      [
-        'server/discovery/token/clone-checks.js',
-        '!this.#isRecent(this.#older.leaderlessMs)',
-        'true',
-      ],
+    edit: [
+      'server/discovery/token/clone-checks.js',
+      '!this.#isRecent(this.#older.leaderlessMs)',
+      'true',
     ],
   },
   'token-old-epoch-deleted': {
     what: 'a clone from before a recovery deletes its data',
     plan: ['token', 'clone after a recovery'],
     trips: 'a copy from before a recovery stops, and keeps its data',
-    edits: [
-      [
-        'server/discovery/token/clone-rules.js',
-        'function holdsAll(leader, copy) {',
-        'function holdsAll(leader, copy) { if (leader.cluster !== copy.cluster) return true;',
-      ],
+    edit: [
+      'server/discovery/token/clone-rules.js',
+      'function holdsAll(leader, copy) {',
+      'function holdsAll(leader, copy) { if (leader.cluster !== copy.cluster) return true;',
     ],
   },
   'token-old-epoch-waits': {
     what: 'a clone from before a recovery waits for ever',
     plan: ['token', 'clone after a recovery'],
-    edits: [
-      [
-        'server/discovery/token/clone-rules.js',
-        'isSuccessor(leader.cluster, copy.cluster)',
-        'false',
-      ],
+    edit: [
+      'server/discovery/token/clone-rules.js',
+      'isSuccessor(leader.cluster, copy.cluster)',
+      'false',
     ],
   },
   'token-named-members-ignored': {
     what: 'a clone with a new ID asks only the members in its outdated token',
     plan: ['token', 'clone with an outdated token'],
-    edits: [
-      [
-        'server/discovery/token/clone-checks.js',
-        'verdict.leader.members',
-        'this.#options.token.members',
-      ],
+    edit: [
+      'server/discovery/token/clone-checks.js',
+      'verdict.leader.members',
+      'this.#options.token.members',
     ],
   },
   'token-copies-apart': {
     what: 'copies at new addresses never find each other',
     plan: ['token', 'moved majority'],
-    edits: [['server/discovery/token/clone-checks.js', ', ...answer.askers', '']],
+    edit: ['server/discovery/token/clone-checks.js', ', ...answer.askers', ''],
   },
   'rollback-terms-only': {
     what: 'servers compare only the terms of their histories',
     plan: ['rollback'],
     trips: 'all serving members agree',
-    edits: [['server/peers/history-checks.js', 'if (history.differsFrom(report))', 'if (false)']],
+    edit: ['server/peers/history-checks.js', 'if (history.differsFrom(report))', 'if (false)'],
   },
   'rollback-history-unsaved': {
     what: 'a snapshot omits the checksums of its history',
     plan: ['rollback'],
-    edits: [['server/snapshots/keystore-files.js', 'machine.history.isEmpty ?', 'true ?']],
+    edit: ['server/snapshots/keystore-files.js', 'machine.history.isEmpty ?', 'true ?'],
   },
   'rollback-stops-both': {
     what: 'both sides stop when their histories differ',
     plan: ['rollback'],
     trips: 'no majority is stopped',
-    edits: [
-      [
-        'server/peers/history-checks.js',
-        'leadsSinceMs === null || heardMs - leadsSinceMs < 3 * quorumTimeoutMs',
-        '!before',
-      ],
+    edit: [
+      'server/peers/history-checks.js',
+      'leadsSinceMs === null || heardMs - leadsSinceMs < 3 * quorumTimeoutMs',
+      '!before',
     ],
   },
   'token-mistake-stays': {
     what: 'a server goes on after a mistaken recovery',
     plan: ['token', 'mistaken recovery'],
     trips: 'the majority outlasts a mistaken recovery',
-    edits: [
-      [
-        'server/discovery/token/split-rules.js',
-        "hasServed ? 'mistaken' : 'needless'",
-        "'continue'",
-      ],
+    edit: [
+      'server/discovery/token/split-rules.js',
+      "hasServed ? 'mistaken' : 'needless'",
+      "'continue'",
     ],
   },
   'token-both-sides-stop': {
     what: 'a server that meets an outdated image stops too',
     plan: ['restore from images', 'two servers', 'no join'],
     trips: 'only one side stops',
-    edits: [
-      [
-        'server/discovery/token/split-rules.js',
-        'isRestored(own.standing, other.standing) ?',
-        '(isRestored(own.standing, other.standing) || isRestored(other.standing, own.standing)) ?',
-      ],
+    edit: [
+      'server/discovery/token/split-rules.js',
+      'isRestored(own.standing, other.standing) ?',
+      '(isRestored(own.standing, other.standing) || isRestored(other.standing, own.standing)) ?',
+    ],
+    moreEdits: [
       [
         'server/discovery/token/split-guard.js',
         'return this.supersede(describeStop(verdict, where), other.cluster);',

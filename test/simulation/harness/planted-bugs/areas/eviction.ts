@@ -6,30 +6,28 @@ export const EVICTION_BUGS: Bugs = {
     what: 'a member that has missed reads never learns which sessions are in use',
     plan: ['token', 'returning users'],
     trips: 'returning users stay logged in',
-    edits: [['server/replica/inbox.js', 'useExchange.answer(message)', 'undefined']],
+    edit: ['server/replica/inbox.js', 'useExchange.answer(message)', 'undefined'],
   },
   'keep-lock-evicted': {
     what: 'a lock is evicted like any kept item',
     plan: ['keep', 'no peers'],
     trips: 'a lock is never evicted',
-    edits: [
-      [
-        'server/keystore/item-store.js',
-        'return (this.#arena.marks(location) & PINNED) !== 0;',
-        'return false;',
-      ],
+    edit: [
+      'server/keystore/item-store.js',
+      'return (this.#arena.marks(location) & PINNED) !== 0;',
+      'return false;',
     ],
   },
   'keep-evicted-with-room': {
     what: 'a kept item is evicted although evictable items could make room',
     plan: ['keep', 'no peers'],
     trips: 'no kept item is evicted while there is room',
-    edits: [
-      [
-        'server/cache/eviction/last-resort.js',
-        'return keptBytes > this.#limitBytes() - this.cacheFloorBytes;',
-        'return true;',
-      ],
+    edit: [
+      'server/cache/eviction/last-resort.js',
+      'return keptBytes > this.#limitBytes() - this.cacheFloorBytes;',
+      'return true;',
+    ],
+    moreEdits: [
       ['server/cache/eviction/last-resort.js', 'Math.min(lackingBytes, spareBytes)', '0'],
     ],
   },
@@ -37,12 +35,12 @@ export const EVICTION_BUGS: Bugs = {
     what: 'an item that becomes kept overwrites a write that arrived while it was in transit',
     plan: ['keep', 'volatile cache'],
     trips: 'no old value returns',
-    edits: [
-      [
-        'server/cache/volatile/volatile-cache.js',
-        'if (!logged.find(key) && !this.transit.machineFor(key))',
-        'if (!logged.find(key)) return this.transit.machineFor(key) ?? this.machine; if (false)',
-      ],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      'if (!logged.find(key) && !this.transit.machineFor(key))',
+      'if (!logged.find(key)) return this.transit.machineFor(key) ?? this.machine; if (false)',
+    ],
+    moreEdits: [
       [
         'server/cache/volatile/volatile-cache.js',
         'if (this.listChange.claims(key))',
@@ -54,28 +52,28 @@ export const EVICTION_BUGS: Bugs = {
     what: 'a key that is about to become kept is written to the volatile cache',
     plan: ['keep', 'volatile cache'],
     trips: 'no item is lost without a reason',
-    edits: [
-      ['server/cache/volatile/volatile-cache.js', 'if (this.listChange.claims(key))', 'if (false)'],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      'if (this.listChange.claims(key))',
+      'if (false)',
     ],
   },
   'keep-flush-spares-logged': {
     what: 'a flush spares the items that have become evictable on disk',
     plan: ['keep', 'volatile cache'],
     trips: 'a flush removes the evictable items',
-    edits: [
-      ['server/cache/volatile/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false'],
-    ],
+    edit: ['server/cache/volatile/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false'],
   },
   'keep-start-undoes-config': {
     what: 'a start with unchanged options applies them again',
     plan: ['keep', 'no peers'],
     trips: 'a restart keeps the lists',
-    edits: [
-      [
-        'protocol/cluster/start-options.js',
-        'const record = stored.startOptions;',
-        'return options;\nconst record = null;',
-      ],
+    edit: [
+      'protocol/cluster/start-options.js',
+      'const record = stored.startOptions;',
+      'return options;\nconst record = null;',
+    ],
+    moreEdits: [
       [
         'protocol/cluster/start-options.js',
         'return unionOf(wanted, withoutPrefixes(',
@@ -86,14 +84,12 @@ export const EVICTION_BUGS: Bugs = {
   'move-evict-kept': {
     what: 'items are evicted although their keys are kept',
     plan: ['moving', 'eviction'],
-    edits: [['server/keystore/evictable.js', '!hasPrefix(key, this.#keep)', 'true']],
+    edit: ['server/keystore/evictable.js', '!hasPrefix(key, this.#keep)', 'true'],
   },
   'keep-never-evicts': {
     what: 'when-full evict finds no kept item to evict',
     plan: ['keep', 'no peers'],
     trips: 'when-full evict refuses no write',
-    edits: [
-      ['server/cache/eviction/last-resort.js', 'this.#victims.choose(lackingBytes, key)', '[]'],
-    ],
+    edit: ['server/cache/eviction/last-resort.js', 'this.#victims.choose(lackingBytes, key)', '[]'],
   },
 }

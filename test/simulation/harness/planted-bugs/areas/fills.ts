@@ -5,13 +5,13 @@ export const FILL_BUGS: Bugs = {
   'fill-overwrites': {
     what: 'an overwrite is acknowledged before it is durable',
     plan: ['followers'],
-    edits: [['server/write/fill-policy.js', ' && !facts.hasItem(key)', '']],
+    edit: ['server/write/fill-policy.js', ' && !facts.hasItem(key)', ''],
   },
   'fill-unconfirmed': {
     what: 'a leader acknowledges a fill without confirming its term',
     plan: ['cheap', 'cache mode'],
-    edits: [
-      ['server/replica/wiring/writes.js', 'new Fills({', 'new Fills({ timers: core.timers,'],
+    edit: ['server/replica/wiring/writes.js', 'new Fills({', 'new Fills({ timers: core.timers,'],
+    moreEdits: [
       [
         'server/cache/fills.js',
         "raft.readIndex(this.#lastId, 'from' in waiter ? waiter.from : undefined);",
@@ -22,43 +22,43 @@ export const FILL_BUGS: Bugs = {
   'fill-passed-by-read': {
     what: 'a read at the leader does not wait for a pending fill of its key',
     plan: ['cheap', 'cache mode'],
-    edits: [['server/cache/fills.js', 'this.#pending.add(hash, id.index);', ';']],
+    edit: ['server/cache/fills.js', 'this.#pending.add(hash, id.index);', ';'],
   },
   'fill-passed-by-follower': {
     what: 'a follower gets a read index before the pending fills are committed',
     plan: ['followers'],
-    edits: [['server/read/read-policy.js', 'fillIndex > raft.log.commitIndex', 'false']],
+    edit: ['server/read/read-policy.js', 'fillIndex > raft.log.commitIndex', 'false'],
   },
   'fill-read-after-write': {
     what: 'a read finds a fill in its entry after a later command of that entry has replaced it',
     plan: ['followers'],
-    edits: [['server/cache/fills.js', 'position < this.#reachedCount', 'false']],
+    edit: ['server/cache/fills.js', 'position < this.#reachedCount', 'false'],
   },
   'fill-read-resent': {
     what: 'a numbered fill is read before it is applied, so a copy can bring its value back',
     plan: ['followers', 'late batches'],
-    edits: [['server/read/read-policy.js', 'fills.mayBeResent(key)', 'false']],
+    edit: ['server/read/read-policy.js', 'fills.mayBeResent(key)', 'false'],
   },
   'follower-ignores-pending': {
     what: 'a follower ignores the pending fills that its read index names',
     plan: ['followers', 'no older version'],
-    edits: [['server/replica/wiring/reads.js', 'fills.learn(pending)', '{}']],
+    edit: ['server/replica/wiring/reads.js', 'fills.learn(pending)', '{}'],
   },
   'follower-fill-behind-gap': {
     what: 'a fill is acknowledged behind a batch that the log lacks',
     plan: ['followers', 'refused batches', 'no older version'],
     trips: 'an acknowledged fill is applied with its entry',
-    edits: [['server/write/forward-server.js', 'acceptsFills && isNext', 'acceptsFills']],
+    edit: ['server/write/forward-server.js', 'acceptsFills && isNext', 'acceptsFills'],
   },
   'follower-fill-not-voided': {
     what: 'an acknowledged fill is resent with its value',
     plan: ['followers', 'no older version'],
-    edits: [
-      [
-        'server/write/outbox.js',
-        '!write || write.isDone ?',
-        '!write || (write.isDone && !write.isFilled) ?',
-      ],
+    edit: [
+      'server/write/outbox.js',
+      '!write || write.isDone ?',
+      '!write || (write.isDone && !write.isFilled) ?',
+    ],
+    moreEdits: [
       [
         'server/write/forwarder.js',
         'write.command = NO_BYTES;',
@@ -69,30 +69,30 @@ export const FILL_BUGS: Bugs = {
   'follower-fill-sent-twice': {
     what: 'a follower accepts an early reply while another attempt may be applied',
     plan: ['followers', 'late batches'],
-    edits: [
-      [
-        'server/write/outbox.js',
-        'this.#options.onFilled(write, outcome);',
-        '; this.#options.onFilled(write, outcome);',
-      ],
+    edit: [
+      'server/write/outbox.js',
+      'this.#options.onFilled(write, outcome);',
+      '; this.#options.onFilled(write, outcome);',
     ],
   },
   'follower-fill-read-from-log': {
     what: 'a forwarded fill is read from its log entry',
     plan: ['followers', 'late batches'],
-    edits: [['server/cache/fills.js', "fill.once || 'from' in waiter", 'fill.once']],
+    edit: ['server/cache/fills.js', "fill.once || 'from' in waiter", 'fill.once'],
   },
   'follower-older-reads': {
     what: 'a read index names pending fills although a member is too old for that',
     plan: ['followers', 'older version'],
-    edits: [['server/read/read-policy.js', 'isKnown && fills.isLeading', 'fills.isLeading']],
+    edit: ['server/read/read-policy.js', 'isKnown && fills.isLeading', 'fills.isLeading'],
   },
   'follower-older-fills': {
     what: 'a follower asks for early replies although a member is too old for that',
     plan: ['followers', 'older version'],
     trips: 'an older member understands every message',
-    edits: [
-      ['server/write/forwarder.js', 'this.#options.groupProtocol() >= SINCE.followerFills', 'true'],
+    edit: [
+      'server/write/forwarder.js',
+      'this.#options.groupProtocol() >= SINCE.followerFills',
+      'true',
     ],
   },
 }

@@ -5,110 +5,102 @@ export const MEMBER_BUGS: Bugs = {
   'token-demoted-deadlock': {
     what: 'a demoted voter does not campaign, although it may have the only copy of its demotion',
     plan: ['token', 'leave'],
-    edits: [['server/raft/raft.js', '#isLosingVote(id) {', '#isLosingVote(id) { return false;']],
+    edit: ['server/raft/raft.js', '#isLosingVote(id) {', '#isLosingVote(id) { return false;'],
   },
   'token-stop-keeps-vote': {
     what: 'a stopping voter gives its vote only to a standby',
     plan: ['token', 'scaling in'],
     trips: 'machines that shut down take no majority with them',
-    edits: [
-      ['server/members/membership.js', 'this.#scalingIn(learners)', 'this.#stopping(learners)'],
-    ],
+    edit: ['server/members/membership.js', 'this.#scalingIn(learners)', 'this.#stopping(learners)'],
   },
   'token-stop-exits-early': {
     what: 'a stopping voter exits before its demotion is committed',
     plan: ['token', 'scaling in'],
-    edits: [['server/members/vote-transfer.js', 'members.transferVotes()', 'true']],
+    edit: ['server/members/vote-transfer.js', 'members.transferVotes()', 'true'],
   },
   'token-stop-below-three': {
     what: 'stopping voters are demoted until two voters are left',
     plan: ['token', 'shutdown and return'],
     trips: 'shutdowns leave three voters',
-    edits: [['server/members/membership.js', 'this.#voters.length === FLOOR_MAX', 'false']],
+    edit: ['server/members/membership.js', 'this.#voters.length === FLOOR_MAX', 'false'],
   },
   'token-stop-regains-vote': {
     what: 'a server that exits slowly is promoted again',
     plan: ['token', 'scaling in'],
-    edits: [['server/members/members.js', 'if (!rules.hasToken)', 'if (true)']],
+    edit: ['server/members/members.js', 'if (!rules.hasToken)', 'if (true)'],
   },
   'token-stop-unrecorded': {
     what: 'a restarted leader takes a machine that has shut down for lost',
     plan: ['token', 'scaling in'],
     trips: 'a machine that has shut down is forgotten',
-    edits: [['server/members/members.js', 'stopped.amend(byRules)', 'byRules']],
+    edit: ['server/members/members.js', 'stopped.amend(byRules)', 'byRules'],
   },
   'token-stop-never-ends': {
     what: 'a restarted server still counts as stopping, and gets no vote',
     plan: ['token', 'shutdown and return'],
-    edits: [['server/members/stopped-members.js', 'lifeOf(id) ?? announced', 'announced']],
+    edit: ['server/members/stopped-members.js', 'lifeOf(id) ?? announced', 'announced'],
   },
   'token-two-voters': {
     what: 'a removal leaves a token cluster with two voters',
     plan: ['token', 'leave'],
-    edits: [['server/members/membership.js', 'if (members.length > 2)', 'if (true)']],
+    edit: ['server/members/membership.js', 'if (members.length > 2)', 'if (true)'],
   },
   'token-wait-unanswered': {
     what: 'a stopping voter goes on waiting although no leader answers',
     plan: ['token', 'shutdown and return', 'over three servers'],
     trips: 'a stop is bounded',
-    edits: [['server/members/vote-transfer.js', 'unanswered: 5', 'unanswered: Infinity']],
+    edit: ['server/members/vote-transfer.js', 'unanswered: 5', 'unanswered: Infinity'],
   },
   'token-wait-unbounded': {
     what: 'a stopping voter waits for as long as a leader answers',
     plan: ['token', 'shutdown and return', 'over three servers'],
-    edits: [['server/members/vote-transfer.js', 'total: 12', 'total: Infinity']],
+    edit: ['server/members/vote-transfer.js', 'total: 12', 'total: Infinity'],
   },
   'token-stopping-leads': {
     what: 'leadership goes to a server that is stopping',
     plan: ['token', 'overlapping shutdowns'],
     trips: 'leadership goes to a server that stays',
-    edits: [['server/replica/wiring/group.js', 'hasToken && stopped.has(id)', 'false']],
+    edit: ['server/replica/wiring/group.js', 'hasToken && stopped.has(id)', 'false'],
   },
   'token-dead-keep-votes': {
     what: 'dead voters keep their votes while the quorum depends on a stopping voter',
     plan: ['token', 'shutdown after deaths'],
-    edits: [['server/members/membership.js', 'return silent ?', 'return false ?']],
+    edit: ['server/members/membership.js', 'return silent ?', 'return false ?'],
   },
   'token-removed-returns': {
     what: 'a restart revives a removed member',
     plan: ['token', 'leave'],
     trips: 'a removed member stays out',
-    edits: [['server/log/directory-marks.js', '.includes(REMOVED_MARKER)', '.includes(null)']],
+    edit: ['server/log/directory-marks.js', '.includes(REMOVED_MARKER)', '.includes(null)'],
   },
   'token-restart-waits': {
     what: 'a sole voter with a learner waits for an election timeout',
     plan: ['token', 'two servers', 'slowed timing', 'no leases', 'no join'],
     trips: 'two machines are as available as one',
-    edits: [
-      [
-        'server/lifecycle/member-state.js',
-        'voterCount(config) === 1',
-        'config.members.length === 1',
-      ],
+    edit: [
+      'server/lifecycle/member-state.js',
+      'voterCount(config) === 1',
+      'config.members.length === 1',
     ],
   },
   'silent-loading': {
     what: 'a server registers with load balancers only after it has loaded its data',
     plan: ['cheap', 'few faults', 'slow loading', 'no readers'],
     trips: 'no second cluster forms',
-    edits: [
-      [
-        'server/discovery/balancer-link.js',
-        'const isNew = server.cluster === null',
-        'if (server.isLoading) return; const isNew = server.cluster === null',
-      ],
+    edit: [
+      'server/discovery/balancer-link.js',
+      'const isNew = server.cluster === null',
+      'if (server.isLoading) return; const isNew = server.cluster === null',
     ],
   },
   'problem-invented': {
     what: 'the diagnosis always names a problem',
     plan: ['cheap', 'no cache mode', 'no readers', 'two servers', 'no deep pipelines'],
     trips: 'a healed cluster has no problem',
-    edits: [
-      [
-        'admin/diagnosis.js',
-        '...openPorts(observation),',
-        "problem('clusterKeyMismatch', 'planted'),",
-      ],
+    edit: [
+      'admin/diagnosis.js',
+      '...openPorts(observation),',
+      "problem('clusterKeyMismatch', 'planted'),",
     ],
   },
   'refusals-undiagnosed': {
@@ -122,8 +114,8 @@ export const MEMBER_BUGS: Bugs = {
       'few faults',
     ],
     trips: 'requests that keep failing have a diagnosis',
-    edits: [
-      ['server/raft/raft.js', 'voterCount(this.config) < 2 && !this.isSingleCopy', 'true'],
+    edit: ['server/raft/raft.js', 'voterCount(this.config) < 2 && !this.isSingleCopy', 'true'],
+    moreEdits: [
       [
         'admin/monitor.js',
         'function diagnoseSelf(own) {',
@@ -135,24 +127,24 @@ export const MEMBER_BUGS: Bugs = {
     what: 'a long message is sent as one datagram',
     plan: ['moving'],
     trips: 'a datagram fits one packet',
-    edits: [['protocol/cluster/parts.js', 'message.length <= CONTENT_BYTES_MAX', 'true']],
+    edit: ['protocol/cluster/parts.js', 'message.length <= CONTENT_BYTES_MAX', 'true'],
   },
   'writes-never-accepted': {
     what: 'a leader refuses all writes',
     plan: ['standalone'],
     trips: 'progress once faults are over',
-    edits: [['server/raft/raft.js', 'UNAPPLIED_BYTES_MAX = 64 * MIB', 'UNAPPLIED_BYTES_MAX = -1']],
+    edit: ['server/raft/raft.js', 'UNAPPLIED_BYTES_MAX = 64 * MIB', 'UNAPPLIED_BYTES_MAX = -1'],
   },
   'token-full-leader-stays': {
     what: 'a leader without disk space keeps its leadership',
     plan: ['token', 'stays out of space'],
     trips: 'the others serve while one machine is broken',
-    edits: [['server/members/disk-conditions.js', 'this.#maybeTransferLeadership(nowMs);', ';']],
+    edit: ['server/members/disk-conditions.js', 'this.#maybeTransferLeadership(nowMs);', ';'],
   },
   'token-unfit-voter-counts': {
     what: 'a voter that cannot store writes counts toward the machines that may fail',
     plan: ['token', 'stays hung'],
     trips: 'the others serve after the promised number of machines has failed',
-    edits: [['admin/tolerance.js', 'spareVoters(voters.length, unfit.length)', 'spare']],
+    edit: ['admin/tolerance.js', 'spareVoters(voters.length, unfit.length)', 'spare'],
   },
 }

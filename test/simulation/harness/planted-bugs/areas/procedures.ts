@@ -6,135 +6,125 @@ export const PROCEDURE_BUGS: Bugs = {
     what: 'a finished procedure keeps its journal',
     plan: ['procedures', 'takeover'],
     trips: 'nothing temporary is left',
-    edits: [['procedures/progress.js', 'await removeJournal(host);', '']],
+    edit: ['procedures/progress.js', 'await removeJournal(host);', ''],
   },
   'rerun-refused': {
     what: 'a rerun takes its own journal for that of another procedure',
     plan: ['procedures', 'takeover'],
     trips: 'one rerun finishes the job',
-    edits: [
-      ['procedures/procedure.js', 'journal && journal.procedure !== procedure.name', 'journal'],
-    ],
+    edit: ['procedures/procedure.js', 'journal && journal.procedure !== procedure.name', 'journal'],
   },
   'repetition-fails': {
     what: 'a repeated takeover fails',
     plan: ['procedures', 'takeover'],
     trips: 'a repetition succeeds',
-    edits: [
-      [
-        'procedures/takeover.js',
-        'repeatTakeover(run, state, request)',
-        'planTakeover(run, state, request)',
-      ],
+    edit: [
+      'procedures/takeover.js',
+      'repeatTakeover(run, state, request)',
+      'planTakeover(run, state, request)',
     ],
   },
   'repetition-restarts': {
     what: 'a repeated takeover restarts the server',
     plan: ['procedures', 'takeover'],
     trips: 'a repetition changes nothing',
-    edits: [
-      ['procedures/takeover.js', 'repeatTakeover(run, state, request)', 'host.restart(SERVICE)'],
+    edit: [
+      'procedures/takeover.js',
+      'repeatTakeover(run, state, request)',
+      'host.restart(SERVICE)',
     ],
   },
   'takeover-skipped': {
     what: 'a takeover takes every machine for finished',
     plan: ['procedures', 'takeover'],
     trips: 'the goal is reached',
-    edits: [
-      ['procedures/takeover.js', "'plan', 'configure', 'copy', 'switch', ...afterSwitch", "'plan'"],
+    edit: [
+      'procedures/takeover.js',
+      "'plan', 'configure', 'copy', 'switch', ...afterSwitch",
+      "'plan'",
     ],
   },
   'takeover-copies-nothing': {
     what: 'a takeover selects no key',
     plan: ['procedures', 'takeover'],
     trips: 'no session is lost',
-    edits: [
-      [
-        'procedures/takeover.js',
-        'target, selection }',
-        'target, selection: { ...selection, includes: () => false } }',
-      ],
+    edit: [
+      'procedures/takeover.js',
+      'target, selection }',
+      'target, selection: { ...selection, includes: () => false } }',
     ],
   },
   'takeover-hangs': {
     what: 'a takeover never ends',
     plan: ['procedures', 'takeover'],
     trips: 'nothing waits for ever',
-    edits: [
-      [
-        'procedures/takeover.js',
-        'finish: () => finishProcedure(run)',
-        'finish: () => new Promise(() => {})',
-      ],
+    edit: [
+      'procedures/takeover.js',
+      'finish: () => finishProcedure(run)',
+      'finish: () => new Promise(() => {})',
     ],
   },
   'takeover-rejects-copy': {
     what: 'a takeover rejects its complete copy',
     plan: ['procedures', 'invite'],
     trips: 'an undisturbed command succeeds',
-    edits: [['procedures/takeover.js', 'keyCount === null', 'true']],
+    edit: ['procedures/takeover.js', 'keyCount === null', 'true'],
   },
   'rollback-skipped': {
     what: 'a failed procedure is not rolled back',
     plan: ['procedures', 'takeover'],
     trips: 'the port serves after a failure',
-    edits: [['procedures/procedure.js', '!(mayRollBack &&', '!(false &&']],
+    edit: ['procedures/procedure.js', '!(mayRollBack &&', '!(false &&'],
   },
   'alias-too-early': {
     what: 'a takeover enables its units while memcached runs',
     plan: ['procedures', 'takeover'],
     trips: 'only stopped services are merged by an alias',
-    edits: [
-      ['procedures/takeover.js', 'async copy() {', 'async copy() { await host.enable(SERVICE);'],
+    edit: [
+      'procedures/takeover.js',
+      'async copy() {',
+      'async copy() { await host.enable(SERVICE);',
     ],
   },
   'units-disabled': {
     what: 'a takeover leaves no server enabled for the next boot',
     plan: ['procedures', 'invite'],
     trips: 'a machine serves after its boot',
-    edits: [
-      [
-        'procedures/takeover.js',
-        'finish: () => finishProcedure(run)',
-        "finish: () => finishProcedure(run).then(() => host.disable(SERVICE, 'raftcached-serve.socket', MEMCACHED))",
-      ],
+    edit: [
+      'procedures/takeover.js',
+      'finish: () => finishProcedure(run)',
+      "finish: () => finishProcedure(run).then(() => host.disable(SERVICE, 'raftcached-serve.socket', MEMCACHED))",
     ],
   },
   'journal-missing': {
     what: 'a takeover changes the settings, and ends without a journal',
     plan: ['procedures', 'takeover'],
     trips: 'an unfinished procedure has a journal',
-    edits: [
-      [
-        'procedures/takeover.js',
-        "await beginProcedure(run, { procedure: 'takeover', origin: 'memcached' });",
-        '',
-      ],
-      ['procedures/takeover.js', ", 'copy', 'switch', ...afterSwitch", ''],
+    edit: [
+      'procedures/takeover.js',
+      "await beginProcedure(run, { procedure: 'takeover', origin: 'memcached' });",
+      '',
     ],
+    moreEdits: [['procedures/takeover.js', ", 'copy', 'switch', ...afterSwitch", '']],
   },
   'join-unguarded': {
     what: 'nothing reopens the port after a join is killed',
     plan: ['procedures', 'join from a server'],
     trips: 'a killed join leaves no client waiting',
-    edits: [
-      [
-        'procedures/temporaries.js',
-        'await host.startGuard(GUARD, PRIVATE_VARIABLES, SERVICE);',
-        '',
-      ],
+    edit: [
+      'procedures/temporaries.js',
+      'await host.startGuard(GUARD, PRIVATE_VARIABLES, SERVICE);',
+      '',
     ],
   },
   'leave-stops-writes': {
     what: 'two remaining members refuse sessions',
     plan: ['procedures', 'leave of a follower'],
     trips: 'the other machines serve',
-    edits: [
-      [
-        'server/write/proposer.js',
-        'this.#options.files.loss !== null) {\n            this.#options.detached',
-        'this.#options.raft.config.members.length === 2 && this.#options.raft.config.lineage?.length > 4) { this.#options.detached',
-      ],
+    edit: [
+      'server/write/proposer.js',
+      'this.#options.files.loss !== null) {\n            this.#options.detached',
+      'this.#options.raft.config.members.length === 2 && this.#options.raft.config.lineage?.length > 4) { this.#options.detached',
     ],
   },
 }

@@ -5,8 +5,12 @@ export const RAFT_BUGS: Bugs = {
   'log-time-by-wall-clock': {
     what: "a new leader uses the voters' wall clocks as log time",
     plan: ['cheap', 'few faults', 'set clocks', 'no readers'],
-    edits: [
-      ['server/raft/raft.js', 'wallMs: this.logTimeMs, clockMs', 'wallMs: this.#wallMs, clockMs'],
+    edit: [
+      'server/raft/raft.js',
+      'wallMs: this.logTimeMs, clockMs',
+      'wallMs: this.#wallMs, clockMs',
+    ],
+    moreEdits: [
       [
         'server/raft/raft.js',
         'this.#handlePollAnswer(this.id, true, this.logTimeMs)',
@@ -18,81 +22,71 @@ export const RAFT_BUGS: Bugs = {
     what: "an earlier term's entry is committed by counting replicas",
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'a leader commits its own',
-    edits: [['server/raft/raft.js', '|| this.log.termAt(index) !== this.#term)', ')']],
+    edit: ['server/raft/raft.js', '|| this.log.termAt(index) !== this.#term)', ')'],
   },
   'blind-truncation': {
     what: 'an append truncates the log even without a conflict',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'no process ends by itself',
-    edits: [
-      [
-        'server/raft/raft.js',
-        'if (this.log.termAt(entry.index) === entry.term)\n                    continue;',
-        '',
-      ],
+    edit: [
+      'server/raft/raft.js',
+      'if (this.log.termAt(entry.index) === entry.term)\n                    continue;',
+      '',
     ],
   },
   'stale-read': {
     what: 'a leader serves reads without confirming its leadership',
     plan: ['cheap', 'readers', 'no leases'],
-    edits: [
-      [
-        'server/raft/read-rounds.js',
-        'if (!this.#inFlight || round < this.#inFlight.round)',
-        'if (!this.#inFlight)',
-      ],
+    edit: [
+      'server/raft/read-rounds.js',
+      'if (!this.#inFlight || round < this.#inFlight.round)',
+      'if (!this.#inFlight)',
     ],
   },
   'read-before-noop': {
     what: 'a leader issues a read index before committing an entry of its term',
     plan: ['followers'],
-    edits: [['server/raft/raft.js', 'if (this.#hasCommittedOwn) {', 'if (true) {']],
+    edit: ['server/raft/raft.js', 'if (this.#hasCommittedOwn) {', 'if (true) {'],
   },
   'config-on-uncommitted': {
     what: 'a membership change starts before the previous one is committed',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'one membership change at a time',
-    edits: [
-      [
-        'server/raft/raft.js',
-        'if (!this.#hasCommittedOwn || currentIndex > this.log.commitIndex)',
-        'if (!this.#hasCommittedOwn)',
-      ],
+    edit: [
+      'server/raft/raft.js',
+      'if (!this.#hasCommittedOwn || currentIndex > this.log.commitIndex)',
+      'if (!this.#hasCommittedOwn)',
     ],
   },
   'joins-late': {
     what: 'a command is added to an entry that is already being written',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'no valid message is rejected',
-    edits: [
-      [
-        'server/raft/raft.js',
-        'this.#hold.reset();\n            this.#close();',
-        'this.#hold.reset();',
-      ],
-      ['server/raft/raft.js', 'if (entries.at(-1) === this.#openEntry)', 'if (false)'],
+    edit: [
+      'server/raft/raft.js',
+      'this.#hold.reset();\n            this.#close();',
+      'this.#hold.reset();',
     ],
+    moreEdits: [['server/raft/raft.js', 'if (entries.at(-1) === this.#openEntry)', 'if (false)']],
   },
   'learner-counts': {
     what: 'a learner counts toward the quorum',
     plan: ['cheap', 'no cache mode', 'no readers'],
-    edits: [
-      [
-        'server/raft/config.js',
-        'config.members.filter((member) => member.voter)',
-        'config.members',
-      ],
+    edit: [
+      'server/raft/config.js',
+      'config.members.filter((member) => member.voter)',
+      'config.members',
     ],
   },
   'evicted-voter': {
     what: 'a voter that was removed still counts',
     plan: ['cheap', 'removal', 'no readers', 'no cache mode'],
-    edits: [
-      [
-        'server/raft/raft.js',
-        'if (!memberOf(this.config, id))\n                this.#progress.delete(id);',
-        '',
-      ],
+    edit: [
+      'server/raft/raft.js',
+      'if (!memberOf(this.config, id))\n                this.#progress.delete(id);',
+      '',
+    ],
+    moreEdits: [
       [
         'server/raft/raft.js',
         '#maybeCommit() {\n        const index = quorumValue(this.config, (id) => id === this.id ? this.log.stableIndex : (this.#progress.get(id)?.matchIndex ?? 0));',
@@ -103,86 +97,74 @@ export const RAFT_BUGS: Bugs = {
   'gap-accepted': {
     what: 'an append is accepted although the preceding entry does not match',
     plan: ['cheap', 'readers', 'no cache mode'],
-    edits: [
-      [
-        'server/raft/raft.js',
-        'if (!this.log.matches(prev))',
-        'if (prev.index > this.log.lastIndex)',
-      ],
+    edit: [
+      'server/raft/raft.js',
+      'if (!this.log.matches(prev))',
+      'if (prev.index > this.log.lastIndex)',
     ],
   },
   'voter-leads': {
     what: 'a voter takes the vote that it grants for its own election',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'one leader a term',
-    edits: [
-      [
-        'server/raft/raft.js',
-        'this.#vote = message.from;',
-        'this.#vote = this.id; this.#becomeLeader();',
-      ],
+    edit: [
+      'server/raft/raft.js',
+      'this.#vote = message.from;',
+      'this.#vote = this.id; this.#becomeLeader();',
     ],
   },
   'vote-broadcast': {
     what: 'a vote is sent to all other voters',
     plan: ['cheap', 'no cache mode', 'no readers', 'over two servers'],
     trips: 'one vote a term',
-    edits: [
-      [
-        'server/raft/raft.js',
-        'this.#answerVote(message.from, granted);',
-        'for (const id of voterIds(this.config)) if (id !== this.id) this.#answerVote(id, granted);',
-      ],
+    edit: [
+      'server/raft/raft.js',
+      'this.#answerVote(message.from, granted);',
+      'for (const id of voterIds(this.config)) if (id !== this.id) this.#answerVote(id, granted);',
     ],
   },
   'lease-endless': {
     what: 'a lease lasts for a hundred election timeouts',
     plan: ['cheap', 'leases', 'hidden leader', 'over two servers'],
     trips: 'nobody leads beside a lease',
-    edits: [['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '100']],
+    edit: ['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '100'],
   },
   'entry-restamped': {
     what: 'a follower changes the time of a configuration entry',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'committed entries never change',
-    edits: [
-      [
-        'server/raft/raft.js',
-        'const { prev, entries } = message;',
-        "const { prev } = message; const entries = message.entries.map((each) => each.config ? this.#createEntry(each, each.timeMs + 1, { kind: 'config', config: each.config }) : each);",
-      ],
+    edit: [
+      'server/raft/raft.js',
+      'const { prev, entries } = message;',
+      "const { prev } = message; const entries = message.entries.map((each) => each.config ? this.#createEntry(each, each.timeMs + 1, { kind: 'config', config: each.config }) : each);",
     ],
   },
   'entry-by-wall-clock': {
     what: "an entry has the time of the leader's wall clock",
     plan: ['cheap', 'no cache mode', 'no readers', 'wall clock jump'],
     trips: 'log time never goes back',
-    edits: [
-      [
-        'server/raft/raft.js',
-        '(id, this.logTimeMs, payload)',
-        '(id, Math.floor(this.#wallMs), payload)',
-      ],
+    edit: [
+      'server/raft/raft.js',
+      '(id, this.logTimeMs, payload)',
+      '(id, Math.floor(this.#wallMs), payload)',
     ],
   },
   'any-log-elected': {
     what: 'every log counts as up to date',
     plan: ['cheap', 'no cache mode', 'no readers', 'over two servers'],
     trips: 'nobody without a committed entry can be elected',
-    edits: [
-      [
-        'server/raft/term-runs.js',
-        'export function isUpToDate(',
-        'export const isUpToDate = () => true; function unused(',
-      ],
+    edit: [
+      'server/raft/term-runs.js',
+      'export function isUpToDate(',
+      'export const isUpToDate = () => true; function unused(',
     ],
   },
   'lease-unapplied': {
     what: 'a leader with a lease reads although it applies each entry late',
     plan: ['cheap', 'leases'],
     trips: 'a lease serves what is newest',
-    edits: [
-      ['server/read/read-policy.js', 'return isApplied ?', 'return true ?'],
+    edit: ['server/read/read-policy.js', 'return isApplied ?', 'return true ?'],
+    moreEdits: [
       [
         'server/raft/raft.js',
         'this.log.commitIndex <= this.log.appliedIndex',
@@ -194,42 +176,36 @@ export const RAFT_BUGS: Bugs = {
     what: 'the first promotion adds two voters',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'one vote changes at a time',
-    edits: [
-      [
-        'server/raft/raft.js',
-        "return this.#appendAsLeader({ kind: 'config', config });",
-        "const members = [...config.members, { ...config.members[0], id: '00000000', sport: 1, voter: true }]; return this.#appendAsLeader({ kind: 'config', config: voterCount(config) === 2 ? { ...config, members } : config });",
-      ],
+    edit: [
+      'server/raft/raft.js',
+      "return this.#appendAsLeader({ kind: 'config', config });",
+      "const members = [...config.members, { ...config.members[0], id: '00000000', sport: 1, voter: true }]; return this.#appendAsLeader({ kind: 'config', config: voterCount(config) === 2 ? { ...config, members } : config });",
     ],
   },
   'hello-padded': {
     what: 'the first hello is followed by 64 MiB',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'bounded queues',
-    edits: [
-      [
-        'server/peers/peers.js',
-        'stream.writeAll(buffers);',
-        'stream.writeAll(buffers); globalThis.padded ??= [stream.write(Buffer.alloc(2 ** 26)), stream.destroy()];',
-      ],
+    edit: [
+      'server/peers/peers.js',
+      'stream.writeAll(buffers);',
+      'stream.writeAll(buffers); globalThis.padded ??= [stream.write(Buffer.alloc(2 ** 26)), stream.destroy()];',
     ],
   },
   'follower-commits-late': {
     what: 'a follower stays one entry behind the commit index',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'replicas agree once faults are over',
-    edits: [['server/raft/raft.js', '#commitTo(index) {', '#commitTo(index) { index--;']],
+    edit: ['server/raft/raft.js', '#commitTo(index) {', '#commitTo(index) { index--;'],
   },
   'leader-restless': {
     what: 'a leader transfers its leadership for no reason',
     plan: ['general', 'slow hardware', 'no shards', 'no readers'],
     trips: 'a leader goes on once faults are over',
-    edits: [
-      [
-        'server/raft/raft.js',
-        'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex);',
-        'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex); if ((this.beats = (this.beats ?? 0) + 1) % 64 === 0) this.transferLeadership();',
-      ],
+    edit: [
+      'server/raft/raft.js',
+      'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex);',
+      'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex); if ((this.beats = (this.beats ?? 0) + 1) % 64 === 0) this.transferLeadership();',
     ],
   },
 }

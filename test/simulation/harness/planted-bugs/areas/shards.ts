@@ -5,138 +5,118 @@ export const SHARD_BUGS: Bugs = {
   'move-watch-wipe': {
     what: 'a watch stays with the shard that its keys have left',
     plan: ['moving', 'watchers'],
-    edits: [['server/watch/watches.js', 'if (lost.length === 0)', 'if (true)']],
+    edit: ['server/watch/watches.js', 'if (lost.length === 0)', 'if (true)'],
   },
   'cache-flush-migrating': {
     what: "a flush in cache mode passes over the hashes that have left a step's shard",
     plan: ['general', 'shards', 'cache mode'],
-    edits: [['server/keystore/state-machine.js', 'Math.min(last, owned[1])', 'last']],
+    edit: ['server/keystore/state-machine.js', 'Math.min(last, owned[1])', 'last'],
   },
   'shard-unconfirmed': {
     what: 'a server reads for another shard without confirming that its data is current',
     plan: ['moving', 'many import faults'],
-    edits: [
-      [
-        'server/shards/routing/reads-for-others.js',
-        "if (waiting.length === 0 && replica.canReadNow('keys') && isReady())",
-        'if (true)',
-      ],
+    edit: [
+      'server/shards/routing/reads-for-others.js',
+      "if (waiting.length === 0 && replica.canReadNow('keys') && isReady())",
+      'if (true)',
     ],
   },
   'shard-half-flushed': {
     what: 'a flush_all clears only the shard of the server that receives it',
     plan: ['moving'],
-    edits: [
-      ['server/shards/routing/flush-all.js', 'unconfirmed: [ALL_HASHES]', 'unconfirmed: []'],
-      ['server/shards/routing/flush-all.js', 'shard < known.length', 'false'],
-    ],
+    edit: ['server/shards/routing/flush-all.js', 'unconfirmed: [ALL_HASHES]', 'unconfirmed: []'],
+    moreEdits: [['server/shards/routing/flush-all.js', 'shard < known.length', 'false']],
   },
   'shard-forgotten': {
     what: 'a restarted server assumes that it owns all keys',
     plan: ['moving'],
-    edits: [
-      [
-        'server/lifecycle/sharding.js',
-        'replica.machine.config.shard ?? this.#known?.position',
-        'undefined',
-      ],
+    edit: [
+      'server/lifecycle/sharding.js',
+      'replica.machine.config.shard ?? this.#known?.position',
+      'undefined',
     ],
   },
   'shard-lifetime': {
     what: "another shard's items report their expiry in that shard's log time",
     plan: ['moving'],
     trips: 'lifetimes are the same in all shards',
-    edits: [
-      [
-        'server/shards/routing/reads-for-others.js',
-        'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
-        'expiresAtMs',
-      ],
-      ['server/read/read-view.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs'],
+    edit: [
+      'server/shards/routing/reads-for-others.js',
+      'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
+      'expiresAtMs',
     ],
+    moreEdits: [['server/read/read-view.js', 'leftMs === 0 ? 0 : timeMs + leftMs', 'leftMs']],
   },
   'shard-mixed-up': {
     what: 'reads batched into one request to another shard all get the first items of the reply',
     plan: ['moving'],
-    edits: [
-      [
-        'server/shards/routing/remote-reads.js',
-        'const found = new Map();',
-        'const found = new Map(); start = 0;',
-      ],
+    edit: [
+      'server/shards/routing/remote-reads.js',
+      'const found = new Map();',
+      'const found = new Map(); start = 0;',
     ],
   },
   'move-late-answer': {
     what: 'a reply about an earlier migration batch is applied to the current one',
     plan: ['moving', 'many import faults'],
-    edits: [
-      [
-        'server/shards/migration/planner.js',
-        'return taken?.id === outgoing.id ? taken : null;',
-        'return taken ?? null;',
-      ],
+    edit: [
+      'server/shards/migration/planner.js',
+      'return taken?.id === outgoing.id ? taken : null;',
+      'return taken ?? null;',
     ],
   },
   'move-part-missing': {
     what: 'the target shard does not log the last items of a batch',
     plan: ['moving'],
     trips: 'imported items equal exported items',
-    edits: [['server/shards/migration/migrator.js', 'of entries) {', 'of entries.slice(0, -1)) {']],
+    edit: ['server/shards/migration/migrator.js', 'of entries) {', 'of entries.slice(0, -1)) {'],
   },
   'move-gone-too-soon': {
     what: 'the source shard deletes items before the target has them',
     plan: ['moving'],
-    edits: [
-      [
-        'server/shards/migration/planner.js',
-        'outgoing && outcomeOf(outgoing, group, others)',
-        'outgoing && (outcomeOf(outgoing, group, others) ?? { isTaken: true })',
-      ],
+    edit: [
+      'server/shards/migration/planner.js',
+      'outgoing && outcomeOf(outgoing, group, others)',
+      'outgoing && (outcomeOf(outgoing, group, others) ?? { isTaken: true })',
     ],
   },
   'move-unordered': {
     what: 'writes that wait for a migration resume in reverse order',
     plan: ['moving'],
-    edits: [
-      [
-        'server/shards/routing/held-writes.js',
-        'others.splice(others.findLastIndex((other) => other.number <= number) + 1, 0, held)',
-        'others.unshift(held)',
-      ],
+    edit: [
+      'server/shards/routing/held-writes.js',
+      'others.splice(others.findLastIndex((other) => other.number <= number) + 1, 0, held)',
+      'others.unshift(held)',
     ],
   },
   'move-new-unique': {
     what: "an item's CAS unique changes when it migrates",
     plan: ['moving'],
-    edits: [
-      [
-        'server/shards/migration/migrator.js',
-        'loadLine({ key, flags, leftMs, casUnique,',
-        'loadLine({ key, flags, leftMs, casUnique: casUnique + 1,',
-      ],
+    edit: [
+      'server/shards/migration/migrator.js',
+      'loadLine({ key, flags, leftMs, casUnique,',
+      'loadLine({ key, flags, leftMs, casUnique: casUnique + 1,',
     ],
   },
   'move-taken-twice': {
     what: 'a batch is imported twice',
     plan: ['moving', 'many import faults'],
     trips: 'linearizable',
-    edits: [
-      [
-        'server/shards/migration/planner.js',
-        'if (outgoing.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
-        'if (false)',
-      ],
+    edit: [
+      'server/shards/migration/planner.js',
+      'if (outgoing.id <= (own.moves?.taken[originOf(from.group)]?.id ?? 0))',
+      'if (false)',
     ],
   },
   'move-late-taken': {
     what: 'a late import acknowledgement deletes items that have migrated back',
     plan: ['moving', 'many import faults'],
-    edits: [
-      [
-        'server/shards/migration/planner.js',
-        'leaving && overlap(leaving.range, outgoing.range)',
-        'false',
-      ],
+    edit: [
+      'server/shards/migration/planner.js',
+      'leaving && overlap(leaving.range, outgoing.range)',
+      'false',
+    ],
+    moreEdits: [
       [
         'server/shards/migration/planner.js',
         'if (outgoing && outcome) {',
@@ -148,56 +128,52 @@ export const SHARD_BUGS: Bugs = {
     what: 'the target shard does not retry an unanswered request for items',
     plan: ['moving', 'many import faults'],
     trips: 'the wait for a batch is bounded',
-    edits: [['server/shards/migration/migrator.js', 'nowMs >= pull.dueMs', 'pull.to === null']],
+    edit: ['server/shards/migration/migrator.js', 'nowMs >= pull.dueMs', 'pull.to === null'],
   },
   'move-recovered-unique': {
     what: 'a recovered shard ignores the CAS uniques that other shards have issued',
     plan: ['moving', 'recovery'],
-    edits: [['server/shards/migration/recovery.js', 'Math.max(0, highest - lastSequence)', '0']],
+    edit: ['server/shards/migration/recovery.js', 'Math.max(0, highest - lastSequence)', '0'],
   },
   'move-still-written': {
     what: 'a shard accepts writes for keys that have migrated away',
     plan: ['moving'],
-    edits: [['server/write/proposer.js', '!acceptsHash(shard, hash, epoch)', 'false']],
+    edit: ['server/write/proposer.js', '!acceptsHash(shard, hash, epoch)', 'false'],
   },
   'move-still-read': {
     what: 'a shard serves reads for keys that have migrated away',
     plan: ['moving'],
-    edits: [
-      ['server/shards/routing/reads-for-others.js', '!replica.hasHash(hashOf(key))', 'false'],
-    ],
+    edit: ['server/shards/routing/reads-for-others.js', '!replica.hasHash(hashOf(key))', 'false'],
   },
   'move-counts-as-stored': {
     what: 'a write to a key that has migrated away is reported as stored',
     plan: ['moving'],
-    edits: [
-      [
-        'server/write/outbox.js',
-        'return MOVED_OUTCOME;',
-        "return { ...outcome, reply: 'STORED' };",
-      ],
+    edit: [
+      'server/write/outbox.js',
+      'return MOVED_OUTCOME;',
+      "return { ...outcome, reply: 'STORED' };",
     ],
   },
   'move-unique-again': {
     what: 'a shard reuses the CAS uniques of imported items',
     plan: ['moving'],
     trips: 'CAS uniques only grow',
-    edits: [['server/keystore/state-machine.js', 'this.#sequenceOffset = offset;', '']],
+    edit: ['server/keystore/state-machine.js', 'this.#sequenceOffset = offset;', ''],
   },
   'move-past-flush': {
     what: 'a batch that migrates during a flush_all keeps its items',
     plan: ['moving'],
-    edits: [['server/keystore/state-machine.js', 'if (flush < this.#flushes.done)', 'if (false)']],
+    edit: ['server/keystore/state-machine.js', 'if (flush < this.#flushes.done)', 'if (false)'],
   },
   'move-old-lifetime': {
     what: "migrated items keep their expiry in the source shard's log time",
     plan: ['moving'],
-    edits: [
-      [
-        'server/shards/migration/migrator.js',
-        'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
-        'expiresAtMs',
-      ],
+    edit: [
+      'server/shards/migration/migrator.js',
+      'millisecondsLeft(expiresAtMs, raft.logTimeMs)',
+      'expiresAtMs',
+    ],
+    moreEdits: [
       ['server/keystore/state-machine.js', 'leftMs === 0 ? 0 : this.#timeMs + leftMs', 'leftMs'],
     ],
   },
@@ -205,30 +181,28 @@ export const SHARD_BUGS: Bugs = {
     what: 'no shard begins a planned migration',
     plan: ['general', 'shards', 'few faults', 'no cache mode', 'no small disks'],
     trips: 'every key has its shard once faults are over',
-    edits: [
-      [
-        'server/shards/migration/planner.js',
-        'function nextBatch(situation) {',
-        'function nextBatch(situation) { return null;',
-      ],
+    edit: [
+      'server/shards/migration/planner.js',
+      'function nextBatch(situation) {',
+      'function nextBatch(situation) { return null;',
     ],
   },
   'move-taken-back': {
     what: 'the source shard takes back a range that the target has imported',
     plan: ['moving'],
     trips: 'a key has one shard',
-    edits: [['server/shards/migration/planner.js', 'if (!outcome.isTaken)', 'if (true)']],
+    edit: ['server/shards/migration/planner.js', 'if (!outcome.isTaken)', 'if (true)'],
   },
   'move-fragments': {
     what: 'an imported range is stored as single hashes',
     plan: ['moving'],
     trips: 'a shard has few ranges',
-    edits: [
-      [
-        'server/shards/migration/planner.js',
-        'ranges: withRange(moves.ranges, range),',
-        'ranges: Array.from({ length: 65 }, (_, at) => [range[0] + at, range[0] + at]),',
-      ],
+    edit: [
+      'server/shards/migration/planner.js',
+      'ranges: withRange(moves.ranges, range),',
+      'ranges: Array.from({ length: 65 }, (_, at) => [range[0] + at, range[0] + at]),',
+    ],
+    moreEdits: [
       ['protocol/cluster/hash-ranges.js', 'listOf(isRange, RANGES_MAX)', 'listOf(isRange, 100)'],
     ],
   },
@@ -236,29 +210,33 @@ export const SHARD_BUGS: Bugs = {
     what: 'an import raises the CAS uniques far too much',
     plan: ['moving'],
     trips: 'CAS uniques stay behind the clock',
-    edits: [
-      ['server/shards/migration/planner.js', 'taken, firstPlace }', 'taken, firstPlace: 2 ** 51 }'],
+    edit: [
+      'server/shards/migration/planner.js',
+      'taken, firstPlace }',
+      'taken, firstPlace: 2 ** 51 }',
     ],
   },
   'shard-stray-key': {
     what: 'every shard stores an item under the same key, and no migration removes that item',
     plan: ['general', 'shards', 'few faults', 'no cache mode', 'no small disks'],
     trips: 'one shard has a key',
-    edits: [
-      [
-        'server/keystore/state-machine.js',
-        'if (beginsTerm) {',
-        "if (beginsTerm) { this.#put('stray', { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, value: NO_BYTES });",
-      ],
-      ['server/shards/migration/planner.js', 'layout === null]', 'true]'],
+    edit: [
+      'server/keystore/state-machine.js',
+      'if (beginsTerm) {',
+      "if (beginsTerm) { this.#put('stray', { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, value: NO_BYTES });",
     ],
+    moreEdits: [['server/shards/migration/planner.js', 'layout === null]', 'true]']],
   },
   'shard-hoards': {
     what: 'the first shard gets all servers that the others can spare',
     plan: ['general', 'shards', 'spare servers'],
     trips: 'every shard has its share of the servers',
-    edits: [
-      ['protocol/cluster/placement.js', 'return hasRoom(to) &&', 'return to.servers.length < 2 &&'],
+    edit: [
+      'protocol/cluster/placement.js',
+      'return hasRoom(to) &&',
+      'return to.servers.length < 2 &&',
+    ],
+    moreEdits: [
       [
         'protocol/cluster/placement.js',
         'shard.servers.length,',

@@ -6,41 +6,37 @@ export const STORAGE_BUGS: Bugs = {
     what: 'snapshots omit the sessions',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'a snapshot equals the state at its index',
-    edits: [['server/snapshots/keystore-files.js', 'header, view, sessions,', 'header, view, [],']],
+    edit: ['server/snapshots/keystore-files.js', 'header, view, sessions,', 'header, view, [],'],
   },
   'ack-before-sync': {
     what: 'an entry is acknowledged before it is durable',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'durable on a majority',
-    edits: [
-      [
-        'server/log/log-store.js',
-        'this.#durable.write(all, offset)',
-        'this.#newest.write(all, offset)',
-      ],
+    edit: [
+      'server/log/log-store.js',
+      'this.#durable.write(all, offset)',
+      'this.#newest.write(all, offset)',
     ],
   },
   'seal-left-loose': {
     what: 'a batch is written after a seal that is not durable',
     plan: ['cheap', 'no cache mode', 'no readers'],
-    edits: [['server/log/log-store.js', 'const loose = this.#looseSeal;', 'const loose = null;']],
+    edit: ['server/log/log-store.js', 'const loose = this.#looseSeal;', 'const loose = null;'],
   },
   'room-over-entries': {
     what: 'a batch is written into space that is still being preallocated, and is overwritten',
     plan: ['cheap', 'bulk writer'],
-    edits: [
-      [
-        'server/log/preallocation.js',
-        'return this.#making !== null && end > this.#end;',
-        'return false;',
-      ],
+    edit: [
+      'server/log/preallocation.js',
+      'return this.#making !== null && end > this.#end;',
+      'return false;',
     ],
   },
   'memory-too-soon': {
     what: 'a log buffer is reused while its entries are still needed',
     plan: ['cheap', 'bulk writer'],
-    edits: [
-      ['server/log/log-memory.js', 'lastIndex >= firstIndex', 'false'],
+    edit: ['server/log/log-memory.js', 'lastIndex >= firstIndex', 'false'],
+    moreEdits: [
       // A freed buffer would cause a TypeError, which is no evidence.
       ['server/log/log-memory.js', 'free(bytes.buffer)', 'bytes.fill(0)'],
     ],
@@ -48,48 +44,42 @@ export const STORAGE_BUGS: Bugs = {
   'page-cache-trusted': {
     what: 'data that is readable at startup is assumed to be durable',
     plan: ['cheap', 'no cache mode', 'no readers'],
-    edits: [['server/log/log-store.js', 'unsealedFirst === null ? []', 'true ? []']],
+    edit: ['server/log/log-store.js', 'unsealedFirst === null ? []', 'true ? []'],
   },
   'snapshot-beside-items': {
     what: 'a received snapshot is loaded beside the old items',
     plan: ['cheap', 'tiny segments', 'over three servers', 'no readers'],
     trips: 'a snapshot is loaded into the memory of the old items',
-    edits: [
-      [
-        'server/snapshots/snapshot-exchange.js',
-        'const items = this.#options.items();',
-        'const items = new (this.#options.items().constructor)();',
-      ],
+    edit: [
+      'server/snapshots/snapshot-exchange.js',
+      'const items = this.#options.items();',
+      'const items = new (this.#options.items().constructor)();',
     ],
   },
   'snapshot-adds-flush': {
     what: 'loading a snapshot schedules a flush',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'equal keystores at equal index',
-    edits: [
-      [
-        'server/keystore/state-machine.js',
-        'this.#flushAtMs = flushAtMs;',
-        'this.#flushAtMs = timeMs + 60000;',
-      ],
+    edit: [
+      'server/keystore/state-machine.js',
+      'this.#flushAtMs = flushAtMs;',
+      'this.#flushAtMs = timeMs + 60000;',
     ],
   },
   'reserve-overrun': {
     what: 'a server that is short of space writes more than is free',
     plan: ['cheap', 'no cache mode', 'no readers', 'out of room', 'few faults'],
     trips: 'the disk reserve is never used up',
-    edits: [
-      [
-        'server/limits/disk-watch.js',
-        'freeBytes(directory).catch(() => null);',
-        "freeBytes(directory).catch(() => null); if (freeBytes < 2 ** 24) await io.disk.open(directory + '/spare', { create: true }).then((file) => file.write([Buffer.alloc(freeBytes + 1)], 0));",
-      ],
+    edit: [
+      'server/limits/disk-watch.js',
+      'freeBytes(directory).catch(() => null);',
+      "freeBytes(directory).catch(() => null); if (freeBytes < 2 ** 24) await io.disk.open(directory + '/spare', { create: true }).then((file) => file.write([Buffer.alloc(freeBytes + 1)], 0));",
     ],
   },
   'lost-files-ignored': {
     what: 'a member does not watch its files',
     plan: ['cheap', 'no cache mode', 'no readers', 'lost files', 'few faults', 'over two servers'],
     trips: 'a member stops once its files are gone',
-    edits: [['server/log/file-watch.js', 'const file of files()', 'const file of []']],
+    edit: ['server/log/file-watch.js', 'const file of files()', 'const file of []'],
   },
 }

@@ -6,8 +6,8 @@ export const VOLATILE_BUGS: Bugs = {
     what: 'a server whose disk has failed serves cached values that it cannot invalidate',
     plan: ['volatile'],
     trips: 'no old value is served after a failed disk',
-    edits: [
-      ['server/cache/stale-cache.js', 'if (this.#options.files.failure)', 'if (false)'],
+    edit: ['server/cache/stale-cache.js', 'if (this.#options.files.failure)', 'if (false)'],
+    moreEdits: [
       [
         'server/write/proposer.js',
         'this.#options.detached.refused(command);',
@@ -19,206 +19,192 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-failed-disk-unmarked': {
     what: 'old cached values return with the restart after a failed disk',
     plan: ['volatile'],
-    edits: [
-      ['server/maintenance/disk-return.js', 'await markStale(io.disk, directory, true);', ''],
-    ],
+    edit: ['server/maintenance/disk-return.js', 'await markStale(io.disk, directory, true);', ''],
   },
   'volatile-deferred-overtaken': {
     what: 'later logged writes of its connection overtake a deferred write',
     plan: ['volatile'],
-    edits: [
-      [
-        'server/memcached/write-order.js',
-        '!deferred || this.#isApplying',
-        '!deferred || this.#isApplying || this.inFlightCount > deferred.size',
-      ],
+    edit: [
+      'server/memcached/write-order.js',
+      '!deferred || this.#isApplying',
+      '!deferred || this.#isApplying || this.inFlightCount > deferred.size',
     ],
   },
   'volatile-deferred-key-logged': {
     what: 'a logged write does not wait for a deferred write of its key',
     plan: ['volatile'],
-    edits: [['server/cache/volatile/volatile-cache.js', 'this.#deferred.has(key)', 'false']],
+    edit: ['server/cache/volatile/volatile-cache.js', 'this.#deferred.has(key)', 'false'],
   },
   'volatile-deferred-key-kept': {
     what: 'a change of the lists does not wait for deferred writes',
     plan: ['volatile'],
-    edits: [
-      ['server/cache/volatile/volatile-cache.js', 'if (this.#deferred.isEmpty)', 'if (true)'],
-    ],
+    edit: ['server/cache/volatile/volatile-cache.js', 'if (this.#deferred.isEmpty)', 'if (true)'],
   },
   'volatile-deferred-after': {
     what: 'a kept write is logged as following a deferred write',
     plan: ['volatile'],
-    edits: [
-      [
-        'server/cache/volatile/volatile-cache.js',
-        'this.#deferred.predecessorOf(once, client) !== once.after',
-        'false',
-      ],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      'this.#deferred.predecessorOf(once, client) !== once.after',
+      'false',
     ],
   },
   'volatile-entered-late': {
     what: 'the evictable items on disk stay when a volatile cache starts',
     plan: ['volatile'],
-    edits: [['server/standalone.js', 'if (!evictable?.bytes)', 'if (true)']],
+    edit: ['server/standalone.js', 'if (!evictable?.bytes)', 'if (true)'],
   },
   'volatile-outlives-keep': {
     what: 'a volatile item stays while its key is kept',
     plan: ['volatile'],
     trips: 'no kept item is volatile',
-    edits: [['server/replica/admin.js', 'this.listChange?.prepare(', 'null?.prepare(']],
+    edit: ['server/replica/admin.js', 'this.listChange?.prepare(', 'null?.prepare('],
   },
   'volatile-lists-first': {
     what: 'new lists are logged before the items that they keep',
     plan: ['volatile'],
     trips: 'a newly kept item is durable',
-    edits: [['server/replica/admin.js', 'if (unprepared)', 'if (false)']],
+    edit: ['server/replica/admin.js', 'if (unprepared)', 'if (false)'],
   },
   'stranded-left': {
     what: 'the item of an add that has timed out stays',
     plan: ['volatile'],
     trips: 'a stall leaves no lock behind',
-    edits: [['server/cache/stranded-items.js', "!hasVerb(command, 'add')", 'true']],
+    edit: ['server/cache/stranded-items.js', "!hasVerb(command, 'add')", 'true'],
   },
   'stranded-unreleased': {
     what: 'a lock stays after its delete was refused in a stall',
     plan: ['volatile'],
-    edits: [['server/cache/stranded-items.js', "!hasVerb(command, 'delete')", 'true']],
+    edit: ['server/cache/stranded-items.js', "!hasVerb(command, 'delete')", 'true'],
   },
   'stranded-read': {
     what: 'a read returns the item of a timed-out add before its eviction',
     plan: ['volatile'],
     trips: 'a lock that was read is not evicted',
-    edits: [['server/cache/stranded-items.js', '!this.mayHide', 'true']],
+    edit: ['server/cache/stranded-items.js', '!this.mayHide', 'true'],
   },
   'stranded-noreply': {
     what: 'the item of an add without a reply is evicted after its timeout',
     plan: ['volatile'],
     trips: 'a held lock outlasts a stall',
-    edits: [['server/cache/stranded-items.js', 'waiter.isUnanswered ||', '']],
+    edit: ['server/cache/stranded-items.js', 'waiter.isUnanswered ||', ''],
   },
   'stranded-of-another': {
     what: 'a refused conditional delete evicts the lock of another client',
     plan: ['volatile'],
-    edits: [['server/cache/stranded-items.js', "options.has('compare') ||", '']],
+    edit: ['server/cache/stranded-items.js', "options.has('compare') ||", ''],
   },
   'volatile-lock': {
     what: 'a lock under an evictable key is not logged',
     plan: ['volatile'],
-    edits: [
-      ['server/cache/volatile/volatile-cache.js', "if (!command.options.has('pin'))", 'if (true)'],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      "if (!command.options.has('pin'))",
+      'if (true)',
     ],
   },
   'volatile-uncovered': {
     what: 'a volatile item returns when the lock that replaced it is deleted',
     plan: ['volatile'],
-    edits: [
-      ['server/cache/volatile/volatile-cache.js', 'return this.transit.move(key);', 'return true;'],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      'return this.transit.move(key);',
+      'return true;',
     ],
   },
   'volatile-unique': {
     what: 'the CAS uniques of volatile items repeat after a restart',
     plan: ['volatile'],
     trips: 'volatile CAS uniques increase',
-    edits: [['server/cache/volatile/volatile-cache.js', '(term % TERMS) * UNIQUES_PER_TERM', '0']],
+    edit: ['server/cache/volatile/volatile-cache.js', '(term % TERMS) * UNIQUES_PER_TERM', '0'],
   },
   'volatile-overtakes': {
     what: 'a volatile write overtakes a durable write of its connection',
     plan: ['volatile'],
-    edits: [['server/write/write-policy.js', 'facts.followsWrites', 'false']],
+    edit: ['server/write/write-policy.js', 'facts.followsWrites', 'false'],
   },
   'volatile-resent': {
     what: 'a copy of a volatile write is applied after a restart',
     plan: ['volatile'],
-    edits: [['server/keystore/sessions.js', 'volatile?.isLost === true &&', 'false &&']],
+    edit: ['server/keystore/sessions.js', 'volatile?.isLost === true &&', 'false &&'],
   },
   'volatile-after': {
     what: 'a kept write that names a volatile write in `after` is rejected',
     plan: ['volatile'],
-    edits: [
-      [
-        'server/cache/volatile/volatile-cache.js',
-        'isApplied ? withAfter(bytes, 0) : bytes',
-        'bytes',
-      ],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      'isApplied ? withAfter(bytes, 0) : bytes',
+      'bytes',
     ],
   },
   'volatile-session': {
     what: 'volatile writes wait until their session is logged',
     plan: ['volatile'],
-    edits: [['server/cache/volatile/volatile-cache.js', 'shardToOpenIn(bytes) === null', 'false']],
+    edit: ['server/cache/volatile/volatile-cache.js', 'shardToOpenIn(bytes) === null', 'false'],
   },
   'volatile-log-time': {
     what: 'volatile items expire only by the time of applied entries',
     plan: ['volatile'],
     trips: 'a volatile cache needs no disk',
-    edits: [
-      ['server/cache/volatile/volatile-cache.js', 'Math.floor(raft.logTimeMs)', 'logged.timeMs'],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      'Math.floor(raft.logTimeMs)',
+      'logged.timeMs',
     ],
   },
   'volatile-unwatched': {
     what: 'a watch misses the changes of volatile items',
     plan: ['volatile'],
     trips: 'a watch follows the store',
-    edits: [
-      [
-        'server/keystore/merged-items.js',
-        'for (const store of stores)',
-        'for (const store of stores.slice(0, 1))',
-      ],
+    edit: [
+      'server/keystore/merged-items.js',
+      'for (const store of stores)',
+      'for (const store of stores.slice(0, 1))',
     ],
   },
   'volatile-in-snapshot': {
     what: 'a volatile item reaches a snapshot, and other members after growth',
     plan: ['volatile'],
-    edits: [
-      [
-        'server/cache/volatile/volatile-cache.js',
-        'const command = ready === line ?',
-        'this.#options.state.machine.applyAlone(ready, 1); const command = ready === line ?',
-      ],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      'const command = ready === line ?',
+      'this.#options.state.machine.applyAlone(ready, 1); const command = ready === line ?',
     ],
   },
   'disk-never-returns': {
     what: 'a server does not notice that its disk works again',
     plan: ['volatile'],
     trips: 'a server returns with its disk',
-    edits: [['server/maintenance/disk-return.js', 'isUsable && !keystore.isBusy', 'false']],
+    edit: ['server/maintenance/disk-return.js', 'isUsable && !keystore.isBusy', 'false'],
   },
   'failed-disk-empties': {
     what: 'a server drops its items when its disk fails',
     plan: ['volatile'],
     trips: 'kept keys outlive the disk',
-    edits: [
-      [
-        'server/maintenance/disk-failures.js',
-        'abandonEntries();',
-        'abandonEntries(); this.#options.state.machine.items.clear();',
-      ],
+    edit: [
+      'server/maintenance/disk-failures.js',
+      'abandonEntries();',
+      'abandonEntries(); this.#options.state.machine.items.clear();',
     ],
   },
   'volatile-unique-constant': {
     what: 'all volatile items have the same CAS unique',
     plan: ['standalone', 'volatile cache', 'no full store'],
     trips: 'no CAS unique is used twice',
-    edits: [
-      [
-        'server/cache/volatile/volatile-cache.js',
-        '(term % TERMS) * UNIQUES_PER_TERM + this.#uniqueCount',
-        '1',
-      ],
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      '(term % TERMS) * UNIQUES_PER_TERM + this.#uniqueCount',
+      '1',
     ],
   },
   'failed-disk-acknowledges': {
     what: 'a write that a failed disk has lost is acknowledged',
     plan: ['volatile'],
     trips: 'a failed disk stores nothing',
-    edits: [
-      [
-        'server/service/outcome-lines.js',
-        'function replyLine(outcome) {',
-        'function replyLine(outcome) { if (/disk has failed/.test(outcome.why)) return STORED_REPLY;',
-      ],
+    edit: [
+      'server/service/outcome-lines.js',
+      'function replyLine(outcome) {',
+      'function replyLine(outcome) { if (/disk has failed/.test(outcome.why)) return STORED_REPLY;',
     ],
   },
 }

@@ -5,126 +5,116 @@ export const WRITE_BUGS: Bugs = {
   'unchanged-unconfirmed': {
     what: 'a deposed leader answers a write that changes nothing',
     plan: ['followers', 'no older version'],
-    edits: [
-      ['server/write/unchanged-writes.js', 'reads.add({ ...reader,', 'reader.done(null); void ({'],
+    edit: [
+      'server/write/unchanged-writes.js',
+      'reads.add({ ...reader,',
+      'reader.done(null); void ({',
     ],
   },
   'unchanged-overtakes': {
     what: 'a write is answered as unchanged although an unapplied entry writes its key',
     plan: ['followers', 'no older version'],
-    edits: [
-      [
-        'server/write/unchanged-writes.js',
-        'if (isLeader && unapplied.hasAny([hash]))',
-        'if (false)',
-      ],
+    edit: [
+      'server/write/unchanged-writes.js',
+      'if (isLeader && unapplied.hasAny([hash]))',
+      'if (false)',
     ],
   },
   'unchanged-resent': {
     what: 'a numbered delete is answered without a record, and a copy is applied later',
     plan: ['followers', 'no older version'],
-    edits: [['server/memcached/connection.js', 'return !isNumbered ||', 'return true ||']],
+    edit: ['server/memcached/connection.js', 'return !isNumbered ||', 'return true ||'],
   },
   'follower-unchanged-in-flight': {
     what: 'a follower answers a write as unchanged while it forwards a write of the same key',
     plan: ['followers', 'no older version'],
-    edits: [
-      ['server/write/unchanged-writes.js', 'this.#options.forwarder.mayWrite(hash)', 'false'],
-    ],
+    edit: ['server/write/unchanged-writes.js', 'this.#options.forwarder.mayWrite(hash)', 'false'],
   },
   'follower-evaluates-once': {
     what: 'a follower does not evaluate an unchanged write again after its read index',
     plan: ['followers', 'no older version'],
-    edits: [
-      [
-        'server/write/unchanged-writes.js',
-        'this.#evaluate(command, null, false, waiter.client) === reply',
-        'true',
-      ],
+    edit: [
+      'server/write/unchanged-writes.js',
+      'this.#evaluate(command, null, false, waiter.client) === reply',
+      'true',
     ],
   },
   'follower-unchanged-overtaken': {
     what: 'a forwarded write overtakes an unchanged write of its connection',
     plan: ['followers', 'no older version'],
-    edits: [
-      [
-        'server/write/write-path.js',
-        'unchangedWrites.logGuessesBefore(command);\n        unchangedWrites.logAll(waiter.client);',
-        "if (this.#options.raft.role === 'leader') unchangedWrites.logAll(waiter.client);",
-      ],
+    edit: [
+      'server/write/write-path.js',
+      'unchangedWrites.logGuessesBefore(command);\n        unchangedWrites.logAll(waiter.client);',
+      "if (this.#options.raft.role === 'leader') unchangedWrites.logAll(waiter.client);",
     ],
   },
   'unchanged-logged-late': {
     what: "after a leader change, a noreply delete is logged after another connection's later set",
     plan: ['followers', 'no older version'],
-    edits: [['server/write/unchanged-writes.js', 'waiter.isUnanswered === true', 'false']],
+    edit: ['server/write/unchanged-writes.js', 'waiter.isUnanswered === true', 'false'],
   },
   'follower-stop-drops-writes': {
     what: 'a shutdown does not wait for the writes of a closed connection',
     plan: ['followers', 'no older version'],
     trips: 'a shutdown completes the received writes',
-    edits: [['server/memcached/listener.js', 'this.#shared.closedWriters.size > 0', 'false']],
+    edit: ['server/memcached/listener.js', 'this.#shared.closedWriters.size > 0', 'false'],
   },
   'run-twice': {
     what: 'a retransmitted batch of writes is applied twice',
     plan: ['followers'],
-    edits: [['server/keystore/sessions.js', 'if (run.run <= session.run) {', 'if (false) {']],
+    edit: ['server/keystore/sessions.js', 'if (run.run <= session.run) {', 'if (false) {'],
   },
   'number-twice': {
     what: "a client's retried write is applied twice",
     plan: ['followers'],
-    edits: [
-      [
-        'server/keystore/sessions.js',
-        'if (known)\n            return known',
-        'if (false)\n            return known',
-      ],
+    edit: [
+      'server/keystore/sessions.js',
+      'if (known)\n            return known',
+      'if (false)\n            return known',
     ],
   },
   'run-overtakes': {
     what: 'a forwarded batch is applied although its predecessor is missing',
     plan: ['followers', 'no older version'],
-    edits: [['server/keystore/sessions.js', 'if (run.run > session.run + 1)', 'if (false)']],
+    edit: ['server/keystore/sessions.js', 'if (run.run > session.run + 1)', 'if (false)'],
   },
   'chunk-kept': {
     what: 'a write that waits for a leader still points into a reused read buffer',
     plan: ['cheap', 'no cache mode', 'no readers'],
-    edits: [['server/write/forwarder.js', 'command: concatBuffers([command]),', 'command,']],
+    edit: ['server/write/forwarder.js', 'command: concatBuffers([command]),', 'command,'],
   },
   'reply-before-apply': {
     what: 'a write is answered when it is proposed',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'every reply is one of memcached to its request',
-    edits: [
-      [
-        'server/write/proposals.js',
-        'this.#proposals.set(index, { index, term, writes: [write], commandCount: write.count });',
-        "this.#settle(write, { kind: 'applied', reply: 'STORED', index });",
-      ],
+    edit: [
+      'server/write/proposals.js',
+      'this.#proposals.set(index, { index, term, writes: [write], commandCount: write.count });',
+      "this.#settle(write, { kind: 'applied', reply: 'STORED', index });",
     ],
   },
   'sets-before-apply': {
     what: 'batched sets are answered when they are proposed',
     plan: ['followers', 'no older version'],
-    edits: [
-      [
-        'server/write/write-path.js',
-        'this.#track(id, waiter, fill);\n        return true;',
-        "forwarder.tell(waiter, { kind: 'applied', reply: 'STORED', index: id.index }); return true;",
-      ],
+    edit: [
+      'server/write/write-path.js',
+      'this.#track(id, waiter, fill);\n        return true;',
+      "forwarder.tell(waiter, { kind: 'applied', reply: 'STORED', index: id.index }); return true;",
     ],
   },
   'sets-miscounted': {
     what: "batched sets count as one when an entry's replies are distributed",
     plan: ['cheap', 'bulk writer'],
-    edits: [['server/write/proposals.js', '++commandCount < write.count', 'false']],
+    edit: ['server/write/proposals.js', '++commandCount < write.count', 'false'],
   },
   'sequence-shared': {
     what: 'the commands of an entry share a sequence number',
     plan: ['followers'],
     trips: 'every command has its own sequence number',
-    edits: [
-      ['server/keystore/state-machine.js', '* GROUP_COMMANDS_MAX + count', '* GROUP_COMMANDS_MAX'],
+    edit: [
+      'server/keystore/state-machine.js',
+      '* GROUP_COMMANDS_MAX + count',
+      '* GROUP_COMMANDS_MAX',
     ],
   },
 }
