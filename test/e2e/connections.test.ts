@@ -3,7 +3,7 @@ import net from 'node:net'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
-import { TextClient } from '../support/text-client.ts'
+import { admitted, TextClient } from '../support/text-client.ts'
 
 const CONNECTIONS_MAX = 3
 const VERSION = /^VERSION /
@@ -29,16 +29,6 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.stop())
 
-/** A client that the server has taken. */
-function admitted({ cport }: ServerProcess): Promise<TextClient> {
-  return eventually('room for a client', async () => {
-    const client = await TextClient.connect(cport)
-    if (client && VERSION.test(await client.request('version\r\n'))) return client
-    client?.close()
-    return null
-  })
-}
-
 async function setting(client: TextClient, name: string): Promise<string | undefined> {
   let found: string | undefined
   let line = await client.request('stats settings\r\n')
@@ -52,7 +42,7 @@ async function setting(client: TextClient, name: string): Promise<string | undef
 
 test('a client beyond --max-connections gets an error and is closed; a disconnect frees a slot', async () => {
   const clients: TextClient[] = []
-  while (clients.length < CONNECTIONS_MAX) clients.push(await admitted(bounded))
+  while (clients.length < CONNECTIONS_MAX) clients.push(await admitted(bounded.cport))
   expect(await setting(clients[0] as TextClient, 'maxconns')).toBe(`${CONNECTIONS_MAX}`)
   for (let time = 0; time < 3; time++) {
     const refused = await TextClient.connect(bounded.cport)
@@ -61,13 +51,13 @@ test('a client beyond --max-connections gets an error and is closed; a disconnec
   }
   for (const client of clients) expect(await client.request('version\r\n')).toMatch(VERSION)
   clients.pop()?.close()
-  clients.push(await admitted(bounded))
+  clients.push(await admitted(bounded.cport))
   for (const client of clients) client.close()
 })
 
 test('far beyond --max-connections, every client still gets the error', async () => {
   const clients: TextClient[] = []
-  while (clients.length < CONNECTIONS_MAX) clients.push(await admitted(bounded))
+  while (clients.length < CONNECTIONS_MAX) clients.push(await admitted(bounded.cport))
   // They do not close their halves.
   const to = { port: bounded.cport, host: '127.0.0.1', allowHalfOpen: true }
   const sockets = Array.from({ length: 200 }, () => net.connect(to))
@@ -89,7 +79,7 @@ test('far beyond --max-connections, every client still gets the error', async ()
 })
 
 test('--idle-timeout closes an idle connection, and not early', async () => {
-  const client = await admitted(impatient)
+  const client = await admitted(impatient.cport)
   expect(await setting(client, 'idle_timeout')).toBe('1')
   const beforeMs = performance.now()
   expect(await client.request('version\r\n')).toMatch(VERSION)
@@ -99,20 +89,20 @@ test('--idle-timeout closes an idle connection, and not early', async () => {
 
 test('shutdown is refused unless enabled; then it is graceful, and the other servers continue', async () => {
   for (const server of [bounded, impatient]) {
-    const client = await admitted(server)
+    const client = await admitted(server.cport)
     expect(await setting(client, 'shutdown_command')).toBe('no')
     expect(await client.request('shutdown\r\n')).toBe('SERVER_ERROR: shutdown not enabled')
     expect(await client.set('k', 'still here')).toBe('STORED')
     client.close()
   }
-  const client = await admitted(obedient)
+  const client = await admitted(obedient.cport)
   expect(await setting(client, 'shutdown_command')).toBe('yes')
   expect(await client.request('shutdown now\r\n')).toBe('CLIENT_ERROR invalid shutdown mode')
   const { process: child } = obedient
   expect(await client.request('set k 0 0 4\r\nlast\r\nshutdown\r\n')).toBe('STORED')
   expect(await client.line()).toBe('CLOSED')
   await eventually('its end', () => child?.exitCode === 0)
-  const other = await admitted(bounded)
+  const other = await admitted(bounded.cport)
   expect(await eventually('a reader', () => other.get(['k']).catch(() => null))).toEqual(
     new Map([['k', 'last']]),
   )

@@ -8,7 +8,7 @@ import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
 import { tryCli } from '../support/run-cli.ts'
-import { TextClient } from '../support/text-client.ts'
+import { admitted, TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
 const hasNc = spawnSync('nc', ['-h'], { encoding: 'utf8' }).stderr?.includes('OpenBSD')
@@ -31,16 +31,6 @@ beforeAll(async () => {
 }, 60_000)
 
 afterAll(() => cluster?.stop())
-
-/** A client that the server has taken. */
-function admitted(where: number | string): Promise<TextClient> {
-  return eventually('room for a client', async () => {
-    const client = await TextClient.connect(where)
-    if ((await client?.request('version\r\n'))?.startsWith('VERSION')) return client
-    client?.close()
-    return null
-  })
-}
 
 async function listed(client: TextClient, words: string): Promise<string[]> {
   const lines = [await client.request(`stats ${words}\r\n`)]

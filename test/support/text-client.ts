@@ -1,6 +1,8 @@
 /** A memcached text client: sequential requests with raw lines, or pipelined with full replies. */
+
 import net from 'node:net'
 import { ReplyReader, type WireReply } from '../simulation/harness/codecs/replies.ts'
+import { eventually } from './eventually.ts'
 
 export interface Reply extends WireReply {
   readonly atMs: number
@@ -124,4 +126,14 @@ export class TextClient {
     this.#waiting = null
     resolve(line)
   }
+}
+
+/** Connects until a server with a connection limit has accepted the client. */
+export function admitted(where: number | string): Promise<TextClient> {
+  return eventually('room for a client', async () => {
+    const client = await TextClient.connect(where)
+    if ((await client?.request('version\r\n'))?.startsWith('VERSION')) return client
+    client?.close()
+    return null
+  })
 }

@@ -5,14 +5,14 @@
  * It starts a cluster there, sets and reads a value, kills the leader, and reads the value again.
  * It uses the Node.js and npm in PATH.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
 import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/ports.ts'
-import { io, makeDirectory } from '../../support/processes.ts'
+import { io, kill, makeDirectory } from '../../support/processes.ts'
 
 const PORTS = 9
 const SERVERS = 3
@@ -83,7 +83,7 @@ async function use(folder: string, port: number): Promise<string> {
   } catch (error) {
     throw new Error(`${(error as Error).message}\nCluster output:\n${log}`)
   } finally {
-    await stop(cluster)
+    await kill(cluster, 'SIGTERM')
   }
 }
 
@@ -101,14 +101,6 @@ console.log(typeof open)`
   const output = await textOf(process.execPath, ['program.js'], folder)
   if (output !== 'function') throw new Error(`a CommonJS program printed ${output}, not function`)
   return 'a CommonJS program in TypeScript compiles and runs'
-}
-
-/** The members exit with `raftcached up`, however it ends. */
-async function stop(cluster: ChildProcess): Promise<void> {
-  if (cluster.exitCode !== null || cluster.signalCode !== null) return
-  const ended = new Promise((resolve) => cluster.once('exit', resolve))
-  cluster.kill('SIGTERM')
-  await ended
 }
 
 const root = process.cwd()

@@ -2,11 +2,13 @@
  * The data directory lock between real processes: this version, with all or only some of its
  * locking methods, and earlier releases, which lock only through the addon.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import fs from 'node:fs'
 import os from 'node:os'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { kill } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 
 const BUILT = join(ROOT, 'dist/src/io/lock.js')
@@ -71,16 +73,9 @@ beforeEach(() => {
   data = fs.mkdtempSync(join(os.tmpdir(), 'raftcached-'))
 })
 afterEach(async () => {
-  await Promise.all(children.splice(0).map(kill))
+  await Promise.all(children.splice(0).map((child) => kill(child)))
   fs.rmSync(data, { recursive: true, force: true })
 })
-
-async function kill(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return
-  const ended = new Promise((resolve) => child.once('exit', resolve))
-  child.kill('SIGKILL')
-  await ended
-}
 
 /** Starts a process that locks the directory. */
 async function lock(way: Way | null): Promise<{ outcome: string; child: ChildProcess }> {

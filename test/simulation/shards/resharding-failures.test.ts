@@ -6,17 +6,11 @@ import { recoverLost } from '../../../src/server/offline/recover-lost.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { longTest } from '../../support/long.ts'
 import { CLIENT_PORT, DATA, type ServerProcess } from '../harness/clusters/processes.ts'
-import { Keys, leaderOf, reshard, untilFair } from '../harness/clusters/resharding.ts'
+import { clusterOf, Keys, leaderOf, reshard, untilFair } from '../harness/clusters/resharding.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 
+const UPTIME_MS = 15_000
 const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
-
-/** Six servers, unless more are asked for. */
-async function clusterOf(shards: number, serverCount = 6): Promise<SmallCluster> {
-  const cluster = new SmallCluster(() => {}, {}, 1, shards, serverCount)
-  await cluster.pass(15_000)
-  return cluster
-}
 
 /** Runs something every few milliseconds, until the function that it returns is called. */
 function often(cluster: SmallCluster, ms: number, run: () => void): () => void {
@@ -33,7 +27,7 @@ function often(cluster: SmallCluster, ms: number, run: () => void): () => void {
 }
 
 test('all servers stop during a migration, and those of the target shard return first', async () => {
-  const cluster = await clusterOf(1)
+  const cluster = await clusterOf(1, 6, UPTIME_MS)
   const keys = new Keys(cluster, 8_000)
   await keys.store()
   const takenIds = new Set<number>()
@@ -66,7 +60,7 @@ async function recoverFirst(
 }
 
 test('the first shard is recovered while the second one is down', async () => {
-  const cluster = await clusterOf(1)
+  const cluster = await clusterOf(1, 6, UPTIME_MS)
   const keys = new Keys(cluster, 8_000)
   await keys.store()
   expect(await reshard(cluster, 2)).toBe('done')
@@ -79,7 +73,7 @@ test('the first shard is recovered while the second one is down', async () => {
 })
 
 test('the first shard is recovered from data that is older than the second one', async () => {
-  const cluster = await clusterOf(1)
+  const cluster = await clusterOf(1, 6, UPTIME_MS)
   const keys = new Keys(cluster, 4_000)
   await keys.store(3)
   const survivor = leaderOf(cluster, 0) as ServerProcess
@@ -95,7 +89,7 @@ test('the first shard is recovered from data that is older than the second one',
 })
 
 test('a flush_all that did not reach a shard does not remove what is written minutes later', async () => {
-  const cluster = await clusterOf(2)
+  const cluster = await clusterOf(2, 6, UPTIME_MS)
   for (const server of cluster.servers) if (server.shard === 1) server.kill(8_000)
   const talk = cluster.connect(leaderOf(cluster, 0) as ServerProcess)
   talk.send('flush_all\r\n')
@@ -109,7 +103,7 @@ test('a flush_all that did not reach a shard does not remove what is written min
 })
 
 test('a cancelled delayed flush_all does not return with a migration batch', async () => {
-  const cluster = await clusterOf(2)
+  const cluster = await clusterOf(2, 6, UPTIME_MS)
   const keys = new Keys(cluster, 300)
   await keys.store()
   const taker = leaderOf(cluster, 0) as ServerProcess
@@ -123,7 +117,7 @@ test('a cancelled delayed flush_all does not return with a migration batch', asy
 })
 
 test('while a shard is bootstrapping, flush_all and local reads are answered', async () => {
-  const cluster = await clusterOf(1)
+  const cluster = await clusterOf(1, 6, UPTIME_MS)
   const talks = cluster.servers.map((server) => cluster.connect(server))
   const ask = () => {
     for (const talk of talks) talk.send('get-local a\r\nflush_all\r\n')
@@ -169,7 +163,7 @@ longTest('the first shard is recovered from data whose plan names a replaced gro
 test.each(['heard of', 'named'])(
   'the bootstrap server of a shard is lost once that was %s',
   async (when) => {
-    const cluster = await clusterOf(1, 7)
+    const cluster = await clusterOf(1, 7, UPTIME_MS)
     let founder: ServerProcess | undefined
     for (let ms = 0; ms < 20_000 && !founder; ms++) {
       if (ms % 100 === 0) leaderOf(cluster, 0)?.server?.admin.reshard(2)
@@ -243,7 +237,7 @@ longTest('two shards merge into one with a slow migration, and clients see no er
 })
 
 test('the first plan is lost when only the load balancer has received it', async () => {
-  const cluster = await clusterOf(2)
+  const cluster = await clusterOf(2, 6, UPTIME_MS)
   const { servers, network } = cluster
   const survivor = leaderOf(cluster, 0) as ServerProcess
   const { host } = survivor
@@ -264,7 +258,7 @@ test('the first plan is lost when only the load balancer has received it', async
 })
 
 test('the first shard is lost with its plan, and recovered with the shard count of that plan', async () => {
-  const cluster = await clusterOf(2)
+  const cluster = await clusterOf(2, 6, UPTIME_MS)
   const own = cluster.servers.filter(({ shard }) => shard === 0)
   const survivor = leaderOf(cluster, 0) as ServerProcess
   const lost = { group: survivor.group ?? '', count: 3, isSingle: false }
@@ -288,7 +282,7 @@ test('the first shard is lost with its plan, and recovered with the shard count 
 })
 
 test('a retiring shard lends a server to a shard that was recovered with only one', async () => {
-  const cluster = await clusterOf(2)
+  const cluster = await clusterOf(2, 6, UPTIME_MS)
   await new Keys(cluster, 8_000).store()
   const survivor = leaderOf(cluster, 0) as ServerProcess
   survivor.server?.admin.reshard(1)
@@ -304,7 +298,7 @@ test('a retiring shard lends a server to a shard that was recovered with only on
 })
 
 test('the first shard numbers no flush_all before it knows the numbers that the others have used', async () => {
-  const cluster = await clusterOf(2)
+  const cluster = await clusterOf(2, 6, UPTIME_MS)
   const survivor = leaderOf(cluster, 0) as ServerProcess
   survivor.kill(1e8)
   for (const server of cluster.servers) if (server.shard === 1) server.kill(100_000)
@@ -319,7 +313,7 @@ test('the first shard numbers no flush_all before it knows the numbers that the 
 })
 
 test('the first shard is recovered when only a retired shard has logged its retirement', async () => {
-  const cluster = await clusterOf(3, 9)
+  const cluster = await clusterOf(3, 9, UPTIME_MS)
   const { world, servers } = cluster
   const survivor = leaderOf(cluster, 0) as ServerProcess
   const ending = leaderOf(cluster, 2) as ServerProcess

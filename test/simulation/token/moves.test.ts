@@ -6,10 +6,6 @@ import { grown, turnOff } from '../harness/clusters/grown-cluster.ts'
 import { DATA } from '../harness/clusters/processes.ts'
 import type { Machine } from '../harness/clusters/token-machine.ts'
 
-function copyOf({ host }: Machine) {
-  return host.disk.copied(host.diskOptions, false)
-}
-
 function expectVoters(machines: Machine[], ids: Machine['id'][]) {
   for (const { replica } of machines) {
     const voters = replica?.raft.config.members.filter(({ voter }) => voter)
@@ -30,7 +26,7 @@ test.each([
   const ids = machines.map(({ id }) => id)
   for (const order of [machines, machines.toReversed()]) {
     for (const machine of order) {
-      machine.restoreCopy(copyOf(machine), 500)
+      machine.moveDisk(500)
       await pass(pauseMs)
     }
     await pass(6_000)
@@ -41,7 +37,7 @@ test.each([
 test('an outdated copy keeps its ID, and is repaired', async () => {
   const { machines, pass } = await grown(3)
   const ids = machines.map(({ id }) => id)
-  const outdated = copyOf(machines[2])
+  const outdated = machines[2].host.disk.copied(machines[2].host.diskOptions, false)
   machines[0].kill(100)
   await pass(3_000)
   machines[2].restoreCopy(outdated, 0)
@@ -53,7 +49,7 @@ test('a moved member waits for a voter that stops during the confirmation', asyn
   const { machines, pass } = await grown(3)
   const ids = machines.map(({ id }) => id)
   const [leader, , moved] = machines
-  moved.restoreCopy(copyOf(moved), 0)
+  moved.moveDisk(0)
   await pass(800)
   turnOff(leader)
   await pass(20_000)
@@ -89,7 +85,7 @@ test('a member that takes a new ID keeps the address that its token lists', asyn
     members: [first.address, moved.address],
   }
   moved.token = token
-  moved.restoreCopy(copyOf(moved), 0)
+  moved.moveDisk(0)
   await pass(3_000)
   expect(moved.id).not.toBe(id)
   turnOff(moved)

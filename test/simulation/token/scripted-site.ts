@@ -32,7 +32,8 @@ export class ScriptedSite {
     return this.machines.filter((machine) => machine !== this.leader)
   }
 
-  async grow(count: number): Promise<void> {
+  /** Starts the machines. All have the first token, which names only the first of them. */
+  async start(count: number): Promise<void> {
     const first = this.join()
     await this.cluster.pass(500)
     await this.cluster.ask('growth on\r\n', first)
@@ -42,6 +43,10 @@ export class ScriptedSite {
     first.kill(0)
     await this.cluster.pass(200)
     while (this.machines.length < count) this.join()
+  }
+
+  async grow(count: number): Promise<void> {
+    await this.start(count)
     await this.until(() => this.has([count % 2 === 1 ? count : count - 1, count]))
     await this.cluster.pass(1_000)
   }

@@ -12,37 +12,25 @@ import type { MembershipRules } from '../../../src/server/members/membership.ts'
 import { voterCount } from '../../../src/server/raft/config.ts'
 import { whyIncomplete } from '../harness/checks/convergence.ts'
 import { DATA } from '../harness/clusters/processes.ts'
-import { SETTINGS, SmallCluster } from '../harness/clusters/small-cluster.ts'
-import { Machine } from '../harness/clusters/token-machine.ts'
+import { SETTINGS } from '../harness/clusters/small-cluster.ts'
+import type { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 import type { DeploymentPlan } from '../harness/deployment/deployment-plan.ts'
 import { STEPS, type StepName } from '../harness/deployment/steps.ts'
 import { Host } from '../harness/environment/host.ts'
 import { nthSeed, simulate } from '../harness/plans/presets.ts'
 import { waitUntil } from '../harness/runs/driver.ts'
+import { ScriptedSite } from './scripted-site.ts'
 
-/** All machines have the first token, which names only the first of them. */
 async function grown(count: number, membership?: MembershipRules, settings = SETTINGS) {
-  const cluster = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
-  const { world, network } = cluster
-  const machines = Array.from(
-    { length: count },
-    (_, at) => new Machine(world, network, `m${at + 1}`, [], settings, () => {}),
-  )
+  const site = new ScriptedSite(membership)
+  site.settings = settings
+  await site.start(count)
+  const { cluster, machines } = site
   const [first, second] = machines as [Machine, Machine]
-  first.startAfter(0)
-  await cluster.pass(500)
-  await cluster.ask('growth on\r\n', first)
-  await cluster.pass(100)
-  const token = { cluster: first.group ?? '', key: 'key 1', members: [first.address] }
-  for (const machine of machines) {
-    machine.token = token
-    machine.membership = membership
-    machine.kill(machine === first ? 0 : 200)
-  }
-  await cluster.pass(3_000)
+  await cluster.pass(2_800)
   if (count > 2 && !membership)
-    await waitUntil(world, () => whyIncomplete(machines), { timeoutMs: 3_000 })
+    await waitUntil(cluster.world, () => whyIncomplete(machines), { timeoutMs: 3_000 })
   await cluster.pass(100)
   expect(first.replica?.raft.config.members).toHaveLength(count)
   return { cluster, first, second, machines }

@@ -232,7 +232,7 @@ function leadsToCluster(site: Site, { group, machine, members }: Image): boolean
   return group === machine.group && namesMachine(site, members)
 }
 
-function namesMachine({ machines }: Site, members: readonly Machine['address'][]): boolean {
+export function namesMachine({ machines }: Site, members: readonly Machine['address'][]): boolean {
   return machines.some(({ address }) =>
     members.some(({ sip, sport }) => sip === address.sip && sport === address.sport),
   )

@@ -1,7 +1,9 @@
 /** Restores machines from images of any age. The Raft invariants hold again once one cluster is left. */
+
 import { whyDifferent } from '../checks/convergence.ts'
 import type { Image, Machine } from '../clusters/token-machine.ts'
 import { leaveCalmly } from './changes.ts'
+import { namesMachine } from './clones.ts'
 import { recover } from './recoveries.ts'
 import type { Site } from './site.ts'
 
@@ -33,7 +35,7 @@ export async function restoreOne(site: Site): Promise<void> {
   if (isOutdated) {
     // The image asks the members that it knows, and one of three voters is sent heartbeats for good.
     const isKnown =
-      lists(image, machines) || (site.plan.timing === 'shipped' && machines.length === 2)
+      namesMachine(site, image.members) || (site.plan.timing === 'shipped' && machines.length === 2)
     const mayServe = isCutOff || !image.isSoleVoter || !isKnown
     await site.checkRefusing([machine], 'an outdated image stops', mayServe)
     await site.checkStayingStopped([machine])
@@ -102,12 +104,6 @@ export async function restoreAny(site: Site): Promise<void> {
 function restore(site: Site, image: Image, delayMs = 0): void {
   image.machine.restore(image)
   site.turnOn(image.machine, delayMs)
-}
-
-function lists({ members }: Image, machines: readonly Machine[]): boolean {
-  return machines.some(({ address }) =>
-    members.some(({ sip, sport }) => sip === address.sip && sport === address.sport),
-  )
 }
 
 async function resumeChecks(site: Site): Promise<void> {

@@ -50,11 +50,10 @@ export async function runSeeds(
   seedLists: readonly Iterable<number>[],
   options: RunOptions = {},
 ): Promise<Run> {
-  const { compiled = COMPILED, workerCount = availableParallelism() } = options
+  const { compiled = COMPILED, workerCount = availableParallelism(), isLong } = options
   const endMs = performance.now() + (options.minutes ?? Number.POSITIVE_INFINITY) * 60_000
   const families = seedLists.map((list) => ({ seeds: list[Symbol.iterator](), cpuSeconds: 0 }))
-  const flags = options.isLong ? [] : COMPILER_FLAGS
-  const workers = Array.from({ length: workerCount }, () => new SeedWorker(compiled, flags))
+  const workers = Array.from({ length: workerCount }, () => new SeedWorker(compiled, isLong))
   const results: TimedResult[] = []
   const failures: Failure[] = []
   const isAborted = (): boolean => failures.length > 0 && !options.keepsGoing
@@ -99,18 +98,17 @@ export function nextSeed(families: readonly Family[]): { seed: number; family: F
 /** Starts its process when it is needed. */
 class SeedWorker {
   readonly #script: string
-  readonly #compilerFlags: readonly string[]
+  readonly #execArgv: string[]
   #child: ChildProcess | null = null
 
-  constructor(compiled: string, compilerFlags: readonly string[]) {
+  constructor(compiled: string, isLong = false) {
     this.#script = join(compiled, WORKER)
-    this.#compilerFlags = compilerFlags
+    this.#execArgv = [...process.execArgv, ...(isLong ? [] : COMPILER_FLAGS), YOUNG_FLAG]
   }
 
   /** @returns the result, or why the process has ended. */
   run(seed: number): Promise<TimedResult | string> {
-    const execArgv = [...process.execArgv, ...this.#compilerFlags, YOUNG_FLAG]
-    this.#child ??= fork(this.#script, { execArgv, serialization: 'advanced' })
+    this.#child ??= fork(this.#script, { execArgv: this.#execArgv, serialization: 'advanced' })
     const child = this.#child.removeAllListeners('close').removeAllListeners('error')
     return new Promise((resolve) => {
       child.once('message', (result) => resolve(result as TimedResult | string))
