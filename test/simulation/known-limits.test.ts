@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { WHY_SKIPPED } from '../../src/server/memcached/pinned-reads.ts'
 import type { Machine } from './harness/clusters/token-machine.ts'
+import { exchangeAddresses } from './harness/deployment/addresses.ts'
 import { cutBriefly, snapshotLimitsIn } from './harness/deployment/cuts.ts'
 import type { DeploymentPlan } from './harness/deployment/deployment-plan.ts'
 import { DeploymentRun } from './harness/deployment/deployment-run.ts'
@@ -50,6 +51,16 @@ test('an invite reunites the members if only a copy has kept its address', async
     renumber(site, first, second)
   })
   expect(outcome).toEqual(['only a copy keeps its address'])
+})
+
+test('an invite reunites two members with different ports after an exchange of addresses', async () => {
+  const outcome = await run(2, async (site, _, second) => {
+    second.peerPort++
+    second.kill(100)
+    await site.checkHealthy()
+    await exchangeAddresses(site)
+  })
+  expect(outcome).toEqual(['exchange between different ports'])
 })
 
 test('`moved` confirms a copy after one of three members has left', async () => {

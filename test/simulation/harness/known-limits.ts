@@ -41,6 +41,15 @@ const DRAWN = {
     manual: ADDRESSES,
     remedyAt: stalls.reuniteAroundCopy,
   },
+  'exchange between different ports': {
+    what: 'All members exchange their addresses, and none listens where another did. The operator invites and joins.',
+    manual: ADDRESSES,
+    remedyAt: stalls.reuniteAfterExchange,
+  },
+  'clock set around a reboot': {
+    what: 'A server takes the change of its clock for downtime, and reports wrong remaining lifetimes.',
+    manual: 'docs/concepts/guarantees.md#expiry',
+  },
   'invite at a copy': {
     what: 'A waiting copy prints no token. The operator asks another machine.',
     manual: ADDRESSES,

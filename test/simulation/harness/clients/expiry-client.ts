@@ -7,6 +7,7 @@ import type { ServerProcess } from '../clusters/processes.ts'
 import { Host } from '../environment/host.ts'
 import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
+import type { Driver } from '../runs/driver.ts'
 import { ask } from './ask.ts'
 
 const PAUSE_MS = [2_000, 10_000] as const
@@ -26,7 +27,7 @@ interface Mortal {
 export class ExpiryClient {
   readonly #world: World
   readonly #servers: readonly ServerProcess[]
-  readonly #surprises: string[]
+  readonly #driver: Driver
   readonly #io: ReturnType<Host['boot']>
   readonly #mayVanish: boolean
   #count = 0
@@ -38,12 +39,12 @@ export class ExpiryClient {
     network: SimNetwork,
     name: string,
     servers: readonly ServerProcess[],
-    surprises: string[],
+    driver: Driver,
     mayVanish: boolean,
   ) {
     this.#world = world
     this.#servers = servers
-    this.#surprises = surprises
+    this.#driver = driver
     this.#mayVanish = mayVanish
     this.#io = new Host(world, network, name).boot()
     this.#pause()
@@ -74,17 +75,17 @@ export class ExpiryClient {
     if (this.isStopped) return
     const askedMs = this.#world.nowMs
     this.#ask(`get ${key}\r\n`, (reply) => {
-      // Elapsed time is unknowable if a clock was set just before a power loss.
-      if (this.#servers.some(({ host }) => host.hasForgottenTime)) return
       const atMostMs = this.#world.nowMs - sentMs
       const atLeastMs = askedMs - (storedMs ?? askedMs)
       const isThere = reply.startsWith('VALUE ')
       const isLate = isThere && atLeastMs > lifeMs * (1 + DRIFT) + SLACK_MS
       const isEarly =
         reply === 'END\r\n' && !this.#mayVanish && atMostMs < lifeMs * (1 - DRIFT) - 1_000
-      if (!isLate && !isEarly) return
+      if (!(isLate || isEarly) || this.#driver.isTimeLost()) return
       const ageMs = Math.round(isLate ? atLeastMs : atMostMs)
-      this.#surprises.push(`${key}, which lives ${lifeMs} ms, after ${ageMs} ms -> ${reply}`)
+      this.#driver.stats.surprises.push(
+        `${key}, which lives ${lifeMs} ms, after ${ageMs} ms -> ${reply}`,
+      )
     })
   }
 

@@ -44,6 +44,8 @@ export interface KeysOptions {
   readonly valueBytesMax?: number
   /** Whether a key may be evicted. Once it was seen missing, only a new write brings it back. */
   readonly mayVanish?: ((key: string) => boolean) | undefined
+  /** Called for a wrong lifetime. @returns whether a known limit explains it. */
+  readonly isTimeLost?: (() => boolean) | undefined
 }
 
 export class KnownKeys {
@@ -60,16 +62,18 @@ export class KnownKeys {
   readonly #keys: readonly Key[]
   readonly #valueBytesMax: number
   readonly #mayVanish: KeysOptions['mayVanish']
+  readonly #isTimeLost: KeysOptions['isTimeLost']
 
   constructor(
     world: World,
     network: SimNetwork,
     servers: readonly ServerProcess[],
     history: HistoryEntry[],
-    { prefix = 'k', valueBytesMax, mayVanish, stats = emptyStats() }: KeysOptions = {},
+    { prefix = 'k', valueBytesMax, mayVanish, isTimeLost, stats = emptyStats() }: KeysOptions = {},
   ) {
     this.stats = stats
     this.#mayVanish = mayVanish
+    this.#isTimeLost = isTimeLost
     this.#world = world
     this.#servers = servers
     const host = new Host(world, network, 'client')
@@ -178,7 +182,8 @@ export class KnownKeys {
       if (reply.startsWith('EN')) return end(entry, { status: 'END' })
       if (!reply.startsWith('VA')) return void this.stats.refusedCount++
       const [, unique = '', leftS, value = ''] = /^VA \d+ c(\d+) t(\S+)\r\n(\d+)/.exec(reply) ?? []
-      if (Number(leftS) !== -1 && Math.abs(Number(leftS) - LIFETIME_S) > LIFETIME_S / 2) {
+      const isWrong = Number(leftS) !== -1 && Math.abs(Number(leftS) - LIFETIME_S) > LIFETIME_S / 2
+      if (isWrong && !this.#isTimeLost?.()) {
         fail('lifetimes are the same in all shards', `${key.name} has ${leftS} s left`)
       }
       const known = key.valuesByUnique.get(unique) ?? value

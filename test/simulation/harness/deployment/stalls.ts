@@ -14,6 +14,14 @@ export const reuniteAroundCopy: FindRemedy = (site) => {
   return () => reinvite(site, inviter)
 }
 
+export const reuniteAfterExchange: FindRemedy = (site) => {
+  const { machines } = site
+  const isAtOtherPort = ({ address }: Machine): boolean =>
+    machines.some(({ host, peerPort }) => host.name === address.sip && peerPort !== address.sport)
+  if (!machines.every(isAtOtherPort)) return null
+  return () => reinvite(site, site.leader ?? site.world.pick(machines))
+}
+
 export const confirmCopy: FindRemedy = (site) => {
   const copy = site.machines.find(({ isWaitingCopy }) => isWaitingCopy)
   const voters = newestVoters(site)

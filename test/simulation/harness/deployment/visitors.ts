@@ -120,7 +120,7 @@ export class Visitors {
       )
     }
     if (clients.includes('expiry'))
-      this.#steady.push(new ExpiryClient(world, network, 'expiry', servers, stats.surprises, false))
+      this.#steady.push(new ExpiryClient(world, network, 'expiry', servers, this.#driver, false))
     if (!clients.includes('deep pipelines')) return
     const options = { pauseMs: [500, 4_000], isSharded: false, mayVanish: false } as const
     this.#pipelines = new DeepPipelines(world, network, servers, options)

@@ -30,7 +30,7 @@ export class Host {
   isSilent = false
   #wallOffsetMs = 0
   #clockSetMs = Number.NEGATIVE_INFINITY
-  /** It lost power before a wall clock change was certain to be persisted. */
+  /** Its wall clock changed while it had no power, or too shortly before to be persisted. */
   hasForgottenTime = false
   /** Called on an uncaught exception, which would end a real process. */
   onCrash: (error: Error) => void = (error) => {
@@ -141,6 +141,7 @@ export class Host {
   setWallClock(byMs: number): void {
     this.#wallOffsetMs += byMs
     this.#clockSetMs = this.world.nowMs
+    if (this.isSilent) this.hasForgottenTime = true
   }
 
   /** Changes the rate of both clocks without making them jump. */

@@ -130,6 +130,13 @@ export class Driver {
     this.#limits.add(name)
   }
 
+  /** Call for an item with a wrong lifetime. @returns whether a known limit explains it. */
+  readonly isTimeLost = (): boolean => {
+    const isLost = this.#cluster.servers.some(({ host }) => host.hasForgottenTime)
+    if (isLost) this.meetLimit('clock set around a reboot')
+    return isLost
+  }
+
   /** Like `fail`, but deferred. */
   failLater(checker: Invariant, what: string): void {
     this.defer(new Violation(checker, what))

@@ -112,7 +112,14 @@ export class GeneralRun {
     this.#bulkWriter = clients.includes('bulk writer') ? this.#newBulkWriter() : null
     const { surprises } = stats
     const flushes = plan.mix === 'all'
-    this.#expiryClient = new ExpiryClient(world, network, 'lifetimes', servers, surprises, flushes)
+    this.#expiryClient = new ExpiryClient(
+      world,
+      network,
+      'lifetimes',
+      servers,
+      this.#driver,
+      flushes,
+    )
     this.#program = clients.includes('library')
       ? new Program(world, network, 'program', names, surprises, topology.shards)
       : null
@@ -254,7 +261,8 @@ export class GeneralRun {
   #useCache(evictionChanges: EvictionChanges): void {
     this.#ownership.wasEvicted = evictionChanges.mayVanish
     const world = this.#world
-    const options = { prefix: 'c:', valueBytesMax: 300, mayVanish: evictionChanges.mayVanish }
+    const [{ mayVanish }, { isTimeLost }] = [evictionChanges, this.#driver]
+    const options = { prefix: 'c:', valueBytesMax: 300, mayVanish, isTimeLost }
     const keys = new KnownKeys(world, this.#network, this.#servers, this.#driver.history, options)
     const ask = (): void => {
       if (evictionChanges.isStopped) return
