@@ -6,8 +6,8 @@
  * 1. Retain the log after the follower's position or snapshot.
  * 2. Send the snapshot at full speed, at the expense of other traffic.
  * 3. Throttle writes to below the follower's throughput. A tenth of the previous write rate, and
- *    at least 1 MiB/s, is always allowed. For a tenth of the time all writes pass, so that none
- *    times out.
+ *    at least 1 MiB/s, is always allowed. All waiting writes pass at least once a second, so that
+ *    none times out.
  *
  * A follower that still makes no headway is abandoned for a while: its disk or link may be too slow
  * for the load, and it must not slow down the cluster forever.
@@ -52,9 +52,10 @@ const LEAST_BYTES_PER_MS = MIB / 1_000
 const BURST_MS = 100
 /**
  * How often and how long the throttle opens for all writes; longer than a write's retry interval.
- * Otherwise a few large values would block the writes behind them for seconds.
+ * Otherwise a few large values would block the writes behind them for seconds. Each opening admits
+ * all that the clients have in flight, so the interval is as long as the request timeout allows.
  */
-const OPEN_EVERY_MS = 500
+const OPEN_EVERY_MS = { min: 500, max: 1_000 } as const
 const OPEN_MS = 50
 
 export interface Follower {
@@ -91,6 +92,7 @@ export class CatchingUp {
   /** Whether snapshots are sent as fast as followers accept them. */
   isUrgent = false
   readonly #rules: CatchUpRules
+  readonly #openEveryMs: number
   #polledMs = 0
   #pollAtMs = 0
   readonly #lagging = new Map<ServerId, LagState>()
@@ -108,8 +110,10 @@ export class CatchingUp {
   /** All writes pass until this time. */
   #openUntilMs = 0
 
-  constructor(rules: CatchUpRules = DEFAULT_CATCH_UP) {
+  constructor(rules: CatchUpRules = DEFAULT_CATCH_UP, requestTimeoutMs = 0) {
+    const { min, max } = OPEN_EVERY_MS
     this.#rules = rules
+    this.#openEveryMs = Math.min(max, Math.max(min, requestTimeoutMs / 2))
   }
 
   /** Call when this server loses leadership. */
@@ -136,14 +140,17 @@ export class CatchingUp {
   /** Whether writes must wait now; the caller retries them soon. */
   mustWait(nowMs: number): boolean {
     if (this.#bytesPerMs === null) return false
-    // Writes made while the throttle was open are not charged.
-    if (this.#leftMs < this.#openUntilMs) this.#leftBytes = Math.max(0, this.#leftBytes)
+    // Writes made while the throttle was open are charged for at most two intervals. A debt that
+    // ended with the first interval would admit a further burst just before the next opening.
+    if (this.#leftMs < this.#openUntilMs)
+      this.#leftBytes = Math.max(-2 * this.#bytesPerMs * this.#openEveryMs, this.#leftBytes)
     const mostBytes = this.#bytesPerMs * BURST_MS
     const addedBytes = this.#bytesPerMs * (nowMs - this.#leftMs)
     this.#leftBytes = Math.min(mostBytes, this.#leftBytes + addedBytes)
     this.#leftMs = nowMs
     if (this.#leftBytes > 0) return false
-    if (nowMs + OPEN_MS >= this.#openUntilMs + OPEN_EVERY_MS) this.#openUntilMs = nowMs + OPEN_MS
+    if (nowMs + OPEN_MS >= this.#openUntilMs + this.#openEveryMs)
+      this.#openUntilMs = nowMs + OPEN_MS
     return nowMs >= this.#openUntilMs
   }
 

@@ -33,7 +33,7 @@ export function wireGroup(
   const { wake, receive, itemLimitBytes } = callbacks
   const { raft, state, disk, clocks } = core
   const logDistance = new LogDistance()
-  const catchingUp = new CatchingUp(options.returning)
+  const catchingUp = new CatchingUp(options.returning, options.requestTimeoutMs)
   const { life = null, lifeOf = () => null, elsewhereCount = () => 0 } = options
   const hasToken = options.membership?.hasToken === true
   const stopped = new StoppedMembers({

@@ -84,6 +84,27 @@ test('writes are throttled to half the rate of a follower that does not gain, un
   expect(written.slice(20)).toContain(50)
 })
 
+test.each([
+  [2_000, 10, 1_000],
+  [1_000, 17, 500],
+])(
+  'with a timeout of %i ms, bursts of 8 MiB stay below %i MiB/s',
+  (timeoutMs, mibMax, waitMsMax) => {
+    const returning = new CatchingUp(DEFAULT_CATCH_UP, timeoutMs)
+    returning.poll(0, [follower(0, { snapshotIndex: 500 })], LOG)
+    let [mib, lastMs] = [0, 0]
+    for (let nowMs = 0; nowMs < 20_000; nowMs += 10) {
+      if (nowMs - lastMs < 100 || returning.mustWait(nowMs)) continue
+      expect(nowMs - lastMs).toBeLessThanOrEqual(waitMsMax)
+      returning.wrote(8 * MIB)
+      mib += 8
+      lastMs = nowMs
+    }
+    expect(mib / 20).toBeGreaterThan(7)
+    expect(mib / 20).toBeLessThan(mibMax)
+  },
+)
+
 test('an unresponsive follower is not waited for', () => {
   const returning = new CatchingUp()
   for (let nowMs = 0; nowMs < 9_000; nowMs += 500) {
