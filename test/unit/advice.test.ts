@@ -36,7 +36,7 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
   // Only `serve` has a volatile cache.
   [/^src\/(admin\/memory-problems|server\/replica\/admin)/, ['serve']],
   [/^src\/server\/discovery\/token\/peer-address/, ['invite', 'join']],
-  [/^src\/server\/(standalone|discovery\/token)/, ['serve']],
+  [/^src\/server\/(standalone|discovery\/token|log\/directory-marks)/, ['serve']],
   [/^src\/(admin|auth|http|page|protocol|server)\//, SERVERS],
   [/^src\/options\/(memcached|config-file|prefixes)/, ['serve']],
   [/^src\/lb\//, ['addlb']],
