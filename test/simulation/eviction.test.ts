@@ -1,5 +1,4 @@
 /** Eviction and expiry in a simulated cluster with little memory. */
-
 import { expect, test, vi } from 'vitest'
 import type { Replica } from '../../src/server/replica/replica.ts'
 import { Gossip } from '../../src/server/shards/topology/gossip.ts'
@@ -7,7 +6,6 @@ import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
 import { Operator } from './harness/checks/diagnosis.ts'
 import { digestOf } from './harness/checks/invariants.ts'
 import { keys } from './harness/clusters/cache-mode.ts'
-import { configure } from './harness/clusters/configure.ts'
 import type { ServerProcess, Settings } from './harness/clusters/processes.ts'
 import { leaderOf, reshard } from './harness/clusters/resharding.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
@@ -51,6 +49,16 @@ async function startStandalone(memoryBytes: number, evicts: boolean) {
   return { cluster, server, restart }
 }
 
+/** Repeats an `eviction` request until the shard's leader has finished or refused it. */
+async function configure(cluster: SmallCluster, words: string, shard = 0): Promise<string> {
+  for (let tries = 0; tries < 50; tries++) {
+    const reply = await cluster.ask(`eviction ${words}\r\n`, leaderOf(cluster, shard), 'end\r\n')
+    if (!reply.startsWith('waiting')) return reply.split('\r\n')[0] ?? ''
+    await cluster.pass(20)
+  }
+  throw new Error(`eviction ${words} is still pending`)
+}
+
 /** Pipelines sets, `depth` at a time. @returns the distinct replies. */
 async function store(
   cluster: SmallCluster,
@@ -85,8 +93,8 @@ function followers({ servers, leader }: SmallCluster): ServerProcess[] {
 
 test('a full cache accepts writes at every server, and keeps the kept keys', async () => {
   const cluster = await start()
-  await configure(cluster, 'eviction keep session:')
-  await configure(cluster, 'eviction evict all')
+  await configure(cluster, 'keep session:')
+  await configure(cluster, 'evict all')
   const sessions = keys('session:', 50)
   expect(await store(cluster, cluster.leader, sessions)).toEqual(['STORED'])
   for (const server of cluster.servers) {
@@ -118,7 +126,7 @@ test('a full cache accepts writes at every server, and keeps the kept keys', asy
 
 test('keys that are read at one follower outlast other writes, also under a new leader', async () => {
   const cluster = await start()
-  await configure(cluster, 'eviction evict all')
+  await configure(cluster, 'evict all')
   const first = cluster.leader as ServerProcess
   const [reader, successor] = followers(cluster) as [ServerProcess, ServerProcess]
   const hot = keys('hot', CAPACITY / 4)
@@ -140,7 +148,7 @@ test('keys that are read at one follower outlast other writes, also under a new 
 test('a lower memory limit evicts without further writes', async () => {
   const cluster = await start()
   await store(cluster, cluster.leader, keys('page', CAPACITY / 2))
-  await configure(cluster, 'eviction evict page')
+  await configure(cluster, 'evict page')
   cluster.leader?.server?.admin.setMemoryLimit(LIMIT / 10)
   await cluster.pass(500)
   for (const { replica } of cluster.servers) expect(replica?.machine.items.count).toBe(20)
@@ -213,7 +221,7 @@ test.each([
 
 test('expired items go before live ones, and leave the counts within seconds', async () => {
   const cluster = await start()
-  await configure(cluster, 'eviction evict all')
+  await configure(cluster, 'evict all')
   await store(cluster, cluster.leader, keys('live', 50))
   await store(cluster, cluster.leader, keys('old', 130), { ttl: 1 })
   await cluster.pass(1_001)
@@ -231,17 +239,17 @@ test('eviction is refused until every member supports it', async () => {
     server?.upgrade()
     await cluster.pass(3_000)
   }
-  expect(await configure(cluster, 'eviction evict all')).toMatch(/^refused .* older version/)
-  expect(await configure(cluster, 'eviction version 0')).toMatch(/^refused .* older version/)
+  expect(await configure(cluster, 'evict all')).toMatch(/^refused .* older version/)
+  expect(await configure(cluster, 'version 0')).toMatch(/^refused .* older version/)
   last?.upgrade()
   await cluster.pass(3_000)
-  expect(await configure(cluster, 'eviction evict all')).toMatch(/^done \d+$/)
+  expect(await configure(cluster, 'evict all')).toMatch(/^done \d+$/)
 })
 
 test('the settings reach a new shard, and a full cache can be resharded both ways', async () => {
   const cluster = await start({}, 1, 4)
-  await configure(cluster, 'eviction keep session:')
-  await configure(cluster, 'eviction evict all')
+  await configure(cluster, 'keep session:')
+  await configure(cluster, 'evict all')
   const sessions = keys('session:', 100)
   await store(cluster, cluster.leader, [...sessions, ...keys('page', 2 * CAPACITY)])
   // Without the settings in gossip, the new shard has to get them with the items.
@@ -256,9 +264,9 @@ test('the settings reach a new shard, and a full cache can be resharded both way
   expect(leaderOf(cluster, 1)?.replica?.machine.config.eviction?.keep).toEqual(['session:'])
   expect(await store(cluster, cluster.leader, keys('more', 3 * CAPACITY))).toEqual(['STORED'])
 
-  expect(await configure(cluster, 'eviction keep none', 1)).toMatch(/^refused only shard 0/)
-  const version = (await configure(cluster, 'eviction keep session: lock:')).slice('done '.length)
-  expect(await configure(cluster, `eviction version ${version}`, 1)).toBe(`done ${version}`)
+  expect(await configure(cluster, 'keep none', 1)).toMatch(/^refused only shard 0/)
+  const version = (await configure(cluster, 'keep session: lock:')).slice('done '.length)
+  expect(await configure(cluster, `version ${version}`, 1)).toBe(`done ${version}`)
   expect(leaderOf(cluster, 1)?.replica?.machine.config.eviction?.keep).toContain('lock:')
 
   expect(await reshard(cluster, 1, 30)).toBe('done')
