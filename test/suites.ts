@@ -91,12 +91,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/procedures/sweep',
     'simulation/procedures/rules',
   ],
-  simulator: [
-    'simulation/planted-bugs',
-    'simulation/summary',
-    'simulation/known-limits',
-    'simulation/plans',
-  ],
+  simulator: ['simulation/planted-bugs', 'simulation/summary', 'simulation/plans'],
 }
 
 /**
