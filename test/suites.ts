@@ -107,6 +107,7 @@ export const ALONE: readonly string[] = [
   'test/e2e/restarts.test.ts',
   'test/e2e/token-cluster.test.ts',
   'test/compat/clients/maintenance.test.ts',
+  'test/compat/examples/rollouts.test.ts',
   'test/compat/memcached-suite/',
   'test/compat/release/token-upgrade.test.ts',
   'test/compat/release/upgrade.test.ts',
