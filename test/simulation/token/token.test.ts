@@ -18,7 +18,7 @@ import { set } from '../harness/clusters/with-proxy.ts'
 import type { DeploymentPlan } from '../harness/deployment/deployment-plan.ts'
 import { STEPS, type StepName } from '../harness/deployment/steps.ts'
 import { Host } from '../harness/environment/host.ts'
-import { nthSeed, simulate } from '../harness/plans/presets.ts'
+import { inPreset, planOf, seedsWhere, simulate } from '../harness/plans/presets.ts'
 import { waitUntil } from '../harness/runs/driver.ts'
 import { ScriptedSite } from './scripted-site.ts'
 
@@ -129,12 +129,21 @@ test('a recovered learner stops the old voter, although that has forgotten it', 
   expect(first.lastFailure).toContain('has been recovered at m2')
 })
 
-test.each(Object.keys(STEPS))('a seed with the step "%s" is clean', async (step) => {
-  const seed = nthSeed(
-    (plan) => plan.preset === 'token' && (plan as DeploymentPlan).steps.includes(step as StepName),
-  )
-  expect(await simulate(seed), `seed ${seed}`).toMatchObject({
-    violation: null,
-    isUndecided: false,
-  })
+/** Few seeds that together have every step. */
+function coveringPlans(): DeploymentPlan[] {
+  const plans = [...seedsWhere(inPreset('token'), { count: 500 })].map(planOf) as DeploymentPlan[]
+  const chosen: DeploymentPlan[] = []
+  for (let missing = Object.keys(STEPS) as StepName[]; missing.length > 0; ) {
+    const gain = ({ steps }: DeploymentPlan) =>
+      missing.filter((name) => steps.includes(name)).length
+    const best = plans.reduce((a, b) => (gain(b) > gain(a) ? b : a))
+    if (gain(best) === 0) throw new Error(`no seed has the steps ${missing}`)
+    chosen.push(best)
+    missing = missing.filter((name) => !best.steps.includes(name))
+  }
+  return chosen
+}
+
+test.each(coveringPlans())('seed $seed, with the steps $steps, is clean', async ({ seed }) => {
+  expect(await simulate(seed)).toMatchObject({ violation: null, isUndecided: false })
 })
