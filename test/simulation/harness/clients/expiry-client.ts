@@ -78,11 +78,12 @@ export class ExpiryClient {
       const atMostMs = this.#world.nowMs - sentMs
       const atLeastMs = askedMs - (storedMs ?? askedMs)
       const isThere = reply.startsWith('VALUE ')
-      const isLate = isThere && atLeastMs > lifeMs * (1 + DRIFT) + SLACK_MS
-      const isEarly =
-        reply === 'END\r\n' && !this.#mayVanish && atMostMs < lifeMs * (1 - DRIFT) - 1_000
-      if (!(isLate || isEarly) || this.#driver.isTimeLost()) return
-      const ageMs = Math.round(isLate ? atLeastMs : atMostMs)
+      if (!isThere && (reply !== 'END\r\n' || this.#mayVanish)) return
+      const errorMs = isThere
+        ? atLeastMs - (lifeMs * (1 + DRIFT) + SLACK_MS)
+        : lifeMs * (1 - DRIFT) - 1_000 - atMostMs
+      if (errorMs <= 0 || this.#driver.isTimeLost(errorMs)) return
+      const ageMs = Math.round(isThere ? atLeastMs : atMostMs)
       this.#driver.stats.surprises.push(
         `${key}, which lives ${lifeMs} ms, after ${ageMs} ms -> ${reply}`,
       )

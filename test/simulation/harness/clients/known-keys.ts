@@ -45,7 +45,7 @@ export interface KeysOptions {
   /** Whether a key may be evicted. Once it was seen missing, only a new write brings it back. */
   readonly mayVanish?: ((key: string) => boolean) | undefined
   /** Called for a wrong lifetime. @returns whether a known limit explains it. */
-  readonly isTimeLost?: (() => boolean) | undefined
+  readonly isTimeLost?: ((errorMs: number) => boolean) | undefined
 }
 
 export class KnownKeys {
@@ -182,8 +182,8 @@ export class KnownKeys {
       if (reply.startsWith('EN')) return end(entry, { status: 'END' })
       if (!reply.startsWith('VA')) return void this.stats.refusedCount++
       const [, unique = '', leftS, value = ''] = /^VA \d+ c(\d+) t(\S+)\r\n(\d+)/.exec(reply) ?? []
-      const isWrong = Number(leftS) !== -1 && Math.abs(Number(leftS) - LIFETIME_S) > LIFETIME_S / 2
-      if (isWrong && !this.#isTimeLost?.()) {
+      const errorMs = 1_000 * (Math.abs(Number(leftS) - LIFETIME_S) - LIFETIME_S / 2)
+      if (leftS !== '-1' && errorMs > 0 && !this.#isTimeLost?.(errorMs)) {
         fail('lifetimes are the same in all shards', `${key.name} has ${leftS} s left`)
       }
       const known = key.valuesByUnique.get(unique) ?? value

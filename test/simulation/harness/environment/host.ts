@@ -30,8 +30,10 @@ export class Host {
   isSilent = false
   #wallOffsetMs = 0
   #clockSetMs = Number.NEGATIVE_INFINITY
-  /** Its wall clock changed while it had no power, or too shortly before to be persisted. */
-  hasForgottenTime = false
+  /** The total of the changes that are too recent at `#clockSetMs` to be persisted. */
+  #recentShiftMs = 0
+  /** By how much the wall clock changed during power losses, or too shortly before to be persisted. */
+  forgottenShiftMs = 0
   /** Called on an uncaught exception, which would end a real process. */
   onCrash: (error: Error) => void = (error) => {
     throw error
@@ -140,8 +142,10 @@ export class Host {
   /** Shifts the wall clock by `byMs`. */
   setWallClock(byMs: number): void {
     this.#wallOffsetMs += byMs
+    if (this.world.nowMs - this.#clockSetMs >= NOTED_MS) this.#recentShiftMs = 0
     this.#clockSetMs = this.world.nowMs
-    if (this.isSilent) this.hasForgottenTime = true
+    if (this.isSilent) this.forgottenShiftMs += Math.abs(byMs)
+    else this.#recentShiftMs += Math.abs(byMs)
   }
 
   /** Changes the rate of both clocks without making them jump. */
@@ -175,7 +179,7 @@ export class Host {
   losePower(policy: CrashPolicy): void {
     this.#die(true)
     this.#startedMs = this.#oscillatorMs
-    if (this.world.nowMs - this.#clockSetMs < NOTED_MS) this.hasForgottenTime = true
+    if (this.world.nowMs - this.#clockSetMs < NOTED_MS) this.forgottenShiftMs += this.#recentShiftMs
     this.disk = this.disk.crash(policy)
   }
 

@@ -130,9 +130,9 @@ export class Driver {
     this.#limits.add(name)
   }
 
-  /** Call for an item with a wrong lifetime. @returns whether a known limit explains it. */
-  readonly isTimeLost = (): boolean => {
-    const isLost = this.#cluster.servers.some(({ host }) => host.hasForgottenTime)
+  /** Whether a known limit explains a lifetime that is wrong by at least `errorMs`. */
+  readonly isTimeLost = (errorMs: number): boolean => {
+    const isLost = this.#cluster.servers.some(({ host }) => host.forgottenShiftMs >= errorMs)
     if (isLost) this.meetLimit('clock set around a reboot')
     return isLost
   }
