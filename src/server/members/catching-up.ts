@@ -6,8 +6,8 @@
  * 1. Retain the log after the follower's position or snapshot.
  * 2. Send the snapshot at full speed, at the expense of other traffic.
  * 3. Throttle writes to below the follower's throughput. A tenth of the previous write rate, and
- *    at least 1 MiB/s, is always allowed. All waiting writes pass at least once a second, so that
- *    none times out.
+ *    at least 1 MiB/s, is always allowed. The throttle also opens at least once a second, so that
+ *    waiting writes do not time out.
  *
  * A follower that still makes no headway is abandoned for a while: its disk or link may be too slow
  * for the load, and it must not slow down the cluster forever.
@@ -52,11 +52,16 @@ const LEAST_BYTES_PER_MS = MIB / 1_000
 const BURST_MS = 100
 /**
  * How often and how long the throttle opens for all writes; longer than a write's retry interval.
- * Otherwise a few large values would block the writes behind them for seconds. Each opening admits
- * all that the clients have in flight, so the interval is as long as the request timeout allows.
+ * Otherwise a few large values would block the writes behind them for seconds.
  */
-const OPEN_EVERY_MS = { min: 500, max: 1_000 } as const
+const OPEN_EVERY_MS = 500
 const OPEN_MS = 50
+/**
+ * Each opening admits all that the clients have in flight, with which a bulk load would defeat the
+ * throttle. So while the only writes are large and come from this server's clients, openings are rarer,
+ * and are charged. That would starve small writes, and forwarded batches, of which an opening admits few.
+ */
+const BULK = { bytesMin: 256 * 1024, aloneForMs: 5_000, openEveryMs: 1_000 } as const
 
 export interface Follower {
   readonly id: ServerId
@@ -92,7 +97,9 @@ export class CatchingUp {
   /** Whether snapshots are sent as fast as followers accept them. */
   isUrgent = false
   readonly #rules: CatchUpRules
-  readonly #openEveryMs: number
+  readonly #bulkOpenEveryMs: number
+  /** When a small or forwarded write last met the throttle. */
+  #otherWriteMs = Number.NEGATIVE_INFINITY
   #polledMs = 0
   #pollAtMs = 0
   readonly #lagging = new Map<ServerId, LagState>()
@@ -111,9 +118,11 @@ export class CatchingUp {
   #openUntilMs = 0
 
   constructor(rules: CatchUpRules = DEFAULT_CATCH_UP, requestTimeoutMs = 0) {
-    const { min, max } = OPEN_EVERY_MS
     this.#rules = rules
-    this.#openEveryMs = Math.min(max, Math.max(min, requestTimeoutMs / 2))
+    this.#bulkOpenEveryMs = Math.min(
+      BULK.openEveryMs,
+      Math.max(OPEN_EVERY_MS, requestTimeoutMs / 2),
+    )
   }
 
   /** Call when this server loses leadership. */
@@ -137,20 +146,24 @@ export class CatchingUp {
     return this.#bytesPerMs !== null
   }
 
-  /** Whether writes must wait now; the caller retries them soon. */
-  mustWait(nowMs: number): boolean {
+  /**
+   * Whether a write must wait now; the caller retries it soon.
+   * @param ownBytes The size of the write; 0 if another server has forwarded it.
+   */
+  mustWait(nowMs: number, ownBytes = 0): boolean {
     if (this.#bytesPerMs === null) return false
-    // Writes made while the throttle was open are charged for at most two intervals. A debt that
-    // ended with the first interval would admit a further burst just before the next opening.
-    if (this.#leftMs < this.#openUntilMs)
-      this.#leftBytes = Math.max(-2 * this.#bytesPerMs * this.#openEveryMs, this.#leftBytes)
+    if (ownBytes < BULK.bytesMin) this.#otherWriteMs = nowMs
+    const isBulk = nowMs > this.#otherWriteMs + BULK.aloneForMs
+    const openEveryMs = isBulk ? this.#bulkOpenEveryMs : OPEN_EVERY_MS
+    // A debt that ended with one interval would admit a further burst just before the next opening.
+    const debtBytesMax = isBulk ? 2 * this.#bytesPerMs * openEveryMs : 0
+    if (this.#leftMs < this.#openUntilMs) this.#leftBytes = Math.max(-debtBytesMax, this.#leftBytes)
     const mostBytes = this.#bytesPerMs * BURST_MS
     const addedBytes = this.#bytesPerMs * (nowMs - this.#leftMs)
     this.#leftBytes = Math.min(mostBytes, this.#leftBytes + addedBytes)
     this.#leftMs = nowMs
     if (this.#leftBytes > 0) return false
-    if (nowMs + OPEN_MS >= this.#openUntilMs + this.#openEveryMs)
-      this.#openUntilMs = nowMs + OPEN_MS
+    if (nowMs + OPEN_MS >= this.#openUntilMs + openEveryMs) this.#openUntilMs = nowMs + OPEN_MS
     return nowMs >= this.#openUntilMs
   }
 

@@ -152,7 +152,12 @@ export class Proposer {
     const { raft, clocks, files } = this.#options
     if (count > 1 && !mayGroup(raft.config)) return null
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
-    if (this.#isThrottled() || this.#diskAdmission.isRestricted || files.loss !== null) return null
+    if (
+      this.#isThrottled(commands.length / count) ||
+      this.#diskAdmission.isRestricted ||
+      files.loss !== null
+    )
+      return null
     if (this.#needsLastResort(commands, count)) return null
     if (this.#fitOf(commands, count, this.#cacheLimitBytes) !== 'now') return null
     const pace = areFills ? 'hold' : undefined
@@ -165,7 +170,7 @@ export class Proposer {
     const ready = this.#prepare(command, false, epoch)
     if (!Buffer.isBuffer(ready)) return ready
     if (ready === MOVED) return MOVED_OUTCOME
-    return this.#isThrottled() ? BUSY : ready
+    return this.#isThrottled(ready.length) ? BUSY : ready
   }
 
   propose(command: Buffer): EntryId | Refusal | WriteOutcome {
@@ -175,7 +180,7 @@ export class Proposer {
 
   /** Like `admit`, for a forwarded batch. @returns null if the batch has to wait. */
   admitRun(commands: readonly Buffer[], epoch: number): AdmittedRun | null {
-    if (this.#isThrottled()) return null
+    if (this.#isThrottled(0)) return null
     const admitted: Buffer[] = []
     const refusals: (WriteOutcome | null)[] = []
     for (const command of commands) {
@@ -204,10 +209,10 @@ export class Proposer {
   }
 
   /** Whether writes must wait for disk space, or so that a returning follower can catch up. */
-  #isThrottled(): boolean {
+  #isThrottled(ownBytes: number): boolean {
     if (this.#diskAdmission.mustWait) return true
     const { catchingUp, clock } = this.#options
-    return catchingUp.isThrottling && catchingUp.mustWait(clock.monotonicMs())
+    return catchingUp.isThrottling && catchingUp.mustWait(clock.monotonicMs(), ownBytes)
   }
 
   /**

@@ -94,7 +94,7 @@ test.each([
     returning.poll(0, [follower(0, { snapshotIndex: 500 })], LOG)
     let [mib, lastMs] = [0, 0]
     for (let nowMs = 0; nowMs < 20_000; nowMs += 10) {
-      if (nowMs - lastMs < 100 || returning.mustWait(nowMs)) continue
+      if (nowMs - lastMs < 100 || returning.mustWait(nowMs, MIB)) continue
       expect(nowMs - lastMs).toBeLessThanOrEqual(waitMsMax)
       returning.wrote(8 * MIB)
       mib += 8
@@ -104,6 +104,15 @@ test.each([
     expect(mib / 20).toBeLessThan(mibMax)
   },
 )
+
+test.each([0, 10_000])('a write of %i own bytes does not pay for an opening', (ownBytes) => {
+  const returning = new CatchingUp(DEFAULT_CATCH_UP, 4_500)
+  returning.poll(0, [follower(0, { snapshotIndex: 500 })], LOG)
+  returning.wrote(8 * MIB)
+  expect(returning.mustWait(500, ownBytes)).toBe(false)
+  returning.wrote(8 * MIB)
+  expect(returning.mustWait(600, ownBytes)).toBe(false)
+})
 
 test('an unresponsive follower is not waited for', () => {
   const returning = new CatchingUp()
