@@ -163,7 +163,7 @@ function writeCluster(out: Exposition, replica: Replica): void {
   )
 }
 
-function writeRequests(out: Exposition, { metrics, info }: Replica): void {
+function writeRequests(out: Exposition, { metrics, info, raft }: Replica): void {
   out.histogram(
     'raftcached_write_seconds',
     "Latency of writes by this server's clients, from arrival to outcome.",
@@ -175,6 +175,17 @@ function writeRequests(out: Exposition, { metrics, info }: Replica): void {
   const reads =
     'Linearizable reads, by who confirmed the leader. Reads that arrive together count once.'
   out.add('counter', 'raftcached_reads_total', reads, confirmed)
+  out.add(
+    'counter',
+    'raftcached_leased_reads_total',
+    "Reads that a lease confirmed without a message, by this server's role.",
+    Object.entries(metrics.leasedReads).map(([role, count]): MetricSample => [{ role }, count]),
+  )
+  out.counter(
+    'raftcached_lease_delayed_commits_total',
+    'Commits that waited for a follower with a lease, after a majority had stored them.',
+    raft.delayedCommitCount,
+  )
   const fills = 'Fills that were acknowledged before they were durable, in cache mode.'
   out.add('counter', 'raftcached_early_fills_total', fills, [[{}, metrics.earlyFillCount]])
   out.histogram('raftcached_log_sync_seconds', 'Latency of log syncs.', info.logSyncTimes)

@@ -377,6 +377,7 @@ export class Server {
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
+    this.#member.replica?.endLeases()
     // The clients of a token cluster know no other server, so they are served during this wait.
     const hasToken = this.#options.token !== undefined
     if (hasToken) await this.#member.replica?.admin.transferVote()

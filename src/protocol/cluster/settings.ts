@@ -106,8 +106,8 @@ export const SETTINGS = [
     help: [
       'quorum (default): a quorum confirms the leader for every read. This does not',
       'depend on clocks.',
-      'lease: the leader serves reads locally, which is faster. Clock rates must agree',
-      'within 10 %, and failover takes up to 600 ms longer.',
+      'lease: servers answer hits from their own memory, which is faster. Clock rates',
+      'must agree within 10 %, and failover takes up to 600 ms longer.',
     ],
   },
   {

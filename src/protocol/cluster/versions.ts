@@ -1,5 +1,5 @@
 /**
- * Peer protocol versions. The releases speak 6, 10, 11, 12, 13 and 14.
+ * Peer protocol versions. The releases speak 6, and 10 to 15.
  *
  * To allow rolling upgrades, a server announces its version in its hello and sends only messages
  * that the peer's version supports. Once all members speak a later version, the configuration
@@ -7,7 +7,7 @@
  */
 
 /** The version of this program. */
-export const PROTOCOL = 15
+export const PROTOCOL = 16
 
 /** The oldest version that a peer may speak. */
 export const OLDEST_PEER_PROTOCOL = 6
@@ -98,4 +98,6 @@ export const SINCE = {
   lastDeletes: 15,
   /** A leader that steps down for lack of a quorum sends `quorumLost`. */
   quorumLost: 15,
+  /** Followers hold read leases (grants.ts). */
+  followerLeases: 16,
 } as const

@@ -19,6 +19,11 @@ export class Keys {
     this.isBatch = isBatch
   }
 
+  /** Whether the read has keys beyond those with which it was created. */
+  get hasMore(): boolean {
+    return this.#more !== undefined
+  }
+
   /** The next key; undefined at the end. */
   get next(): string | undefined {
     if (this.#at === this.#keys.length && this.#more) {

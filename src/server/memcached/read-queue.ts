@@ -131,12 +131,17 @@ export class ReadQueue {
     return context.replies.hasRoom() && context.shared.replies.isAmple
   }
 
-  /** The items in which this key can be read immediately; null if the read must wait. */
-  itemsNow(key: string): Items | null {
-    const { context } = this
+  /**
+   * The items in which this key can be read immediately; null if the read must wait.
+   * @param allKeys Given if the read may have further keys; null if some are not decoded yet.
+   */
+  itemsNow(key: string, allKeys?: readonly string[] | null): Items | null {
     if (!this.#isClear) return null
-    this.#canReadNow ??= context.store.canReadNow(context.client)
-    return this.#canReadNow ? context.store.localView.itemsFor(key) : null
+    const { store, client } = this.context
+    this.#canReadNow ??= store.canReadNow(client)
+    const isConfirmed =
+      this.#canReadNow || (allKeys !== null && store.canReadLeased(allKeys ?? [key], client))
+    return isConfirmed ? store.localView.itemsFor(key) : null
   }
 
   /**
@@ -156,7 +161,8 @@ export class ReadQueue {
    */
   add(read: Read, keys: readonly string[], touch: Options | null = null): void {
     const { store } = this.context
-    const items = this.itemsNow(read.key) ?? (touch && this.#itemsToTouch(read.key, touch))
+    const allKeys = read.keys?.hasMore ? null : keys
+    const items = this.itemsNow(read.key, allKeys) ?? (touch && this.#itemsToTouch(read.key, touch))
     if (items) return this.#execute(read, items, store.localView)
     // A read that may take long gets its own batch, so that it delays no earlier read.
     const isAlone = store.isSharded && keys.some((key) => store.isUnavailable(key))

@@ -5,6 +5,7 @@
  *     appendResp <term> <match index> [<index> <hint term> <hint index>]      with a rejection
  *     heartbeat <term> <commit index> <round> [<log time>]        or confirm, without the time
  *     heartbeatResp <term> <round>                                              or confirmResp
+ *     receipt <term> <holder> <index>
  *     readIndex <term> <id>
  *     readIndexResp <term> <id> <index> [<last index> <hash>…]                  with pending fills
  *     forward <term> [<id> <bytes>]…                                  the commands are the payload
@@ -86,6 +87,8 @@ export function lineOf(message: PeerMessage): string | null {
       const name = leader === message.from ? '+' : (leader ?? '-')
       return `beacon ${term} ${name} ${configIndex} ${stateIndex} ${flush} ${Number(message.asks)} ${message.wants}`
     }
+    case 'receipt':
+      return `receipt ${message.term} ${message.holder} ${message.index}`
     case 'readIndex':
       return `readIndex ${message.term} ${message.id}`
     case 'readIndexResp': {
@@ -205,6 +208,8 @@ function read(words: Words, route: StreamEnds, payload: Buffer): PeerMessage | n
       const summary = { group, term, leader, configIndex, stateIndex, flush }
       return { type, from, to, summary, asks: words.count() === 1, wants: words.count() }
     }
+    case 'receipt':
+      return { type, from, to, term, holder: words.count(), index: words.count() }
     case 'readIndex':
       return { type, from, to, term, id: words.count() }
     case 'readIndexResp': {

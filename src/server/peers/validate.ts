@@ -77,16 +77,18 @@ export class MessageValidator {
       case 'heartbeat':
       case 'confirm':
       case 'timeoutNow':
+      case 'leaseResp':
+      case 'leaseRecall':
         return whyNoLeader(message, raft)
       case 'preVote':
       case 'vote':
         return message.last.term > term ? 'an entry from a future term' : null
-      case 'appendResp': {
+      case 'receipt':
+      case 'lease':
+        return leads ? whyNotSent(message.index, raft) : null
+      case 'appendResp':
         if (message.reject?.index === 0) return 'rejects the start of the log'
-        const { matchIndex: index } = message
-        const isAhead = leads && index > raft.log.lastIndex
-        return isAhead ? `acknowledges entry ${index} of ${raft.log.lastIndex}` : null
-      }
+        return leads ? whyNotSent(message.matchIndex, raft) : null
       case 'heartbeatResp':
       case 'confirmResp':
         return leads && message.round > raft.round
@@ -107,6 +109,10 @@ export class MessageValidator {
     if (message.from === this.#leader?.id) return false
     return term < raft.term || term <= (this.#leader?.term ?? 0)
   }
+}
+
+function whyNotSent(index: number, { log }: Core): string | null {
+  return index > log.lastIndex ? `acknowledges entry ${index} of ${log.lastIndex}` : null
 }
 
 function whyNotAppended({ term, prev, entries }: Append<LogEntry>, raft: Core): string | null {

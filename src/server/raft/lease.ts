@@ -14,9 +14,9 @@
  */
 
 /** Tolerated clock drift between voter and leader, as a fraction of the election timeout. */
-const CLOCK_RATE_MARGIN = 0.1
+export const CLOCK_RATE_MARGIN = 0.1
 
-interface Moment {
+export interface Moment {
   readonly monotonicMs: number
   readonly wallMs: number
 }
@@ -54,13 +54,16 @@ export class Lease {
     this.#since = null
   }
 
-  holds(monotonicMs: number, wallMs: number): boolean {
-    const since = this.#since
-    if (since === null) return false
-    return this.#covers(monotonicMs - since.monotonicMs) && this.#covers(wallMs - since.wallMs)
+  /** How long the lease still holds; not positive if it is over. */
+  leftMs(monotonicMs: number, wallMs: number): number {
+    return this.#durationMs - elapsedMs(this.#since, monotonicMs, wallMs)
   }
+}
 
-  #covers(passedMs: number): boolean {
-    return passedMs >= 0 && passedMs < this.#durationMs
+/** The time since a moment by the faster clock; Infinity without a moment, or if a clock went back. */
+export function elapsedMs(since: Moment | null, monotonicMs: number, wallMs: number): number {
+  if (!since || monotonicMs < since.monotonicMs || wallMs < since.wallMs) {
+    return Number.POSITIVE_INFINITY
   }
+  return Math.max(monotonicMs - since.monotonicMs, wallMs - since.wallMs)
 }

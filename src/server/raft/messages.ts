@@ -19,6 +19,7 @@ const isPendingKeys = shaped({ last: shaped(ENTRY_ID), hashes: listOf(isCount, P
 export const ENVELOPE = { from: isName, to: isName }
 
 const IN_TERM = { ...ENVELOPE, term: isCount }
+const OF_HOLDER = { ...IN_TERM, holder: isCount }
 const isEntryId = shaped(ENTRY_ID)
 
 const HEARTBEAT = {
@@ -85,6 +86,16 @@ export const RAFT_FRAMES = {
   /** The leader's driver adds `pending`, which the response repeats. */
   readIndex: { ...IN_TERM, id: isCount, pending: optional(isPendingKeys) },
   readIndexResp: { ...IN_TERM, id: isCount, index: isCount, pending: optional(isPendingKeys) },
+  /**
+   * The sender has the entries up to `index` in memory. This message and the next four belong to the
+   * leases of followers (grants.ts). Since version 16.
+   */
+  receipt: { ...OF_HOLDER, index: isCount },
+  /** A receipt that also requests a lease. A refusal has no response. */
+  lease: { ...OF_HOLDER, index: isCount, id: isCount },
+  leaseResp: { ...OF_HOLDER, id: isCount, floorIndex: isCount, ms: isCount },
+  leaseRecall: OF_HOLDER,
+  leaseReturn: OF_HOLDER,
 }
 
 type RaftShapes = typeof RAFT_DATAGRAMS & typeof RAFT_FRAMES
@@ -95,6 +106,8 @@ export type Heartbeat = MessageOf<RaftShapes, 'heartbeat' | 'confirm'>
 export type HeartbeatResp = MessageOf<RaftShapes, 'heartbeatResp' | 'confirmResp'>
 export type Busy = NonNullable<HeartbeatResp['busy']>
 export type AppendResp = MessageOf<RaftShapes, 'appendResp'>
+export type LeaseRequest = MessageOf<RaftShapes, 'lease'>
+export type LeaseResp = MessageOf<RaftShapes, 'leaseResp'>
 export type ReadIndex = MessageOf<RaftShapes, 'readIndex'>
 
 export type Append<E extends Entry> = MessageOf<RaftShapes, 'append'> & {

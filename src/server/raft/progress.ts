@@ -19,6 +19,7 @@ const INFLIGHT_BYTES_MAX = 16 * MIB
 /** A peer whose disk has stalled acknowledges nothing, but its clients may wait for the next entries. */
 const BATCH_MS_MAX = 100
 const BACKOFF_MAX = 16
+const ROUND_TRIP_SAMPLES = 8
 /** Maximum size of the entries in a probe, though a single entry may be larger. */
 export const PROBE_BYTES_MAX = 64 * 1024
 
@@ -52,6 +53,7 @@ export class Progress {
   backoff = 1
   /** The newest heartbeat round that the peer has acknowledged. */
   round = 0
+  readonly #roundTripsMs: number[] = []
   #inflight: { readonly lastIndex: number; readonly bytes: number }[] = []
   #inflightBytes = 0
   /** When the newest append in flight was sent. */
@@ -84,6 +86,15 @@ export class Progress {
   /** Whether fewer than `batchBytes` remain to be sent. */
   isLittle(appendedBytes: number, batchBytes: number): boolean {
     return appendedBytes - this.sentBytes < batchBytes
+  }
+
+  /** The shortest recent round trip of a heartbeat. Measured only with leases. */
+  get roundTripMs(): number {
+    return Math.min(...this.#roundTripsMs)
+  }
+
+  addRoundTrip(ms: number): void {
+    if (this.#roundTripsMs.push(ms) > ROUND_TRIP_SAMPLES) this.#roundTripsMs.shift()
   }
 
   get inflightCount(): number {

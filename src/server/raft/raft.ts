@@ -32,6 +32,8 @@ import {
   voterCount,
   voterIds,
 } from './config.ts'
+import { Grants } from './grants.ts'
+import { HeldLease } from './held-lease.ts'
 import { Hold } from './hold.ts'
 import { Lease } from './lease.ts'
 import { LogTime } from './log-time.ts'
@@ -41,6 +43,7 @@ import type {
   Busy,
   Heartbeat,
   HeartbeatResp,
+  LeaseRequest,
   Message,
   PreVote,
   Vote,
@@ -123,6 +126,12 @@ const JOIN_MS = 10
 const TICK_OVERDUE_MS = 250
 /** Maximum size of the entries cached in memory for lagging followers. */
 const TAIL_BYTES_MAX = 8 * MIB
+/** The longest grant, as a fraction of the election timeout. A dead holder delays writes that long. */
+const GRANT_RATIO = 1 / 3
+/** A member gets no grant if its round trip exceeds the quorum's by more than this. */
+const NEARBY_MS = 3
+/** Nor does a member that lacks more than this of the committed entries. */
+const MISSING_BYTES_MAX = 256 * 1024
 
 export interface RaftOptions<E extends Entry> {
   readonly id: ServerId
@@ -148,6 +157,8 @@ export interface RaftOptions<E extends Entry> {
   /** Called before an entry is handed out: no more commands are added to it. */
   readonly closeEntry?: (entry: E) => void
   readonly timing?: RaftTiming
+  /** A random number that names this process as the holder of leases. */
+  readonly holder: number
   /** Accept commands as the only voter, whatever the minimum voter count. */
   readonly isStandalone?: boolean
   /** Receives the reason for each granted or refused vote. */
@@ -232,6 +243,11 @@ export class Raft<E extends Entry> {
   /** Leader: the index of its first entry in this term. */
   #firstIndex = 0
   readonly #lease: Lease
+  readonly #grants = new Grants(({ member: to, holder }) =>
+    this.#send({ type: 'leaseRecall', from: this.id, to, term: this.#term, holder }),
+  )
+  /** Follower: its lease in `#matchedTerm`. */
+  readonly #held: HeldLease
   #unappliedBytes = 0
   /** Total bytes that this server has appended as leader. */
   #appendedBytes = 0
@@ -276,6 +292,7 @@ export class Raft<E extends Entry> {
     this.#passedMs = options.passedMs
     this.#logTime = new LogTime(options.logTimeMs, options.passedMs, this.log.lastIndex === 0)
     this.#lease = new Lease(this.#timing.electionTimeoutMs)
+    this.#held = new HeldLease(options.holder)
     // Just before the restart, this server may have promised a leader to withhold its vote.
     if (this.#keepsPromises) this.#leaderContactMs = options.nowMs
     this.#electionDeadlineMs = this.#after(this.#timing.electionTimeoutMs)
@@ -377,7 +394,28 @@ export class Raft<E extends Entry> {
     // Voters may elect the transfer target despite their promises, so starting a leadership
     // transfer voids the lease for the rest of the term, whatever the outcome.
     if (this.#role !== 'leader' || this.#transfer) return false
-    return this.#lease.holds(monotonicMs, wallMs)
+    return this.#lease.leftMs(monotonicMs, wallMs) > 0
+  }
+
+  /** Whether a lease guarantees that this follower's log has every committed entry. */
+  holdsFollowerLease(monotonicMs: number, wallMs: number): boolean {
+    const { floorIndex } = this.#held
+    if (this.#role !== 'follower' || this.#matchedIndex < floorIndex) return false
+    // A later configuration may change who has promised what.
+    if ((this.log.config?.index ?? 0) > floorIndex) return false
+    return this.#held.holds(monotonicMs, wallMs)
+  }
+
+  /** Whether the configuration lets followers hold leases. */
+  get hasFollowerLeases(): boolean {
+    const { config } = this
+    if (config.reads !== 'lease' || config.shard) return false
+    return configProtocol(config) >= SINCE.followerLeases
+  }
+
+  /** How many of this server's commits have waited for the holder of a lease. */
+  get delayedCommitCount(): number {
+    return this.#grants.delayedCount
   }
 
   /** When the next tick has something to do. */
@@ -386,7 +424,7 @@ export class Raft<E extends Entry> {
       if (this.#savingSinceMs !== null) return Number.POSITIVE_INFINITY
       return Math.min(this.#electionDeadlineMs, this.#askAgainMs)
     }
-    let deadlineMs = Math.min(this.#heartbeatDueMs, this.#hold.untilMs)
+    let deadlineMs = Math.min(this.#heartbeatDueMs, this.#hold.untilMs, this.#grants.dueMs)
     if (this.#transfer) deadlineMs = Math.min(deadlineMs, this.#transfer.untilMs)
     for (const { commitDueMs } of this.#progress.values()) {
       if (commitDueMs !== null) deadlineMs = Math.min(deadlineMs, commitDueMs)
@@ -401,6 +439,10 @@ export class Raft<E extends Entry> {
     this.#wallMs = wallMs
     this.#logTime.ticked(this.#passedMs, passedMs)
     this.#passedMs = passedMs
+    if (this.#role === 'leader' && this.#nowMs >= this.#grants.dueMs) {
+      this.#grants.tick(this.#nowMs)
+      this.#maybeCommit()
+    }
     if (this.#role === 'leader') {
       const isOverdue = this.#transfer !== null && this.#nowMs >= this.#transfer.untilMs
       if (isOverdue || !this.#hasQuorumContact()) {
@@ -539,6 +581,7 @@ export class Raft<E extends Entry> {
     if (!best) return false
     const untilMs = this.#nowMs + electionTimeoutMs
     this.#transfer = { to: best[0], untilMs, isAsked: false }
+    this.#grants.recall()
     this.#hold.end()
     return true
   }
@@ -571,6 +614,30 @@ export class Raft<E extends Entry> {
     else if (this.#role === 'leader') this.#reads.add({ from, id })
     else if (to === null) return false
     else this.#send({ type: 'readIndex', from, to, term: this.#term, id })
+    return true
+  }
+
+  /** Follower: requests a lease or its renewal, if that is due. @returns whether it did. */
+  askForLease(monotonicMs: number, wallMs: number): boolean {
+    const to = this.#leaderId
+    if (this.#role !== 'follower' || to === null) return false
+    // Until the protocol version is committed, the leader may not know the message.
+    if ((this.log.config?.index ?? 0) > this.log.commitIndex) return false
+    const index = this.#matchedIndex
+    const id = this.#held.ask(index, monotonicMs, wallMs)
+    if (id === null) return false
+    const { holder } = this.#held
+    this.#send({ type: 'lease', from: this.id, to, term: this.#term, holder, index, id })
+    return true
+  }
+
+  /** Follower: gives up its lease, so that commits do not wait for it. @returns whether it had any. */
+  returnLease(): boolean {
+    const { holder, isRequested } = this.#held
+    if (!isRequested) return false
+    this.#held.drop()
+    const to = this.#leaderId
+    if (to) this.#send({ type: 'leaseReturn', from: this.id, to, term: this.#term, holder })
     return true
   }
 
@@ -673,6 +740,7 @@ export class Raft<E extends Entry> {
     }
     // Votes requested with the old log are invalid.
     if (this.#role !== 'follower') this.#becomeFollower(this.#term, null)
+    this.returnLease() // the reset may drop entries for which receipts were sent
     this.log.reset(last, config, timeMs)
     if (this.#hasTimeReports) this.#logTime.advanceTo(timeMs, this.#passedMs)
     else this.#logTime.set(timeMs, this.#passedMs)
@@ -751,6 +819,21 @@ export class Raft<E extends Entry> {
         this.#commitTo(Math.min(message.index, this.#matchedIndex))
         this.#readStates.push({ id: message.id, index: message.index, pending: message.pending })
         return
+      case 'receipt':
+      case 'lease':
+        if (this.#role !== 'leader') return
+        if (message.type === 'lease') this.#maybeGrant(message)
+        this.#grants.received(message.holder, message.index)
+        return this.#maybeCommit()
+      case 'leaseResp':
+        return this.#held.granted(message, this.#nowMs)
+      case 'leaseRecall':
+        if (message.holder === this.#held.holder) this.returnLease()
+        return
+      case 'leaseReturn':
+        this.#grants.returned(message.holder)
+        if (this.#role === 'leader') this.#maybeCommit()
+        return
       case 'quorumLost':
         return this.#handleQuorumLost(message.from, message.silentMs)
     }
@@ -776,17 +859,7 @@ export class Raft<E extends Entry> {
       }
       for (const [id, progress] of this.#progress) this.#replicate(id, progress)
       this.#sendTimeoutNow()
-    } else if (this.#isAckDue && this.#leaderId !== null) {
-      this.#isAckDue = false
-      this.#ackedIndex = this.#ackIndex
-      this.#send({
-        type: 'appendResp',
-        from: this.id,
-        to: this.#leaderId,
-        term: this.#term,
-        matchIndex: this.#ackedIndex,
-      })
-    }
+    } else if (this.#leaderId !== null) this.#acknowledge(this.#leaderId)
 
     const committed = this.#takeCommitted()
     const entries = this.#hold.isActive || this.#isBatching ? [] : this.#newEntries
@@ -929,6 +1002,7 @@ export class Raft<E extends Entry> {
     // A term has one leader, so the match state survives a failed pre-vote for the next term.
     if (this.#matchedTerm === this.#term) return
     this.#matchedTerm = this.#term
+    this.#held.drop()
     this.#matchedIndex = 0
     this.#ackedIndex = 0
     this.#isAckDue = false
@@ -956,6 +1030,7 @@ export class Raft<E extends Entry> {
     this.#follow(this.id)
     this.#votes.clear()
     this.#reads = new ReadRounds()
+    this.#grants.clear()
     this.#progress.clear()
     this.#updateProgress()
     this.#firstIndex = this.log.lastIndex + 1
@@ -1029,8 +1104,9 @@ export class Raft<E extends Entry> {
     return this.#role === 'leader' || this.#nowMs < this.#withheldUntilMs
   }
 
+  /** A former leader is part of the quorum behind its grants, so it waits for their end too. */
   get #withheldUntilMs(): number {
-    return this.#leaderContactMs + this.#timing.electionTimeoutMs
+    return Math.max(this.#leaderContactMs + this.#timing.electionTimeoutMs, this.#grants.untilMs)
   }
 
   /**
@@ -1039,7 +1115,11 @@ export class Raft<E extends Entry> {
    * configuration that enabled leases, so the promise is kept in that case too.
    */
   get #keepsPromises(): boolean {
-    return this.config.reads === 'lease' || this.log.needsRepair
+    if (this.config.reads === 'lease' || this.log.needsRepair) return true
+    // Until the end of leases is committed, a holder may not know of that entry.
+    const configIndex = this.log.config?.index ?? 0
+    const isPending = configIndex > this.log.commitIndex
+    return isPending && this.log.configAt(configIndex - 1).reads === 'lease'
   }
 
   #handlePreVote(message: PreVote): void {
@@ -1161,6 +1241,20 @@ export class Raft<E extends Entry> {
     return Math.min(this.#matchedIndex, this.log.stableIndex)
   }
 
+  /** Sends a receipt for the entries in memory, and an acknowledgement for those on the disk. */
+  #acknowledge(to: ServerId): void {
+    const from = this.id
+    const term = this.#term
+    const index = this.#matchedIndex
+    if (this.#held.takeReceipt(index, this.#nowMs)) {
+      this.#send({ type: 'receipt', from, to, term, holder: this.#held.holder, index })
+    }
+    if (!this.#isAckDue) return
+    this.#isAckDue = false
+    this.#ackedIndex = this.#ackIndex
+    this.#send({ type: 'appendResp', from, to, term, matchIndex: this.#ackedIndex })
+  }
+
   /** A learner is promoted only after a heartbeat, so no voter goes by the time of an old entry. */
   #handleHeartbeatTime(timeMs: number | undefined): void {
     if (timeMs === undefined) return
@@ -1232,6 +1326,7 @@ export class Raft<E extends Entry> {
     if (entry.config) {
       this.#updateProgress()
       this.#lease.end() // earlier acknowledgements predate this configuration
+      this.#grants.recall() // a member that is removed would never send a receipt
     }
     return id
   }
@@ -1275,7 +1370,7 @@ export class Raft<E extends Entry> {
         return
       }
       const hasEntries = first <= lastIndex
-      if (progress.state === 'replicate') {
+      if (progress.state === 'replicate' && !(hasEntries && this.#isOwedTo(id, first))) {
         if (hasEntries ? this.#mustBatch(progress) : !this.#isCommitUpdateDue(progress)) return
       }
       const bytesMax = progress.state === 'probe' ? PROBE_BYTES_MAX : APPEND_BYTES_MAX
@@ -1287,6 +1382,36 @@ export class Raft<E extends Entry> {
       }
       this.#sendAppend(id, progress, this.log.slice(first, lastIndex, bytesMax))
     }
+    this.#grants.recall(id) // commits must not wait until flow control admits the next append
+  }
+
+  /** A holder gets an entry as soon as any disk does. Batching would make commits wait for its disk. */
+  #isOwedTo(id: ServerId, index: number): boolean {
+    return this.#grants.isHeldBy(id) && index < (this.#newEntries[0]?.index ?? Infinity)
+  }
+
+  /** A grant lies within this leader's own lease. */
+  #maybeGrant({ from: member, holder, index, id }: LeaseRequest): void {
+    if (!this.hasFollowerLeases || !this.holdsLease(this.#nowMs, this.#wallMs)) return
+    const { commitIndex: floorIndex, stableIndex, config } = this.log
+    // After a restart, this server withholds its vote only if its own disk has the setting.
+    if (stableIndex < (config?.index ?? 0) || !this.#receivesPromptly(member, index)) return
+    const leftMs = this.#lease.leftMs(this.#nowMs, this.#wallMs)
+    const ms = Math.floor(Math.min(GRANT_RATIO * this.#timing.electionTimeoutMs, leftMs))
+    if (!this.#grants.grant({ member, holder }, index, this.#nowMs, ms)) return
+    const term = this.#term
+    this.#send({ type: 'leaseResp', from: this.id, to: member, term, holder, id, floorIndex, ms })
+  }
+
+  /** Whether commits would hardly wait for a member that has the entries up to `index`. */
+  #receivesPromptly(member: ServerId, index: number): boolean {
+    const progress = this.#progress.get(member)
+    if (progress?.state !== 'replicate' || progress.isPaused) return false
+    const { commitIndex } = this.log
+    const missing = this.log.slice(index + 1, commitIndex, MISSING_BYTES_MAX)
+    if (index + missing.length < commitIndex) return false
+    const limitMs = progress.roundTripMs - NEARBY_MS
+    return !isQuorum(this.config, (id) => (this.#progress.get(id)?.roundTripMs ?? 0) < limitMs)
   }
 
   /**
@@ -1306,10 +1431,10 @@ export class Raft<E extends Entry> {
     return this.#nowMs >= progress.commitDueMs
   }
 
-  /** Sends `timeoutNow` to the transfer target once it has the whole log. */
+  /** Sends `timeoutNow` to the transfer target once it has the whole log, and no grant is open. */
   #sendTimeoutNow(): void {
     const transfer = this.#transfer
-    if (!transfer || transfer.isAsked) return
+    if (!transfer || transfer.isAsked || !this.#grants.isEmpty) return
     if (this.#progress.get(transfer.to)?.matchIndex !== this.log.lastIndex) return
     transfer.isAsked = true
     this.#send({ type: 'timeoutNow', from: this.id, to: transfer.to, term: this.#term })
@@ -1369,6 +1494,10 @@ export class Raft<E extends Entry> {
   #handleHeartbeatResp(message: HeartbeatResp): void {
     const progress = this.#progress.get(message.from)
     if (this.#role !== 'leader' || !progress) return
+    if (message.round > progress.round && this.config.reads === 'lease') {
+      const earlierMs = (this.#reads.round - message.round) * this.#timing.heartbeatMs
+      progress.addRoundTrip(this.#nowMs - this.#broadcastMs + earlierMs)
+    }
     progress.round = Math.max(progress.round, message.round)
     this.#renewLease()
     if (message.busy === 'receiving') progress.contactMs = this.#nowMs
@@ -1400,11 +1529,16 @@ export class Raft<E extends Entry> {
     }
   }
 
-  /** An entry of this term that a majority has is committed, and all before it (thesis 3.6.2). */
+  /**
+   * An entry of this term that a majority has is committed, and all before it (thesis 3.6.2), once
+   * every holder of a lease has received it.
+   */
   #maybeCommit(): void {
-    const index = quorumValue(this.config, (id) =>
+    const storedIndex = quorumValue(this.config, (id) =>
       id === this.id ? this.log.stableIndex : (this.#progress.get(id)?.matchIndex ?? 0),
     )
+    if (storedIndex <= this.log.commitIndex) return
+    const index = this.#grants.limit(storedIndex, this.#nowMs)
     if (index <= this.log.commitIndex || this.log.termAt(index) !== this.#term) return
     this.log.commitIndex = index
     const configIndex = this.log.config?.index ?? 0

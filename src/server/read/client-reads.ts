@@ -34,6 +34,7 @@ export interface ClientReadsOptions {
 
 export class ClientReads {
   readonly #options: ClientReadsOptions
+  #isStopping = false
 
   constructor(options: ClientReadsOptions) {
     this.#options = options
@@ -44,7 +45,7 @@ export class ClientReads {
    * @param scope With `keys`, the caller looks up each key by `policy.itemsFor`.
    */
   canReadNow(scope: 'keys' | 'shard', client?: ClientPace): boolean {
-    const { raft, state, policy, batching, metrics } = this.#options
+    const { raft, state, policy, metrics } = this.#options
     const confirmer = policy.confirmerNow(client)
     if (confirmer === null) return false
     const { appliedIndex } = state.machine
@@ -54,10 +55,46 @@ export class ClientReads {
     }
     this.refreshTime()
     if (scope === 'shard' && policy.forShard(policy.horizon) !== 'now') return false
+    if (raft.config.reads === 'lease') metrics.leasedReads.leader++
+    this.#countImmediate(confirmer, client)
+    return true
+  }
+
+  /** Like `canReadNow` at a follower, but only for these keys. */
+  canReadLeased(keys: readonly string[], client: ClientPace): boolean {
+    const { policy, metrics } = this.#options
+    if (!this.renewLease()) return false
+    this.refreshTime()
+    if (!policy.isLeased(keys)) return false
+    metrics.leasedReads.follower++
+    this.#countImmediate('server', client)
+    return true
+  }
+
+  #countImmediate(confirmer: 'client' | 'server', client?: ClientPace): void {
+    const { batching, metrics } = this.#options
     metrics.readsConfirmedBy[confirmer]++
     metrics.readTimes.add(0)
     if (client) batching.readAnswered(client)
+  }
+
+  /**
+   * Call it for each request. A follower that is idle or behind lets its lease lapse.
+   * @returns false if this server has no use for a follower's lease now.
+   */
+  renewLease(): boolean {
+    const { clock, raft, policy, wake } = this.#options
+    if (raft.role !== 'follower' || !raft.hasFollowerLeases) return false
+    if (this.#isStopping || !policy.mayPin) return false
+    if (raft.askForLease(clock.monotonicMs(), clock.wallMs())) wake()
     return true
+  }
+
+  /** Call it before a graceful stop, so that no commit waits for this server. */
+  endLeases(): void {
+    const { raft, wake } = this.#options
+    this.#isStopping = true
+    if (raft.returnLease()) wake()
   }
 
   barrier(reader: Reader): void {

@@ -5,7 +5,7 @@
  * A read needs two things:
  *
  * 1. **Confirmation** that the applied state includes everything committed before the read began.
- *    That is the same for all keys.
+ *    That is the same for all keys, except under a follower's lease.
  * 2. **No obstacle** for its key. An obstacle is a change that a client may already expect, but that
  *    is not applied yet: a pending fill, an expiry, an invalidation that waits for disk space, or
  *    the eviction of a stranded item.
@@ -20,6 +20,7 @@ import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, PendingKeys } from '../raft/types.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
+import type { UnappliedKeys } from '../requests/unapplied.ts'
 import type { Items } from './read-view.ts'
 
 /** An expired item may be served until the applied log time is this far behind the estimate. */
@@ -60,12 +61,13 @@ export interface PendingFills {
 
 export interface ReadFacts {
   readonly raft: Pick<Raft<Entry>, 'role' | 'knowsCommitIndex' | 'logTimeMs'> & {
-    readonly log: { readonly commitIndex: number }
+    readonly log: Pick<Raft<Entry>['log'], 'commitIndex' | 'lastIndex' | 'lastTimeMs'>
   }
   readonly fills: PendingFills
   /** See stranded-items.ts. */
   readonly stranded: { readonly mayHide: boolean; hides(key: string): boolean }
   readonly state: AppliedState
+  readonly unapplied: Pick<UnappliedKeys, 'hasAppliedTerm' | 'mayChange'>
   /** null unless the key belongs to a volatile cache, whose items have no obstacles. */
   volatileItemsFor(key: string): Items | null
   /** The items on their way from a volatile cache to the log; null if there are none. */
@@ -74,6 +76,8 @@ export interface ReadFacts {
   isCacheFlushPending(): boolean
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
   isOnlyLeader(): boolean
+  /** Whether a lease guarantees that this follower's log has every committed entry. */
+  holdsFollowerLease(): boolean
   /** Whether this client confirms the leader's term itself. */
   isDelegatedTo(client: ClientPace): boolean
   /** Whether this follower applies committed entries promptly. */
@@ -115,6 +119,27 @@ export class ReadPolicy {
   /** Whether the commit of a write can confirm reads, because it will be applied here soon. */
   get mayPin(): boolean {
     return this.#facts.raft.role === 'leader' || this.#facts.keepsUp()
+  }
+
+  /** Whether this follower's lease lets the applied state answer these keys now, and no others. */
+  isLeased(keys: readonly string[]): boolean {
+    const facts = this.#facts
+    if (!facts.holdsFollowerLease() || !facts.keepsUp()) return false
+    if (!facts.unapplied.hasAppliedTerm) return false
+    return keys.every((key) => this.#isCurrent(key) && this.itemsFor(key) !== null)
+  }
+
+  /** Whether the key would read the same after the whole log, and after the leader's pending fills. */
+  #isCurrent(key: string): boolean {
+    const { raft, state, unapplied } = this.#facts
+    const { machine } = state
+    const { lastIndex, lastTimeMs } = raft.log
+    const found = machine.find(key)
+    if (!found && machine.isCacheMode && machine.items.isEvictableKey(key)) return false
+    if (machine.appliedIndex === lastIndex) return true
+    // Once the item has expired at the leader, a fill may replace it without a commit.
+    if (found && isExpired(found.expiresAtMs, lastTimeMs)) return false
+    return !isExpired(machine.flushAtMs, lastTimeMs) && !unapplied.mayChange(key)
   }
 
   // ---------------------------------------------------------------- one key

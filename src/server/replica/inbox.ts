@@ -83,7 +83,7 @@ export class Inbox {
 
   /** @param message Its bytes are valid only during the call. */
   receive(message: PeerMessage): void {
-    const { state, localLog } = this.#options
+    const { raft, state, loop, localLog } = this.#options
     if (message.type === 'append') {
       // New entries count too: a follower whose disk hangs is not told that they are committed.
       const next = Math.min(
@@ -92,6 +92,9 @@ export class Inbox {
       )
       localLog.noteCommitted(Math.max(message.commitIndex, next))
       this.#heldAppends.receive(message)
+      // Commits must not wait for an append that was held, dropped or rejected.
+      const isMissing = raft.log.lastIndex < message.prev.index + message.entries.length
+      if (isMissing && raft.returnLease()) loop.wake()
     } else this.#handle(message)
     // The leader must not take the held appends for lost.
     if (message.type === 'heartbeat' && this.#heldAppends.isAnyHeld) this.receiving(message.from)
@@ -162,6 +165,14 @@ export class Inbox {
         tick()
         if (this.#options.followerReads.add(message)) loop.endHold()
         break
+      case 'receipt': {
+        // Most receipts arrive before a quorum has synced, and need no turn.
+        const { commitIndex } = raft.log
+        tick()
+        raft.step(message)
+        if (raft.role === 'leader' && raft.log.commitIndex === commitIndex) return
+        break
+      }
       case 'forwardResp':
         this.#options.forwarder.receiveOutcomes(message)
         break

@@ -256,6 +256,7 @@ export class Replica {
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
   write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
+    this.#clientReads.renewLease()
     this.#writePath.write(command, waiter, false, deadlineMs)
   }
 
@@ -277,6 +278,14 @@ export class Replica {
 
   canReadNow(scope: 'keys' | 'shard', client?: ClientPace): boolean {
     return this.#clientReads.canReadNow(scope, client)
+  }
+
+  canReadLeased(keys: readonly string[], client: ClientPace): boolean {
+    return this.#clientReads.canReadLeased(keys, client)
+  }
+
+  endLeases(): void {
+    this.#clientReads.endLeases()
   }
 
   barrier(reader: Reader): void {

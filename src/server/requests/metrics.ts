@@ -14,6 +14,8 @@ export class RequestMetrics {
   readonly readTimes = new Durations()
   /** Who confirmed the leader's term for those reads. */
   readonly readsConfirmedBy = { client: 0, server: 0 }
+  /** Those that a lease confirmed at once, by this server's role. */
+  readonly leasedReads = { leader: 0, follower: 0 }
   /** Fills that were acknowledged before they were durable. */
   earlyFillCount = 0
   readonly #refused = { memory: 0, disk: 0, no_leader: 0, outcome_unknown: 0, other: 0 }

@@ -1,14 +1,20 @@
-/** What the leader's log holds beyond the applied entries. */
+/** What the log holds beyond the applied entries. */
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
-import { commandsIn } from '../../protocol/commands/commands.ts'
+import { commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { itemToLoad } from '../../protocol/commands/migration-lines.ts'
+import { victimsIn } from '../../protocol/commands/removal-lines.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
-import { hasVerb } from '../../protocol/commands/table.ts'
+import { hasVerb, verbAt } from '../../protocol/commands/table.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
+
+/** The lines without a key that change no live item. */
+const HARMLESS_VERBS: readonly string[] = ['noop', 'time', 'open', 'by', 'void', 'sweep']
+/** A follower's read examines at most about this much, and otherwise asks the leader. */
+const EXAMINED_BYTES_MAX = 256 * 1024
 
 /** Values that each belong to the last of some log entries. They may be added in any order. */
 export class ByEntry<T> {
@@ -78,16 +84,23 @@ export class UnappliedKeys {
   #removalIndex = 0
   /** The last entry with a `flush_all`. */
   #flushIndex = 0
+  /** At a follower, the last entry that may change any item. */
+  #anyKeyIndex = 0
 
   constructor(options: UnappliedKeysOptions) {
     this.#options = options
   }
 
-  /** Whether this server leads, and has applied an entry of its term and the latest configuration. */
+  /** Whether this server leads, and `hasAppliedTerm`. */
   get isSettled(): boolean {
+    return this.#options.raft.role === 'leader' && this.hasAppliedTerm
+  }
+
+  /** Whether this server has applied an entry of its term, and the latest configuration. */
+  get hasAppliedTerm(): boolean {
     const { raft, state } = this.#options
     const { appliedIndex } = state.machine
-    if (raft.role !== 'leader' || raft.log.termAt(appliedIndex) !== raft.term) return false
+    if (raft.log.termAt(appliedIndex) !== raft.term) return false
     return (raft.log.config?.index ?? 0) <= appliedIndex
   }
 
@@ -95,6 +108,23 @@ export class UnappliedKeys {
   hasAny(hashes: readonly number[]): boolean {
     this.#update()
     return hashes.some((hash) => this.#hashes.indexOf(hash) > 0)
+  }
+
+  /**
+   * Whether the commands of an unapplied entry may change this key's item. Valid only on a follower
+   * that `hasAppliedTerm`, whose entries no append replaces.
+   */
+  mayChange(key: string): boolean {
+    const { raft, state } = this.#options
+    const { lastIndex } = raft.log
+    if (!this.#hasRead(lastIndex)) this.#update(EXAMINED_BYTES_MAX)
+    if (!this.#hasRead(lastIndex)) return true
+    const changeIndex = Math.max(this.#anyKeyIndex, this.#hashes.indexOf(hashOf(key)))
+    return changeIndex > state.machine.appliedIndex
+  }
+
+  #hasRead(index: number): boolean {
+    return this.#term === this.#options.raft.term && this.#index === index && this.#offset > 0
   }
 
   /** Whether any unapplied entry returns this key's value. Valid only on the leader. */
@@ -121,7 +151,7 @@ export class UnappliedKeys {
     return this.#flushIndex > this.#options.state.machine.appliedIndex
   }
 
-  #update(): void {
+  #update(bytesMax = Number.POSITIVE_INFINITY): void {
     const { raft, state } = this.#options
     const { machine } = state
     if (this.#term !== raft.term || this.#index <= machine.appliedIndex) {
@@ -130,11 +160,11 @@ export class UnappliedKeys {
       this.#term = raft.term
       this.#index = machine.appliedIndex + 1
       this.#offset = 0
-      this.#storeIndex = this.#removalIndex = this.#flushIndex = 0
+      this.#storeIndex = this.#removalIndex = this.#flushIndex = this.#anyKeyIndex = 0
     }
     this.#hashes.dropThrough(machine.appliedIndex)
     this.#getHashes.dropThrough(machine.appliedIndex)
-    const entries = raft.log.slice(this.#index, raft.log.lastIndex, Number.POSITIVE_INFINITY)
+    const entries = raft.log.slice(this.#index, raft.log.lastIndex, bytesMax)
     for (const { index, body, config } of entries) {
       const unread = index === this.#index ? body.subarray(this.#offset) : body
       for (const line of config ? [] : commandsIn(unread)) {
@@ -142,6 +172,7 @@ export class UnappliedKeys {
         const hash = hasVerb(command, 'load')
           ? hashOf(itemToLoad(command).key)
           : hashOfCommand(command)
+        if (raft.role !== 'leader') this.#noteOtherKeys(command, hash !== null, index)
         const removes = makesRoom(command)
         if (removes) this.#removalIndex = index
         if (hash === null && hasVerb(command, 'flush_all')) this.#flushIndex = index
@@ -154,4 +185,17 @@ export class UnappliedKeys {
       this.#offset = body.length
     }
   }
+
+  /** Notes the items that a command changes apart from that of its own key. */
+  #noteOtherKeys(command: Buffer, hasHash: boolean, index: number): void {
+    if (hasVerb(command, 'evict')) {
+      for (const { key } of victimsIn(command)) this.#hashes.add(hashOf(key), index)
+    } else if (mayChangeAnyKey(command, hasHash)) this.#anyKeyIndex = index
+  }
+}
+
+function mayChangeAnyKey(command: Buffer, hasHash: boolean): boolean {
+  const verb = verbAt(command)
+  if (verb === 'delete') return parseCommand(command).options.has('evict_all')
+  return verb === 'flush_range' || (!hasHash && !HARMLESS_VERBS.includes(verb))
 }

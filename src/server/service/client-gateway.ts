@@ -197,6 +197,10 @@ export class ClientGateway implements ClientStore {
     return !this.#mustWait && (this.replica?.canReadNow('keys', client) ?? false)
   }
 
+  canReadLeased(keys: readonly string[], client: ClientPace): boolean {
+    return !this.#mustWait && (this.replica?.canReadLeased(keys, client) ?? false)
+  }
+
   get hasToken(): boolean {
     return this.#options.hasToken === true
   }

@@ -83,7 +83,7 @@ export function wireCore(
   const lag = new Lag()
   // Tests use short segments; smaller buffers let them exercise memory reuse.
   const logMemory = new LogMemory(Math.min(BUFFER_BYTES, 16 * segmentBytes))
-  const raft = createRaft(options, recovered, logMemory, lag)
+  const raft = createRaft(options, recovered, logMemory, lag, firstId)
   const tick = (): void => tickRaft(raft, clock)
   const unapplied = new UnappliedKeys({ raft, state })
   const clocks = new GroupClocks(io, directory, recovered.clock, raft)
@@ -120,12 +120,14 @@ function createRaft(
   recovered: Recovered,
   logMemory: LogMemory,
   lag: Lag,
+  holder: number,
 ): Raft<LogEntry> {
   const { io, logger, clusterId, self, timing } = options
   const { store, raftLog, hardState, clock, disk } = recovered
   const writer = new RecordWriter(clusterId, logMemory)
   const raft: Raft<LogEntry> = new Raft<LogEntry>({
     id: self.id,
+    holder,
     hardState,
     log: raftLog,
     nowMs: io.clock.monotonicMs(),

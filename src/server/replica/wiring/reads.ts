@@ -36,6 +36,7 @@ export function wireReads(
     fills,
     state,
     stranded,
+    unapplied: core.unapplied,
     volatileItemsFor: (key) => attached.volatileCache?.machineFor(key) ?? null,
     itemsInTransit: () => {
       const transit = attached.volatileCache?.transit
@@ -43,6 +44,7 @@ export function wireReads(
     },
     isCacheFlushPending: () => attached.volatileCache?.isFlushPending === true,
     isOnlyLeader: () => isOnlyLeader(raft, clock),
+    holdsFollowerLease: () => raft.holdsFollowerLease(clock.monotonicMs(), clock.wallMs()),
     isDelegatedTo: ({ delegation }) => delegation?.holdsFor(raft, options) === true,
     keepsUp: () =>
       raft.leaderId !== null &&

@@ -125,6 +125,10 @@ export class ReplicaStore implements ClientStore {
 
   whyNoLocalReads: string | null = null
 
+  canReadLeased(): boolean {
+    return false
+  }
+
   canReadNow(): boolean {
     return this.isLeased
   }

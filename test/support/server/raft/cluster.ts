@@ -241,6 +241,7 @@ export class RaftCluster {
     const { id, hardState, nowMs, wallMs } = server
     server.raft = new Raft<TestEntry>({
       id,
+      holder: 0,
       hardState,
       log: { ...logState(server.disk, commitIndex), repairTarget: server.owed },
       nowMs,

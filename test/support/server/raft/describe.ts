@@ -132,6 +132,8 @@ function describeBody(message: Message<TestEntry>): string {
       return `id=${message.id}`
     case 'readIndexResp':
       return `id=${message.id} index=${message.index}`
+    default:
+      return `holder=${message.holder}`
   }
 }
 

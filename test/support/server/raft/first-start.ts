@@ -4,6 +4,7 @@ import type { Config, Entry } from '../../../../src/server/raft/types.ts'
 export function firstStart<E extends Entry>(first: E, config: Config) {
   return {
     id: 'a',
+    holder: 0,
     hardState: { term: 1, vote: '' },
     nowMs: 0,
     wallMs: 0,

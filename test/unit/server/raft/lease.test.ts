@@ -9,7 +9,7 @@ function createLease() {
   return {
     lease,
     sent: (round: number, ms: number) => lease.sent(round, ms, WALL_MS + ms),
-    holds: (ms: number) => lease.holds(ms, WALL_MS + ms),
+    holds: (ms: number) => lease.leftMs(ms, WALL_MS + ms) > 0,
   }
 }
 
@@ -46,7 +46,7 @@ test('both clocks must agree that the lease holds', () => {
     [999, 100, true],
     [999, 99, false],
   ] as const) {
-    expect(lease.holds(monotonicMs, WALL_MS + wallMs)).toBe(holds)
+    expect(lease.leftMs(monotonicMs, WALL_MS + wallMs) > 0).toBe(holds)
   }
 })
 

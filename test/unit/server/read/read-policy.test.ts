@@ -33,6 +33,14 @@ const IDLE = {
   /** The page expires 1 ms after the applied time. */
   lagMs: 0,
   isTimeStopped: false,
+  holdsLease: false,
+  keepsUp: true,
+  hasAppliedTerm: true,
+  /** Of the log's last entry, which is not applied. */
+  lastTimeMs: 0,
+  changedKey: '',
+  flushAtMs: 0,
+  isCacheMode: false,
 }
 type Row = Partial<typeof IDLE>
 
@@ -49,9 +57,10 @@ function policyOf(row: Row) {
     ...itemsNamed('applied'),
     appliedIndex: APPLIED,
     timeMs: 0,
-    flushAtMs: 0,
+    flushAtMs: facts.flushAtMs,
+    isCacheMode: facts.isCacheMode,
     config: { protocol: facts.protocol },
-    items: { isEvictableKey: isPage },
+    items: { isEvictableKey: (key: string) => key !== 'session' },
     mayBeDue: isDue,
     isAnyDue: isDue,
   }
@@ -62,7 +71,7 @@ function policyOf(row: Row) {
       role: facts.isLeader ? 'leader' : 'follower',
       knowsCommitIndex: facts.knowsCommitIndex,
       logTimeMs: facts.lagMs,
-      log: { commitIndex: facts.commitIndex },
+      log: { commitIndex: facts.commitIndex, lastIndex: FILL, lastTimeMs: facts.lastTimeMs },
     },
     fills: {
       lastIndex,
@@ -79,7 +88,12 @@ function policyOf(row: Row) {
     isOnlyLeader: () => facts.isOnlyLeader,
     isDelegatedTo: () => facts.isDelegated,
     stranded: { mayHide: false, hides: () => false },
-    keepsUp: () => true,
+    keepsUp: () => facts.keepsUp,
+    holdsFollowerLease: () => facts.holdsLease,
+    unapplied: {
+      hasAppliedTerm: facts.hasAppliedTerm,
+      mayChange: (key) => key === facts.changedKey,
+    },
     isTimeStopped: () => facts.isTimeStopped,
     isCacheSuspected: () => facts.isSuspected,
     hasDiskFailed: () => false,
@@ -98,6 +112,23 @@ test.each<[Row, ConfirmedBy]>([
   [{ isOnlyLeader: true, commitIndex: APPLIED + 1 }, null],
 ])('with %j, a read is confirmed at once by %s', (row, confirmer) => {
   expect(policyOf(row).policy.confirmerNow(new ClientPace())).toBe(confirmer)
+})
+
+test.each<[Row, string]>([
+  [{}, 'session page absent'],
+  [{ holdsLease: false }, ''],
+  [{ keepsUp: false }, ''],
+  [{ hasAppliedTerm: false }, ''],
+  [{ changedKey: 'page' }, 'session absent'],
+  [{ lastTimeMs: 1 }, 'session absent'],
+  [{ lastTimeMs: 1, flushAtMs: 1 }, ''],
+  [{ lagMs: 2_001 }, 'session absent'],
+  [{ isCacheMode: true }, 'session page'],
+])("with %j, a follower's lease answers the keys '%s'", (row, leased) => {
+  const { policy } = policyOf({ isLeader: false, holdsLease: true, ...row })
+  const keys = ['session', 'page', 'absent']
+  expect(keys.filter((key) => policy.isLeased([key])).join(' ')).toBe(leased)
+  expect(policy.isLeased(keys)).toBe(leased === keys.join(' '))
 })
 
 test.each<[Row, string | null, string | null]>([
