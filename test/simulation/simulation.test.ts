@@ -20,6 +20,10 @@ test('a plan with leases spends much of its time under a lease', async () => {
   expect(leaseCount).toBeGreaterThan(eventCount / 5)
 })
 
+test('followers answer reads under their leases', async () => {
+  expect((await cleanResult(inPreset('holders'))).leasedReadCount).toBeGreaterThan(20)
+})
+
 // The procedures have their own seeds and checks, and no Raft checker: see procedures/sweep.test.ts.
 test.each(PRESETS.map(({ name }) => name).filter((name) => name !== 'procedures'))(
   'the preset %s checks the Raft invariants',

@@ -18,6 +18,7 @@ function resultOf(seed: number, isUndecided: boolean): SimulationResult {
     evictedCount: 0,
     eventCount: 100,
     leaseCount: 50,
+    leasedReadCount: 4,
     simulatedMs: 1_000,
   }
 }

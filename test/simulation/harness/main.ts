@@ -40,6 +40,7 @@ const LAST_EVENTS = 80
 interface Flags {
   readonly seeds?: string
   readonly shards?: boolean
+  readonly leases?: boolean
   readonly readme?: boolean
   readonly procedures?: boolean
   readonly workers?: number
@@ -60,6 +61,7 @@ async function main(): Promise<number> {
     .description('Runs the cluster under simulated time and faults, from seeds.')
     .option('--seeds <first-last>', 'seeds to run (default: 1-200)')
     .option('--shards', 'only sharded seeds')
+    .option('--leases', 'only seeds with lease reads')
     .option('--readme', 'only seeds with a deployment that the README recommends')
     .option('--workers <count>', 'processes that run seeds (default: one per core)', Number)
     .option('--keep-going', 'list all failing seeds instead of stopping at the first')
@@ -93,8 +95,10 @@ async function main(): Promise<number> {
   if (flags.procedures && named.length > 1) program.error('--procedures takes no other preset')
   const presets = named.length > 0 ? named : PRESETS
   const isIn = (some: readonly Preset[]): PlanFilter => {
-    return ({ seed, topology }) =>
-      some.includes(presetOf(seed)) && (!flags.shards || topology.shards > 1)
+    return ({ seed, topology, features }) =>
+      some.includes(presetOf(seed)) &&
+      (!flags.shards || topology.shards > 1) &&
+      (!flags.leases || features.includes('leases'))
   }
   if (flags.bugs || flags.bug) {
     const { bug: names, record: isRecording } = flags

@@ -20,6 +20,7 @@ import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { DATA, type ServerProcess, Violation } from '../clusters/processes.ts'
 import type { Host } from '../environment/host.ts'
+import { HolderChecks } from './holders.ts'
 import type { Invariant } from './names.ts'
 import type { Ownership } from './ownership.ts'
 
@@ -52,7 +53,7 @@ interface Run {
   /** The servers of all shards: one may have been in this shard before its disk was replaced. */
   readonly servers: readonly CheckedServer[]
   readonly ownership: Ownership
-  readonly counts: { entryCount: number; leaseCount: number }
+  readonly counts: { entryCount: number; leaseCount: number; leasedReadCount: number }
   readonly comparesLargeStoresOften: boolean
   isChecked(server: CheckedServer): boolean
   defer(error: unknown): void
@@ -62,6 +63,7 @@ interface Run {
 export class Checkers {
   readonly group: string | null
   readonly #run: Run
+  readonly #holders: HolderChecks
   readonly #watched = new WeakSet<StateMachine>()
   /** Each server's current or most recent replica. */
   readonly #lastReplicas = new Map<CheckedServer, Replica>()
@@ -78,6 +80,7 @@ export class Checkers {
   constructor(group: string | null, run: Run) {
     this.group = group
     this.#run = run
+    this.#holders = new HolderChecks(run.counts)
   }
 
   get #members(): CheckedServer[] {
@@ -100,6 +103,7 @@ export class Checkers {
       this.#checkProgress(host, replica)
       this.#checkLease(host, replica)
     } else this.#leading.delete(replica)
+    this.#holders.check(host, replica)
   }
 
   // ---------------------------------------------------------------- invariants

@@ -15,8 +15,8 @@ interface Vote {
 
 export class RaftChecks<S extends CheckedServer> {
   readonly ownership: Ownership
-  /** The entries and votes that were checked, and the events at which a lease was valid. */
-  readonly counts = { entryCount: 0, voteCount: 0, leaseCount: 0 }
+  /** See `SimulationResult`. */
+  readonly counts = { entryCount: 0, voteCount: 0, leaseCount: 0, leasedReadCount: 0 }
   /** By default, the larger a store is, the less often its replicas are compared. */
   comparesLargeStoresOften = false
   readonly #servers: readonly S[]

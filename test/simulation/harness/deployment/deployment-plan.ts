@@ -74,6 +74,7 @@ function drawPlan(
   const isCacheMode = isShipped || dice.chance(0.8)
   const isLossless = !steps.some((name) => STEPS[name].isLossy)
   const isTimed = steps.some((name) => STEPS[name].isTimed)
+  const hasLeases = hasToken && !isShipped && dice.chance(0.4)
   const drawn: Setup = {
     topology,
     timing: hasToken && !isShipped && !isTimed && dice.chance(0.6) ? 'slowed' : 'shipped',
@@ -85,12 +86,13 @@ function drawPlan(
       'volatile cache': isCacheMode && dice.chance(0.35),
       'full store': isFull,
       'cluster key': hasToken,
-      leases: hasToken && !isShipped && dice.chance(0.3),
+      leases: hasLeases,
     }),
     settings: isShipped ? SHIPPED_SETTINGS : drawSmallSettings(dice, isFull, isTimed),
     clients: chosen({
       traffic: true,
       logins: true,
+      'steady readers': hasLeases && isLossless,
       memcached: isLossless && dice.chance(0.5),
       expiry: isLossless && !isFull,
       'deep pipelines': isLossless && !isFull && dice.chance(0.4),

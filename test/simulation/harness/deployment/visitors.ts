@@ -10,6 +10,7 @@ import { DeepPipelines } from '../clients/deep-pipelines.ts'
 import { ExpiryClient } from '../clients/expiry-client.ts'
 import { SimClient } from '../clients/memcached-client.ts'
 import { ReturningUsers } from '../clients/returning-users.ts'
+import { SteadyReaders } from '../clients/steady-readers.ts'
 import { Traffic } from '../clients/traffic.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
 import { encode } from '../codecs/requests.ts'
@@ -57,6 +58,7 @@ export class Visitors {
   /** By key: the result of the last acknowledged request. */
   readonly #sessions = new Map<string, SessionState>()
   readonly #steady: { isStopped: boolean }[] = []
+  #readers: SteadyReaders | null = null
   #pipelines: DeepPipelines | null = null
   /** The size of the crawler's writes that may still be in flight. */
   #unconfirmedBytes = 0
@@ -94,7 +96,7 @@ export class Visitors {
     if (plan.actions.includes('flush')) this.#repeat(2_000, () => this.#flush())
   }
 
-  /** These clients neither pause nor change their keys, so only plans that lose no write have them. */
+  /** These clients remember their keys across the steps, so only plans that lose no write have them. */
   startSteadyClients(): void {
     const [world, network, servers] = [this.#world, this.#network, this.#servers]
     const { history, stats, faults } = this.#driver
@@ -119,6 +121,10 @@ export class Visitors {
         ),
       )
     }
+    if (clients.includes('steady readers')) {
+      this.#readers = new SteadyReaders({ world, network, servers, balancers: [] }, this.#driver)
+      this.#steady.push(this.#readers)
+    }
     if (clients.includes('expiry'))
       this.#steady.push(new ExpiryClient(world, network, 'expiry', servers, this.#driver, false))
     if (!clients.includes('deep pipelines')) return
@@ -133,10 +139,12 @@ export class Visitors {
 
   resume(): void {
     this.#traffic.isPaused = false
+    if (this.#readers) this.#readers.isPaused = false
     this.#isDrained = false
   }
 
   pause(): void {
+    if (this.#readers) this.#readers.isPaused = true
     this.#traffic.isPaused = true
   }
 

@@ -6,6 +6,7 @@ import * as dataLoss from './actions/data-loss.ts'
 import * as disks from './actions/disks.ts'
 import * as fills from './actions/fills.ts'
 import { reorderBatches } from './actions/forwarding.ts'
+import * as holders from './actions/holders.ts'
 import * as leases from './actions/leases.ts'
 import * as migrations from './actions/migrations.ts'
 import * as network from './actions/network.ts'
@@ -53,6 +54,7 @@ const RESERVE: Need = ({ settings, features }) =>
   (Boolean(settings.limits?.diskReserveBytes) || features.includes('low disks')) &&
   !features.includes('small disks')
 const KNOWN_KEYS: Need = ({ clients }) => clients.includes('known keys')
+const HOLDERS: Need = ({ clients }) => clients.includes('steady readers')
 const LEASES = feature('leases')
 const CACHE_MODE = feature('cache mode')
 
@@ -133,6 +135,21 @@ const ROWS = {
   'read mode': row(RANDOM, onLeader(leases.changeReadMode), LEASES),
   'lapsed lease': row(every(2_000, 8_000), leases.lapseLease, PEERS, LEASES, CACHE_MODE),
 
+  // The leases of followers
+  'cut holder': atHolder(holders.cutOff),
+  'paused holder': atHolder(processes.pause),
+  'restarted holder': atHolder(holders.restart),
+  'cloned holder': atHolder(holders.clone),
+  'removed holder': atHolder(holders.remove, BALANCER),
+  'stalled holder': atHolder(disks.stall),
+  'full holder': atHolder(disks.fill),
+  'drifting holder': atHolder(holders.drift),
+  'snapshot for a holder': atHolder(holders.resend),
+  'transfer past a holder': atHolder(holders.transfer),
+  'step-down past a holder': atHolder(holders.stepDown),
+  'read mode past a holder': atHolder(holders.endLeases),
+  'eviction past a holder': atHolder(holders.evictPages),
+
   // Fills
   'power loss after a fill': row(at('fill'), onLeader(fills.loseGroupPower), CACHE_MODE),
   'leader lost after a fill': atForwardedFill(onLeader(fills.loseLeaderPower)),
@@ -167,6 +184,8 @@ export type FaultKind =
 
 export const FAULTS: Readonly<Record<FaultName, Fault>> = ROWS
 
+export const HOLDER_FAULTS = faultsWhere(({ needs }) => needs.includes(HOLDERS))
+
 export function faultsAt(event: FaultEvent): FaultName[] {
   return faultsWhere(({ trigger }) => trigger.kind === 'event' && trigger.event === event)
 }
@@ -188,6 +207,10 @@ function row(trigger: Trigger, action: FaultAction, ...needs: Need[]): Fault {
 
 function atForwardedFill(action: FaultAction): Fault {
   return row(at('forwarded fill'), action, PEERS, CACHE_MODE)
+}
+
+function atHolder(strike: holders.HolderStrike, ...needs: Need[]): Fault {
+  return row(OFTEN_WITH_LEASES, holders.onHolder(strike), HOLDERS, ...needs)
 }
 
 function atStep(strike: Strike, ...needs: Need[]): Fault {

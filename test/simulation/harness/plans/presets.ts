@@ -11,6 +11,7 @@ import {
 import type { SimulationResult } from '../runs/driver.ts'
 import { drawFollowerPlan, FollowerRun } from '../runs/follower-run.ts'
 import { GeneralRun } from '../runs/general-run.ts'
+import { drawHolderPlan, HolderRun } from '../runs/holder-run.ts'
 import { drawKeepPlan, KeepRun } from '../runs/keep-run.ts'
 import { drawMovingPlan, MovingRun } from '../runs/moving-run.ts'
 import { drawProxyPlan, ProxyRun } from '../runs/proxy-run.ts'
@@ -67,7 +68,7 @@ export const PRESETS: readonly Preset[] = [
   {
     name: 'moving',
     what: 'faults at the steps of migrations',
-    seeds: { modulus: 32, remainders: [3, 11, 19] },
+    seeds: { modulus: 32, remainders: [3, 11] },
     ...runBy(MovingRun, drawMovingPlan),
   },
   {
@@ -87,6 +88,12 @@ export const PRESETS: readonly Preset[] = [
     what: 'clients at followers in cache mode',
     seeds: { modulus: 32, remainders: [27] },
     ...runBy(FollowerRun, drawFollowerPlan),
+  },
+  {
+    name: 'holders',
+    what: 'faults at followers that hold read leases',
+    seeds: { modulus: 32, remainders: [19] },
+    ...runBy(HolderRun, drawHolderPlan),
   },
   {
     name: 'volatile',

@@ -73,7 +73,7 @@ export async function runProcedurePlan(
   const world = new World(seed, onTrace)
   const faults = new Map<FaultKind, number>()
   let stats = emptyStats()
-  let raftCounts = { entryCount: 0, voteCount: 0, leaseCount: 0 }
+  let raftCounts = { entryCount: 0, voteCount: 0, leaseCount: 0, leasedReadCount: 0 }
   let violation: string | null = null
   try {
     const trial = await ProcedureTrial.begin(world, PROCEDURE_SCENARIOS[scenario])

@@ -34,6 +34,7 @@ const DISK_ERRORS: readonly FaultKind[] = [
   'sync failure',
   'write failure',
   'disk full',
+  'full holder',
   'disk taken',
   'out of room',
 ]
@@ -58,6 +59,8 @@ export interface SimulationResult {
   readonly eventCount: number
   /** Number of events at which a lease was valid. */
   readonly leaseCount: number
+  /** Number of reads that followers answered under their leases. */
+  readonly leasedReadCount: number
   readonly simulatedMs: number
 }
 

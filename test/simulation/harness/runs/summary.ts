@@ -46,6 +46,7 @@ export function describeTotals(results: readonly SimulationResult[]): string {
     `${sum} faults: ${faults.join(', ')}`,
     `${total.operationCount} operations checked: ${total.storedCount} stored, ${total.refusedCount} refused, ${total.unknownCount} of unknown outcome; ${events} events, ${Math.round((100 * leases) / events)} % under a lease`,
     `${results.reduce((sum, { entryCount }) => sum + entryCount, 0)} entries and ${results.reduce((sum, { voteCount }) => sum + voteCount, 0)} votes checked`,
+    `${results.reduce((sum, { leasedReadCount }) => sum + leasedReadCount, 0)} reads leased at followers`,
     `${results.reduce((sum, { batchCount }) => sum + batchCount, 0)} batches migrated between shards`,
     `at least ${results.reduce((sum, { evictedCount = 0 }) => sum + evictedCount, 0)} items evicted`,
     `at least ${operationsMin} operations and ${faultsMin} faults per seed`,

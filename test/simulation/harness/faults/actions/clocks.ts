@@ -4,7 +4,7 @@ import type { Strike } from './targets.ts'
 
 /** Maximum clock drift in either direction; with leases, it stays within their safety margin. */
 const DRIFT_MAX = 0.1
-const LEASE_DRIFT_MAX = 0.049
+export const LEASE_DRIFT_MAX = 0.049
 /** Longer than any suspend, which a backward clock jump could otherwise hide. */
 const JUMP_MS = [10_000, 3_600_000] as const
 const SET_MS = [10_000, 8 * 3_600_000] as const

@@ -71,9 +71,9 @@ export const loseFiles: FaultAction = (context) => {
 }
 
 /** Removes a server from the cluster. It rejoins after its restart. */
-export const removeMember: FaultAction = (context) => {
+export const removeMember: FaultAction = ({ target, ...context }) => {
   const { world, servers } = context
-  const server = world.pick(servers)
+  const server = target ?? world.pick(servers)
   const { id } = server
   if (id === null || lostCountOf(servers) > 0) return false
   server.leavesUntilMs = world.nowMs + REMOVAL_MS
