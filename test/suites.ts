@@ -26,6 +26,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/forming',
     'simulation/token/token',
     'simulation/token/round-trips',
+    'simulation/token/follower-leases',
     'simulation/token/splits',
     'simulation/token/moves',
     'simulation/token/two-voters',

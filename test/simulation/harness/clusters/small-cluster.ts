@@ -38,7 +38,7 @@ export function settingsOf({ settings, timing }: Setup): Settings {
 
 /** One client's connection. */
 export interface ClientConnection {
-  readonly send: (requests: string) => void
+  readonly send: (requests: string | Buffer) => void
   /** Everything received so far. */
   replies: string
 }
@@ -168,7 +168,7 @@ export class SmallCluster {
         onClose: () => {},
       },
     )
-    return Object.assign(talk, { send: (requests: string) => void stream.write(requests) })
+    return Object.assign(talk, { send: (requests: string | Buffer) => void stream.write(requests) })
   }
 
   /**

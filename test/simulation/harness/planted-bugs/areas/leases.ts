@@ -24,6 +24,7 @@ export const LEASE_BUGS: Bugs = {
       'new HeldLease(options.holder)',
       'new HeldLease(Buffer.from(this.id).readUIntBE(0, 6))',
     ],
+    moreEdits: [['server/raft/held-lease.js', 'this.holder++;', '']],
   },
   'holder-forgotten-at-removal': {
     what: "a member's removal ends its grant",
