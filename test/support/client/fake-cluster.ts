@@ -5,12 +5,13 @@
 
 import type { Client, ConnectOptions } from '../../../src/client/client.ts'
 import { connect as connectClient } from '../../../src/client/client.ts'
-import type { Address, Io, Stream, StreamHandler, Timer } from '../../../src/io/io.ts'
+import type { Address, Io, Stream, StreamHandler } from '../../../src/io/io.ts'
 import type {
   ClusterStatus,
   MemberStatus,
   ShardStatus,
 } from '../../../src/protocol/cluster/status.ts'
+import { ManualTimers } from '../io/manual-timers.ts'
 
 /** How a node treats a connection attempt. */
 type ConnectBehavior = 'open' | 'refuses' | 'silent'
@@ -21,13 +22,12 @@ export type Answer = (request: string, connection: FakeConnection) => string | n
 const STORAGE = /^(?:ms \S+|(?:set|add|replace|append|prepend|cas) \S+ \S+ \S+) (\d+)/
 
 export class FakeCluster {
-  nowMs = 1_000
   wallMs = 1_700_000_000_000
   /** The value of every random draw. */
   dice = 0.5
   readonly #nodes = new Map<number, FakeNode>()
   #events: (() => void)[] = []
-  #timers: { readonly atMs: number; readonly fn: () => void }[] = []
+  readonly #timers = new ManualTimers(1_000)
   /** Number of open streams. */
   openCount = 0
   /** Hosts that the client has connected to. */
@@ -37,15 +37,7 @@ export class FakeCluster {
     clock: { monotonicMs: () => this.nowMs, passedMs: () => this.nowMs, wallMs: () => this.wallMs },
     random: { float: () => this.dice, hex: (count: number) => '0'.repeat(2 * count) },
     timers: {
-      after: (delayMs: number, fn: () => void): Timer => {
-        const timer = { atMs: this.nowMs + delayMs, fn }
-        this.#timers.push(timer)
-        return {
-          cancel: () => {
-            this.#timers = this.#timers.filter((other) => other !== timer)
-          },
-        }
-      },
+      after: (delayMs: number, fn: () => void) => this.#timers.after(delayMs, fn),
       soon: (fn: () => void) => this.happen(fn),
     },
     network: {
@@ -53,8 +45,12 @@ export class FakeCluster {
     },
   } as unknown as Io
 
+  get nowMs(): number {
+    return this.#timers.nowMs
+  }
+
   get timerCount(): number {
-    return this.#timers.length
+    return this.#timers.waitingCount
   }
 
   /** Adds a load balancer or server that replies with `answer`. */
@@ -88,24 +84,14 @@ export class FakeCluster {
 
   async advance(ms: number): Promise<void> {
     const endMs = this.nowMs + ms
-    for (;;) {
-      await this.settle()
-      const [next] = this.#timers.sort((a, b) => a.atMs - b.atMs)
-      if (!next || next.atMs > endMs) break
-      this.#timers = this.#timers.filter((other) => other !== next)
-      this.nowMs = Math.max(this.nowMs, next.atMs)
-      next.fn()
-    }
-    this.nowMs = endMs
+    await this.settle()
+    while (this.#timers.fireNext(endMs)) await this.settle()
     await this.settle()
   }
 
   /** Simulates a blocked event loop: after `ms`, timers fire first, and then input is delivered. */
   async beBusy(ms: number): Promise<void> {
-    this.nowMs += ms
-    const due = this.#timers.filter(({ atMs }) => atMs <= this.nowMs)
-    this.#timers = this.#timers.filter(({ atMs }) => atMs > this.nowMs)
-    for (const { fn } of due) fn()
+    this.#timers.advance(ms)
     await this.settle()
   }
 

@@ -1,12 +1,21 @@
-/** Manually fired timers, and a helper that flushes pending promises. */
-import type { Timer, Timers } from '../../../src/io/io.ts'
+/** Manually fired timers with their clock, and a helper that flushes pending promises. */
+import type { Clock, Timer, Timers } from '../../../src/io/io.ts'
 
 export class ManualTimers implements Timers {
-  #nowMs = 0
+  nowMs: number
+  readonly clock: Clock = {
+    monotonicMs: () => this.nowMs,
+    passedMs: () => this.nowMs,
+    wallMs: () => this.nowMs,
+  }
   #due: { readonly dueMs: number; readonly fn: () => void }[] = []
 
+  constructor(nowMs = 0) {
+    this.nowMs = nowMs
+  }
+
   after(delayMs: number, fn: () => void): Timer {
-    const timer = { dueMs: this.#nowMs + delayMs, fn }
+    const timer = { dueMs: this.nowMs + delayMs, fn }
     this.#due.push(timer)
     return {
       cancel: () => {
@@ -30,11 +39,24 @@ export class ManualTimers implements Timers {
     for (const { fn } of due) fn()
   }
 
+  /** Advances the clock to the next timer and fires it. If none is due by `untilMs`, stops there and returns false. */
+  fireNext(untilMs: number): boolean {
+    const [next] = this.#due.sort((a, b) => a.dueMs - b.dueMs)
+    if (!next || next.dueMs > untilMs) {
+      this.nowMs = untilMs
+      return false
+    }
+    this.#due.shift()
+    this.nowMs = Math.max(this.nowMs, next.dueMs)
+    next.fn()
+    return true
+  }
+
   /** Advances the clock and fires the timers that are due. */
   advance(ms: number): void {
-    this.#nowMs += ms
-    const due = this.#due.filter(({ dueMs }) => dueMs <= this.#nowMs)
-    this.#due = this.#due.filter(({ dueMs }) => dueMs > this.#nowMs)
+    this.nowMs += ms
+    const due = this.#due.filter(({ dueMs }) => dueMs <= this.nowMs)
+    this.#due = this.#due.filter(({ dueMs }) => dueMs > this.nowMs)
     for (const { fn } of due.sort((a, b) => a.dueMs - b.dueMs)) fn()
   }
 }

@@ -3,7 +3,7 @@
  * encoded datagrams, which a test can delay, duplicate, drop and reorder. A server is reduced to
  * its on-disk state, and the leader is computed instead of elected.
  */
-import type { Address, Io, Timer } from '../../../src/io/io.ts'
+import type { Address, Io } from '../../../src/io/io.ts'
 import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
 import { type Action, Coordinator } from '../../../src/lb/coordinator.ts'
 import {
@@ -17,6 +17,7 @@ import {
 } from '../../../src/protocol/cluster/balancer.ts'
 import { parseObject } from '../../../src/protocol/cluster/shape.ts'
 import { BalancerLink } from '../../../src/server/discovery/balancer-link.ts'
+import { ManualTimers } from '../io/manual-timers.ts'
 
 const TICK_MS = 100
 const FORM_MS = 60
@@ -37,22 +38,16 @@ export interface Net {
 
 const GOOD_NET: Net = { delay: () => 1, isLost: () => false, isDoubled: () => false }
 
-interface Due {
-  readonly atMs: number
-  readonly fn: () => void
-}
-
-export class BalancerNetwork {
-  nowMs = 1_000_000
+export class BalancerNetwork extends ManualTimers {
   readonly balancers = new Map<string, BalancerHost>()
   readonly servers: ServerHost[] = []
   /** Voter IDs by cluster. */
   readonly voters = new Map<string, Set<string>>()
   readonly net: Net
-  #due: Due[] = []
   #count = 0
 
   constructor(net = GOOD_NET) {
+    super(1_000_000)
     this.net = net
   }
 
@@ -60,27 +55,9 @@ export class BalancerNetwork {
     return `${prefix}${this.#count++}`
   }
 
-  after(ms: number, fn: () => void): Timer {
-    const due = { atMs: this.nowMs + ms, fn }
-    this.#due.push(due)
-    return {
-      cancel: () => {
-        this.#due = this.#due.filter((other) => other !== due)
-      },
-    }
-  }
-
   run(ms: number): this {
     const endMs = this.nowMs + ms
-    for (;;) {
-      let next: Due | undefined
-      for (const due of this.#due) if (!next || due.atMs < next.atMs) next = due
-      if (!next || next.atMs > endMs) break
-      this.#due.splice(this.#due.indexOf(next), 1)
-      this.nowMs = Math.max(this.nowMs, next.atMs)
-      next.fn()
-    }
-    this.nowMs = endMs
+    while (this.fireNext(endMs)) {}
     return this
   }
 

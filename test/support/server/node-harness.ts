@@ -16,7 +16,7 @@ import { createLog } from '../../../src/server/replica/open.ts'
 import { Replica } from '../../../src/server/replica/replica.ts'
 import { type ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { Server } from '../../../src/server/server.ts'
-import { settle } from '../io/manual-timers.ts'
+import { ManualTimers, settle } from '../io/manual-timers.ts'
 import { MemoryDisk, type Mutation, type MutationKind } from '../io/memory-disk.ts'
 import { seededRandom } from '../random.ts'
 
@@ -59,24 +59,16 @@ export class Machine {
   readonly disk = new WatchedDisk({ latency: (mutation) => this.#released(mutation) })
   readonly io: Io
   readonly failures: Error[] = []
-  #nowMs = 0
-  #timers: { readonly atMs: number; readonly fn: () => void }[] = []
+  readonly #timers = new ManualTimers()
   #holds: Hold[] = []
   #onDatagram: (bytes: Buffer) => void = () => {}
 
   constructor() {
     const random = seededRandom(1)
     this.io = {
-      clock: {
-        monotonicMs: () => this.#nowMs,
-        passedMs: () => this.#nowMs,
-        wallMs: () => this.#nowMs,
-      },
+      clock: this.#timers.clock,
       random: { float: random, hex: (byteCount) => '5e'.repeat(byteCount) },
-      timers: {
-        after: (delayMs, fn) => this.#after(delayMs, fn),
-        soon: (fn) => void this.#after(0, fn),
-      },
+      timers: this.#timers,
       disk: this.disk,
       network: {
         bindDatagrams: async (_, onDatagram) => {
@@ -95,17 +87,9 @@ export class Machine {
 
   /** Advances the clock. With 0, runs everything that is neither held nor waiting for a timer. */
   async advance(ms = 0): Promise<void> {
-    const untilMs = this.#nowMs + ms
-    for (;;) {
-      await settle()
-      this.#timers.sort((a, b) => a.atMs - b.atMs)
-      const [next] = this.#timers
-      if (!next || next.atMs > untilMs) break
-      this.#timers.shift()
-      this.#nowMs = next.atMs
-      next.fn()
-    }
-    this.#nowMs = untilMs
+    const untilMs = this.#timers.nowMs + ms
+    await settle()
+    while (this.#timers.fireNext(untilMs)) await settle()
   }
 
   /** Blocks changes of this kind under `path` until the returned function is called. */
@@ -141,16 +125,6 @@ export class Machine {
   /** A datagram reaches the server, from its load balancer or from a peer. */
   receive(message: ToServer | (PeerMessage & { cluster: string; group: number })): void {
     this.#onDatagram(Buffer.from(JSON.stringify(message)))
-  }
-
-  #after(delayMs: number, fn: () => void) {
-    const timer = { atMs: this.#nowMs + delayMs, fn }
-    this.#timers.push(timer)
-    return {
-      cancel: () => {
-        this.#timers = this.#timers.filter((other) => other !== timer)
-      },
-    }
   }
 
   async #released({ kind, path }: Mutation): Promise<void> {

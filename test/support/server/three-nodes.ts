@@ -13,8 +13,9 @@ import type { WriteOutcome } from '../../../src/server/peers/peer-outcomes.ts'
 import type { Config } from '../../../src/server/raft/types.ts'
 import { Replica } from '../../../src/server/replica/replica.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
-import { settle } from '../io/manual-timers.ts'
+import { ManualTimers, settle } from '../io/manual-timers.ts'
 import { LOSE, MemoryDisk } from '../io/memory-disk.ts'
+import { offlineIo } from '../io/offline-io.ts'
 import { seededRandom } from '../random.ts'
 
 export const IDS = ['a', 'b', 'c']
@@ -71,12 +72,11 @@ export class ThreeNodes {
   readonly cut: Promise<void>
   #resolveCut = (): void => {}
   #isCut = false
-  #nowMs = 0
   #hexCount = 0
   readonly #segmentBytes: number
   /** Rules for followers that are far behind. */
   returning: CatchUpRules = DEFAULT_CATCH_UP
-  #timers: { readonly atMs: number; readonly disk: MemoryDisk; readonly fn: () => void }[] = []
+  readonly #timers = new ManualTimers()
   #messages: PeerMessage[] = []
 
   constructor(disks: Disks, { cutAt = Number.POSITIVE_INFINITY, segmentBytes = 300 } = {}) {
@@ -151,11 +151,10 @@ export class ThreeNodes {
     const disk = this.disks.get(id) as MemoryDisk
     this.#lose(id)
     this.#mount(id, disk.crash(policy))
-    this.#timers = this.#timers.filter((timer) => timer.disk !== disk)
   }
 
   async advance(ms: number): Promise<void> {
-    const untilMs = this.#nowMs + ms
+    const untilMs = this.#timers.nowMs + ms
     for (;;) {
       await settle()
       if (this.#isCut) await new Promise<never>(() => {})
@@ -164,14 +163,8 @@ export class ThreeNodes {
         for (const message of this.#messages.splice(0)) this.nodes.get(message.to)?.receive(message)
         continue
       }
-      this.#timers.sort((a, b) => a.atMs - b.atMs)
-      const [next] = this.#timers
-      if (!next || next.atMs > untilMs) break
-      this.#timers.shift()
-      this.#nowMs = next.atMs
-      next.fn()
+      if (!this.#timers.fireNext(untilMs)) return
     }
-    this.#nowMs = untilMs
   }
 
   /** Advances time until the condition holds or its promise resolves. */
@@ -215,25 +208,14 @@ export class ThreeNodes {
     const float = seededRandom(IDS.indexOf(id))
     // A counter, because this value distinguishes snapshots of equal size.
     const hex = (byteCount: number) => (++this.#hexCount).toString(16).padStart(2 * byteCount, '0')
-    const after = (delayMs: number, fn: () => void) => {
-      const timer = { atMs: this.#nowMs + delayMs, disk, fn }
-      this.#timers.push(timer)
-      const cancel = () => {
-        this.#timers = this.#timers.filter((other) => other !== timer)
-      }
-      return { cancel }
-    }
+    // A power loss replaces the disk, and ends the timers of the process that used it.
+    const after = (delayMs: number, fn: () => void) =>
+      this.#timers.after(delayMs, () => this.disks.get(id) === disk && fn())
     return {
-      clock: {
-        monotonicMs: () => this.#nowMs,
-        passedMs: () => this.#nowMs,
-        wallMs: () => this.#nowMs,
-      },
+      ...offlineIo(disk),
+      clock: this.#timers.clock,
       random: { float, hex },
       timers: { after, soon: (fn) => void after(0, fn) },
-      disk,
-      network: null as never,
-      process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
     }
   }
 }

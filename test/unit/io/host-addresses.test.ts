@@ -8,10 +8,9 @@ const at = (address: string): HostAddress => ({ address, family: 4 })
 /** Name servers, of which each question waits for `answer`. */
 function names() {
   const timers = new ManualTimers()
-  let nowMs = 0
   const asked: { readonly host: string; readonly onFound: OnFound }[] = []
   const hosts = new HostAddresses({
-    monotonicMs: () => nowMs,
+    monotonicMs: () => timers.nowMs,
     after: (delayMs, fn) => timers.after(delayMs, fn),
     lookUp: (host, onFound) => void asked.push({ host, onFound }),
   })
@@ -20,10 +19,7 @@ function names() {
     const [question] = asked.splice(index, 1)
     question?.onFound(address ? null : new Error('ENOTFOUND'), address ? [at(address)] : [])
   }
-  const advance = (ms: number) => {
-    nowMs += ms
-    timers.advance(ms)
-  }
+  const advance = (ms: number) => timers.advance(ms)
   /** What was found by now is in the list that is returned. */
   const find = (host: string) => {
     const found: string[] = []

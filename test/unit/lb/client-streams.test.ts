@@ -14,7 +14,6 @@ const KIB = 1024
 /** From so much on `write` says that much is waiting, and `onDrain` is called later. */
 const DRAIN_BYTES = 16 * KIB
 
-let nowMs: number
 let timers: ManualTimers
 /** How much is to run in the next turn of the event loop. */
 let soonCount: number
@@ -27,13 +26,12 @@ let answered: FakeClientStream[]
 let datagramCount: number
 
 beforeEach(async () => {
-  nowMs = 0
   timers = new ManualTimers()
   soonCount = 0
   answered = []
   datagramCount = 0
   const io: Io = {
-    clock: { monotonicMs: () => nowMs, passedMs: () => nowMs, wallMs: () => nowMs },
+    clock: timers.clock,
     random: { float: () => 0, hex: () => 'f00d' },
     timers: {
       after: (delayMs, fn) => timers.after(delayMs, fn),
@@ -167,7 +165,6 @@ async function turns(): Promise<void> {
 
 async function pass(seconds: number, eachSecond = () => {}): Promise<void> {
   for (let second = 0; second < seconds; second++) {
-    nowMs += 1_000
     timers.advance(1_000)
     eachSecond()
     await turns()

@@ -1,6 +1,6 @@
 /** Snapshot transfer between in-memory disks, over a link that may be interrupted. */
 import { describe, expect, test } from 'vitest'
-import type { Io, Timer } from '../../../../src/io/io.ts'
+import type { Io } from '../../../../src/io/io.ts'
 import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
 import {
   type KeystoreHeader,
@@ -12,8 +12,9 @@ import {
   SnapshotReceiver,
   SnapshotSender,
 } from '../../../../src/server/snapshots/snapshot-chunks.ts'
-import { settle } from '../../../support/io/manual-timers.ts'
+import { ManualTimers, settle } from '../../../support/io/manual-timers.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { offlineIo } from '../../../support/io/offline-io.ts'
 
 const GROUP = 'data/groups/0'
 const PATH = `${GROUP}/keystore`
@@ -42,23 +43,16 @@ class Transfer {
   /** What the way to the peer takes; one piece after the other. */
   linkBytesPerMs = Number.POSITIVE_INFINITY
   #linkFreeMs = 0
-  #nowMs = 0
-  #timers: { readonly atMs: number; readonly fn: () => void }[] = []
+  readonly #timers = new ManualTimers()
   readonly sender: SnapshotSender
   readonly receiver: SnapshotReceiver
 
   constructor() {
     const io: Io = {
-      clock: {
-        monotonicMs: () => this.#nowMs,
-        passedMs: () => this.#nowMs,
-        wallMs: () => this.#nowMs,
-      },
+      ...offlineIo(this.from),
+      clock: this.#timers.clock,
       random: { float: () => 0, hex: () => 'f00d' },
-      timers: { after: (delayMs, fn) => this.#after(delayMs, fn), soon: setImmediate },
-      disk: this.from,
-      network: null as never,
-      process: { pid: 1, boot: 'boot', machine: 'machine', cpuMs: () => ({ user: 0, system: 0 }) },
+      timers: { after: (delayMs, fn) => this.#timers.after(delayMs, fn), soon: setImmediate },
     }
     this.sender = new SnapshotSender({
       io,
@@ -68,9 +62,9 @@ class Transfer {
         if (message.piece.length > 0) this.pieces.push(message.offset)
         const arrive = () => this.receiver.receive({ ...message, from: 'a', term: 3 } as Snap)
         if (this.linkBytesPerMs === Number.POSITIVE_INFINITY) return this.#pass(arrive)
-        const sentMs = Math.max(this.#linkFreeMs, this.#nowMs)
+        const sentMs = Math.max(this.#linkFreeMs, this.#timers.nowMs)
         this.#linkFreeMs = sentMs + message.piece.length / this.linkBytesPerMs
-        this.#after(this.#linkFreeMs - this.#nowMs, () => this.#pass(arrive))
+        this.#timers.after(this.#linkFreeMs - this.#timers.nowMs, () => this.#pass(arrive))
       },
       isUrgent: () => this.isUrgent,
       onProgress: () => {},
@@ -106,21 +100,10 @@ class Transfer {
   }
 
   async run(ms: number): Promise<void> {
-    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; this.#nowMs += STEP_MS) {
+    for (let passedMs = 0; passedMs < ms; passedMs += STEP_MS) {
       for (let round = 0; round < 10; round++) await settle()
-      const due = this.#timers.filter(({ atMs }) => atMs <= this.#nowMs)
-      this.#timers = this.#timers.filter((timer) => !due.includes(timer))
-      for (const { fn } of due) fn()
-    }
-  }
-
-  #after(delayMs: number, fn: () => void): Timer {
-    const timer = { atMs: this.#nowMs + delayMs, fn }
-    this.#timers.push(timer)
-    return {
-      cancel: () => {
-        this.#timers = this.#timers.filter((other) => other !== timer)
-      },
+      this.#timers.advance(0)
+      this.#timers.nowMs += STEP_MS
     }
   }
 

@@ -11,15 +11,13 @@ const ALL = '0-4294967295'
 function setUp(limits: Partial<typeof WATCH_LIMITS> = {}, memoryBytes?: number) {
   const store = new ReplicaStore()
   const timers = new ManualTimers()
-  let nowMs = 0
-  const time = () => nowMs
   const replica = {
     allItems: store.machine,
     isLoadingSnapshot: false,
     clocks: { logTimeAheadMs: 0 },
     barrier: store.barrier.bind(store),
   }
-  const io = { timers, clock: { monotonicMs: time, passedMs: time, wallMs: time } }
+  const io = { timers, clock: timers.clock }
   const shared = new Shared(io, memoryBytes)
   store.watches = new Watches({
     io,
@@ -31,7 +29,6 @@ function setUp(limits: Partial<typeof WATCH_LIMITS> = {}, memoryBytes?: number) 
   /** Sends a line, lets time pass, and returns the messages other than `ALIVE`, which it counts. */
   const exchange = (line = '', ms = 0, isConfirmed = true): string[] => {
     if (line !== '') client.receive(`${line}\r\n`)
-    nowMs += ms
     timers.advance(ms)
     let text = ''
     for (let turn = 0; turn < 20; turn++) {

@@ -12,13 +12,11 @@ const USERS = ['users 2', 'anna admin * secret', 'rita read * secret', 'shop wri
 
 function start() {
   const timers = new ManualTimers()
-  let nowMs = 0
-  const clock = { monotonicMs: () => nowMs, passedMs: () => nowMs, wallMs: () => nowMs }
+  const clock = timers.clock
   const lines: string[] = []
   const note = (_: object, line: string) => void lines.push(line)
   const events = new EventLog({ info: note, warn: note, error: note }, clock)
   const linesAfter = (ms: number) => {
-    nowMs += ms
     timers.advance(ms)
     return lines.splice(0)
   }

@@ -14,7 +14,6 @@ const COUNT = 3
 const TIMEOUT_MS = 2_000
 const KEYS = Array.from({ length: 300 }, (_, at) => `key${at}\xff`)
 
-let nowMs: number
 let timers: ManualTimers
 /** The servers that answer nothing. */
 let silent: Set<string>
@@ -46,7 +45,7 @@ function createServer(index: number, machine = machineOf(index)): Lists {
     canReadNow: () => false,
     barrier: (reader: Reader) => reader.done(failures.get(index) ?? null),
   } as unknown as Replica
-  const clock = { monotonicMs: () => nowMs }
+  const clock = timers.clock
   const io = { clock, timers, random: { float: () => 0.5 } } as unknown as Io
   return new Lists({
     io,
@@ -87,7 +86,6 @@ function deliver(): void {
 }
 
 beforeEach(() => {
-  nowMs = 0
   timers = new ManualTimers()
   silent = new Set()
   sent = []
@@ -103,7 +101,6 @@ function ask(on: string, after: string | null, looksMax: number, isLocal = true)
 }
 
 function pass(ms: number): void {
-  nowMs += ms
   timers.advance(ms)
 }
 
