@@ -4,7 +4,7 @@ import { MIB } from '../../src/protocol/bytes.ts'
 import { ItemStore } from '../../src/server/keystore/item-store.ts'
 import { loadKeystore } from '../../src/server/snapshots/restore.ts'
 import { STANDALONE_TIMING } from '../../src/server/standalone.ts'
-import { CRASH_POLICIES, MemoryDisk } from '../support/io/memory-disk.ts'
+import { CRASH_POLICIES, emptyDisk } from '../support/io/memory-disk.ts'
 import { Operator } from './harness/checks/diagnosis.ts'
 import { configure, keys } from './harness/clusters/cache-mode.ts'
 import type { ServerProcess } from './harness/clusters/processes.ts'
@@ -307,8 +307,7 @@ test.each(['idle', 'rotating its log', 'replaced', 'without its identity'])(
     const [, bytes, file = ''] =
       /^BACKUP (\d+)\r\n(.*)\r\nEND\r\n$/s.exec(await ask('backup\r\n', '\r\nEND\r\n')) ?? []
     expect(file.length).toBe(Number(bytes))
-    const disk = new MemoryDisk()
-    await disk.makeDirectory('saved')
+    const disk = await emptyDisk('saved')
     disk.put('saved/keystore', Buffer.from(file, 'latin1'))
     const { machine } = await loadKeystore(disk, 'saved/keystore', null, new ItemStore())
     expect(machine.get('session:1')?.value.toString()).toBe('alice')

@@ -718,3 +718,22 @@ function applyChanges(
 function diskError(code: string, path: string): Error {
   return Object.assign(new Error(`${code}: ${path}`), { code })
 }
+
+/** A new disk with one empty directory. */
+export async function emptyDisk(directory: string): Promise<MemoryDisk> {
+  const disk = new MemoryDisk()
+  await disk.makeDirectory(directory)
+  return disk
+}
+
+/** Blocks the opening of paths with this suffix until the returned function is called. */
+export function holdOpen(disk: MemoryDisk, suffix: string): () => void {
+  const open = disk.open.bind(disk)
+  let release = () => {}
+  const released = new Promise<void>((resolve) => (release = resolve))
+  disk.open = async (path, options) => {
+    if (path.endsWith(suffix)) await released
+    return open(path, options)
+  }
+  return release
+}

@@ -1,10 +1,9 @@
 import { expect, test } from 'vitest'
 import { readOnlyDisk } from '../../../src/io/read-only-disk.ts'
-import { MemoryDisk } from '../../support/io/memory-disk.ts'
+import { emptyDisk, type MemoryDisk } from '../../support/io/memory-disk.ts'
 
 async function diskWithFile(): Promise<MemoryDisk> {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('d')
+  const disk = await emptyDisk('d')
   disk.put('d/f', Buffer.from('hello'))
   return disk
 }

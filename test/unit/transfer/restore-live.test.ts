@@ -7,7 +7,7 @@ import { type LiveRestore, restoreLive } from '../../../src/transfer/restore-liv
 import { backupFile } from '../../support/bin/backup-file.ts'
 import { FakeClient } from '../../support/bin/client/fake-client.ts'
 import { FakeCluster } from '../../support/client/fake-cluster.ts'
-import { MemoryDisk } from '../../support/io/memory-disk.ts'
+import { emptyDisk } from '../../support/io/memory-disk.ts'
 
 const NOW_MS = new FakeCluster().wallMs
 /** Its log time is 1,000, and it was taken a minute ago. */
@@ -23,8 +23,7 @@ const FILE = backupFile(
 
 async function play(file = FILE) {
   const fake = new FakeCluster()
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('in')
+  const disk = await emptyDisk('in')
   disk.put('in/b', file)
   const client = new FakeClient()
   await client.set('user:2', 'new')

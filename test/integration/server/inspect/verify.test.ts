@@ -5,7 +5,7 @@ import type { Finding } from '../../../../src/server/inspect/finding.ts'
 import { describeFinding } from '../../../../src/server/inspect/finding.ts'
 import { type FileReport, verify } from '../../../../src/server/inspect/verify.ts'
 import { VoteFile } from '../../../../src/server/log/vote-file.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk, MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { seededRandom } from '../../../support/random.ts'
 import { appendTo, type DataOptions, makeData } from '../../../support/server/inspect/data.ts'
 
@@ -295,8 +295,7 @@ describe('inconsistent files', () => {
 
   test('an identity of another server', async () => {
     const disk = await madeDisk()
-    const other = new MemoryDisk()
-    await other.makeDirectory(DATA)
+    const other = await emptyDisk(DATA)
     await VoteFile.create(other, DATA, 'b')
     disk.put(`${DATA}/vote`, other.bytes(`${DATA}/vote`))
     expect(await damageOf(disk)).toHaveLength(2)

@@ -11,15 +11,11 @@ import {
 } from '../../../../src/server/keystore/keystore-file.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 import { MemoryDisk } from '../../../support/io/memory-disk.ts'
-import { foundItems, type KeyedItem } from '../../../support/server/keystore/found-items.ts'
+import { foundItems, item, type KeyedItem } from '../../../support/server/keystore/found-items.ts'
 
 const NOW_MS = 1_800_000_000_000
 const HOUR_MS = 3_600_000
 const MIB = 1024 * 1024
-
-function item(value: string, fields: Partial<KeystoreItem> = {}): KeystoreItem {
-  return { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, ...fields, value: Buffer.from(value) }
-}
 
 function headerOf(index: number, differs: Partial<KeystoreHeader> = {}): KeystoreHeader {
   const member = { cip: 'h', cport: 7001 + index, sip: 'h', sport: 6001 + index, voter: true }

@@ -18,8 +18,14 @@ import {
   readKeystoreHeader,
   writeKeystore,
 } from '../../../../src/server/keystore/keystore-file.ts'
-import { CRASH_POLICIES, KEEP, LOSE, MemoryDisk } from '../../../support/io/memory-disk.ts'
-import { foundItems, type KeyedItem } from '../../../support/server/keystore/found-items.ts'
+import {
+  CRASH_POLICIES,
+  emptyDisk,
+  KEEP,
+  LOSE,
+  MemoryDisk,
+} from '../../../support/io/memory-disk.ts'
+import { foundItems, item, type KeyedItem } from '../../../support/server/keystore/found-items.ts'
 
 const DIRECTORY = 'data/groups/0'
 const PATH = `${DIRECTORY}/keystore`
@@ -45,23 +51,12 @@ const HEADER: KeystoreHeader = {
   },
 }
 
-function item(value: string | Buffer, fields: Partial<KeystoreItem> = {}): KeystoreItem {
-  const bytes = typeof value === 'string' ? Buffer.from(value, 'latin1') : value
-  return { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, ...fields, value: bytes }
-}
-
-async function emptyDisk(): Promise<MemoryDisk> {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory(DIRECTORY)
-  return disk
-}
-
 function write(disk: MemoryDisk, header: KeystoreHeader, items: Items): Promise<number> {
   return writeKeystore(disk, DIRECTORY, header, foundItems(items))
 }
 
 async function written(items: Items, header = HEADER): Promise<MemoryDisk> {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk(DIRECTORY)
   await write(disk, header, items)
   return disk
 }
@@ -81,7 +76,7 @@ const SMALL: Items = [
 const SMALLEST: Items = [['key', item('hello')]]
 
 test('a missing file reads as null', async () => {
-  expect(await read(await emptyDisk())).toBeNull()
+  expect(await read(await emptyDisk(DIRECTORY))).toBeNull()
   expect(await read(new MemoryDisk())).toBeNull()
 })
 
@@ -157,7 +152,7 @@ describe('round trip', () => {
     for (let at = 0; at < 10_000; at++) {
       store.set(`key${at}`, { ...item(`value${at}`, { flags: at, marks: at % 4 }), ...UNUSED })
     }
-    const disk = await emptyDisk()
+    const disk = await emptyDisk(DIRECTORY)
     await writeKeystore(disk, DIRECTORY, HEADER, store.view())
     const loaded = new ItemStore()
     await readKeystore(disk, PATH, (key, each) => loaded.set(key, { ...each, ...UNUSED }))
@@ -171,7 +166,7 @@ describe('round trip', () => {
       StoredItem,
     ]
     for (let at = 0; at < 5000; at++) store.set(`key${at}`, a)
-    const disk = await emptyDisk()
+    const disk = await emptyDisk(DIRECTORY)
     disk.onMutation = ({ kind }) => {
       if (kind !== 'write') return
       for (let at = 0; at < 5000; at++) store.set(`key${at}`, b)
@@ -197,7 +192,7 @@ describe('round trip', () => {
   })
 
   test('long values are written in few calls, and synced every few megabytes', async () => {
-    const disk = await emptyDisk()
+    const disk = await emptyDisk(DIRECTORY)
     let writeCount = 0
     const unsynced = [0]
     disk.onMutation = ({ kind, bytes }) => {
@@ -218,7 +213,7 @@ describe('round trip', () => {
   })
 
   test('write buffers are bounded for any content', async () => {
-    const disk = await emptyDisk()
+    const disk = await emptyDisk(DIRECTORY)
     const lengths: number[] = []
     disk.onMutation = ({ bytes }) => lengths.push(bytes?.length ?? 0)
     const items: Items = Array.from({ length: 20_000 }, (_, at) => [`k${at}`, item('x'.repeat(99))])
@@ -269,7 +264,7 @@ describe('formats', () => {
   })
 
   test('format 1 is read with no state bits and no pending flush', async () => {
-    const disk = await emptyDisk()
+    const disk = await emptyDisk(DIRECTORY)
     disk.put(PATH, OLD_FILE)
     expect(await read(disk)).toEqual({ header: OLD_HEADER, items: OLD_ITEMS })
     expect(await readKeystoreHeader(disk, PATH)).toEqual(OLD_HEADER)
@@ -307,7 +302,7 @@ describe('formats', () => {
       `k 0 0 ${2n ** 64n} 0 0\r\n\r\n`,
     ],
   ])('a file with %s is corrupt', async (_, first, lines) => {
-    const disk = await emptyDisk()
+    const disk = await emptyDisk(DIRECTORY)
     disk.put(PATH, fileOf(first, lines))
     await expect(read(disk)).rejects.toThrow(KeystoreCorruptError)
   })
@@ -328,7 +323,7 @@ describe('the first line alone', () => {
   })
 
   test('is null for a missing file', async () => {
-    expect(await readKeystoreHeader(await emptyDisk(), PATH)).toBeNull()
+    expect(await readKeystoreHeader(await emptyDisk(DIRECTORY), PATH)).toBeNull()
   })
 
   test('is an error if corrupt or truncated', async () => {
@@ -414,7 +409,7 @@ describe('corruption', () => {
       [header, a, av, a, av, b, bv, ...rest],
       [header, a, av, a, av, ...rest],
     ]) {
-      const disk = await emptyDisk()
+      const disk = await emptyDisk(DIRECTORY)
       disk.put(PATH, Buffer.from(changed.join('\n'), 'latin1'))
       await expect(read(disk)).rejects.toThrow(KeystoreCorruptError)
     }
@@ -440,7 +435,7 @@ describe('corruption', () => {
     const bytes = (await written([])).bytes(PATH)
     const zeros = Buffer.alloc(4 * 1024 * 1024)
     for (const start of [0, bytes.indexOf('end ')]) {
-      const disk = await emptyDisk()
+      const disk = await emptyDisk(DIRECTORY)
       disk.put(PATH, Buffer.concat([bytes.subarray(0, start), zeros]))
       let readBytes = 0
       const counting = readOnlyDisk(disk, (byteCount) => {
@@ -483,7 +478,7 @@ describe('replacing', () => {
   })
 
   test('a crash at any step of the first write leaves no file or a complete one', async () => {
-    const start = await emptyDisk()
+    const start = await emptyDisk(DIRECTORY)
     for (let haltAt = 1, isThrough = false; !isThrough; haltAt++) {
       const disk = start.crash(KEEP)
       disk.haltAt = haltAt

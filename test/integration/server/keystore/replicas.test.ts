@@ -12,7 +12,7 @@ import {
 } from '../../../../src/server/keystore/keystore-file.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk } from '../../../support/io/memory-disk.ts'
 import { appliedEntry } from '../../../support/server/keystore/applied-entry.ts'
 
 const START_MS = 1_700_000_000_500
@@ -85,8 +85,7 @@ const COMMAND = fc.oneof(
 
 /** A replica that begins with the keystore file of another. */
 async function copyOf(machine: StateMachine, config: Config): Promise<StateMachine> {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory(DIRECTORY)
+  const disk = await emptyDisk(DIRECTORY)
   const { appliedIndex: index, timeMs, flushAtMs, items } = machine
   const header = { clusterId: 'c', group: 0, term: 1, index, timeMs, flushAtMs, config }
   const view = items.view()

@@ -15,7 +15,7 @@ import {
   SESSIONS_MAX,
 } from '../../../../src/server/keystore/sessions.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk } from '../../../support/io/memory-disk.ts'
 import { seededRandom } from '../../../support/random.ts'
 import { appliedEntry } from '../../../support/server/keystore/applied-entry.ts'
 
@@ -61,8 +61,7 @@ class Replica {
 
   /** It goes on with what its keystore file has. */
   async restart(): Promise<void> {
-    const disk = new MemoryDisk()
-    await disk.makeDirectory(DIRECTORY)
+    const disk = await emptyDisk(DIRECTORY)
     const { appliedIndex: index, timeMs, flushAtMs, items, sessions } = this.machine
     const times = { index, timeMs, flushAtMs }
     const header = {

@@ -16,7 +16,7 @@ import { RaftLog } from '../../../../src/server/raft/raft-log.ts'
 import type { Config, EntryId, Payload } from '../../../../src/server/raft/types.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
 import { ManualTimers, settle } from '../../../support/io/manual-timers.ts'
-import { KEEP, LOSE, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk, KEEP, LOSE, type MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { offlineIo } from '../../../support/io/offline-io.ts'
 
 const DATA = 'data'
@@ -71,8 +71,7 @@ async function createScene({
   isCut,
   format = 2,
 }: SceneOptions): Promise<Scene> {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory(GROUP)
+  const disk = await emptyDisk(GROUP)
   await VoteFile.create(disk, DATA, SELF)
   await saveIdentity(disk, DATA, { serverId: SELF, clusterId: CLUSTER })
   const { file } = await VoteFile.open(disk, DATA, SELF)

@@ -1,7 +1,7 @@
 /** Writes that outrun a snapshot slow down, instead of making the process grow. */
 import { expect, test } from 'vitest'
 import { ClientState, waiterOf } from '../../../../src/server/requests/writes.ts'
-import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { holdOpen, type MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { createDisks, IDS, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
 
 const KEYS = 200
@@ -14,14 +14,7 @@ const setOf = (nth: number) => {
 
 /** Makes the next snapshot wait before it reads its view. @returns a function that lets it go on. */
 function holdSnapshot(disk: MemoryDisk): () => void {
-  const open = disk.open.bind(disk)
-  let release = () => {}
-  const released = new Promise<void>((resolve) => (release = resolve))
-  disk.open = async (path, options) => {
-    if (path.endsWith('keystore.tmp')) await released
-    return open(path, options)
-  }
-  return release
+  return holdOpen(disk, 'keystore.tmp')
 }
 
 async function fullCluster(): Promise<{ world: ThreeNodes; leader: string }> {

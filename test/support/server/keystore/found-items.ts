@@ -1,10 +1,15 @@
-/** Converts between key-item pairs and the `FoundItem`s that views yield. */
+/** Builds items, and converts between key-item pairs and the `FoundItem`s that views yield. */
 import { highWordOf, lowWordOf } from '../../../../src/protocol/cas-unique.ts'
 import { viewOf } from '../../../../src/server/keystore/copier.ts'
 import { FoundItem, type KeystoreItem } from '../../../../src/server/keystore/item.ts'
 import type { ItemsToWrite } from '../../../../src/server/keystore/keystore-file.ts'
 
 export type KeyedItem = readonly [key: string, item: KeystoreItem]
+
+export function item(value: string | Buffer, fields: Partial<KeystoreItem> = {}): KeystoreItem {
+  const bytes = typeof value === 'string' ? Buffer.from(value, 'latin1') : value
+  return { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, ...fields, value: bytes }
+}
 
 /** As in a view, each value follows its key, and is valid only until the next item is yielded. */
 export function foundItems(pairs: readonly KeyedItem[]): ItemsToWrite {

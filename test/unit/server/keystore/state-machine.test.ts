@@ -11,7 +11,7 @@ import {
 import { type MachineState, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { EMPTY_CONFIG } from '../../../../src/server/raft/config.ts'
 import { appliedEntry } from '../../../support/server/keystore/applied-entry.ts'
-import { keyedItems } from '../../../support/server/keystore/found-items.ts'
+import { item, keyedItems } from '../../../support/server/keystore/found-items.ts'
 
 const START_MS = 1_700_000_000_500
 const DAY_SECONDS = 24 * 60 * 60
@@ -626,10 +626,6 @@ describe('order', () => {
     expect(machine.get('k')?.casUnique).toBe(10)
   })
 })
-
-function item(value: string, fields: Partial<KeystoreItem> = {}): KeystoreItem {
-  return { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, ...fields, value: Buffer.from(value) }
-}
 
 describe('exptime', () => {
   test('0 is never', () => {

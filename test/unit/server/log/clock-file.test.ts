@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import { CLOCK, ClockFile, logTimeAt, readClock } from '../../../../src/server/log/clock-file.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk } from '../../../support/io/memory-disk.ts'
 
 const HOUR_MS = 3_600_000
 const WALL_MS = 1_800_000_000_000
@@ -24,8 +24,7 @@ test('without a file log time is the wall clock', () => {
 })
 
 test('the file is rewritten when it would mislead, and a corrupt one is ignored', async () => {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('data')
+  const disk = await emptyDisk('data')
   const now = { passedMs: 1_000, wallMs: WALL_MS }
   const clock = { monotonicMs: () => 0, passedMs: () => now.passedMs, wallMs: () => now.wallMs }
   const io = { clock, disk, process: { boot: 'one' } } as unknown as Io

@@ -13,7 +13,7 @@ import {
 } from '../../../../src/server/log/fingerprint.ts'
 import { loadIdentity, saveIdentity } from '../../../../src/server/log/identity.ts'
 import { VoteFile } from '../../../../src/server/log/vote-file.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk, type MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { Machine } from '../../../support/server/node-harness.ts'
 
 const DATA = 'data'
@@ -45,14 +45,8 @@ function ioOf(disk: MemoryDisk, facts: Partial<Io['process']> = {}): Io {
   return { ...io, disk, process: { ...io.process, ...facts } }
 }
 
-async function begun(): Promise<MemoryDisk> {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory(DATA)
-  return disk
-}
-
 test('a directory without a fingerprint is trusted, and later copies are detected', async () => {
-  const disk = await begun()
+  const disk = await emptyDisk(DATA)
   const io = ioOf(disk)
   expect((await checkLocation(io, DATA)).why).toBe(null)
   expect((await checkLocation(io, DATA)).why).toBe(null)
@@ -63,7 +57,7 @@ test('a directory without a fingerprint is trusted, and later copies are detecte
 })
 
 test('a full disk does not prevent startup', async () => {
-  const disk = await begun()
+  const disk = await emptyDisk(DATA)
   disk.isFull = true
   expect((await checkLocation(ioOf(disk), DATA)).why).toBe(null)
   disk.isFull = false
@@ -73,7 +67,7 @@ test('a full disk does not prevent startup', async () => {
 })
 
 test('after a reboot, the device number is recorded again', async () => {
-  const disk = await begun()
+  const disk = await emptyDisk(DATA)
   await checkLocation(ioOf(disk), DATA)
   const clone = disk.copied({}, true)
   const io = ioOf(clone, { boot: 'second' })
@@ -83,7 +77,7 @@ test('after a reboot, the device number is recorded again', async () => {
 })
 
 test('a re-created container with another machine ID is not a move, even after a reboot', async () => {
-  const disk = await begun()
+  const disk = await emptyDisk(DATA)
   await checkLocation(ioOf(disk, { boot: 'first', machine: 'old image' }), DATA)
   for (const boot of ['first', 'second']) {
     expect((await checkLocation(ioOf(disk, { boot, machine: 'new image' }), DATA)).why).toBe(null)
@@ -91,7 +85,7 @@ test('a re-created container with another machine ID is not a move, even after a
 })
 
 test('other records are kept, one flipped bit is tolerated, and a corrupt file proves nothing', async () => {
-  const disk = await begun()
+  const disk = await emptyDisk(DATA)
   const io = ioOf(disk)
   const settlement = { settledMs: 17, repairTarget: OWED }
   await writeFingerprint(io, DATA, settlement)
@@ -110,7 +104,7 @@ test('other records are kept, one flipped bit is tolerated, and a corrupt file p
 })
 
 test('a copy confirmed by an operator cannot vote again in its term', async () => {
-  const disk = await begun()
+  const disk = await emptyDisk(DATA)
   const io = ioOf(disk)
   await loadIdentity(disk, DATA, io.random)
   await saveIdentity(disk, DATA, { serverId: 'a', clusterId: 'c' })

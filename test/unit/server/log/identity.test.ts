@@ -8,16 +8,16 @@ import {
 } from '../../../../src/server/log/identity.ts'
 import { identifyStandalone } from '../../../../src/server/standalone.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import { CRASH_POLICIES, KEEP, LOSE, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import {
+  CRASH_POLICIES,
+  emptyDisk,
+  KEEP,
+  LOSE,
+  type MemoryDisk,
+} from '../../../support/io/memory-disk.ts'
 
 const PATH = 'data/identity'
 const JOINED: Identity = { serverId: '00000001', clusterId: 'c-1' }
-
-async function emptyDisk(): Promise<MemoryDisk> {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('data')
-  return disk
-}
 
 /** Dice that give 00000001, 00000002, ... */
 function counting() {
@@ -31,7 +31,7 @@ function load(disk: MemoryDisk): Promise<Identity> {
 }
 
 test('an empty directory gets a new, durable identity', async () => {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk('data')
   const random = counting()
   expect(await loadIdentity(disk, 'data', random)).toEqual({
     serverId: '00000001',
@@ -45,7 +45,7 @@ test('an empty directory gets a new, durable identity', async () => {
 })
 
 test('what was saved is loaded', async () => {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk('data')
   await saveIdentity(disk, 'data', JOINED)
   expect(disk.bytes(PATH).toString()).toMatch(/^(raftcached 1 00000001 c-1 [0-9a-f]{8}\n)\1$/)
   expect(await load(disk)).toEqual(JOINED)
@@ -55,7 +55,7 @@ test('what was saved is loaded', async () => {
 test.each(['vote', 'groups'])(
   'a missing identity beside %s is refused, and nothing is created',
   async (name) => {
-    const disk = await emptyDisk()
+    const disk = await emptyDisk('data')
     disk.put(`data/${name}`, Buffer.from('x'))
     await expect(load(disk)).rejects.toThrow(`data/identity: missing, though data/${name} is there`)
     expect(await disk.list('data')).toEqual([name])
@@ -65,7 +65,7 @@ test.each(['vote', 'groups'])(
 test.each([['restoring'], ['restoring', 'groups', 'vote']])(
   'an unfinished raftcached restore, beginning with %s, is reported as repeatable',
   async (...names) => {
-    const disk = await emptyDisk()
+    const disk = await emptyDisk('data')
     for (const name of names) disk.put(`data/${name}`, Buffer.from('x'))
     await expect(load(disk)).rejects.toThrow(
       'data: raftcached restore has not finished here: run the same command again, or move data away',
@@ -75,7 +75,7 @@ test.each([['restoring'], ['restoring', 'groups', 'vote']])(
 )
 
 test('the marker of a restore that has written the identity is removed', async () => {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk('data')
   disk.put('data/restoring', Buffer.alloc(0))
   await saveIdentity(disk, 'data', JOINED)
   expect(await load(disk)).toEqual(JOINED)
@@ -84,14 +84,14 @@ test('the marker of a restore that has written the identity is removed', async (
 })
 
 test('other files beside it do not matter', async () => {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk('data')
   disk.put('data/lock', Buffer.alloc(0))
   disk.put(`${PATH}.tmp`, Buffer.from('raftcached 1 half'))
   expect(await load(disk)).toEqual({ serverId: '00000001', clusterId: null })
 })
 
 test('one of the two copies may be corrupt at any bit, and is rewritten', async () => {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk('data')
   await saveIdentity(disk, 'data', JOINED)
   const whole = disk.bytes(PATH)
   for (let offset = 0; offset < whole.length; offset++) {
@@ -107,7 +107,7 @@ test('one of the two copies may be corrupt at any bit, and is rewritten', async 
 })
 
 test('corruption of both copies is detected', async () => {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk('data')
   await saveIdentity(disk, 'data', JOINED)
   const half = disk.bytes(PATH).length / 2
   for (let offset = 0; offset < half - 1; offset++) {
@@ -121,12 +121,12 @@ test('corruption of both copies is detected', async () => {
 })
 
 test('a file truncated within its first copy is corrupt', async () => {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk('data')
   await saveIdentity(disk, 'data', JOINED)
   const bytes = disk.bytes(PATH)
   // Nothing but the line end may be missing.
   for (let length = 0; length < bytes.length / 2 - 1; length++) {
-    const cut = await emptyDisk()
+    const cut = await emptyDisk('data')
     cut.put(PATH, bytes.subarray(0, length))
     await expect(load(cut)).rejects.toThrow(/damaged/)
   }
@@ -135,7 +135,7 @@ test('a file truncated within its first copy is corrupt', async () => {
 describe('a crash at every step', () => {
   test('of saving: the old identity or the new', async () => {
     const old: Identity = { serverId: '00000001', clusterId: null }
-    const start = await emptyDisk()
+    const start = await emptyDisk('data')
     await saveIdentity(start, 'data', old)
     const found = new Set<string | null>()
     for (let haltAt = 1, isThrough = false; !isThrough; haltAt++) {
@@ -153,7 +153,7 @@ describe('a crash at every step', () => {
   })
 
   test('of the start after a killed restore: the identity or the marker', async () => {
-    const restoring = await emptyDisk()
+    const restoring = await emptyDisk('data')
     restoring.put('data/restoring', Buffer.alloc(0))
     restoring.hold('syncDirectory')
     void saveIdentity(restoring, 'data', JOINED)
@@ -172,7 +172,7 @@ describe('a crash at every step', () => {
 
   test('of the first start: a valid identity results', async () => {
     for (let haltAt = 1, isThrough = false; !isThrough; haltAt++) {
-      const disk = (await emptyDisk()).crash(KEEP)
+      const disk = (await emptyDisk('data')).crash(KEEP)
       disk.haltAt = haltAt
       await Promise.race([load(disk), disk.halted])
       isThrough = disk.mutationCount < haltAt
@@ -188,14 +188,14 @@ describe('a crash at every step', () => {
 test.each(['create', 'write', 'datasync', 'rename', 'syncDirectory'] as const)(
   'a failed %s rejects',
   async (kind) => {
-    const disk = await emptyDisk()
+    const disk = await emptyDisk('data')
     disk.fail(kind)
     await expect(saveIdentity(disk, 'data', JOINED)).rejects.toMatchObject({ code: 'EIO' })
   },
 )
 
 test('a standalone server with a corrupt identity is referred to a backup, not to a leader', async () => {
-  const disk = await emptyDisk()
+  const disk = await emptyDisk('data')
   disk.put(PATH, Buffer.from('garbage'))
   const io: Partial<Io> = { disk, random: counting() }
   const address = { cip: 'h', cport: 1, sip: 'h', sport: 2 }

@@ -2,7 +2,13 @@ import { describe, expect, test } from 'vitest'
 import { VoteCorruptError, VoteFile } from '../../../../src/server/log/vote-file.ts'
 import type { HardState } from '../../../../src/server/raft/types.ts'
 import { settle } from '../../../support/io/manual-timers.ts'
-import { CRASH_POLICIES, KEEP, LOSE, MemoryDisk } from '../../../support/io/memory-disk.ts'
+import {
+  CRASH_POLICIES,
+  emptyDisk,
+  KEEP,
+  LOSE,
+  MemoryDisk,
+} from '../../../support/io/memory-disk.ts'
 import { seededRandom } from '../../../support/random.ts'
 
 const PATH = 'data/vote'
@@ -98,8 +104,7 @@ test.each(['write', 'datasync'] as const)('a failed %s rejects', async (kind) =>
 describe('a crash', () => {
   test('at every step of creation: a complete file or none', async () => {
     for (let haltAt = 2, isThrough = false; !isThrough; haltAt++) {
-      const disk = new MemoryDisk()
-      await disk.makeDirectory('data')
+      const disk = await emptyDisk('data')
       disk.haltAt = haltAt
       let isCreated = false
       const creating = VoteFile.create(disk, 'data', OWNER).then(() => {
@@ -276,8 +281,7 @@ describe('corruption', () => {
   })
 
   test('a missing file is an error, not term 0', async () => {
-    const disk = new MemoryDisk()
-    await disk.makeDirectory('data')
+    const disk = await emptyDisk('data')
     await expect(read(disk)).rejects.toThrow(/^data\/vote is missing, .*: put the file back/)
   })
 })

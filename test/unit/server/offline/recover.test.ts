@@ -11,7 +11,7 @@ import { VoteFile } from '../../../../src/server/log/vote-file.ts'
 import { recover } from '../../../../src/server/offline/recover.ts'
 import type { Config, Payload } from '../../../../src/server/raft/types.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk, type MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { offlineIo } from '../../../support/io/offline-io.ts'
 
 const DATA = 'data'
@@ -40,8 +40,7 @@ async function openLog(disk: MemoryDisk, clusterId: string) {
 
 /** The data of server a, whose log has four entries. */
 async function survivor(): Promise<MemoryDisk> {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory(DATA)
+  const disk = await emptyDisk(DATA)
   await VoteFile.create(disk, DATA, 'a')
   await saveIdentity(disk, DATA, { serverId: 'a', clusterId: 'old' })
   const { log } = await openLog(disk, 'old')
@@ -170,8 +169,7 @@ test('a missing vote file is re-created', async () => {
 })
 
 test('a directory without member data is refused', async () => {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory(DATA)
+  const disk = await emptyDisk(DATA)
   await expect(recover(offlineIo(disk), QUIET, DATA, true)).rejects.toThrow("is no server's data")
   await saveIdentity(disk, DATA, { serverId: 'a', clusterId: null })
   await expect(recover(offlineIo(disk), QUIET, DATA, true)).rejects.toThrow(

@@ -13,7 +13,7 @@ import { loadIdentity } from '../../../../src/server/log/identity.ts'
 import { restoreBackup } from '../../../../src/server/offline/restore-backup.ts'
 import { readShardFile } from '../../../../src/server/shards/topology/shard-file.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk, MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { offlineIo } from '../../../support/io/offline-io.ts'
 import { seededRandom } from '../../../support/random.ts'
 import { ITEMS, makeData } from '../../../support/server/inspect/data.ts'
@@ -39,8 +39,7 @@ function ioOf(disk: MemoryDisk): Io {
 async function withBackup(): Promise<MemoryDisk> {
   const made = new MemoryDisk()
   await makeData(made, 'old', { keystore: { index: 4, term: 2, flushAtMs: FLUSH_MS } })
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('backups')
+  const disk = await emptyDisk('backups')
   disk.put(FILE, made.bytes('old/groups/0/keystore'))
   return disk
 }
@@ -138,8 +137,7 @@ describe('restoring a backup into several shards', () => {
 
   /** One that knows nothing of shards, with many items. */
   async function withManyItems(): Promise<MemoryDisk> {
-    const disk = new MemoryDisk()
-    await disk.makeDirectory('backups')
+    const disk = await emptyDisk('backups')
     const { items } = new StateMachine()
     const rest = { flags: 0, marks: 0, isFetched: false, accessedS: 0, expiresAtMs: 0 }
     for (const key of KEYS) items.set(key, { ...rest, casUnique: CAS, value: Buffer.from(key) })

@@ -7,7 +7,7 @@ import type { Waiter } from '../../../../src/server/requests/writes.ts'
 import { Backups } from '../../../../src/server/service/backup.ts'
 import type { Backup } from '../../../../src/server/snapshots/memory-backup.ts'
 import { ManualTimers, settle } from '../../../support/io/manual-timers.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk } from '../../../support/io/memory-disk.ts'
 import { ReplicaStore } from '../../../support/server/memcached/client.ts'
 
 const PATH = 'data/keystore'
@@ -85,8 +85,7 @@ function connect(open: () => Promise<Backup>, timers = new ManualTimers()) {
 
 /** A server with a keystore file, and what is read of it. */
 async function server(failure: string | null = null) {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('data')
+  const disk = await emptyDisk('data')
   disk.put(PATH, CONTENT)
   const seen = { readBytes: 0, openCount: 0 }
   const open = disk.open.bind(disk)
@@ -94,14 +93,12 @@ async function server(failure: string | null = null) {
     const file = await open(path, options)
     seen.openCount++
     return {
+      ...file,
       read: async (offset, length) => {
         const bytes = await file.read(offset, length)
         seen.readBytes += bytes.length
         return bytes
       },
-      size: () => file.size(),
-      write: (chunks, offset) => file.write(chunks, offset),
-      datasync: () => file.datasync(),
       close: () => {
         seen.openCount--
         return file.close()

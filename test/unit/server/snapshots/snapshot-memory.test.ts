@@ -6,7 +6,7 @@ import {
   ClientGateway,
   type ClientGatewayOptions,
 } from '../../../../src/server/service/client-gateway.ts'
-import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { holdOpen, type MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { createDisks, GROUP, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
 
 const KEY_COUNT = 20
@@ -51,15 +51,7 @@ function watchItems(): () => number {
 /** Starts c, and stalls it where it opens the complete snapshot. @returns what lets it continue. */
 async function startLoading(world: ThreeNodes): Promise<() => void> {
   const disk = world.disks.get('c') as MemoryDisk
-  const open = disk.open.bind(disk)
-  let release = (): void => {}
-  const released = new Promise<void>((resolve) => {
-    release = resolve
-  })
-  disk.open = async (path, options) => {
-    if (path === `${GROUP}/snapshot`) await released
-    return open(path, options)
-  }
+  const release = holdOpen(disk, `${GROUP}/snapshot`)
   await world.start('c')
   await world.until(() => world.node('c').isLoadingSnapshot)
   return release

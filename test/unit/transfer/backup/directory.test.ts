@@ -10,7 +10,7 @@ import { backupFile } from '../../../support/bin/backup-file.ts'
 import { member, status } from '../../../support/bin/sightings.ts'
 import { FakeCluster, watch } from '../../../support/client/fake-cluster.ts'
 import { testDirectory } from '../../../support/directories.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk } from '../../../support/io/memory-disk.ts'
 import { io as realIo } from '../../../support/processes.ts'
 
 const FILE = backupFile([['k', 'v']])
@@ -22,8 +22,7 @@ const NOW = nameAt('2023-11-14T221320')
 async function play(files: Readonly<Record<string, Buffer>>, sent = FILE) {
   const fake = new FakeCluster()
   const source = { sent }
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('to')
+  const disk = await emptyDisk('to')
   for (const [name, bytes] of Object.entries(files)) disk.put(`to/${name}`, bytes)
   const statusReply = `${JSON.stringify(status({ members: [member(1)] }))}\r\nend\r\n`
   fake.node(5002, () => statusReply)

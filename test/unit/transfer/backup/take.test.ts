@@ -3,35 +3,20 @@ import { describe, expect, test } from 'vitest'
 import { withLogin } from '../../../../src/client/login.ts'
 import type { ShardPosition } from '../../../../src/protocol/cluster/shard-state.ts'
 import type { ClusterStatus } from '../../../../src/protocol/cluster/status.ts'
-import {
-  type KeystoreHeader,
-  readKeystoreHeader,
-  writeKeystore,
-} from '../../../../src/server/keystore/keystore-file.ts'
+import { readKeystoreHeader } from '../../../../src/server/keystore/keystore-file.ts'
 import { type SavedBackup, takeBackup } from '../../../../src/transfer/backup/take.ts'
+import { backupFile } from '../../../support/bin/backup-file.ts'
 import { member, status } from '../../../support/bin/sightings.ts'
 import { FakeCluster, type FakeNode, watch } from '../../../support/client/fake-cluster.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { emptyDisk } from '../../../support/io/memory-disk.ts'
 
 const LB = { host: '10.0.0.9', port: 5002 }
 const PATH = 'backups/monday'
 
 /** A server's keystore file, without items. */
-async function fileOf(clusterId: string, shard?: ShardPosition): Promise<Buffer> {
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('data')
-  const header: KeystoreHeader = {
-    format: 2,
-    clusterId,
-    group: 0,
-    index: 5,
-    term: 1,
-    timeMs: 1_000,
-    flushAtMs: 0,
-    config: { members: [], floor: 2, protocol: 3, ...(shard ? { shard } : {}) },
-  }
-  await writeKeystore(disk, 'data', header, { count: 0, *[Symbol.iterator]() {} })
-  return disk.bytes('data/keystore')
+function fileOf(clusterId: string, shard?: ShardPosition): Buffer {
+  const config = { members: [], floor: 2, protocol: 3, ...(shard ? { shard } : {}) }
+  return backupFile([], { format: 2, clusterId, config })
 }
 
 function reply(file: Buffer): string {
@@ -41,8 +26,7 @@ function reply(file: Buffer): string {
 /** A load balancer that says this, and who takes a backup by it. */
 async function play(said: ClusterStatus, later = said) {
   const cluster = new FakeCluster()
-  const disk = new MemoryDisk()
-  await disk.makeDirectory('backups')
+  const disk = await emptyDisk('backups')
   const answers = [said]
   cluster.node(LB.port, () => `${JSON.stringify(answers.shift() ?? later)}\r\nend\r\n`)
   const io = { ...cluster.io, disk }
@@ -56,7 +40,7 @@ async function play(said: ClusterStatus, later = said) {
 
 test('an export tells the server its purpose', async () => {
   const { server, take } = await play(status({ members: [member(1)] }))
-  const only = server(1, await fileOf('c1'))
+  const only = server(1, fileOf('c1'))
   await take('export')
   expect(only.requests).toEqual(['backup export'])
 })
@@ -65,7 +49,7 @@ describe('a silent server', () => {
   /** Server 2 is asked first, and sends only `part`. The others reply as the test decides. */
   async function playSilent(part: string | null, isFrozen: boolean) {
     const { cluster, disk, start, server } = await play(status())
-    const file = await fileOf('c1')
+    const file = fileOf('c1')
     const silent = cluster.node(7002, () => part)
     const [next, leader] = [server(3, file), server(1, file)]
     const taken = watch(start())
@@ -118,7 +102,7 @@ describe('a silent server', () => {
 
 describe('corrupt data from a server', () => {
   async function rotted(): Promise<Buffer> {
-    const file = await fileOf('c1')
+    const file = fileOf('c1')
     file.writeUInt8(file.readUInt8(file.length - 4) ^ 1, file.length - 4)
     return file
   }
@@ -126,11 +110,11 @@ describe('corrupt data from a server', () => {
   test('makes the backup try the next server', async () => {
     const { server, take, disk } = await play(status())
     const bad = server(2, await rotted())
-    server(3, await fileOf('c1'))
-    const leader = server(1, await fileOf('c1'))
+    server(3, fileOf('c1'))
+    const leader = server(1, fileOf('c1'))
     expect(await take()).toMatchObject({ parts: [{ from: { port: 7003 } }], header: { index: 5 } })
     expect([bad.requests, leader.requests]).toEqual([['backup'], []])
-    expect(disk.bytes(PATH)).toEqual(await fileOf('c1'))
+    expect(disk.bytes(PATH)).toEqual(fileOf('c1'))
   })
 
   test('on all servers: each is named, and no file is left', async () => {
@@ -145,7 +129,7 @@ describe('corrupt data from a server', () => {
 
   test('a local disk failure does not make the backup try another server', async () => {
     const { server, take, disk } = await play(status())
-    for (const at of [1, 2, 3]) server(at, await fileOf('c1'))
+    for (const at of [1, 2, 3]) server(at, fileOf('c1'))
     disk.fail('datasync')
     await expect(take()).rejects.toThrow("can't be written (EIO)")
     expect(await disk.list('backups')).toEqual([])
@@ -158,8 +142,8 @@ describe('a backup comes from the cluster of the load balancer', () => {
   test('a server of another cluster, which knows this load balancer too, is not asked', async () => {
     const members = [member(1), member(2, { alive: false }), stranger]
     const { server, take } = await play(status({ members }))
-    server(1, await fileOf('c1'))
-    const other = server(3, await fileOf('c2'))
+    server(1, fileOf('c1'))
+    const other = server(3, fileOf('c2'))
     const { parts, header } = await take()
     expect([parts[0]?.from.port, header.clusterId]).toEqual([7001, 'c1'])
     expect(other.connectCount).toBe(0)
@@ -169,14 +153,14 @@ describe('a backup comes from the cluster of the load balancer', () => {
     const { server, take, disk } = await play(
       status({ members: [stranger], leader: null, whyNoLeader: 'none for 9 ms' }),
     )
-    server(3, await fileOf('c2'))
+    server(3, fileOf('c2'))
     await expect(take()).rejects.toThrow('no server is known: none for 9 ms')
     expect(await disk.list('backups')).toEqual([])
   })
 
   test('a server of another cluster at a known address is detected by its file', async () => {
     const { server, take, disk } = await play(status({ members: [member(1)] }))
-    server(1, await fileOf('c2'))
+    server(1, fileOf('c2'))
     await expect(take()).rejects.toThrow(
       'server 10.0.0.1:7001: the received snapshot is from cluster c2, not c1',
     )
@@ -228,7 +212,7 @@ describe('with several shards', () => {
       status({ members, shards }),
       status({ members: joined }),
     )
-    for (const at of [1, 2, 3, 4]) server(at, await fileOf('c1', { index: 0, count: 1 }))
+    for (const at of [1, 2, 3, 4]) server(at, fileOf('c1', { index: 0, count: 1 }))
     const { parts } = await take()
     expect(parts.map(({ header }) => header.clusterId)).toEqual(['c1'])
     expect(await disk.list('backups')).toEqual(['monday'])
