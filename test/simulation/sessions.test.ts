@@ -42,9 +42,10 @@ class Counter {
 }
 
 test('sessions survive leaders that die while followers forward to them', async () => {
-  const cluster = new SmallCluster(() => {}, { requestTimeoutMs: 20_000, segmentBytes: 4_000 })
-  await cluster.settle()
-  await cluster.pass(3_000)
+  const cluster = await new SmallCluster(() => {}, {
+    requestTimeoutMs: 20_000,
+    segmentBytes: 4_000,
+  }).ready(3_000)
   for (let death = 0; death < DEATHS; death++) {
     const { leader } = cluster
     if (!leader) throw new Error('nobody leads')

@@ -89,9 +89,9 @@ async function setsMade(
   mbit: number,
   syncMs = 0,
 ) {
-  const cluster = new SmallCluster(() => {}, { requestTimeoutMs: 5_000, ...settings })
-  await cluster.settle()
-  await cluster.pass(3_000)
+  const cluster = await new SmallCluster(() => {}, { requestTimeoutMs: 5_000, ...settings }).ready(
+    3_000,
+  )
   const { network } = cluster
   for (const host of cluster.hosts) {
     network.thinTo.set(host.name, (mbit * 1_000) / 8)

@@ -31,9 +31,12 @@ longTest(
 )
 
 test('a reassigned server forwards reads while it is seconds behind', async () => {
-  const cluster = new SmallCluster(() => {}, { segmentBytes: 1e9, requestTimeoutMs: 20_000 }, 1, 2)
-  await cluster.settle()
-  await cluster.pass(1_000)
+  const cluster = await new SmallCluster(
+    () => {},
+    { segmentBytes: 1e9, requestTimeoutMs: 20_000 },
+    1,
+    2,
+  ).ready(1_000)
   const [long, short] = [...'abcdefgh'].filter((key) => shardOfKey(key, 2) === 1)
   const writer = cluster.connect(leaderOf(cluster, 1) as ServerProcess)
   const write = () => writer.send(`set ${long} 0 0 20000\r\n${'x'.repeat(20_000)}\r\n`)

@@ -1,19 +1,22 @@
 /** What clients of one server see of two shards, in simulated time. */
 import { expect, test } from 'vitest'
-import type { ServerProcess } from '../../../simulation/harness/clusters/processes.ts'
+import type { ServerProcess, Settings } from '../../../simulation/harness/clusters/processes.ts'
 import { keyOf, TwoShards } from '../../../simulation/harness/clusters/two-shards.ts'
+
+type Shard = [leader: ServerProcess, follower: ServerProcess, other: ServerProcess]
+
+async function settled(settings?: Partial<Settings>, seed?: number): Promise<TwoShards> {
+  const cluster = new TwoShards(settings, seed)
+  await cluster.settle()
+  return cluster
+}
 
 test.each([
   ['in its second part', 250, ''],
   ['among keys that were not strings yet', 100, 'o'.repeat(170)],
 ])('a long get asks the leader for keys of the local shard: %s', async (_, count, long) => {
-  const cluster = new TwoShards()
-  await cluster.settle()
-  const [leader, follower, other] = cluster.shard(0) as [
-    ServerProcess,
-    ServerProcess,
-    ServerProcess,
-  ]
+  const cluster = await settled()
+  const [leader, follower, other] = cluster.shard(0) as Shard
   const own = keyOf(0, 'own')
   expect(await cluster.ask(`set ${own} 0 0 3\r\nold\r\n`, leader)).toBe('STORED\r\n')
   await cluster.pass(1_000)
@@ -27,13 +30,8 @@ test.each([
 })
 
 test('an unconfirmed get of the local shard fails, even after a large value from another shard', async () => {
-  const cluster = new TwoShards()
-  await cluster.settle()
-  const [leader, follower, other] = cluster.shard(0) as [
-    ServerProcess,
-    ServerProcess,
-    ServerProcess,
-  ]
+  const cluster = await settled()
+  const [leader, follower, other] = cluster.shard(0) as Shard
   const [own, remote] = [keyOf(0, 'own'), keyOf(1, 'large')]
   const large = 'v'.repeat(300_000)
   await cluster.ask(`set ${remote} 0 0 ${large.length}\r\n${large}\r\n`, leader)
@@ -49,8 +47,7 @@ test('an unconfirmed get of the local shard fails, even after a large value from
 
 /** A server of the first shard, in a cluster whose second shard has lost its majority. */
 async function withoutMajority(dead: 'leader' | 'followers'): Promise<TwoShards> {
-  const cluster = new TwoShards()
-  await cluster.settle()
+  const cluster = await settled()
   const [leader, follower, other] = cluster.shard(1) as ServerProcess[]
   for (const server of dead === 'leader' ? [leader, follower] : [follower, other]) server?.retire()
   await cluster.pass(5_000)
@@ -76,10 +73,9 @@ for (const dead of ['leader', 'followers'] as const) {
 }
 
 test('the remaining TTL of an item does not depend on how long the read took', async () => {
-  const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
-  await cluster.settle()
+  const cluster = await settled({ requestTimeoutMs: 10_000 })
   const [reader] = cluster.shard(0) as [ServerProcess]
-  const [leader, ...followers] = cluster.shard(1) as [ServerProcess, ServerProcess, ServerProcess]
+  const [leader, ...followers] = cluster.shard(1) as Shard
   const key = keyOf(1, 'short')
   expect(await cluster.ask(`set ${key} 0 100 1\r\nv\r\n`, reader)).toBe('STORED\r\n')
   // also the own shard's time passes
@@ -100,8 +96,7 @@ test('the remaining TTL of an item does not depend on how long the read took', a
 })
 
 test('a value that takes seconds on a slow link is read', async () => {
-  const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
-  await cluster.settle()
+  const cluster = await settled({ requestTimeoutMs: 10_000 })
   const [reader] = cluster.shard(0) as [ServerProcess]
   const [leader] = cluster.shard(1) as [ServerProcess]
   const key = keyOf(1, 'large')
@@ -116,13 +111,8 @@ test('a value that takes seconds on a slow link is read', async () => {
   expect(client.replies.slice(0, 20)).toMatch(/^VALUE /)
 })
 test('a long reply does not wait for requests behind it', async () => {
-  const cluster = new TwoShards()
-  await cluster.settle()
-  const [leader, follower, other] = cluster.shard(0) as [
-    ServerProcess,
-    ServerProcess,
-    ServerProcess,
-  ]
+  const cluster = await settled()
+  const [leader, follower, other] = cluster.shard(0) as Shard
   const keys = [1, 2, 3, 4, 5].map((at) => keyOf(1, `long${at}`))
   const value = 'x'.repeat(600_000)
   for (const key of keys) {
@@ -138,8 +128,7 @@ test('a long reply does not wait for requests behind it', async () => {
 })
 
 test('streams to servers of another shard are not replaced while they are healthy', async () => {
-  const cluster = new TwoShards()
-  await cluster.settle()
+  const cluster = await settled()
   const { network } = cluster
   const clients = cluster.servers.map((server) => cluster.connect(server))
   const names = cluster.servers.map(({ host }) => host.name)
@@ -159,11 +148,10 @@ test('streams to servers of another shard are not replaced while they are health
 
 /** The second shard has no room for another value like those that it has. */
 async function withoutRoom(): Promise<{ cluster: TwoShards; set: string }> {
-  const cluster = new TwoShards({
+  const cluster = await settled({
     requestTimeoutMs: 20_000,
     limits: { memoryBytes: 1_000_000, diskReserveBytes: 0 },
   })
-  await cluster.settle()
   const [reader] = cluster.shard(0) as [ServerProcess]
   const value = 'x'.repeat(300_000)
   const setOf = (name: string) => {
@@ -206,8 +194,7 @@ test('outcomes of writes refused for lack of space are discarded while other wri
 })
 
 test('the result of one get is not reused for a later get', async () => {
-  const cluster = new TwoShards()
-  await cluster.settle()
+  const cluster = await settled()
   const [reader] = cluster.shard(0) as [ServerProcess]
   const [leader] = cluster.shard(1) as [ServerProcess]
   reader.server?.admin.run({ kind: 'setting', name: 'reads', word: 'lease' })
@@ -233,8 +220,7 @@ test('the result of one get is not reused for a later get', async () => {
 const STOP_COUNT = process.env.LONG ? 8 : 4
 
 test('reads continue while the servers of another shard are stopped in turn', async () => {
-  const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
-  await cluster.settle()
+  const cluster = await settled({ requestTimeoutMs: 10_000 })
   const [reader] = cluster.shard(0) as [ServerProcess]
   const client = cluster.connect(reader)
   let count = 0
@@ -250,8 +236,7 @@ test('reads continue while the servers of another shard are stopped in turn', as
 })
 
 test('every kind of request for another shard while its servers are stopped', async () => {
-  const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
-  await cluster.settle()
+  const cluster = await settled({ requestTimeoutMs: 10_000 })
   const [reader] = cluster.shard(0) as [ServerProcess]
   const client = cluster.connect(reader)
   const [n, g, v] = [keyOf(1, 'n'), keyOf(1, 'g'), keyOf(1, 'v')]
@@ -283,8 +268,7 @@ test('every kind of request for another shard while its servers are stopped', as
 
 test('requests for another shard resume as soon as it has a new leader', async () => {
   for (const seed of [1, 2, 3]) {
-    const cluster = new TwoShards({ requestTimeoutMs: 10_000 }, seed)
-    await cluster.settle()
+    const cluster = await settled({ requestTimeoutMs: 10_000 }, seed)
     const [reader] = cluster.shard(0) as [ServerProcess]
     const [leader] = cluster.shard(1) as [ServerProcess]
     const key = keyOf(1, 'k')
@@ -306,8 +290,7 @@ test('requests for another shard resume as soon as it has a new leader', async (
 })
 
 test('a key listing continues while the servers of another shard are stopped', async () => {
-  const cluster = new TwoShards({ requestTimeoutMs: 10_000 })
-  await cluster.settle()
+  const cluster = await settled({ requestTimeoutMs: 10_000 })
   const [reader] = cluster.shard(0) as [ServerProcess]
   for (const name of ['a', 'b', 'c'])
     await cluster.ask(`set ${keyOf(1, name)} 0 0 1\r\nv\r\n`, reader)

@@ -16,7 +16,10 @@ import { World } from '../../../simulation/harness/environment/world.ts'
 
 const PORT = 6001
 
-async function start(...protocols: number[]) {
+const addressOf = (id: string) => new Map([[id, { host: id, port: PORT }]])
+
+/** Two servers that have not started, and know neither their cluster nor each other. */
+function create(...protocols: number[]) {
   const world = new World(1)
   const network = new SimNetwork(world)
   const received: string[] = []
@@ -33,7 +36,7 @@ async function start(...protocols: number[]) {
       warn: (_, text) => void warnings.push(text),
       error: () => {},
     }
-    const one = new Peers(
+    return new Peers(
       { io, logger, transport: new PeerTransport(io, logger) },
       bind,
       { id, sip: id, sport: PORT, protocol: protocols[at] ?? PROTOCOL },
@@ -51,15 +54,9 @@ async function start(...protocols: number[]) {
         onLinkFailure: () => {},
       },
     )
-    one.join('c', 0)
-    one.setAddresses(
-      new Map([[id === 'a' ? 'b' : 'a', { host: id === 'a' ? 'b' : 'a', port: PORT }]]),
-    )
-    return one
   })
   const [a, b] = peers
   if (!a || !b) throw new Error('two expected')
-  for (const one of peers) await one.start()
   return {
     world,
     network,
@@ -72,6 +69,17 @@ async function start(...protocols: number[]) {
     run: (ms: number) => world.runUntil(world.nowMs + ms),
     take: () => received.splice(0),
   }
+}
+
+async function start(...protocols: number[]) {
+  const pair = create(...protocols)
+  pair.a.setAddresses(addressOf('b'))
+  pair.b.setAddresses(addressOf('a'))
+  for (const one of [pair.a, pair.b]) {
+    one.join('c', 0)
+    await one.start()
+  }
+  return pair
 }
 
 const ack: PeerMessage = { type: 'appendResp', from: 'a', to: 'b', term: 1, matchIndex: 1 }
@@ -265,4 +273,36 @@ test.each([
     await run(100)
   }
   expect(a.isDrained).toBe(!isHeard)
+})
+
+/** Server a is about to join another shard, and announces its address before its peers report it. */
+async function startIntroduced() {
+  const { world, a, b } = create()
+  for (const one of [a, b]) await one.start()
+  b.join('c', 0)
+  a.setAddresses(addressOf('b'))
+  return { world, a, b }
+}
+
+// An answer that does not leave is asked for again when its client's time is over.
+
+test('the stream to a server stays open when peers report the address that it announced', async () => {
+  const { world, a, b } = await startIntroduced()
+  a.join('c', 0)
+  a.send(ack)
+  await world.runUntil(10)
+  b.setAddresses(addressOf('a'))
+  await world.runUntil(20)
+  expect(b.send({ ...ack, from: 'b', to: 'a' })).not.toBe(null)
+})
+
+test('a server is answered at once, although it refused a stream a moment ago', async () => {
+  const { world, a, b } = await startIntroduced()
+  b.setAddresses(addressOf('a'))
+  b.send({ ...ack, from: 'b', to: 'a' })
+  await world.runUntil(10)
+  a.join('c', 0)
+  a.send(ack)
+  await world.runUntil(20)
+  expect(b.send({ ...ack, from: 'b', to: 'a' })).not.toBe(null)
 })
