@@ -6,20 +6,20 @@
 import { cpSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { expect, onTestFinished, test } from 'vitest'
-import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { expect, test } from 'vitest'
+import { LOOPBACK, type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
+import { startStandalone, stopAfterTest } from '../support/fixtures.ts'
 import { flush, keysOf, missingItems, storeItems, tryItems, withClient } from '../support/items.ts'
 import { longTest } from '../support/long.ts'
 import { Operator, quote } from '../support/operator.ts'
 import { freePorts } from '../support/ports.ts'
 import { kill } from '../support/processes.ts'
 import { runCli } from '../support/run-cli.ts'
-import { TestStandalone } from '../support/standalone.ts'
+import type { TestStandalone } from '../support/standalone.ts'
 
 const DJANGO = ':1:django.contrib.sessions.cache'
 const SESSIONS = keysOf(DJANGO, 50)
-const LOOPBACK = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
 /** A backup is overdue, and a migration stalled, only after this long. */
 const MINUTE_MS = 60_000
 /** A load balancer gives advice only after this long without a leader. */
@@ -45,19 +45,14 @@ function following(commands: readonly string[], body: (operator: Operator) => Pr
 
 /** Starts `raftcached serve`, and stores the sessions. */
 async function serve(operator: Operator, ...flags: string[]): Promise<TestStandalone> {
-  const served = await TestStandalone.prepare()
-  onTestFinished(() => served.stop())
-  await served.start(...flags)
+  const served = await startStandalone(...flags)
   await storeItems(served.port, SESSIONS)
   operator.at = ['--server', served.address]
   return served
 }
 
 function operate(operator: Operator, cluster: TestCluster): TestCluster {
-  onTestFinished(async ({ task }) => {
-    if (task.result?.state === 'fail') console.error(cluster.log.slice(-8_000))
-    await cluster.stop()
-  })
+  stopAfterTest(cluster)
   operator.at = ['--lb', `127.0.0.1:${cluster.lbcport}`]
   return cluster
 }

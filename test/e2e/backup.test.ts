@@ -3,10 +3,11 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { TestCluster } from '../support/cluster.ts'
 import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
+import { stopAfterTest } from '../support/fixtures.ts'
 import { Load } from '../support/load.ts'
 import { io } from '../support/processes.ts'
 import { type Ended, tryCli } from '../support/run-cli.ts'
@@ -15,34 +16,19 @@ import { TextClient } from '../support/text-client.ts'
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 30_000 })
 
 let directory: string
-let clusters: TestCluster[] = []
 
 beforeEach(() => {
   directory = testDirectory()
-})
-
-afterEach(async (context) => {
-  if (context.task.result?.state === 'fail') {
-    for (const { log } of clusters) console.error(log.slice(-4_000))
-  }
-  await Promise.all(clusters.map((cluster) => cluster.stop()))
-  clusters = []
 })
 
 function store(...args: (string | number)[]): Promise<Ended> {
   return tryCli('store', args, { cwd: directory, maxBuffer: 256 * 1024 * 1024 })
 }
 
-async function clusterOf(serverCount: number): Promise<TestCluster> {
-  const cluster = await TestCluster.start(serverCount)
-  clusters.push(cluster)
-  return cluster
-}
-
 const sorted = (text: string) => text.trimEnd().split('\n').sort()
 
 test('a backup under load has every write acknowledged before it, and restores to a new cluster', async () => {
-  const cluster = await clusterOf(3)
+  const cluster = stopAfterTest(await TestCluster.start(3))
   const client = await TextClient.connect(cluster.servers[0]?.cport ?? 0)
   for (let at = 0; at < 20; at++) await client?.set(`large-${at}`, 'x'.repeat(500_000))
   client?.close()
@@ -85,8 +71,7 @@ test('a backup under load has every write acknowledged before it, and restores t
   )
   await cluster.killAll()
 
-  const restored = await TestCluster.prepare(3)
-  clusters.push(restored)
+  const restored = stopAfterTest(await TestCluster.prepare(3))
   const [first, ...others] = restored.servers
   if (!first) throw new Error('no server')
   const { cport, sport } = first
@@ -132,7 +117,7 @@ test('a backup under load has every write acknowledged before it, and restores t
 })
 
 test('a restore keeps flags, expiry and CAS unique, and items expire on time', async () => {
-  const cluster = await clusterOf(2)
+  const cluster = stopAfterTest(await TestCluster.start(2))
   const { cport } = await cluster.leader()
   const socket = net.connect(cport, '127.0.0.1')
   const soonSeconds = Math.floor(Date.now() / 1_000) + 3
@@ -153,8 +138,7 @@ test('a restore keeps flags, expiry and CAS unique, and items expire on time', a
   await delay(soonSeconds * 1_000 + 100 - Date.now())
   expect((await store('restore', 'b', '--data', 'srv')).code).toBe(0)
   expect(sorted((await store('keystore', '--full', 'srv')).stdout)).toEqual(sorted(stdout))
-  const restored = await TestCluster.prepare(2)
-  clusters.push(restored)
+  const restored = stopAfterTest(await TestCluster.prepare(2))
   const [first, second] = restored.servers
   if (!first || !second) throw new Error('no servers')
   // At other addresses than it was restored for.
@@ -173,7 +157,7 @@ describe('a failure prints one clear line and leaves no partial result', () => {
   const files = () => readdirSync(directory).sort()
 
   test('no reachable server, an existing file, and a restore over existing data', async () => {
-    const cluster = await clusterOf(2)
+    const cluster = stopAfterTest(await TestCluster.start(2))
     writeFileSync(join(directory, 'b'), 'mine')
     const args = ['backup', 'b', '--lbport', cluster.lbcport]
     expect(await store(...args)).toEqual({
@@ -235,7 +219,7 @@ describe('a failure prints one clear line and leaves no partial result', () => {
 })
 
 test('a client that reads slowly or disconnects blocks no other client', async () => {
-  const cluster = await clusterOf(2)
+  const cluster = stopAfterTest(await TestCluster.start(2))
   const { cport } = await cluster.leader()
   const client = await TextClient.connect(cport)
   for (let at = 0; at < 40; at++) await client?.set(`k${at}`, 'x'.repeat(1_000_000))

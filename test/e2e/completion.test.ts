@@ -1,20 +1,16 @@
 /** `store completion`: what the shells themselves make of its scripts. */
 import { execFile, execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { suiteDirectory } from '../support/directories.ts'
 import { runCli } from '../support/run-cli.ts'
 
 const run = promisify(execFile)
 
-let directory: string
-beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'raftcached-test-'))
-  writeFileSync(join(directory, 'users'), '')
-})
-afterAll(() => rmSync(directory, { recursive: true, force: true }))
+const directory = suiteDirectory()
+writeFileSync(join(directory, 'users'), '')
 
 async function script(shell: string): Promise<string> {
   const { stdout } = await runCli('store', ['completion', shell])

@@ -5,10 +5,11 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
+import { prepareStandalone } from '../support/fixtures.ts'
 import { flush, keysOf, missingItems, storeItems } from '../support/items.ts'
 import { longTest } from '../support/long.ts'
 import { runCli, tryCli } from '../support/run-cli.ts'
-import { TestStandalone } from '../support/standalone.ts'
+import type { TestStandalone } from '../support/standalone.ts'
 
 const MIB = 2 ** 20
 const SESSIONS = keysOf('session:', 30)
@@ -16,12 +17,6 @@ const LOCKS = keysOf('session:lock.', 7)
 const CARTS = keysOf('cart:', 1_200)
 const PAGES = keysOf('page:', 50)
 const ALL = [...SESSIONS, ...LOCKS, ...CARTS, ...PAGES]
-
-async function prepare(): Promise<TestStandalone> {
-  const served = await TestStandalone.prepare()
-  onTestFinished(() => served.stop())
-  return served
-}
 
 /** The arguments of a command line for the server at this port. */
 const at = (port: number, line: string) => [...line.split(' '), '--server', `127.0.0.1:${port}`]
@@ -54,7 +49,7 @@ async function expectCountedChanges(port: number): Promise<void> {
 test.each(['--cache-mode', '--volatile-cache'])(
   'with %s, a change of a list counts its items, deletes none, and is durable',
   async (mode) => {
-    const served = await prepare()
+    const served = await prepareStandalone()
     await served.start('--keep', 'session:', mode)
     await expectCountedChanges(served.port)
     await served.kill()
@@ -82,7 +77,7 @@ test('with two shards, the counts include every item once, and both shards get t
 })
 
 test('--add and --remove edit evict too, and a mistaken use changes nothing', async () => {
-  const served = await prepare()
+  const served = await prepareStandalone()
   const { port } = served
   await served.start('--keep', 'session:', '--evict', 'page:')
   await storeItems(port, ALL)
@@ -113,7 +108,7 @@ async function expectNoRoomForCarts(served: TestStandalone): Promise<void> {
 }
 
 test('a disk that is within its reserve refuses to keep more items, and nothing changes', async () => {
-  const served = await prepare()
+  const served = await prepareStandalone()
   const flags = ['--keep', 'session:', '--volatile-cache']
   await served.start(...flags)
   await storeItems(served.port, SESSIONS)
@@ -131,7 +126,7 @@ test('a disk that is within its reserve refuses to keep more items, and nothing 
 longTest(
   'a change whose items do not fit on a small disk is refused until space is freed',
   async ({ skip }) => {
-    const served = await prepare()
+    const served = await prepareStandalone()
     const { port, data } = served
     mkdirSync(data)
     try {
@@ -176,7 +171,7 @@ test.each([
   ],
   ['--volatile-cache', ['volatile-cache: on'], ['never evicted', 'volatile cache']],
 ])('config and status show the modes of %s', async (flags, inConfig, inStatus) => {
-  const served = await prepare()
+  const served = await prepareStandalone()
   await served.start(...flags.split(' '))
   const modes =
     /^(cache-mode|when-full|volatile-cache): [\w ]+|(?<=^ +)(never evicted|evicted only|on disk|cache mode|volatile cache)[\w ]*/gm
@@ -236,7 +231,7 @@ const STARTS: Record<string, (served: TestStandalone, options: Options) => Promi
 test.each(Object.entries(STARTS))(
   'unchanged options from %s undo no raftcached config, and a changed one applies',
   async (_, start) => {
-    const served = await prepare()
+    const served = await prepareStandalone()
     const options = { ...OPTIONS, 'volatile-cache': true } as const
     await start(served, options)
     expect(await served.stats('settings')).toMatchObject(FROM_OPTIONS)
@@ -276,7 +271,7 @@ test.each([
   ['-M', 'all', 'on'],
   ['-m64', 'none', 'off'],
 ])('an unchanged %s does not undo raftcached config evict %s', async (flag, list, evictions) => {
-  const served = await prepare()
+  const served = await prepareStandalone()
   await served.start(flag)
   await store(served.port, `config evict ${list}`)
   await served.kill()
@@ -288,7 +283,7 @@ test('servers that bootstrap a cluster give it their options, and later starts c
   const cluster = await TestCluster.prepare(0)
   onTestFinished(() => cluster.stop())
   cluster.startBalancer()
-  const servers = [await prepare(), await prepare()]
+  const servers = [await prepareStandalone(), await prepareStandalone()]
   const [{ port }] = servers as [TestStandalone]
   const start = (served: TestStandalone, options = OPTIONS) => {
     const peer = ['--join', `127.0.0.1:${cluster.lbsport}`, '--sport', `${served.port + 2}`]
@@ -310,7 +305,7 @@ test('servers that bootstrap a cluster give it their options, and later starts c
 
   await Promise.all(servers.map((served) => served.kill()))
   await Promise.all(servers.map((served) => start(served)))
-  const newcomer = await prepare()
+  const newcomer = await prepareStandalone()
   servers.push(newcomer)
   await start(newcomer, { keep: 'other:', 'max-item-size': '4m' })
   await expectEverywhere({ ...FROM_OPTIONS, keep_prefixes: 'session:,cart:', when_full: 'refuse' })

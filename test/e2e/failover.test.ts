@@ -4,9 +4,10 @@
  * LONG=1 ten.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import { TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
+import { stopAfterTest } from '../support/fixtures.ts'
 import { Load } from '../support/load.ts'
 import { checkPausedLeader } from '../support/paused-leader.ts'
 import { TextClient } from '../support/text-client.ts'
@@ -17,14 +18,7 @@ const WRITES_PER_ROUND = 500
 let cluster: TestCluster
 
 beforeEach(async () => {
-  cluster = await TestCluster.start()
-})
-
-afterEach(async (context) => {
-  if (context.task.result?.state === 'fail') {
-    console.error(cluster.log.slice(-8_000), await cluster.status().catch(String))
-  }
-  await cluster.stop()
+  cluster = stopAfterTest(await TestCluster.start())
 })
 
 /** How long it takes until a write that begins now or later is acknowledged. */

@@ -4,10 +4,10 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
+import { rssOf } from '../../bench/measure.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { HAS_LONG_TESTS } from '../support/long.ts'
 import { TextClient } from '../support/text-client.ts'
@@ -54,16 +54,11 @@ beforeAll(async () => {
 afterEach(() => greedy?.kill('SIGKILL'))
 afterAll(() => cluster?.stop())
 
-function rssBytes(): number {
-  const status = readFileSync(`/proc/${leader.process?.pid}/status`, 'utf8')
-  return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]) * 1024
-}
-
 test.each(KINDS)(
   'other clients are served and memory is bounded despite %s, %i of them',
   { timeout: 60_000 },
   async (kind, count) => {
-    const before = { bytes: rssBytes(), ...(await cluster.status()) }
+    const before = { bytes: rssOf(leader), ...(await cluster.status()) }
     const client = await TextClient.open(leader.cport)
     let endMs = Number.POSITIVE_INFINITY
     const script = join(import.meta.dirname, '../support/greedy-clients.mjs')
@@ -75,7 +70,7 @@ test.each(KINDS)(
     while (performance.now() < endMs) {
       expect(await client.set('k', 'v')).toBe('STORED')
       expect(await client.get(['k'])).toEqual(new Map([['k', 'v']]))
-      mostBytes = Math.max(mostBytes, rssBytes())
+      mostBytes = Math.max(mostBytes, rssOf(leader))
       await delay(10)
     }
     expect(mostBytes - before.bytes).toBeLessThan(CLIENT_MEMORY + MORE_BYTES)

@@ -10,6 +10,7 @@ import { afterEach, expect, test } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
+import { stopAfterTest } from '../support/fixtures.ts'
 import { Load } from '../support/load.ts'
 import { longTest } from '../support/long.ts'
 import { freePorts } from '../support/ports.ts'
@@ -21,13 +22,7 @@ const EVICT_AFTER_MS = 5_000
 let cluster: TestCluster
 const children: ChildProcess[] = []
 
-afterEach(async (context) => {
-  if (context.task.result?.state === 'fail') {
-    console.error(cluster.log.slice(-8_000), await cluster.status().catch(String))
-  }
-  await Promise.all(children.splice(0).map((child) => kill(child)))
-  await cluster.stop()
-})
+afterEach(() => Promise.all(children.splice(0).map((child) => kill(child))))
 
 async function voters(): Promise<string[]> {
   const { members } = await cluster.status()
@@ -50,7 +45,7 @@ longTest(
     timeout: 120_000,
   },
   async () => {
-    cluster = await TestCluster.start(5, '--evict-after', String(EVICT_AFTER_MS))
+    cluster = stopAfterTest(await TestCluster.start(5, '--evict-after', String(EVICT_AFTER_MS)))
     const load = new Load(cluster)
     const history: string[] = []
     const say = async (what: string) => history.push(`${what}: ${(await voters()).join(' ')}`)
@@ -96,7 +91,7 @@ longTest(
 test('raftcached remove removes a server, even the leader, but not below the minimum voter count', {
   timeout: 60_000,
 }, async () => {
-  cluster = await TestCluster.start(4)
+  cluster = stopAfterTest(await TestCluster.start(4))
   const load = new Load(cluster)
   const leader = await cluster.leader()
   const id = await idOf(leader)
@@ -130,7 +125,7 @@ test('raftcached remove removes a server, even the leader, but not below the min
 })
 
 test('a rolling restart under load: nothing is refused', { timeout: 60_000 }, async () => {
-  cluster = await TestCluster.start(3)
+  cluster = stopAfterTest(await TestCluster.start(3))
   const load = new Load(cluster)
   for (const server of cluster.servers) {
     await cluster.killServer(server, 'SIGTERM')
@@ -143,7 +138,7 @@ test('a rolling restart under load: nothing is refused', { timeout: 60_000 }, as
 })
 
 test('a server at a new address is the same server', { timeout: 60_000 }, async () => {
-  cluster = await TestCluster.start(3)
+  cluster = stopAfterTest(await TestCluster.start(3))
   const [server] = cluster.servers
   if (!server) throw new Error('no server')
   const id = await idOf(server)
@@ -167,7 +162,7 @@ test('with either of two load balancers dead, clients find the leader and electi
 }, async () => {
   const port = await freePorts(2)
   const second = ['--cport', `${port}`, '--sport', `${port + 1}`]
-  cluster = await TestCluster.start(3)
+  cluster = stopAfterTest(await TestCluster.start(3))
   await cluster.killAll()
   const lists = [cluster.lbsport, port + 1].map((at) => `127.0.0.1:${at}`).join(',')
   const data = ['--data', join(cluster.directory, 'lb2')]
@@ -213,7 +208,7 @@ test('with either of two load balancers dead, clients find the leader and electi
 test('the survivor of three can be forced to continue alone, and the others exit when they return', {
   timeout: 60_000,
 }, async () => {
-  cluster = await TestCluster.start(3)
+  cluster = stopAfterTest(await TestCluster.start(3))
   const load = new Load(cluster)
   await delay(500)
   await load.stop()

@@ -8,7 +8,8 @@ import { ask } from '../../bench/systems/programs.ts'
 import { startServe } from '../../bench/systems/serve.ts'
 import { peakMemoryBytes } from '../../src/server/limits/peak-memory.ts'
 import { eventually } from '../support/eventually.ts'
-import { TestStandalone } from '../support/standalone.ts'
+import { startStandalone } from '../support/fixtures.ts'
+import type { TestStandalone } from '../support/standalone.ts'
 
 const MIB = 2 ** 20
 const guide = readFileSync(new URL('../../docs/guides/size.md', import.meta.url), 'utf8')
@@ -41,11 +42,8 @@ test.each([
   180_000,
 )
 
-async function standalone(...flags: string[]): Promise<TestStandalone> {
-  const served = await TestStandalone.prepare()
-  onTestFinished(() => served.stop())
-  await served.start('--cache-mode', '--keep', 'session:', ...flags)
-  return served
+function standalone(...flags: string[]): Promise<TestStandalone> {
+  return startStandalone('--cache-mode', '--keep', 'session:', ...flags)
 }
 
 async function load(

@@ -10,21 +10,20 @@ import net from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { afterEach, expect, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import { connect } from '../../src/client/client.ts'
 import { DEFAULT_COORDINATOR_TIMING } from '../../src/lb/coordinator.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
 import { statusReply } from '../support/client/fake-cluster.ts'
-import { type Place, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { LOOPBACK, type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
+import { stopAfterTest } from '../support/fixtures.ts'
 import { Load } from '../support/load.ts'
-import { freePorts } from '../support/ports.ts'
 import { io } from '../support/processes.ts'
 import { runCli } from '../support/run-cli.ts'
 import { TextClient } from '../support/text-client.ts'
 
-const HERE: Place = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
 const REQUEST_TIMEOUT_MS = 500
 const IMPATIENT = ['--request-timeout', String(REQUEST_TIMEOUT_MS)]
 /** A server that has not answered by then hangs. */
@@ -39,13 +38,6 @@ vi.setConfig({ testTimeout: 60_000 })
 
 let cluster: TestCluster
 
-afterEach(async (context) => {
-  if (context.task.result?.state === 'fail') {
-    console.error(cluster.log.slice(-8_000), await cluster.status().catch(String))
-  }
-  await cluster.stop()
-})
-
 // -------------------------------------------------------------------- servers
 
 /** A cluster of so many servers, all of them voters. */
@@ -55,22 +47,13 @@ async function start(count: number, ...flags: string[]): Promise<void> {
 }
 
 async function launch(count: number, ...flags: string[]): Promise<void> {
-  const servers = Array.from({ length: count }, () => HERE)
-  cluster = await TestCluster.launch({ balancer: HERE, servers }, ...flags)
+  const servers = Array.from({ length: count }, () => LOOPBACK)
+  cluster = stopAfterTest(await TestCluster.launch({ balancer: LOOPBACK, servers }, ...flags))
 }
 
 /** Starts one more server, with an empty directory. */
 async function addServer(): Promise<ServerProcess> {
-  const { servers, directory } = cluster
-  const port = await freePorts(2)
-  const server: ServerProcess = {
-    place: HERE,
-    cport: port,
-    sport: port + 1,
-    directory: join(directory, `srv-${servers.length + 1}`),
-    process: null,
-  }
-  servers.push(server)
+  const server = await cluster.addServer()
   cluster.startServer(server)
   return server
 }

@@ -1,12 +1,13 @@
 /** Clusters of two shards: backups, what is restored from them, lists of keys, and a recovery. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { releaseFile } from '../compat/release/files.ts'
-import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { LOOPBACK, type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
+import { stopAfterTest } from '../support/fixtures.ts'
 import { longTest } from '../support/long.ts'
 import { freePorts } from '../support/ports.ts'
 import { tryCli } from '../support/run-cli.ts'
@@ -14,22 +15,12 @@ import { TextClient } from '../support/text-client.ts'
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 30_000 })
 
-const PLACE = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
 const KEYS = Array.from({ length: 100 }, (_, at) => `key${at}`)
 
 let directory: string
-let clusters: TestCluster[] = []
 
 beforeEach(() => {
   directory = testDirectory()
-})
-
-afterEach(async (context) => {
-  if (context.task.result?.state === 'fail') {
-    for (const { log } of clusters) console.error(log.slice(-4_000))
-  }
-  await Promise.all(clusters.map((cluster) => cluster.stop()))
-  clusters = []
 })
 
 /** @returns what it prints. */
@@ -40,9 +31,10 @@ async function run(program: 'store' | 'client', ...args: (string | number)[]): P
 }
 
 async function launch(serverCount: number): Promise<TestCluster> {
-  const servers = Array.from({ length: serverCount }, () => PLACE)
-  const cluster = await TestCluster.launch({ balancer: PLACE, servers, shards: 2 })
-  clusters.push(cluster)
+  const servers = Array.from({ length: serverCount }, () => LOOPBACK)
+  const cluster = stopAfterTest(
+    await TestCluster.launch({ balancer: LOOPBACK, servers, shards: 2 }),
+  )
   await cluster.ready()
   return cluster
 }
@@ -111,8 +103,7 @@ test('a backup, an export and every list cover all shards, and a cluster restore
   }
 
   // Another cluster begins with the backup, and its load balancer is told of no shards.
-  const restored = await TestCluster.prepare(4)
-  clusters.push(restored)
+  const restored = stopAfterTest(await TestCluster.prepare(4))
   const firsts = restored.servers.slice(0, 2)
   const data = firsts.flatMap((server) => ['--data', server.directory])
   expect(await run('store', 'restore', 'b', ...data)).toContain('has 2 shards, as of entry')

@@ -5,14 +5,14 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { shardOfGroup, shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
-import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { keyOf } from '../simulation/harness/clusters/two-shards.ts'
+import { LOOPBACK, type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { Counter } from '../support/counter.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const ROUNDS = process.env.LONG ? 40 : 2
 const CLIENTS = 16
-const PLACE = { cip: '127.0.0.1', sip: '127.0.0.1', command: [] }
-const PLACES = { balancer: PLACE, servers: Array.from({ length: 6 }, () => PLACE), shards: 2 }
+const PLACES = { balancer: LOOPBACK, servers: Array.from({ length: 6 }, () => LOOPBACK), shards: 2 }
 
 let cluster: TestCluster
 
@@ -75,11 +75,6 @@ test('a shard without a majority: keys of the other one are served from all serv
 }, async () => {
   const [alive = [], dead = []] = await shards()
   await Promise.all(dead.slice(0, 2).map((server) => cluster.killServer(server)))
-  const keyOf = (shard: number, name: string) => {
-    let key = name
-    while (shardOfKey(key, 2) !== shard) key += '+'
-    return key
-  }
   /** Stores all of them at once. @returns what was answered to each. */
   const setAll = async ({ cport }: ServerProcess, keys: readonly string[], value: string) => {
     const client = await TextClient.connect(cport)

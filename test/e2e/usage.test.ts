@@ -1,5 +1,6 @@
 /** `raftcached usage` and `raftcached client delete --prefix`, against a real server. */
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { startStandalone } from '../support/fixtures.ts'
 import { tryCli } from '../support/run-cli.ts'
 import { TestStandalone } from '../support/standalone.ts'
 
@@ -73,9 +74,7 @@ test('raftcached client delete --prefix removes keys with spaces and control cha
 })
 
 test('raftcached verify accepts a log with flushes in cache mode and with evictions', async () => {
-  const other = await TestStandalone.prepare()
-  onTestFinished(() => other.stop())
-  await other.start('-m1', '--cache-mode')
+  const other = await startStandalone('-m1', '--cache-mode')
   const connection = await other.connect()
   for (let at = 0; at < 30; at++) await connection.set(`page:${at}`, 'v'.repeat(60_000))
   expect(Number((await other.stats()).evictions)).toBeGreaterThan(0)

@@ -7,17 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { escapeKey } from '../../../src/protocol/escaped-key.ts'
 import { chosenSeeds } from '../../simulation/harness/clusters/with-library.ts'
+import { startStandalone } from '../../support/fixtures.ts'
 import { freePorts } from '../../support/ports.ts'
 import { seededRandom } from '../../support/random.ts'
 import { runCli } from '../../support/run-cli.ts'
-import {
-  binaryClient,
-  prepare,
-  startCopy,
-  startRealMemcached,
-  startRelay,
-  startStore,
-} from './servers.ts'
+import { binaryClient, prepare, startCopy, startRealMemcached, startRelay } from './servers.ts'
 
 test('it copies the kept keys with their flags and lifetimes, and refuses a second attempt', async () => {
   const { store, copy, old, fresh } = await prepare()
@@ -197,7 +191,7 @@ test.each([
   [['-o', 'no_lru_crawler'], 'does not list its keys'],
   [['-Y'], 'requires a login'],
 ])('a memcached with %j is refused', async (flags, message) => {
-  const store = await startStore('--keep', 's:')
+  const store = await startStandalone('--keep', 's:')
   const users = join(store.directory, 'users')
   writeFileSync(users, 'anna:secret\n')
   const { address } = await startRealMemcached(flags[0] === '-Y' ? ['-Y', users] : flags)
@@ -299,7 +293,7 @@ test.each(DIRECTIONS)(
 
 test('cached pages that look like sessions fail neither an import nor an export', async () => {
   const memcached = await startRealMemcached(['-m', '4'])
-  const store = await startStore('--keep', 's:', '--cache-mode')
+  const store = await startStandalone('--keep', 's:', '--cache-mode')
   const [old, fresh] = [binaryClient(memcached.port), binaryClient(store.port)]
   const pages = Array.from({ length: 400 }, (_, at) => `page:${`${at}`.padStart(32, 'a')}`)
   await Promise.all([

@@ -5,9 +5,10 @@ import net from 'node:net'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
+import { startStandalone } from '../../support/fixtures.ts'
 import { freePorts } from '../../support/ports.ts'
 import { commandPath, kill } from '../../support/processes.ts'
-import { TestStandalone } from '../../support/standalone.ts'
+import type { TestStandalone } from '../../support/standalone.ts'
 
 export async function startRealMemcached(flags: string[] = [], wantedPort?: number) {
   const port = wantedPort ?? (await freePorts(1))
@@ -26,13 +27,6 @@ export async function startRealMemcached(flags: string[] = [], wantedPort?: numb
     if (isUp) return { port, address: `127.0.0.1:${port}`, stop }
     await sleep(20)
   }
-}
-
-export async function startStore(...flags: string[]): Promise<TestStandalone> {
-  const served = await TestStandalone.prepare()
-  onTestFinished(() => served.stop())
-  await served.start(...flags)
-  return served
 }
 
 /** Runs `client` with `--json` in the store's directory. */
@@ -126,7 +120,7 @@ export async function startRelay(
 export async function prepare(flags: string[] = []) {
   const [memcached, store] = await Promise.all([
     startRealMemcached(flags),
-    startStore('--keep', 's:'),
+    startStandalone('--keep', 's:'),
   ])
   const from = ['import', '--from-memcached', memcached.address]
   const copy = (...args: string[]) => startCopy(store, ...from, ...args)

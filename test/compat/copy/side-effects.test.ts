@@ -5,14 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { io as realIo } from '../../../bin/lib/io.ts'
 import { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
-import {
-  binaryClient,
-  prepare,
-  startCopy,
-  startRealMemcached,
-  startRelay,
-  startStore,
-} from './servers.ts'
+import { startStandalone } from '../../support/fixtures.ts'
+import { binaryClient, prepare, startCopy, startRealMemcached, startRelay } from './servers.ts'
 
 const keys = (prefix: string, count: number) =>
   Array.from({ length: count }, (_, at) => `${prefix}${`${at}`.padStart(24, '0')}`)
@@ -30,7 +24,7 @@ function peerAt(port: number) {
 test('a logout and evicted pages after the switch fail no copy', async () => {
   const [memcached, store] = await Promise.all([
     startRealMemcached(),
-    startStore('-m', '2', '--keep', 's:'),
+    startStandalone('-m', '2', '--keep', 's:'),
   ])
   const fresh = binaryClient(store.port)
   await fill(binaryClient(memcached.port), ['s:a', 's:b'])
@@ -111,7 +105,7 @@ test('an export shortens an expiry after 2038, and needs no conditional delete i
 })
 
 test('an export names the -m that suffices, and lets no possible session evict a kept key', async () => {
-  const store = await startStore('--keep', 's:', '--cache-mode')
+  const store = await startStandalone('--keep', 's:', '--cache-mode')
   await fill(binaryClient(store.port), [...keys('s:', 600), ...keys('p:', 600)], 10_000)
   const exportTo = async (limit: string) => {
     const { address } = await startRealMemcached(['-m', limit])
@@ -141,7 +135,7 @@ test('an export that lacks room fails again when it is repeated', async () => {
 test('an export passes on the logout of a touched copy, although the store evicts pages', async () => {
   const [memcached, store] = await Promise.all([
     startRealMemcached(),
-    startStore('-m', '2', '--keep', 's:'),
+    startStandalone('-m', '2', '--keep', 's:'),
   ])
   const [old, fresh] = [binaryClient(memcached.port), binaryClient(store.port)]
   await fill(fresh, ['s:a'])
@@ -153,7 +147,7 @@ test('an export passes on the logout of a touched copy, although the store evict
 })
 
 test('stats cachedump lists every key', async () => {
-  const store = await startStore()
+  const store = await startStandalone()
   await fill(binaryClient(store.port), keys('page', 12_000))
   const socket = net.connect(store.port, '127.0.0.1')
   socket.write('stats cachedump 1 0\r\nquit\r\n')

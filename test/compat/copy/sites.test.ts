@@ -1,10 +1,11 @@
 /** Django and PHP sites move from memcached and back while they are used. LONG=1: 100,000 sessions each. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
+import { startStandalone } from '../../support/fixtures.ts'
 import { longTest } from '../../support/long.ts'
 import { seededRandom } from '../../support/random.ts'
 import { type Framework, Site } from '../../support/sites/site.ts'
-import { startCopy, startRealMemcached, startStore } from './servers.ts'
+import { startCopy, startRealMemcached } from './servers.ts'
 
 const USER_COUNT = process.env.LONG ? 100_000 : 500
 const GROUP_COUNT = 4
@@ -20,7 +21,7 @@ interface User {
 }
 
 async function startSite(name: Framework, serverCount: number) {
-  const store = await startStore(
+  const store = await startStandalone(
     '-m',
     '256',
     ...KEEP,

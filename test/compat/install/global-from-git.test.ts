@@ -1,11 +1,11 @@
 /** The deployment guide's global installation from Git, with the real prepare.mjs in a tiny package. */
 import { execFile } from 'node:child_process'
-import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { testDirectory } from '../../support/directories.ts'
 import { commandsOf } from '../../support/docs/pages.ts'
-import { makeDirectory } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 
 const MANIFEST = {
@@ -21,8 +21,7 @@ const MANIFEST = {
 test("the guide's command builds and installs a Git repository globally", {
   timeout: 120_000,
 }, async () => {
-  const directory = makeDirectory()
-  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const directory = testDirectory()
   const repository = join(directory, 'repository')
   mkdirSync(join(repository, 'compiler'), { recursive: true })
   cpSync(join(ROOT, 'prepare.mjs'), join(repository, 'prepare.mjs'))

@@ -8,10 +8,11 @@
  * one is excused: `kill -9` may lose the last fills, and a new session with an unknown prefix is a fill.
  */
 import { expect, onTestFailed, test } from 'vitest'
+import { startStandalone } from '../../support/fixtures.ts'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { Dice } from '../../support/random.ts'
 import { APPLICATIONS, type ApplicationName, drawId } from '../../support/sites/applications.ts'
-import { startCopy, startRealMemcached, startStore } from '../copy/servers.ts'
+import { startCopy, startRealMemcached } from '../copy/servers.ts'
 import { FRAGMENT_PREFIX, GeneratedSite, Installation, type Outcome } from './generated-site.ts'
 import { Operator } from './operator.ts'
 import { dryRunFlags } from './servers.ts'
@@ -83,7 +84,7 @@ async function move(dice: Dice, applications: readonly ApplicationName[]) {
   for (let count = 0; count < ROUNDS_BEFORE_MOVE; count++)
     await theirs.serve(site.nextRound(CRAWLER_BYTES))
   const flags = await dryRunFlags(memcached.port)
-  const store = await startStore(...flags)
+  const store = await startStandalone(...flags)
   const copy = await startCopy(store, 'import', '--from-memcached', memcached.address).ended
   expect(copy.code, copy.stderr).toBe(0)
   const ours = new Installation(store.port, theirs)

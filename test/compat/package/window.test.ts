@@ -5,18 +5,23 @@ import { createRun } from '../../../bin/lib/terminal-operator.ts'
 import { awaitMemcached } from '../../../src/procedures/memcached.ts'
 import { reportSwitch, switchServers } from '../../../src/procedures/switch.ts'
 import { survivingKeysOf, Transfer } from '../../../src/procedures/transfer.ts'
+import { startStandalone } from '../../support/fixtures.ts'
 import { longTest } from '../../support/long.ts'
 import { kill } from '../../support/processes.ts'
-import { TestStandalone } from '../../support/standalone.ts'
 
 const SESSION_COUNT = 100_000
 const BATCH_COUNT = 1_000
 
 longTest('no session from before the reported window is lost', async ({ skip }) => {
   skip(spawnSync('memcached', ['-V']).status !== 0, 'memcached is not installed')
-  const served = await TestStandalone.prepare()
-  onTestFinished(() => served.stop())
-  await served.start('-m', '256', '--keep', '_session_id:', '--cache-mode', '--volatile-cache')
+  const served = await startStandalone(
+    '-m',
+    '256',
+    '--keep',
+    '_session_id:',
+    '--cache-mode',
+    '--volatile-cache',
+  )
   const address = { host: '127.0.0.1', port: served.port + 2 }
   const flags = ['-u', 'root', '-m', '256', '-l', address.host, '-p', `${address.port}`]
   const memcached: ChildProcess = spawn('memcached', flags)

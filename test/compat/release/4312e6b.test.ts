@@ -1,12 +1,7 @@
-/**
- * The data, the token, the backup and the interfaces of release 4312e6b still work. The token names
- * the default ports, so the release's script runs in a network of its own.
- */
-import { rmSync } from 'node:fs'
 import { delimiter, dirname } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
+import { testDirectory } from '../../support/directories.ts'
 import { canRunPages, NAMESPACES } from '../../support/docs/transcripts.ts'
-import { makeDirectory } from '../../support/processes.ts'
 import { ROOT, releaseFile, run } from './files.ts'
 
 const TEST_MS = 180_000
@@ -21,8 +16,7 @@ const SCRIPT = `
 test.skipIf(!canRunPages())(
   'a token cluster and a server that were killed keep their items, answer as before, and restore a backup',
   async () => {
-    const directory = makeDirectory()
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+    const directory = testDirectory()
     const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter)
     const args = [...NAMESPACES, 'bash', '-c', SCRIPT, 'bash', releaseFile('4312e6b/try.sh')]
     const { stdout } = await run('unshare', args, {

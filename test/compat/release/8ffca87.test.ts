@@ -1,9 +1,10 @@
 /** The data, the backup and the interfaces of release 8ffca87 still work. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
+import { stopAfterTest } from '../../support/fixtures.ts'
 import { freePorts } from '../../support/ports.ts'
 import { command, linesOf, readRelease, releaseFile, run, unzipRelease } from './files.ts'
 import { hasThreeShards, MIGRATION_MS, roundExpiry } from './resharding.ts'
@@ -20,12 +21,7 @@ const ITEMS = linesOf(unzipRelease('8ffca87/items.jsonl.gz').toString())
 let cluster: TestCluster
 
 beforeEach(async () => {
-  cluster = await TestCluster.prepare(6)
-})
-
-afterEach(async (context) => {
-  if (context.task.result?.state === 'fail') console.error(cluster.log.slice(-8_000))
-  await cluster.stop()
+  cluster = stopAfterTest(await TestCluster.prepare(6))
 })
 
 test(

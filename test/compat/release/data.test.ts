@@ -1,9 +1,10 @@
 /** Data of the release, whose servers were all killed, and a backup of it: they open, and hold the same items. */
 import { readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
+import { stopAfterTest } from '../../support/fixtures.ts'
 import { command, linesOf, readRelease, releaseFile, run } from './files.ts'
 
 const ITEMS = linesOf(readRelease('items.jsonl'))
@@ -15,18 +16,6 @@ const BALANCER = 'lb-19721'
 /** For a busy machine: each test starts a dozen processes and more. */
 const TEST_MS = 180_000
 
-const clusters: TestCluster[] = []
-
-afterEach(async () => {
-  await Promise.all(clusters.splice(0).map((cluster) => cluster.stop()))
-})
-
-async function prepare(serverCount: number): Promise<TestCluster> {
-  const cluster = await TestCluster.prepare(serverCount)
-  clusters.push(cluster)
-  return cluster
-}
-
 async function exported({ directory, lbcport }: TestCluster): Promise<string[]> {
   const path = join(directory, 'items.jsonl')
   await command('client', 'export', path, '--force', '--lbport', String(lbcport))
@@ -37,7 +26,7 @@ async function exported({ directory, lbcport }: TestCluster): Promise<string[]> 
 test(
   'servers and load balancer open their old data, also after another kill',
   async () => {
-    const cluster = await prepare(SERVERS.length)
+    const cluster = stopAfterTest(await TestCluster.prepare(SERVERS.length))
     const { directory, servers } = cluster
     await run('tar', ['-xzf', releaseFile('data.tar.gz'), '-C', directory])
     renameSync(join(directory, 'data', BALANCER), join(directory, 'lb'))
@@ -73,7 +62,7 @@ test(
     const texts = ITEMS.map((line) => JSON.parse(line)).filter(({ value }) => value !== undefined)
     expect(dump).toEqual(expect.arrayContaining(texts.map(({ key, value }) => `${key} ${value}`)))
 
-    const cluster = await prepare(2)
+    const cluster = stopAfterTest(await TestCluster.prepare(2))
     const [first] = cluster.servers
     if (!first) throw new Error('no server')
     await command('store', 'restore', backup, '--data', first.directory)

@@ -1,12 +1,14 @@
 /** Starts the data that a release left behind on other ports, and runs that release's script. */
-import { copyFileSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { TestCluster } from '../../support/cluster.ts'
+import { testDirectory } from '../../support/directories.ts'
+import { prepareStandalone, stopAfterTest } from '../../support/fixtures.ts'
 import { freePorts } from '../../support/ports.ts'
-import { kill, makeDirectory } from '../../support/processes.ts'
+import { kill } from '../../support/processes.ts'
 import { startProxy } from '../../support/proxy.ts'
-import { TestStandalone } from '../../support/standalone.ts'
+import type { TestStandalone } from '../../support/standalone.ts'
 import { command, linesOf, ROOT, readRelease, releaseFile, run, unzipRelease } from './files.ts'
 import { roundExpiry } from './resharding.ts'
 
@@ -28,11 +30,7 @@ export class StoredCluster {
 
   /** Does not wait for the servers. Everything is stopped when the test ends. */
   static async start(release: string, serverCount: number): Promise<StoredCluster> {
-    const cluster = await TestCluster.prepare(serverCount)
-    onTestFinished(async ({ task }) => {
-      if (task.result?.state === 'fail') console.error(cluster.log.slice(-8_000))
-      await cluster.stop()
-    })
+    const cluster = stopAfterTest(await TestCluster.prepare(serverCount))
     const { directory, servers } = cluster
     await run('tar', ['-xzf', releaseFile(`${release}/data.tar.gz`), '-C', directory])
     const hport = await freePorts(1)
@@ -51,8 +49,7 @@ export class StoredCluster {
 
   /** Starts `raftcached serve` on the release's standalone data. */
   async startStandalone(...flags: string[]): Promise<TestStandalone> {
-    const standalone = await TestStandalone.prepare()
-    onTestFinished(() => standalone.stop())
+    const standalone = await prepareStandalone()
     renameSync(join(this.cluster.directory, 'serve'), standalone.data)
     await standalone.start(...flags)
     return standalone
@@ -116,8 +113,7 @@ export async function expectBackupRestores(
   release: string,
   source: 'items' | 'serve' = 'items',
 ): Promise<void> {
-  const directory = makeDirectory()
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const directory = testDirectory()
   const backup = join(directory, 'backup.keystore')
   const restored = join(directory, 'restored')
   writeFileSync(backup, unzipRelease(`${release}/backup.keystore.gz`))

@@ -1,10 +1,11 @@
 /** Token clusters in which machines of release 4312e6b meet machines of this version. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { LOOPBACK, type ServerProcess } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
+import { stopAfterTest } from '../../support/fixtures.ts'
 import { keysOf, missingItems, storeItems } from '../../support/items.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { TestTokenCluster, tokenOf } from '../../support/token-cluster.ts'
@@ -17,11 +18,7 @@ const UPGRADED = `every server speaks protocol ${PROTOCOL}`
 
 let cluster: TestTokenCluster
 beforeEach(() => {
-  cluster = new TestTokenCluster()
-})
-afterEach(async ({ task }) => {
-  if (task.result?.state === 'fail') console.error(cluster.log.slice(-12_000))
-  await cluster.stop()
+  cluster = stopAfterTest(new TestTokenCluster())
 })
 
 async function addReleased(): Promise<ServerProcess> {

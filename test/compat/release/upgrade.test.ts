@@ -15,12 +15,12 @@ import { History, type Recorded } from '../../stress/torture/history.ts'
 import { addKey } from '../../support/auth/guarded-cluster.ts'
 import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
+import { prepareStandalone, startStandalone, stopAfterTest } from '../../support/fixtures.ts'
 import { keysOf, missingItems, storeItems } from '../../support/items.ts'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { commandPath } from '../../support/processes.ts'
 import { runCli } from '../../support/run-cli.ts'
-import { TestStandalone } from '../../support/standalone.ts'
 import { type Reply, TextClient } from '../../support/text-client.ts'
 import { buildRelease } from './build.ts'
 import { run } from './files.ts'
@@ -57,11 +57,7 @@ async function launchRelease(
   const release = placeOf(await buildRelease(commit))
   const place = { ...release, command: [...release.command] }
   const servers = Array.from({ length: 3 * shards }, () => place)
-  cluster = await TestCluster.launch({ balancer: place, servers, shards }, ...flags)
-  onTestFinished(async ({ task }) => {
-    if (task.result?.state === 'fail') console.error(cluster.log.slice(-8_000))
-    await cluster.stop()
-  })
+  cluster = stopAfterTest(await TestCluster.launch({ balancer: place, servers, shards }, ...flags))
   await cluster.ready(READY_MS)
   return place
 }
@@ -166,9 +162,7 @@ test('an update keeps the flags and expiry of an item, whichever servers run rel
 test('clients of release d31fd55 and of this version share a lock', async () => {
   const library = join(await buildRelease('d31fd55'), 'dist', 'src', 'client', 'client.js')
   const release: { connect: typeof connect } = await import(library)
-  const server = await TestStandalone.prepare()
-  onTestFinished(() => server.stop())
-  await server.start()
+  const server = await startStandalone()
   const tokens: bigint[] = []
   // It reads and writes in two steps, so only the lock prevents lost increments.
   const increment = async (client: Client) => {
@@ -194,8 +188,7 @@ test.each([
 ])(
   'if raftcached config of release a38a0b3 has %s the list of --keep, an upgrade keeps the prefixes of both',
   async (_, list) => {
-    const served = await TestStandalone.prepare()
-    onTestFinished(() => served.stop())
+    const served = await prepareStandalone()
     const flags = ['--keep', 'session:', '--volatile-cache']
     served.program = join(await buildRelease('a38a0b3'), 'dist', 'bin', 'store.js')
     await served.start(...flags)

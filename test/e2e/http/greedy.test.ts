@@ -1,10 +1,6 @@
-/**
- * Clients over HTTP that want much of a real server: others are served meanwhile, and its memory stays
- * within what clients may take.
- */
-import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
+import { rssOf } from '../../../bench/measure.ts'
 import type { ServerProcess } from '../../support/cluster.ts'
 import { HttpCluster } from '../../support/http/cluster.ts'
 import { ask, KIB, MIB, Wire } from '../../support/http/served.ts'
@@ -41,11 +37,6 @@ afterEach(() => {
 
 afterAll(() => served?.cluster.stop())
 
-function rssBytes(): number {
-  const status = readFileSync(`/proc/${leader.process?.pid}/status`, 'utf8')
-  return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]) * KIB
-}
-
 test.each<[string, (wire: Wire) => void]>([
   [
     'bodies that stop',
@@ -72,7 +63,7 @@ test.each<[string, (wire: Wire) => void]>([
   ['heads that do not end', (wire) => wire.send(`GET / HTTP/1.1\r\nX: ${'x'.repeat(15 * KIB)}`)],
 ])('other clients are served and memory is bounded despite %s', async (kind, want) => {
   const port = served.portOf(leader)
-  const before = rssBytes()
+  const before = rssOf(leader)
   for (let at = 0; at < MANY; at++) {
     const wire = await Wire.connect(port)
     wires.push(wire)
@@ -87,7 +78,7 @@ test.each<[string, (wire: Wire) => void]>([
     expect((await ask(port, 'PUT', '/v1/keys/k', { body: 'v' })).status).toBe(204)
     expect((await ask(port, 'GET', '/v1/keys/k')).body).toBe('v')
     slowestMs = Math.max(slowestMs, performance.now() - startMs)
-    mostBytes = Math.max(mostBytes, rssBytes())
+    mostBytes = Math.max(mostBytes, rssOf(leader))
     await delay(10)
   }
   console.log(

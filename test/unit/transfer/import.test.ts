@@ -1,10 +1,10 @@
 /** What an import stores, where it stops, and where it resumes. */
 
-import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
-import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { regularFilesOnly } from '../../../bin/lib/destination.ts'
 import { StoreError } from '../../../src/client/errors.ts'
 import { keyBytes } from '../../../src/client/key-strings.ts'
@@ -13,7 +13,8 @@ import { FileError } from '../../../src/transfer/errors.ts'
 import { type Imported, importFile } from '../../../src/transfer/import.ts'
 import { exportLine, parseItemLine } from '../../../src/transfer/item-line.ts'
 import { FakeClient } from '../../support/bin/client/fake-client.ts'
-import { io, makeDirectory } from '../../support/processes.ts'
+import { testDirectory } from '../../support/directories.ts'
+import { io } from '../../support/processes.ts'
 
 let client: FakeClient
 let directory: string
@@ -22,12 +23,10 @@ let notes: string[]
 
 beforeEach(() => {
   client = new FakeClient()
-  directory = makeDirectory()
+  directory = testDirectory()
   path = join(directory, 'items.jsonl')
   notes = []
 })
-
-afterEach(() => rmSync(directory, { recursive: true }))
 
 interface Setting {
   readonly io?: Io
