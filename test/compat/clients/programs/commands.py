@@ -40,3 +40,24 @@ def check_common(client):
     client.set(key("count"), 10)
     assert client.incr(key("count"), 5) == 15
     assert client.decr(key("count"), 20) == 0
+
+
+def check_append_and_cas(client):
+    """Follows check_common. Leaves "swapped" under the key "a", and returns its outdated CAS unique."""
+    assert client.append(key("a"), " end") is True
+    assert client.prepend(key("a"), "begin ") is True
+    assert client.append(key("missing"), "x") is False
+    assert client.get(key("a")) == "begin MIDDLE end"
+
+    value, cas = client.gets(key("a"))
+    assert value == "begin MIDDLE end"
+    assert client.cas(key("a"), "swapped", cas) is True
+    assert client.cas(key("a"), "too late", cas) is False
+    return cas
+
+
+def check_flush(client):
+    assert client.flush_all() is True
+    assert client.get(key("string")) is None
+    client.set(key("string"), "again")
+    assert client.get(key("string")) == "again"

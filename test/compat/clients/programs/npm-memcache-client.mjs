@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import zlib from 'node:zlib'
 import { MemcacheClient } from 'memcache-client'
 import { address, done, failover, prefix, untilGone } from './failover.mjs'
+import { values } from './values.mjs'
 
 const client = new MemcacheClient({
   server: address,
@@ -19,15 +20,6 @@ const ever = { lifetime: 0 }
 const key = (name) => prefix + name
 const get = async (name) => (await client.get(key(name)))?.value
 
-const values = {
-  string: 'a value with \r\n in it',
-  unicode: 'Grüße, 世界 🌍',
-  number: 42.5,
-  object: { nested: [1, 'two', null] },
-  binary: Buffer.from(Array.from({ length: 256 }, (_, at) => at)),
-  empty: '',
-  large: 'x'.repeat(900_000),
-}
 for (const [name, value] of Object.entries(values)) {
   assert.deepEqual(await client.set(key(name), value, ever), ['STORED'])
   assert.deepEqual(await get(name), value)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { promisify } from 'node:util'
 import Memcached from 'memcached'
 import { address, done, failover, prefix, untilGone } from './failover.mjs'
+import { values } from './values.mjs'
 
 const client = new Memcached(address, {
   // By default it marks a server dead for five hours after five errors.
@@ -17,15 +18,6 @@ function ask(method, ...args) {
 }
 const key = (name) => prefix + name
 
-const values = {
-  string: 'a value with \r\n in it',
-  unicode: 'Grüße, 世界 🌍',
-  number: 42.5,
-  object: { nested: [1, 'two', null] },
-  binary: Buffer.from(Array.from({ length: 256 }, (_, at) => at)),
-  empty: '',
-  large: 'x'.repeat(900_000),
-}
 for (const [name, value] of Object.entries(values)) {
   assert.equal(await ask('set', key(name), value, 0), true)
   assert.deepEqual(await ask('get', key(name)), value)

@@ -3,7 +3,7 @@
 import bmemcached
 from bmemcached.exceptions import MemcachedException
 
-from commands import check_common, key, values
+from commands import check_common, check_flush, key, values
 from failover import address, failover, raises, until_gone
 
 client = bmemcached.Client(address, socket_timeout=10)
@@ -46,9 +46,6 @@ failover(
     MemcachedException,
 )
 
-assert client.flush_all() is True
-assert client.get(key("string")) is None
-client.set(key("string"), "again")
-assert client.get(key("string")) == "again"
+check_flush(client)
 client.disconnect_all()
 print("done")

@@ -2,7 +2,7 @@
 
 import pylibmc
 
-from commands import check_common, key, values
+from commands import check_common, check_append_and_cas, check_flush, key, values
 from failover import address, failover, raises, until_gone
 
 client = pylibmc.Client(
@@ -23,15 +23,7 @@ client = pylibmc.Client(
 check_common(client)
 assert client.set(key("compressed"), "x" * 2_000_000, min_compress_len=1000) is True
 assert client.get(key("compressed")) == "x" * 2_000_000
-assert client.append(key("a"), " end") is True
-assert client.prepend(key("a"), "begin ") is True
-assert client.append(key("missing"), "x") is False
-assert client.get(key("a")) == "begin MIDDLE end"
-
-value, cas = client.gets(key("a"))
-assert value == "begin MIDDLE end"
-assert client.cas(key("a"), "swapped", cas) is True
-assert client.cas(key("a"), "too late", cas) is False
+cas = check_append_and_cas(client)
 raises(pylibmc.NotFound, client.cas, key("missing"), "x", cas)
 assert client.get(key("a")) == "swapped"
 
@@ -68,9 +60,6 @@ failover(
     (pylibmc.Error,),
 )
 
-assert client.flush_all() is True
-assert client.get(key("string")) is None
-client.set(key("string"), "again")
-assert client.get(key("string")) == "again"
+check_flush(client)
 client.disconnect_all()
 print("done")

@@ -9,7 +9,7 @@ from pymemcache.exceptions import (
 )
 from pymemcache.serde import pickle_serde
 
-from commands import check_common, key, values
+from commands import check_common, check_append_and_cas, check_flush, key, values
 from failover import address, failover, raises, until_gone
 
 client = Client(
@@ -24,15 +24,7 @@ client = Client(
 values["Schlüssel-世界"] = "a unicode key"
 check_common(client)
 assert client.get(key("missing"), "default") == "default"
-assert client.append(key("a"), " end") is True
-assert client.prepend(key("a"), "begin ") is True
-assert client.append(key("missing"), "x") is False
-assert client.get(key("a")) == "begin MIDDLE end"
-
-value, cas = client.gets(key("a"))
-assert value == "begin MIDDLE end"
-assert client.cas(key("a"), "swapped", cas) is True
-assert client.cas(key("a"), "too late", cas) is False
+cas = check_append_and_cas(client)
 assert client.cas(key("missing"), "x", cas) is None
 assert list(client.gets_many([key("a"), key("missing")])) == [key("a")]
 assert client.get(key("a")) == "swapped"
@@ -76,9 +68,6 @@ failover(
     (MemcacheError, OSError),
 )
 
-assert client.flush_all() is True
-assert client.get(key("string")) is None
-client.set(key("string"), "again")
-assert client.get(key("string")) == "again"
+check_flush(client)
 client.quit()
 print("done")
