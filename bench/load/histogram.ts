@@ -30,10 +30,6 @@ export class Histogram {
     }
   }
 
-  clear(): void {
-    this.counts.fill(0)
-  }
-
   get count(): number {
     return this.counts.reduce((sum, count) => sum + count, 0)
   }

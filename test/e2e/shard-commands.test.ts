@@ -14,10 +14,7 @@ let cluster: TestCluster
 beforeAll(async () => {
   const servers = Array.from({ length: 6 }, () => LOOPBACK)
   cluster = await TestCluster.launch({ balancer: LOOPBACK, servers, shards: 2 })
-  await cluster.ready(50_000).catch(async (error) => {
-    await cluster.stop()
-    throw error
-  })
+  await cluster.ready(50_000)
 }, 60_000)
 
 afterAll(() => cluster?.stop())

@@ -32,8 +32,6 @@ const UNKNOWN = /^SERVER_ERROR (outcome unknown|session over)/
 
 export class Pipeline {
   readonly wrong: string[] = []
-  replyCount = 0
-  failureCount = 0
   isStopped = false
   readonly #cluster: SmallCluster
   readonly #io
@@ -173,7 +171,6 @@ export class Pipeline {
       if (taken === null) break
       at += taken
       this.#asked.shift()
-      this.replyCount++
     }
     const rest = text.slice(at)
     this.#got = [rest]
@@ -184,7 +181,6 @@ export class Pipeline {
   }
 
   #fail(line: string, keys: readonly string[], isWrite: boolean): void {
-    this.failureCount++
     if (isWrite && UNKNOWN.test(line)) for (const key of keys) this.#lost.add(key)
   }
 
