@@ -4,6 +4,7 @@ import type { ServerOptions } from '../../src/server/options.ts'
 import { usersOf } from '../support/auth/users.ts'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { repliesWithin } from './replies-within.ts'
 
 const GUARDED = { users: usersOf('anna:secret') }
 const LOGIN = 'set auth 0 0 11\r\nanna secret\r\n'
@@ -26,11 +27,8 @@ async function start(options: Partial<ServerOptions>, shards = 1, spareCount = 0
   return { cluster, spares, three: cluster.servers.slice(0, 3) as Three }
 }
 
-async function say(cluster: SmallCluster, server: ServerProcess, requests: string) {
-  const talk = cluster.connect(server)
-  talk.send(requests)
-  await cluster.pass(3_000)
-  return talk.replies
+function say(cluster: SmallCluster, server: ServerProcess, requests: string) {
+  return repliesWithin(3_000, cluster, server, requests)
 }
 
 /** @returns what the server logs from then on as warnings and errors. */

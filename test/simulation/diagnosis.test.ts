@@ -4,6 +4,7 @@ import { diagnoseSelf } from '../../src/admin/monitor.ts'
 import { FailureWatch, Operator } from './harness/checks/diagnosis.ts'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { repliesWithin } from './replies-within.ts'
 
 const SET = `set key 0 0 100\r\n${'x'.repeat(100)}\r\n`
 
@@ -101,10 +102,7 @@ test('a server reports the requests that it refused while it was loading its dat
   server.host.isLoadDelayed = () => cluster.world.nowMs < untilMs
   server.kill(50)
   await cluster.pass(1_000)
-  const talk = cluster.connect(server)
-  talk.send(SET)
-  await cluster.pass(4_500)
-  expect(talk.replies).toContain('this server is starting')
+  expect(await repliesWithin(4_500, cluster, server, SET)).toContain('this server is starting')
   const codes = server.server && diagnoseSelf(server.server.reports).map(({ code }) => code)
   expect(codes).toEqual(['requestsFailed'])
 })

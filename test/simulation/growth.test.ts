@@ -5,6 +5,7 @@ import { CRASH_POLICIES } from '../support/io/memory-disk.ts'
 import { Operator } from './harness/checks/diagnosis.ts'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
+import { repliesWithin } from './replies-within.ts'
 
 const SEEDS = Array.from({ length: process.env.LONG ? 400 : 16 }, (_, at) => at + 1)
 /** Long enough for the second server to receive a snapshot and become a voter. */
@@ -47,10 +48,7 @@ test('a growing server accepts writes alone, until the entry that promotes the s
   await allowGrowth()
   join(first)
   await cluster.pass(200) // far less than an election timeout
-  const talk = cluster.connect(first)
-  talk.send('set k 0 0 1\r\nv\r\n')
-  await cluster.pass(100)
-  expect(talk.replies).toBe('STORED\r\n')
+  expect(await repliesWithin(100, cluster, first, 'set k 0 0 1\r\nv\r\n')).toBe('STORED\r\n')
   await until(isRegistered)
   await cluster.pass(2_000)
   const operator = new Operator(cluster.world, cluster.network, cluster.balancers)

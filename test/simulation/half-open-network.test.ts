@@ -14,6 +14,7 @@ import { startVolatile } from './harness/clusters/volatile-server.ts'
 import { clientOf, within } from './harness/clusters/with-library.ts'
 import { Scenario } from './harness/clusters/with-proxy.ts'
 import { PORT_FAULTS, type PortFault } from './harness/environment/network.ts'
+import { repliesWithin } from './replies-within.ts'
 
 const SET = 'set k 0 0 1\r\nx\r\n'
 
@@ -253,12 +254,7 @@ test('an isolated server closes connections at data commands, but an election cl
     ServerProcess,
     ServerProcess,
   ]
-  const repliesTo = async (request: string) => {
-    const talk = cluster.connect(server)
-    talk.send(request)
-    await cluster.pass(200)
-    return talk.replies
-  }
+  const repliesTo = (request: string) => repliesWithin(200, cluster, server, request)
   await cluster.ask(SET)
   leader.losePower(CRASH_POLICIES[0] as CrashPolicy, 100_000)
   for (let count = 0; count < 30; count++)
@@ -281,12 +277,7 @@ test('a server that has never joined refuses connections after a reset, and join
   const late = cluster.servers[3] as ServerProcess
   late.overrides = { flags: { closeWhenIsolated: true } }
   for (const { host } of cluster.balancers) cluster.network.datagramCuts.add(`s4>${host.name}`)
-  const repliesTo = async (request: string) => {
-    const talk = cluster.connect(late)
-    talk.send(request)
-    await cluster.pass(200)
-    return talk.replies
-  }
+  const repliesTo = (request: string) => repliesWithin(200, cluster, late, request)
   await cluster.pass(8_000)
   expect(await repliesTo('stats\r\n')).toContain('STAT')
   expect(await repliesTo('get k\r\n')).toBe('')

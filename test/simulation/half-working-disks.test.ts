@@ -10,6 +10,7 @@ import { configure, keys } from './harness/clusters/cache-mode.ts'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
 import { set } from './harness/clusters/with-proxy.ts'
+import { repliesWithin } from './replies-within.ts'
 
 const NO_DISK = 'SERVER_ERROR out of disk space\r\n'
 const MISS = 'END\r\n'
@@ -249,10 +250,13 @@ test('the servers of another shard do not serve a page whose new value cannot be
   for (const { host } of cluster.shards[0] ?? []) host.disk.isTakenByOthers = true
   writer.send(set(key, 'x'.repeat(200_000)))
   await cluster.pass(3_000)
-  const reader = cluster.connect(cluster.shards[1]?.[0] as ServerProcess)
-  reader.send(`get ${key}\r\n`)
-  await cluster.pass(3_000)
-  expect(reader.replies).toMatch(/^SERVER_ERROR /)
+  const replies = await repliesWithin(
+    3_000,
+    cluster,
+    cluster.shards[1]?.[0] as ServerProcess,
+    `get ${key}\r\n`,
+  )
+  expect(replies).toMatch(/^SERVER_ERROR /)
 })
 
 test('missing inodes are named, and do not prevent a start', async () => {

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
 import { restartBesideEmptyServers } from './harness/faults/actions/slow-loading.ts'
+import { repliesWithin } from './replies-within.ts'
 
 test.each([
   { shards: 1, isMoved: false },
@@ -16,10 +17,8 @@ test.each([
   restartBesideEmptyServers({ world, network, servers, balancers, isStopped: () => false })
   if (isMoved) for (const { host } of servers) host.disk = host.disk.copied(host.diskOptions, false)
   await cluster.pass(1_000)
-  const talk = cluster.connect(servers[0] as ServerProcess)
-  talk.send('get k\r\n')
-  await cluster.pass(6_000)
-  expect(talk.replies).toBe('SERVER_ERROR this server is starting: it is loading its data\r\n')
+  const replies = await repliesWithin(6_000, cluster, servers[0] as ServerProcess, 'get k\r\n')
+  expect(replies).toBe('SERVER_ERROR this server is starting: it is loading its data\r\n')
   await cluster.settle()
   expect(await cluster.ask('get k\r\n')).toBe('VALUE k 0 1\r\nx\r\nEND\r\n')
 })

@@ -14,6 +14,7 @@ import {
 } from '../../simulation/harness/clusters/processes.ts'
 import { SmallCluster } from '../../simulation/harness/clusters/small-cluster.ts'
 import { Host } from '../../simulation/harness/environment/host.ts'
+import { repliesWithin } from '../../simulation/replies-within.ts'
 
 const NEVER_MS = 3_600_000
 const ADDRESS = { cip: '127.0.0.1', cport: 1, sip: '127.0.0.1', sport: 2 }
@@ -86,10 +87,7 @@ test.each([3, 4, 6])(
     await loseAndRecover(cluster, 1, 0)
     const hasTwoVoters = () => recovered.replica?.raft.config.members[1]?.voter === true
     await cluster.world.runFor(10_000, hasTwoVoters)
-    const connection = cluster.connect(recovered)
-    connection.send(`mg ${key}\r\n`)
-    await cluster.pass(500)
-    expect(connection.replies).toBe('EN\r\n')
+    expect(await repliesWithin(500, cluster, recovered, `mg ${key}\r\n`)).toBe('EN\r\n')
   },
 )
 

@@ -7,6 +7,7 @@ import { longTest } from '../../support/long.ts'
 import type { ServerProcess } from '../harness/clusters/processes.ts'
 import { Keys, leaderOf, reshard, sizesOf, untilFair } from '../harness/clusters/resharding.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { repliesWithin } from '../replies-within.ts'
 
 const KEY_OF_FIRST = [...'abcdefgh'].find((key) => shardOfKey(key, 2) === 0)
 
@@ -133,10 +134,7 @@ test('a server returns if its new shard loses its quorum during the move', async
   }
   expect(spare.replica).toBe(null)
   for (const server of cluster.servers) if (server.shard === 1) server.retire()
-  const talk = cluster.connect(spare)
-  talk.send(`get ${KEY_OF_FIRST}\r\n`)
-  await cluster.pass(5_000)
-  expect(talk.replies).toBe('END\r\n')
+  expect(await repliesWithin(5_000, cluster, spare, `get ${KEY_OF_FIRST}\r\n`)).toBe('END\r\n')
   await cluster.pass(8_000)
   expect(sizesOf(cluster, 2)[0]).toBe(3)
 })

@@ -8,6 +8,7 @@ import { longTest } from '../../support/long.ts'
 import { CLIENT_PORT, DATA, type ServerProcess } from '../harness/clusters/processes.ts'
 import { clusterOf, Keys, leaderOf, reshard, untilFair } from '../harness/clusters/resharding.ts'
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { repliesWithin } from '../replies-within.ts'
 
 const UPTIME_MS = 15_000
 const NOBODY = { info: () => {}, warn: () => {}, error: () => {} }
@@ -91,10 +92,13 @@ test('the first shard is recovered from data that is older than the second one',
 test('a flush_all that did not reach a shard does not remove what is written minutes later', async () => {
   const cluster = await clusterOf(2, 6, UPTIME_MS)
   for (const server of cluster.servers) if (server.shard === 1) server.kill(8_000)
-  const talk = cluster.connect(leaderOf(cluster, 0) as ServerProcess)
-  talk.send('flush_all\r\n')
-  await cluster.pass(30_000)
-  expect(talk.replies).toMatch(/^SERVER_ERROR outcome unknown/)
+  const replies = await repliesWithin(
+    30_000,
+    cluster,
+    leaderOf(cluster, 0) as ServerProcess,
+    'flush_all\r\n',
+  )
+  expect(replies).toMatch(/^SERVER_ERROR outcome unknown/)
   const keys = new Keys(cluster, 300)
   await keys.store()
   await cluster.pass(60_000)
@@ -304,10 +308,8 @@ test('the first shard numbers no flush_all before it knows the numbers that the 
   for (const server of cluster.servers) if (server.shard === 1) server.kill(100_000)
   await recoverFirst(cluster, survivor)
   expect(leaderOf(cluster, 0)?.replica?.raft.config.shard?.moves?.isUnsure).toBe(true)
-  const talk = cluster.connect(survivor)
-  talk.send('flush_all\r\n')
-  await cluster.pass(3_000)
-  expect(talk.replies).toMatch(/^SERVER_ERROR not stored: shard 0 was recovered/)
+  const replies = await repliesWithin(3_000, cluster, survivor, 'flush_all\r\n')
+  expect(replies).toMatch(/^SERVER_ERROR not stored: shard 0 was recovered/)
   await cluster.pass(15_000)
   expect(await cluster.ask('flush_all\r\n', survivor)).toBe('OK\r\n')
 })

@@ -5,6 +5,7 @@ import type { Settings } from '../harness/clusters/processes.ts'
 import type { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 import { bothWays } from '../harness/faults/actions/network.ts'
+import { repliesWithin } from '../replies-within.ts'
 import { ScriptedSite } from './scripted-site.ts'
 
 const INCR = 'incr a 1\r\n'
@@ -106,8 +107,5 @@ test('committed writes that a stalled disk keeps from being applied delay no oth
   connection.send(set('large', 'x'.repeat(800_000)).repeat(4))
   await site.until(() => site.leader !== undefined && site.leader !== leader)
   expect(connection.replies).toBe('STORED\r\n'.repeat(3))
-  const other = cluster.connect(leader)
-  other.send(set('a', '1'))
-  await cluster.pass(PROMPT_MS)
-  expect(other.replies).toBe('STORED\r\n')
+  expect(await repliesWithin(PROMPT_MS, cluster, leader, set('a', '1'))).toBe('STORED\r\n')
 })

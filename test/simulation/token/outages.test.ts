@@ -6,6 +6,7 @@ import type { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 import { SYN_RETRY_MS } from '../harness/environment/network.ts'
 import { bothWays } from '../harness/faults/actions/network.ts'
+import { repliesWithin } from '../replies-within.ts'
 import { ScriptedSite } from './scripted-site.ts'
 
 const AT_ONCE_MS = 50
@@ -20,18 +21,6 @@ async function siteOf(count: number) {
   await site.grow(count)
   const [follower] = site.followers as [Machine]
   return { site, cluster: site.cluster, leader: site.leader as Machine, follower }
-}
-
-async function repliesWithin(
-  ms: number,
-  cluster: SmallCluster,
-  server: SmallCluster['servers'][number],
-  requests: string,
-): Promise<string> {
-  const connection = cluster.connect(server)
-  connection.send(requests)
-  await cluster.pass(ms)
-  return connection.replies
 }
 
 function cutOff({ cluster, machines }: ScriptedSite, machine: Machine): void {

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import type { ServerProcess, Settings } from '../../../simulation/harness/clusters/processes.ts'
 import { keyOf, TwoShards } from '../../../simulation/harness/clusters/two-shards.ts'
+import { repliesWithin } from '../../../simulation/replies-within.ts'
 
 type Shard = [leader: ServerProcess, follower: ServerProcess, other: ServerProcess]
 
@@ -23,10 +24,13 @@ test.each([
   cluster.cut([follower], [leader, other])
   expect(await cluster.ask(`set ${own} 0 0 3\r\nnew\r\n`, other)).toBe('STORED\r\n')
   const others = Array.from({ length: count }, (_, at) => keyOf(1, `${long}${at}-`))
-  const client = cluster.connect(follower)
-  client.send(`get ${others.join(' ')} ${own}\r\n`)
-  await cluster.pass(15_000)
-  expect(client.replies).toMatch(/^SERVER_ERROR /)
+  const replies = await repliesWithin(
+    15_000,
+    cluster,
+    follower,
+    `get ${others.join(' ')} ${own}\r\n`,
+  )
+  expect(replies).toMatch(/^SERVER_ERROR /)
 })
 
 test('an unconfirmed get of the local shard fails, even after a large value from another shard', async () => {
@@ -39,10 +43,8 @@ test('an unconfirmed get of the local shard fails, even after a large value from
   await cluster.pass(1_000)
   cluster.cut([follower], [leader, other])
   expect(await cluster.ask(`set ${own} 0 0 3\r\nnew\r\n`, other)).toBe('STORED\r\n')
-  const client = cluster.connect(follower)
-  client.send(`get ${remote}\r\nget ${own}\r\n`)
-  await cluster.pass(15_000)
-  expect(client.replies.split(large)[1]).toMatch(/^\r\nEND\r\nSERVER_ERROR /)
+  const replies = await repliesWithin(15_000, cluster, follower, `get ${remote}\r\nget ${own}\r\n`)
+  expect(replies.split(large)[1]).toMatch(/^\r\nEND\r\nSERVER_ERROR /)
 })
 
 /** A server of the first shard, in a cluster whose second shard has lost its majority. */
@@ -65,10 +67,8 @@ for (const dead of ['leader', 'followers'] as const) {
       seen.push(server.server?.gateway.isUnavailable(lost))
     }
     expect(seen).toEqual(seen.map(() => true))
-    const client = cluster.connect(server)
-    client.send(`get ${own}\r\nget ${lost}\r\n`)
-    await cluster.pass(500)
-    expect(client.replies).toBe('END\r\n')
+    const replies = await repliesWithin(500, cluster, server, `get ${own}\r\nget ${lost}\r\n`)
+    expect(replies).toBe('END\r\n')
   })
 }
 
@@ -105,10 +105,8 @@ test('a value that takes seconds on a slow link is read', async () => {
     'STORED\r\n',
   )
   cluster.network.thinTo.set(reader.host.name, 500)
-  const client = cluster.connect(reader)
-  client.send(`get ${key}\r\n`)
-  await cluster.pass(8_000)
-  expect(client.replies.slice(0, 20)).toMatch(/^VALUE /)
+  const replies = await repliesWithin(8_000, cluster, reader, `get ${key}\r\n`)
+  expect(replies.slice(0, 20)).toMatch(/^VALUE /)
 })
 test('a long reply does not wait for requests behind it', async () => {
   const cluster = await settled()
@@ -121,10 +119,13 @@ test('a long reply does not wait for requests behind it', async () => {
   }
   cluster.cut([follower], [leader, other])
   await cluster.pass(2_500)
-  const client = cluster.connect(follower)
-  client.send(`get ${keys.join(' ')}\r\nget ${keyOf(0, 'own')}\r\n`)
-  await cluster.pass(1_500)
-  expect(client.replies.length).toBeGreaterThan(5 * value.length)
+  const replies = await repliesWithin(
+    1_500,
+    cluster,
+    follower,
+    `get ${keys.join(' ')}\r\nget ${keyOf(0, 'own')}\r\n`,
+  )
+  expect(replies.length).toBeGreaterThan(5 * value.length)
 })
 
 test('streams to servers of another shard are not replaced while they are healthy', async () => {
