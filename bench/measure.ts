@@ -1,8 +1,7 @@
-/** Shared helpers: filling a store, reading sizes and printing results. */
-import { readFileSync } from 'node:fs'
 import net from 'node:net'
 import type { ServerProcess } from '../test/support/cluster.ts'
 import { eventually } from '../test/support/eventually.ts'
+import { readResidentBytes } from './proc.ts'
 
 const PIPELINE = 500
 
@@ -42,8 +41,7 @@ function valueFor(n: number, valueBytes: number): string {
 
 /** Resident memory of a server, from /proc. */
 export function rssOf({ process }: ServerProcess): number {
-  const text = readFileSync(`/proc/${process?.pid}/status`, 'utf8')
-  return Number(/VmRSS:\s+(\d+)/.exec(text)?.[1] ?? 0) * 1024
+  return readResidentBytes(process?.pid as number)
 }
 
 export function mib(bytes = 0): string {

@@ -30,13 +30,6 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.stop())
 
-async function leaderAndFollower(): Promise<[ServerProcess, ServerProcess]> {
-  const leader = await cluster.leader()
-  const follower = cluster.servers.find((server) => server !== leader)
-  if (!follower) throw new Error('no follower')
-  return [leader, follower]
-}
-
 function logIn(client: TextClient, user: string, password: string): Promise<string> {
   const token = `${user} ${password}`
   return client.request(`set auth 0 0 ${Buffer.byteLength(token)}\r\n${token}\r\n`)
@@ -44,7 +37,7 @@ function logIn(client: TextClient, user: string, password: string): Promise<stri
 
 describe('a memcached client', () => {
   test('is refused before it has logged in, whatever the command', async () => {
-    for (const server of await leaderAndFollower()) {
+    for (const server of await cluster.leaderAndFollowers()) {
       const client = await TextClient.open(server.cport)
       const requests = ['get k', 'mg k v', 'delete k', 'flush_all', 'stats', 'version', 'shutdown']
       const own = ['status', 'backup', 'item-size-max 2048', 'read-mode lease']
@@ -56,7 +49,7 @@ describe('a memcached client', () => {
   })
 
   test('is rejected with a wrong password and accepted with the right one', async () => {
-    for (const server of await leaderAndFollower()) {
+    for (const server of await cluster.leaderAndFollowers()) {
       const client = await TextClient.open(server.cport)
       const failure = 'CLIENT_ERROR authentication failure'
       expect(await logIn(client, 'anna', 'wrong')).toBe(failure)
@@ -137,7 +130,7 @@ describe('the command-line tools', () => {
   })
 
   test('raftcached status needs a login at a server, but not at a load balancer', async () => {
-    const [leader, follower] = await leaderAndFollower()
+    const [leader, follower] = await cluster.leaderAndFollowers()
     await expectRefusals((...flags) => store('status', ...atServer(follower), ...flags))
     const told = await store('status', ...atServer(follower), '--auth-file', authFile)
     expect(told.stdout).toContain(`leads, 127.0.0.1:${leader.cport}`)
@@ -158,13 +151,13 @@ describe('the command-line tools', () => {
     await expectRefusals((...flags) => store('backup', file, ...balancer, ...flags))
     await store('backup', file, ...balancer, '--auth-file', authFile)
     await store('verify', file)
-    const [, follower] = await leaderAndFollower()
+    const [, follower] = await cluster.leaderAndFollowers()
     await store('backup', file, '--force', ...atServer(follower), '--auth-file', authFile)
     await store('verify', file)
   }, 30_000)
 
   test('raftcached remove logs in', async () => {
-    const [, follower] = await leaderAndFollower()
+    const [, follower] = await cluster.leaderAndFollowers()
     const { members } = await cluster.status()
     const id = members.find(({ cport }) => cport === follower.cport)?.id ?? ''
     const remove = (...flags: string[]) =>

@@ -23,17 +23,10 @@ beforeAll(async () => {
 afterAll(() => cluster.stop())
 
 /** Sends everything, ends its half, and returns what comes back until the other half ends. */
-function sendAndEnd(port: number, bytes: string | Buffer): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const socket = net.connect({ port, host: '127.0.0.1', allowHalfOpen: true })
-    let text = ''
-    socket.on('data', (chunk) => {
-      text += chunk.toString('latin1')
-    })
-    socket.on('end', () => resolve(text))
-    socket.on('error', reject)
-    socket.end(bytes)
-  })
+async function sendAndEnd(port: number, bytes: string | Buffer): Promise<string> {
+  const socket = net.connect({ port, host: '127.0.0.1', allowHalfOpen: true })
+  socket.end(bytes)
+  return Buffer.concat(await socket.toArray()).toString('latin1')
 }
 
 function servers(): [string, ServerProcess][] {

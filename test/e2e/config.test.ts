@@ -25,13 +25,6 @@ const config = (...args: string[]) => runCli('store', ['config', ...args])
 const itemSize = (...args: string[]) => config('item-size', ...args)
 const balancer = () => ['--lbport', `${cluster.lbcport}`]
 
-async function leaderAndFollowers(): Promise<[ServerProcess, ServerProcess, ServerProcess]> {
-  const leader = await cluster.leader()
-  const [one, two] = cluster.servers.filter((server) => server !== leader)
-  if (!one || !two) throw new Error('three servers expected')
-  return [leader, one, two]
-}
-
 test('the eviction lists are printed only while they are set', { timeout: 60_000 }, async () => {
   const print = async (...args: string[]) => (await config(...args, ...balancer())).stdout
   const { stdout, stderr } = await config('keep', 'a,b', 'é:', ...balancer())
@@ -53,7 +46,7 @@ test('a raised size limit survives kill -9 of all servers, and lowering it keeps
   const raised = 'item-size: values may have up to 4194304 bytes\n'
   expect((await itemSize('4m', ...balancer())).stdout).toBe(raised)
   await cluster.ready() // every server has applied it
-  const [, follower, another] = await leaderAndFollowers()
+  const [, follower, another] = await cluster.leaderAndFollowers()
   expect(await withClient(follower.cport, (client) => client.set('large', LARGE))).toBe('STORED')
 
   await cluster.killAll()
@@ -130,7 +123,7 @@ test('invalid sizes, and changes without a leader, are refused with the reason',
       stderr: expect.stringMatching(/at least 1024 and at most 16777216 bytes|a size is like/),
     })
   }
-  const [leader, one, two] = await leaderAndFollowers()
+  const [leader, one, two] = await cluster.leaderAndFollowers()
   await cluster.killServer(leader)
   await cluster.killServer(one)
   const atServer = ['--server', `127.0.0.1:${two.cport}`]

@@ -1,15 +1,11 @@
-/**
- * Servers whose writes fail although the file system reports free space, as with a quota. Each server
- * has a small file system of its own, so the test needs root.
- */
-import { execFileSync } from 'node:child_process'
 import { mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { type Place, type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { LOOPBACK, type Place, type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { makeDirectory } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
+import { canMount, mount, unmountAll } from '../support/tmpfs.ts'
 
 const MIB = 2 ** 20
 const VALUE = 'x'.repeat(64 * 1024)
@@ -29,35 +25,15 @@ fs.statfs = async (path) => {
 syncBuiltinESMExports()
 `
 
-const mounts: string[] = []
-
-/** Anew, or with another size. */
-function mount(directory: string, bytes: number): void {
-  const isThere = mounts.includes(directory)
-  const options = `${isThere ? 'remount,' : ''}size=${bytes}`
-  execFileSync('mount', ['-t', 'tmpfs', '-o', options, 'tmpfs', directory], { stdio: 'ignore' })
-  if (!isThere) mounts.push(directory)
-}
-
 const directory = makeDirectory()
 let cluster: TestCluster | undefined
 
 afterAll(async () => {
   await cluster?.killAll()
-  for (const mounted of mounts.splice(0)) execFileSync('umount', [mounted])
+  unmountAll()
   await cluster?.stop()
   rmSync(directory, { recursive: true, force: true })
 })
-
-function canMount(): boolean {
-  try {
-    mount(directory, MIB)
-    for (const mounted of mounts.splice(0)) execFileSync('umount', [mounted])
-    return true
-  } catch {
-    return false
-  }
-}
 
 const isAble = process.platform === 'linux' && canMount()
 if (!isAble) console.log('skipped: disks that are full unsaid; they need root, to mount small ones')
@@ -67,12 +43,7 @@ test.skipIf(!isAble)(
   { timeout: 90_000 },
   async () => {
     writeFileSync(join(directory, 'statfs.cjs'), SAYS_MUCH)
-    const place: Place = {
-      cip: '127.0.0.1',
-      sip: '127.0.0.1',
-      command: [],
-      nodeFlags: ['--require', join(directory, 'statfs.cjs')],
-    }
+    const place: Place = { ...LOOPBACK, nodeFlags: ['--require', join(directory, 'statfs.cjs')] }
     cluster = await TestCluster.launch({ balancer: place, servers: [] })
     for (let count = 0; count < 3; count++) {
       const server = await cluster.addServer(place)

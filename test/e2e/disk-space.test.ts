@@ -1,8 +1,3 @@
-/**
- * Real processes whose disks run full: each server's directory is a small file
- * system of its own, which something else fills. Needs root, to mount them.
- */
-import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -10,40 +5,14 @@ import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { reserveFileBytes } from '../../src/server/limits/capacity-rules.ts'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
-import { makeDirectory } from '../support/processes.ts'
 import { TextClient } from '../support/text-client.ts'
+import { canMount, mount, unmountAll } from '../support/tmpfs.ts'
 
 const MIB = 2 ** 20
 const DISK_BYTES = 64 * MIB
 const RESERVE_BYTES = 16 * MIB
 const RESERVE_FILE_BYTES = reserveFileBytes(RESERVE_BYTES)
 const OUT = 'SERVER_ERROR out of disk space'
-
-const mounts: string[] = []
-
-function mount(directory: string): void {
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_BYTES}`, 'tmpfs', directory], {
-    stdio: 'ignore',
-  })
-  mounts.push(directory)
-}
-
-function unmountAll(): void {
-  for (const directory of mounts.splice(0)) execFileSync('umount', [directory])
-}
-
-function canMount(): boolean {
-  const directory = makeDirectory()
-  try {
-    mount(directory)
-    unmountAll()
-    return true
-  } catch {
-    return false
-  } finally {
-    rmSync(directory, { recursive: true })
-  }
-}
 
 const isAble = process.platform === 'linux' && canMount()
 if (!isAble) console.log('skipped: full disks; they need root, to mount small ones')
@@ -59,7 +28,7 @@ beforeAll(async () => {
     await cluster.killServer(server, 'SIGTERM')
     const aside = `${server.directory}.aside`
     cpSync(server.directory, aside, { recursive: true })
-    mount(server.directory)
+    mount(server.directory, DISK_BYTES)
     cpSync(aside, server.directory, { recursive: true })
     cluster.startServer(server)
     await cluster.ready()

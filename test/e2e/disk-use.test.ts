@@ -6,9 +6,10 @@ import { readdirSync, statSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { afterEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
+import { stopAfterTest } from '../support/fixtures.ts'
 import { longTest } from '../support/long.ts'
 import { TextClient } from '../support/text-client.ts'
 
@@ -36,13 +37,6 @@ const SLACK_BYTES = 2 * WINDOW * RECORD_BYTES + 16 * 1024 + SEGMENT_BYTES
 /** A little, slowly: one write every few milliseconds. */
 const SLOW_COUNT = 1_000
 const SLOW_MS = 3_000
-
-let cluster: TestCluster | undefined
-
-afterEach(async () => {
-  await cluster?.stop()
-  cluster = undefined
-})
 
 /** The paths and sizes of all files below that hold anything; those that vanish meanwhile are gone. */
 function filesUnder(directory: string): Map<string, number> {
@@ -111,7 +105,7 @@ async function expectAll(server: ServerProcess, round: number): Promise<void> {
 test('files take at most three times the live data and two segments', {
   timeout: 120_000,
 }, async () => {
-  cluster = await TestCluster.start(3, '--segment-bytes', `${SEGMENT_BYTES}`)
+  const cluster = stopAfterTest(await TestCluster.start(3, '--segment-bytes', `${SEGMENT_BYTES}`))
   const { servers } = cluster
   let most = 0
   let keystoreBytes = 0
@@ -148,7 +142,7 @@ test('files take at most three times the live data and two segments', {
 })
 
 longTest('a small data set is not rewritten', { timeout: 60_000 }, async () => {
-  cluster = await TestCluster.start()
+  const cluster = stopAfterTest(await TestCluster.start())
   const { servers } = cluster
   const segments = servers.map((server) => namesOf(server, '.log'))
   const found = new Set<string>()

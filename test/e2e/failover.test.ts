@@ -135,9 +135,7 @@ describe('failover', () => {
   test('one server of three left refuses writes with a reason', {
     timeout: 60_000,
   }, async () => {
-    const leader = await cluster.leader()
-    const [other, survivor] = cluster.servers.filter((server) => server !== leader)
-    if (!other || !survivor) throw new Error('three servers expected')
+    const [leader, other, survivor] = await cluster.leaderAndFollowers()
     await Promise.all([cluster.killServer(leader), cluster.killServer(other)])
     const client = await TextClient.connect(survivor.cport)
     const reply = await client?.set('lonely', 'value')

@@ -1,16 +1,13 @@
 // Goal: data directories that were removed, or copied, with real processes: somebody says what to do.
 import { cpSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
-
-let cluster: TestCluster
-
-afterEach(() => cluster?.stop())
+import { stopAfterTest } from '../support/fixtures.ts'
 
 test('after all servers lost their data, the load balancer names its data directory, and a cluster then forms', async () => {
-  cluster = await TestCluster.start(2)
+  const cluster = stopAfterTest(await TestCluster.start(2))
   const old = (await cluster.status()).cluster
   await Promise.all(cluster.servers.map((server) => cluster.killServer(server)))
   for (const server of cluster.servers) {
@@ -31,7 +28,7 @@ test('after all servers lost their data, the load balancer names its data direct
 }, 60_000)
 
 test('if a data directory and its copy are both started, the later server exits and says why', async () => {
-  cluster = await TestCluster.start(2)
+  const cluster = stopAfterTest(await TestCluster.start(2))
   const [first] = cluster.servers
   if (!first) throw new Error('no server')
   const saved = join(cluster.directory, 'saved')

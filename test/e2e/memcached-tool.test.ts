@@ -6,7 +6,7 @@ import { execFile, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { type ServerProcess, TestCluster } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
 import { TextClient } from '../support/text-client.ts'
 
 const run = promisify(execFile)
@@ -21,7 +21,7 @@ let client: TextClient
 describe.skipIf(!isInstalled)('memcached-tool', { timeout: 60_000 }, () => {
   beforeAll(async () => {
     cluster = await TestCluster.start(3)
-    client = await connect(cluster.servers[0])
+    client = await TextClient.open(cluster.servers[0]?.cport ?? 0)
     const sets = Array.from({ length: KEY_COUNT }, (_, at) => {
       const value = `value ${at}`
       return `set key:${at} 0 0 ${value.length}\r\n${value}\r\n`
@@ -58,7 +58,7 @@ describe.skipIf(!isInstalled)('memcached-tool', { timeout: 60_000 }, () => {
     expect(dump).toContain('add key:17 0 0 8\r\nvalue 17\r\n')
     expect(dump).toMatch(/^add lives 7 \d{10} 2\r\nok\r$/m)
     expect(await client.request('flush_all\r\n')).toBe('OK')
-    const other = await connect(cluster.servers[1])
+    const other = await TextClient.open(cluster.servers[1]?.cport ?? 0)
     await expectStored(other, dump)
     expect(await client.get(['key:299', 'lives'])).toEqual(
       new Map(Object.entries({ 'key:299': 'value 299', lives: 'ok' })),
@@ -77,10 +77,4 @@ async function tool(mode: string): Promise<string> {
   const port = cluster.servers[0]?.cport
   const options = { timeout: 30_000, maxBuffer: 2 ** 24 }
   return (await run('perl', [TOOL, `127.0.0.1:${port}`, mode], options)).stdout
-}
-
-async function connect(server: ServerProcess | undefined): Promise<TextClient> {
-  const connected = server && (await TextClient.connect(server.cport))
-  if (!connected) throw new Error('a server does not listen')
-  return connected
 }

@@ -1,5 +1,5 @@
 /** The proxy's audit trail, with a real server that decides what a user may do. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import net from 'node:net'
@@ -12,14 +12,10 @@ import { commandPath, kill } from '../support/processes.ts'
 
 test('the proxy logs every permitted request, and only a few of those that are denied', async () => {
   const directory = testDirectory()
-  const children: ChildProcess[] = []
-  onTestFinished(async () => {
-    await Promise.all(children.map((child) => kill(child)))
-  })
   const run = (line: string, readyPort: number) => {
     const args = [commandPath('store'), ...line.split(' '), '--hport', String(readyPort)]
     const child = spawn(process.execPath, args, { cwd: directory })
-    children.push(child)
+    onTestFinished(() => kill(child))
     const log = child.stderr.toArray().then((chunks) => chunks.join(''))
     const isReady = async () => (await fetch(`http://127.0.0.1:${readyPort}/readyz`)).ok
     return eventually('readiness', isReady).then(() => ({ child, log }))

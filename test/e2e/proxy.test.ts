@@ -1,5 +1,5 @@
 /** The proxy's commands, with real processes. Its behaviour is tested in test/simulation/proxy. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import net from 'node:net'
@@ -19,14 +19,10 @@ async function ask(socket: net.Socket, request: string): Promise<string> {
 
 test('a proxy runs in a load balancer with TLS, and alone on a Unix socket', async () => {
   const directory = testDirectory()
-  const children: ChildProcess[] = []
-  onTestFinished(async () => {
-    await Promise.all(children.map((child) => kill(child)))
-  })
   const run = (line: string) => {
     const args = [commandPath('store'), ...line.split(' ')]
     const child = spawn(process.execPath, args, { cwd: directory, stdio: 'ignore' })
-    children.push(child)
+    onTestFinished(() => kill(child))
     return child
   }
   const port = await freePorts(8)

@@ -1,12 +1,12 @@
 /** Watches over HTTP and from the command line, with real processes. */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import http from 'node:http'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
 import { HttpCluster } from '../support/http/cluster.ts'
 import { whyUndescribed } from '../support/http/described.ts'
@@ -120,7 +120,7 @@ test('server-sent events and raftcached client watch follow their keys through a
 longTest(
   'HTTP watches need permission, end when it is revoked, and end at a shutdown',
   async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'raftcached-watch-'))
+    const directory = testDirectory()
     const users = join(directory, 'users')
     const hport = await freePorts(1)
     writeFileSync(users, 'ann:one\nbob:two\n', { mode: 0o600 })
@@ -160,7 +160,6 @@ longTest(
     } finally {
       server.kill()
       if (server.exitCode === null) await once(server, 'exit')
-      rmSync(directory, { recursive: true })
     }
   },
 )

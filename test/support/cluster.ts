@@ -76,6 +76,14 @@ export abstract class ProcessCluster {
     return eventually('a leader', () => this.findLeader())
   }
 
+  /** Waits for a leader, and returns it with two other servers. */
+  async leaderAndFollowers(): Promise<[ServerProcess, ServerProcess, ServerProcess]> {
+    const leader = await this.leader()
+    const [one, two] = this.servers.filter((server) => server !== leader)
+    if (!one || !two) throw new Error('three servers expected')
+    return [leader, one, two]
+  }
+
   killServer(server: ServerProcess, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = server.process
     server.process = null

@@ -5,9 +5,9 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import fs from 'node:fs'
-import os from 'node:os'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { suiteDirectory, testDirectory } from '../../support/directories.ts'
 import { kill } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 
@@ -55,26 +55,23 @@ const WAYS = {
 type Name = keyof typeof WAYS
 const NAMES = Object.keys(WAYS) as Name[]
 
-let programs: string
+const programs = suiteDirectory()
 let data: string
 const children: ChildProcess[] = []
 
 beforeAll(() => {
-  programs = fs.mkdtempSync(join(os.tmpdir(), 'raftcached-'))
   for (const folder of ['util-linux', 'newer', 'none']) fs.mkdirSync(join(programs, folder))
   fs.symlinkSync('/usr/bin/flock', join(programs, 'util-linux', 'flock'))
   fs.writeFileSync(join(programs, 'newer', 'flock'), NEWER_FLOCK, { mode: 0o755 })
   // Here it finds no addon.
   fs.copyFileSync(BUILT, join(programs, 'lock.mjs'))
 })
-afterAll(() => fs.rmSync(programs, { recursive: true, force: true }))
 
 beforeEach(() => {
-  data = fs.mkdtempSync(join(os.tmpdir(), 'raftcached-'))
+  data = testDirectory()
 })
 afterEach(async () => {
   await Promise.all(children.splice(0).map((child) => kill(child)))
-  fs.rmSync(data, { recursive: true, force: true })
 })
 
 /** Starts a process that locks the directory. */
