@@ -156,17 +156,14 @@ export function ask(
       headers: { ...length, ...headers },
     })
     request.once('error', reject)
-    request.once('response', (response) => {
-      const chunks: Buffer[] = []
-      response.on('data', (chunk) => chunks.push(chunk))
-      response.once('error', reject)
-      response.once('end', () => {
-        const { statusCode: status = 0, headers } = response
-        resolve({ status, headers, body: Buffer.concat(chunks).toString('latin1') })
-      })
-    })
+    request.once('response', (response) => readAnswer(response).then(resolve, reject))
     request.end(body)
   })
+}
+
+export async function readAnswer(response: http.IncomingMessage): Promise<Answer> {
+  const { statusCode: status = 0, headers } = response
+  return { status, headers, body: Buffer.concat(await response.toArray()).toString('latin1') }
 }
 
 export class Wire {

@@ -5,7 +5,7 @@
 import http from 'node:http'
 import type { Client, Item } from '../../../src/client/api.ts'
 import { type ErrorCode, StoreError } from '../../../src/client/errors.ts'
-import type { Answer } from './served.ts'
+import { type Answer, readAnswer } from './served.ts'
 
 const TIMEOUT_MS = 5_000
 
@@ -138,15 +138,7 @@ export class HttpStoreClient implements Calls {
       }
       request.once('timeout', () => request.destroy(new Error('no answer')))
       request.once('error', fail)
-      request.once('response', (response) => {
-        const chunks: Buffer[] = []
-        response.on('data', (chunk) => chunks.push(chunk))
-        response.once('error', fail)
-        response.once('end', () => {
-          const { statusCode: status = 0, headers } = response
-          resolve({ status, headers, body: Buffer.concat(chunks).toString('latin1') })
-        })
-      })
+      request.once('response', (response) => readAnswer(response).then(resolve, fail))
       request.end(body)
     })
   }

@@ -1,4 +1,6 @@
-/** What a server knows about itself when it answers `stats`. */
+/** What a server knows about itself and its disk. */
+
+import type { DiskHealth } from '../../../src/server/limits/capacity-rules.ts'
 import type { ServerFacts } from '../../../src/server/service/stats-reply.ts'
 
 export const SERVER_FACTS: ServerFacts = {
@@ -31,4 +33,13 @@ export const SERVER_FACTS: ServerFacts = {
   balancers: [],
   connectionCount: 2,
   connections: () => [],
+}
+
+export const HEALTHY_DISK: DiskHealth = {
+  room: 'enough',
+  freeBytes: 1e9,
+  keptBytes: 1e6,
+  slowForMs: 0,
+  owedIndex: 0,
+  mendedCount: 0,
 }

@@ -16,6 +16,7 @@ import { createLog } from '../../../src/server/replica/open.ts'
 import { Replica } from '../../../src/server/replica/replica.ts'
 import { type ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { Server } from '../../../src/server/server.ts'
+import { restore } from '../../../src/server/snapshots/restore.ts'
 import { ManualTimers, settle } from '../io/manual-timers.ts'
 import { MemoryDisk, type Mutation, type MutationKind } from '../io/memory-disk.ts'
 import { seededRandom } from '../random.ts'
@@ -29,6 +30,11 @@ export const SELF = 'me'
 const BALANCER = { host: 'balancer', port: 5001 }
 export const REQUEST_TIMEOUT_MS = 2_000
 const SILENT = { info: () => {}, warn: () => {}, error: () => {} }
+
+/** Loads the data directory as a starting server does. */
+export function loadData(io: Io, clusterId: string) {
+  return restore({ io, logger: SILENT, directory: DATA, group: 0, clusterId })
+}
 
 /** Records files that are opened twice in the same mode without being closed. */
 class WatchedDisk extends MemoryDisk {

@@ -16,6 +16,7 @@ import {
   roomOf,
   type VoterRoom,
 } from '../../../../src/server/limits/capacity-rules.ts'
+import { HEALTHY_DISK } from '../../../support/server/facts.ts'
 
 const MIB = 2 ** 20
 
@@ -196,14 +197,7 @@ describe('slow disks', () => {
 })
 
 describe('the conditions that a server reports', () => {
-  const well: DiskHealth = {
-    room: 'enough',
-    freeBytes: 1e9,
-    keptBytes: 256 * MIB,
-    slowForMs: 0,
-    owedIndex: 0,
-    mendedCount: 0,
-  }
+  const well: DiskHealth = { ...HEALTHY_DISK, keptBytes: 256 * MIB }
   test.each<[DiskHealth, string | null]>([
     [well, null],
     [

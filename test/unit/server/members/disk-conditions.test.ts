@@ -1,20 +1,13 @@
 /** When a leader transfers leadership because of its disk. */
 import { expect, test } from 'vitest'
-import { DEFAULT_SLOWNESS, type DiskHealth } from '../../../../src/server/limits/capacity-rules.ts'
+import { DEFAULT_SLOWNESS } from '../../../../src/server/limits/capacity-rules.ts'
 import {
   DiskConditions,
   type DiskConditionsOptions,
 } from '../../../../src/server/members/disk-conditions.ts'
+import { HEALTHY_DISK } from '../../../support/server/facts.ts'
 
 const STEP_MS = 100
-const WELL = {
-  room: 'enough',
-  freeBytes: 1e9,
-  keptBytes: 1e6,
-  mendedCount: 0,
-  slowForMs: 0,
-  owedIndex: 0,
-} as DiskHealth
 const FULL = { room: 'low', freeBytes: 1e6, keptBytes: 1e9 }
 
 /** A leader with a full disk, which leads again right after it has handed over. */
@@ -46,7 +39,7 @@ function handOversIn(ms: number): number[] {
   }
   const conditions = new DiskConditions(options as unknown as DiskConditionsOptions)
   for (const endMs = nowMs + ms; nowMs < endMs; nowMs += STEP_MS) {
-    for (const id of ['b', 'c']) conditions.receive(id, WELL)
+    for (const id of ['b', 'c']) conditions.receive(id, HEALTHY_DISK)
     conditions.watch(nowMs, 9)
   }
   return handedOverMs

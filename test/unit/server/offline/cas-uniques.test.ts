@@ -7,7 +7,6 @@ import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
 import { INDEX_GAP } from '../../../../src/protocol/index-gap.ts'
 import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
-import { writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
 import { loadIdentity, saveIdentity } from '../../../../src/server/log/identity.ts'
 import { beginGroup } from '../../../../src/server/offline/begin-group.ts'
 import { recover } from '../../../../src/server/offline/recover.ts'
@@ -18,16 +17,16 @@ import {
   recoveredOwnership,
   withRecoveryLogged,
 } from '../../../../src/server/shards/migration/recovery.ts'
-import { restore } from '../../../../src/server/snapshots/restore.ts'
-import { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import { backupFile } from '../../../support/bin/backup-file.ts'
+import { emptyDisk, MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { offlineIo } from '../../../support/io/offline-io.ts'
+import { DATA, loadData } from '../../../support/server/node-harness.ts'
 
 const START_MS = Date.UTC(2027, 0, 1)
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 /** What a minute uses up at 10,000 log entries a second. */
 const MINUTE_UNIQUES = 60 * 10_000 * GROUP_COMMANDS_MAX
-const DATA = 'data'
 const ADDRESS = { cip: 'h', cport: 7001, sip: 'h', sport: 6001 }
 const SERVER = { directory: DATA, address: ADDRESS }
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
@@ -47,32 +46,17 @@ function ioAt(wallMs: number, disk = new MemoryDisk()): Io {
 /** The CAS unique above which a server continues that starts from this disk. */
 async function lastUnique(io: Io): Promise<number> {
   const clusterId = (await loadIdentity(io.disk, DATA, io.random)).clusterId ?? ''
-  const { machine, store } = await restore({
-    io,
-    logger: QUIET,
-    directory: DATA,
-    group: 0,
-    clusterId,
-  })
+  const { machine, store } = await loadData(io, clusterId)
   await store.close()
   return machine.appliedSequence
 }
 
 /** Restores a backup that has issued uniques up to `unique`. */
 async function restored(wallMs: number, unique = 1_000): Promise<number> {
-  const io = ioAt(wallMs)
+  const disk = await emptyDisk('backup')
+  const io = ioAt(wallMs, disk)
   const index = Math.floor(unique / GROUP_COMMANDS_MAX)
-  const header = {
-    clusterId: 'c',
-    group: 0,
-    index,
-    term: 2,
-    timeMs: 0,
-    flushAtMs: 0,
-    config: CONFIG,
-  }
-  await io.disk.makeDirectory('backup')
-  await writeKeystore(io.disk, 'backup', { ...header, format: 3 }, new ItemStore().view())
+  disk.put('backup/keystore', backupFile([], { index, term: 2, timeMs: 0, config: CONFIG }))
   await restoreBackup(io, 'backup/keystore', [SERVER])
   return lastUnique(io)
 }

@@ -12,19 +12,13 @@ import type { WriteOutcome } from '../../../../src/server/peers/peer-outcomes.ts
 import type { Payload } from '../../../../src/server/raft/types.ts'
 import { readerOf } from '../../../../src/server/read/reads.ts'
 import { ClientState, waiterOf } from '../../../../src/server/requests/writes.ts'
+import { HEALTHY_DISK } from '../../../support/server/facts.ts'
 import { DATA, LOG, Machine, Member, SELF } from '../../../support/server/node-harness.ts'
 
 const GROUP = `${DATA}/groups/0`
 const RESERVE = 1_000_000
 const PEERS = ['b', 'c']
-const WELL: DiskHealth = {
-  room: 'enough',
-  freeBytes: 1e9,
-  keptBytes: RESERVE,
-  slowForMs: 0,
-  owedIndex: 0,
-  mendedCount: 0,
-}
+const WELL: DiskHealth = { ...HEALTHY_DISK, keptBytes: RESERVE }
 const LOW: DiskHealth = { ...WELL, room: 'low', freeBytes: 1 }
 const NO_DISK: WriteOutcome = { kind: 'notStored', why: 'out of disk space', lacks: 'disk' }
 const NO_MEMORY: WriteOutcome = {

@@ -1,12 +1,10 @@
 /** A stop waits only for a snapshot that shortens the restart, or that the data needs. */
 import { expect, test } from 'vitest'
 import { MIB } from '../../../../src/protocol/bytes.ts'
-import { restore } from '../../../../src/server/snapshots/restore.ts'
-import { CLUSTER, DATA, Member } from '../../../support/server/node-harness.ts'
+import { CLUSTER, DATA, loadData, Member } from '../../../support/server/node-harness.ts'
 
 const GROUP = `${DATA}/groups/0`
 const VALUE = 'v'.repeat(MIB / 2)
-const SILENT = { info: () => {}, warn: () => {}, error: () => {} }
 
 /** A follower without a snapshot, whose log sets each key `roundCount` times. */
 async function memberWith(keyCount: number, roundCount = 1): Promise<Member> {
@@ -43,13 +41,7 @@ test('a snapshot that saves no time is cancelled, and the log restores the items
   const member = await memberWith(10)
   expect(await stopDuring(member)).toEqual([])
   const { io } = member.machine
-  const { machine } = await restore({
-    io,
-    logger: SILENT,
-    directory: DATA,
-    group: 0,
-    clusterId: CLUSTER,
-  })
+  const { machine } = await loadData(io, CLUSTER)
   expect(machine.items.count).toBe(10)
 })
 
