@@ -1,3 +1,4 @@
+/** Shared helpers: filling a store, reading sizes and printing results. */
 import net from 'node:net'
 import type { ServerProcess } from '../test/support/cluster.ts'
 import { eventually } from '../test/support/eventually.ts'

@@ -1,3 +1,7 @@
+/**
+ * Servers whose writes fail although the file system reports free space, as with a quota. Each server
+ * has a small file system of its own, so the test needs root.
+ */
 import { mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'

@@ -1,3 +1,7 @@
+/**
+ * Real processes whose disks run full: each server's directory is a small file
+ * system of its own, which something else fills. Needs root, to mount them.
+ */
 import { cpSync, mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'

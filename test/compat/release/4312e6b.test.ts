@@ -1,3 +1,7 @@
+/**
+ * The data, the token, the backup and the interfaces of release 4312e6b still work. The token names
+ * the default ports, so the release's script runs in a network of its own.
+ */
 import { delimiter, dirname } from 'node:path'
 import { expect, test } from 'vitest'
 import { testDirectory } from '../../support/directories.ts'

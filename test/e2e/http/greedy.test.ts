@@ -1,3 +1,7 @@
+/**
+ * Clients over HTTP that want much of a real server: others are served meanwhile, and its memory stays
+ * within what clients may take.
+ */
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { rssOf } from '../../../bench/measure.ts'
