@@ -34,7 +34,7 @@ const SCRIPTS = {
     ci: suite('ci', 'the part of the slower suites that .ci/run chooses'),
     integration: suite('integration', 'fault tests, simulated scenarios and real clusters'),
     compat: suite('compat', 'client libraries, the browser, examples and upgrades'),
-    stress: suite('stress', "a short fuzzer run and the benchmark's tests"),
+    stress: suite('stress', "short fuzzer and torture runs, and the benchmark's tests"),
     all: compiled('the gate for a release: every test and planted bug', 'test/release-gate/main'),
     long: {
       ...vitest('every test, with more rounds and fresh seeds; takes hours', [], { LONG: '1' }),

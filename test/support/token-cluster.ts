@@ -1,6 +1,8 @@
 /** Token clusters of real `raftcached serve` processes, formed with `invite` and without systemd. */
 import { execFile } from 'node:child_process'
 import { copyFileSync, rmSync } from 'node:fs'
+import { get, type IncomingMessage } from 'node:http'
+import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster/status.ts'
@@ -10,6 +12,7 @@ import { commandPath } from './processes.ts'
 
 /** The default of `--max-voters`. */
 const VOTERS_MAX = 5
+const METRICS_TIMEOUT_MS = 5_000
 
 export interface TokenMachine {
   readonly tokenPath: string
@@ -43,6 +46,8 @@ export function tokenOf({ directory }: ServerProcess): string {
 export class TestTokenCluster extends ProcessCluster {
   /** Flags for every command that is run from now on, such as a login. */
   readonly commandFlags: string[] = []
+  /** Whether the servers that are started from now on serve their metrics. */
+  hasMetrics = false
 
   /** @param flags For every server. */
   constructor(flags: readonly string[] = []) {
@@ -112,6 +117,25 @@ export class TestTokenCluster extends ProcessCluster {
     return fetchStatus(this.serversIo, [{ host: place.cip, port: cport }], 'server')
   }
 
+  /** The reads that the server's process has answered under a lease. Needs `hasMetrics`. */
+  async leasedReadsAt(server: ServerProcess): Promise<{ leader: number; follower: number }> {
+    const signal = AbortSignal.timeout(METRICS_TIMEOUT_MS)
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      get(`http://${metricsAddressOf(server)}/metrics`, { signal, agent: false }, resolve).on(
+        'error',
+        reject,
+      )
+    })
+    const lines = (await text(response)).split('\n')
+    const count = (role: string) => {
+      const name = `raftcached_leased_reads_total{role="${role}"}`
+      const line = lines.find((line) => line.startsWith(name))
+      if (!line) throw new Error(`server ${server.cport} does not report ${name}`)
+      return Number(line.slice(name.length))
+    }
+    return { leader: count('leader'), follower: count('follower') }
+  }
+
   /** The first server to answer that it leads. */
   findLeader(): Promise<ServerProcess | undefined> {
     const claims = this.servers.map(async (server) => {
@@ -146,8 +170,14 @@ export class TestTokenCluster extends ProcessCluster {
   #serve(server: ServerProcess, flags: readonly string[]): void {
     const place: Place = { ...server.place, isPlain: true }
     const own = ['-l', place.cip, '-p', server.cport, '--hport', 0, '--data', server.directory]
+    if (this.hasMetrics) own.push('--metrics-address', metricsAddressOf(server))
     server.process = this.spawn(place, ['serve', ...own, ...flags])
   }
+}
+
+/** `freePorts` leaves a gap after the ports of each server. */
+function metricsAddressOf({ place, sport }: ServerProcess): string {
+  return `${place.cip}:${sport + 1}`
 }
 
 /** What a server reports about itself. */

@@ -31,6 +31,11 @@ const FILLER_COUNT = 6
 const FILLED_KEY_COUNT = 12
 const FILLED_KEY_LIFE_MS = 8_000
 
+/** Mean time between the reads of a steady reader: a tenth of a follower's lease. */
+const STEADY_MS = 20
+/** It bounds the connections of a steady reader. */
+const STEADY_TIMEOUT_MS = 500
+
 /** One entry for each key. */
 interface Request {
   readonly text: string
@@ -56,6 +61,13 @@ export class Clients {
       ...Array.from({ length: READER_COUNT }, (_, at) => this.#run(`r${at + 1}`, true)),
       ...Array.from({ length: isCacheMode ? FILLER_COUNT : 0 }, (_, at) => this.#fill(at)),
     ]
+  }
+
+  /** Adds a reader at each server, so that every follower keeps asking for a lease. */
+  addSteadyReaders(): void {
+    this.#running.push(
+      ...this.#servers.map((server, at) => this.#readSteadily(`s${at + 1}`, server)),
+    )
   }
 
   /** Resolves once the last request has completed or timed out. */
@@ -114,6 +126,37 @@ export class Clients {
     connection?.close()
   }
 
+  /**
+   * Opens another connection instead of waiting for a reply: only a read that begins after a write
+   * can show that a paused or partitioned server is stale.
+   */
+  async #readSteadily(client: string, server: ServerProcess): Promise<void> {
+    const idle: TextClient[] = []
+    const inFlight = new Set<Promise<unknown>>()
+    const read = async () => {
+      const connection = idle.pop() ?? (await connect(server))
+      if (!connection || connection.isClosed) return
+      const key = currentKey()
+      const entry = this.#history.begin({
+        key,
+        client,
+        server: String(server.cport),
+        operation: { kind: 'gets' },
+        startMs: performance.now(),
+      })
+      const request = { text: encode([key], entry.operation), entries: [entry] }
+      await this.#send(connection, [request], STEADY_TIMEOUT_MS)
+      if (!connection.isClosed) idle.push(connection)
+    }
+    while (!this.#isStopping) {
+      const reading: Promise<unknown> = read().then(() => inFlight.delete(reading))
+      inFlight.add(reading)
+      await delay(dice.between(0, 2 * STEADY_MS))
+    }
+    await Promise.all(inFlight)
+    for (const connection of idle) connection.close()
+  }
+
   /** Stays with one server, fills each miss, and invalidates half of the hits. */
   async #fill(at: number): Promise<void> {
     const server = this.#servers[at % this.#servers.length] as ServerProcess
@@ -147,15 +190,16 @@ export class Clients {
   }
 
   /** Resolves once all requests have replies, or the connection is closed. */
-  async #send(connection: TextClient, requests: readonly Request[]): Promise<void> {
+  async #send(
+    connection: TextClient,
+    requests: readonly Request[],
+    timeoutMs = dice.between(...TIMEOUT_MS),
+  ): Promise<void> {
     let why = 'connection lost'
-    const timer = setTimeout(
-      () => {
-        why = 'no answer'
-        connection.close()
-      },
-      dice.between(...TIMEOUT_MS),
-    )
+    const timer = setTimeout(() => {
+      why = 'no answer'
+      connection.close()
+    }, timeoutMs)
     await new Promise<void>((resolve) => {
       let left = requests.length
       connection.send(

@@ -1,7 +1,7 @@
 /** Network partitions. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { dice } from './dice.ts'
-import type { Fault, Nemesis } from './nemesis.ts'
+import { BRIEF_MS, type Fault, type Nemesis } from './nemesis.ts'
 import type { LinkName, Machine, Network } from './netns.ts'
 
 const CUT_MS = [300, 5_000] as const
@@ -24,15 +24,8 @@ export function cutFaults(network: Network, serverCount: number, nemesis: Nemesi
       await delay(dice.between(...CUT_MS))
       for (const link of links) await network[sendsFail ? 'enable' : 'plug'](machine, link)
     }
-  const mute = async (from: readonly Machine[], to: readonly Machine[], bothWays: boolean) => {
-    const muted: [Machine, Machine][] = from.flatMap((a) =>
-      to.filter((b) => a !== b).map((b): [Machine, Machine] => [a, b]),
-    )
-    if (bothWays) muted.push(...muted.map(([a, b]): [Machine, Machine] => [b, a]))
-    for (const [a, b] of muted) await network.mute(a, b)
-    await delay(dice.between(...CUT_MS))
-    for (const [a, b] of muted) await network.unmute(a, b)
-  }
+  const mute = (from: readonly Machine[], to: readonly Machine[], bothWays: boolean) =>
+    muteFor(network, from, to, bothWays, dice.between(...CUT_MS))
 
   return [
     {
@@ -93,4 +86,44 @@ export function cutFaults(network: Network, serverCount: number, nemesis: Nemesi
       },
     },
   ]
+}
+
+/** Partitions of any one server that end shortly before or after a lease does. */
+export function briefCuts(network: Network, serverCount: number, nemesis: Nemesis): Fault[] {
+  const servers = network.machines.slice(0, serverCount)
+  const mute = (from: readonly Machine[], to: readonly Machine[], bothWays: boolean) =>
+    muteFor(network, from, to, bothWays, dice.between(...BRIEF_MS))
+  return [
+    {
+      name: 'traffic to a server dropped briefly',
+      weight: 15,
+      run: () => nemesis.with(servers, (one) => mute(servers, [one], false)),
+    },
+    {
+      name: 'traffic from a server dropped briefly',
+      weight: 10,
+      run: () => nemesis.with(servers, (one) => mute([one], servers, false)),
+    },
+    {
+      name: 'server cut off from peers briefly',
+      weight: 10,
+      run: () => nemesis.with(servers, (one) => mute([one], servers, true)),
+    },
+  ]
+}
+
+async function muteFor(
+  network: Network,
+  from: readonly Machine[],
+  to: readonly Machine[],
+  bothWays: boolean,
+  ms: number,
+): Promise<void> {
+  const muted: [Machine, Machine][] = from.flatMap((a) =>
+    to.filter((b) => a !== b).map((b): [Machine, Machine] => [a, b]),
+  )
+  if (bothWays) muted.push(...muted.map(([a, b]): [Machine, Machine] => [b, a]))
+  for (const [a, b] of muted) await network.mute(a, b)
+  await delay(ms)
+  for (const [a, b] of muted) await network.unmute(a, b)
 }

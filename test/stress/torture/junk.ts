@@ -22,6 +22,11 @@ const TYPES = [
   'append',
   'forward',
   'readIndexResp',
+  'receipt',
+  'lease',
+  'leaseResp',
+  'leaseRecall',
+  'leaseReturn',
   '__proto__',
   'toString',
 ]
@@ -43,6 +48,10 @@ const FIELDS = [
   'prev',
   'wallMs',
   'protocol',
+  'holder',
+  'index',
+  'floorIndex',
+  'ms',
   '__proto__',
 ]
 const VALUES: readonly unknown[] = [

@@ -7,13 +7,14 @@
  * Each scenario takes up to another minute for recovery and checks.
  *
  * Exits with 1, and keeps the evidence, if the history is not linearizable, the servers diverge, a
- * process crashes, or the cluster does not recover.
+ * process crashes, the cluster does not recover, or the followers of a token cluster with leases
+ * answer no read under a lease.
  */
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { READ_MODES, type ReadMode } from '../../../src/protocol/cluster/status.ts'
 import type { Place } from '../../support/cluster.ts'
-import { cutFaults } from './cuts.ts'
-import { junkFaults, processFaults } from './nemesis.ts'
+import { briefCuts, cutFaults } from './cuts.ts'
+import { briefPauses, junkFaults, processFaults } from './nemesis.ts'
 import { Network } from './netns.ts'
 import { runScenario } from './scenario.ts'
 
@@ -53,6 +54,7 @@ const flags = new Command('torture')
   .option('--no-netns', 'only the scenario on loopback')
   .parse()
   .opts<Flags>()
+const hasLeases = flags.reads === 'lease'
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.once(signal, async () => {
@@ -77,7 +79,11 @@ function onLoopback(): Promise<boolean> {
       balancer: LOOPBACK,
       servers: Array.from({ length: flags.servers }, () => LOOPBACK),
     },
-    faults: (cluster, nemesis) => [...processFaults(cluster, nemesis), ...junkFaults(cluster)],
+    faults: (cluster, nemesis) => [
+      ...processFaults(cluster, nemesis),
+      ...junkFaults(cluster),
+      ...(hasLeases ? briefPauses(cluster, nemesis) : []),
+    ],
     print,
     onStart: (end) => {
       endNow = end
@@ -108,6 +114,8 @@ async function inNamespaces(): Promise<boolean> {
       faults: (cluster, nemesis) => [
         ...processFaults(cluster, nemesis),
         ...cutFaults(network, flags.servers, nemesis),
+        ...(hasLeases ? briefPauses(cluster, nemesis) : []),
+        ...(hasLeases ? briefCuts(network, flags.servers, nemesis) : []),
       ],
       print,
       onStart: (end) => {

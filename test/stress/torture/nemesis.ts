@@ -26,6 +26,8 @@ export interface FaultEvent {
 
 /** Longer than every server and load balancer timeout, and than most client timeouts. */
 const STOPPED_MS = [3_000, 5_000] as const
+/** From a fraction of a follower's lease to a few leases. */
+export const BRIEF_MS = [10, 500] as const
 const BETWEEN_MS = [100, 1_000] as const
 const AT_ONCE_MAX = 2
 const AT_ONCE_CHANCE = 0.4
@@ -131,12 +133,7 @@ export function processFaults(cluster: ProcessCluster, nemesis: Nemesis): Fault[
     await delay(dice.between(20, 500))
     cluster.startServer(server)
   }
-  const stopAndContinue = async (server: ServerProcess) => {
-    const { process } = server
-    process?.kill('SIGSTOP')
-    await delay(dice.between(...STOPPED_MS))
-    process?.kill('SIGCONT')
-  }
+  const stopAndContinue = (server: ServerProcess) => pause(server, dice.between(...STOPPED_MS))
 
   return [
     {
@@ -190,6 +187,23 @@ export function processFaults(cluster: ProcessCluster, nemesis: Nemesis): Fault[
       },
     },
   ]
+}
+
+/** Pauses that end shortly before or after a lease does. */
+export function briefPauses({ servers }: ProcessCluster, nemesis: Nemesis): Fault[] {
+  return [
+    {
+      name: 'server stopped briefly',
+      weight: 25,
+      run: () => nemesis.with(servers, (server) => pause(server, dice.between(...BRIEF_MS))),
+    },
+  ]
+}
+
+async function pause({ process }: ServerProcess, ms: number): Promise<void> {
+  process?.kill('SIGSTOP')
+  await delay(ms)
+  process?.kill('SIGCONT')
 }
 
 function balancerFault(cluster: TestCluster, nemesis: Nemesis): Fault {

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { byKey } from '../../simulation/harness/linearizability/search.ts'
 import { type ProcessCluster, TestCluster } from '../../support/cluster.ts'
+import { TestTokenCluster } from '../../support/token-cluster.ts'
 import { Clients, readAll } from './clients.ts'
 import {
   createDeployment,
@@ -15,6 +16,7 @@ import {
   READY_MS,
 } from './deployment.ts'
 import { History } from './history.ts'
+import { LeasedReads } from './leased-reads.ts'
 import { type Fault, type FaultEvent, Nemesis } from './nemesis.ts'
 
 /** How long the clients keep running after recovery. */
@@ -76,6 +78,8 @@ class Scenario {
   readonly #nemesis: Nemesis
   readonly #deaths: string[] = []
   #checked = ''
+  /** undefined if the cluster's leased reads are not counted. */
+  #leasedCount: number | undefined
 
   constructor({ cluster, requestTimeoutMs, steps }: Deployment, options: ScenarioOptions) {
     this.#settleMs = requestTimeoutMs + SETTLE_MS
@@ -94,9 +98,11 @@ class Scenario {
     const watch = setInterval(() => this.#watchForDeaths(), DEATH_WATCH_MS)
     history.start()
     const clients = new Clients(cluster.servers, history, this.#options.isCacheMode)
+    if (this.#options.reads === 'lease') clients.addSteadyReaders()
     const problems: string[] = []
     try {
-      await this.#nemesis.run(performance.now() + this.#options.seconds * 1_000)
+      await this.#runFaults()
+      if (this.#leasedCount === 0) problems.push('no follower answered a read under a lease')
       await cluster.ready(READY_MS)
       await delay(RECOVERED_MS)
       history.countGap(performance.now())
@@ -113,6 +119,17 @@ class Scenario {
     }
     problems.push(...this.#deaths, ...this.#checkHistory())
     return problems
+  }
+
+  async #runFaults(): Promise<void> {
+    const cluster = this.#cluster
+    const isCounted = cluster instanceof TestTokenCluster && cluster.hasMetrics
+    const leasedReads = isCounted ? new LeasedReads(cluster) : undefined
+    try {
+      await this.#nemesis.run(performance.now() + this.#options.seconds * 1_000)
+    } finally {
+      this.#leasedCount = leasedReads?.stop()
+    }
   }
 
   /** Records processes that exited without being killed. */
@@ -192,6 +209,9 @@ class Scenario {
       ...[...names].sort((a, b) => b[1] - a[1]).map(([fault, times]) => `    ${times} ${fault}`),
       `${total} operations`,
       ...operations.sort(),
+      ...(this.#leasedCount === undefined
+        ? []
+        : [`at least ${this.#leasedCount} leased reads at followers`]),
       `longest time without an acknowledged write: ${Math.round(gap.untilMs - gap.sinceMs)} ms, ` +
         `${((gap.sinceMs - startMs) / 1_000).toFixed(1)} s after the start`,
       `    meanwhile: ${meanwhile.map((event) => this.#describe(event)).join('; ') || 'nothing'}`,

@@ -1,0 +1,21 @@
+/** A short torture run. Its scenario with partitions needs root, and is left out otherwise. */
+import { execFile, execFileSync } from 'node:child_process'
+import { beforeAll, expect, test } from 'vitest'
+import { ROOT } from '../../support/root.ts'
+
+beforeAll(() => {
+  execFileSync(process.execPath, ['node_modules/.bin/tsc', '-p', 'tsconfig.sim.json'], {
+    cwd: ROOT,
+  })
+}, 120_000)
+
+test('a token cluster with leases is linearizable under faults', async () => {
+  const program = 'dist-test/test/stress/torture/main.js'
+  const args = [program, '--token', '--reads', 'lease', '--seconds', '20']
+  const [error, stdout] = await new Promise<[Error | null, string]>((resolve) => {
+    const options = { cwd: ROOT, timeout: 280_000 }
+    execFile(process.execPath, args, options, (error, stdout) => resolve([error, stdout]))
+  })
+  expect(error, stdout).toBeNull()
+  expect(stdout).toMatch(/at least [1-9]\d* leased reads at followers/)
+}, 300_000)
