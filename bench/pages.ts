@@ -1,21 +1,22 @@
 /**
- * Times whole pages of Django, Rails and PHP at memcached, at one server and at a token cluster,
- * with a delay between the machines. Prints the tables of docs/benchmarks.md. Needs root on Linux.
+ * Times whole pages of Django, Rails and PHP, and the recorded commands of real applications, at
+ * memcached, at one server and at token clusters, with a delay between the machines. Prints the
+ * tables of docs/benchmarks.md. Needs root on Linux.
  *
  *     npm run bench -- pages --round-trips 0.5 --sync-ms 5
  */
 import { rm } from 'node:fs/promises'
 import { Command, InvalidArgumentError } from 'commander'
 import { parseCount } from '../src/options/values.ts'
+import { placeOf } from '../test/support/other-build.ts'
 import { makeDirectory } from '../test/support/processes.ts'
-import { FRAMEWORKS } from '../test/support/sites/site.ts'
 import { slowSyncEnvironment } from './cache/slow-sync.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
 import { say } from './measure.ts'
 import { measureRoundTripMs, measureSyncMs } from './pages/probes.ts'
-import { TimedSite } from './pages/sites.ts'
-import { startStores } from './pages/stores.ts'
-import { describeRow, emptyRows, runRound, warmUpSites } from './pages/turns.ts'
+import { createRows } from './pages/rows.ts'
+import { type StoreOptions, SYSTEMS, startStores } from './pages/stores.ts'
+import { checkLeases, describeRow, runRound, type Turn, warmUp } from './pages/turns.ts'
 import { isInNewNamespace, rerunInNewNamespace, startWire } from './pages/wire.ts'
 import { median } from './results.ts'
 import { runCommand } from './run-command.ts'
@@ -23,6 +24,10 @@ import { findProgram } from './systems/programs.ts'
 import { markdownTable } from './table.ts'
 
 interface Flags {
+  readonly pages: string
+  readonly systems: StoreOptions['systems']
+  readonly members: number
+  readonly againstBuild?: string
   readonly roundTrips: readonly number[]
   readonly syncMs: number
   readonly rounds: number
@@ -30,11 +35,15 @@ interface Flags {
 }
 
 const flags = new Command('bench pages')
-  .description('Times whole pages of Django, Rails and PHP, beside a memcached one hop away.')
+  .description('Times whole pages of frameworks and applications, beside a memcached one hop away.')
   .option('--round-trips <list>', 'ms that the network adds to a round trip', parseTimes, [0.2, 1])
   .option('--sync-ms <ms>', 'make each sync take at least this long', parseTime, 0)
   .option('--rounds <count>', 'measurements of each page', parseCount, 20)
   .option('--warm-up <seconds>', 'duration of the unmeasured pages', parseTime, 35)
+  .option('--pages <regex>', 'run only the matching pages', '.')
+  .option('--systems <list>', 'the systems beside memcached', parseSystems, SYSTEMS)
+  .option('--members <count>', 'size of each cluster', parseMembers, 3)
+  .option('--against-build <dir>', 'add a cluster of another build, with `reads lease`')
   .parse()
   .opts<Flags>()
 
@@ -47,33 +56,51 @@ await runCommand('bench pages', async () => {
 })
 
 async function comparePages(): Promise<void> {
+  const wanted = new RegExp(flags.pages)
+  const againstBuild = flags.againstBuild === undefined ? undefined : placeOf(flags.againstBuild)
   const directory = makeDirectory()
   atEnd(() => rm(directory, { recursive: true, force: true }))
   const syncMs = Math.max(flags.syncMs, await measureSyncMs(directory))
   const wire = await startWire(directory)
   if (flags.syncMs > 0) Object.assign(process.env, slowSyncEnvironment(directory, flags.syncMs))
-  const { all: stores, checkRoles } = await startStores()
-  const sites = FRAMEWORKS.flatMap((name) => stores.map((store) => new TimedSite(name, store)))
-  await warmUpSites(sites, 1_000 * flags.warmUp)
+  const stores = await startStores({ ...flags, againstBuild })
+  const rows = await createRows(stores, wanted)
+  await warmUp(rows, stores, 1_000 * flags.warmUp)
 
   const tables = flags.roundTrips.map((addedMs) => {
-    return { addedMs, measuredMs: [] as number[], rows: emptyRows(sites) }
+    return { addedMs, measuredMs: [] as number[], turns: [] as Turn[] }
   })
   for (let round = 0; round < flags.rounds; round++) {
-    for (const { addedMs, measuredMs, rows } of tables) {
+    for (const { addedMs, measuredMs, turns } of tables) {
       await wire.setRoundTrip(addedMs)
       measuredMs.push(await measureRoundTripMs(stores[0]))
-      await runRound(rows, round)
-      await checkRoles()
+      turns.push(...(await runRound(rows, round)))
+      for (const store of stores) await store.checkRole?.()
     }
   }
 
   say(`Measured on Node.js ${process.versions.node}, with syncs of ${syncMs.toFixed(2)} ms.`)
-  for (const { addedMs, measuredMs, rows } of tables) {
+  for (const { addedMs, measuredMs, turns } of tables) {
     const measured = `a measured round trip of ${median(measuredMs).toFixed(2)} ms`
     say(`\nWith ${addedMs} ms between the machines (${measured}):\n`)
-    say(markdownTable([['Page', ...stores.map(({ name }) => name)], ...rows.map(describeRow)]))
+    const lines = rows.map((row) => describeRow(row, turns))
+    say(markdownTable([['Page', ...stores.map(({ name }) => name)], ...lines]))
+    for (const line of checkLeases(stores, turns)) say(`\n${line}`)
   }
+}
+
+function parseSystems(list: string): StoreOptions['systems'] {
+  return list.split(',').map((name) => {
+    const system = SYSTEMS.find((known) => known === name)
+    if (system) return system
+    throw new InvalidArgumentError(`Expected some of ${SYSTEMS.join()}.`)
+  })
+}
+
+function parseMembers(text: string): number {
+  const count = parseCount(text)
+  if (count >= 3) return count
+  throw new InvalidArgumentError('Expected at least 3.')
 }
 
 function parseTime(text: string): number {

@@ -1,4 +1,4 @@
-/** The rows of the table. Each page's result is checked, because frameworks hide a store's errors. */
+/** The frameworks' pages. Each page's result is checked, because frameworks hide a store's errors. */
 import { type Framework, Site } from '../../test/support/sites/site.ts'
 import { atEnd } from '../ending.ts'
 import type { Store } from './stores.ts'
@@ -11,6 +11,7 @@ export interface Page {
   readonly name: string
   readonly action: 'render' | 'delete' | 'login' | 'user'
   readonly result: string
+  readonly hasHits?: boolean
 }
 
 const FILLS: Page = { name: 'fills', action: 'render', result: '20' }
@@ -18,10 +19,10 @@ const FILLS: Page = { name: 'fills', action: 'render', result: '20' }
 /** A site serves the pages in this order, because each page uses what the earlier pages stored. */
 export const PAGES: readonly Page[] = [
   FILLS,
-  { name: 'cached fragments', action: 'render', result: '0' },
+  { name: 'cached fragments', action: 'render', result: '0', hasHits: true },
   { name: 'deletes', action: 'delete', result: '10' },
   { name: 'a login', action: 'login', result: USER },
-  { name: 'a logged-in user', action: 'user', result: USER },
+  { name: 'a logged-in user', action: 'user', result: USER, hasHits: true },
 ]
 
 let groupCount = 0

@@ -1,67 +1,135 @@
 /**
  * The columns of the table. memcached and the single servers are one hop away from the sites. A
- * member of the token cluster is on the sites' machine, and one hop away from the other members.
+ * member of a token cluster is on the sites' machine, and one hop away from the other members.
  */
 
-import type { Place, ServerProcess } from '../../test/support/cluster.ts'
+import type { ReadMode } from '../../src/protocol/cluster/status.ts'
+import { LOOPBACK, type Place, type ServerProcess } from '../../test/support/cluster.ts'
+import { eventually } from '../../test/support/eventually.ts'
 import { TAKEOVER_SETTINGS } from '../../test/support/sites/site.ts'
 import { TestStandalone } from '../../test/support/standalone.ts'
+import type { TextClient } from '../../test/support/text-client.ts'
 import { TestTokenCluster } from '../../test/support/token-cluster.ts'
 import { atEnd } from '../ending.ts'
 import type { Endpoint } from '../load/job.ts'
 import { startMemcached } from '../systems/memcached.ts'
 import { READY_MS } from '../systems/programs.ts'
+import { connect, readAtEach } from './requests.ts'
 import { REMOTE_HOST } from './wire.ts'
 
 /** Enough that nothing is evicted. */
 const LIMIT_MIB = 1024
 const SETTINGS = ['-m', `${LIMIT_MIB}`, ...TAKEOVER_SETTINGS]
-const MEMBER: Place = { cip: '127.0.0.1', sip: REMOTE_HOST, command: [] }
+/** Longer than the longest time for which a leader refuses a late member. */
+const LEASE_WAIT_MS = 45_000
+
+export const SYSTEMS = ['volatile', 'cache', 'quorum', 'lease'] as const
+
+export interface StoreOptions {
+  readonly systems: readonly (typeof SYSTEMS)[number][]
+  readonly members: number
+  readonly againstBuild: Place | undefined
+}
 
 export interface Store extends Endpoint {
   readonly name: string
-}
-
-export interface Stores {
-  /** memcached comes first. */
-  readonly all: readonly [Store, ...Store[]]
-  /** @throws if the columns of the cluster no longer have the roles that they name. */
-  checkRoles(): Promise<void>
-}
-
-export async function startStores(): Promise<Stores> {
-  const memcached = await startMemcached(LIMIT_MIB, REMOTE_HOST)
-  const volatile = await startSingleServer('--volatile-cache')
-  const durable = await startSingleServer()
-  const cluster = await startCluster(3)
-  const leader = await cluster.leader()
-  const follower = cluster.servers.find((server) => server !== leader) as ServerProcess
-  return {
-    all: [
-      { name: 'memcached', ...(await memcached.leader()) },
-      { name: 'One server, volatile cache', ...volatile },
-      { name: 'One server, cache mode', ...durable },
-      { name: 'Three machines, at the leader', host: MEMBER.cip, port: leader.cport },
-      { name: 'At a follower', host: MEMBER.cip, port: follower.cport },
-    ],
-    checkRoles: async () => {
-      if ((await cluster.leader()) === leader) return
-      throw new Error('the leader has changed: run the benchmark again on an idle machine')
-    },
+  /** A persistent connection. */
+  readonly client: TextClient
+  /** A connection to each other member of its cluster. */
+  readonly others: readonly TextClient[]
+  /** @throws if the member no longer has the role that the column names. */
+  readonly checkRole?: () => Promise<void>
+  /** Present if the column must answer hits under a lease. */
+  readonly leases?: {
+    countReads(): Promise<number>
+    /** Waits until every member of the cluster holds a lease. */
+    awaitAll(): Promise<void>
   }
 }
 
-async function startSingleServer(...flags: string[]): Promise<Endpoint> {
+/** memcached comes first. */
+export async function startStores(options: StoreOptions): Promise<[Store, ...Store[]]> {
+  const { systems, members, againstBuild } = options
+  const memcached = await startMemcached(LIMIT_MIB, REMOTE_HOST)
+  const starts = {
+    volatile: () => startSingleServer('One server, volatile cache', '--volatile-cache'),
+    cache: () => startSingleServer('One server, cache mode'),
+    quorum: () => startCluster(`${members} machines`, members, 'quorum'),
+    lease: () => startCluster(`${members} machines with leases`, members, 'lease'),
+  }
+  const stores: Store[] = []
+  for (const system of systems) stores.push(...(await starts[system]()))
+  if (againstBuild) {
+    stores.push(...(await startCluster('Other build with leases', members, 'lease', againstBuild)))
+  }
+  return [await storeAt('memcached', await memcached.leader()), ...stores]
+}
+
+async function storeAt(name: string, endpoint: Endpoint, others: Endpoint[] = []): Promise<Store> {
+  const client = await connectUntilEnd(endpoint)
+  return { name, ...endpoint, client, others: await Promise.all(others.map(connectUntilEnd)) }
+}
+
+async function connectUntilEnd(endpoint: Endpoint): Promise<TextClient> {
+  const client = await connect(endpoint)
+  atEnd(async () => client.close())
+  return client
+}
+
+async function startSingleServer(name: string, ...flags: string[]): Promise<Store[]> {
   const server = await TestStandalone.prepare()
   atEnd(() => server.stop())
   await server.start('-l', REMOTE_HOST, ...SETTINGS, ...flags)
-  return { host: REMOTE_HOST, port: server.port }
+  return [await storeAt(name, { host: REMOTE_HOST, port: server.port })]
 }
 
-async function startCluster(memberCount: number): Promise<TestTokenCluster> {
+/** @returns the columns of the leader and of a follower. */
+async function startCluster(
+  name: string,
+  memberCount: number,
+  reads: ReadMode,
+  otherBuild?: Place,
+): Promise<Store[]> {
   const cluster = new TestTokenCluster(SETTINGS)
   atEnd(() => cluster.stop())
-  while (cluster.servers.length < memberCount) await cluster.addServer(MEMBER)
+  // Another build may have neither leases at followers nor their metric.
+  cluster.hasMetrics = reads === 'lease' && !otherBuild
+  const place = { ...(otherBuild ?? LOOPBACK), sip: REMOTE_HOST }
+  while (cluster.servers.length < memberCount) await cluster.addServer(place)
   await cluster.form(READY_MS)
-  return cluster
+  const leader = await cluster.leader()
+  await cluster.runAt(leader, 'config', 'reads', reads)
+  const follower = cluster.servers.find((server) => server !== leader) as ServerProcess
+
+  const checkRole = async () => {
+    if ((await cluster.leader()) === leader) return
+    throw new Error('the leader has changed: run the benchmark again on an idle machine')
+  }
+  const column = async (server: ServerProcess, role: 'leader' | 'follower'): Promise<Store> => {
+    const others = cluster.servers.filter((other) => other !== server).map(endpointOf)
+    const store = await storeAt(`${name}, ${role}`, endpointOf(server), others)
+    const leases = {
+      countReads: async () => (await cluster.leasedReadsAt(server))[role],
+      awaitAll: () => awaitLeases(cluster, [store.client, ...store.others]),
+    }
+    return { ...store, checkRole, ...(cluster.hasMetrics && { leases }) }
+  }
+  return [await column(leader, 'leader'), await column(follower, 'follower')]
+}
+
+function endpointOf({ place, cport }: ServerProcess): Endpoint {
+  return { host: place.cip, port: cport }
+}
+
+async function awaitLeases(cluster: TestTokenCluster, clients: TextClient[]): Promise<void> {
+  const countReads = async () => {
+    const counts = await Promise.all(cluster.servers.map((server) => cluster.leasedReadsAt(server)))
+    return counts.reduce((sum, { leader, follower }) => sum + leader + follower, 0)
+  }
+  const areAllLeased = async () => {
+    const before = await countReads()
+    await readAtEach(clients)
+    return (await countReads()) - before >= clients.length
+  }
+  await eventually('a leased read at every member', areAllLeased, LEASE_WAIT_MS)
 }
