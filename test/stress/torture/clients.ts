@@ -33,8 +33,7 @@ const FILLED_KEY_LIFE_MS = 8_000
 
 /** Mean time between the reads of a steady reader: a tenth of a follower's lease. */
 const STEADY_MS = 20
-/** It bounds the connections of a steady reader. */
-const STEADY_TIMEOUT_MS = 500
+const STEADY_CONNECTIONS_MAX = 10
 
 /** One entry for each key. */
 interface Request {
@@ -127,7 +126,7 @@ export class Clients {
   }
 
   /**
-   * Opens another connection instead of waiting for a reply: only a read that begins after a write
+   * Uses another connection instead of waiting for a reply: only a read that begins after a write
    * can show that a paused or partitioned server is stale.
    */
   async #readSteadily(client: string, server: ServerProcess): Promise<void> {
@@ -145,13 +144,15 @@ export class Clients {
         startMs: performance.now(),
       })
       const request = { text: encode([key], entry.operation), entries: [entry] }
-      await this.#send(connection, [request], STEADY_TIMEOUT_MS)
+      await this.#send(connection, [request])
       if (!connection.isClosed) idle.push(connection)
     }
     while (!this.#isStopping) {
       const reading: Promise<unknown> = read().then(() => inFlight.delete(reading))
       inFlight.add(reading)
-      await delay(dice.between(0, 2 * STEADY_MS))
+      // The backoff spreads the connections over a fault, and lets a slow server recover.
+      await delay(dice.between(0, 2 * STEADY_MS * inFlight.size))
+      if (inFlight.size >= STEADY_CONNECTIONS_MAX) await Promise.race(inFlight)
     }
     await Promise.all(inFlight)
     for (const connection of idle) connection.close()
@@ -190,16 +191,15 @@ export class Clients {
   }
 
   /** Resolves once all requests have replies, or the connection is closed. */
-  async #send(
-    connection: TextClient,
-    requests: readonly Request[],
-    timeoutMs = dice.between(...TIMEOUT_MS),
-  ): Promise<void> {
+  async #send(connection: TextClient, requests: readonly Request[]): Promise<void> {
     let why = 'connection lost'
-    const timer = setTimeout(() => {
-      why = 'no answer'
-      connection.close()
-    }, timeoutMs)
+    const timer = setTimeout(
+      () => {
+        why = 'no answer'
+        connection.close()
+      },
+      dice.between(...TIMEOUT_MS),
+    )
     await new Promise<void>((resolve) => {
       let left = requests.length
       connection.send(

@@ -3,7 +3,7 @@ import type { ChildProcess } from 'node:child_process'
 import type { ServerProcess } from '../../support/cluster.ts'
 import type { TestTokenCluster } from '../../support/token-cluster.ts'
 
-const POLL_MS = 500
+const POLL_MS = 1_000
 
 export class LeasedReads {
   readonly #cluster: TestTokenCluster
