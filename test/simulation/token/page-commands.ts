@@ -2,7 +2,7 @@
 import { longWord, requestPacket, word } from '../../support/protocol/packets.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 
-export type Kind = 'read' | 'fill' | 'read of a fill' | 'durable'
+export type Kind = 'hit' | 'read' | 'fill' | 'read of a fill' | 'durable'
 export type PageCommand = readonly [name: string, kind: Kind, request: string, reply: RegExp]
 
 /** A follower does not ask the leader for a value of this size. */
@@ -17,17 +17,17 @@ export const PAGE_ITEMS = [set('session:a', 'v'), set('session:large', LARGE), s
 /** Each takes a number that no earlier page had, for new keys and lifetimes. */
 export const PAGES: Readonly<Record<string, (page: number) => readonly PageCommand[]>> = {
   'Django (text)': (page) => [
-    ['get', 'read', 'get session:a\r\n', /^VALUE/],
+    ['get', 'hit', 'get session:a\r\n', /^VALUE/],
     ['get of several keys', 'read', `get hot view${page}\r\n`, /^VALUE/],
     ['fill', 'fill', set(`view${page}`, 'v'), /^STORED/],
-    ['get of another key', 'read', 'get hot\r\n', /^VALUE/],
+    ['get of another key', 'hit', 'get hot\r\n', /^VALUE/],
     ['get after its fill', 'read of a fill', `get view${page}\r\n`, /^VALUE/],
     ['incr', 'durable', 'incr hot 1\r\n', /^\d/],
     ['add of a session', 'durable', `add session:${page} 0 0 1\r\nv\r\n`, /^STORED/],
     ['delete after its add', 'durable', `delete session:${page}\r\n`, /^DELETED/],
     ['delete of an absent key', 'read', `delete session:${page}\r\n`, /^NOT_FOUND/],
     ['set', 'durable', set('session:a', 'v'), /^STORED/],
-    ['get after its set', 'read', 'get session:a\r\n', /^VALUE/],
+    ['get after its set', 'hit', 'get session:a\r\n', /^VALUE/],
     ['touch', 'durable', `touch session:a ${1_000 + page}\r\n`, /^TOUCHED/],
     ['gat', 'durable', `gat ${2_000 + page} session:a\r\n`, /^VALUE/],
     ['large gat', 'durable', `gat ${2_000 + page} session:large\r\n`, /^VALUE/],
@@ -35,7 +35,7 @@ export const PAGES: Readonly<Record<string, (page: number) => readonly PageComma
     ['get and set in a pipeline', 'durable', `get hot\r\n${set('hot', '1')}`, /STORED/],
   ],
   'Rails (meta)': (page) => [
-    ['get', 'read', 'mg session:a v f\r\n', /^VA/],
+    ['get', 'hit', 'mg session:a v f\r\n', /^VA/],
     ['miss', 'read', `mg view${page} v f\r\n`, /^EN/],
     ['fill', 'fill', `ms view${page} 1 c F0 T90 MS\r\nv\r\n`, /^HD/],
     ['delete after its fill', 'durable', `md view${page}\r\n`, /^HD/],
@@ -45,7 +45,7 @@ export const PAGES: Readonly<Record<string, (page: number) => readonly PageComma
     ['large gat', 'durable', `mg session:large v f T${3_000 + page}\r\n`, /^VA/],
   ],
   'Rails (binary)': (page) => [
-    ['get', 'read', packet('get', 'session:a'), SUCCESS],
+    ['get', 'hit', packet('get', 'session:a'), SUCCESS],
     ['miss', 'read', packet('get', `view${page}`), FAILURE],
     ['fill', 'fill', storePacket('set', `view${page}`), SUCCESS],
     ['get after its fill', 'read of a fill', packet('get', `view${page}`), SUCCESS],
@@ -54,7 +54,7 @@ export const PAGES: Readonly<Record<string, (page: number) => readonly PageComma
   ],
   'PHP (binary)': (page) => [
     ['lock', 'fill', storePacket('add', 'lock'), SUCCESS],
-    ['get', 'read', packet('get', 'session:a'), SUCCESS],
+    ['get', 'hit', packet('get', 'session:a'), SUCCESS],
     ['touch', 'durable', packet('touch', 'session:a', word(5_000 + page)), SUCCESS],
     ['unlock', 'durable', packet('delete', 'lock'), SUCCESS],
     ['next lock', 'fill', storePacket('add', 'lock'), SUCCESS],

@@ -8,11 +8,17 @@ import { type Cost, costOf, ROUND_TRIP_MS, type Role, SYNC_MS, TimedSite } from 
 
 type Costs = Readonly<Record<Kind, Cost>>
 
-const AT_LEADER: Costs = { read: [1, 0], fill: [1, 0], 'read of a fill': [1, 0], durable: [1, 1] }
+const AT_LEADER: Costs = {
+  hit: [1, 0],
+  read: [1, 0],
+  fill: [1, 0],
+  'read of a fill': [1, 0],
+  durable: [1, 1],
+}
 /** A forwarded fill may be resent, so it is read only once it is committed. */
 const AT_FOLLOWER: Costs = { ...AT_LEADER, 'read of a fill': [2, 1], durable: [2, 1] }
 /** At a member that forms no quorum with the leader. */
-const WITHOUT_QUORUM: Costs = { ...AT_FOLLOWER, read: [2, 0], fill: [2, 0] }
+const WITHOUT_QUORUM: Costs = { ...AT_FOLLOWER, hit: [2, 0], read: [2, 0], fill: [2, 0] }
 const ROLES = [
   ['leader', AT_LEADER],
   ['follower', AT_FOLLOWER],
@@ -127,11 +133,11 @@ describe.each([4, 5])('%i machines', (count) => {
     await expectThreeVoters(site)
   })
 
-  test('with lease reads add no round trip', async () => {
+  test('with lease reads add no round trip, and need none for a hit', async () => {
     const site = await TimedSite.start(count)
     await site.cluster.pass(100)
     site.leader?.replica?.admin.changeSetting('reads', 'lease')
-    await expectCosts(site, 'follower', AT_FOLLOWER)
+    await expectCosts(site, 'follower', { ...AT_FOLLOWER, hit: [0, 0] })
   })
 })
 

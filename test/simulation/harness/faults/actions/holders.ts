@@ -1,7 +1,9 @@
 /** Faults that strike while a follower holds a read lease. Most hide a change from that follower. */
 import { evictLine } from '../../../../../src/protocol/commands/removal-lines.ts'
 import { holdsLease } from '../../checks/holders.ts'
+import { ask } from '../../clients/ask.ts'
 import { type ServerProcess, TIMINGS } from '../../clusters/processes.ts'
+import { Host } from '../../environment/host.ts'
 import type { FaultAction, FaultContext } from '../context.ts'
 import { LEASE_DRIFT_MAX } from './clocks.ts'
 import { removeMember } from './data-loss.ts'
@@ -10,6 +12,9 @@ import { changeReadMode } from './leases.ts'
 import { bothWays, cut, oneWay } from './network.ts'
 import { kill, losePower, stopCleanly } from './processes.ts'
 import { othersThan, strikeOne } from './targets.ts'
+
+/** A lease with this much time left can outlast a restart. */
+const FRESH_MS = 170
 
 export type HolderStrike = (
   context: FaultContext,
@@ -43,8 +48,22 @@ export const cutOff: HolderStrike = (context, holder, leader) => {
 export const restart: HolderStrike = (context, holder) =>
   context.world.pick([kill, losePower, stopCleanly])(context, holder)
 
-/** Another process has the holder's ID, data and address at once. See checks/holders.ts. */
-export const clone: HolderStrike = (_, holder) => holder.kill(0)
+/**
+ * Just after a grant, another process has the holder's ID, data and address, and busy clients.
+ * checks/holders.ts goes on checking the first process.
+ */
+export const clone: HolderStrike = (context, holder, leader) => {
+  const { world, network, after } = context
+  const { host, replica } = holder
+  if (!holdsLease(holder)) return
+  if (!replica?.raft.holdsFollowerLease(host.monotonicMs + FRESH_MS, host.wallMs))
+    return after(5, () => clone(context, holder, leader))
+  holder.kill(0)
+  const io = new Host(world, network, 'clone-client').boot()
+  ask(world, io, leader.host, 'set session:clone 0 0 1\r\nv\r\n', () => {})
+  for (let ms = 20; ms < FRESH_MS; ms += 10)
+    after(ms, () => ask(world, io, host, 'get absent\r\n', () => {}))
+}
 
 export const drift: HolderStrike = (context, holder, leader) => {
   holder.host.setClockRate(1 - LEASE_DRIFT_MAX)

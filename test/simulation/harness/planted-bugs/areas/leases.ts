@@ -17,7 +17,7 @@ export const LEASE_BUGS: Bugs = {
   },
   'holder-named-by-member': {
     what: "a clone's receipts count for the process that holds the lease",
-    plan: ['holders', 'cloned holder'],
+    plan: ['holders', 'cloned holder', 'no slowed timing', 'no slow hardware'],
     trips: MISSES_ENTRY,
     edit: [
       RAFT,
