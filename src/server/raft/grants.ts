@@ -9,8 +9,13 @@
  */
 import type { ServerId } from './types.ts'
 
-/** A holder that delays a commit for this long is late. */
-const LATE_MS = 25
+/**
+ * A holder is late once it has delayed a commit for both times in turn. If the leader itself has stalled,
+ * the second time lets it read the receipts that have arrived meanwhile.
+ */
+const LATE = { firstMs: 20, secondMs: 5 } as const
+/** So is a holder whose delays above `ms` outnumber its other receipts by `count`, as on a thin link. */
+const SLOW = { ms: 5, count: 8 } as const
 /** A late member gets no grant for a time, which doubles if the member is late again soon after. */
 const PENALTY = { firstMs: 2_000, maxMs: 32_000, rememberedMs: 5_000 } as const
 
@@ -26,8 +31,11 @@ interface Grant extends Holder {
   receivedIndex: number
   /** The commit that has waited longest for this holder. */
   awaitedIndex: number
-  /** When that wait makes the holder late; Infinity if no commit waits. */
+  awaitedSinceMs: number
+  /** When the next time of `LATE` ends; Infinity if no commit waits. */
   lateAtMs: number
+  isSuspected: boolean
+  slowCount: number
   isRecalled: boolean
 }
 
@@ -79,6 +87,9 @@ export class Grants {
       receivedIndex,
       awaitedIndex: 0,
       lateAtMs: Number.POSITIVE_INFINITY,
+      awaitedSinceMs: nowMs,
+      isSuspected: false,
+      slowCount: 0,
       isRecalled: false,
     }
     if (grant.isRecalled) return false
@@ -88,11 +99,17 @@ export class Grants {
   }
 
   /** The holder has the entries up to `index` in memory. */
-  received(holder: number, index: number): void {
+  received(holder: number, index: number, nowMs: number): void {
     const grant = this.#open.get(holder)
     if (!grant || index <= grant.receivedIndex) return
+    const isSlow =
+      grant.awaitedIndex > grant.receivedIndex && nowMs > grant.awaitedSinceMs + SLOW.ms
     grant.receivedIndex = index
-    if (index >= grant.awaitedIndex) grant.lateAtMs = Number.POSITIVE_INFINITY
+    if (index < grant.awaitedIndex) return
+    grant.lateAtMs = Number.POSITIVE_INFINITY
+    grant.isSuspected = false
+    grant.slowCount = Math.max(0, grant.slowCount + (isSlow ? 1 : -1))
+    if (grant.slowCount === SLOW.count) this.#penalize(grant.member, nowMs)
   }
 
   /** The holder will never use its lease again. */
@@ -109,7 +126,8 @@ export class Grants {
       index = Math.min(index, grant.receivedIndex)
       if (grant.awaitedIndex > grant.receivedIndex) continue
       grant.awaitedIndex = storedIndex
-      grant.lateAtMs = nowMs + LATE_MS
+      grant.awaitedSinceMs = nowMs
+      grant.lateAtMs = nowMs + LATE.firstMs
     }
     if (index < storedIndex && storedIndex !== this.#delayedIndex) {
       this.#delayedIndex = storedIndex
@@ -132,9 +150,9 @@ export class Grants {
     for (const grant of this.#open.values()) {
       if (nowMs >= grant.untilMs) this.#open.delete(grant.holder)
       else if (nowMs >= grant.lateAtMs) {
-        grant.lateAtMs = Number.POSITIVE_INFINITY
-        this.#penalize(grant.member, nowMs)
-        this.recall(grant.member)
+        if (grant.isSuspected) this.#penalize(grant.member, nowMs)
+        grant.lateAtMs = grant.isSuspected ? Number.POSITIVE_INFINITY : nowMs + LATE.secondMs
+        grant.isSuspected = true
       }
     }
   }
@@ -145,6 +163,7 @@ export class Grants {
   }
 
   #penalize(member: ServerId, nowMs: number): void {
+    this.recall(member)
     for (const [each, { untilMs }] of this.#penalties) {
       if (nowMs > untilMs + PENALTY.rememberedMs) this.#penalties.delete(each)
     }

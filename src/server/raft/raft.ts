@@ -823,7 +823,7 @@ export class Raft<E extends Entry> {
       case 'lease':
         if (this.#role !== 'leader') return
         if (message.type === 'lease') this.#maybeGrant(message)
-        this.#grants.received(message.holder, message.index)
+        this.#grants.received(message.holder, message.index, this.#nowMs)
         return this.#maybeCommit()
       case 'leaseResp':
         return this.#held.granted(message, this.#nowMs)
@@ -1411,7 +1411,14 @@ export class Raft<E extends Entry> {
     const missing = this.log.slice(index + 1, commitIndex, MISSING_BYTES_MAX)
     if (index + missing.length < commitIndex) return false
     const limitMs = progress.roundTripMs - NEARBY_MS
-    return !isQuorum(this.config, (id) => (this.#progress.get(id)?.roundTripMs ?? 0) < limitMs)
+    const isMuchNearer = (id: ServerId): boolean => {
+      const voter = this.#progress.get(id)
+      if (!voter) return limitMs > 0 // this server
+      return (
+        voter.roundTripMs < limitMs && voter.isLive(this.#nowMs, this.#timing.electionTimeoutMs)
+      )
+    }
+    return !isQuorum(this.config, isMuchNearer)
   }
 
   /**

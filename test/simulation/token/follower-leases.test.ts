@@ -101,6 +101,36 @@ test('an idle member holds no lease, and a distant member gets none', async () =
   expect(holdsLease(holder)).toBe(false)
 })
 
+test('a distant voter gets a lease once every commit needs that voter', async () => {
+  const { site, cluster, network, holder } = await start()
+  network.slowTo.set(holder.host.name, 15)
+  await cluster.pass(2_000)
+  expect(holdsLease(holder)).toBe(false)
+  site.followers[1]?.host.pause()
+  await cluster.pass(2_000)
+  expect(holdsLease(holder)).toBe(true)
+})
+
+test('a holder whose appends are always a little late loses its lease', async () => {
+  const { network, link, delaysIn } = await start()
+  network.exactDelays.set(link, 15)
+  expect((await delaysIn(1_500)).length).toBeLessThan(10)
+})
+
+test("the leader's own stall does not cost a holder its lease", async () => {
+  const { site, cluster, network, leader, holder, link } = await start()
+  const { raft } = leader.replica ?? expect.unreachable()
+  const { delayedCommitCount } = raft
+  network.exactDelays.set(link, 8)
+  cluster.connect(leader).send(set('other', 'v'))
+  await site.until(() => raft.delayedCommitCount > delayedCommitCount)
+  leader.host.pause()
+  await cluster.pass(40)
+  leader.host.resume()
+  await cluster.pass(500)
+  expect(holdsLease(holder)).toBe(true)
+})
+
 test('a holder that stalls again and again waits ever longer for its next lease', async () => {
   const { site, cluster, holder, delaysIn } = await start()
   const waitsS: number[] = []
