@@ -8,6 +8,9 @@ import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { Violation } from '../clusters/processes.ts'
 import type { Host } from '../environment/host.ts'
 
+/** The wall clock has whole milliseconds. */
+const ROUNDING_MS = 1
+
 type Clocks = Pick<Host, 'name' | 'monotonicMs' | 'wallMs'>
 
 export function holdsLease({ host, replica }: { host: Clocks; replica: Replica | null }): boolean {
@@ -16,7 +19,8 @@ export function holdsLease({ host, replica }: { host: Clocks; replica: Replica |
 
 export class HolderChecks {
   readonly #counts: { leasedReadCount: number }
-  readonly #holders = new Map<Replica, Clocks>()
+  /** A restart resets the host's monotonic clock, so each process's clock is derived from the wall clock. */
+  readonly #holders = new Map<Replica, { host: Clocks; offsetMs: number }>()
   readonly #countedReads = new WeakMap<Replica['metrics'], number>()
 
   constructor(counts: { leasedReadCount: number }) {
@@ -28,16 +32,17 @@ export class HolderChecks {
     const { raft, metrics } = replica
     if (raft.role === 'leader') this.#checkAgainst(raft)
     if (!holdsLease({ host, replica })) return
-    this.#holders.set(replica, host)
+    this.#holders.set(replica, { host, offsetMs: host.monotonicMs - host.wallMs + ROUNDING_MS })
     const count = metrics.leasedReads.follower
     this.#counts.leasedReadCount += count - (this.#countedReads.get(metrics) ?? 0)
     this.#countedReads.set(metrics, count)
   }
 
   #checkAgainst(leader: Replica['raft']): void {
-    for (const [replica, host] of this.#holders) {
+    for (const [replica, { host, offsetMs }] of this.#holders) {
       const { term, settledIndex } = replica.raft
-      if (!holdsLease({ host, replica })) this.#holders.delete(replica)
+      if (!replica.raft.holdsFollowerLease(host.wallMs + offsetMs, host.wallMs))
+        this.#holders.delete(replica)
       else if (leader.term > term) {
         const terms = `${host.name} in term ${term}, ${leader.id} in ${leader.term}`
         throw new Violation("nobody is elected during a follower's lease", terms)
