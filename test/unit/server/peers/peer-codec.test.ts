@@ -55,6 +55,7 @@ const SET = Buffer.from('set k 1 2 4\r\n\x00\xff\r\n\r\n', 'latin1')
 
 const route = { from: 'a', to: 'b', term: 7 } as const
 const last = { term: 6, index: 41 } as const
+const holder = 2 ** 48 + 5
 
 const LISTED = {
   key: 'k\n\xe9',
@@ -146,6 +147,11 @@ const FRAMES: readonly PeerMessage[] = [
   { type: 'confirmResp', ...route, round: 3 },
   { type: 'readIndex', ...route, id: 9 },
   { type: 'readIndexResp', ...route, id: 9, index: 41 },
+  { type: 'receipt', ...route, holder, index: 44 },
+  { type: 'lease', ...route, holder, index: 44, id: 9 },
+  { type: 'leaseResp', ...route, holder, id: 9, floorIndex: 41, ms: 200 },
+  { type: 'leaseRecall', ...route, holder },
+  { type: 'leaseReturn', ...route, holder },
   { type: 'forward', term: 3, from: 'b', to: 'a', requests: [] },
   {
     type: 'forward',
@@ -480,6 +486,7 @@ describe('lines', () => {
         'heartbeatResp',
         'readIndex',
         'readIndexResp',
+        'receipt',
       ]),
     )
     for (const message of lined) expect(lineOf(message)).not.toContain('{"from')

@@ -1,7 +1,9 @@
 /** A faulty follower in a simulated cluster sends messages that no correct member would. */
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { encodeFrame } from '../../../../src/protocol/cluster/frames.ts'
+import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { RecordWriter } from '../../../../src/server/log/record.ts'
+import type { PeerMessage } from '../../../../src/server/peers/peer-messages.ts'
 import { MessageValidator, TERMS_AHEAD } from '../../../../src/server/peers/validate.ts'
 import type { ServerProcess } from '../../../simulation/harness/clusters/processes.ts'
 import { SmallCluster } from '../../../simulation/harness/clusters/small-cluster.ts'
@@ -128,4 +130,53 @@ test('the last chunk of a snapshot may have the term in which its sender was dep
   const piece = { id: 'x', size: 1, offset: 0, piece: Buffer.alloc(1) }
   const snap = { type: 'snap', ...ROUTE, term: 5, ...piece } as const
   expect(new MessageValidator().refusalOf(snap, inTerm5('follower', 'c'), 10)).toBeNull()
+})
+
+describe('the messages of leases', () => {
+  const head = { ...ROUTE, term: 5, holder: 77 }
+  const whyRefused = (message: PeerMessage, role: string, leaderId: string | null) => {
+    const raft = { term: 5, role, leaderId, log: { lastIndex: 41 } } as never
+    return new MessageValidator().refusalOf(message, raft, SINCE.followerLeases)?.why ?? null
+  }
+  const receipts = [
+    { type: 'receipt', ...head, index: 41 },
+    { type: 'lease', ...head, index: 41, id: 9 },
+  ] as const
+  const fromLeader = [
+    { type: 'leaseResp', ...head, id: 9, floorIndex: 50, ms: 200 },
+    { type: 'leaseRecall', ...head },
+  ] as const
+  const leaseReturn = { type: 'leaseReturn', ...head } as const
+
+  test.each(receipts)('$type cannot name an entry that the leader lacks', (message) => {
+    expect(whyRefused(message, 'leader', 'b')).toBeNull()
+    expect(whyRefused({ ...message, index: 42 }, 'leader', 'b')).toContain('entry 42 of 41')
+  })
+
+  test.each(receipts)('a late $type may name an entry that was truncated since', (message) => {
+    const late = { ...message, term: 4, index: 42 }
+    expect(whyRefused(late, 'leader', 'b')).toBeNull()
+    expect(whyRefused(late, 'follower', 'c')).toBeNull()
+  })
+
+  test.each(fromLeader)('$type cannot come from a second leader of the term', (message) => {
+    expect(whyRefused(message, 'follower', 'a')).toBeNull()
+    expect(whyRefused(message, 'follower', null)).toBeNull()
+    expect(whyRefused({ ...message, term: 4 }, 'follower', 'c')).toBeNull()
+    expect(whyRefused(message, 'follower', 'c')).toContain('a second leader in term 5')
+    expect(whyRefused(message, 'leader', 'b')).toContain('a second leader in term 5')
+  })
+
+  test('a lease may be returned to a leader that has stepped down', () => {
+    expect(whyRefused(leaseReturn, 'leader', 'b')).toBeNull()
+    expect(whyRefused(leaseReturn, 'follower', null)).toBeNull()
+  })
+
+  test.each([...receipts, ...fromLeader, leaseReturn])(
+    '$type cannot exhaust the terms',
+    (message) => {
+      const term = Number.MAX_SAFE_INTEGER
+      expect(whyRefused({ ...message, term }, 'follower', 'a')).toContain(`term ${term} after 5`)
+    },
+  )
 })

@@ -1,23 +1,25 @@
 /** The core's assertions detect corrupt state, and no message that passes validation trips one. */
 import { expect, test } from 'vitest'
+import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { InvariantError } from '../../../../src/protocol/invariant.ts'
 import type { LogEntry } from '../../../../src/server/log/record.ts'
 import { MessageValidator } from '../../../../src/server/peers/validate.ts'
 import type { Message } from '../../../../src/server/raft/messages.ts'
 import type { Progress } from '../../../../src/server/raft/progress.ts'
 import { Raft } from '../../../../src/server/raft/raft.ts'
-import type { EntryId } from '../../../../src/server/raft/types.ts'
+import type { Config, EntryId } from '../../../../src/server/raft/types.ts'
 import { seededRandom } from '../../../support/random.ts'
 import { firstStart } from '../../../support/server/raft/first-start.ts'
 
 const ADDRESS = { voter: true, cip: 'h', cport: 1, sip: 'h', sport: 1 }
 const CONFIG = { members: ['a', 'b', 'c'].map((id) => ({ ...ADDRESS, id })), floor: 2 }
+const WITH_LEASES: Config = { ...CONFIG, reads: 'lease', protocol: SINCE.followerLeases }
 
 const entryOf = (id: EntryId) => ({ ...id, timeMs: 0, bytes: 10 }) as LogEntry
 
-function startVoter(): Raft<LogEntry> {
-  const first = { ...entryOf({ term: 1, index: 1 }), config: CONFIG } as unknown as LogEntry
-  return new Raft<LogEntry>({ ...firstStart(first, CONFIG), createEntry: entryOf })
+function startVoter(config: Config = CONFIG): Raft<LogEntry> {
+  const first = { ...entryOf({ term: 1, index: 1 }), config } as unknown as LogEntry
+  return new Raft<LogEntry>({ ...firstStart(first, config), createEntry: entryOf })
 }
 
 /** Does the driver's work at once. */
@@ -92,6 +94,7 @@ function arbitraryMessage(raft: Raft<LogEntry>, below: (bound: number) => number
     return entryOf({ index: prev.index + 1 + at, term: entryTerm })
   })
   const commitIndex = below(2) === 0 ? 0 : anyIndex()
+  const holder = below(4)
   const messages: Message<LogEntry>[] = [
     { type: 'append', ...head, prev, entries, commitIndex },
     { type: 'append', ...head, prev, entries, commitIndex },
@@ -106,21 +109,34 @@ function arbitraryMessage(raft: Raft<LogEntry>, below: (bound: number) => number
     { type: 'readIndex', ...head, id: 1 },
     { type: 'readIndexResp', ...head, id: 1, index: anyIndex() },
   ]
+  if (raft.hasFollowerLeases) {
+    messages.push(
+      { type: 'receipt', ...head, holder, index: anyIndex() },
+      { type: 'lease', ...head, holder, index: anyIndex(), id: 1 },
+      { type: 'leaseResp', ...head, holder, id: below(4), floorIndex: anyIndex(), ms: below(400) },
+      { type: 'leaseRecall', ...head, holder },
+      { type: 'leaseReturn', ...head, holder },
+    )
+  }
   return messages[below(messages.length)] as Message<LogEntry>
 }
 
-test('no sequence of messages that pass validation violates an invariant', () => {
+test.each([
+  ['without', CONFIG],
+  ['with', WITH_LEASES],
+])('%s leases, no sequence of messages that pass validation violates an invariant', (_, config) => {
   const counts = { accepted: 0, dropped: 0, asLeader: 0 }
   for (let seed = 1; seed <= 1_000; seed++) {
     const random = seededRandom(seed)
     const below = (bound: number) => Math.floor(random() * bound)
-    const raft = startVoter()
+    const raft = startVoter(config)
     const validator = new MessageValidator()
     for (let nowMs = 0; nowMs < 4_000; nowMs += 20) {
       raft.tick(nowMs, nowMs, nowMs)
       if (below(40) === 0) elect(raft)
       if (below(4) === 0) raft.propose({ kind: 'time' })
       if (below(20) === 0) raft.compact(raft.log.appliedIndex)
+      if (raft.hasFollowerLeases) raft.askForLease(nowMs, nowMs)
       const message = arbitraryMessage(raft, below)
       const isDropped = validator.refusalOf(message, raft, null) !== null
       counts[isDropped ? 'dropped' : 'accepted']++
