@@ -1,0 +1,28 @@
+/** Runs a release's `try.sh`. Its token names the default ports, so it gets a network of its own. */
+import { delimiter, dirname } from 'node:path'
+import { testDirectory } from '../../support/directories.ts'
+import { NAMESPACES } from '../../support/docs/transcripts.ts'
+import { ROOT, releaseFile, run } from './files.ts'
+
+export const TRY_MS = 180_000
+/**
+ * Commands look in /run for the host's service, so that is hidden. The script splits commands at
+ * spaces, which the project's path may contain.
+ */
+const SCRIPT = `
+  ip link set lo up && mount -t tmpfs tmpfs /run && ln -s "$ROOT" checkout || exit
+  bash "$1" checkout 2>&1 || echo failed`
+
+/** @returns the script's output. */
+export async function tryRelease(commit: string): Promise<string> {
+  const directory = testDirectory()
+  const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter)
+  const args = [...NAMESPACES, 'bash', '-c', SCRIPT, 'bash', releaseFile(`${commit}/try.sh`)]
+  const { stdout } = await run('unshare', args, {
+    cwd: directory,
+    env: { PATH, ROOT, HOME: directory, TMPDIR: directory },
+    timeout: TRY_MS,
+    killSignal: 'SIGKILL',
+  })
+  return stdout
+}
