@@ -86,7 +86,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'compat/package/join',
   ],
   applications: ['compat/clients/proxy', 'compat/page/single-server', 'compat/copy/side-effects'],
-  releases: ['compat/release/data', 'compat/release/a38a0b3', 'compat/release/4312e6b'],
+  releases: ['compat/release/data', 'compat/release/4312e6b', 'compat/release/ceb7893'],
   procedures: [
     'simulation/procedures/host-contract',
     'simulation/procedures/sweep',

@@ -11,7 +11,6 @@ import { expect, onTestFinished, test } from 'vitest'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { byKey } from '../../simulation/harness/linearizability/search.ts'
 import { Clients, readAll } from '../../stress/torture/clients.ts'
-import { History, type Recorded } from '../../stress/torture/history.ts'
 import { addKey } from '../../support/auth/guarded-cluster.ts'
 import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -21,9 +20,10 @@ import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { commandPath } from '../../support/processes.ts'
 import { runCli } from '../../support/run-cli.ts'
-import { type Reply, TextClient } from '../../support/text-client.ts'
+import { TextClient } from '../../support/text-client.ts'
 import { buildRelease } from './build.ts'
 import { run } from './files.ts'
+import { HistoryWithErrors } from './history-with-errors.ts'
 
 const READY_MS = 60_000
 /** Clients at work, and every process there. */
@@ -33,18 +33,6 @@ const SETTLE_MS = 7_000
 /** Small ones: the log is cut soon, so that a new server needs a snapshot. */
 const SEGMENT_BYTES = 65_536
 const LARGE_VALUE = 'x'.repeat(1_500_000)
-
-/** Counts what clients heard in place of an answer, whatever numbers it names. */
-class HistoryWithErrors extends History {
-  errors: Record<string, number> = {}
-
-  override end(entries: readonly Recorded[], reply: Reply | null, why = 'connection lost'): void {
-    super.end(entries, reply, why)
-    if (reply && !reply.line.startsWith('SERVER_ERROR')) return
-    const error = (reply?.line ?? why).replace(/\d+/g, 'N')
-    this.errors[error] = (this.errors[error] ?? 0) + 1
-  }
-}
 
 let cluster: TestCluster
 
@@ -83,6 +71,7 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['5ed72ac', 1, 'without'],
   ['a38a0b3', 1, 'without'],
   ['4312e6b', 1, 'without'],
+  ['ceb7893', 1, 'without'],
 ]
 if (HAS_LONG_TESTS) {
   UPGRADES.push(
@@ -92,6 +81,7 @@ if (HAS_LONG_TESTS) {
     ['5ed72ac', 2, 'without'],
     ['a38a0b3', 2, 'without'],
     ['4312e6b', 2, 'without'],
+    ['ceb7893', 2, 'without'],
   )
 }
 
@@ -115,8 +105,7 @@ test.each(UPGRADES)(
     await clients.stop()
     // A server that is stopped in order ends its connections, and nobody is refused anything.
     console.log('in place of an answer:', history.errors)
-    const isRefusal = (error: string) => error.startsWith('SERVER_ERROR')
-    expect(Object.keys(history.errors).filter(isRefusal)).toEqual([])
+    expect(history.refusals).toEqual([])
 
     await cluster.setReads('lease')
     const args = ['config', 'item-size', '2m', '--lbport', `${cluster.lbcport}`]
