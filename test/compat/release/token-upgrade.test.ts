@@ -1,19 +1,23 @@
-/** Token clusters in which machines of release 4312e6b meet machines of this version. */
+/** Token clusters in which machines of a release meet machines of this version. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { beforeEach, expect, test } from 'vitest'
 import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
-import { LOOPBACK, type ServerProcess } from '../../support/cluster.ts'
+import { Clients } from '../../stress/torture/clients.ts'
+import { LOOPBACK, type Place, type ServerProcess } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
 import { stopAfterTest } from '../../support/fixtures.ts'
-import { keysOf, missingItems, storeItems } from '../../support/items.ts'
+import { flush, keysOf, missingItems, storeItems, withClient } from '../../support/items.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { TestTokenCluster, tokenOf } from '../../support/token-cluster.ts'
 import { buildRelease } from './build.ts'
+import { HistoryWithErrors } from './history-with-errors.ts'
 
 const TEST_MS = 180_000
 const READY_MS = 60_000
 const SETTINGS = ['--keep', 'session:', '--cache-mode', '--when-full', 'evict']
+/** How many hits, and how many writes, each machine answers at each stage of an upgrade. */
+const ANSWER_COUNT = 30
 const UPGRADED = `every server speaks protocol ${PROTOCOL}`
 
 let cluster: TestTokenCluster
@@ -40,11 +44,45 @@ async function addSession(machine: ServerProcess, sessions: string[]): Promise<v
   sessions.push(...added)
 }
 
-async function upgrade(machine: ServerProcess): Promise<void> {
-  machine.place = LOOPBACK
+async function install(machine: ServerProcess, build: Place): Promise<void> {
+  machine.place = build
   await cluster.restartServer(machine)
   await eventually('it listens', () => cluster.statusAt(machine), READY_MS)
   await cluster.runAt(machine, 'status', '--wait')
+}
+
+async function leasedFollowerReads(machine: ServerProcess): Promise<number> {
+  return (await cluster.leasedReadsAt(machine)).follower
+}
+
+/** Reads an item until the follower answers under a lease, and then changes it at the leader. */
+function expectCurrentUnderLease(follower: ServerProcess, leader: ServerProcess): Promise<void> {
+  return withClient(follower.cport, async (reader) => {
+    const read = async () => (await reader.get(['page'])).get('page')
+    const write = (value: string) => withClient(leader.cport, (writer) => writer.set('page', value))
+    expect(await write('old')).toBe('STORED')
+    const before = await leasedFollowerReads(follower)
+    const isLeased = async () => {
+      for (let count = 0; count < ANSWER_COUNT; count++) await read()
+      return (await leasedFollowerReads(follower)) > before
+    }
+    await eventually(`leased reads at ${follower.cport}`, isLeased, READY_MS)
+    expect([await read(), await write('new'), await read()]).toEqual(['old', 'STORED', 'new'])
+  })
+}
+
+/** Waits until every machine has answered further hits and writes. */
+async function awaitTraffic({ entries }: HistoryWithErrors): Promise<void> {
+  const first = entries.length
+  for (const { cport } of cluster.servers) {
+    for (const status of ['VALUE', 'STORED']) {
+      const answers = () =>
+        entries
+          .slice(first)
+          .filter(({ server, reply }) => server === `${cport}` && reply?.status === status)
+      await eventually(`${status} at ${cport}`, () => answers().length >= ANSWER_COUNT, READY_MS)
+    }
+  }
 }
 
 test(
@@ -59,7 +97,7 @@ test(
       const write = async () => {
         while (isUpgrading) for (const other of others) await addSession(other, sessions)
       }
-      const upgraded = upgrade(machine).finally(() => {
+      const upgraded = install(machine, LOOPBACK).finally(() => {
         isUpgrading = false
       })
       await Promise.all([upgraded, write()])
@@ -90,6 +128,59 @@ test(
     for (const machine of [second, joining]) await addSession(machine, sessions)
     for (const { cport } of [second, joining])
       expect(await missingItems(cport, sessions)).toEqual([])
+  },
+  TEST_MS,
+)
+
+test(
+  'a token cluster of release ceb7893 with leases can roll back, and grants none to followers, until all are upgraded',
+  async () => {
+    const release = placeOf(await buildRelease('ceb7893'))
+    cluster.hasMetrics = true
+    const last = await cluster.addServer(release)
+    const others = [await cluster.addServer(release), await cluster.addServer(release)]
+    await cluster.form(READY_MS)
+    await cluster.runAt(last, 'config', 'reads', 'lease')
+
+    const history = new HistoryWithErrors()
+    const clients = new Clients(cluster.servers, history)
+    const installWhileMixed = async (machine: ServerProcess, build: Place) => {
+      await install(machine, build)
+      await awaitTraffic(history)
+      for (const each of cluster.servers) {
+        const leased = expect(leasedFollowerReads(each))
+        if (each.place === release) await leased.rejects.toThrow('does not report')
+        else await leased.resolves.toBe(0)
+      }
+      expect(cluster.log).not.toContain(UPGRADED)
+    }
+    try {
+      await awaitTraffic(history)
+      for (const machine of others) await installWhileMixed(machine, LOOPBACK)
+      // The release has led so far. Its restart gives an upgraded follower an upgraded leader.
+      await installWhileMixed(last, release)
+      const upgradedLeader = await cluster.leader()
+      expect(upgradedLeader.place).toBe(LOOPBACK)
+      await installWhileMixed(upgradedLeader, release)
+      await installWhileMixed(upgradedLeader, LOOPBACK)
+
+      await install(last, LOOPBACK)
+      await eventually('the new protocol', () => cluster.log.includes(UPGRADED))
+      await awaitTraffic(history)
+    } finally {
+      await clients.stop()
+    }
+    const { violations, undecidedKeys, keyCount } = history.check()
+    console.log(`${history.entries.length} operations on ${keyCount} keys`)
+    expect([violations, undecidedKeys, history.surprises]).toEqual([[], [], []])
+    expect(history.refusals).toEqual([])
+    console.log('leased at followers:', await Promise.all(cluster.servers.map(leasedFollowerReads)))
+
+    // Without other writers, because a holder that delays commits on a busy host loses its lease.
+    const leader = await cluster.leader()
+    await flush(leader.cport) // replaces any delayed flush of the clients
+    for (const machine of cluster.servers)
+      if (machine !== leader) await expectCurrentUnderLease(machine, leader)
   },
   TEST_MS,
 )
