@@ -3,16 +3,17 @@
  *
  *     npm run bench -- pair DIR
  */
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { parseCount } from '../src/options/values.ts'
 import type { Place } from '../test/support/cluster.ts'
-import { placeOf } from '../test/support/other-build.ts'
+import { placeOf, programOf } from '../test/support/other-build.ts'
 import { endAll, endOnSignals } from './ending.ts'
 import { say } from './measure.ts'
 import { fill } from './measurement.ts'
 import { ratesInTurns } from './pair/turns.ts'
 import { DEFAULT_ROWS, findRow, type Row } from './rows.ts'
 import { runCommand } from './run-command.ts'
+import { startServe, startServeOf } from './systems/serve.ts'
 import { startSystem } from './systems/start.ts'
 import type { System } from './systems/system.ts'
 import { markdownTable } from './table.ts'
@@ -20,6 +21,7 @@ import { markdownTable } from './table.ts'
 interface Flags {
   readonly rows: string
   readonly proxy?: boolean
+  readonly serve?: boolean
   readonly starts: number
   readonly seconds: number
   readonly warmUp: number
@@ -34,6 +36,7 @@ const program = new Command('bench pair')
   .argument('<dir>', 'a built checkout or an installed package')
   .option('--rows <regex>', 'run only the matching default rows', '.')
   .option('--proxy', 'send the requests through a proxy of each build')
+  .addOption(new Option('--serve', 'compare single servers instead of clusters').conflicts('proxy'))
   .option('--starts <count>', 'fresh starts of both clusters', parseCount, 6)
   .option('--seconds <count>', 'measured time per build, row and start', Number, 2)
   .option('--warm-up <seconds>', 'warm-up time per build and start', Number, 5)
@@ -69,6 +72,7 @@ function wantedRows(): Row[] {
 }
 
 async function startSide(isOwn: boolean, build: Place): Promise<System> {
+  if (flags.serve) return isOwn ? startServe() : startServeOf(programOf(program.args[0] ?? ''))
   const options = { ...WARM_UP_ROW, build }
   const cluster = await startSystem(isOwn ? 'raftcached' : 'build', options)
   if (!flags.proxy) return cluster

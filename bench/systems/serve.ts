@@ -12,13 +12,22 @@ class ServeSystem extends FixedSystem {
   }
 }
 
-export async function startServe(memoryMib = 1024, ...flags: string[]): Promise<System> {
+export function startServe(memoryMib = 1024, ...flags: string[]): Promise<System> {
+  return startServeOf(commandPath('store'), memoryMib, flags)
+}
+
+/** @param program The `store` program of any build. */
+export async function startServeOf(
+  program: string,
+  memoryMib = 1024,
+  flags: readonly string[] = [],
+): Promise<System> {
   const endpoint = { host: '127.0.0.1', port: await freePorts(1) }
   const programs = new Programs()
   try {
     const options = ['-p', endpoint.port, '-m', memoryMib, '--hport', 0, ...flags]
     programs.start('serve', process.execPath, (directory) => {
-      return [commandPath('store'), 'serve', ...options, '--data', directory]
+      return [program, 'serve', ...options, '--data', directory]
     })
     await programs.ready('raftcached serve answers', () => ask(endpoint, 'get k\r\n', /END\r\n$/))
     return new ServeSystem({

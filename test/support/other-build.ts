@@ -14,15 +14,17 @@ const RUN_OTHER = `
   done
   exec "$@"`
 
-/**
- * Runs on loopback, with the same Node.js flags as this build.
- * @param directory A built checkout or an installed package. Anything else throws.
- */
-export function placeOf(directory: string): Place {
+/** @param directory A built checkout or an installed package. Anything else throws. */
+export function programOf(directory: string): string {
   const path = resolve(directory, join('dist', 'bin', 'store.js'))
   if (!existsSync(path)) {
     throw new Error(`${path} does not exist: specify a built checkout or an installed package`)
   }
-  const command = ['sh', '-c', RUN_OTHER, 'sh', commandPath('store'), path]
+  return path
+}
+
+/** Runs on loopback, with the same Node.js flags as this build. */
+export function placeOf(directory: string): Place {
+  const command = ['sh', '-c', RUN_OTHER, 'sh', commandPath('store'), programOf(directory)]
   return { cip: '127.0.0.1', sip: '127.0.0.1', command }
 }
