@@ -46,6 +46,11 @@ const DRAWN = {
     manual: ADDRESSES,
     remedyAt: stalls.reuniteAfterExchange,
   },
+  'interrupted exchange': {
+    what: 'Two members exchange their addresses, and crash when each log has only its own new address. The operator invites and joins.',
+    manual: ADDRESSES,
+    remedyAt: stalls.reuniteAfterInterruption,
+  },
   'clock set around a reboot': {
     what: 'A server takes the change of its clock for downtime, and reports wrong remaining lifetimes.',
     manual: 'docs/concepts/guarantees.md#expiry',

@@ -22,6 +22,15 @@ export const reuniteAfterExchange: FindRemedy = (site) => {
   return () => reinvite(site, site.leader ?? site.world.pick(machines))
 }
 
+export const reuniteAfterInterruption: FindRemedy = (site) => {
+  const { machines, leader } = site
+  const knowsOnlyItself = ({ address, host, replica }: Machine): boolean =>
+    address.sip !== host.name &&
+    replica?.raft.config.members.every(({ sip }) => sip === address.sip) === true
+  if (machines.length !== 2 || !leader || !machines.every(knowsOnlyItself)) return null
+  return () => reinvite(site, leader)
+}
+
 export const confirmCopy: FindRemedy = (site) => {
   const copy = site.machines.find(({ isWaitingCopy }) => isWaitingCopy)
   const voters = newestVoters(site)
