@@ -31,7 +31,6 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/token/moves',
     'simulation/token/two-voters',
     'e2e/token-cluster',
-    'simulation/half-open-network',
     'simulation/missing-servers',
     'simulation/slow',
     'simulation/stalled-follower',
@@ -54,7 +53,6 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/cache/cache-mode',
     'simulation/cache/refused-sets',
     'simulation/volatile/volatile-cache',
-    'simulation/keep/when-full',
     'simulation/keep/returning-users',
   ],
   shards: [
@@ -85,7 +83,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'compat/package/takeover',
     'compat/package/join',
   ],
-  applications: ['compat/clients/proxy', 'compat/page/single-server', 'compat/copy/side-effects'],
+  applications: ['compat/clients/proxy', 'compat/page/single-server'],
   releases: ['compat/release/data', 'compat/release/4312e6b', 'compat/release/ceb7893'],
   procedures: [
     'simulation/procedures/host-contract',

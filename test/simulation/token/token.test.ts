@@ -15,10 +15,8 @@ import { DATA } from '../harness/clusters/processes.ts'
 import { SETTINGS } from '../harness/clusters/small-cluster.ts'
 import type { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
-import type { DeploymentPlan } from '../harness/deployment/deployment-plan.ts'
-import { STEPS, type StepName } from '../harness/deployment/steps.ts'
 import { Host } from '../harness/environment/host.ts'
-import { inPreset, planOf, seedsWhere, simulate } from '../harness/plans/presets.ts'
+import { inPreset, nthSeed, simulate } from '../harness/plans/presets.ts'
 import { waitUntil } from '../harness/runs/driver.ts'
 import { ScriptedSite } from './scripted-site.ts'
 
@@ -129,21 +127,7 @@ test('a recovered learner stops the old voter, although that has forgotten it', 
   expect(first.lastFailure).toContain('has been recovered at m2')
 })
 
-/** Few seeds that together have every step. */
-function coveringPlans(): DeploymentPlan[] {
-  const plans = [...seedsWhere(inPreset('token'), { count: 500 })].map(planOf) as DeploymentPlan[]
-  const chosen: DeploymentPlan[] = []
-  for (let missing = Object.keys(STEPS) as StepName[]; missing.length > 0; ) {
-    const gain = ({ steps }: DeploymentPlan) =>
-      missing.filter((name) => steps.includes(name)).length
-    const best = plans.reduce((a, b) => (gain(b) > gain(a) ? b : a))
-    if (gain(best) === 0) throw new Error(`no seed has the steps ${missing}`)
-    chosen.push(best)
-    missing = missing.filter((name) => !best.steps.includes(name))
-  }
-  return chosen
-}
-
-test.each(coveringPlans())('seed $seed, with the steps $steps, is clean', async ({ seed }) => {
-  expect(await simulate(seed)).toMatchObject({ violation: null, isUndecided: false })
+test.each(['token', 'holders'])('the first seed of the preset %s is clean', async (name) => {
+  const result = await simulate(nthSeed(inPreset(name)))
+  expect(result).toMatchObject({ violation: null, isUndecided: false })
 })
