@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { DebianMachine, execute, installDebian } from './debian.ts'
+import { DebianMachine, execute, installDebian, type Suite } from './debian.ts'
 
 export class Container extends DebianMachine {
   readonly root: string
@@ -20,8 +20,12 @@ export class Container extends DebianMachine {
     this.root = join(directory, 'root')
   }
 
-  async build(files: readonly string[], packages: readonly string[] = []): Promise<void> {
-    await installDebian(this.root, files, packages)
+  async build(
+    files: readonly string[],
+    packages: readonly string[] = [],
+    suite: Suite = 'bookworm',
+  ): Promise<void> {
+    await installDebian(this.root, files, packages, suite)
     await execute('chroot', [this.root, 'systemctl', 'mask', 'console-getty'])
   }
 

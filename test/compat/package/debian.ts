@@ -1,10 +1,13 @@
-/** A Debian 12 system with systemd and memcached, but without Node.js. It needs root and mmdebstrap. */
+/** A Debian system with systemd and memcached, but without Node.js. It needs root and mmdebstrap. */
 import { execFile, spawnSync } from 'node:child_process'
 import { cpSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
 
 const PACKAGES = ['systemd', 'systemd-sysv', 'dbus', 'memcached', 'libstdc++6', 'libatomic1']
+
+/** Debian 12 and 13. */
+export type Suite = 'bookworm' | 'trixie'
 
 export const execute = promisify(execFile)
 
@@ -18,6 +21,7 @@ export async function installDebian(
   root: string,
   files: readonly string[],
   packages: readonly string[] = [],
+  suite: Suite = 'bookworm',
 ): Promise<void> {
   const download = 'chroot "$1" sh -c "cd /root && apt-get download memcached"'
   const flags = [
@@ -26,7 +30,7 @@ export async function installDebian(
     `--include=${[...PACKAGES, ...packages]}`,
     `--customize-hook=${download}`,
   ]
-  await execute('mmdebstrap', [...flags, 'bookworm', root], { maxBuffer: 2 ** 24 })
+  await execute('mmdebstrap', [...flags, suite, root], { maxBuffer: 2 ** 24 })
   for (const file of files) cpSync(file, join(root, 'root', basename(file)))
   writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost\n::1 localhost\n')
 }
