@@ -9,7 +9,10 @@ import {
   LIST_NAMES,
   prefixesOf,
   shellWordsOf,
+  unionOf,
 } from '../protocol/cluster/eviction-settings.ts'
+import { escapeKey } from '../protocol/escaped-key.ts'
+import { logoutIndexesOf } from '../protocol/logout-indexes.ts'
 import { ClusterPeer } from '../transfer/memcached/peer.ts'
 import type { ChosenLists } from '../transfer/memcached/recommendation.ts'
 import { listsIn } from '../transfer/memcached/selection.ts'
@@ -91,7 +94,9 @@ export function prefixesToAdd(
   if (except.length > 0) throw notApplied('except', `--add ${shellWordsOf(except)}`)
   const blocking = excepted.filter((word) => missingFrom([word], keep).length < keep.length)
   if (blocking.length > 0) throw notApplied('keep', `--remove ${shellWordsOf(blocking)}`, 'except')
-  const added = missingFrom(stored.keep, keep)
+  const named = missingFrom(stored.keep, keep)
+  const indexes = logoutIndexesOf(prefixesOf(named)).map(({ prefix }) => escapeKey(prefix))
+  const added = unionOf(named, missingFrom([...stored.keep, ...named], indexes))
   if (missingFrom(configured.keep ?? [], added).length === added.length) return added
   throw notApplied('keep', `--add ${shellWordsOf(added)}`)
 }

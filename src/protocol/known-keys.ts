@@ -3,12 +3,20 @@
  * Keys and prefixes are latin1 strings. docs/reference/key-patterns.md gives each pattern's source.
  */
 
-export type KeyUse = 'session' | 'sessionLock' | 'lock' | 'rateLimit' | 'result'
+/** A `cachedSession` is the copy of a session in a database. */
+export type KeyUse =
+  | 'session'
+  | 'logoutIndex'
+  | 'cachedSession'
+  | 'sessionLock'
+  | 'lock'
+  | 'rateLimit'
+  | 'result'
 
 export interface KnownKey {
   readonly software: string
   readonly use: KeyUse
-  /** The key up to its ID: the argument for `--keep`, or for `--except` if it is a `sessionLock`. */
+  /** The key up to its ID: the argument for `--keep`, or for `--except` if it needs no keeping. */
   readonly prefix: string
 }
 
@@ -26,6 +34,7 @@ const ANY = /^/
 const BEFORE_COLON = /^$|:$/
 /** For a marker that is a common word. Anything longer, or with digits, may be another ID. */
 const ONE_NAME = /^([A-Za-z_.-]{1,20}:)?$/
+const WITHOUT_DIGITS = /^[A-Za-z_.:-]{0,40}$/
 
 const NOT_EMPTY = /./s
 /** Rack stores a session under its ID, or under a versioned digest of it. */
@@ -40,7 +49,7 @@ const LIMITS_ID = /\/\d+\/\d+\/(second|minute|hour|day|month|year)(\/|$)/
 /** The first pattern that matches applies. */
 export const KEY_PATTERNS: readonly KeyPattern[] = (
   [
-    // The ID excludes the engine `cached_db`, whose sessions are also in the database.
+    ['Django', 'cachedSession', ANY, 'django.contrib.sessions.cached_db', NOT_EMPTY],
     ['Django', 'session', ANY, 'django.contrib.sessions.cache', /^[a-z0-9]{32}$/],
     ['Rails', 'session', BEFORE_COLON, '_session_id:', RACK_ID],
     ['Rails', 'session', BEFORE_COLON, 'rack:session:', RACK_ID],
@@ -49,7 +58,8 @@ export const KEY_PATTERNS: readonly KeyPattern[] = (
     ['Symfony', 'session', null, 'sf2s', PHP_ID],
     ['MediaWiki', 'session', ANY, ':MWSession:', /^[\w-]{32,}$/],
     ['CodeIgniter', 'session', null, 'ci_session:', CODEIGNITER_ID],
-    ['SimpleSAMLphp', 'session', /^(simpleSAMLphp)?$/i, '.session.', /^[0-9a-f]{32}$/],
+    ['SimpleSAMLphp', 'session', WITHOUT_DIGITS, '.session.', /^[0-9a-f]{32}$/],
+    ['SimpleSAMLphp', 'logoutIndex', ANY, '.saml.LogoutStore.', NOT_EMPTY],
     ['Flask-Session', 'session', ONE_NAME, 'session:', FLASK_ID],
     // These two have no marker of their own. The manual recommends this one.
     ['express-session', 'session', ONE_NAME, 'session:', /^[\w-]{32}$/],
@@ -81,10 +91,22 @@ export function recognizeKey(key: string): KnownKey | null {
   return null
 }
 
+/** The software whose keys have this prefix; null unless there is exactly one. */
+export function softwareOfPrefix(prefix: string): string | null {
+  const patterns = KEY_PATTERNS.filter(
+    ({ namespace, marker }) =>
+      prefix.endsWith(marker) &&
+      (namespace?.test(prefix.slice(0, -marker.length)) ?? prefix === marker),
+  )
+  const [first, second] = patterns
+  return first && first.marker !== second?.marker ? first.software : null
+}
+
 /** These locks have no expiry by default, so only a flush or a restart frees that of a dead worker. */
 const ENDLESS_LOCKS = ['laravel_unique_job:', 'laravel-queue-overlap:']
 
 /** A lock that is kept could outlive its holder, unless it expires. */
 export function needsKeeping({ use, prefix }: KnownKey): boolean {
-  return use !== 'sessionLock' && !ENDLESS_LOCKS.some((marker) => prefix.endsWith(marker))
+  if (use === 'sessionLock' || use === 'cachedSession') return false
+  return !ENDLESS_LOCKS.some((marker) => prefix.endsWith(marker))
 }

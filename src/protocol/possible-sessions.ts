@@ -9,19 +9,28 @@ const KNOWN_CACHE = new RegExp(
   [
     /views\.decorators\.cache\.|template\.cache\.|django\.contrib\.sessions\.cached_db/,
     /(^|:)views\//,
-    /WANCache:|:pcache:/,
+    /WANCache:|:pcache:|:resourceloader-filter:|:stash-?edit|global:throttler:/,
+    /^tokens\/[0-9a-f]{64}$|^a:[\w-]{43}$/,
     /\b(wp_query|get_terms|get_comments|get_pages|get_page_by_path|wp_get_archives):/,
   ]
     .map(({ source }) => source)
     .join('|'),
 )
 const SESSION_NAME = /(?<!as|ob|pos)sess|(^|[^a-z])sid[^a-z]/i
+/** Matches whatever `SESSION_NAME` does, and fails much faster. */
+const SESSION_HINT = /s(?:ess|id)/i
+/** mod_auth_openidc's logout index ends in a digest, unless its cache is not encrypted. */
+const PLAIN_LOGOUT_INDEX = /^d:.+@https?:/
 const ANY_LOCK = /(^|[:._/-])(lock|mutex)([:./]|$)/i
 /** CodeIgniter and PHP's extension memcache append this to the key of the session. */
 const LOCK_SUFFIX = /[:.]lock$/
 const TOKEN_LENGTH_MIN = 20
 /** Tomcat and Jetty append the names of nodes to a session's ID. */
 const NODE_SUFFIX = /([-.][a-z]{1,8}\d{1,3}){1,2}$/
+/** The characters of a token or a node's suffix, by their code. */
+const IS_IN_TAIL = Array.from({ length: 256 }, (_, code) =>
+  /[\w,+/=.-]/.test(String.fromCharCode(code)),
+)
 const UUID_AT_END = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 export function isKnownCache(key: string): boolean {
@@ -29,13 +38,16 @@ export function isKnownCache(key: string): boolean {
 }
 
 export function mayBeSession(key: string): boolean {
-  const hasToken = endsInToken(key) || endsInToken(key.replace(NODE_SUFFIX, ''))
-  if (!hasToken && !SESSION_NAME.test(key)) return false
-  return !KNOWN_CACHE.test(key) && !ANY_LOCK.test(key)
+  if (key.startsWith('d:') && PLAIN_LOGOUT_INDEX.test(key)) return true
+  if (!hasLongTail(key) && !SESSION_HINT.test(key)) return false
+  if (KNOWN_CACHE.test(key) || ANY_LOCK.test(key)) return false
+  return endsInToken(key) || SESSION_NAME.test(key) || endsInToken(key.replace(NODE_SUFFIX, ''))
 }
 
 /** Whether a move must not lose this key, even if the store does not keep it. */
 export function mustSurvive(key: string): boolean {
+  // A shortcut for most of MediaWiki's keys, which are long, and so take the patterns the most time.
+  if (key.startsWith('WANCache:')) return false
   const known = recognizeKey(key)
   return known ? needsKeeping(known) && known.use !== 'lock' : mayBeSession(key)
 }
@@ -44,6 +56,16 @@ export function mustSurvive(key: string): boolean {
 export function isSessionLock(key: string): boolean {
   const owner = key.replace(LOCK_SUFFIX, '')
   return recognizeKey(owner)?.use === (owner === key ? 'sessionLock' : 'session')
+}
+
+/** Rejects most keys by their last few characters, and allocates nothing. */
+function hasLongTail(key: string): boolean {
+  const start = key.length - TOKEN_LENGTH_MIN
+  if (start < 0) return false
+  for (let at = key.length - 1; at >= start; at--) {
+    if (!IS_IN_TAIL[key.charCodeAt(at)]) return false
+  }
+  return true
 }
 
 /** Unlike the words of a title, a token with separators has capitals inside its parts. */

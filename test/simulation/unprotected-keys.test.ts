@@ -81,3 +81,15 @@ test('reports sessions in a volatile cache, also after a flush, until a restart 
   expect((await look()).differences).toEqual([])
   expect(log).toHaveLength(1)
 })
+
+test('reports the logout index that a restart has taken from a kept session', async () => {
+  const { cluster, ask, restart } = await startVolatile()
+  const lists = { keep: ['session:', '.session.'] }
+  await restart(lists)
+  expect(await ask(set(`.session.${'5d'.repeat(16)}`, 'alice'))).toBe('STORED')
+  await restart(lists)
+  await cluster.pass(1_000)
+  const { differences, page } = await watch(cluster).look()
+  expect(differences[0]?.text).toContain('a logout can leave the user logged in')
+  expect(page.at(-1)).toMatch(/^raftcached config keep .*--add \.saml\.LogoutStore\./)
+})

@@ -4,6 +4,7 @@
  */
 import { escapeKey, unescapeKey } from '../escaped-key.ts'
 import { KEY_PATTERNS, type KeyUse, type KnownKey } from '../known-keys.ts'
+import { logoutIndexesOf } from '../logout-indexes.ts'
 import { listed } from '../words.ts'
 import {
   coversPrefix,
@@ -35,6 +36,7 @@ export interface KeepAdvice {
 
 const NOUNS: Partial<Record<KeyUse, string>> = {
   session: 'sessions',
+  logoutIndex: 'logout indexes',
   lock: 'locks',
   rateLimit: 'rate limits',
   result: 'results',
@@ -77,9 +79,12 @@ export function keepAdviceFor(unprotected: Unprotected): KeepAdvice | null {
   const kinds = found.map(({ software, use }) => `${software} ${NOUNS[use] ?? 'data'}`)
   const prefixes = shellWordsOf(found.map(({ prefix }) => escapeKey(prefix)))
   const loss = unprotected.isVolatile ? ', and the next restart removes them' : ''
-  const what = `keys that look like ${listed([...new Set(kinds)])} can be evicted (${prefixes})${loss}`
+  const hasIndex = found.some(({ use }) => use === 'logoutIndex')
+  const harm = hasIndex ? ', so a logout can leave the user logged in' : ''
+  const what = `keys that look like ${listed([...new Set(kinds)])} can be evicted (${prefixes})${loss}${harm}`
   const { keep, except } = unprotected
-  const wanted = found.map(({ prefix }) => prefix)
+  const indexes = logoutIndexesOf([...byPrefix.keys()])
+  const wanted = [...new Set([...found, ...indexes].map(({ prefix }) => prefix))]
   const tooWide = except.filter((word) => wanted.some((prefix) => coversPrefix([word], prefix)))
   const locks = missingIn(withoutPrefixes(except, tooWide), found.flatMap(lockPrefixesOf))
   const kept = missingIn(keep, wanted)

@@ -9,6 +9,7 @@ import {
 } from '../../protocol/cluster/eviction-settings.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { type KnownKey, needsKeeping, recognizeKey } from '../../protocol/known-keys.ts'
+import { logoutIndexOf } from '../../protocol/logout-indexes.ts'
 import { EvictionPolicy, type PastUse } from './eviction-policy.ts'
 import { PINNED } from './item.ts'
 import { ItemKey } from './item-key.ts'
@@ -81,6 +82,20 @@ export class Evictable {
   noteKey(key: ItemKey): void {
     if (!hasPrefix(key, this.#unmatched)) return
     this.#unmatched = this.#unmatched.filter((prefix) => !hasPrefix(key, [prefix]))
+    this.#checkLogoutIndex(key.toString())
+  }
+
+  /** The index of a kept session may have been lost already, so no key of its own would reveal it. */
+  #checkLogoutIndex(session: string): void {
+    const index = logoutIndexOf(session)
+    if (!index || this.rule.allowsKey(session)) return
+    const { prefix } = index
+    // Not every site writes an index, so its prefix is not mistyped.
+    this.#unmatched = this.#unmatched.filter((each) => each !== prefix)
+    const isSettled = this.#recognized.includes(prefix) || this.#except.includes(prefix)
+    if (isSettled || !this.rule.allowsKey(prefix)) return
+    this.#recognized.push(prefix)
+    this.unprotected.push(index)
   }
 
   get isCounting(): boolean {

@@ -3,7 +3,8 @@
  * docs/guides/configure.md states the same rule:
  *
  * 1. If memcached runs with `-M`, nothing is evicted.
- * 2. Otherwise, well-known sessions are kept, with cache mode and `when-full evict`.
+ * 2. Otherwise, well-known sessions are kept, with cache mode and `when-full evict`. Kept sessions
+ *    bring their logout index along, also if the operator has chosen them.
  * 3. The cache is volatile only if keys are kept, and no other key may be a session.
  */
 import {
@@ -21,6 +22,7 @@ import { lockPrefixesOf } from '../../protocol/cluster/unprotected-keys.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
 import { needsKeeping } from '../../protocol/known-keys.ts'
 import { textOf } from '../../protocol/latin1.ts'
+import { type LogoutIndex, logoutIndexesOf } from '../../protocol/logout-indexes.ts'
 import { counted, listed } from '../../protocol/words.ts'
 import { EvictionRule } from '../../server/keystore/evictable.ts'
 import { namedCacheOf } from './selection.ts'
@@ -28,6 +30,8 @@ import type { MemcachedSurvey, SurveyedPrefix } from './survey.ts'
 
 /** How many prefixes a warning names. */
 const NAMED_MAX = 5
+/** In a flag, a comma or a space would separate two prefixes, and a hyphen would begin a flag. */
+const UNFIT_FOR_FLAG = /^-|[,\s]/
 
 /** `keep`: copied and kept. `copy`: copied, and evictable. `cache`: not copied. */
 export type Fate = 'keep' | 'copy' | 'cache'
@@ -37,6 +41,7 @@ export interface Recommendation {
   readonly lists: EvictionLists
   readonly isVolatile: boolean
   readonly rows: readonly (SurveyedPrefix & { readonly fate: Fate })[]
+  readonly keptIndexes: readonly LogoutIndex[]
   readonly keptBytes: number
   readonly sessionsWithoutExpiry: number
   readonly warnings: readonly string[]
@@ -46,20 +51,24 @@ export type ChosenLists = { readonly [Name in ListName]?: PrefixList | undefined
 
 /** @param chosen The lists that the operator has given. */
 export function recommend(survey: MemcachedSurvey, chosen: ChosenLists = {}): Recommendation {
-  const lists = survey.evictionCount === null ? NO_EVICTION : listsFor(survey, chosen)
+  const lists =
+    survey.evictionCount === null ? NO_EVICTION : completed(listsFor(survey, chosen), survey)
   const rows = survey.prefixes.map((row) => ({ ...row, fate: fateOf(row, lists) }))
   const keepsAny = lists.keep.length > 0 || !coversPrefix(lists.evict, '')
   const isAutomatic = !chosen.keep && !chosen.evict
+  const indexes = neededIndexes(lists, survey)
+  const indexWarnings = indexes.filter(({ prefix }) => !isKept(prefix, lists)).map(indexWarning)
   return {
     lists,
     isVolatile: lists.evict.length > 0 && keepsAny && rows.every(({ fate }) => fate !== 'copy'),
     rows,
+    keptIndexes: indexes.filter(({ prefix }) => isKept(prefix, lists)),
     keptBytes: sumOf(
       rows.filter(({ fate }) => fate === 'keep'),
       'bytes',
     ),
     sessionsWithoutExpiry: sumOf(rows.filter(hasSessions), 'itemsWithoutExpiry'),
-    warnings: lists.evict.length === 0 ? [] : warningsFor(rows, isAutomatic),
+    warnings: lists.evict.length === 0 ? [] : [...warningsFor(rows, isAutomatic), ...indexWarnings],
   }
 }
 
@@ -90,9 +99,12 @@ function listsFor({ prefixes }: MemcachedSurvey, chosen: ChosenLists): EvictionL
     .sort((a, b) => isSession(b) - isSession(a) || b.items - a.items)
   let [keep, except]: [PrefixList, PrefixList] = [[], []]
   for (const { known } of wanted) {
-    // In a flag, a comma or a space would separate two prefixes, and a hyphen would begin a flag.
-    if (!known || /^-|[,\s]/.test(known.prefix)) continue
-    const moreKept = unionOf(keep, [escapeKey(known.prefix)])
+    if (!known || UNFIT_FOR_FLAG.test(known.prefix)) continue
+    const together = [known, ...logoutIndexesOf([known.prefix])]
+    const moreKept = unionOf(
+      keep,
+      together.map(({ prefix }) => escapeKey(prefix)),
+    )
     // A session's lock exists only during a request, so the listing may have none.
     const moreExcepted = unionOf(except, lockPrefixesOf(known).map(escapeKey))
     if (whyNoPrefixList(moreKept) !== null || whyNoPrefixList(moreExcepted) !== null) continue
@@ -100,6 +112,40 @@ function listsFor({ prefixes }: MemcachedSurvey, chosen: ChosenLists): EvictionL
     except = moreExcepted
   }
   return { evict, keep: chosen.keep ?? keep.toSorted(), except: chosen.except ?? except.toSorted() }
+}
+
+/** Adds the logout indexes of kept sessions, and excepts the cached sessions that share their prefix. */
+function completed(lists: EvictionLists, survey: MemcachedSurvey): EvictionLists {
+  let { keep, except = [] } = lists
+  for (const { prefix } of neededIndexes(lists, survey)) {
+    if (!isKept(prefix, lists) && !coversPrefix(except, prefix)) keep = addIfFits(keep, prefix)
+  }
+  for (const { known, prefix } of survey.prefixes) {
+    if (known?.use !== 'cachedSession' || coversPrefix(except, prefix)) continue
+    const isCaught = coversPrefix(keep, prefix) && !prefixesOf(keep).includes(prefix)
+    if (isCaught) except = addIfFits(except, prefix)
+  }
+  return { ...lists, keep, except }
+}
+
+function addIfFits(list: PrefixList, prefix: string): PrefixList {
+  const longer = unionOf(list, [escapeKey(prefix)])
+  return whyNoPrefixList(longer) === null && !UNFIT_FOR_FLAG.test(prefix) ? longer : list
+}
+
+/** The logout indexes of the sessions that these lists keep. */
+function neededIndexes(lists: EvictionLists, survey: MemcachedSurvey): LogoutIndex[] {
+  const all = [...survey.logoutIndexes, ...logoutIndexesOf(prefixesOf(lists.keep))]
+  const byPrefix = new Map(all.map((index) => [index.prefix, index]))
+  return [...byPrefix.values()].filter(({ sessionPrefix }) => isKept(sessionPrefix, lists))
+}
+
+function indexWarning({ software, prefix }: LogoutIndex): string {
+  return `the sessions of ${software} are kept without their logout index, so a logout can leave the user logged in: name ${textOf(prefix)} in --keep, and not in --except`
+}
+
+function isKept(prefix: string, lists: EvictionLists): boolean {
+  return !new EvictionRule(lists).allowsKey(prefix)
 }
 
 function isWorthKeeping({ known, itemsWithoutExpiry }: SurveyedPrefix): boolean {
@@ -110,8 +156,8 @@ function isWorthKeeping({ known, itemsWithoutExpiry }: SurveyedPrefix): boolean 
 function fateOf(row: SurveyedPrefix, lists: EvictionLists): Fate {
   const { prefix, known, mayBeSessions } = row
   if (known?.use === 'sessionLock') return 'cache'
-  if (!new EvictionRule(lists).allowsKey(prefix)) return 'keep'
-  const isValuable = known ? known.use !== 'lock' : mayBeSessions
+  if (isKept(prefix, lists)) return 'keep'
+  const isValuable = known ? needsKeeping(known) && known.use !== 'lock' : mayBeSessions
   return isValuable && !coversPrefix(namedCacheOf(lists), prefix) ? 'copy' : 'cache'
 }
 

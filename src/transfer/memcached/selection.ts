@@ -10,6 +10,7 @@ import {
   prefixesOf,
   withoutPrefixes,
 } from '../../protocol/cluster/eviction-settings.ts'
+import { logoutIndexesOf } from '../../protocol/logout-indexes.ts'
 import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
 import { isKnownCache, isSessionLock, mustSurvive } from '../../protocol/possible-sessions.ts'
 import { EvictionRule } from '../../server/keystore/evictable.ts'
@@ -31,7 +32,18 @@ export function listedPrefixesOf({ prefixes, hasOthers }: Selection): readonly s
 export function selectPrefixes(prefixes: readonly string[]): Selection {
   const includes = (key: string): boolean =>
     prefixes.some((prefix) => key.startsWith(prefix)) && !isSessionLock(key)
-  return { prefixes, includes }
+  return withLogoutIndexes({ prefixes, includes })
+}
+
+/** Leaves the prefixes as they are, so that a copy that an older version has begun can resume. */
+function withLogoutIndexes(selection: Selection): Selection {
+  const missing = logoutIndexesOf(selection.prefixes).filter(
+    ({ prefix }) => !selection.includes(prefix),
+  )
+  if (missing.length === 0) return selection
+  const includes = (key: string): boolean =>
+    selection.includes(key) || missing.some(({ prefix }) => key.startsWith(prefix))
+  return { ...selection, hasOthers: true, includes }
 }
 
 /**
@@ -41,7 +53,8 @@ export function selectPrefixes(prefixes: readonly string[]): Selection {
  */
 export function selectByDefault(settings: StatLines): Selection {
   const isCacheMode = settings.get('cache_mode') === 'on' && !settings.has('volatile_cache')
-  return (isCacheMode ? selectSurviving : selectKept)(listsIn(settings))
+  const lists = listsIn(settings)
+  return isCacheMode ? selectSurviving(lists) : withLogoutIndexes(selectKept(lists))
 }
 
 export function listsIn(settings: StatLines): EvictionLists {

@@ -8,6 +8,8 @@ import type { MemcachedSurvey, SurveyedPrefix } from './survey.ts'
 const ROWS_MAX = 30
 const USES = {
   session: 'sessions',
+  logoutIndex: 'logout index',
+  cachedSession: 'cached sessions',
   sessionLock: 'session locks',
   lock: 'locks',
   rateLimit: 'rate limits',
@@ -35,6 +37,10 @@ export function surveyReport(survey: MemcachedSurvey, recommendation: Recommenda
     Object.entries(FATES)
       .map(([fate, meaning]) => `${fate}: ${meaning}`)
       .join('; '),
+    ...recommendation.keptIndexes.map(
+      ({ software, prefix }) =>
+        `${textOf(prefix)} is kept with the sessions of ${software}, because a logout needs it.`,
+    ),
     `Kept keys take ${share}% of the memory limit of ${sizeText(limitBytes)}.`,
     `Sessions without an expiry: ${sessionsWithoutExpiry}.`,
     evictionCount === null

@@ -3,6 +3,7 @@
 import type { Io } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/known-keys.ts'
+import { type LogoutIndex, logoutIndexOf } from '../../protocol/logout-indexes.ts'
 import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
 import { mustSurvive } from '../../protocol/possible-sessions.ts'
 import type { SampledItem } from '../../server/keystore/item-store.ts'
@@ -31,6 +32,8 @@ export interface MemcachedSurvey {
   readonly bytes: number
   /** The largest first. */
   readonly prefixes: readonly SurveyedPrefix[]
+  /** Those of the listed sessions, whether or not they have keys. */
+  readonly logoutIndexes: readonly LogoutIndex[]
   readonly limitBytes: number
   /** How many items the servers have evicted since they started; null if they run with `-M`. */
   readonly evictionCount: number | null
@@ -78,6 +81,7 @@ export async function survey(
   configured: readonly string[] = [],
 ): Promise<MemcachedSurvey> {
   const rowsOfKnown = new Map<string, SurveyedPrefix>()
+  const indexes = new Map<string, LogoutIndex>()
   // Possible sessions have a sample of their own, or many pages would hide a few of them.
   const samples = [...configured, '']
     .sort((a, b) => b.length - a.length)
@@ -86,6 +90,8 @@ export async function survey(
   const add = (item: DumpedItem): void => {
     items++
     bytes += item.bytes
+    const index = logoutIndexOf(item.key)
+    if (index && indexes.size < KNOWN_PREFIXES_MAX) indexes.set(index.prefix, index)
     const known = recognizeKey(item.key)
     if (!known || (!rowsOfKnown.has(known.prefix) && rowsOfKnown.size >= KNOWN_PREFIXES_MAX)) {
       const sample = samples.find(({ prefix }) => item.key.startsWith(prefix))
@@ -119,6 +125,7 @@ export async function survey(
     items,
     bytes,
     prefixes: [...rowsOfKnown.values(), ...rows].sort((a, b) => b.bytes - a.bytes),
+    logoutIndexes: [...indexes.values()],
     limitBytes: settings.reduce((sum, each) => sum + Number(each.get('maxbytes')), 0),
     evictionCount: settings[0]?.get('evictions') === 'off' ? null : evictionCount,
     flags: flagsFor(settings),

@@ -15,6 +15,7 @@ test.each([
   [{ keep: ['a:'], except: ['a:lock:'], evict: ['all'] }, []],
   [{ keep: ['a:longer:', 'c:'] }, []],
   [{ keep: ['a:', 'd:'] }, ['d:']],
+  [{ keep: ['sp.session.'] }, ['sp.session.', 'sp.saml.LogoutStore.']],
 ])('a second takeover with %j adds %j', (wanted, added) => {
   expect(prefixesToAdd(wanted, CONFIGURED, STORED)).toEqual(added)
 })

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { KEY_PATTERNS, recognizeKey } from '../../../src/protocol/known-keys.ts'
+import { KEY_PATTERNS, recognizeKey, softwareOfPrefix } from '../../../src/protocol/known-keys.ts'
 import { ItemKey } from '../../../src/server/keystore/item-key.ts'
 import { mayHaveMarker } from '../../../src/server/keystore/marker-filter.ts'
 import { ROOT } from '../../support/root.ts'
@@ -9,6 +9,8 @@ import { ROOT } from '../../support/root.ts'
 const USES = {
   sessions: 'session',
   'session locks': 'sessionLock',
+  'cached sessions': 'cachedSession',
+  'logout index': 'logoutIndex',
   locks: 'lock',
   'rate limits': 'rateLimit',
   results: 'result',
@@ -52,6 +54,7 @@ test.each([
   ['Rails', '_session_id:', HEX],
   ['Rails', 'rack:session:', `2::${HEX}${HEX}`],
   ['PHP', 'shop.memc.sess.key.', 'lockd0,-A'],
+  ['SimpleSAMLphp', 'sso.example.org.session.', HEX],
   ['MediaWiki', 'wiki-en_:MWSession:', ID],
   ['Flask-Session', 'shop:session:', `${ID}_-AbCdEfGhI`],
   ['Flask-Limiter', 'LIMITER/', '::1/api.search/100/1/day/expires'],
@@ -62,7 +65,7 @@ test.each([
 
 test.each([
   '',
-  `:1:django.contrib.sessions.cached_db${ID}`,
+  `user.42.session.${HEX}`,
   `:1:views.decorators.cache.cache_page..GET.${HEX}.${HEX}.en-us.UTC`,
   `views/talks/by_session_id:${HEX}`,
   'session:42',
@@ -93,4 +96,14 @@ test('the filter stops nearly all ordinary keys', () => {
     return `:1:views.decorators.cache.cache_page..GET.${Math.imul(at, 0x2545f491).toString(16)}.en-us`
   })
   expect(keys.filter(passesFilter).length).toBeLessThan(200)
+})
+
+test.each([
+  ['my_wiki:MWSession:', 'MediaWiki'],
+  ['rack:session:', 'Rails'],
+  ['.session.', 'SimpleSAMLphp'],
+  ['session:', null],
+  ['cart:', null],
+])('the prefix %s belongs to %s', (prefix, software) => {
+  expect(softwareOfPrefix(prefix)).toBe(software)
 })

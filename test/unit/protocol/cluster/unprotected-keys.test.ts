@@ -121,3 +121,26 @@ test('does not advise keeping locks that may never expire', () => {
   const locks = ['app:laravel_unique_job:Reindex:1', 'app:laravel-queue-overlap:Bill:1']
   expect(adviceOf(storeWith({}, locks))).toBeNull()
 })
+
+const SAML = '.session.5d1c7a90be34f6028c9e1b7d4a3f6082'
+const INDEX = '.saml.LogoutStore.'
+
+test.each([
+  [['.session.'], [SAML], INDEX],
+  [['.session.'], [`${INDEX}5d1c:7`, SAML], INDEX],
+  [['sp1.sess'], [`sp1${SAML}`], `sp1${INDEX}`],
+  [['s:'], [`s:${ID}AbCdEfGh_-w`], 'd:'],
+  [[], [SAML], `.session. ${INDEX}`],
+])('with keep %j, the keys %j need %s for a logout', (keep, keys, added) => {
+  expect(adviceOf(storeWith({ keep }, keys))?.commands).toEqual([
+    `raftcached config keep --add ${added}`,
+  ])
+})
+
+test.each([{ keep: ['.session.', INDEX] }, { keep: ['.session.'], except: [INDEX] }])(
+  'says nothing about an empty logout index under %j',
+  (lists) => {
+    const items = storeWith(lists, [SAML])
+    expect([adviceOf(items), items.evictable?.unmatchedKeep]).toEqual([null, []])
+  },
+)

@@ -5,12 +5,19 @@ import {
   modeFlagsOf,
   recommend,
 } from '../../../../src/transfer/memcached/recommendation.ts'
-import { selectSurviving } from '../../../../src/transfer/memcached/selection.ts'
+import {
+  selectByDefault,
+  selectPrefixes,
+  selectSurviving,
+} from '../../../../src/transfer/memcached/selection.ts'
 import { surveyOf } from '../../../support/survey.ts'
 
 const HEX = '5d1c7a90be34f6028c9e1b7d4a3f6082'
 const RAILS = `_session_id:${HEX}`
 const LARAVEL = 'laravel_cache_:Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSdH8gJ2fQx'
+const DIGEST = 'Zk3_v9Xq-2Mc7Lz8B4nT6r0Wy5uE1-SdH8gJ2fQx_7w'
+const SAML = `.session.${HEX}`
+const INDEX = '.saml.LogoutStore.'
 const CACHE_MODE = '--cache-mode --when-full evict'
 
 async function adviceFor(...args: Parameters<typeof surveyOf>) {
@@ -24,6 +31,10 @@ test.each([
   '8kq2v0d7m1c5r9t3b6n4h0j2la',
   'Zk3_v9Xq-2Mc7Lz8B4nT6r0Wy5uE1-Sd',
   'app:3f2b8c1e-7a4d-4e59-9c06-d1b5a7e8f240',
+  `s:${DIGEST}`,
+  `d:${DIGEST}`,
+  'd:alice@https://id.example.org/',
+  `${HEX}-n1.tomcat2`,
   'sess:17',
   'shop:UserSession:17',
 ])('%s may be a session', (key) => expect(mayBeSession(key)).toBe(true))
@@ -32,6 +43,9 @@ test.each([
   'page:17',
   'post:how-to-bake-bread-in-2024-at-home',
   'assessment:4',
+  `a:${DIGEST}`,
+  `tokens/${HEX}${HEX}`,
+  `global:resourceloader-filter:minify-js:9:${HEX}`,
   `:1:template.cache.menu.${HEX}`,
   `:1:django.contrib.sessions.cached_db${HEX}`,
   `views/posts/show:${HEX}`,
@@ -85,4 +99,50 @@ test('chosen lists decide on possible sessions', async () => {
 
 test('a memcached that does not evict is replaced by a server that does not', async () => {
   expect((await adviceFor([RAILS, LARAVEL], { evictions: 'off' })).flags).toBe('-M')
+})
+
+test.each<[string[], ChosenLists, string[]]>([
+  [[SAML], {}, [INDEX, '.session.']],
+  [[`shop${SAML}`], {}, [`shop${INDEX}`, 'shop.session.']],
+  [[], { keep: ['sp1.session.'] }, ['sp1.session.', `sp1${INDEX}`]],
+  [[SAML], { keep: ['.sess'] }, ['.sess', INDEX]],
+  [[SAML], { keep: ['.s'] }, ['.s']],
+  [[SAML], { keep: ['cart:'] }, ['cart:']],
+  [[SAML], { evict: ['.saml.'] }, [INDEX]],
+  [[`s:${DIGEST}`], { keep: ['s:'] }, ['s:', 'd:']],
+  [[`s:${DIGEST}`], {}, []],
+  [['s:17'], { keep: ['s:'] }, ['s:']],
+])('a logout index is kept with its sessions: %j and %j keep %j', async (keys, chosen, keep) => {
+  expect(recommend(await surveyOf(keys), chosen).lists.keep).toEqual(keep)
+})
+
+test('sessions are not kept if their logout index does not fit', async () => {
+  const others = Array.from({ length: 31 }, (_, at) => `site${at}:${RAILS}`)
+  expect((await adviceFor([...others, SAML])).lists.keep).not.toContain('.session.')
+})
+
+test('warns of an exception for a logout index', async () => {
+  const { warnings } = recommend(await surveyOf([SAML]), { except: ['.saml.'] })
+  expect(warnings).toEqual([expect.stringContaining('without their logout index')])
+})
+
+test('every copy of sessions includes their logout index', () => {
+  const settings = { evict_prefixes: 'all', keep_prefixes: '.session.', volatile_cache: 'on' }
+  for (const { includes, hasOthers } of [
+    selectPrefixes(['.session.']),
+    selectByDefault(new Map(Object.entries(settings))),
+    selectSurviving({ evict: ['all'], keep: ['.session.'] }),
+  ]) {
+    expect([hasOthers, includes(`${INDEX}${HEX}:7`), includes('page:1')]).toEqual([
+      true,
+      true,
+      false,
+    ])
+  }
+})
+
+test("Django's cached sessions are neither kept nor copied with its other sessions", async () => {
+  const keys = ['cache', 'cached_db'].map((engine) => `:1:django.contrib.sessions.${engine}${HEX}`)
+  const { isCopied, isVolatile } = await adviceFor(keys)
+  expect([keys.map(isCopied), isVolatile]).toEqual([[true, false], true])
 })
