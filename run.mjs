@@ -62,7 +62,7 @@ const SCRIPTS = {
     linux: compiled('a .deb and a tarball that contain Node.js', 'packaging/main'),
   },
   docs: {
-    reference: vitest('regenerate the command and metrics references', [
+    reference: vitest('regenerate the command and metrics references, and the client settings', [
       'test/unit/reference.test.ts',
       '--update',
     ]),

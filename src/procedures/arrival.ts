@@ -3,9 +3,11 @@ import { explain } from '../admin/explain.ts'
 import { pauseText } from '../admin/format.ts'
 import { listenerText } from '../io/listen-points.ts'
 import { STAGED_SOCKET } from '../options/service-paths.ts'
+import { describeClientSettings } from '../protocol/client-settings.ts'
 import type { EvictionLists } from '../protocol/cluster/eviction-settings.ts'
 import { describeList, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import { recognizeKey, softwareOfPrefix } from '../protocol/known-keys.ts'
 import { counted, shellWord } from '../protocol/words.ts'
 import type { GivenAddress } from '../server/discovery/token/peer-address.ts'
 import { mayServe } from '../server/log/directory-marks.ts'
@@ -57,6 +59,7 @@ export async function arriveEmpty(
 ): Promise<void> {
   const { host } = run
   const { token, data } = state
+  await showClientSettings(run, admitted)
   await beginProcedure(run, { procedure: 'join', origin: 'none' })
   const config = await host.readFile(CONFIG_FILE)
   if (config && !(await host.stat(SOCKET_DROP_IN)))
@@ -81,6 +84,7 @@ export async function arriveFromMemcached(
   const { host } = run
   await assertReplaceable(host)
   const { peer, listeners } = await examineMemcached(run, await readConfig(host))
+  await showClientSettings(run, admitted, peer)
   await beginProcedure(run, { procedure: 'join', origin: 'memcached' })
   const transfer = (await mayCopy(run, admitted, false))
     ? await startCopy(run, admitted, peer, null)
@@ -107,6 +111,7 @@ export async function arriveFromServer(
   const access = { ...(await serviceAccess(run)) }
   const source = run.using(new ClusterPeer(access))
   const lists = listsIn(await run.askStats(source, 'settings'))
+  await showClientSettings(run, admitted, source)
   await beginProcedure(run, { procedure: 'join', origin: 'standalone' })
   const isCopied = await mayCopy(run, admitted, isDataOf(data, admitted.token))
   const transfer = isCopied ? await startCopy(run, admitted, source, lists) : null
@@ -129,6 +134,28 @@ export async function arriveFromServer(
   })
   await host.stop(GUARD)
   run.operator.say(`Clients waited for at most ${pauseText(openedMs - closingMs)}.`)
+}
+
+/** Recognizes software by the prefixes that the cluster keeps, and by the keys of this machine's server. */
+async function showClientSettings(
+  run: ProcedureRun,
+  { token }: Admitted,
+  source?: Peer,
+): Promise<void> {
+  const software = new Set<string>()
+  const note = (name?: string | null): void => {
+    if (name) software.add(name)
+  }
+  const cluster = run.using(new ClusterPeer(accessByToken(run.io, token)))
+  try {
+    const { keep } = listsIn(await cluster.stats('settings'))
+    for (const prefix of prefixesOf(keep)) note(softwareOfPrefix(prefix))
+    await source?.list([''], ({ key }) => note(recognizeKey(key)?.software))
+  } catch {
+    // Advice must not stop a join, which a cluster without a leader may need.
+  }
+  cluster.close()
+  for (const line of describeClientSettings(software)) run.operator.say(line)
 }
 
 /** Makes the next start of the service that of a member. @param earlier Data that the member must not use. */

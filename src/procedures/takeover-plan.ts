@@ -6,7 +6,9 @@ import type { TypedLists } from '../options/prefixes.ts'
 import { prefixWarnings, wordsWithPrefixes } from '../options/prefixes.ts'
 import { variableOf } from '../options/table.ts'
 import { variableWarnings } from '../options/variable-warnings.ts'
+import { describeClientSettings } from '../protocol/client-settings.ts'
 import { LIST_NAMES, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
+import { softwareOfPrefix } from '../protocol/known-keys.ts'
 import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
@@ -84,6 +86,11 @@ export async function planTakeover(
     say(
       `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and access to all keys. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
     )
+  const software = [
+    ...found.prefixes.flatMap(({ known }) => known?.software ?? []),
+    ...prefixesOf(recommendation.lists.keep).flatMap((prefix) => softwareOfPrefix(prefix) ?? []),
+  ]
+  for (const line of describeClientSettings(software)) say(line)
   const ignored = await variableWarnings('serve', sources.variables, async () => [])
   for (const warning of [
     ...ignored,

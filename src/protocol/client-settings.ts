@@ -11,7 +11,8 @@ export interface ClientSettings {
   readonly lines: readonly string[]
 }
 
-const PHP_OPTIONS = '[Memcached::OPT_CONNECT_TIMEOUT => 6000, Memcached::OPT_POLL_TIMEOUT => 6000]'
+const PHP_OPTIONS =
+  '[\\Memcached::OPT_CONNECT_TIMEOUT => 6000, \\Memcached::OPT_POLL_TIMEOUT => 6000]'
 const PYLIBMC_BEHAVIORS = '{"connect_timeout": 6000, "_poll_timeout": 6000, "retry_timeout": 0}'
 const NODE_OPTIONS = ['timeout: 6_000,', 'retries: 1,', 'retry: 1,', 'failures: 1_000_000,']
 
@@ -64,7 +65,7 @@ export const CLIENT_SETTINGS: readonly ClientSettings[] = [
   },
   {
     software: 'SimpleSAMLphp',
-    place: 'config.php, at its end',
+    place: "config.php, at its end, if it uses PHP's extension memcached",
     lines: [
       "foreach (array_keys($config['memcache_store.servers']) as $group) {",
       `    $config['memcache_store.servers'][$group]['options'] = ${PHP_OPTIONS};`,

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { clientProgram } from '../../bin/client/program.ts'
 import { storeProgram } from '../../bin/store/program.ts'
 import { cliPage } from '../support/docs/cli-page.ts'
+import { withClientSettings } from '../support/docs/client-guide.ts'
 import { metricsPage } from '../support/docs/metrics-page.ts'
 import { ROOT } from '../support/root.ts'
 
@@ -23,4 +24,9 @@ test('metrics.md is current, and lists every metric that the source names', asyn
   const names = (text: string) => new Set(text.match(/raftcached_\w+/g))
   expect(names(page)).toEqual(names(source))
   await expect(page, HINT).toMatchFileSnapshot(join(REFERENCE, 'metrics.md'))
+})
+
+test('the client settings in connect-a-client.md are current', async () => {
+  const path = join(ROOT, 'docs', 'guides', 'connect-a-client.md')
+  await expect(withClientSettings(readFileSync(path, 'utf8')), HINT).toMatchFileSnapshot(path)
 })
