@@ -17,6 +17,7 @@ import {
   type PrefixList,
   parsePrefixList,
   type Reclassified,
+  SESSIONS_PERSIST,
   STILL_EVICTS,
   shellWordsOf,
   statOfList,
@@ -192,6 +193,8 @@ async function printConfig(cluster: ClusterAccess, only?: string): Promise<void>
       else for (const [shard, value] of values.entries()) out.line(lineOf(name, value, shard))
     }
     if (!only && replies[0]?.get('volatile_cache') === 'on') out.line(VOLATILE_CACHE)
+    if (!only && replies[0]?.has('persist_sessions'))
+      out.line(`persist-sessions: on, ${SESSIONS_PERSIST}`)
   })
 }
 

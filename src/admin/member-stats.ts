@@ -18,7 +18,7 @@ export interface MemberStats {
   /** The kept items among them. */
   readonly keptEvictions: number | null
   /** How evictable items are stored; null while eviction is off, or if the server is too old to say. */
-  readonly cache: 'durable' | 'cacheMode' | 'volatile' | null
+  readonly cache: 'durable' | 'cacheMode' | 'volatile' | 'persistSessions' | null
   readonly whenFull: WhenFull | null
   /** 0 if there is no limit. */
   readonly memoryLimitBytes: number | null
@@ -70,6 +70,7 @@ export function statsOf({ samples, before }: Observation, id: string): MemberSta
 
 function cacheOf({ stats }: Sample): MemberStats['cache'] {
   if (!stats.has('kept_evictions')) return null
+  if (stats.has('persist_sessions')) return 'persistSessions'
   return stats.has('volatile_cache')
     ? 'volatile'
     : stats.has('cache_mode')

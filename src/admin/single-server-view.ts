@@ -2,6 +2,7 @@
  * Describes a single server in topics, which the status screen and the web page only lay out. Pure.
  * A fact that the server did not report is omitted, never guessed.
  */
+
 import { SERVICE_DIRECTORY } from '../options/service-paths.ts'
 import type { Phrase, SingleServerView, ViewTopic } from '../page/snapshot.ts'
 import {
@@ -9,6 +10,7 @@ import {
   coversPrefix,
   type PrefixList,
   prefixesOf,
+  SESSIONS_PERSIST,
 } from '../protocol/cluster/eviction-settings.ts'
 import { unescapeKey } from '../protocol/escaped-key.ts'
 import { bytesOf } from '../protocol/latin1.ts'
@@ -83,6 +85,7 @@ const STORAGE = {
   durable: 'on disk; a flush removes the kept items too',
   cacheMode: 'cache mode, on disk; a flush spares the kept items',
   volatile: 'volatile cache, in memory only; a flush spares the kept items',
+  persistSessions: 'in memory only, except possible sessions; a flush removes those too',
 } as const
 
 const WHEN_FULL = {
@@ -95,7 +98,9 @@ function keptAndCache(server: SingleServer, { whenFull }: MemberStats): ViewTopi
   if (keptBytes === null || cacheBytes === null) return []
   const keys = prefixes && describeKeys(prefixes)
   const scope = userPrefix ? ['within', literal(unescapeKey(userPrefix)), 'only:'] : []
-  const kept = [keys && [...scope, ...keys.kept], whenFull && WHEN_FULL[whenFull]]
+  const unnamed =
+    cache === 'persistSessions' && 'possible sessions survive a restart without being kept'
+  const kept = [keys && [...scope, ...keys.kept], whenFull && WHEN_FULL[whenFull], unnamed]
   const cached = [keys && [...scope, ...keys.cache], cache && STORAGE[cache]]
   return [
     { ...topic('Kept', shortSizeText(keptBytes), ...kept), legend: 'kept' },
@@ -152,6 +157,7 @@ function restart(server: SingleServer, { problems }: Overview): ViewTopic | null
   const size = cacheBytes === null ? '' : ` (${shortSizeText(cacheBytes)})`
   if (isVolatilePending)
     return loses(`the cache${size}`, 'the next start makes it volatile; kept items survive')
+  if (cache === 'persistSessions') return loses('the cache', SESSIONS_PERSIST)
   if (cache === 'cacheMode')
     return loses('nothing', 'a crash may lose the items cached just before it')
   if (cache !== 'volatile') return loses('nothing', 'all items also survive a crash')

@@ -96,6 +96,7 @@ function prefixesIn(settings: Settings, userPrefix: string): SingleServer['prefi
 
 function cacheIn(settings: Settings): SingleServer['cache'] {
   if (!settings.has('evict_prefixes')) return 'none'
+  if (settings.has('persist_sessions')) return 'persistSessions'
   if (settings.has('volatile_cache')) return 'volatile'
   return settings.get('cache_mode') === 'on' ? 'cacheMode' : 'durable'
 }

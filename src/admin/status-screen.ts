@@ -7,6 +7,7 @@
 
 import { addressText } from '../io/io.ts'
 import { STAGED_SOCKET } from '../options/service-paths.ts'
+import { SESSIONS_PERSIST } from '../protocol/cluster/eviction-settings.ts'
 import { settingNamed } from '../protocol/cluster/settings.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 import { printable, printableMessage } from '../protocol/printable.ts'
@@ -184,6 +185,7 @@ const CACHE_TEXTS = {
   durable: 'on disk; a flush removes the kept items too',
   cacheMode: 'cache mode; a flush spares the kept items',
   volatile: 'volatile cache, in memory only; a restart removes them',
+  persistSessions: SESSIONS_PERSIST,
 } as const
 
 function describeModes(leaders: readonly MemberOverview[]): string[] {

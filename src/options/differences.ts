@@ -34,7 +34,7 @@ export const MISSING_OPTIONS: Readonly<Record<'serve' | 'addsrv', readonly Missi
     },
     { names: ['user', 'daemon', 'logfile', 'pidfile'], instead: 'use a service manager' },
     {
-      names: ['volatileCache', 'listenBacklog', 'udpPort', 'config', 'check'],
+      names: ['volatileCache', 'persistSessions', 'listenBacklog', 'udpPort', 'config', 'check'],
       instead: 'use raftcached serve to replace a single memcached',
     },
   ],

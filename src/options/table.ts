@@ -321,6 +321,12 @@ const OPTIONS = {
     group: 'common',
     commands: ['serve'],
   },
+  persistSessions: {
+    flags: '--persist-sessions',
+    help: 'sessions and possible sessions survive a restart, and the cache does not; implies --cache-mode',
+    group: 'common',
+    commands: ['serve'],
+  },
   whenFull: {
     flags: '--when-full <action>',
     help: 'once kept items fill the memory, evict the least used or refuse writes (default: unchanged, initially refuse)',

@@ -190,7 +190,8 @@ async function allowGrowth(
   local: ClusterAccess,
   { members }: Token,
 ): Promise<void> {
-  if ((await localStats(local)).has('volatile_cache')) {
+  const stats = await localStats(local)
+  if (stats.has('volatile_cache') || stats.has('persist_sessions')) {
     // Otherwise a flush would remove the sessions from now on.
     await changeSetting(run, local, 'cache-mode on')
     run.operator.note(

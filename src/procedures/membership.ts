@@ -56,7 +56,7 @@ export async function prepareMembership(
 ): Promise<OptionTexts> {
   await saveToken(host, token)
   const cluster = (await serviceTokenPath(host)) ?? TOKEN_FILE
-  return { volatileCache: '', ...addressOptions(given), cluster }
+  return { volatileCache: '', persistSessions: '', ...addressOptions(given), cluster }
 }
 
 export async function forgetCluster(host: ServiceHost): Promise<void> {

@@ -25,6 +25,7 @@ import {
   listsWith,
   optionNeedingEviction,
   type StartOptions,
+  volatileFlagOf,
   withStartOptions,
 } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
@@ -32,7 +33,7 @@ import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { EVICT_ALL } from '../protocol/commands/refused-sets.ts'
 import { evictLine } from '../protocol/commands/removal-lines.ts'
 import { counted } from '../protocol/words.ts'
-import { EvictionRule } from './keystore/evictable.ts'
+import { EvictionRule, possibleSessionsUnder } from './keystore/evictable.ts'
 import type { StateMachine } from './keystore/state-machine.ts'
 import { type Arrival, checkLocation } from './log/fingerprint.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
@@ -53,7 +54,7 @@ import type { SheddingRules } from './snapshots/shedding.ts'
 const NOTHING_KEPT =
   'no key is kept, so every restart empties the store: name the prefixes of your sessions in --keep'
 const NOTHING_VOLATILE =
-  '--volatile-cache has no effect, because eviction is off: run raftcached config evict all, and restart'
+  'has no effect, because eviction is off: run raftcached config evict all, and restart'
 const START_AS_MEMBER: Advice = {
   token: 'add --cluster FILE with the token of that cluster',
   dedicated: advise`add --join, start it with ${subcommand('addsrv')}`,
@@ -191,16 +192,18 @@ export async function lead(
   const next = withStartOptions(raft.config, options, items, replica.clocks.unixMs)
   const lists = next.eviction ?? NO_EVICTION
   const isVolatile = options.isVolatile === true && lists.evict.length > 0
+  const { persistsSessions = false } = options
   if (isVolatile) {
     const countBefore = items.count
-    for (const line of removalsOfCache(replica.machine, lists)) {
+    for (const line of removalsOfCache(replica.machine, lists, persistsSessions)) {
       await complete(() => ({ isDone: replica.proposeInternal(line, 1), why: 'the log is busy' }))
     }
     await applied()
     const removed = `the volatile cache has removed ${counted(countBefore - items.count, 'evictable item')} from the disk`
     if (items.count < countBefore) logger.warn({}, removed)
-    if (lists.keep.length === 0 && coversPrefix(lists.evict, '')) logger.warn({}, NOTHING_KEPT)
-  } else if (options.isVolatile) logger.warn({}, NOTHING_VOLATILE)
+    const keepsNothing = lists.keep.length === 0 && coversPrefix(lists.evict, '')
+    if (keepsNothing && !persistsSessions) logger.warn({}, NOTHING_KEPT)
+  } else if (options.isVolatile) logger.warn({}, `${volatileFlagOf(options)} ${NOTHING_VOLATILE}`)
   if (!areSameAtStart(next, raft.config)) {
     const isNew = items.count === 0 && raft.config.eviction === undefined
     for (const text of isNew ? [] : describeChanged(raft.config, next)) logger.warn({}, text)
@@ -217,7 +220,7 @@ export async function lead(
     })
   }
   proposer.isTrimmingPaused = false
-  if (isVolatile) replica.startVolatileCache()
+  if (isVolatile) replica.startVolatileCache(persistsSessions)
   replica.outliveDisk()
 }
 
@@ -230,17 +233,23 @@ function areSameAtStart(a: Config, b: Config): boolean {
  * The log lines that remove the items which are evictable both now and under `lists`. Items that only
  * become evictable stay, so that another start can correct a mistyped option.
  */
-function* removalsOfCache(machine: StateMachine, lists: EvictionLists): Generator<Buffer> {
+function* removalsOfCache(
+  machine: StateMachine,
+  lists: EvictionLists,
+  persistsSessions: boolean,
+): Generator<Buffer> {
   const { evictable } = machine.items
   while (evictable?.isCounting) machine.items.countEvictable()
   if (!evictable?.bytes) return
-  if (areSameLists(evictable.lists, lists)) return yield EVICT_ALL
+  if (!persistsSessions && areSameLists(evictable.lists, lists)) return yield EVICT_ALL
   const rules = [evictable.rule, new EvictionRule(lists)]
+  const exceptions = persistsSessions ? [evictable.lists, lists].map(possibleSessionsUnder) : []
   let after: string | null = null
   do {
     const page = machine.itemsAfter(after, REMOVED_AT_ONCE)
     const victims = page.items
       .filter(([key, { marks }]) => rules.every((rule) => rule.allowsKey(key, marks)))
+      .filter(([key]) => !exceptions.some((isPossibleSession) => isPossibleSession(key)))
       .map(([key, item]) => ({ key, ...item }))
     if (victims.length > 0) yield evictLine(victims)
     after = page.last

@@ -99,6 +99,7 @@ export async function peerRole(options: OwnAddressOptions & { readonly token: To
 
 /** @param given Without the defaults, because only a given option changes a stored setting. */
 export function startOptionsOf(given: Partial<ServeFlags>): StartOptions {
+  const persistsSessions = given.persistSessions || undefined
   return {
     itemSizeMax: given.maxItemSize,
     evicts: !given.disableEvictions,
@@ -106,8 +107,9 @@ export function startOptionsOf(given: Partial<ServeFlags>): StartOptions {
     evict: given.evict && intendedPrefixes('evict', given.evict),
     keep: given.keep && intendedPrefixes('keep', given.keep),
     except: given.except && intendedPrefixes('except', given.except),
-    isVolatile: given.volatileCache,
-    isCacheMode: given.cacheMode,
+    isVolatile: persistsSessions ?? given.volatileCache,
+    persistsSessions,
+    isCacheMode: given.cacheMode ?? persistsSessions,
     whenFull: given.whenFull,
   }
 }

@@ -33,6 +33,8 @@ const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
 const VOLATILE_CACHE_ENDED =
   'a member of a cluster has no volatile cache, so evictable items are stored on disk: remove --volatile-cache; unless cache mode is on, flush_all now removes the kept keys too'
+const CACHE_PERSISTS =
+  '--persist-sessions has no effect, because a member of a cluster stores all items on disk: remove the option'
 const EVICTION_STAYS_OFF =
   'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run raftcached config evict all'
 const EVICTION_IS_OFF =
@@ -53,6 +55,7 @@ does not undo raftcached config.
 In a cluster, they apply only to a cluster that this server bootstraps. If eviction was off, it is
 turned on only by --evict, if the store is empty, or if -m is given and the items fit.
 --volatile-cache holds only for this start, and removes the evictable items that are on disk.
+--persist-sessions does the same, except for keys that may be sessions. It overrides --volatile-cache.
 
 It also accepts clients on the sockets that systemd passes to it. To add machines, see
 raftcached invite --help.
@@ -130,6 +133,7 @@ async function serve(
   if (!flags.join && flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
   if ((flags.join || flags.cluster) && flags.volatileCache) logger.warn({}, VOLATILE_CACHE_ENDED)
+  if ((flags.join || flags.cluster) && flags.persistSessions) logger.warn({}, CACHE_PERSISTS)
   for (const warning of warnings) logger.warn({}, warning)
   const { hip, hport } = flags
   assertHttpPort(flags, listen)

@@ -54,7 +54,7 @@ export function assertHttpPort({ hip, hport }: ServeFlags, listen: readonly Addr
 }
 
 export function assertCompatible(flags: ServeFlags): void {
-  const { disableEvictions, evict, cacheMode, volatileCache, whenFull } = flags
+  const { disableEvictions, evict, cacheMode, volatileCache, persistSessions, whenFull } = flags
   if (disableEvictions && whenFull === 'evict')
     throw new Error('-M turns eviction off: remove either -M or --when-full evict')
   const isNone = evict?.[0] === 'none'
@@ -62,6 +62,10 @@ export function assertCompatible(flags: ServeFlags): void {
     throw new Error('-M turns eviction off: remove either -M or --evict')
   if (!disableEvictions && !isNone) return
   const off = disableEvictions ? '-M' : '--evict none'
+  if (persistSessions)
+    throw new Error(
+      `with ${off}, every key survives a restart: remove either ${off} or --persist-sessions`,
+    )
   if (cacheMode) throw new Error(`cache mode needs eviction: remove either ${off} or --cache-mode`)
   if (volatileCache) {
     throw new Error(`a volatile cache needs eviction: remove either ${off} or --volatile-cache`)

@@ -36,6 +36,10 @@ export interface Reclassified {
   evictableCount: number
 }
 
+/** What `--persist-sessions` means, in the same words wherever it is shown. */
+export const SESSIONS_PERSIST =
+  'sessions and possible sessions survive a restart, and the cache does not'
+
 /** Begins the progress report of a change that moves items out of a volatile cache. */
 export const WRITING_KEPT = 'writing the items that become kept to disk'
 
@@ -157,3 +161,8 @@ export function isNewer(
 
 export const STILL_EVICTS =
   'evict is none, but when-full is evict, so a full store still evicts: run raftcached config when-full refuse to keep every item'
+
+/** The prefixes that an operator has declared to be evictable. */
+export function namedCacheOf({ evict, except = [] }: EvictionLists): PrefixList {
+  return [...withoutPrefixes(evict, [ALL_KEYS]), ...except]
+}

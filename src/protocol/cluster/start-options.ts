@@ -39,6 +39,8 @@ export interface StartOptions {
   readonly except?: PrefixList | undefined
   /** Whether evictable items live in memory only. It holds for this process alone. */
   readonly isVolatile?: boolean | undefined
+  /** Whether a volatile cache leaves possible sessions on disk, likewise. */
+  readonly persistsSessions?: boolean | undefined
   readonly isCacheMode?: boolean | undefined
   readonly whenFull?: WhenFull | undefined
 }
@@ -102,11 +104,15 @@ export function optionNeedingEviction(
   stored: StoredSettings,
   options: StartOptions,
   items: StoredItems,
-): '--volatile-cache' | '--cache-mode' | null {
+): string | null {
   if (isEvicting(listsWith(stored, options, items))) return null
   const changed = changedOptions(stored, options)
   if (!asksForEviction(stored, changed)) return null
-  return changed.isVolatile ? '--volatile-cache' : changed.isCacheMode ? '--cache-mode' : null
+  return changed.isVolatile ? volatileFlagOf(options) : changed.isCacheMode ? '--cache-mode' : null
+}
+
+export function volatileFlagOf({ persistsSessions }: StartOptions): string {
+  return persistsSessions ? '--persist-sessions' : '--volatile-cache'
 }
 
 export function listsWith(

@@ -6,9 +6,16 @@ export class AppliedState {
   machine: StateMachine
   /** The items of a volatile cache, if there is one. */
   volatileItems: ItemStore | null = null
+  /** Whether that cache leaves possible sessions to the log. */
+  persistsSessions = false
 
   constructor(machine: StateMachine) {
     this.machine = machine
+  }
+
+  /** Whether the next start removes every evictable item. */
+  get isAllCacheVolatile(): boolean {
+    return this.volatileItems !== null && !this.persistsSessions
   }
 
   get stores(): readonly ItemStore[] {

@@ -4,12 +4,14 @@
  */
 import {
   type EvictionLists,
+  namedCacheOf,
   type PrefixList,
   prefixesOf,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { type KnownKey, needsKeeping, recognizeKey } from '../../protocol/known-keys.ts'
 import { logoutIndexOf } from '../../protocol/logout-indexes.ts'
+import { mustSurvive } from '../../protocol/possible-sessions.ts'
 import { EvictionPolicy, type PastUse } from './eviction-policy.ts'
 import { PINNED } from './item.ts'
 import { ItemKey } from './item-key.ts'
@@ -43,6 +45,12 @@ export class EvictionRule {
   }
 }
 
+/** Whether an evictable key may be a session. A key that a list names as cache is none. */
+export function possibleSessionsUnder(lists: EvictionLists): (key: string) => boolean {
+  const cache = prefixesOf(namedCacheOf(lists))
+  return (key) => mustSurvive(key) && !cache.some((prefix) => key.startsWith(prefix))
+}
+
 export class Evictable {
   readonly lists: EvictionLists
   readonly policy = new EvictionPolicy()
@@ -51,6 +59,7 @@ export class Evictable {
   /** Items with lower hashes have been counted. */
   countedHashes = 0
   readonly rule: EvictionRule
+  readonly isPossibleSession: (key: string) => boolean
   readonly #keep: readonly string[]
   readonly #except: readonly string[]
   /** The prefixes of `keep` that no key has had since the items were first counted. */
@@ -67,6 +76,7 @@ export class Evictable {
     this.#recognized = unprotected.map(({ prefix }) => prefix)
     this.lists = lists
     this.rule = new EvictionRule(lists)
+    this.isPossibleSession = possibleSessionsUnder(lists)
     this.#keep = prefixesOf(lists.keep)
     this.#except = prefixesOf(lists.except ?? [])
     this.#unmatched = this.#keep

@@ -1,8 +1,10 @@
 /** The items of the logged state machine and of a volatile cache, for listings, watches and statistics. */
+
 import { ALL_HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import type { Unprotected } from '../../protocol/cluster/unprotected-keys.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import type { Config } from '../raft/types.ts'
+import type { AppliedState } from './applied-state.ts'
 import type { StoredItem } from './item.ts'
 import type { ItemObserver, ItemStore } from './item-store.ts'
 import type { ItemsPart, StateMachine } from './state-machine.ts'
@@ -56,11 +58,14 @@ export function totalOf({ stores }: Pick<AllItems, 'stores'>, field: 'count' | '
 }
 
 /** @param prefix Restricts the result to the keys that a user with this prefix may list. */
-export function unprotectedIn({ stores }: Pick<AllItems, 'stores'>, prefix = ''): Unprotected {
+export function unprotectedIn(
+  { stores, isAllCacheVolatile }: AppliedState,
+  prefix = '',
+): Unprotected {
   const { keep = [], except = [] } = stores[0]?.evictable?.lists ?? {}
   const all = stores.flatMap(({ evictable }) => evictable?.unprotected ?? [])
   const found = all.filter((known) => known.prefix.startsWith(prefix))
-  return { found, keep, except, isVolatile: stores.length > 1 }
+  return { found, keep, except, isVolatile: isAllCacheVolatile }
 }
 
 export function setObserver({ stores }: AllItems, observer: ItemObserver | null): void {

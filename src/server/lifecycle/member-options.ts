@@ -54,7 +54,7 @@ export function replicaSettingsOf(options: ServerOptions): Partial<ReplicaOption
     ...(protocol ? { protocol } : {}),
     otherFiles: [`${directory}/identity`],
     isStandalone: standalone !== undefined,
-    isVolatile: standalone?.isVolatile === true,
+    isVolatile: standalone?.isVolatile === true && !standalone.persistsSessions,
     startOptions,
     shedding: standalone && limits && sheddingOf(standalone, limits.memoryBytes),
   }

@@ -40,7 +40,10 @@ export class StateLogger {
 
   /** These settings persist, so the flags of a start do not show them. */
   logSettings({ eviction = NO_EVICTION, cacheMode, whenFull }: Config): void {
-    const volatile = this.#state.replica?.volatileCache ? ', volatile cache on' : ''
+    const exception = this.#state.replica?.state.persistsSessions
+      ? ' except for possible sessions'
+      : ''
+    const volatile = this.#state.replica?.volatileCache ? `, volatile cache on${exception}` : ''
     const settings = `${describeLists(eviction)}, cache mode ${cacheMode ?? 'off'}${volatile}, when-full ${whenFull ?? 'refuse'}`
     this.#options.logger.info({}, `eviction settings in force: ${settings}`)
   }

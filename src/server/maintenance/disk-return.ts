@@ -55,8 +55,8 @@ export class DiskReturn {
     await this.#checking
     const isMarked = await this.#markIfOwn().catch(() => false)
     const { logger, state } = this.#options
-    const { machine, volatileItems } = state
-    if (!isMarked && machine.items.evictable && !volatileItems) logger.warn({}, UNMARKED)
+    const { machine, isAllCacheVolatile } = state
+    if (!isMarked && machine.items.evictable && !isAllCacheVolatile) logger.warn({}, UNMARKED)
   }
 
   #checkAfter(delayMs: number): void {

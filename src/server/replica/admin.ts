@@ -153,7 +153,8 @@ export class Admin {
     const tooOld = isCurrent ? null : this.#whyUnsupported(since)
     if (tooOld) return tooOld
     if (this.listChange && eviction.evict.length === 0) {
-      const why = 'a volatile cache needs eviction: restart without --volatile-cache first'
+      const why =
+        'a volatile cache needs eviction: restart without --volatile-cache or --persist-sessions first'
       return { isDone: false, isRefused: true, why }
     }
     if (config.cacheMode && eviction.evict.length === 0) {

@@ -57,7 +57,7 @@ export interface ReplicaOptions {
   readonly protocol?: number
   /** Whether writes are accepted with this server as the only voter. */
   readonly isStandalone?: boolean
-  /** Whether it will have a volatile cache. */
+  /** Whether all evictable items will be in a volatile cache. */
   readonly isVolatile?: boolean
   /** The settings of a cluster that this server bootstraps. */
   readonly startOptions?: StartOptions | undefined

@@ -164,7 +164,8 @@ export class Replica {
   }
 
   /** From now on, evictable items are not logged. Only for a standalone server that leads. */
-  startVolatileCache(): void {
+  startVolatileCache(persistsSessions: boolean): void {
+    this.state.persistsSessions = persistsSessions
     wireVolatileCache(this.#stages, this.#writePath, this.admin)
   }
 
@@ -209,6 +210,10 @@ export class Replica {
 
   get machine(): StateMachine {
     return this.#state.machine
+  }
+
+  get state(): AppliedState {
+    return this.#stages.core.state
   }
 
   /** null unless `startVolatileCache` was called. */

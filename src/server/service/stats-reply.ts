@@ -46,7 +46,9 @@ export interface ServerFacts extends ItemLists {
   readonly itemBytes: number
   /** The part of `itemBytes` that is kept; absent while eviction is off. */
   readonly unevictableBytes?: number | undefined
+  /** False with `persistsSessions`, because a released copy would then send only the kept keys. */
   readonly hasVolatileCache?: boolean
+  readonly persistsSessions?: boolean
   /** Whether a volatile cache begins at the next start with eviction on. */
   readonly isVolatilePending?: boolean
   /** The prefixes of `keep` that have matched no key here. */
@@ -242,12 +244,14 @@ function general(stats: Stats, facts: ServerFacts): Line[] {
   ]
 }
 
-function eviction({ unevictableBytes, removals, settings, hasVolatileCache }: ServerFacts): Line[] {
+function eviction(facts: ServerFacts): Line[] {
+  const { unevictableBytes, removals, settings, hasVolatileCache, persistsSessions } = facts
   if (unevictableBytes === undefined) return []
   const modes = {
     when_full: settings.whenFull,
     cache_mode: settings.cacheMode,
     volatile_cache: hasVolatileCache ? 'on' : undefined,
+    persist_sessions: persistsSessions ? 'on' : undefined,
   }
   return [
     ['unevictable_bytes', unevictableBytes],
@@ -299,6 +303,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ...SETTINGS.map((setting): Line => [setting.stat, wordOf(setting, facts.settings)]),
     ...evictionLists(facts),
     ...(facts.hasVolatileCache ? ([['volatile_cache', 'on']] as const) : []),
+    ...(facts.persistsSessions ? ([['persist_sessions', 'on']] as const) : []),
     ...(facts.isVolatilePending ? ([['volatile_cache_pending', 'on']] as const) : []),
     ...(facts.directory
       ? ([['data_directory', escapeKey(bytesOf(facts.directory))]] as const)

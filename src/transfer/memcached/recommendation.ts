@@ -13,6 +13,7 @@ import {
   type EvictionLists,
   type ListName,
   NO_EVICTION,
+  namedCacheOf,
   type PrefixList,
   prefixesOf,
   unionOf,
@@ -25,7 +26,6 @@ import { textOf } from '../../protocol/latin1.ts'
 import { type LogoutIndex, logoutIndexesOf } from '../../protocol/logout-indexes.ts'
 import { counted, listed } from '../../protocol/words.ts'
 import { EvictionRule } from '../../server/keystore/evictable.ts'
-import { namedCacheOf } from './selection.ts'
 import type { MemcachedSurvey, SurveyedPrefix } from './survey.ts'
 
 /** How many prefixes a warning names. */

@@ -1,19 +1,17 @@
 /** Which keys a copy covers. Pure. */
 
 import {
-  ALL_KEYS,
   coversPrefix,
   type EvictionLists,
   type ListName,
   listOfStat,
   type PrefixList,
   prefixesOf,
-  withoutPrefixes,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { logoutIndexesOf } from '../../protocol/logout-indexes.ts'
 import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
 import { isKnownCache, isSessionLock, mustSurvive } from '../../protocol/possible-sessions.ts'
-import { EvictionRule } from '../../server/keystore/evictable.ts'
+import { EvictionRule, possibleSessionsUnder } from '../../server/keystore/evictable.ts'
 
 export interface Selection {
   /** They identify the copy, as latin1 strings. Every selected key has one, unless `hasOthers`. */
@@ -54,7 +52,9 @@ function withLogoutIndexes(selection: Selection): Selection {
 export function selectByDefault(settings: StatLines): Selection {
   const isCacheMode = settings.get('cache_mode') === 'on' && !settings.has('volatile_cache')
   const lists = listsIn(settings)
-  return isCacheMode ? selectSurviving(lists) : withLogoutIndexes(selectKept(lists))
+  return isCacheMode || settings.has('persist_sessions')
+    ? selectSurviving(lists)
+    : withLogoutIndexes(selectKept(lists))
 }
 
 export function listsIn(settings: StatLines): EvictionLists {
@@ -73,9 +73,8 @@ export function selectKept(lists: EvictionLists): Selection {
 /** The kept keys, and those that may be sessions unless a list names them as cache. */
 export function selectSurviving(lists: EvictionLists): Selection {
   const kept = selectKept(lists)
-  const cache = prefixesOf(namedCacheOf(lists))
-  const includes = (key: string): boolean =>
-    kept.includes(key) || (mustSurvive(key) && !cache.some((prefix) => key.startsWith(prefix)))
+  const isPossibleSession = possibleSessionsUnder(lists)
+  const includes = (key: string): boolean => kept.includes(key) || isPossibleSession(key)
   return {
     prefixes: kept.prefixes,
     hasOthers: true,
@@ -98,9 +97,4 @@ export function selectForJoin(cluster: EvictionLists, own: EvictionLists | null)
     (mustSurvive(key) || !isKnownCache(key) || named.some((prefix) => key.startsWith(prefix)))
   // No prefixes, so that a rerun resumes the copy although the lists have changed.
   return { ...selectSurviving(cluster), prefixes: [], includes }
-}
-
-/** The prefixes that an operator has declared to be evictable. */
-export function namedCacheOf({ evict, except = [] }: EvictionLists): PrefixList {
-  return [...withoutPrefixes(evict, [ALL_KEYS]), ...except]
 }

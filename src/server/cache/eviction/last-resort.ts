@@ -217,8 +217,8 @@ export class LastResort {
 
   /** Stops the growth of the kept items at the expense of sessions that are not kept. */
   #retainFor(victims: readonly ChosenVictim[]): void {
-    const { machine, volatileItems } = this.#options.state
-    if (!this.isOn || volatileItems) return
+    const { machine, isAllCacheVolatile } = this.#options.state
+    if (!this.isOn || isAllCacheVolatile) return
     const leftShare = 1 - machine.items.keptBytes / this.#limitBytes()
     const session =
       leftShare < 2 * RETAINED_SHARE_MAX && victims.find(({ key }) => mustSurvive(key))

@@ -5,11 +5,15 @@
  * never sees them, so neither its replay nor its snapshots depend on them. A key is in at most one of
  * the two: a write is logged if its key is kept or about to be, if it takes a lock, or if the log has
  * the key.
+ *
+ * With `--persist-sessions`, the writes of possible sessions are logged too. Reads never ask whether a
+ * key may be a session, so a later version is free to judge keys differently.
  */
 import type { Io } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
 import { hasKey } from '../../../protocol/commands/command-shard.ts'
 import { type Command, parseCommand } from '../../../protocol/commands/commands.ts'
+import { isFlushRange } from '../../../protocol/commands/flush-lines.ts'
 import { PlainCommand } from '../../../protocol/commands/plain-commands.ts'
 import { EVICT_ALL, refusedSet } from '../../../protocol/commands/refused-sets.ts'
 import {
@@ -203,12 +207,14 @@ export class VolatileCache {
     if (once && logged.sessions.hasSeen(once)) return false
     const line = once ? bytes.subarray(once.end) : bytes
     if (hasVerb(line, 'flush_all')) return !parseCommand(line).isOfAll
+    if (isFlushRange(line)) return false
     if (!hasKey(line, 0)) return shardToOpenIn(bytes) === null
     const plain = this.#plain
     const command = plain.read(line, 0, line.length) ? null : parseCommand(line)
     const key = command?.key ?? line.toString('latin1', plain.keyStart, plain.keyEnd)
     if (!this.machineFor(key) || (command && this.#mayTakeLock(command, once))) return false
     if (this.listChange.claims(key)) return false
+    if (state.persistsSessions && logged.items.evictable?.isPossibleSession(key)) return false
     const isAllApplied = logged.appliedIndex === this.#options.raft.log.lastIndex
     return isAllApplied || !unapplied.hasAny([hashOf(key)])
   }
@@ -354,7 +360,10 @@ export class VolatileCache {
   #write(bytes: Buffer, line: Buffer, waiter: Waiter): void {
     const outcome = this.#apply(bytes, line)
     const isFlush = outcome.kind === 'applied' && hasVerb(line, 'flush_all')
-    if (isFlush && this.#hasLoggedItems) this.#flushLogged(waiter, outcome)
+    const { state, raft, write } = this.#options
+    // Possible sessions outlast this process, so a delayed flush has to outlast it too.
+    if (isFlush && state.persistsSessions && raft.config.cacheMode) write(line, waiter)
+    else if (isFlush && this.#hasLoggedItems) this.#flushLogged(waiter, outcome)
     else this.#answer(waiter, outcome)
   }
 

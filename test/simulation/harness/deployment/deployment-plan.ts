@@ -75,15 +75,18 @@ function drawPlan(
   const isLossless = !steps.some((name) => STEPS[name].isLossy)
   const isTimed = steps.some((name) => STEPS[name].isTimed)
   const hasLeases = hasToken && !isShipped && dice.chance(0.4)
+  const isSlowed = hasToken && !isShipped && !isTimed && dice.chance(0.6)
+  const cacheDraw = isCacheMode ? dice.between(0, 1) : 1
   const drawn: Setup = {
     topology,
-    timing: hasToken && !isShipped && !isTimed && dice.chance(0.6) ? 'slowed' : 'shipped',
+    timing: isSlowed ? 'slowed' : 'shipped',
     features: chosen({
       'shipped settings': isShipped,
       eviction: true,
       'when-full evict': true,
       'cache mode': isCacheMode,
-      'volatile cache': isCacheMode && dice.chance(0.35),
+      'volatile cache': cacheDraw < 0.65,
+      'persistent sessions': cacheDraw >= 0.35 && cacheDraw < 0.65,
       'full store': isFull,
       'cluster key': hasToken,
       leases: hasLeases,

@@ -91,6 +91,7 @@ export class Site {
         whenFull: 'evict',
         isCacheMode: plan.features.includes('cache mode'),
         isVolatile: plan.features.includes('volatile cache'),
+        persistsSessions: plan.features.includes('persistent sessions'),
       }
     }
     machine.startAfter(0)

@@ -77,7 +77,11 @@ export class Visitors {
     // A delayed request may become due during a restore, while the site lists no machine.
     const pickHost = () => (servers.length > 0 ? world.pick(servers).host.name : null)
     this.#traffic = new Traffic(cluster, driver, {
-      prefixes: ['page:', 'page:', 'session:'],
+      prefixes: [
+        'page:',
+        plan.features.includes('persistent sessions') ? 'page:sid:' : 'page:',
+        'session:',
+      ],
       depths: plan.depths,
       pauseMsMax: plan.pauseMsMax,
       numberedPauseMsMax: 4 * plan.pauseMsMax,

@@ -19,6 +19,7 @@ export type Feature =
   | 'eviction'
   | 'cache mode'
   | 'volatile cache'
+  | 'persistent sessions'
   | 'when-full evict'
   | 'full store'
   | 'cluster key'

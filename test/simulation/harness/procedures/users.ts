@@ -28,7 +28,11 @@ export class MachineUsers {
   /** A session is absent while the outcome of its last write is unknown. */
   readonly #sessions = new Map<string, Write>()
 
-  constructor(machine: ModelMachine) {
+  /** Whether every second session has no prefix. */
+  readonly #hasBareIds: boolean
+
+  constructor(machine: ModelMachine, hasBareIds: boolean) {
+    this.#hasBareIds = hasBareIds
     this.#machine = machine
     this.#io = new ModelProcess(machine, 0).io
   }
@@ -54,7 +58,10 @@ export class MachineUsers {
   async #write(loggedIn?: string): Promise<void> {
     const { world, ip } = this.#machine
     const number = ++this.stats.operationCount
-    const key = loggedIn ?? `${USER_PREFIX}${ip}-${number}`
+    const id = `${ip}-${number}`
+    const isBare = this.#hasBareIds && number % 2 === 0
+    const key =
+      loggedIn ?? (isBare ? Buffer.from(id).toString('hex').padEnd(32, '0') : USER_PREFIX + id)
     const before = this.#sessions.get(key)
     const startMs = this.wallMs
     this.#sessions.delete(key)

@@ -25,6 +25,8 @@ const KEEP_LISTS = [SHORT_LIST, LONG_LIST]
 const EXCEPT = ['session:except:']
 const UNTIL_STOP = { lastsMs: Number.POSITIVE_INFINITY }
 const NO_OLD_VALUE = 'no old value is served after a failed disk'
+/** Evictable keys that look like sessions. */
+const POSSIBLE = 'sid:'
 const WATCHED_KEY = 'page:watched'
 
 type Standalone = ReturnType<typeof prepareVolatile>
@@ -39,6 +41,7 @@ const STEPS = [
   'lost replies',
   'watch',
   'keep',
+  'possible sessions',
 ] as const
 
 interface VolatilePlan extends Plan {
@@ -50,7 +53,7 @@ export function drawVolatilePlan(dice: Dice): Drawn<VolatilePlan> {
     topology: STANDALONE,
     // This concerns the grown cluster. A standalone server always has the shipped timing.
     timing: 'slowed',
-    features: ['eviction', 'volatile cache'],
+    features: ['eviction', 'volatile cache', 'persistent sessions'],
     // With the longer timeout, a write outlasts the longest stall.
     settings: { segmentBytes: 16_000, requestTimeoutMs: dice.pick([2_000, 5_000]) },
     clients: ['traffic', 'library', 'sole writer', 'watchers'],
@@ -88,7 +91,7 @@ export class VolatileRun {
     await this.#stallSessionLocks()
     await restart({ except: EXCEPT })
     const client = await library('library')
-    const prefixes = ['session:', 'session:', 'page:', 'either:', 'lock:', ...EXCEPT]
+    const prefixes = ['session:', 'session:', 'page:', 'either:', 'lock:', POSSIBLE, ...EXCEPT]
     const traffic = new Traffic(cluster, this.#driver, {
       prefixes,
       depths: [1, 3, 6],
@@ -113,6 +116,7 @@ export class VolatileRun {
       'lost replies': () => this.#loseReplies(),
       watch: () => this.#checkWatch(),
       keep: () => this.#keepCachedItems(),
+      'possible sessions': () => this.#persistSessions(),
     }
     for (const step of this.#plan.steps) {
       server.host.syncDelayMs = [0, world.pick([1, 20, 20])]
@@ -133,15 +137,23 @@ export class VolatileRun {
   async #restart(
     keep = this.#standalone.cluster.world.pick(KEEP_LISTS),
     isVolatile = this.#standalone.cluster.world.chance(0.75),
+    persistsSessions = isVolatile && this.#standalone.cluster.world.chance(0.5),
   ): Promise<void> {
     const { cluster, restart } = this.#standalone
     const { world } = cluster
     const { history } = this.#driver
     this.#driver.faults.count('power loss')
     const recorder = new Recorder(world, history, 'restart')
-    const pages = new Set(history.map(({ key }) => key).filter((key) => key.startsWith('page:')))
+    const isRemoved = (key: string) =>
+      key.startsWith('page:') || (!persistsSessions && key.startsWith(POSSIBLE))
+    const pages = new Set(history.map(({ key }) => key).filter(isRemoved))
     const flushes = isVolatile ? [...pages].map((key) => recorder.begin(key, FLUSH)) : []
-    await restart({ except: EXCEPT, keep, isVolatile }, world.pick(CRASH_POLICIES))
+    const modes = {
+      isVolatile,
+      persistsSessions,
+      isCacheMode: persistsSessions || world.chance(0.3),
+    }
+    await restart({ except: EXCEPT, keep, ...modes }, world.pick(CRASH_POLICIES))
     for (const flush of flushes) recorder.end(flush, { status: 'OK' })
     this.#isVolatile = isVolatile
   }
@@ -200,6 +212,21 @@ export class VolatileRun {
     const replies = await ask(...keys.map((key) => `md ${key}\r\n`))
     const lostCount = length - replies.split(' ').filter((reply) => reply === 'HD').length
     if (lostCount > 0) fail('a newly kept item is durable', `${lostCount} of ${length} are lost`)
+  }
+
+  /** Such a session outlasts a power loss, and a switch to or from a cache on disk. Its logout does too. */
+  async #persistSessions(): Promise<void> {
+    const { cluster, ask } = this.#standalone
+    const restart = (): Promise<void> => {
+      const persists = cluster.world.chance(0.7)
+      return this.#restart(undefined, persists, persists)
+    }
+    const [staying, leaving] = [`${POSSIBLE}in${this.#count++}`, `${POSSIBLE}out${this.#count++}`]
+    await restart()
+    await ask(set(staying, 'in'), set(leaving, 'in'), `delete ${leaving}\r\n`)
+    await restart()
+    const reply = await ask(`mg ${staying} v\r\nmg ${leaving} v\r\n`)
+    if (reply !== 'VA 2 in EN') fail('a possible session survives a restart', reply)
   }
 
   async #changeLists(keep = this.#standalone.cluster.world.pick(KEEP_LISTS)): Promise<void> {

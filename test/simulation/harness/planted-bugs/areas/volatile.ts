@@ -54,6 +54,21 @@ export const VOLATILE_BUGS: Bugs = {
     plan: ['volatile'],
     edit: ['server/standalone.js', 'if (!evictable?.bytes)', 'if (true)'],
   },
+  'possible-session-unlogged': {
+    what: 'a possible session is written to the volatile cache',
+    plan: ['volatile'],
+    trips: 'a possible session survives a restart',
+    edit: [
+      'server/cache/volatile/volatile-cache.js',
+      'logged.items.evictable?.isPossibleSession(key)',
+      'false',
+    ],
+  },
+  'possible-session-spares-cache': {
+    what: 'a start that spares possible sessions spares the cached items on disk too',
+    plan: ['volatile'],
+    edit: ['server/standalone.js', '=> isPossibleSession(key)', '=> true'],
+  },
   'volatile-outlives-keep': {
     what: 'a volatile item stays while its key is kept',
     plan: ['volatile'],

@@ -1,0 +1,76 @@
+/** A standalone server with `--persist-sessions`. */
+import { expect, test } from 'vitest'
+import { startOptionsOf } from '../../../src/server/start.ts'
+import { startVolatile } from '../harness/clusters/volatile-server.ts'
+import { set } from '../harness/clusters/with-proxy.ts'
+
+const MODE = startOptionsOf({
+  persistSessions: true,
+  keep: ['session:'],
+  except: ['digest:'],
+  whenFull: 'evict',
+})
+const BARE = '6bd8fbaa7564d029159deaf179d70666'
+const KEYS = ['session:1', BARE, 'page:1', `digest:${BARE}`]
+
+async function withItems(options = MODE) {
+  const run = await startVolatile()
+  await run.restart(options)
+  await run.ask(...KEYS.map((key) => set(key, 'v')))
+  const present = async () => {
+    const replies = (await run.ask(...KEYS.map((key) => `mg ${key}\r\n`))).split(' ')
+    return KEYS.filter((_, at) => replies[at] === 'HD')
+  }
+  return { ...run, present }
+}
+
+test('sessions and possible sessions survive a power loss, and the cache does not', async () => {
+  const { restart, present } = await withItems()
+  expect(await present()).toEqual(KEYS)
+  await restart(MODE)
+  expect(await present()).toEqual(['session:1', BARE])
+})
+
+test('the first start removes the cache of cache mode, and spares its possible sessions', async () => {
+  const { cluster, restart, present } = await withItems({ ...MODE, isVolatile: false })
+  await cluster.pass(1_000)
+  await restart(MODE)
+  expect(await present()).toEqual(['session:1', BARE])
+})
+
+test('a flush removes possible sessions for good', async () => {
+  const { ask, restart, present } = await withItems()
+  expect(await ask('flush_all\r\n')).toBe('OK')
+  expect(await present()).toEqual(['session:1'])
+  await restart(MODE)
+  expect(await present()).toEqual(['session:1'])
+})
+
+test('a delayed flush outlasts a restart', async () => {
+  const { cluster, ask, restart, present } = await withItems()
+  expect(await ask('flush_all 10\r\n')).toBe('OK')
+  await restart(MODE)
+  expect(await present()).toEqual(['session:1', BARE])
+  await cluster.pass(12_000)
+  expect(await present()).toEqual(['session:1'])
+})
+
+test('a possible session in use outlasts a flood of pages, and a page a flood of sessions', async () => {
+  const { cluster, ask } = await withItems()
+  for (const prefix of ['page:flood', BARE]) {
+    for (let round = 0; round < 40; round++) {
+      await ask(
+        ...Array.from({ length: 50 }, (_, at) => set(`${prefix}${round}x${at}`, 'x'.repeat(1_000))),
+      )
+      await cluster.pass(2_000)
+      expect(await ask(`mg ${BARE} v\r\nmg page:1 v\r\n`)).toBe('VA 1 v VA 1 v')
+    }
+  }
+})
+
+test('the server reports cache mode and no volatile cache, so a released copy sends possible sessions', async () => {
+  const { ask } = await withItems()
+  const settings = await ask('stats settings\r\n')
+  expect(settings).toMatch(/cache_mode on.*persist_sessions on/)
+  expect(settings).not.toContain('volatile_cache')
+})
