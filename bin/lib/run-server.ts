@@ -36,7 +36,7 @@ export interface ServerProcess {
     onWaiting: (why: string) => void,
   ) => Promise<void>
   /** Runs before the service manager learns that the server is ready. */
-  readonly beforeReady?: () => void
+  readonly beforeReady?: (server: Server) => void
 }
 
 export interface StartedServer {
@@ -113,7 +113,7 @@ export async function runServer(
       httpConnectionsMax,
       clientMemoryBytes: flags.clientMemory,
     })
-    beforeReady?.()
+    beforeReady?.(server)
     return running
   })
   await reportOpenPorts(server, logger, [...listen, { host: http.host, port: httpPort }])

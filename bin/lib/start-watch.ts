@@ -6,6 +6,7 @@
  */
 import { explain } from '../../src/admin/explain.ts'
 import { DiskStall } from '../../src/io/disk-stall.ts'
+import { closeInherited } from '../../src/io/inherited-connections.ts'
 import type { InheritedSockets } from '../../src/io/inherited-sockets.ts'
 import { type Io, sleep } from '../../src/io/io.ts'
 import type { ListenPoint } from '../../src/io/listen-points.ts'
@@ -94,6 +95,7 @@ export class StartWatch {
     if (isLocalService && first && !this.#isRefusing) publishAddress({ warn }, first)
     this.#isRefusing = true
     await this.sockets.refuse(explain(cause))
+    closeInherited()
   }
 }
 

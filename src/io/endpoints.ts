@@ -61,7 +61,7 @@ async function isSameFile(io: Io, path: string, other: string): Promise<boolean>
   return Boolean(id) && id?.file === otherId?.file && id?.device === otherId?.device
 }
 
-function covers(host: string, ip: string): boolean {
+export function covers(host: string, ip: string): boolean {
   return host === ip || host === '::' || (host === '0.0.0.0' && !ip.includes(':'))
 }
 

@@ -4,11 +4,15 @@
  */
 import fs from 'node:fs'
 import net from 'node:net'
+import { inheritConnection } from './inherited-connections.ts'
 import type { Address } from './io.ts'
 
 export const FIRST_FD = 3
+/** The name under which the service manager stores client connections. */
+export const CONNECTION_NAME = 'raftcached-client'
 /** Linux lowers this to its own limit. */
 const BACKLOG = 65_535
+const UNIX_SOCKETS = '/proc/self/net/unix'
 
 export interface InheritedSockets {
   readonly addresses: readonly Address[]
@@ -25,12 +29,19 @@ const unused = new Map<string, net.Socket>()
  * @throws Error if they are not suitable.
  */
 export function inheritSockets(): InheritedSockets | null {
-  const { LISTEN_PID: pid, LISTEN_FDS: count } = process.env
+  const { LISTEN_PID: pid, LISTEN_FDS: count, LISTEN_FDNAMES: nameList = '' } = process.env
   if (pid !== String(process.pid) || !(Number(count) > 0)) return null
   for (const name of ['LISTEN_PID', 'LISTEN_FDS', 'LISTEN_FDNAMES']) delete process.env[name]
   const addresses: Address[] = []
   const paths: string[] = []
+  const names = nameList.split(':')
+  const pathsByInode = unixSocketPaths()
+  const pathOf = (fd: number): string | undefined => pathsByInode.get(fs.fstatSync(fd).ino)
   for (let fd = FIRST_FD; fd < FIRST_FD + Number(count); fd++) {
+    if (names[fd - FIRST_FD] === CONNECTION_NAME) {
+      inheritConnection(fd, pathOf(fd))
+      continue
+    }
     const socket = openSocket(fd)
     const { address: host, port } = socket.address() as Partial<net.AddressInfo>
     if (host !== undefined && port !== undefined) {
@@ -38,13 +49,17 @@ export function inheritSockets(): InheritedSockets | null {
       unused.set(`${host} ${port}`, socket)
     } else {
       const path = pathOf(fd)
+      if (path === undefined)
+        throw new Error(
+          `the inherited Unix socket ${fd} has no path: give ListenStream= an absolute path`,
+        )
       paths.push(path)
       unused.set(path, socket)
     }
   }
   if (paths.length > 1)
     throw new Error(`${paths.length} Unix sockets were passed: pass at most one`)
-  return { addresses, path: paths[0] }
+  return unused.size > 0 ? { addresses, path: paths[0] } : null
 }
 
 export function isInherited(address: Address | string): boolean {
@@ -79,11 +94,8 @@ function openSocket(fd: number): net.Socket {
 }
 
 /** Node.js does not report the path of a Unix socket. */
-function pathOf(fd: number): string {
-  const pattern = new RegExp(`^(?:\\S+ +){6}${fs.fstatSync(fd).ino} (/.*)$`, 'm')
-  const [, path] = pattern.exec(fs.readFileSync('/proc/self/net/unix', 'utf8')) ?? []
-  if (path !== undefined) return path
-  throw new Error(
-    `the inherited Unix socket ${fd} has no path: give ListenStream= an absolute path`,
-  )
+function unixSocketPaths(): Map<number, string> {
+  const table = fs.existsSync(UNIX_SOCKETS) ? fs.readFileSync(UNIX_SOCKETS, 'utf8') : ''
+  const rows = [...table.matchAll(/^(?:\S+ +){6}(\d+) (\/.*)$/gm)]
+  return new Map(rows.map(([, inode, path = '']) => [Number(inode), path]))
 }

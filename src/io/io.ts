@@ -369,6 +369,20 @@ export interface Stream extends LocalEnd {
   destroy(): void
   /** Like `destroy`, with a TCP reset where that is possible. */
   reset?(): void
+  /**
+   * Stops reading for good, so that another process can continue. Writing still works, and `destroy`
+   * closes only this process's descriptor.
+   */
+  detach?(): DetachedStream
+  /** False if this process holds state of the stream, as with TLS. Required for `detach`. */
+  readonly isDetachable?: boolean
+}
+
+export interface DetachedStream {
+  /** Negative once the stream is closed. */
+  readonly fd: number
+  /** Does not wait. @returns no bytes if none have arrived. */
+  read(bytesMax: number): Buffer
 }
 
 /** Whether this is the wildcard address, which a server can listen on but no client can dial. */

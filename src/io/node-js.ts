@@ -27,6 +27,7 @@ import { findAddresses, listenOnEachFamily, lookUpAll, resolveAhead } from './ad
 import { cgroupMemoryBytes } from './cgroup-memory.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
 import { collectGarbage } from './heap.ts'
+import { acceptInherited } from './inherited-connections.ts'
 import { isInherited, listenOnInherited } from './inherited-sockets.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
 import { BACKLOG, codeOf, TLS_WANTED } from './io.ts'
@@ -292,7 +293,7 @@ const nodeNetwork: Network = {
     if (isInherited(local.path)) await listenOnInherited(server, local.path)
     else await listenAtFile(server, local)
     server.on('error', () => {}) // a client that left before it was accepted
-    return listenerOf([server])
+    return listenerOf([server], local.path)
   },
 
   connect(remote, handler, tls) {
@@ -355,7 +356,9 @@ function createListener(
   })
 }
 
-function listenerOf(servers: readonly net.Server[]): Listener {
+/** @param path Of a Unix socket. */
+function listenerOf(servers: readonly net.Server[], path?: string): Listener {
+  for (const server of servers) acceptInherited(server, path)
   return {
     // Not awaited, because Node's `close` waits for the open streams too.
     async close() {

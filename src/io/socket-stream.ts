@@ -2,7 +2,13 @@
 import fs from 'node:fs'
 import net from 'node:net'
 import { expectGarbage, LARGE_BYTES } from './heap.ts'
-import { type Address, isOnThisMachine, type Stream, type StreamHandler } from './io.ts'
+import {
+  type Address,
+  type DetachedStream,
+  isOnThisMachine,
+  type Stream,
+  type StreamHandler,
+} from './io.ts'
 import { firstSlice } from './sliced-writes.ts'
 
 /** At most this much is read from a client's socket at once. */
@@ -25,6 +31,12 @@ function acceptedBytes(socket: net.Socket): number {
 /** The socket's non-blocking file descriptor; negative if Node does not expose one. */
 function descriptorOf(socket: net.Socket): number {
   return (socket as { readonly _handle?: { readonly fd?: number } | null })._handle?.fd ?? -1
+}
+
+/** Parts of a socket's handle that Node's types omit. */
+interface ReadingHandle {
+  readStart(): number
+  readStop(): number
 }
 
 export class NodeStream implements Stream {
@@ -139,6 +151,32 @@ export class NodeStream implements Stream {
       this.#socket.resetAndDestroy()
     } catch {
       this.destroy() // a Unix socket, or TLS
+    }
+  }
+
+  get isDetachable(): boolean {
+    const socket = this.#socket
+    return !('encrypted' in socket) && socket.readableLength === 0 && descriptorOf(socket) >= 0
+  }
+
+  detach(): DetachedStream {
+    const socket = this.#socket
+    // After `pause`, Node may still fill its own buffer.
+    const { _handle: handle } = socket as unknown as { readonly _handle: ReadingHandle }
+    handle.readStop()
+    handle.readStart = () => 0
+    return {
+      get fd() {
+        return descriptorOf(socket)
+      },
+      read(bytesMax) {
+        const buffer = Buffer.allocUnsafe(Math.min(bytesMax, READ_BYTES))
+        try {
+          return buffer.subarray(0, fs.readSync(this.fd, buffer))
+        } catch {
+          return buffer.subarray(0, 0) // nothing has arrived, or the connection is broken
+        }
+      },
     }
   }
 }

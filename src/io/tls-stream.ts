@@ -3,7 +3,7 @@
  * limits count it. Early writes are queued, and are never sent if the handshake fails.
  */
 import type { Socket } from 'node:net'
-import type { Address, Stream, StreamHandler, TlsError } from './io.ts'
+import type { Address, DetachedStream, Stream, StreamHandler, TlsError } from './io.ts'
 import { SharedTlsReadStream } from './shared-tls-reads.ts'
 import { heldBytes, SLICE_BYTES } from './sliced-writes.ts'
 import { NodeStream } from './socket-stream.ts'
@@ -16,7 +16,7 @@ export class TlsStream implements Stream {
   readonly #isAccepted: boolean
   readonly #hasSharedReads: boolean
   #secure: Socket | null = null
-  #stream: Stream | null = null
+  #stream: NodeStream | null = null
   #handler: StreamHandler | null = null
   /** Operations deferred until the handshake completes. */
   #early: ((stream: Stream) => void)[] = []
@@ -92,7 +92,7 @@ export class TlsStream implements Stream {
   }
 
   tryWrite(chunks: readonly Uint8Array[]): number {
-    return this.#stream?.tryWrite?.(chunks) ?? 0
+    return this.#stream?.tryWrite(chunks) ?? 0
   }
 
   /**
@@ -128,8 +128,17 @@ export class TlsStream implements Stream {
   }
 
   reset(): void {
-    if (this.#stream?.reset) this.#stream.reset()
+    if (this.#stream) this.#stream.reset()
     else this.destroy()
+  }
+
+  /** Where TLS is optional, the client may not use it. */
+  get isDetachable(): boolean {
+    return this.#stream?.isDetachable === true
+  }
+
+  detach(): DetachedStream {
+    return (this.#stream as NodeStream).detach()
   }
 
   #whenReady(act: (stream: Stream) => void): void {

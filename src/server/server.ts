@@ -4,7 +4,7 @@
  */
 import { PeerTransport } from '../auth/peer-transport.ts'
 import type { Users } from '../auth/users.ts'
-import { asError, type FileLock } from '../io/io.ts'
+import { asError, type DetachedStream, type FileLock } from '../io/io.ts'
 import { CONNECTIONS_MAX } from '../options/defaults.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { describeConditions } from '../protocol/cluster/conditions.ts'
@@ -61,6 +61,8 @@ export class Server {
   #moving: Promise<void> | null = null
   /** `stop` awaits this to drain the users of `gateway` other than memcached clients. */
   drainOthers: () => Promise<void> = async () => {}
+  /** If it is set, `stop` leaves connections open, and passes them on with this function. It never rejects. */
+  storeConnections: ((streams: readonly DetachedStream[]) => Promise<void>) | null = null
 
   private constructor(options: ServerOptions, lock: FileLock, found: Found, admission: Admission) {
     this.#admission = admission
@@ -382,14 +384,19 @@ export class Server {
     const hasToken = this.#options.token !== undefined
     if (hasToken) await this.#member.replica?.admin.transferVote()
     await this.#clients.close()
-    await (this.#isOnlyAddress ? this.#clients.linger() : this.#clients.serveReceived())
+    const { storeConnections } = this
+    await (this.#isOnlyAddress
+      ? this.#clients.linger(storeConnections !== null)
+      : this.#clients.serveReceived())
+    const drainMs = this.#isOnlyAddress ? this.#options.requestTimeoutMs + LAST_REPLY_MS : undefined
+    const stored = storeConnections?.(await this.#clients.handOver(drainMs))
     await this.#moving
     if (!hasToken) await this.#member.replica?.admin.transferVote()
     await this.#member.retire()
     await this.#member.replica?.admin.transferLeadership()
-    const drainMs = this.#isOnlyAddress ? this.#options.requestTimeoutMs + LAST_REPLY_MS : undefined
     await Promise.all([this.#clients.drain(drainMs), this.drainOthers()])
     await this.#member.stop()
+    await stored
     this.#clients.destroy()
     await this.#member.close()
     await this.#lock.release()

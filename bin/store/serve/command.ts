@@ -3,6 +3,7 @@
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import { EventLog } from '../../../src/http/events.ts'
+import { closeInherited } from '../../../src/io/inherited-connections.ts'
 import {
   type InheritedSockets,
   inheritSockets,
@@ -23,6 +24,7 @@ import { addServiceOptions } from '../../lib/service-manager.ts'
 import { defaultDirectory, serverName } from '../../lib/standalone.ts'
 import { isInBackground } from '../../lib/start-report.ts'
 import { StartWatch } from '../../lib/start-watch.ts'
+import { claimConnections, storeConnectionsAtRestart } from './connection-store.ts'
 import { serveEndpoints } from './endpoints.ts'
 import type { ResolvedFlags } from './flags.ts'
 import { assertCompatible, assertHttpPort, flagWarnings, resolveFlags } from './flags.ts'
@@ -71,6 +73,7 @@ function run(command: Command): Promise<void> {
   let startWatch: StartWatch | undefined
   const start = async (): Promise<void> => {
     const inherited = inheritSockets()
+    await claimConnections()
     if (inherited) startWatch = new StartWatch(inherited)
     const flags = await resolveFlags(command)
     if (startWatch) startWatch.timeoutMs = flags.requestTimeout
@@ -170,7 +173,10 @@ async function serve(
       startWatch,
       beforeStart: (users, onWaiting) =>
         awaitJoinable(role, flags, users, logger, directory, onWaiting),
-      beforeReady: () => {
+      beforeReady: (started) => {
+        closeInherited()
+        // The private server of a join inherits nothing, and leaves the stored connections to its successor.
+        if (inherited) storeConnectionsAtRestart(started)
         if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
         if (isLocalService) publishAddress(logger, path ?? client)
       },

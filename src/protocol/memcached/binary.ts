@@ -166,6 +166,12 @@ export class BinaryDecoder {
     return this.#end - this.#start
   }
 
+  /** See `RequestDecoder.missingBytes`. */
+  get missingBytes(): number {
+    if (this.#discard) return this.#discard.left
+    return this.heldBytes === 0 ? 0 : Math.max(1, this.#unfinishedBytes - this.heldBytes)
+  }
+
   /** The full size of the incomplete request if it is long; otherwise 0. */
   get awaitedBytes(): number {
     const bytes = this.#unfinishedBytes

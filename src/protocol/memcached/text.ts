@@ -198,6 +198,15 @@ export class RequestDecoder {
     return this.#end - this.#start
   }
 
+  /** Once `next` has returned null: at least how many bytes the incomplete request lacks; 0 if there is none. */
+  get missingBytes(): number {
+    if (this.#discard) return this.#discard.left
+    if (this.#pending) return Math.max(1, this.#blockEnd(this.#pending) - this.#end)
+    const hasBegun =
+      this.#once !== null || this.#authBytes !== null || this.#droppedLineReply !== null
+    return hasBegun || this.heldBytes > 0 ? 1 : 0
+  }
+
   /** The maximum size of the incomplete request if it is long; otherwise 0. */
   get awaitedBytes(): number {
     if (this.#pending) {

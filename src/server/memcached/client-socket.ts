@@ -3,7 +3,7 @@
  * the idle timeout, the reply to a login, and shutdown. A subclass executes the requests.
  */
 import { endStream } from '../../io/end-stream.ts'
-import type { Clock, Stream, StreamHandler, Timer, Timers } from '../../io/io.ts'
+import type { Clock, DetachedStream, Stream, StreamHandler, Timer, Timers } from '../../io/io.ts'
 import type { BinaryDecoder } from '../../protocol/memcached/binary.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import type { RequestDecoder } from '../../protocol/memcached/text.ts'
@@ -226,6 +226,27 @@ export abstract class ClientSocket implements StreamHandler {
   quietMs(nowMs: number): number | null {
     if (this.isRequestWaiting || this.isPaused) return null
     return this.replies.first ? 0 : nowMs - this.activeMs
+  }
+
+  /** Whether a process that takes the connection for a new one would serve it correctly. */
+  get isStateless(): boolean {
+    return false
+  }
+
+  get mayHandOver(): boolean {
+    return this.isStateless && this.stream.isDetachable === true
+  }
+
+  /** @returns null unless `mayHandOver`. See handover.ts. */
+  detach(): DetachedStream | null {
+    return this.mayHandOver ? (this.stream.detach?.() ?? null) : null
+  }
+
+  /** See `RequestDecoder.missingBytes`; null until all complete requests are answered. */
+  get missingBytes(): number | null {
+    const { first, isFlushDue } = this.replies
+    const isBusy = this.isRequestWaiting || this.isPaused || first || isFlushDue || this.isSending
+    return isBusy ? null : this.decoder.missingBytes
   }
 
   /** Accepts no more requests, and ends the stream when those in flight are answered. */

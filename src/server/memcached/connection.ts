@@ -74,6 +74,16 @@ const TOO_MANY_LOGINS = 'too many passwords wait to be checked: try again'
 /** A value that is not on this server is assumed to have this fraction of the largest size. */
 const UNKNOWN_VALUE_SHARE = 1 / 4
 const PLAIN_TEXT: Framing = {}
+/** After these requests, the client relies on a mode of its connection, or on the server's identity. */
+const STATEFUL = new Set<Request['kind']>([
+  'acceptProvisional',
+  'backup',
+  'cluster',
+  'confirmReads',
+  'follow',
+  'relay',
+  'term',
+])
 
 type WriteRequest = Omit<Extract<Request, { readonly kind: 'write' }>, 'kind'>
 
@@ -111,6 +121,7 @@ export class Connection extends ClientSocket implements Context {
   #watches: ConnectionWatches | null = null
   /** The barrier of the held request, if that is a local read that needs one. */
   #localBarrier: 'pending' | 'passed' | null = null
+  #hasState = false
 
   constructor(stream: Stream, services: ClientServices, host: SocketHost) {
     const { store, users } = services
@@ -204,6 +215,11 @@ export class Connection extends ClientSocket implements Context {
   override check(nowMs: number, idleMaxMs: number): void {
     if (this.#access?.isRevoked) this.destroy()
     else super.check(nowMs, idleMaxMs)
+  }
+
+  override get isStateless(): boolean {
+    if (this.isEnded || this.#isEndDue || this.replies.isClosed) return false
+    return !this.#hasState && this.#access === null && this.#claimedOwner === null
   }
 
   override drain(): Promise<void> {
@@ -448,6 +464,7 @@ export class Connection extends ClientSocket implements Context {
 
   #dispatch(request: Request): void {
     const { replies } = this
+    this.#hasState ||= STATEFUL.has(request.kind)
     switch (request.kind) {
       case 'get':
       case 'getLocal':
@@ -667,6 +684,7 @@ export class Connection extends ClientSocket implements Context {
     if (isFlush) slot.audit = this.services.audit.begin(this.#actor, flushAction(asked))
     if (isFlush) this.writes.isFlushing = true
     if (request.once) {
+      this.#hasState = true
       slot.isNumbered = true
       slot.mayBeProvisional = this.writes.provisional !== null && !noreply && !meta?.isQuiet
     }

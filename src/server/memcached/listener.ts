@@ -6,6 +6,7 @@
 import {
   type Address,
   BACKLOG,
+  type DetachedStream,
   type Io,
   type Listener,
   type ServerTls,
@@ -23,6 +24,7 @@ import type { ClientSocket, SocketHost } from './client-socket.ts'
 import { Connection } from './connection.ts'
 import type { FlushQueue } from './flush-queue.ts'
 import { GcTrigger } from './garbage.ts'
+import { finishRequests } from './handover.ts'
 import { Shared } from './shared.ts'
 import { PendingLogins } from './unauthenticated.ts'
 
@@ -76,6 +78,8 @@ export class ClientListener {
   readonly #connections = new Set<ClientSocket>()
   /** When each connection was accepted, if the sockets are kept. */
   readonly #acceptedMs = new WeakMap<ClientSocket, number>()
+  /** The connections that are meant for the next process. Ending such a stream would end it there too. */
+  readonly #detached = new Map<ClientSocket, DetachedStream>()
   readonly #unauthenticated = new PendingLogins<ClientSocket>()
   readonly #refused: RefusedStreams
   readonly #ports: Listener[] = []
@@ -174,8 +178,9 @@ export class ClientListener {
    * Keeps serving the open connections for a moment, because their clients have no other server: a
    * client that has just connected is about to send a request, and may log a user out if that fails.
    * Resolves once the requests that were received have begun, or after `PAGE_MS`.
+   * @param handsOver Whether `handOver` follows. Its connections need no such time.
    */
-  async linger(): Promise<void> {
+  async linger(handsOver = false): Promise<void> {
     const { timers } = this.#options.io
     // New clients are waiting, so a client that does not read its replies gets no more time.
     if (this.#options.areSocketsKept) {
@@ -183,7 +188,7 @@ export class ClientListener {
         for (const connection of this.#connections) if (connection.isSending) connection.destroy()
       })
     }
-    await this.#serveUntilQuiet(GRACE_MS)
+    await this.#serveUntilQuiet(GRACE_MS, handsOver)
   }
 
   /** Like `linger`, where clients have other servers: serves only the requests that have arrived. */
@@ -191,7 +196,7 @@ export class ClientListener {
     return this.#serveUntilQuiet(0)
   }
 
-  async #serveUntilQuiet(graceMs: number): Promise<void> {
+  async #serveUntilQuiet(graceMs: number, handsOver = false): Promise<void> {
     const { clock, timers } = this.#options.io
     const startMs = clock.monotonicMs()
     /** For each connection, when its socket last may have held more input. */
@@ -204,7 +209,8 @@ export class ClientListener {
       const neededMs = nowMs < startMs + graceMs ? QUIET_MS : 0
       for (const [connection, streamedMs] of served) {
         const isYoung = nowMs < (this.#acceptedMs.get(connection) ?? -PAGE_MS) + PAGE_MS
-        if (!this.#connections.has(connection)) served.delete(connection)
+        const continues = handsOver && connection.mayHandOver
+        if (continues || !this.#connections.has(connection)) served.delete(connection)
         else if (connection.takeIsStreaming()) served.set(connection, nowMs)
         else if (isYoung || nowMs < streamedMs + QUIET_MS) continue
         else if ((connection.quietMs(nowMs) ?? -1) >= neededMs) {
@@ -215,13 +221,27 @@ export class ClientListener {
     }
   }
 
+  /** @returns the streams that the next process can continue. Resolves within `timeoutMs`. */
+  async handOver(timeoutMs = DRAIN_MS): Promise<DetachedStream[]> {
+    const { io } = this.#options
+    const endMs = io.clock.monotonicMs() + timeoutMs
+    const finish = async (connection: ClientSocket): Promise<void> => {
+      const stream = connection.detach()
+      if (stream && (await finishRequests(io, connection, stream, endMs)))
+        this.#detached.set(connection, stream)
+    }
+    await Promise.all([...this.#connections].map(finish))
+    return [...this.#detached.values()]
+  }
+
   /** Closes each connection once its requests are answered. Resolves within `timeoutMs`. */
   drain(timeoutMs = DRAIN_MS): Promise<void> {
     const { clock, timers } = this.#options.io
     const endMs = clock.monotonicMs() + timeoutMs
     return new Promise((resolve) => {
       const late = timers.after(timeoutMs, resolve)
-      const drained = [...this.#connections].map((connection) => connection.drain())
+      const closing = [...this.#connections].filter((each) => !this.#detached.has(each))
+      const drained = closing.map((connection) => connection.drain())
       void Promise.all(drained).then(async () => {
         while (this.#shared.closedWriters.size > 0 && clock.monotonicMs() < endMs) {
           await sleep(timers, LINGER_POLL_MS)
