@@ -14,6 +14,10 @@ import { io } from './io.ts'
 import { printProgress } from './output.ts'
 import { onStopSignal, terminateIfHungUp } from './signals.ts'
 
+const YES = /^y(es)?$/i
+const NO = /^no?$/i
+const NOT_CONFIRMED = 'not confirmed'
+
 export interface TerminalOptions {
   /** Whether the operator is asked before a change. */
   readonly asks?: boolean
@@ -41,6 +45,8 @@ export function createRun(
     note: printProgress,
     warn: printWarning,
     confirm: async (question) => (asks ? confirm(question, signal) : undefined),
+    // Without a terminal, the rest of the plan is still shown, and `confirm` fails.
+    ask: async (question) => (asks && process.stdin.isTTY ? ask(question, signal) : true),
   }
   return new ProcedureRun(createSystemdHost(io), operator, security)
 }
@@ -75,11 +81,23 @@ function printResult(line: string): void {
 
 async function confirm(question: string, signal: AbortSignal): Promise<void> {
   if (!process.stdin.isTTY) throw new Error('there is no terminal to ask: add --yes to proceed')
+  if (!YES.test(await readAnswer(`${question} [y/N] `, signal))) throw new Error(NOT_CONFIRMED)
+}
+
+async function ask(question: string, signal: AbortSignal): Promise<boolean> {
+  const answer = await readAnswer(`${question} [Y/n] `, signal)
+  if (answer === '' || YES.test(answer)) return true
+  return NO.test(answer) ? false : ask(question, signal)
+}
+
+/** @throws Error after Ctrl-C or Ctrl-D. */
+async function readAnswer(question: string, signal: AbortSignal): Promise<string> {
   const prompt = createInterface({ input: process.stdin, output: process.stdout })
-  const answer = await new Promise<string>((resolve) => {
-    prompt.once('close', () => resolve(''))
-    prompt.question(`${question} [y/N] `, { signal }).then(resolve, () => resolve(''))
+  const answer = await new Promise<string | null>((resolve) => {
+    prompt.once('close', () => resolve(null))
+    prompt.question(question, { signal }).then(resolve, () => resolve(null))
   })
   prompt.close()
-  if (!/^y(es)?$/i.test(answer.trim())) throw new Error('not confirmed')
+  if (answer === null) throw new Error(NOT_CONFIRMED)
+  return answer.trim()
 }

@@ -21,6 +21,8 @@ export interface Operator {
   readonly warn: (warning: string) => void
   /** @throws Error unless the operator agrees. */
   readonly confirm: (question: string) => Promise<void>
+  /** A question whose default answer is yes. */
+  readonly ask: (question: string) => Promise<boolean>
 }
 
 interface Closable {

@@ -7,6 +7,7 @@ import { makeDirectory } from '../../support/processes.ts'
 import { BridgedMachine } from './bridged-machine.ts'
 import { buildPackages, buildReleasedDeb } from './build.ts'
 import { Container } from './container.ts'
+import type { Suite } from './debian.ts'
 import { Bridge } from './network.ts'
 
 const FILE_SYSTEMS_MS = 1_200_000
@@ -66,6 +67,7 @@ export class FleetMachine extends BridgedMachine {
  */
 export function useFleet(
   releases: readonly string[] = [],
+  suite?: Suite,
 ): (release?: string) => Promise<FleetMachine> {
   let directory: string
   let image: Container
@@ -79,7 +81,7 @@ export function useFleet(
     const debs = [(await buildPackages(join(directory, 'packages'), 'none')).deb]
     for (const commit of releases) debs.push(await buildReleasedDeb(commit, directory))
     image = new Container(directory)
-    await image.build(debs)
+    await image.build(debs, [], suite)
   }, FILE_SYSTEMS_MS)
 
   afterAll(async () => {

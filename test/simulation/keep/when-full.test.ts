@@ -47,11 +47,13 @@ function siteOf(scenario: Scenario, server: ServerProcess) {
   return { store, found, crawl, logIn, keptEvictions }
 }
 
-describe.each([true, false])('one server (volatile: %s)', (isVolatile) => {
+const ON_DISK = [{ isVolatile: false }, { isVolatile: true, persistsSessions: true }]
+
+describe.each([{ isVolatile: true }, ...ON_DISK])('one server with %j', (mode) => {
   async function start() {
     const limits = { memoryBytes: MIB, diskReserveBytes: null }
     const run = await startVolatile(1, { limits, segmentBytes: 100_000 })
-    const restart = () => run.restart({ isVolatile, isCacheMode: true, whenFull: 'evict' })
+    const restart = () => run.restart({ ...mode, isCacheMode: true, whenFull: 'evict' })
     await restart()
     return { ...run, ...siteOf(run.scenario, run.server), restart, limits }
   }
@@ -158,22 +160,25 @@ describe.each([true, false])('one server (volatile: %s)', (isVolatile) => {
   })
 })
 
-test('after a restart, abandoned kept items go before recent sessions that are evictable', async () => {
-  const limits = { memoryBytes: MIB, diskReserveBytes: null }
-  const run = await startVolatile(1, { limits, segmentBytes: 100_000 })
-  const restart = () => run.restart({ isVolatile: false, isCacheMode: true, whenFull: 'evict' })
-  const { store, found, crawl } = siteOf(run.scenario, run.server)
-  await restart()
-  await crawl('a', 800)
-  await run.cluster.pass(2_000)
-  await store(keys('page', 100), VALUE.repeat(2))
-  const visitors = keys(`visitor:${'a'.repeat(32)}`, 150)
-  await store(visitors)
-  await run.cluster.pass(1_000)
-  await restart()
-  for (const key of keys('session:b', 300)) await store([key])
-  expect(await found(visitors)).toBe(visitors.length)
-})
+test.each(ON_DISK)(
+  'after a restart with %j, abandoned kept items go before recent sessions that are evictable',
+  async (mode) => {
+    const limits = { memoryBytes: MIB, diskReserveBytes: null }
+    const run = await startVolatile(1, { limits, segmentBytes: 100_000 })
+    const restart = () => run.restart({ ...mode, isCacheMode: true, whenFull: 'evict' })
+    const { store, found, crawl } = siteOf(run.scenario, run.server)
+    await restart()
+    await crawl('a', 800)
+    await run.cluster.pass(2_000)
+    await store(keys('page', 100), VALUE.repeat(2))
+    const visitors = keys(`visitor:${'a'.repeat(32)}`, 150)
+    await store(visitors)
+    await run.cluster.pass(1_000)
+    await restart()
+    for (const key of keys('session:b', 300)) await store([key])
+    expect(await found(visitors)).toBe(visitors.length)
+  },
+)
 
 test.each([1, 2])(
   'with %d shards, the reads at a follower protect sessions, also under the next leader',

@@ -84,7 +84,14 @@ export async function runModelCommand(
     world.trace(ip, () => `> ${text}`)
   }
   const { signal } = new AbortController()
-  const run = new ProcedureRun(host, { signal, say, note: say, warn: say, confirm: async () => {} })
+  const run = new ProcedureRun(host, {
+    signal,
+    say,
+    note: say,
+    warn: say,
+    confirm: async () => {},
+    ask: async () => true,
+  })
   await completeIn(world, 'a command', () => {
     procedure(run)
       .catch((error) => {

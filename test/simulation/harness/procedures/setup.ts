@@ -13,24 +13,27 @@ import type { GivenAddress } from '../../../../src/server/discovery/token/peer-a
 import { fail } from '../checks/invariants.ts'
 import { SimNetwork } from '../environment/network.ts'
 import { World } from '../environment/world.ts'
+import { completeIn } from '../service-host/complete.ts'
 import { type MachineImage, ModelMachine } from '../service-host/machine.ts'
 import { runModelCommand } from './command.ts'
 import type { ProcedureScenario } from './scenarios.ts'
-import { USER_PREFIX } from './users.ts'
+import { MachineUsers, USER_PREFIX } from './users.ts'
 
 /** Later than the end of every setup. */
 const BOOT_MS = 60_000
 const ROTATED_KEY = '0123456789abcdef'.repeat(4)
 
-const images = new Map<ProcedureScenario, readonly MachineImage[]>()
+const images = new Map<string, readonly MachineImage[]>()
 
 /** The machine that differs from the others comes last. */
 export async function bootScenario(
   world: World,
   scenario: ProcedureScenario,
+  hasBareIds = false,
 ): Promise<ModelMachine[]> {
-  const own = images.get(scenario) ?? (await setUp(scenario))
-  images.set(scenario, own)
+  const name = `${scenario.from} ${scenario.otherCount} ${hasBareIds}`
+  const own = images.get(name) ?? (await setUp(scenario, hasBareIds))
+  images.set(name, own)
   await world.runUntil(BOOT_MS)
   const network = new SimNetwork(world)
   return own.map((image, at) => new ModelMachine(network, ipOf(at), image))
@@ -62,12 +65,20 @@ export function procedureNamed(
   }
 }
 
-async function setUp({ from, otherCount }: ProcedureScenario): Promise<MachineImage[]> {
+async function setUp(
+  { from, otherCount }: ProcedureScenario,
+  hasBareIds: boolean,
+): Promise<MachineImage[]> {
   const network = new SimNetwork(new World(1))
   const others = Array.from({ length: otherCount }, (_, at) => new ModelMachine(network, ipOf(at)))
   const last = new ModelMachine(network, ipOf(otherCount))
   const first = others[0] ?? last
   const run = async (machine: ModelMachine, name: ProcedureName): Promise<void> => {
+    if (hasBareIds && name === 'takeover') {
+      await completeIn(machine.world, 'a start', () => machine.manager.start(MEMCACHED))
+      await machine.world.runFor(1_000)
+      await completeIn(machine.world, 'a login', () => new MachineUsers(machine, true).probe())
+    }
     const { end, output } = await runModelCommand(machine, procedureNamed(name, first))
     if (end !== 'success') fail('an undisturbed command succeeds', output)
     machine.enabled.add(BACKUPS)

@@ -58,6 +58,7 @@ export class ProcedureTrial {
   private constructor(
     scenario: ProcedureScenario,
     raftCounts: RaftCounts,
+    hasBareIds: boolean,
     machine: ModelMachine,
     witness = machine,
   ) {
@@ -66,13 +67,14 @@ export class ProcedureTrial {
     this.#scenario = scenario
     this.#machine = machine
     this.#witness = witness
-    this.#users = new MachineUsers(machine)
-    this.#witnessUsers = new MachineUsers(witness)
+    this.#users = new MachineUsers(machine, hasBareIds)
+    this.#witnessUsers = new MachineUsers(witness, hasBareIds)
     this.#goal = scenario.moves ? 'moved member' : goalOf(scenario.procedure, witness === machine)
   }
 
   static async begin(world: World, scenario: ProcedureScenario): Promise<ProcedureTrial> {
-    const machines = await bootScenario(world, scenario)
+    const hasBareIds = world.chance(0.5)
+    const machines = await bootScenario(world, scenario, hasBareIds)
     let machine = machines.at(-1) as ModelMachine
     const raftCounts = checkRaft(machine.network, machines)
     if (scenario.from === 'leader' || scenario.from === 'follower') {
@@ -88,6 +90,7 @@ export class ProcedureTrial {
     const trial = new ProcedureTrial(
       scenario,
       raftCounts,
+      hasBareIds,
       machine,
       machines.find((each) => each !== machine),
     )

@@ -60,8 +60,7 @@ export class MachineUsers {
     const number = ++this.stats.operationCount
     const id = `${ip}-${number}`
     const isBare = this.#hasBareIds && number % 2 === 0
-    const key =
-      loggedIn ?? (isBare ? Buffer.from(id).toString('hex').padEnd(32, '0') : USER_PREFIX + id)
+    const key = loggedIn ?? (isBare ? bareId(id) : USER_PREFIX + id)
     const before = this.#sessions.get(key)
     const startMs = this.wallMs
     this.#sessions.delete(key)
@@ -78,7 +77,8 @@ export class MachineUsers {
 
   /** @returns `HD` if the port stores a session, or else `refused`, `reset`, `timeout` or an error. */
   async probe(): Promise<string> {
-    const reply = await this.#ask([`ms ${USER_PREFIX}probe 1 T86400\r\nx`])
+    const keys = [`${USER_PREFIX}probe`, ...(this.#hasBareIds ? [bareId('probe')] : [])]
+    const reply = await this.#ask(keys.map((key) => `ms ${key} 1 T86400\r\nx`))
     return reply.startsWith('HD') ? 'HD' : reply
   }
 
@@ -140,4 +140,8 @@ export class MachineUsers {
       stream.write([...requests, 'mn', ''].join('\r\n'))
     })
   }
+}
+
+function bareId(name: string): string {
+  return Buffer.from(name).toString('hex').padEnd(32, '0')
 }

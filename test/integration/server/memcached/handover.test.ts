@@ -1,0 +1,114 @@
+/** A stopping server leaves its connections between two requests. The test reads on, as the next process would. */
+import { once } from 'node:events'
+import { rmSync, writeSync } from 'node:fs'
+import net from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, onTestFinished, test } from 'vitest'
+import type { DetachedStream } from '../../../../src/io/io.ts'
+import { defaultsOf } from '../../../../src/options/table.ts'
+import { standaloneRole, startServer } from '../../../../src/server/start.ts'
+import { usersOf } from '../../../support/auth/users.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { freePorts } from '../../../support/ports.ts'
+import { io, makeDirectory } from '../../../support/processes.ts'
+
+const VALUE = 'v'.repeat(777)
+const TEXT_SET = Buffer.from(`set k 0 0 777\r\n${VALUE}\r\n`)
+const BINARY_SET = Buffer.concat([
+  Buffer.from('800100010800000000000312'.padEnd(64, '0'), 'hex'),
+  Buffer.from(`k${VALUE}`),
+])
+
+async function start(setup = {}) {
+  const [client, directory] = [{ host: '127.0.0.1', port: await freePorts(1) }, makeDirectory()]
+  const ignore = () => {}
+  const server = await startServer(defaultsOf('serve'), {
+    ...standaloneRole(client, {}),
+    io,
+    client,
+    directory,
+    version: 'test',
+    logger: { info: ignore, warn: ignore, error: ignore },
+    areSocketsKept: true,
+    onLeave: ignore,
+    onFailure: (error) => expect.unreachable(error.message),
+    ...setup,
+  })
+  const socket = net.connect(client).on('error', ignore)
+  onTestFinished(() => {
+    socket.destroy()
+    rmSync(directory, { recursive: true })
+  })
+  let received = ''
+  socket.setEncoding('latin1').on('data', (text) => {
+    received += text
+  })
+  /** @returns how many connections were passed on. */
+  const stop = async (next = async (_: DetachedStream) => {}) => {
+    let count = 0
+    server.storeConnections = async (streams) => {
+      for (const stream of streams) await next(stream)
+      count = streams.length
+    }
+    await server.stop()
+    return count
+  }
+  return { server, socket, stop, received: () => received }
+}
+
+test.each([
+  ['text', TEXT_SET, 'STORED\r\n'.length],
+  ['binary', BINARY_SET, 24],
+])(
+  'each request of a deep %s pipeline is either answered or unread',
+  async (_, set, replyBytes) => {
+    const { socket, stop, received } = await start()
+    const count = 50_000
+    socket.write(Buffer.concat([...Array(count).fill(set), Buffer.from('!')]))
+    await once(socket, 'data')
+    let unreadBytes = -1
+    await stop(async (stream) => {
+      for (let chunk: Buffer = Buffer.alloc(0); chunk.at(-1) !== '!'.charCodeAt(0); ) {
+        if (chunk.length === 0) await sleep(1)
+        chunk = stream.read(2 ** 16)
+        unreadBytes += chunk.length
+      }
+      writeSync(stream.fd, 'next')
+    })
+    await eventually('the last reply', () => received().endsWith('next'))
+    expect(unreadBytes).toBeGreaterThan(0)
+    expect((received().length - 'next'.length) / replyBytes + unreadBytes / set.length).toBe(count)
+  },
+)
+
+test.each([
+  ['a line', 'set k 0', ' 0 1 noreply\r\nv\r\n'],
+  ['a value that has not begun', 'set  k 0 0 1 noreply\r\n', 'v\r\n'],
+  ['a rejected value', 'set k 0 0 1100000\r\n', `${'v'.repeat(1_100_000)}\r\n`],
+])('the rest of %s is awaited, and nothing beyond it is read', async (_, first, rest) => {
+  const { socket, stop } = await start()
+  socket.write(`mn\r\n${first}`)
+  await once(socket, 'data')
+  let unread = ''
+  const stopped = stop(async (stream) => {
+    socket.write('get k\r\n')
+    unread = await eventually('the request', () => stream.read(100).toString())
+  })
+  await sleep(30)
+  socket.write(rest)
+  await stopped
+  expect(unread).toBe('get k\r\n')
+})
+
+test.each([
+  ['an unfinished request', 'mn\r\nset k 0 0 5\r\nab', {}],
+  ["a question about the server's identity", 'status\r\n', {}],
+  ['a numbered write', 'once 1 1 0\r\ndelete k\r\n', {}],
+  ['a login', 'set auth 0 0 4\r\nme x\r\n', { users: usersOf('me:x') }],
+])('a connection with %s is closed', async (_, requests, setup) => {
+  const { socket, stop } = await start(setup)
+  socket.write(requests)
+  await once(socket, 'data')
+  expect(await stop()).toBe(0)
+  await eventually('the end', () => socket.destroyed)
+})
