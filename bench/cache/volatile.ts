@@ -10,9 +10,13 @@ import { slowSyncEnvironment } from './slow-sync.ts'
 
 const MIB = 2 ** 20
 const PAGE = 'p'.repeat(1_000)
+/** A key of a usual length, because `--persist-sessions` examines each key. */
+const PAGE_PREFIX = 'shop:catalogue:product_details:en-GB:'
 const SESSION = 's'.repeat(300)
 const VOLATILE = ['--volatile-cache', '--keep', 'session:']
 const ROUNDS = 5
+const TURNS = 25
+const TURN_MS = 200
 const BATCH = 1_000
 
 type Row = [what: string, ours: number, theirs?: number]
@@ -21,7 +25,7 @@ export async function measureVolatile(): Promise<Row[]> {
   const served = await TestStandalone.prepare()
   try {
     served.env = slowSyncEnvironment(served.directory, SYNC_MS)
-    return await measureSets(served)
+    return [...(await measureSets(served)), ...(await comparePersistence())]
   } finally {
     await served.stop()
   }
@@ -52,6 +56,31 @@ async function measureSets(served: TestStandalone): Promise<Row[]> {
   }
 }
 
+/** Both servers take short turns, which cancels the drift of the machine's speed. */
+async function comparePersistence(): Promise<Row[]> {
+  const [plain, persisting] = [await TestStandalone.prepare(), await TestStandalone.prepare()]
+  try {
+    await plain.start('-m', '64', '--cache-mode', ...VOLATILE)
+    await persisting.start('-m', '64', '--persist-sessions', ...VOLATILE)
+    const rows: Row[] = []
+    for (const count of [1, 50]) {
+      for (const { port } of [plain, persisting]) await rateOf(port, count, 3_000)
+      const percents: number[] = []
+      for (let turn = 0; turn < TURNS; turn++) {
+        const rate = await rateOf(persisting.port, count, TURN_MS)
+        percents.push((100 * rate) / (await rateOf(plain.port, count, TURN_MS)))
+      }
+      rows.push([
+        `percent of that rate with --persist-sessions, clients: ${count}`,
+        median(percents),
+      ])
+    }
+    return rows
+  } finally {
+    await Promise.all([plain.stop(), persisting.stop()])
+  }
+}
+
 /** One more client writes sessions meanwhile, a hundred each second. */
 async function rateOf(port: number, clientCount: number, durationMs: number): Promise<number> {
   const endMs = performance.now() + durationMs
@@ -62,7 +91,7 @@ async function rateOf(port: number, clientCount: number, durationMs: number): Pr
     connection.close()
   }
   const pages = Array.from({ length: clientCount }, () =>
-    run(() => setRequest(`page:${count++ % 10_000}`, PAGE)),
+    run(() => setRequest(`${PAGE_PREFIX}${count++ % 10_000}`, PAGE)),
   )
   await Promise.all([...pages, run(() => sleep(10, setRequest('session:1', SESSION)))])
   return (1_000 * count) / durationMs
