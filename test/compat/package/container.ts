@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { ROOT } from '../../support/root.ts'
 import { DebianMachine, execute, installDebian, type Suite } from './debian.ts'
 
 export class Container extends DebianMachine {
@@ -36,7 +37,7 @@ export class Container extends DebianMachine {
   }
 
   async start(): Promise<void> {
-    const script = join(import.meta.dirname, 'boot-container.sh')
+    const script = join(ROOT, 'test/compat/package/boot-container.sh')
     const child = spawn('unshare', ['--mount', '--net', 'bash', script, this.root, this.#network], {
       stdio: ['ignore', 'ignore', 'pipe'],
     })
