@@ -59,7 +59,7 @@ export function totalOf({ stores }: Pick<AllItems, 'stores'>, field: 'count' | '
 
 /** @param prefix Restricts the result to the keys that a user with this prefix may list. */
 export function unprotectedIn(
-  { stores, isAllCacheVolatile }: AppliedState,
+  { stores, isAllCacheVolatile = false }: Pick<AppliedState, 'stores'> & Partial<AppliedState>,
   prefix = '',
 ): Unprotected {
   const { keep = [], except = [] } = stores[0]?.evictable?.lists ?? {}

@@ -22,17 +22,13 @@ export async function finishRequests(
   stream: DetachedStream,
   endMs: number,
 ): Promise<boolean> {
-  let progressMs = clock.monotonicMs()
-  for (
-    let nowMs = progressMs;
-    connection.isStateless && nowMs < endMs;
-    nowMs = clock.monotonicMs()
-  ) {
+  // Polls are counted instead of time, so that a stall of this process is not blamed on the client.
+  let pausedMs = 0
+  while (connection.isStateless && pausedMs < PAUSE_MS_MAX && clock.monotonicMs() < endMs) {
     const { missingBytes } = connection
     if (missingBytes === 0) return true
     const chunk = missingBytes === null ? null : stream.read(missingBytes)
-    if (chunk?.length !== 0) progressMs = nowMs
-    else if (nowMs > progressMs + PAUSE_MS_MAX) return false
+    pausedMs = chunk?.length === 0 ? pausedMs + POLL_MS : 0
     if (chunk?.length) connection.onData(chunk)
     else await sleep(timers, POLL_MS)
   }

@@ -218,6 +218,7 @@ export async function checkContractCase({ check }: ContractCase, host: ServiceHo
     say: ignore,
     note: ignore,
     warn: ignore,
+    ask: async () => true,
     confirm: ignore,
   })
   await check(host, run).finally(() => run.closeAll())
