@@ -9,7 +9,11 @@ import { StoreError } from '../../src/client/errors.ts'
 import type { Address, Io } from '../../src/io/io.ts'
 import { socketAddress, throughSocket } from '../../src/io/unix-address.ts'
 import { parseAddresses, parseSocketPath } from '../../src/options/values.ts'
-import { parsePrefixList, prefixesOf } from '../../src/protocol/cluster/eviction-settings.ts'
+import {
+  parsePrefixList,
+  prefixesOf,
+  SESSIONS_PERSIST,
+} from '../../src/protocol/cluster/eviction-settings.ts'
 import { textOf } from '../../src/protocol/latin1.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
 import { counted, shellWord } from '../../src/protocol/words.ts'
@@ -274,6 +278,10 @@ function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
   } else {
     for (const line of surveyReport(found, recommendation)) print(line)
     print(`This command fits: ${command}`)
+    if (recommendation.persistsSessions)
+      print(
+        `With it, ${SESSIONS_PERSIST}. If the keys marked "copy" are only cache, use --volatile-cache in place of --persist-sessions.`,
+      )
   }
   for (const warning of warnings) note(warning)
   return EXIT.done

@@ -26,6 +26,10 @@ export function register(program: Command): void {
     )
     .option('--except <prefix...>', 'do not apply --keep to these prefixes', parsePrefixes)
     .option('--evict <prefix...>', 'copy and keep all keys except these', parsePrefixes)
+    .option(
+      '--no-possible-sessions',
+      'treat keys that only look like sessions as cache, which a restart removes',
+    )
     .option('--replace', 'delete the data of an earlier takeover first')
     .option('--undo', 'put memcached back in service, with the kept keys')
     .option('-y, --yes', 'do not ask for confirmation')
@@ -48,7 +52,10 @@ Examples:
 }
 
 async function act(flags: TakeoverFlags): Promise<void> {
-  if (flags.undo && (flags.keep || flags.except || flags.evict || flags.replace)) {
+  if (
+    flags.undo &&
+    (flags.keep || flags.except || flags.evict || flags.replace || !flags.possibleSessions)
+  ) {
     throw new Error('--undo copies the keys that the server keeps: give no other flag than --yes')
   }
   assertManagesServices('use raftcached client import --from-memcached instead')

@@ -6,7 +6,12 @@ import { hasQuotedPrefix, intendedPrefixes } from '../options/prefixes.ts'
 import type { FlagName, ServeFlags } from '../options/table.ts'
 import { defaultsOf, variableOf } from '../options/table.ts'
 import type { ListName, PrefixList } from '../protocol/cluster/eviction-settings.ts'
-import { ALL_KEYS, describeList, LIST_NAMES } from '../protocol/cluster/eviction-settings.ts'
+import {
+  ALL_KEYS,
+  describeList,
+  LIST_NAMES,
+  SESSIONS_PERSIST,
+} from '../protocol/cluster/eviction-settings.ts'
 import type { ChosenLists, Recommendation } from '../transfer/memcached/recommendation.ts'
 
 /** Where the service's options come from. Each source overrides the previous one. */
@@ -56,14 +61,14 @@ export function chosenLists(typed: TypedLists, options: Partial<ServeFlags>): Ch
 /** A mode that the operator has set stays, unless it would lose keys that are copied. */
 export function settingsFor(
   sources: OptionSources,
-  { lists, isVolatile }: Recommendation,
+  { lists, isVolatile, persistsSessions, acceptsPossible }: Recommendation,
 ): OptionTexts {
   const { config, variables } = sources
   const options = resolveOptions(sources)
   if (lists.evict.length === 0) {
     // An earlier takeover may have set the modes, and they need eviction.
     const evict = options.disableEvictions ? '' : 'none'
-    return { cacheMode: '', volatileCache: '', whenFull: '', evict }
+    return { cacheMode: '', volatileCache: '', persistSessions: '', whenFull: '', evict }
   }
   const textOfList = (list: PrefixList = []): string =>
     list.map((word) => describeList([word])).join()
@@ -78,12 +83,18 @@ export function settingsFor(
     if (hasQuotedPrefix(options[name] ?? []) && String(own[name]) === String(lists[name]))
       delete settings[name]
   }
+  const isSet = (name: keyof ServeFlags): boolean =>
+    options[name] !== undefined || Boolean(variables[variableOf('serve', name)])
+  const isOff = (name: keyof ServeFlags): boolean => isSet(name) && !options[name]
   const suggest = (name: keyof ServeFlags, text: string): void => {
-    if (options[name] === undefined && !variables[variableOf('serve', name)]) settings[name] = text
+    if (!isSet(name)) settings[name] = text
   }
   suggest('cacheMode', '1')
   if (isVolatile) suggest('volatileCache', '1')
-  else settings.volatileCache = ''
+  else if (!isOff('volatileCache')) settings.volatileCache = ''
+  if (persistsSessions && !isOff('volatileCache') && !isOff('cacheMode'))
+    suggest('persistSessions', '1')
+  if (!acceptsPossible && options.persistSessions) settings.persistSessions = ''
   suggest('whenFull', 'evict')
   if (!isVolatile && resolveOptions(sources, settings).volatileCache) {
     const source = config.volatileCache ? 'memcached.conf' : "the unit's ExecStart="
@@ -95,9 +106,16 @@ export function settingsFor(
 }
 
 /** What the modes mean for the keys. */
-export function describeModes({ volatileCache, cacheMode, whenFull }: ServeFlags): string[] {
+export function describeModes({
+  persistSessions,
+  volatileCache,
+  cacheMode,
+  whenFull,
+}: ServeFlags): string[] {
   const lines: string[] = []
-  if (volatileCache) lines.push('Volatile cache: only kept keys survive a restart or a flush.')
+  if (persistSessions)
+    lines.push(`After the takeover, ${SESSIONS_PERSIST}. Kept keys survive a flush too.`)
+  else if (volatileCache) lines.push('Volatile cache: only kept keys survive a restart or a flush.')
   else if (cacheMode)
     lines.push('Cache mode: all keys survive a restart, and kept keys a flush too.')
   if (whenFull === 'evict') {

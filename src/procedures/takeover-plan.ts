@@ -12,9 +12,9 @@ import { softwareOfPrefix } from '../protocol/known-keys.ts'
 import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
-import type { Recommendation } from '../transfer/memcached/recommendation.ts'
+import type { ChosenLists, Recommendation } from '../transfer/memcached/recommendation.ts'
 import { recommend } from '../transfer/memcached/recommendation.ts'
-import { survey } from '../transfer/memcached/survey.ts'
+import { type MemcachedSurvey, survey } from '../transfer/memcached/survey.ts'
 import { surveyReport } from '../transfer/memcached/survey-report.ts'
 import { dataFiles } from './data.ts'
 import type { RunningMemcached } from './memcached.ts'
@@ -37,6 +37,8 @@ import type { HostState } from './state.ts'
 
 export interface TakeoverRequest extends TypedLists {
   readonly replace?: boolean
+  /** False if the keys that only look like sessions are cache. */
+  readonly possibleSessions?: boolean
 }
 
 export interface TakeoverPlan extends RunningMemcached {
@@ -77,9 +79,8 @@ export async function planTakeover(
   const configured = prefixesOf(LIST_NAMES.flatMap((name) => chosen[name] ?? []))
   const surveyed = await retrying(io, [memcached], () => survey(io, [memcached], configured))
   const found = { ...surveyed, limitBytes: options.memoryLimit }
-  const recommendation = recommend(found, chosen)
+  const recommendation = await chooseKeys(run, found, chosen, flags.possibleSessions)
   const planned = resolveOptions(sources, settingsFor(sources, recommendation))
-  for (const line of surveyReport(found, recommendation)) say(line)
   for (const line of describeModes(planned)) say(line)
   const http = httpAddressOf(listeners, options)
   if (http)
@@ -92,12 +93,7 @@ export async function planTakeover(
   ]
   for (const line of describeClientSettings(software)) say(line)
   const ignored = await variableWarnings('serve', sources.variables, async () => [])
-  for (const warning of [
-    ...ignored,
-    ...prefixWarnings({ ...options, ...flags }),
-    ...recommendation.warnings,
-  ])
-    warn(warning)
+  for (const warning of [...ignored, ...prefixWarnings({ ...options, ...flags })]) warn(warning)
   const losesSessions = recommendation.rows.some(
     ({ known, fate }) => known?.use === 'session' && fate === 'cache',
   )
@@ -107,6 +103,30 @@ export async function planTakeover(
     )
   }
   return { peer: memcached, listeners, config, recommendation }
+}
+
+/** Shows the keys, and asks about possible sessions: one program's cache looks like another's sessions. */
+async function chooseKeys(
+  { operator }: ProcedureRun,
+  found: MemcachedSurvey,
+  chosen: ChosenLists,
+  acceptsPossible = true,
+): Promise<Recommendation> {
+  let recommendation = recommend(found, chosen, acceptsPossible)
+  for (const line of surveyReport(found, recommendation)) operator.say(line)
+  for (const warning of recommendation.warnings) operator.warn(warning)
+  const isInDoubt = recommendation.rows.some(({ fate, known }) => fate === 'copy' && !known)
+  if (
+    isInDoubt &&
+    !(await operator.ask('Are any of the keys marked "may be sessions" really sessions?'))
+  ) {
+    operator.say('Those keys are cache, and are not copied.')
+    recommendation = recommend(found, chosen, false)
+  }
+  if (recommendation.acceptsPossible || !recommendation.persistsSessions) return recommendation
+  throw new Error(
+    'without possible sessions, a restart would lose the recognized keys marked "copy": add their prefixes to --keep, or to --except',
+  )
 }
 
 async function assertMayTakeOver(

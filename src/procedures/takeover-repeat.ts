@@ -17,7 +17,7 @@ import { ClusterPeer } from '../transfer/memcached/peer.ts'
 import type { ChosenLists } from '../transfer/memcached/recommendation.ts'
 import { listsIn } from '../transfer/memcached/selection.ts'
 import { accessByToken } from './membership.ts'
-import { DATA_DIRECTORY, SERVICE } from './names.ts'
+import { DATA_DIRECTORY, ENVIRONMENT_FILE, SERVICE } from './names.ts'
 import type { ProcedureRun } from './run.ts'
 import { awaitService, serviceAccess } from './service.ts'
 import { serviceOptions, setServiceOptions } from './service-options.ts'
@@ -26,6 +26,7 @@ import type { HostState } from './state.ts'
 import type { TakeoverRequest } from './takeover-plan.ts'
 
 const CHANGE_MS = 10_000
+const MODE_STAYS = `a repeated takeover changes no mode, so possible sessions still survive a restart: set RAFTCACHED_PERSIST_SESSIONS=0 and RAFTCACHED_VOLATILE_CACHE=1 in ${ENVIRONMENT_FILE}, and restart the service`
 
 export async function repeatTakeover(
   run: ProcedureRun,
@@ -43,6 +44,10 @@ export async function repeatTakeover(
   }
   if (request.replace)
     operator.warn(`--replace deletes nothing, because the data in ${DATA_DIRECTORY} is in use`)
+  if (request.possibleSessions === false && !state.token) {
+    const { volatileCache, persistSessions } = await serviceOptions(host)
+    if (persistSessions || !volatileCache) operator.warn(MODE_STAYS)
+  }
   const unchanged = 'raftcached has already replaced memcached, and nothing more has to change.'
   if (!LIST_NAMES.some((name) => request[name])) return operator.say(unchanged)
   const options = await serviceOptions(host)

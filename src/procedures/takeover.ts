@@ -105,16 +105,18 @@ async function configure(
   await adoptListeners(host, listeners)
 }
 
-async function copyToStaged(run: ProcedureRun, { peer: source }: TakeoverPlan): Promise<Transfer> {
+async function copyToStaged(
+  run: ProcedureRun,
+  { peer: source, recommendation }: TakeoverPlan,
+): Promise<Transfer> {
   run.operator.say(`Starting raftcached with the options of ${CONFIG_FILE}`)
   const target = await startStaged(run)
   if ((await run.askStats(target, '')).get('curr_items') !== '0') {
     throw new Error(`${SERVICE} has outdated items in another directory: move its --data away`)
   }
   const settings = await run.askStats(target, 'settings')
-  const selection = (settings.has('volatile_cache') ? selectKept : selectSurviving)(
-    listsIn(settings),
-  )
+  const isKeptOnly = settings.has('volatile_cache') || !recommendation.acceptsPossible
+  const selection = (isKeptOnly ? selectKept : selectSurviving)(listsIn(settings))
   run.operator.say('Copying while memcached serves')
   const transfer = await Transfer.start(run, { source, target, selection })
   await transfer.assertComplete()

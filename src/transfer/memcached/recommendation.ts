@@ -5,7 +5,8 @@
  * 1. If memcached runs with `-M`, nothing is evicted.
  * 2. Otherwise, well-known sessions are kept, with cache mode and `when-full evict`. Kept sessions
  *    bring their logout index along, also if the operator has chosen them.
- * 3. The cache is volatile only if keys are kept, and no other key may be a session.
+ * 3. If keys that are not kept may be sessions, they persist, and the rest of the cache is volatile.
+ * 4. Otherwise the cache is volatile, unless there is no sign of any session.
  */
 import {
   ALL_KEYS,
@@ -40,6 +41,9 @@ export interface Recommendation {
   /** Cache mode and `when-full evict` are on unless these evict nothing. */
   readonly lists: EvictionLists
   readonly isVolatile: boolean
+  readonly persistsSessions: boolean
+  /** False if the operator has said that the possible sessions are cache. */
+  readonly acceptsPossible: boolean
   readonly rows: readonly (SurveyedPrefix & { readonly fate: Fate })[]
   readonly keptIndexes: readonly LogoutIndex[]
   readonly keptBytes: number
@@ -50,17 +54,26 @@ export interface Recommendation {
 export type ChosenLists = { readonly [Name in ListName]?: PrefixList | undefined }
 
 /** @param chosen The lists that the operator has given. */
-export function recommend(survey: MemcachedSurvey, chosen: ChosenLists = {}): Recommendation {
+export function recommend(
+  survey: MemcachedSurvey,
+  chosen: ChosenLists = {},
+  acceptsPossible = true,
+): Recommendation {
   const lists =
     survey.evictionCount === null ? NO_EVICTION : completed(listsFor(survey, chosen), survey)
-  const rows = survey.prefixes.map((row) => ({ ...row, fate: fateOf(row, lists) }))
+  const rows = survey.prefixes
+    .map((row) => ({ ...row, mayBeSessions: row.mayBeSessions && acceptsPossible }))
+    .map((row) => ({ ...row, fate: fateOf(row, lists) }))
+  const persistsSessions = rows.some(({ fate }) => fate === 'copy')
   const keepsAny = lists.keep.length > 0 || !coversPrefix(lists.evict, '')
   const isAutomatic = !chosen.keep && !chosen.evict
   const indexes = neededIndexes(lists, survey)
   const indexWarnings = indexes.filter(({ prefix }) => !isKept(prefix, lists)).map(indexWarning)
   return {
     lists,
-    isVolatile: lists.evict.length > 0 && keepsAny && rows.every(({ fate }) => fate !== 'copy'),
+    isVolatile: lists.evict.length > 0 && (keepsAny || !acceptsPossible) && !persistsSessions,
+    persistsSessions,
+    acceptsPossible,
     rows,
     keptIndexes: indexes.filter(({ prefix }) => isKept(prefix, lists)),
     keptBytes: sumOf(
@@ -78,6 +91,7 @@ export function recommend(survey: MemcachedSurvey, chosen: ChosenLists = {}): Re
 export function modeFlagsOf({
   lists: { evict, keep, except = [] },
   isVolatile,
+  persistsSessions,
 }: Recommendation): string[] {
   if (evict.length === 0) return ['-M']
   return [
@@ -85,6 +99,7 @@ export function modeFlagsOf({
     ...(except.length > 0 ? ['--except', ...prefixesOf(except)] : []),
     '--cache-mode',
     ...(isVolatile ? ['--volatile-cache'] : []),
+    ...(persistsSessions ? ['--persist-sessions'] : []),
     '--when-full',
     'evict',
   ]
@@ -175,7 +190,7 @@ function warningsFor(rows: Recommendation['rows'], isAutomatic: boolean): string
   warnOf(
     ({ fate, known }) => fate === 'copy' && !known,
     (keys) =>
-      `${keys} may be sessions. ${evictable}. If a prefix has only sessions, add it to --keep`,
+      `${keys} may be sessions. ${evictable}. If they are cache instead, they outlive an invalidation that fails while the server is down`,
   )
   warnOf(
     ({ fate, known }) => fate === 'copy' && known,

@@ -86,8 +86,31 @@ test('well-known sessions are kept, and their locks are not', async () => {
   )
 })
 
-test('without a well-known session, the cache is not volatile', async () => {
-  expect(await environmentFor([ID])).toBe('RAFTCACHED_CACHE_MODE=1\nRAFTCACHED_WHEN_FULL=evict\n')
+test.each([
+  { keys: [ID], before: '', survivors: 'sessions and possible sessions' },
+  { keys: [PHP + ID, ID], before: MODES, survivors: 'sessions and possible sessions' },
+  {
+    keys: [PHP + ID],
+    before: 'RAFTCACHED_PERSIST_SESSIONS=1',
+    survivors: 'sessions and possible sessions',
+  },
+  { keys: [PHP + ID], before: 'RAFTCACHED_PERSIST_SESSIONS=0', survivors: 'only kept keys' },
+  { keys: [ID], before: 'RAFTCACHED_PERSIST_SESSIONS=0', survivors: 'all keys' },
+  { keys: [ID], before: 'RAFTCACHED_VOLATILE_CACHE=0', survivors: 'all keys' },
+  { keys: ['page:1'], before: '', survivors: 'all keys' },
+])('with $keys and $before, $survivors survive a restart', async ({ keys, before, survivors }) => {
+  const after = await environmentFor(keys, before)
+  expect(describeModes(optionsWith(after))[0]).toContain(`${survivors} survive a restart`)
+  expect(await environmentFor(keys, after)).toBe(after)
+})
+
+test('possible sessions that the operator has rejected are volatile, also after an earlier takeover', async () => {
+  const recommendation = recommend(await surveyOf([ID]), {}, false)
+  expect(recommendation.rows).toMatchObject([{ fate: 'cache' }])
+  expect(settingsFor(sourcesOf('RAFTCACHED_PERSIST_SESSIONS=1'), recommendation)).toMatchObject({
+    volatileCache: '1',
+    persistSessions: '',
+  })
 })
 
 test('the volatile cache of an earlier takeover ends if other keys may be sessions', async () => {
