@@ -18,7 +18,7 @@ const LARAVEL = 'laravel_cache_:Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSdH8gJ2fQx'
 const DIGEST = 'Zk3_v9Xq-2Mc7Lz8B4nT6r0Wy5uE1-SdH8gJ2fQx_7w'
 const SAML = `.session.${HEX}`
 const INDEX = '.saml.LogoutStore.'
-const CACHE_MODE = '--cache-mode --when-full evict'
+const PERSISTING = '--cache-mode --persist-sessions --when-full evict'
 
 async function adviceFor(...args: Parameters<typeof surveyOf>) {
   const recommendation = recommend(await surveyOf(...args))
@@ -65,7 +65,7 @@ test('the cache is volatile if all sessions are kept', async () => {
 test('neither a known session nor many pages hide a possible session', async () => {
   const pages = Array.from({ length: 30_000 }, (_, at) => `page:${at}`)
   const { flags, warnings, isCopied } = await adviceFor([RAILS, ...pages, LARAVEL])
-  expect(flags).toBe(`--keep _session_id: ${CACHE_MODE}`)
+  expect(flags).toBe(`--keep _session_id: ${PERSISTING}`)
   expect(warnings).toEqual([expect.stringContaining('may be sessions')])
   expect([RAILS, LARAVEL, 'page:1'].map(isCopied)).toEqual([true, true, false])
 })
@@ -73,7 +73,7 @@ test('neither a known session nor many pages hide a possible session', async () 
 test('sessions whose prefixes do not fit are copied, and eviction stays on', async () => {
   const keys = Array.from({ length: 40 }, (_, at) => `site${at}:${RAILS}`)
   const { flags, lists, warnings, isCopied } = await adviceFor([...keys, `a,b:${RAILS}`])
-  expect([lists.keep.length, flags.endsWith(CACHE_MODE)]).toEqual([32, true])
+  expect([lists.keep.length, flags.endsWith(PERSISTING)]).toEqual([32, true])
   expect(warnings).toEqual([expect.stringMatching(/^not all prefixes fit .* 9 keys/)])
   expect(keys.every(isCopied)).toBe(true)
 })
