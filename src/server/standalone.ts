@@ -35,6 +35,7 @@ import { evictLine } from '../protocol/commands/removal-lines.ts'
 import { counted } from '../protocol/words.ts'
 import { EvictionRule, possibleSessionsUnder } from './keystore/evictable.ts'
 import type { StateMachine } from './keystore/state-machine.ts'
+import { hashSteps } from './keystore/use-tracker.ts'
 import { type Arrival, checkLocation } from './log/fingerprint.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
@@ -242,16 +243,20 @@ function* removalsOfCache(
   while (evictable?.isCounting) machine.items.countEvictable()
   if (!evictable?.bytes) return
   if (!persistsSessions && areSameLists(evictable.lists, lists)) return yield EVICT_ALL
-  const rules = [evictable.rule, new EvictionRule(lists)]
+  const rule = new EvictionRule(lists)
   const exceptions = persistsSessions ? [evictable.lists, lists].map(possibleSessionsUnder) : []
-  let after: string | null = null
-  do {
-    const page = machine.itemsAfter(after, REMOVED_AT_ONCE)
-    const victims = page.items
-      .filter(([key, { marks }]) => rules.every((rule) => rule.allowsKey(key, marks)))
-      .filter(([key]) => !exceptions.some((isPossibleSession) => isPossibleSession(key)))
-      .map(([key, item]) => ({ key, ...item }))
-    if (victims.length > 0) yield evictLine(victims)
-    after = page.last
-  } while (after !== null)
+  // Each start with possible sessions examines all keys, so it must not copy their values.
+  for (const range of hashSteps(machine.items.count, REMOVED_AT_ONCE)) {
+    const victims = machine.items
+      .evictableKeysIn(range)
+      .filter(
+        (key) =>
+          !exceptions.some((isPossibleSession) => isPossibleSession(key)) && rule.allowsKey(key),
+      )
+      .flatMap((key) => {
+        const item = machine.look(key)
+        return item ? [{ key, ...item }] : []
+      })
+    while (victims.length > 0) yield evictLine(victims.splice(0, REMOVED_AT_ONCE))
+  }
 }

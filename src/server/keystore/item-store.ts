@@ -444,6 +444,15 @@ export class ItemStore {
     return location === 0 ? null : this.#found
   }
 
+  evictableKeysIn(range: HashRange): string[] {
+    const keys: string[] = []
+    this.#index.forEachIn(range, (location, hash) => {
+      this.#pointKeyAt(location, hash)
+      if (this.#evictableBytesAt(location) > 0) keys.push(this.#arena.key(location))
+    })
+    return keys
+  }
+
   /** The kept items of a range, except for locks. */
   keptIn(range: HashRange): EvictionCandidate[] {
     const sample: EvictionCandidate[] = []
