@@ -1,6 +1,7 @@
 /** A standalone server with `--persist-sessions`. */
 import { expect, test } from 'vitest'
 import { startOptionsOf } from '../../../src/server/start.ts'
+import { configure } from '../harness/clusters/configure.ts'
 import { startVolatile } from '../harness/clusters/volatile-server.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 
@@ -73,4 +74,20 @@ test('the server reports cache mode and no volatile cache, so a released copy se
   const settings = await ask('stats settings\r\n')
   expect(settings).toMatch(/cache_mode on.*persist_sessions on/)
   expect(settings).not.toContain('volatile_cache')
+})
+
+test('a delayed flush is not repeated, which would remove the sessions stored after its deadline', async () => {
+  const { cluster, server, ask } = await withItems()
+  await ask('flush_all 1\r\n')
+  await cluster.world.runFor(3_000, () => server.replica?.volatileCache?.machine.flushAtMs === 0)
+  expect(server.replica?.volatileCache?.isFlushPending).toBe(false)
+  await cluster.pass(3_000)
+  expect(await ask(`mg ${BARE}\r\n`)).toBe('EN')
+})
+
+test('keys that become possible sessions are moved to the disk', async () => {
+  const { cluster, restart, present } = await withItems()
+  await configure(cluster, 'eviction except other:')
+  await restart(MODE)
+  expect(await present()).toEqual(['session:1', BARE, `digest:${BARE}`])
 })

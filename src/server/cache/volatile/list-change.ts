@@ -17,7 +17,7 @@ import {
 import type { Changed } from '../../../protocol/cluster/settings.ts'
 import { sizeText } from '../../../protocol/words.ts'
 import type { AppliedState } from '../../keystore/applied-state.ts'
-import { EvictionRule } from '../../keystore/evictable.ts'
+import { EvictionRule, possibleSessionsUnder } from '../../keystore/evictable.ts'
 import { itemBytes } from '../../keystore/item-store.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
 import type { DiskConditions } from '../../members/disk-conditions.ts'
@@ -46,7 +46,8 @@ export interface ListChangeOptions {
 
 interface Change {
   readonly lists: EvictionLists
-  readonly rule: EvictionRule
+  /** Whether a key belongs in the log under the lists. */
+  readonly isLogged: (key: string) => boolean
   /** Proposes the lists. */
   readonly commit: () => Changed
   phase: 'measuring' | 'moving' | 'moved'
@@ -74,7 +75,7 @@ export class ListChange {
   /** Whether the writes of this key have to be logged, although it is still evictable. */
   claims(key: string): boolean {
     const change = this.#change
-    return change !== null && change.phase !== 'measuring' && !change.rule.allowsKey(key)
+    return change !== null && change.phase !== 'measuring' && change.isLogged(key)
   }
 
   /** Whether a change to other lists is in progress, which would override these. */
@@ -96,7 +97,7 @@ export class ListChange {
     this.#change ??= {
       lists,
       commit,
-      rule: new EvictionRule(lists),
+      isLogged: loggedKeysUnder(lists, this.#options.state.persistsSessions),
       phase: 'measuring',
       ...progress,
     }
@@ -127,7 +128,7 @@ export class ListChange {
     const { cache, state, conditions, wake } = this.#options
     const { items, last } = cache.itemsAfter(change.after, STEP_ITEMS)
     for (const [key, { value }] of items) {
-      if (change.rule.allowsKey(key)) continue
+      if (!change.isLogged(key)) continue
       change.count++
       change.bytes += itemBytes(key.length, value.length)
     }
@@ -147,7 +148,7 @@ export class ListChange {
     if (isFull()) return
     const keys = cache.items.itemsAfter(change.after, STEP_ITEMS).map(([key]) => key)
     for (const key of keys) {
-      if (!change.rule.allowsKey(key)) {
+      if (change.isLogged(key)) {
         if (!mayLog()) return this.#fail(change)
         if (isFull() || !transit.move(key)) return
         change.count = Math.max(change.count, ++change.movedCount)
@@ -168,4 +169,10 @@ export class ListChange {
   get #nowMs(): number {
     return this.#options.clock.monotonicMs()
   }
+}
+
+function loggedKeysUnder(lists: EvictionLists, persistsSessions: boolean): Change['isLogged'] {
+  const rule = new EvictionRule(lists)
+  const isPossibleSession = possibleSessionsUnder(lists)
+  return (key) => !rule.allowsKey(key) || (persistsSessions && isPossibleSession(key))
 }

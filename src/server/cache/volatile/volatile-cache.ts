@@ -103,6 +103,8 @@ export class VolatileCache {
   #clearCount = 0
   /** The entry that passes on the last delayed flush. */
   #flushIndex = 0
+  /** Whether the log has the last flush itself, so that nothing has to be passed on. */
+  #isFlushLogged = false
   /** The entry of the last command that was applied. */
   #reachedIndex = 0
   #tickedMs = Number.NEGATIVE_INFINITY
@@ -160,8 +162,12 @@ export class VolatileCache {
 
   /** Whether a delayed flush has yet to remove the evictable items of the log. */
   get isFlushPending(): boolean {
-    if (this.#flushIndex > this.#options.state.machine.appliedIndex) return true
-    return this.machine.items.clearCount !== this.#clearCount && this.#hasLoggedItems
+    return this.#flushIndex > this.#options.state.machine.appliedIndex || this.#mustPassOnFlush
+  }
+
+  get #mustPassOnFlush(): boolean {
+    const hasBecomeDue = this.machine.items.clearCount !== this.#clearCount
+    return hasBecomeDue && !this.#isFlushLogged && this.#hasLoggedItems
   }
 
   /** Advances the time, which may remove items. No entry is needed, since they cannot reappear. */
@@ -362,7 +368,9 @@ export class VolatileCache {
     const isFlush = outcome.kind === 'applied' && hasVerb(line, 'flush_all')
     const { state, raft, write } = this.#options
     // Possible sessions outlast this process, so a delayed flush has to outlast it too.
-    if (isFlush && state.persistsSessions && raft.config.cacheMode) write(line, waiter)
+    if (isFlush)
+      this.#isFlushLogged = state.persistsSessions && Boolean(raft.config.cacheMode) && this.#mayLog
+    if (isFlush && this.#isFlushLogged) write(line, waiter)
     else if (isFlush && this.#hasLoggedItems) this.#flushLogged(waiter, outcome)
     else this.#answer(waiter, outcome)
   }
@@ -441,8 +449,7 @@ export class VolatileCache {
       this.#options.wake()
     }
     if (this.#memory.trim()) this.#options.wake()
-    // A delayed flush has become due.
-    if (items.clearCount !== this.#clearCount && this.#hasLoggedItems) {
+    if (this.#mustPassOnFlush) {
       if (!this.#propose(EVICT_ALL)) return
       this.#flushIndex = this.#options.raft.log.lastIndex
     }
