@@ -23,7 +23,9 @@ export function hasInheritedConnections(): boolean {
 /** @param path Given if the server listens at a Unix socket. */
 export function acceptInherited(server: net.Server, path?: string): void {
   for (const [socket, socketPath] of waiting) {
-    if (path === undefined ? !isAtAddressOf(server, socket) : socketPath !== path) continue
+    // The path is unknown if the client is in another network namespace, as in a container.
+    const isAtPath = socket.localPort === undefined && (socketPath ?? path) === path
+    if (!(path === undefined ? isAtAddressOf(server, socket) : isAtPath)) continue
     waiting.delete(socket)
     server.emit('connection', socket)
   }

@@ -1,6 +1,7 @@
 /** Open connections across restarts, on machines whose systemd has a usable descriptor store. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -43,6 +44,17 @@ function defineTests() {
       for (const machine of [...machines, ...machines])
         await machine.run(`raftcached status --wait; ${RESTART}`)
     })
+  })
+
+  test('a Unix connection from another network namespace survives a restart', SLOW, async () => {
+    const machine = await bootServer()
+    await machine.run(`echo '-s /srv/socket' >> /etc/memcached.conf; ${RESTART}`)
+    const client = connect(join(machine.root, 'srv/socket'))
+    client.write('mn\r\n')
+    await once(client, 'data')
+    await machine.run(RESTART)
+    client.end('mn\r\n')
+    expect(await text(client)).toBe('MN\r\n')
   })
 
   test('a downgrade of one member closes its connections', SLOW, async () => {
