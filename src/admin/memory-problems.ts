@@ -87,7 +87,7 @@ export function volatileSessions(
   const { text, commands } = advice
   const withoutCommand = {
     advice:
-      'A short prefix can cover many. With --cache-mode in place of --volatile-cache, new sessions survive restarts.',
+      'A short prefix can cover many. With --persist-sessions in place of --volatile-cache, new sessions survive restarts.',
   }
   return [problem('sessionsVolatile', text, commands.length > 0 ? { commands } : withoutCommand)]
 }

@@ -1,17 +1,20 @@
 /** `raftcached leave`: takes this machine out of its token cluster. */
+
 import type { ClusterAccess } from '../admin/cluster.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import { ClusterPeer } from '../transfer/memcached/peer.ts'
 import { REMOVED_FILE } from './data.ts'
 import type { Departure } from './departure.ts'
 import { planDeparture, planServiceDeparture } from './departure.ts'
 import { changeSetting, forgetCluster, saveToken } from './membership.ts'
-import { DATA_DIRECTORY, SERVICE, SOCKET, WORLD_READABLE } from './names.ts'
+import { DATA_DIRECTORY, ENVIRONMENT_FILE, SERVICE, SOCKET, WORLD_READABLE } from './names.ts'
 import { runProcedure } from './procedure.ts'
 import { beginProcedure, finishProcedure } from './progress.ts'
 import type { ProcedureRun } from './run.ts'
 import { serviceAccess, stopLocalBackups, stopService } from './service.ts'
 import type { HostState } from './state.ts'
 
+const CACHE_SURVIVES = `The cache stays on disk, and would miss the invalidations of an outage. To prevent that, add RAFTCACHED_PERSIST_SESSIONS=1 to ${ENVIRONMENT_FILE}.`
 const ALONE = 'This is the last machine, so no machine may fail.'
 
 type LeaveStep = 'plan' | 'remove' | 'stop' | 'forget' | 'runAlone' | 'report' | 'finish'
@@ -88,7 +91,12 @@ async function plan(run: ProcedureRun, state: HostState): Promise<Departure | un
 
 async function runAlone(run: ProcedureRun, { isSocketActive }: HostState): Promise<void> {
   await (isSocketActive ? run.host.restart(SERVICE) : run.host.start(SERVICE))
-  await changeSetting(run, await serviceAccess(run), 'growth off')
+  const local = await serviceAccess(run)
+  await changeSetting(run, local, 'growth off')
+  if (
+    (await run.askStats(run.using(new ClusterPeer(local)), 'settings')).get('cache_mode') === 'on'
+  )
+    run.operator.note(CACHE_SURVIVES)
   run.operator.say(
     `${ALONE} It goes on as a single server, with all items.\nNext: run raftcached invite or raftcached join, to be in a cluster again.`,
   )

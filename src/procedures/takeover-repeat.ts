@@ -26,7 +26,7 @@ import type { HostState } from './state.ts'
 import type { TakeoverRequest } from './takeover-plan.ts'
 
 const CHANGE_MS = 10_000
-const MODE_STAYS = `a repeated takeover changes no mode, so possible sessions still survive a restart: set RAFTCACHED_PERSIST_SESSIONS=0 and RAFTCACHED_VOLATILE_CACHE=1 in ${ENVIRONMENT_FILE}, and restart the service`
+const MODE_STAYS = `a repeated takeover changes no mode, so possible sessions still survive a restart: in ${ENVIRONMENT_FILE}, remove RAFTCACHED_PERSIST_SESSIONS and set RAFTCACHED_VOLATILE_CACHE=1, and then restart the service`
 
 export async function repeatTakeover(
   run: ProcedureRun,
@@ -45,8 +45,8 @@ export async function repeatTakeover(
   if (request.replace)
     operator.warn(`--replace deletes nothing, because the data in ${DATA_DIRECTORY} is in use`)
   if (request.possibleSessions === false && !state.token) {
-    const { volatileCache, persistSessions } = await serviceOptions(host)
-    if (persistSessions || !volatileCache) operator.warn(MODE_STAYS)
+    const { cacheMode, volatileCache, persistSessions } = await serviceOptions(host)
+    if (persistSessions || (cacheMode && !volatileCache)) operator.warn(MODE_STAYS)
   }
   const unchanged = 'raftcached has already replaced memcached, and nothing more has to change.'
   if (!LIST_NAMES.some((name) => request[name])) return operator.say(unchanged)

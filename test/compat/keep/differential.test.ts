@@ -48,6 +48,7 @@ for (let seed = firstSeed; seed <= lastSeed; seed++) {
     expect
       .soft(run.flags.includes('--volatile-cache'), 'the cache is volatile')
       .toBe(unknown.length === 0)
+    expect.soft(run.flags.includes('--persist-sessions')).toBe(unknown.length > 0)
 
     if (knownCount > 0) {
       run.site.deploy(later)
