@@ -34,7 +34,7 @@ const ANY = /^/
 const BEFORE_COLON = /^$|:$/
 /** For a marker that is a common word. Anything longer, or with digits, may be another ID. */
 const ONE_NAME = /^([A-Za-z_.-]{1,20}:)?$/
-const WITHOUT_DIGITS = /^[A-Za-z_.:-]{0,40}$/
+const ONE_WORD = /^[A-Za-z_-]{0,20}$/
 
 const NOT_EMPTY = /./s
 /** Rack stores a session under its ID, or under a versioned digest of it. */
@@ -58,7 +58,7 @@ export const KEY_PATTERNS: readonly KeyPattern[] = (
     ['Symfony', 'session', null, 'sf2s', PHP_ID],
     ['MediaWiki', 'session', ANY, ':MWSession:', /^[\w-]{32,}$/],
     ['CodeIgniter', 'session', null, 'ci_session:', CODEIGNITER_ID],
-    ['SimpleSAMLphp', 'session', WITHOUT_DIGITS, '.session.', /^[0-9a-f]{32}$/],
+    ['SimpleSAMLphp', 'session', ONE_WORD, '.session.', /^[0-9a-f]{32}$/],
     ['SimpleSAMLphp', 'logoutIndex', ANY, '.saml.LogoutStore.', NOT_EMPTY],
     ['Flask-Session', 'session', ONE_NAME, 'session:', FLASK_ID],
     // These two have no marker of their own. The manual recommends this one.

@@ -54,7 +54,7 @@ test.each([
   ['Rails', '_session_id:', HEX],
   ['Rails', 'rack:session:', `2::${HEX}${HEX}`],
   ['PHP', 'shop.memc.sess.key.', 'lockd0,-A'],
-  ['SimpleSAMLphp', 'sso.example.org.session.', HEX],
+  ['SimpleSAMLphp', 'sso.session.', HEX],
   ['MediaWiki', 'wiki-en_:MWSession:', ID],
   ['Flask-Session', 'shop:session:', `${ID}_-AbCdEfGhI`],
   ['Flask-Limiter', 'LIMITER/', '::1/api.search/100/1/day/expires'],
@@ -66,6 +66,7 @@ test.each([
 test.each([
   '',
   `user.42.session.${HEX}`,
+  `cache:query.session.${HEX}`,
   `:1:views.decorators.cache.cache_page..GET.${HEX}.${HEX}.en-us.UTC`,
   `views/talks/by_session_id:${HEX}`,
   'session:42',
