@@ -119,6 +119,7 @@ export const GUEST_FILE = 'test/compat/package/power-cut.test.ts'
 /** These run alone if they include their long tests. */
 export const ALONE_IF_LONG: readonly string[] = [
   GUEST_FILE,
+  'test/compat/applications/',
   'test/compat/keep/crawlers.test.ts',
   'test/compat/outages/',
   'test/compat/package/replacement.test.ts',

@@ -1,0 +1,98 @@
+/**
+ * Unmodified applications from Debian's packages go through the steps, and the test prints what
+ * their users have seen. Each step continues from the previous one. COMPARE=1 adds two columns,
+ * about which nothing is promised.
+ */
+import { mkdtempSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { HAS_LONG_TESTS } from '../../support/long.ts'
+import { makeDirectory } from '../../support/processes.ts'
+import type { Container } from '../package/container.ts'
+import { canBootWith } from '../package/debian.ts'
+import { buildImage } from './machine.ts'
+import { type Column, Site } from './site.ts'
+import { STEPS } from './steps.ts'
+import { type Cell, formatTable } from './table.ts'
+import type { Visit } from './users.ts'
+
+const SLOW = { timeout: 600_000 }
+const FILE_SYSTEMS_MS = 1_200_000
+const SHOW_LOGS = `tail /var/log/apache2/error.log
+  journalctl --lines 20 --output short-unix --unit raftcached-serve`
+
+const COLUMNS: readonly Column[] = [
+  { title: 'memcached', server: 'memcached', hasOurSettings: false },
+  { title: 'raftcached, stock settings', server: 'raftcached', hasOurSettings: false },
+  { title: 'raftcached, our settings', server: 'raftcached', hasOurSettings: true },
+]
+
+if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('applications', defineTests)
+
+function defineTests() {
+  const columns = COLUMNS.filter(({ hasOurSettings }) => hasOurSettings || process.env.COMPARE)
+  const cells: Cell[] = []
+  let directory: string
+  let image: Container
+
+  beforeAll(async () => {
+    directory = makeDirectory()
+    image = await buildImage(directory)
+  }, FILE_SYSTEMS_MS)
+
+  afterAll(async () => {
+    process.stdout.write(`${formatTable(columns, cells)}\n`)
+    await rm(directory, { recursive: true })
+  }, FILE_SYSTEMS_MS)
+
+  describe.each(columns)('$title', (column) => {
+    let site: Site
+
+    beforeAll(async () => {
+      site = new Site(mkdtempSync(join(directory, 'site-')), column)
+      await site.start(image)
+    }, FILE_SYSTEMS_MS)
+
+    afterAll(() => site.stop())
+
+    for (const step of STEPS) {
+      if (step.needsRaftcached && column.server === 'memcached') continue
+      test(step.name, SLOW, async ({ onTestFailed }) => {
+        onTestFailed(async () => console.log(await site.front.run(SHOW_LOGS)))
+        const [outcome, ...experiences] = await site.browseDuring(() => step.run(site))
+        for (const experience of experiences) {
+          const cell = { column, step, ...outcome, ...experience }
+          cells.push(cell)
+          if (column.hasOurSettings) expectPromises(cell)
+        }
+      })
+    }
+  })
+}
+
+function expectPromises(cell: Cell): void {
+  const { application, browsing, idle, revoked } = cell
+  const { name } = application
+  const result = areSessionsRemoved(cell) ? 'logout' : 'good'
+  expect.soft(idle, `the idle user of ${name}`).toMatchObject({ result })
+  const faults = browsing.filter((visit) => visit.result !== 'good' && !isExcused(visit, cell))
+  expect.soft(faults, `the browsing user of ${name}`).toEqual([])
+  if (revoked?.application === application)
+    expect.soft(revoked.isValid, `the revoked session of ${name}`).toBe(false)
+}
+
+function areSessionsRemoved({ application, hasFlushed = false }: Cell): boolean {
+  return hasFlushed && !application.hasKeptSessions
+}
+
+function isExcused(visit: Visit, cell: Cell): boolean {
+  const { application, browsing, outage, hasClosedPort } = cell
+  const { fixedTimeoutMs = Infinity, avoidanceMs = 0, hasPersistentConnection } = application
+  if (visit.toMs - visit.fromMs >= fixedTimeoutMs) return true
+  if (areSessionsRemoved(cell)) return visit === browsing.find(({ result }) => result === 'logout')
+  if (!outage || visit.toMs < outage.fromMs) return false
+  if (visit.fromMs <= outage.toMs + (hasClosedPort ? avoidanceMs : 0)) return true
+  // Only its next request shows such a client that the connection is broken.
+  return hasPersistentConnection && visit === browsing.find(({ fromMs }) => fromMs > outage.toMs)
+}

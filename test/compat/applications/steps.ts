@@ -1,0 +1,118 @@
+/** What happens to a site, in this order. After the takeover, the unit `memcached` is ours. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect } from 'vitest'
+import type { Overview } from '../../../src/admin/overview.ts'
+import {
+  type Application,
+  logInToWiki,
+  logOutEverywhere,
+  MEDIAWIKI,
+  SIMPLESAMLPHP,
+} from './applications.ts'
+import type { ApplicationMachine } from './machine.ts'
+import type { Site } from './site.ts'
+import type { Period } from './users.ts'
+
+/** MediaWiki does not cache a user for 11 s after a change, such as a login. */
+const WIKI_HOLD_OFF_MS = 12_000
+
+export interface Outcome {
+  /** When connections were broken or refused, as the manual admits. */
+  readonly outage?: Period
+  readonly hasClosedPort?: boolean
+  readonly hasFlushed?: boolean
+  /** The session of a third user, which the step has ended. */
+  readonly revoked?: { readonly application: Application; readonly isValid: boolean }
+}
+
+export interface Step {
+  readonly name: string
+  readonly needsRaftcached?: boolean
+  run(site: Site): Promise<Outcome>
+}
+
+export const STEPS: readonly Step[] = [
+  { name: 'Takeover', needsRaftcached: true, run: takeOver },
+  { name: 'Restart', run: restart },
+  { name: '`kill -9`', run: killServer },
+  { name: 'Stop, revocation and start', run: revokeWhileStopped },
+  { name: 'Flush and single logout', run: flushAndLogOut },
+  { name: 'Growth to three machines', needsRaftcached: true, run: grow },
+  { name: 'Restart of a member', needsRaftcached: true, run: restart },
+  { name: 'Dead leader', run: killLeader },
+]
+
+async function takeOver({ front }: Site): Promise<Outcome> {
+  const output = await front.run('raftcached takeover --yes')
+  const [, seconds, from = '', to = ''] =
+    /closed for at most (\S+) s.\nWrites from (\S+) to (\S+) /.exec(output) ?? []
+  expect(seconds, output).toBeDefined()
+  const outage = { fromMs: Date.parse(from), toMs: Date.parse(to) + 1000 * Number(seconds) }
+  return { outage, hasClosedPort: true }
+}
+
+async function restart({ front }: Site): Promise<Outcome> {
+  await front.run('systemctl restart memcached')
+  return {}
+}
+
+async function killServer({ front }: Site): Promise<Outcome> {
+  const kill = 'kill -9 $(systemctl show --value -p MainPID memcached)'
+  return { outage: await timed(front, kill) }
+}
+
+async function revokeWhileStopped(site: Site): Promise<Outcome> {
+  const browser = site.newBrowser()
+  await logInToWiki(browser, 'Bob')
+  await sleep(WIKI_HOLD_OFF_MS)
+  expect(await MEDIAWIKI.isLoggedIn(browser)).toBe(true)
+  const units =
+    site.column.server === 'memcached' ? 'memcached' : 'raftcached-serve.{socket,service}'
+  const script = `systemctl stop ${units}
+    runuser -u www-data php /usr/share/mediawiki/maintenance/run.php -- invalidateUserSessions --user Bob
+    systemctl start ${units}
+    until : </dev/tcp/127.0.0.1/11211; do sleep 0.01; done`
+  const outage = await timed(site.front, script)
+  const isValid = await MEDIAWIKI.isLoggedIn(browser)
+  return { outage, hasClosedPort: true, revoked: { application: MEDIAWIKI, isValid } }
+}
+
+async function flushAndLogOut(site: Site): Promise<Outcome> {
+  const browser = site.newBrowser()
+  await SIMPLESAMLPHP.logIn(browser)
+  expect(await SIMPLESAMLPHP.isLoggedIn(browser)).toBe(true)
+  const flush = `exec 3<>/dev/tcp/127.0.0.1/11211; printf 'flush_all\\r\\n' >&3; head -n 1 <&3`
+  expect(await site.front.run(flush)).toBe('OK')
+  await logOutEverywhere(browser)
+  const isValid = await SIMPLESAMLPHP.isLoggedIn(browser)
+  return { hasFlushed: true, revoked: { application: SIMPLESAMLPHP, isValid } }
+}
+
+async function grow({ machines: [first, ...others] }: Site): Promise<Outcome> {
+  await first.run('raftcached invite > /root/token')
+  const token = await first.run('cat /root/token')
+  for (const machine of others) await machine.run(`raftcached join ${token}`)
+  return {}
+}
+
+/** With memcached, the machine that has the sessions dies, and the users meet another's memcached. */
+async function killLeader(site: Site): Promise<Outcome> {
+  const [first, second, third] = site.machines
+  const leader = site.column.server === 'memcached' ? first : await findLeader(site)
+  await site.moveUsersTo(leader === second ? third : second)
+  await leader.kill()
+  return {}
+}
+
+async function findLeader({ front, machines }: Site): Promise<ApplicationMachine> {
+  const { members, leader }: Overview = JSON.parse(await front.run('raftcached status --json'))
+  const { sip } = members.find(({ id }) => id === leader) ?? {}
+  const machine = machines.find(({ address }) => address === sip)
+  if (!machine) throw new Error('the cluster has no leader')
+  return machine
+}
+
+async function timed(machine: ApplicationMachine, script: string): Promise<Period> {
+  const lines = (await machine.run(`date +%s%3N\n${script}\ndate +%s%3N`)).split('\n')
+  return { fromMs: Number(lines[0]), toMs: Number(lines.at(-1)) }
+}
