@@ -92,7 +92,9 @@ export class DiskAdmission {
     const spec = specAt(command)
     const key = spec?.operands[0] === 'key' ? parseCommand(command).key : null
     const isEvictable = key !== null && state.machine.items.isEvictableKey(key)
-    if (!isEvictable && isDelete(command) && this.#mayDelete) return this.#admitDelete()
+    // With persistent sessions, removing all evictable items would log everyone out.
+    const mayUseReserve = (!isEvictable || state.persistsSessions) && this.#mayDelete
+    if (isDelete(command) && mayUseReserve) return this.#admitDelete()
     const isCacheStore = isEvictable && spec?.effect !== 'keeps'
     if (!this.isShort && (!isCacheStore || isPinning(command) || !this.#isSupported)) return null
     if (!isEvictable && !conditions.isLogFull && keystore.isFreeingCacheSpace) return 'wait'
@@ -100,6 +102,8 @@ export class DiskAdmission {
     const mayBeStale =
       key === null ? mayInvalidate(command) : isEvictable && this.#mayOutdate(command, key)
     if (mayBeStale && key !== null && this.mayMakeRoom) return refusedSet(key, 'no_disk')
+    if (mayBeStale && key !== null && mayUseReserve)
+      return this.#admitDelete() ?? refusedSet(key, 'no_disk')
     const isRunningOut = isForwarded && (disk.room === 'none' || conditions.isQuorumFull)
     if (!mayBeStale && !isRunningOut) return REFUSED_WITH_CACHE
     // A forwarded write takes its place in the log anyway.

@@ -91,3 +91,16 @@ test('keys that become possible sessions are moved to the disk', async () => {
   await restart(MODE)
   expect(await present()).toEqual(['session:1', BARE, `digest:${BARE}`])
 })
+
+test('on a full disk, a logout or a refused write removes no other session', async () => {
+  const { cluster, server, ask, present } = await withItems()
+  await ask(set('sid:out', 'v'), set('sid:changed', 'v'))
+  await cluster.pass(6_000)
+  server.host.disk.isTakenByOthers = true
+  await cluster.pass(6_000)
+  expect(await ask('delete sid:out\r\n')).toBe('DELETED')
+  expect(await ask(set('sid:changed', 'w'), 'mg sid:changed\r\n')).toMatch(
+    /out of disk space.* EN$/,
+  )
+  expect(await present()).toEqual(KEYS)
+})
