@@ -279,12 +279,14 @@ export class Visitors {
   watchEvictions(): () => void {
     const { evict } = ItemStore.prototype
     const seen = new Set<string>()
+    // As in docs/concepts/guarantees.md. Only these plans write possible sessions.
+    const keptShare = this.#plan.features.includes('persistent sessions') ? 3 / 4 : 7 / 8
     const onEvicted = (key: string, version: string, keptBytes: number): void => {
       if (seen.has(version)) return
       seen.add(version)
       this.evicted.add(key)
       new Recorder(this.#world, this.#driver.history, version).begin(key, { kind: 'delete' })
-      if (keptBytes >= (7 / 8) * this.limitBytes - SLACK_BYTES - this.#unconfirmedBytes) return
+      if (keptBytes >= keptShare * this.limitBytes - SLACK_BYTES - this.#unconfirmedBytes) return
       const what = `${key}, with ${keptBytes} bytes kept`
       this.#driver.failLater('no kept item is evicted while there is room', what)
     }
