@@ -197,6 +197,7 @@ async function allowGrowth(
     run.operator.note(
       'The volatile cache ends: cached items are dropped at the restart, and replicated in cache mode from then on.',
     )
+    if (stats.has('persist_sessions')) run.operator.note('Sessions and possible sessions stay.')
   }
   await changeSetting(run, local, 'growth on')
   run.operator.note(

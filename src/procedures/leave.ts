@@ -14,7 +14,7 @@ import type { ProcedureRun } from './run.ts'
 import { serviceAccess, stopLocalBackups, stopService } from './service.ts'
 import type { HostState } from './state.ts'
 
-const CACHE_SURVIVES = `The cache stays on disk, and would miss the invalidations of an outage. To prevent that, add RAFTCACHED_PERSIST_SESSIONS=1 to ${ENVIRONMENT_FILE}.`
+const CACHE_SURVIVES = `The cache stays on disk, and would miss the invalidations of an outage. To prevent that, add RAFTCACHED_PERSIST_SESSIONS=1 to ${ENVIRONMENT_FILE}, and restart the service.`
 const ALONE = 'This is the last machine, so no machine may fail.'
 
 type LeaveStep = 'plan' | 'remove' | 'stop' | 'forget' | 'runAlone' | 'report' | 'finish'

@@ -35,6 +35,10 @@ import { chosenLists, describeModes, resolveOptions, settingsFor } from './setti
 import { httpAddressOf } from './socket-addresses.ts'
 import type { HostState } from './state.ts'
 
+const QUESTION = `Some programs, such as LemonLDAP::NG, store sessions under random keys. Others, such as Keystone, store their cache that way.
+If you are unsure, answer yes: a wrong no logs users out.
+Are any of the keys marked "may be sessions" really sessions?`
+
 export interface TakeoverRequest extends TypedLists {
   readonly replace?: boolean
   /** False if the keys that only look like sessions are cache. */
@@ -116,10 +120,7 @@ async function chooseKeys(
   for (const line of surveyReport(found, recommendation)) operator.say(line)
   for (const warning of recommendation.warnings) operator.warn(warning)
   const isInDoubt = recommendation.rows.some(({ fate, known }) => fate === 'copy' && !known)
-  if (
-    isInDoubt &&
-    !(await operator.ask('Are any of the keys marked "may be sessions" really sessions?'))
-  ) {
+  if (isInDoubt && !(await operator.ask(QUESTION))) {
     operator.say('Those keys are cache, and are not copied.')
     recommendation = recommend(found, chosen, false)
   }

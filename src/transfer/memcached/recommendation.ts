@@ -81,7 +81,10 @@ export function recommend(
       'bytes',
     ),
     sessionsWithoutExpiry: sumOf(rows.filter(hasSessions), 'itemsWithoutExpiry'),
-    warnings: lists.evict.length === 0 ? [] : [...warningsFor(rows, isAutomatic), ...indexWarnings],
+    warnings:
+      lists.evict.length === 0
+        ? []
+        : [...warningsFor(rows, isAutomatic, acceptsPossible), ...indexWarnings],
   }
 }
 
@@ -176,7 +179,11 @@ function fateOf(row: SurveyedPrefix, lists: EvictionLists): Fate {
   return isValuable && !coversPrefix(namedCacheOf(lists), prefix) ? 'copy' : 'cache'
 }
 
-function warningsFor(rows: Recommendation['rows'], isAutomatic: boolean): string[] {
+function warningsFor(
+  rows: Recommendation['rows'],
+  isAutomatic: boolean,
+  acceptsPossible: boolean,
+): string[] {
   const warnings: string[] = []
   const warnOf = (
     isMeant: (row: (typeof rows)[number]) => unknown,
@@ -208,7 +215,7 @@ function warningsFor(rows: Recommendation['rows'], isAutomatic: boolean): string
     (keys) =>
       `the locks in ${keys} are neither copied nor kept, because such locks may never expire: a flush frees them, as in memcached`,
   )
-  if (isAutomatic && !rows.some(hasSessions)) {
+  if (isAutomatic && acceptsPossible && !rows.some(hasSessions)) {
     warnings.push(
       'no key looks like a session: if you have any, add their prefix with --keep, or name the cache with --evict',
     )

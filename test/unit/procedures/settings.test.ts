@@ -107,6 +107,7 @@ test.each([
 test('possible sessions that the operator has rejected are volatile, also after an earlier takeover', async () => {
   const recommendation = recommend(await surveyOf([ID]), {}, false)
   expect(recommendation.rows).toMatchObject([{ fate: 'cache' }])
+  expect(recommendation.warnings).toEqual([])
   expect(settingsFor(sourcesOf('RAFTCACHED_PERSIST_SESSIONS=1'), recommendation)).toMatchObject({
     volatileCache: '1',
     persistSessions: '',
