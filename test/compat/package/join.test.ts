@@ -1,4 +1,4 @@
-/** One invite, join and leave on machines with systemd and the .deb, for CI. */
+/** One invite, join and leave on machines with systemd and the .deb. */
 import { describe, expect, test } from 'vitest'
 import { canBootWith } from './debian.ts'
 import { useFleet } from './fleet.ts'
