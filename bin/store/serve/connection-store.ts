@@ -3,7 +3,6 @@
  * send descriptors, but `systemd-notify --fd` can. That flag and `$FDSTORE` both came with systemd 254.
  */
 import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { explain } from '../../../src/admin/explain.ts'
 import { closeInherited, hasInheritedConnections } from '../../../src/io/inherited-connections.ts'
 import { CONNECTION_NAME, FIRST_FD } from '../../../src/io/inherited-sockets.ts'
@@ -60,7 +59,8 @@ async function notify(args: readonly string[], fds: readonly number[] = []): Pro
     stdio: ['ignore', 'ignore', 'ignore', ...fds],
     timeout: NOTIFY_MS,
   })
-  const [status, signal] = await once(child, 'exit')
+  await new Promise((resolve, reject) => child.once('exit', resolve).once('error', reject))
+  const { exitCode: status, signalCode: signal } = child
   if (status !== 0) throw new Error(`it ended with ${signal ?? `status ${status}`}`)
 }
 
