@@ -12,6 +12,11 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('two Debian machines', () => {
     const machines = await Promise.all([boot(), boot()])
     const [first, second] = machines
     await first.run('raftcached takeover --yes')
+    // Debian 12's systemd cannot store connections, which is no error.
+    const restart = `exec 3<>/dev/tcp/127.0.0.1/11211; echo mn >&3; read <&3
+      systemctl restart memcached; timeout 10 cat <&3
+      journalctl --quiet --priority err --unit raftcached-serve`
+    expect(await first.run(restart)).toBe('')
     expect(await second.joinTo(first)).toContain('The cluster has 2 machines')
     for (const machine of machines) await machine.expectSessions('raftcached', machines)
 
