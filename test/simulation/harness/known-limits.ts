@@ -16,6 +16,7 @@ export interface KnownLimit {
 }
 
 const AVAILABILITY = 'docs/concepts/guarantees.md#availability'
+const REMOVAL = 'docs/guides/manage-members.md#remove-a-server'
 const IMAGES = 'docs/guides/scale-and-renumber.md#make-an-image'
 const ADDRESSES = 'docs/guides/scale-and-renumber.md#change-addresses'
 const LOST_MAJORITY = 'docs/guides/scale-and-renumber.md#what-still-loses-the-majority'
@@ -72,6 +73,18 @@ const DRAWN = {
   'former member in an image': {
     what: 'Restored machines list a member that has left since. The operator removes that member.',
     manual: IMAGES,
+  },
+  'CAS unique after images': {
+    what: 'Machines that are restored from images lose writes, and issue the CAS uniques of those writes again.',
+    manual: IMAGES,
+  },
+  'successor that catches up': {
+    what: 'The only voter that stays is still catching up, so a stopping leader hands over to another stopping voter.',
+    manual: LOST_MAJORITY,
+  },
+  'shutdown during a join': {
+    what: 'A machine that stops before its own log lists it announces nothing, and is reported as lost. The operator removes it.',
+    manual: REMOVAL,
   },
   'shutdown beside a full disk': {
     what: 'A member that stores no entries takes no vote from a machine that shuts down. The operator starts that machine again.',

@@ -3,8 +3,12 @@ import { isExplicit, isVolatile } from '../linearizability/model.ts'
 import type { HistoryEntry } from '../linearizability/search.ts'
 import { fail } from './invariants.ts'
 
-export function checkUniques(history: readonly HistoryEntry[]): void {
-  const values = new Map<string, string>()
+/** @param isRolledBack Whether the log was replaced by an older log between these times. */
+export function checkUniques(
+  history: readonly HistoryEntry[],
+  isRolledBack: (fromMs: number, toMs: number) => boolean,
+): void {
+  const uses = new Map<string, { readonly value: string; readonly endMs: number }>()
   let highest = { unique: 0, endMs: 0 }
   for (const { operation, reply, startMs, endMs } of history) {
     if (!reply?.unique || isExplicit(reply.unique)) continue
@@ -13,8 +17,10 @@ export function checkUniques(history: readonly HistoryEntry[]): void {
     const value = isStore ? operation.value : reply.value
     // An emptied item keeps its CAS unique.
     if (!value) continue
-    if ((values.get(unique) ?? value) !== value) fail('no CAS unique is used twice', unique)
-    values.set(unique, value)
+    const last = uses.get(unique)
+    if (last && last.value !== value && !isRolledBack(last.endMs, startMs))
+      fail('no CAS unique is used twice', unique)
+    uses.set(unique, { value, endMs })
     if (!isStore || !isVolatile(unique)) continue
     if (Number(unique) > highest.unique) highest = { unique: Number(unique), endMs }
     else if (startMs > highest.endMs) fail('volatile CAS uniques increase', unique)

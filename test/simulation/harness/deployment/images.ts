@@ -68,6 +68,7 @@ export async function restoreAny(site: Site): Promise<void> {
   const { world, visitors } = site
   await visitors.drain()
   visitors.acceptLosses()
+  site.driver.restoresMs.push(world.nowMs)
   site.driver.raft.suspend()
   const all = site.machines.splice(0)
   for (const machine of all.filter(() => world.chance(0.6))) {

@@ -21,6 +21,9 @@ export async function scaleIn(site: Site): Promise<void> {
   while (machines.length < count) site.add(token)
   await site.checkHealthy()
   const going = world.chance(0.5) ? machines.slice(0, -3) : pickSome(site, machines.length - 3)
+  const joining = going.filter(
+    ({ replica, address }) => replica && !memberOf(replica.raft.config, address.id),
+  )
   await shutDown(site, going)
   const config = site.leader?.replica?.raft.config
   const voter = going.find(({ address }) => config && memberOf(config, address.id)?.voter)
@@ -29,6 +32,11 @@ export async function scaleIn(site: Site): Promise<void> {
   if (world.chance(0.5)) for (const machine of machines) site.reboot(machine, 100)
   await site.checkServing(NO_MAJORITY_TAKEN)
   await site.checkHealthy()
+  for (const machine of joining) {
+    if (!site.leader?.replica?.raft.config.lost?.some(({ id }) => id === machine.id)) continue
+    site.driver.meetLimit('shutdown during a join')
+    await site.remove(machine)()
+  }
   const { lost = [], stopped = [] } = site.leader?.replica?.raft.config ?? {}
   const listed = [...lost, ...stopped].find(({ id }) => going.some((each) => each.id === id))
   if (listed) fail('a machine that has shut down is forgotten', `${listed.id} is still listed`)
@@ -72,9 +80,14 @@ export async function overlapShutdowns(site: Site): Promise<void> {
   follower.stopCleanly(100)
   await world.runFor(SLOW_EXIT_MS / 4)
   const term = leader?.replica?.raft.term ?? 0
+  const staying = machines.filter((machine) => machine !== leader && machine !== follower)
+  const hasSuccessor = staying.some(
+    ({ address }) => leader?.replica?.raft.progressOf(address.id)?.state === 'replicate',
+  )
   site.onEvent = () => {
-    if (follower.isLeader && follower.replica?.raft.term === term + 1)
-      fail('leadership goes to a server that stays', follower.host.name)
+    if (!follower.isLeader || follower.replica?.raft.term !== term + 1) return
+    if (hasSuccessor) fail('leadership goes to a server that stays', follower.host.name)
+    site.driver.meetLimit('successor that catches up')
   }
   leader?.stopCleanly(100)
   await world.runFor(SLOW_EXIT_MS / 2)

@@ -140,6 +140,15 @@ export class Driver {
     return isLost
   }
 
+  /** When machines were restored from images, in a way that may lose writes. */
+  readonly restoresMs: number[] = []
+
+  readonly #isRolledBack = (fromMs: number, toMs: number): boolean => {
+    const isRestored = this.restoresMs.some((ms) => fromMs <= ms && ms <= toMs)
+    if (isRestored) this.meetLimit('CAS unique after images')
+    return isRestored
+  }
+
   /** Like `fail`, but deferred. */
   failLater(checker: Invariant, what: string): void {
     this.defer(new Violation(checker, what))
@@ -216,7 +225,8 @@ export class Driver {
 
   /** @throws UndecidedError if no key has a violation, but the search gave up on one. */
   checkHistory(): void {
-    if (this.#plan.features.includes('volatile cache')) checkUniques(this.history)
+    if (this.#plan.features.includes('volatile cache'))
+      checkUniques(this.history, this.#isRolledBack)
     let undecided: UndecidedError | null = null
     for (const [key, entries] of byKey(this.history)) {
       let left: HistoryEntry[] | null = null
