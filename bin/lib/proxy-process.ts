@@ -4,11 +4,11 @@
  */
 import { addressText, isWildcardAddress } from '../../src/io/io.ts'
 import type { Logger } from '../../src/io/logger.ts'
-import { STARTED, Supervisor } from '../store/up/supervisor.ts'
 import { programPath } from './command-line.ts'
 import type { SecurityFlags } from './credentials/security.ts'
 import { argumentsOf, forkMember } from './fork-member.ts'
 import { io } from './io.ts'
+import { STARTED, Supervisor } from './supervisor.ts'
 
 /** The load balancer's flags. */
 interface BalancerFlags extends SecurityFlags {

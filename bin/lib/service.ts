@@ -12,7 +12,6 @@ import type { FlagsOf } from '../../src/options/table.ts'
 import { flagOf } from '../../src/options/table.ts'
 import { HistoryError } from '../../src/server/peers/history-checks.ts'
 import { SettingError, SupersededError } from '../../src/server/setting-error.ts'
-import { STARTED } from '../store/up/supervisor.ts'
 import { explainData } from './data-errors.ts'
 import { environmentWarnings } from './environment-warnings.ts'
 import { compileSooner, io, openFilesMax } from './io.ts'
@@ -21,6 +20,7 @@ import { warnOfLoopbackName } from './reachability.ts'
 import { printError, reportReady } from './service-manager.ts'
 import { exit, onStopSignal } from './signals.ts'
 import { reportStart } from './start-report.ts'
+import { STARTED } from './supervisor.ts'
 
 /** The errors that can pass by themselves while the settings are read. */
 const TRANSIENT = ['EAI_AGAIN', 'EAI_FAIL', 'EIO', 'EMFILE', 'ENETUNREACH', 'ENFILE', 'ENOSPC']

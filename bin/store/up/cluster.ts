@@ -27,9 +27,9 @@ import { LossyOutput } from '../../lib/lossy-output.ts'
 import { proxyArguments } from '../../lib/proxy-process.ts'
 import { reportReady } from '../../lib/service-manager.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
+import { type ChildOptions, Supervisor } from '../../lib/supervisor.ts'
 import { mayOfferProxy, pagePortOf } from './page-address.ts'
 import { shardLayoutOf, votersMaxOf } from './shard-plan.ts'
-import { type ChildOptions, Supervisor } from './supervisor.ts'
 import type { TerminalView } from './terminal-view.ts'
 import {
   describeLayout,

@@ -1,9 +1,9 @@
 /** Starts the processes of a local cluster, restarts those that crash or hang, and stops them. */
 import type { ChildProcess } from 'node:child_process'
-import type { Io } from '../../../src/io/io.ts'
-import { type BackoffRange, retryDelayMs } from '../../../src/protocol/backoff.ts'
-import { EXIT_CONFIG } from '../../lib/launch.ts'
-import { watchForHang } from '../../lib/watchdog.ts'
+import type { Io } from '../../src/io/io.ts'
+import { type BackoffRange, retryDelayMs } from '../../src/protocol/backoff.ts'
+import { EXIT_CONFIG } from './launch.ts'
+import { watchForHang } from './watchdog.ts'
 
 /** A member sends this to its parent once it has bound its ports and loaded its data. */
 export const STARTED = 'started'

@@ -1,9 +1,9 @@
 import type { ChildProcess } from 'node:child_process'
 import { EventEmitter } from 'node:events'
 import { describe, expect, test } from 'vitest'
-import { PONG } from '../../../../../bin/lib/watchdog.ts'
-import { STARTED, Supervisor } from '../../../../../bin/store/up/supervisor.ts'
-import { ManualTimers, settle } from '../../../../support/io/manual-timers.ts'
+import { STARTED, Supervisor } from '../../../../bin/lib/supervisor.ts'
+import { PONG } from '../../../../bin/lib/watchdog.ts'
+import { ManualTimers, settle } from '../../../support/io/manual-timers.ts'
 
 /** A process that does nothing by itself. */
 class FakeChild extends EventEmitter {
