@@ -41,7 +41,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: memcached
-          image: registry.example/raftcached:0.6.0
+          image: registry.example/raftcached:0.7.0
           command: [memcached]
           # Keep the prefix of your framework's sessions; this one is that of Rails.
           args: ['-m', '256', '--keep', '_session_id:', '--cache-mode', '--when-full', 'evict']

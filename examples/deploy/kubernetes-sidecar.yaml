@@ -19,7 +19,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: proxy
-          image: raftcached:0.6.0
+          image: raftcached:0.7.0
           restartPolicy: Always
           args:
             - proxy

@@ -92,7 +92,7 @@ spec:
               app.kubernetes.io/component: server
       containers:
         - name: server
-          image: raftcached:0.6.0
+          image: raftcached:0.7.0
           args:
             - addsrv
             - --data=/data/server
@@ -206,7 +206,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: lb
-          image: raftcached:0.6.0
+          image: raftcached:0.7.0
           args:
             - addlb
             - --data=/data/lb
@@ -300,7 +300,7 @@ spec:
                   matchLabels: { app.kubernetes.io/name: raftcached-proxy }
       containers:
         - name: proxy
-          image: raftcached:0.6.0
+          image: raftcached:0.7.0
           args:
             - proxy
             # With the servers' names, a proxy also starts while the load balancer is down.
@@ -389,7 +389,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: backup
-          image: raftcached:0.6.0
+          image: raftcached:0.7.0
           args: [backup, --lb=raftcached-lb:5002, --to=/backups, --every=1h, --keep=24]
           startupProbe:
             exec: { command: [healthcheck] }
