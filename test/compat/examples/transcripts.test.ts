@@ -1,5 +1,6 @@
 /** The commands of the manual work, and print what the pages show. */
 import { describe, expect, test } from 'vitest'
+import { isExcerpt, shapeOf } from '../../support/docs/excerpts.ts'
 import {
   canRunPages,
   PAGE_TIMEOUT_MS,
@@ -17,10 +18,8 @@ const REPORT = /raftcached (status|shards|verify data)/
 /** What must not differ between runs. Items of equal size are listed in any order. */
 function stablePartOf({ command, output }: Step): string[] {
   if (EXACT.test(command)) return [command, output]
-  const lines = output
-    .replace(/\b[0-9a-f]{8,}\b|\d+(\.\d+)?/g, 'N')
-    .replace(/ +/g, ' ')
-    .split('\n')
+  const lines = shapeOf(output).split('\n')
+  if (isExcerpt(output)) return [command, ...lines]
   return [command, ...(REPORT.test(command) ? lines.slice(0, 1) : lines.sort())]
 }
 

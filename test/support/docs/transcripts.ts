@@ -18,6 +18,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { makeDirectory } from '../processes.ts'
 import { ROOT } from '../root.ts'
+import { excerptOf } from './excerpts.ts'
 
 export interface Step {
   readonly command: string
@@ -41,9 +42,10 @@ const TOOLS = ['ip', 'nc', 'curl', 'openssl', 'memcached']
 const SHOWN_DIRECTORY = '/home/user'
 export const PAGE_TIMEOUT_MS = 180_000
 
-/** Commands look in /run for the host's service, so that is hidden. The functions serve hidden steps. */
+/** Commands look in /run for the host's service, so that is hidden. The session is already root. */
 const PRELUDE = `
 ip link set lo up && mount -t tmpfs tmpfs /run && mount --bind -o ro "$ROOT/dist" ../dist || exit
+sudo() { "$@"; }
 await() { until "$@"; do sleep 0.2; done; }
 gone() { ! kill -0 "$@"; }
 serve() { raftcached serve -d -P pid --data demo "$@"; }
@@ -53,13 +55,15 @@ down() { kill $UP; wait $UP; }
 
 const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8')
 
-/** The pages that a reader follows, as opposed to the reference and the internals. */
+export const MANUAL = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
+  .filter((path) => path.endsWith('.md'))
+  .map((path) => `docs/${path}`)
+
+/** The pages whose examples a reader follows. */
 export const PAGES = [
   'README.md',
-  'docs/tutorial.md',
-  ...['docs/concepts', 'docs/guides'].flatMap((directory) =>
-    readdirSync(join(ROOT, directory)).map((name) => `${directory}/${name}`),
-  ),
+  ...MANUAL.filter((page) => /^docs\/(tutorial|guarantees|guides|deployments)\b/.test(page)),
+  'docs/reference/library.md',
 ]
 
 export function canRunPages(): boolean {
@@ -143,7 +147,9 @@ export async function runPage(
       const reason = error.killed ? 'timeout' : 'unexpected exit status'
       throw new Error(`${page}: ${reason}\n$ ${steps[at]?.command}\n${outputOf(at)}`)
     })
-    return steps.map((step, at) => (step.isHidden ? step : { ...step, output: outputOf(at) }))
+    return steps.map((step, at) =>
+      step.isHidden ? step : { ...step, output: excerptOf(outputOf(at), step.output) },
+    )
   } finally {
     rmSync(directory, { recursive: true, maxRetries: 3 })
   }
