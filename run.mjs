@@ -60,7 +60,7 @@ const SCRIPTS = {
     runtime: compiled('peak memory, pages from a cold start, and idle CPU', 'bench/runtime'),
   },
   package: {
-    linux: compiled('a .deb and a tarball that contain Node.js', 'packaging/main'),
+    linux: compiled('a .deb, and a tarball if Node.js can be included', 'packaging/main'),
   },
   docs: {
     reference: vitest('regenerate the command and metrics references, and the client settings', [

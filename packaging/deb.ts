@@ -14,7 +14,7 @@ durable, replicated key-value store for memcached clients
  raftcached speaks the memcached protocol, and keeps sessions through restarts
  and failures. "raftcached takeover" replaces a running memcached.
  .
- The package contains its own Node.js. Installing it starts no service.`
+ Installing the package starts no service.`
 
 /**
  * @param installation Its files are moved.
@@ -104,7 +104,7 @@ function changelog(): string {
 /** The newest version of the C library whose symbols the programs use. */
 function glibcVersion(installation: string): string {
   const programs = pathsIn(installation).filter(
-    (path) => path.endsWith('.node') || path.endsWith(NODE),
+    (path) => path.endsWith('.node') || (path.endsWith(NODE) && fs.lstatSync(path).isFile()),
   )
   const minors = programs.flatMap((path) => {
     return [...fs.readFileSync(path, 'latin1').matchAll(/\0GLIBC_2\.(\d+)/g)].map(([, minor]) =>

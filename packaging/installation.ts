@@ -1,4 +1,4 @@
-/** Collects the files of a self-contained installation, in the layout of the tarball. */
+/** Collects the files of an installation, in the layout of the tarball. */
 import fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { manualPage } from './manual-page.ts'
@@ -21,14 +21,15 @@ export function pathsIn(root: string): string[] {
 
 export async function assemble(root: string, runtime: Runtime): Promise<void> {
   unpackNpmPackage(root)
-  const licenses = [[`Node.js ${runtime.version}`, runtime.license], ...moduleLicenses(root)]
+  const licenses = moduleLicenses(root)
+  if (runtime.isIncluded) licenses.unshift([`Node.js ${runtime.version}`, runtime.license])
   writeFile(join(root, LICENSES), licenses.map(([name, text]) => `${name}\n\n${text}`).join('\n\n'))
 
   const command = join(root, 'bin', 'raftcached')
   for (const path of pathsIn(root)) fs.chmodSync(path, fs.statSync(path).isFile() ? 0o644 : 0o755)
-  fs.cpSync(runtime.path, join(root, NODE))
+  addRuntime(join(root, NODE), runtime)
   fs.cpSync('packaging/raftcached', command)
-  for (const path of [command, join(root, NODE)]) fs.chmodSync(path, 0o755)
+  fs.chmodSync(command, 0o755)
 
   writeFile(join(root, 'share/man/man1/raftcached.1'), await manualPage())
   // A shell loads these files for `raftcached`, and other programs may have the other two names.
@@ -38,6 +39,16 @@ export async function assemble(root: string, runtime: Runtime): Promise<void> {
   writeFile(join(root, 'share/fish/vendor_completions.d/raftcached.fish'), script('fish'))
   const zsh = `#compdef raftcached\n${script('zsh')}_raftcached_complete "$@"\n`
   writeFile(join(root, 'share/zsh/vendor-completions/_raftcached'), zsh)
+}
+
+function addRuntime(path: string, runtime: Runtime): void {
+  fs.mkdirSync(dirname(path))
+  if (runtime.isIncluded) {
+    fs.cpSync(runtime.path, path)
+    fs.chmodSync(path, 0o755)
+  } else {
+    fs.symlinkSync(runtime.path, path)
+  }
 }
 
 function unpackNpmPackage(root: string): void {

@@ -1,4 +1,4 @@
-/** Examines the Node.js that a package will contain. */
+/** Examines the Node.js that a package will contain, or depend on. */
 import fs from 'node:fs'
 import { basename, join } from 'node:path'
 import { run } from './run.ts'
@@ -6,11 +6,15 @@ import { run } from './run.ts'
 export interface Runtime {
   readonly path: string
   readonly version: string
+  /** False for a distribution's Node.js, which the .deb depends on instead. */
+  readonly isIncluded: boolean
+  /** Empty unless the runtime is included. */
   readonly license: string
-  /** The Debian packages of the libraries that it needs, apart from the C library. */
+  /** The Debian packages that the runtime needs, apart from the C library. */
   readonly dependencies: readonly string[]
 }
 
+const SYSTEM_NODE = '/usr/bin/node'
 const ADVICE = 'pass --node with a build of Node.js from nodejs.org'
 const C_LIBRARY = /^(lib(c|dl|m|pthread|rt)|ld-linux.*)\.so\./
 const PACKAGES: Readonly<Record<string, string>> = {
@@ -19,18 +23,28 @@ const PACKAGES: Readonly<Record<string, string>> = {
   'libstdc++.so.6': 'libstdc++6',
 }
 
-/** @throws Error unless the program is a self-contained Node.js for this architecture. */
+/** @throws Error unless the program is a self-contained Node.js for this architecture, or the distribution's. */
 export function examineRuntime(given: string): Runtime {
   if (!fs.statSync(given, { throwIfNoEntry: false })?.isFile()) {
     throw new Error(`${given} is not a file: ${ADVICE}, as in --node DIRECTORY/bin/node`)
   }
   const path = fs.realpathSync(given)
   const version = versionOf(path)
-  const dependencies = dependenciesIn(path, run('ldd', path))
+  const libraries = run('ldd', path)
+  if (isOfDistribution(path, libraries)) {
+    return { path, version, isIncluded: false, license: '', dependencies: ['nodejs (>= 20.19)'] }
+  }
+  const dependencies = dependenciesIn(path, libraries)
   const places = ['LICENSE', 'share/doc/nodejs/LICENSE', 'share/doc/node/LICENSE']
   const license = places.map((place) => join(path, '..', '..', place)).find(fs.existsSync)
   if (license === undefined) throw new Error(`${path} comes without its LICENSE file: ${ADVICE}`)
-  return { path, version, dependencies, license: fs.readFileSync(license, 'utf8') }
+  return {
+    path,
+    version,
+    isIncluded: true,
+    dependencies,
+    license: fs.readFileSync(license, 'utf8'),
+  }
 }
 
 function versionOf(path: string): string {
@@ -47,10 +61,19 @@ function versionOf(path: string): string {
 }
 
 /** @param libraries The output of `ldd`. */
-export function dependenciesIn(path: string, libraries: string): string[] {
-  const names = [...libraries.matchAll(/^\s*(\S+) =>/gm)]
+function namesIn(libraries: string): string[] {
+  return [...libraries.matchAll(/^\s*(\S+) =>/gm)]
     .map(([, name = '']) => basename(name))
     .filter((name) => !C_LIBRARY.test(name))
+}
+
+/** A distribution links Node.js against its own libraries, so the program cannot be copied. */
+export function isOfDistribution(path: string, libraries: string): boolean {
+  return path === SYSTEM_NODE && namesIn(libraries).some((name) => PACKAGES[name] === undefined)
+}
+
+export function dependenciesIn(path: string, libraries: string): string[] {
+  const names = namesIn(libraries)
   const foreign = names.filter((name) => PACKAGES[name] === undefined)
   if (foreign.length > 0) {
     throw new Error(

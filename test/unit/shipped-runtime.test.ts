@@ -1,7 +1,12 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { dependenciesIn, examineRuntime, supportWarning } from '../../packaging/runtime.ts'
+import {
+  dependenciesIn,
+  examineRuntime,
+  isOfDistribution,
+  supportWarning,
+} from '../../packaging/runtime.ts'
 
 const ldd = (...names: string[]) =>
   ['\tlinux-vdso.so.1 (0x1)', ...names.map((name) => `\t${name} => /lib/${name} (0x2)`)].join('\n')
@@ -18,6 +23,13 @@ test('the loader is no dependency, even if ldd lists it by its path', () => {
 
 test('a runtime is refused if the package cannot supply its libraries', () => {
   expect(() => dependenciesIn('node', ldd('libc.so.6', 'libz.so.1'))).toThrow('(libz.so.1)')
+})
+
+test("only the system's Node.js with shared libraries becomes a dependency", () => {
+  const shared = ldd('libc.so.6', 'libnode.so.115')
+  expect(isOfDistribution('/usr/bin/node', shared)).toBe(true)
+  expect(isOfDistribution('/opt/conda/bin/node', shared)).toBe(false)
+  expect(isOfDistribution('/usr/bin/node', ldd('libc.so.6', 'libstdc++.so.6'))).toBe(false)
 })
 
 test.each([
