@@ -1,11 +1,12 @@
 /**
  * Times whole pages of Django, Rails and PHP, and the recorded commands of real applications, at
  * memcached, at one server and at token clusters, with a delay between the machines. Prints the
- * tables of docs/benchmarks.md. Needs root on Linux.
+ * tables of docs/benchmarks.md. Needs root on Linux, a C compiler, and the packages of
+ * test/install-peers.sh.
  *
  *     npm run bench -- pages --round-trips 0.5 --sync-ms 5
  */
-import { rm } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { Command, InvalidArgumentError } from 'commander'
 import { parseCount } from '../src/options/values.ts'
 import { placeOf } from '../test/support/other-build.ts'
@@ -13,10 +14,11 @@ import { makeDirectory } from '../test/support/processes.ts'
 import { slowSyncEnvironment } from './cache/slow-sync.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
 import { say } from './measure.ts'
+import { drawPages } from './pages/chart.ts'
 import { measureRoundTripMs, measureSyncMs } from './pages/probes.ts'
 import { createRows } from './pages/rows.ts'
 import { type StoreOptions, SYSTEMS, startStores } from './pages/stores.ts'
-import { checkLeases, describeRow, runRound, type Turn, warmUp } from './pages/turns.ts'
+import { checkLeases, describeRow, mediansOf, runRound, type Turn, warmUp } from './pages/turns.ts'
 import { isInNewNamespace, rerunInNewNamespace, startWire } from './pages/wire.ts'
 import { median } from './results.ts'
 import { runCommand } from './run-command.ts'
@@ -32,6 +34,7 @@ interface Flags {
   readonly syncMs: number
   readonly rounds: number
   readonly warmUp: number
+  readonly svg?: string
 }
 
 const flags = new Command('bench pages')
@@ -44,6 +47,7 @@ const flags = new Command('bench pages')
   .option('--systems <list>', 'the systems beside memcached', parseSystems, SYSTEMS)
   .option('--members <count>', 'size of each cluster', parseMembers, 3)
   .option('--against-build <dir>', 'add a cluster of another build, with `reads lease`')
+  .option('--svg <file>', 'write a chart of the first table to this file')
   .parse()
   .opts<Flags>()
 
@@ -87,6 +91,11 @@ async function comparePages(): Promise<void> {
     say(markdownTable([['Page', ...stores.map(({ name }) => name)], ...lines]))
     for (const line of checkLeases(stores, turns)) say(`\n${line}`)
   }
+  if (flags.svg === undefined) return
+  const names = stores.slice(1).map(({ name }) => name)
+  const turns = tables[0]?.turns ?? []
+  const times = rows.map((row) => ({ title: row.title, timesMs: mediansOf(row, turns) }))
+  await writeFile(flags.svg, drawPages(names, times))
 }
 
 function parseSystems(list: string): StoreOptions['systems'] {

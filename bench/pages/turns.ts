@@ -70,17 +70,21 @@ async function timeAmongReads({ store, page }: Cell): Promise<number> {
   return page.time().finally(() => clearInterval(timer))
 }
 
+/** The median time of each cell. */
+export function mediansOf({ cells }: PageRow, turns: readonly Turn[]): number[] {
+  return cells.map((cell) => median(turns.filter((turn) => turn.cell === cell).map(({ ms }) => ms)))
+}
+
 /** The medians, and their ratios to the first median. `†` marks hits that were mostly not leased. */
-export function describeRow({ title, cells }: PageRow, turns: readonly Turn[]): string[] {
-  const [base = [], ...others] = cells.map((cell) => turns.filter((turn) => turn.cell === cell))
-  const baseMs = median(base.map(({ ms }) => ms))
-  const texts = others.map((own) => {
-    const ms = median(own.map((turn) => turn.ms))
+export function describeRow(row: PageRow, turns: readonly Turn[]): string[] {
+  const [baseMs = 0, ...timesMs] = mediansOf(row, turns)
+  const texts = timesMs.map((ms, at) => {
+    const own = turns.filter(({ cell }) => cell === row.cells[at + 1])
     const unleased = own.filter(({ isLeased }) => isLeased === false)
     const mark = 2 * unleased.length >= own.length ? ' †' : ''
     return `${ms.toFixed(1)} (${(ms / baseMs).toFixed(2)})${mark}`
   })
-  return [title, baseMs.toFixed(1), ...texts]
+  return [row.title, baseMs.toFixed(1), ...texts]
 }
 
 /** One line for each column with leases and hits. @throws if such a column leased no read. */
