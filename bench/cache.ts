@@ -6,7 +6,9 @@
  *     npm run bench -- cache --kill-leader web07.trace.xz orm-busy.trace.xz
  *     npm run bench -- cache --only memory --write-limit 1g
  *
- * A trace is a file of keys as big-endian 32-bit integers, like those of cache2k's benchmark.
+ * A trace is a file of keys as big-endian 32-bit integers, like those of cache2k's benchmark. web07 and
+ * orm-busy are by headissue GmbH and Jens Wilke (CC BY 4.0), in the simulator resources of Caffeine
+ * (https://github.com/ben-manes/caffeine).
  */
 
 import { Command, InvalidArgumentError, Option } from 'commander'

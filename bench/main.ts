@@ -1,8 +1,15 @@
 /**
  * Compares raftcached with etcd, Redis, memcached and bare Node on loopback: throughput, latency
- * and resource use. A default run takes about fifteen minutes. See docs/benchmarks.md.
+ * and resource use. A default run takes about fifteen minutes. See docs/performance.md.
  *
  *     npm run bench -- main --help
+ *
+ * Check two columns first. If `load` is near 100%, the generator is the bottleneck: try `--generators 2`.
+ * If `others` reaches 10%, other programs disturbed the run: `--others 10` repeats such measurements.
+ *
+ * Workloads run minutes apart, so compare systems within a workload. A build can differ from itself by a
+ * tenth between two starts; pair.ts resolves smaller differences. Two cores cannot show how shards scale,
+ * so compare the CPU time per operation for `--against shards`, and likewise for `key` and `tls`.
  */
 import { writeFileSync } from 'node:fs'
 import { Command } from 'commander'

@@ -1,7 +1,7 @@
 /**
  * Times whole pages of Django, Rails and PHP, and the recorded commands of real applications, at
  * memcached, at one server and at token clusters, with a delay between the machines. Prints the
- * tables of docs/benchmarks.md. Needs root on Linux, a C compiler, and the packages of
+ * tables of docs/performance.md. Needs root on Linux, a C compiler, and the packages of
  * test/install-peers.sh.
  *
  *     npm run bench -- pages --round-trips 0.5 --sync-ms 5

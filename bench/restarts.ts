@@ -1,6 +1,6 @@
 /**
  * Measures how long a full server leaves its port unanswered after SIGTERM and after kill -9, beside
- * Redis. Prints the table of docs/benchmarks.md, and its progress on standard error.
+ * Redis. Prints the table of docs/performance.md, and its progress on standard error.
  *
  *     npm run bench -- restarts --sizes 512,2048 --value-bytes 200 --systems cache
  */

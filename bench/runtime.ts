@@ -3,6 +3,8 @@
  *
  *     npm run bench -- runtime --against-build ../previous
  *     NODE_MAJOR=26 npm run bench -- runtime --only memory
+ *
+ * conda-forge's builds of Node.js lack a startup snapshot, and so take a few MiB more than official builds.
  */
 import { Command, Option } from 'commander'
 import { parseCount } from '../src/options/values.ts'

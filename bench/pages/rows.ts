@@ -26,7 +26,7 @@ export async function createRows(stores: readonly Store[], wanted: RegExp): Prom
   for (const framework of FRAMEWORKS) rows.push(...(await siteRows(framework, stores, wanted)))
   rows.push(...recordedRows(stores, wanted))
   if (rows.length > 0) return rows
-  throw new Error(`no page matches ${wanted}: see docs/benchmarks.md for the names`)
+  throw new Error(`no page matches ${wanted}: see the chart in docs/performance.md for the names`)
 }
 
 /** A site serves all of its pages or none, because they depend on each other. */

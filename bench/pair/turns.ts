@@ -1,6 +1,8 @@
 /**
  * Measures systems in short turns: each has a load generator, and all but one generator are paused.
  * A shared machine changes its speed from second to second, but hardly from one turn to the next.
+ * Work that a system defers, such as a snapshot, can fall into another's turn, so the method
+ * understates a difference in such work.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { atEnd } from '../ending.ts'

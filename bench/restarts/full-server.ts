@@ -1,4 +1,7 @@
-/** A server that is filled beyond its memory limit, and restarted right after the last write. */
+/**
+ * A server that is filled beyond its memory limit, and restarted right after the last write, so a
+ * snapshot or a rewrite of Redis's log may be in progress.
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'

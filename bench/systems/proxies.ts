@@ -1,4 +1,7 @@
-/** The fronts of a running cluster: its proxy, its library, and twemproxy (Debian's nutcracker). */
+/**
+ * The fronts of a running cluster: its proxy, its library, and twemproxy (Debian's nutcracker).
+ * twemproxy hashes keys over all servers, because it cannot know which server leads.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Place } from '../../test/support/cluster.ts'

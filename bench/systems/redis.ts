@@ -1,6 +1,9 @@
 /**
  * Redis with `appendfsync always`, alone or with two replicas. Snapshots and the delay before the
  * initial replica sync are disabled; other settings are the defaults.
+ *
+ * Redis does not wait for its replicas, which fall behind under large sets. `redis wait` is closer to a
+ * majority, but even `WAIT` does not promise that the replica has synced the write.
  */
 
 import { eventually } from '../../test/support/eventually.ts'

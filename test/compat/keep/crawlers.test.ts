@@ -1,6 +1,6 @@
 /**
  * Real Django, Rails and PHP sites at `-m 64`, under crawler sessions of ten times the limit and with
- * a restart halfway. It prints the figures of docs/benchmarks.md. LONG=1 uses smaller sessions, and so more.
+ * a restart halfway. It prints how many users stay logged in. LONG=1 uses smaller sessions, and so more.
  *
  * The frameworks serve all users and a few crawlers. The other crawlers are replayed, with the framework's
  * requests and the value of one of its sessions.
