@@ -184,6 +184,8 @@ const CLUSTER_STATUS = {
   access: optional(shaped(CLIENT_ACCESS)),
   /** Where other machines need no login. It is no condition, which would fail the `--check` of earlier versions. */
   openPorts: optional(listOf(isText, Number.POSITIVE_INFINITY)),
+  /** The responding process's settings that do not take effect as written; no condition either. */
+  settingWarnings: optional(listOf(isText, Number.POSITIVE_INFINITY)),
 }
 export type ClusterStatus = Shaped<typeof CLUSTER_STATUS>
 

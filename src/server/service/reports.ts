@@ -71,6 +71,7 @@ export interface ReportsOptions {
 export class Reports {
   /** See `ClusterStatus`. */
   openPorts: readonly string[] = []
+  settingWarnings: () => readonly string[] = () => []
   /** Provides `stats recent`; null if no history is recorded. */
   recent: ((isAll: boolean, withAudit: boolean) => Recent) | null = null
   readonly #options: ReportsOptions
@@ -218,6 +219,7 @@ export class Reports {
     // More servers would join the other cluster.
     const isRefused = own.some(({ code }) => code === 'foreignData')
     if (this.replica?.raft.config.growth && !isRefused && !hasToken) conditions.push(NOT_REPLICATED)
+    const settingWarnings = this.settingWarnings()
     const whyNoAddress = this.#options.whyNoAddress()
     return {
       ...status,
@@ -229,6 +231,7 @@ export class Reports {
       ...(whyNoAddress !== null && { whyNoAddress }),
       ...(this.#options.isStandalone && { isStandalone: true }),
       ...(this.openPorts.length > 0 && { openPorts: this.openPorts }),
+      ...(settingWarnings.length > 0 && { settingWarnings }),
     }
   }
 

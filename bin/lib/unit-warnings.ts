@@ -1,0 +1,33 @@
+/** Brings the warnings of the proxy's and the backups' units, which report to no server, to `raftcached status`. */
+import fs from 'node:fs'
+import { printableMessage } from '../../src/protocol/printable.ts'
+
+const UNITS = ['raftcached-proxy', 'raftcached-backup']
+
+/** systemd removes the file when the unit stops. */
+export function publishUnitWarnings(warnings: readonly string[]): void {
+  const directories = process.env.RUNTIME_DIRECTORY?.split(':') ?? []
+  const unit = UNITS.find((name) => directories.includes(`/run/${name}`))
+  if (unit === undefined) return
+  try {
+    fs.writeFileSync(fileOf(unit), warnings.join('\n'))
+    fs.chmodSync(fileOf(unit), 0o644)
+  } catch {
+    // The log has the warnings too.
+  }
+}
+
+export function localUnitWarnings(): string[] {
+  return UNITS.flatMap((unit) => {
+    try {
+      const lines = fs.readFileSync(fileOf(unit), 'utf8').split('\n').filter(Boolean)
+      return lines.map((line) => `${unit}.service: ${printableMessage(line)}`)
+    } catch {
+      return []
+    }
+  })
+}
+
+function fileOf(unit: string): string {
+  return `/run/${unit}/warnings`
+}
