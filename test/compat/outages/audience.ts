@@ -3,13 +3,19 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { Page, Site } from '../../support/sites/site.ts'
 
-/** The manual defines these phrases below its table. No cell has the last one. */
+/** No cell of table.ts has the last symptom. */
 export const SYMPTOMS = [
+  // Django answers with status 500, or PHP's `session_start()` returns false. Rails only logs errors.
   'pages fail',
+  // The login page fails, or the next page does not recognize the user.
   'logins fail',
+  // The logout page fails, or the session is still valid afterwards.
   'logouts fail',
+  // The framework takes an error for a missing session, and drops the cookie.
   'visitors are logged out',
+  // Also the users who opened no page during the outage.
   'everyone is logged out',
+  // A page was running as the outage began, and PHP's lock has yet to expire.
   'sessions stay locked',
   'the site does not recover',
 ] as const
@@ -130,4 +136,15 @@ export class Audience {
     }
     return page
   }
+}
+
+/** One sentence for each symptom, which names the frameworks unless all have it. */
+export function describeSymptoms(audiences: readonly Audience[]): string[] {
+  return SYMPTOMS.flatMap((symptom) => {
+    const affected = audiences.filter(({ symptoms }) => symptoms.has(symptom))
+    if (affected.length === 0) return []
+    const names = affected.map(({ framework }) => framework).join(', ')
+    const phrase = symptom.charAt(0).toUpperCase() + symptom.slice(1)
+    return [affected.length === audiences.length ? `${phrase}.` : `${phrase} (${names}).`]
+  })
 }

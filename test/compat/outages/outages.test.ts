@@ -1,33 +1,35 @@
 /**
- * Checks every cell of the table in docs/concepts/outages.md with real Django, Rails and PHP sites.
+ * Checks every cell of table.ts with real Django, Rails and PHP sites, which have the recommended
+ * timeouts. Each page reads its session, and caches a new fragment.
+ *
  * Each row is a test, whose columns run side by side on machines of their own. TRACE=1 prints every
  * page and the servers' logs.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
-import { Audience } from './audience.ts'
+import { Audience, describeSymptoms } from './audience.ts'
 import { createDeployment, type Deployment, STORES, startStore } from './deployments.ts'
 import { canCreateDisks } from './machine.ts'
 import { SITUATIONS, type Situation } from './situations.ts'
-import { describeSymptoms, EMPTY_CELL, parseCell, readTable } from './table.ts'
+import { type Cell, type Row, TABLE } from './table.ts'
 
 const ROW_TIMEOUT_MS = 180_000
 /** TCP repeats a packet after 3 s, which must not coincide with the end of the cut. */
 const FIRST_PAGE_MS = 250
 /** The pages that are opened within this time are "the first pages". */
 const ONSET_MS = 6_000
-
-const { head, rows } = readTable()
+/** A page that takes longer has waited. PHP alone tries to lock a session for 0.9 s. */
+const PROMPT_MS = 1_500
 
 interface Trial {
   readonly deployment: Deployment
-  readonly cell: string
+  readonly cell: Cell
   readonly audiences: readonly Audience[]
   readonly remarks: readonly string[]
 }
 
-async function setUp(situation: Situation, deployment: Deployment, cell: string): Promise<Trial> {
+async function setUp(situation: Situation, deployment: Deployment, cell: Cell): Promise<Trial> {
   await startStore(deployment, situation.atFollower ?? false)
   const remarks = (await situation.prepare?.(deployment)) ?? []
   const audiences = deployment.workers.map((worker) => new Audience(worker))
@@ -44,7 +46,7 @@ async function suffer(situation: Situation, { deployment, audiences }: Trial): P
 }
 
 async function checkStatus({ deployment: { store, server }, cell }: Trial): Promise<void> {
-  const { problem } = parseCell(cell)
+  const { problem } = cell
   if (problem === undefined) return
   const status = await server.run('raftcached status --json 2>&1 || true')
   const reported = status.match(/(?<="code": ?")\w+/g) ?? status
@@ -63,7 +65,12 @@ async function checkUsers({
   remarks,
 }: Trial): Promise<void> {
   await Promise.all(audiences.map((audience) => audience.comeBack()))
-  const { effects, possibleEffects, waitMsMax, laterWaitMsMax } = parseCell(cell)
+  const {
+    effects = [],
+    possibleEffects = [],
+    waitMsMax = PROMPT_MS,
+    laterWaitMsMax = PROMPT_MS,
+  } = cell
   const seen = [...remarks, ...describeSymptoms(audiences)]
   const certain = seen.filter((effect) => !possibleEffects.includes(effect))
   const waits = audiences.flatMap((audience) => audience.waits)
@@ -72,7 +79,7 @@ async function checkUsers({
   console.log(
     `${store}: the longest page took ${longestMs} ms, later ${laterMs} ms. ${seen.join(' ')}`,
   )
-  expect.soft(certain.join(' '), store).toBe(effects)
+  expect.soft(certain, store).toEqual(effects)
   expect.soft(longestMs, `${store}: the longest page`).toBeLessThanOrEqual(waitMsMax)
   expect.soft(laterMs, `${store}: the longest later page`).toBeLessThanOrEqual(laterWaitMsMax)
 }
@@ -88,13 +95,13 @@ function printTrace({ deployment: { store, servers }, audiences }: Trial): void 
 /** The columns take each step together, so that a starting server slows no other column's pages. */
 async function checkRow(
   situation: Situation,
-  cells: readonly string[],
+  row: Row,
   deployments: readonly Deployment[],
 ): Promise<void> {
   const trials = await Promise.all(
-    deployments.flatMap((deployment, column) => {
-      const cell = cells[column] ?? ''
-      return cell === EMPTY_CELL ? [] : [setUp(situation, deployment, cell)]
+    deployments.flatMap((deployment) => {
+      const cell = row[deployment.store]
+      return cell === undefined ? [] : [setUp(situation, deployment, cell)]
     }),
   )
   try {
@@ -108,16 +115,10 @@ async function checkRow(
 }
 
 test('the table has a cell for each situation and store, and no other', () => {
-  expect(head).toEqual(['Situation', ...STORES])
-  expect(rows.map(([name]) => name)).toEqual(Object.keys(SITUATIONS))
-  for (const [name = '', ...cells] of rows) {
-    const applies = STORES.map(
-      (store) => store === 'Three machines' || !SITUATIONS[name]?.needsCluster,
-    )
-    expect(
-      cells.map((cell) => cell !== EMPTY_CELL && cell !== ''),
-      name,
-    ).toEqual(applies)
+  expect(Object.keys(TABLE)).toEqual(Object.keys(SITUATIONS))
+  for (const [name, row] of Object.entries(TABLE)) {
+    const stores = SITUATIONS[name]?.needsCluster ? ['Three machines'] : STORES
+    expect(Object.keys(row), name).toEqual(stores)
   }
 })
 
@@ -129,8 +130,8 @@ if (HAS_LONG_TESTS) {
     })
     afterAll(() => Promise.all(deployments.map((deployment) => deployment.close())))
 
-    for (const [name = '', ...cells] of rows) {
-      test(name, () => checkRow(SITUATIONS[name] as Situation, cells, deployments), ROW_TIMEOUT_MS)
+    for (const [name, row] of Object.entries(TABLE)) {
+      test(name, () => checkRow(SITUATIONS[name] as Situation, row, deployments), ROW_TIMEOUT_MS)
     }
   })
 }

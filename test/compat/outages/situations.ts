@@ -1,4 +1,4 @@
-/** The rows of the table, by the text of their first cell. */
+/** The faults behind the rows of table.ts. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { APPLICATIONS } from '../../support/sites/applications.ts'
@@ -17,7 +17,7 @@ export interface Situation {
   /** The fault ends after `seconds`, even if pages still wait. Others last until the status is read. */
   readonly isTimed?: boolean
   readonly atFollower?: boolean
-  /** The cells of the other stores are empty. */
+  /** The other stores have no cell. */
   readonly needsCluster?: boolean
   /** Runs before the users log in. @returns sentences for the cell. */
   prepare?(deployment: Deployment): Promise<string[]>
