@@ -1,6 +1,21 @@
 /**
  * Recognizes the keys under which well-known software stores what a cache must not lose. Pure.
- * Keys and prefixes are latin1 strings. docs/reference/key-patterns.md gives each pattern's source.
+ * Keys and prefixes are latin1 strings.
+ *
+ * Sources:
+ * - Django: sessions/backends/cache.py and cached_db.py
+ * - Rails: Action Pack's session/cache_store.rb, and Dalli's rack/session/dalli.rb
+ * - PHP: php_memcached_session.c, and the default of `memcached.sess_prefix`
+ * - Symfony: MemcachedSessionHandler.php
+ * - MediaWiki: SessionManager.php
+ * - CodeIgniter: Session/Handlers/MemcachedHandler.php; in version 3, Session_memcached_driver.php
+ * - SimpleSAMLphp: Store/MemcacheStore.php, and SP/LogoutStore.php of the module saml
+ * - Flask-Session: the default of `SESSION_KEY_PREFIX`
+ * - Laravel: Bus/UniqueLock.php, Queue/Middleware/WithoutOverlapping.php and
+ *   Console/Scheduling/Event.php. Its rate limits and other locks have no fixed prefix.
+ * - Flask-Limiter: limits.py of the package limits
+ * - rate-limiter-flexible: RateLimiterAbstract.js
+ * - Celery: backends/base.py
  */
 
 /** A `cachedSession` is the copy of a session in a database. */
@@ -34,6 +49,7 @@ const ANY = /^/
 const BEFORE_COLON = /^$|:$/
 /** For a marker that is a common word. Anything longer, or with digits, may be another ID. */
 const ONE_NAME = /^([A-Za-z_.-]{1,20}:)?$/
+/** SimpleSAMLphp's namespace is `simpleSAMLphp` by default, and empty in its shipped configuration. */
 const ONE_WORD = /^[A-Za-z_-]{0,20}$/
 
 const NOT_EMPTY = /./s

@@ -17,7 +17,8 @@ const INDEXES = [
     sessionMarker: '.session.',
     marker: '.saml.LogoutStore.',
   },
-  // Any application could use these markers, so only a whole key counts.
+  // Any application could use these markers, so only a whole key counts. With
+  // `OIDCCacheEncrypt Off`, the keys have no digest, and the operator must name both prefixes.
   { software: 'mod_auth_openidc', session: /^()s:[\w-]{43}$/, sessionMarker: 's:', marker: 'd:' },
 ] as const
 

@@ -1,10 +1,9 @@
 /**
- * Web frameworks against `raftcached serve`, with the settings and prefixes of "Connect a memcached client".
+ * Web frameworks against `raftcached serve`, with the settings and prefixes of "Connect a client".
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { readPage } from '../../support/docs/pages.ts'
 import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
 import { startSite, Visitors } from '../../support/sites/traffic.ts'
@@ -21,15 +20,12 @@ beforeEach(async () => {
 })
 afterEach(() => served.stop())
 
-function prefixOf(framework: string): string {
-  const [software, store = ''] = framework.split(' with ')
-  const row = readPage('docs/reference/key-patterns.md')
-    .split('\n')
-    .find((line) => line.startsWith(`| ${software} | sessions |`) && line.includes(store))
-  const [, prefix, example = ''] = /`…?(\S+)` \| `(\S+)`/.exec(row ?? '') ?? []
-  if (prefix === undefined) return 'missing from the manual'
-  // The example has the framework's default namespace.
-  return example.slice(0, example.indexOf(prefix) + prefix.length)
+const PREFIXES = {
+  Django: ':1:django.contrib.sessions.cache',
+  'Rails with `:cache_store`': '_session_id:',
+  'Rails with `:mem_cache_store`': 'rack:session:',
+  'Flask-Session': 'session:',
+  PHP: 'memc.sess.key.',
 }
 
 /** The counters cover the current process. */
@@ -52,7 +48,7 @@ async function browse(visitors: Visitors, pageCount: number, pauseMs = 0): Promi
 }
 
 test('Django and Rails overflow it through kill -9, and lose no session', async () => {
-  const flags = ['-m', '4', '--keep', prefixOf('Django'), prefixOf('Rails with `:cache_store`')]
+  const flags = ['-m', '4', '--keep', PREFIXES.Django, PREFIXES['Rails with `:cache_store`']]
   await served.start(...flags)
   const sites = [startSite('Django', served.address), startSite('Rails', served.address)]
   const groups = sites.map((site) => new Visitors(site))
@@ -84,13 +80,13 @@ longTest.each([
   ['Rails with `:mem_cache_store`', 'Rails', { settings: memCacheStore }],
   ['Flask-Session', 'Flask', {}],
   ['PHP', 'PHP', {}],
-] as const)('%s has the prefix in the manual', async (name, framework, options) => {
+] as const)('%s stores its sessions under the known prefix', async (name, framework, options) => {
   await served.start()
   const site = startSite(framework, served.address, options)
   const { cookie } = await site.open('visits')
   expect((await site.open('visits', cookie)).body).toBe('2')
   if (framework === 'Flask') await site.open('echo/text', cookie)
   const client = await served.connect()
-  expect(await client.request('stats cachedump 1 0\r\n')).toContain(`ITEM ${prefixOf(name)}`)
+  expect(await client.request('stats cachedump 1 0\r\n')).toContain(`ITEM ${PREFIXES[name]}`)
   expect(await client.line()).toBe('END')
 })

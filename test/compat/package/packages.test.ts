@@ -39,9 +39,9 @@ longDescribe('the packages', () => {
   )
 
   test("the tutorial's server survives a crash with an empty environment", async () => {
-    const [firstSteps = ''] = readPage('docs/tutorial.md').split('### 4. Clear the cache')
+    const [firstSteps = ''] = readPage('docs/tutorial.md').split('## 4. Clear the cache')
     const script = (firstSteps.match(/(?<=^\$ ).*/gm) ?? [])
-      .filter((command) => !/raftcached usage|\| nc /.test(command))
+      .filter((command) => !command.includes('| nc '))
       .join('\n')
       .replaceAll('11311', `${await freePorts(1)}`)
       .replaceAll('raftcached serve', 'raftcached serve --hport 0')

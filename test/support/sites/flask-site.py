@@ -3,13 +3,17 @@ import json
 import os
 import sys
 import time
+from pathlib import Path
 
 import flask
+
+sys.dont_write_bytecode = True
+sys.path.append(str(Path(__file__).parents[3] / "examples/clients"))
 
 app = flask.Flask("site")
 app.testing = True
 guide = {"app": app}
-exec(os.environ["SETTINGS"], guide)
+exec(os.environ["SETTINGS"].replace("from pylibmc import", "from retrying_pylibmc import"), guide)
 
 
 @app.route("/visits")

@@ -1,5 +1,5 @@
 /**
- * One real site for each framework, by default with the settings of "Connect a memcached client".
+ * One real site for each framework, by default with the settings of "Connect a client".
  * The programs beside this file answer each line `URL COOKIE` with a `Page` in JSON. `-` stands for
  * no cookie and for no user. Django, Rails and PHP have these pages:
  *
@@ -31,7 +31,7 @@ import { kill, PYTHON } from '../processes.ts'
 import { ROOT } from '../root.ts'
 import { APPLICATIONS } from './applications.ts'
 
-/** The frameworks of the manual's tables. */
+/** The frameworks that the tests of outages and the benchmarks compare. */
 export const FRAMEWORKS = ['Django', 'Rails', 'PHP'] as const
 export type Framework = (typeof FRAMEWORKS)[number]
 

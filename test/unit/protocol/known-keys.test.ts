@@ -1,30 +1,65 @@
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { KEY_PATTERNS, recognizeKey, softwareOfPrefix } from '../../../src/protocol/known-keys.ts'
 import { ItemKey } from '../../../src/server/keystore/item-key.ts'
 import { mayHaveMarker } from '../../../src/server/keystore/marker-filter.ts'
-import { ROOT } from '../../support/root.ts'
-
-const USES = {
-  sessions: 'session',
-  'session locks': 'sessionLock',
-  'cached sessions': 'cachedSession',
-  'logout index': 'logoutIndex',
-  locks: 'lock',
-  'rate limits': 'rateLimit',
-  results: 'result',
-}
-const PAGE = readFileSync(join(ROOT, 'docs/reference/key-patterns.md'), 'utf8')
-const ROWS = [...PAGE.matchAll(/^\| (\S+) \| ([a-z ]+) \| `(.+?)` \| `(.+?)` \| .+ \|$/gm)].map(
-  ([, software, stores, prefix = '', example = '']) => {
-    return { software, use: USES[stores as keyof typeof USES], prefix, example }
-  },
-)
+import { readPage } from '../../support/docs/pages.ts'
 
 const ID = 'k3v9x0q2m7c1z8b4n6t5r0w2y9u1e7as'
 const HEX = '5d1c7a90be34f6028c9e1b7d4a3f6082'
 const UUID = '3f2b8c1e-7a4d-4e59-9c06-d1b5a7e8f240'
+
+/** `…` stands for the application's namespace. */
+const ROWS = (
+  [
+    [
+      'Django',
+      'cachedSession',
+      '…django.contrib.sessions.cached_db',
+      `:1:django.contrib.sessions.cached_db${ID}`,
+    ],
+    [
+      'Django',
+      'session',
+      '…django.contrib.sessions.cache',
+      `:1:django.contrib.sessions.cache${ID}`,
+    ],
+    ['Rails', 'session', '…_session_id:', `_session_id:2::${HEX}${HEX}`],
+    ['Rails', 'session', '…rack:session:', `rack:session:${HEX}`],
+    ['PHP', 'sessionLock', '…memc.sess.key.lock.', 'memc.sess.key.lock.8kq2v0d7m1c5r9t3b6n4h0j2la'],
+    ['PHP', 'session', '…memc.sess.key.', 'memc.sess.key.8kq2v0d7m1c5r9t3b6n4h0j2la'],
+    ['Symfony', 'session', 'sf2s', 'sf2s8kq2v0d7m1c5r9t3b6n4h0j2la'],
+    ['MediaWiki', 'session', '…:MWSession:', 'my_wiki:MWSession:8kq2v0d7m1c5r9t3b6n4h0j2la7f3e1s'],
+    ['CodeIgniter', 'session', 'ci_session:', `ci_session:ci_session:${HEX}`],
+    ['SimpleSAMLphp', 'session', '….session.', `simpleSAMLphp.session.${HEX}`],
+    [
+      'SimpleSAMLphp',
+      'logoutIndex',
+      '….saml.LogoutStore.',
+      `simpleSAMLphp.saml.LogoutStore.${HEX}5d1c7a90:_8c1a371d`,
+    ],
+    ['Flask-Session', 'session', '…session:', `session:${UUID}`],
+    ['express-session', 'session', '…session:', 'session:Zk3_v9Xq-2Mc7Lz8B4nT6r0Wy5uE1aSd'],
+    ['Laravel', 'session', 'session:', 'session:Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSdH8gJ2fQx'],
+    [
+      'Laravel',
+      'lock',
+      '…laravel_unique_job:',
+      'shop-cache-laravel_unique_job:App\\Jobs\\Reindex:42',
+    ],
+    [
+      'Laravel',
+      'lock',
+      '…laravel-queue-overlap:',
+      'shop-cache-laravel-queue-overlap:App\\Jobs\\Bill:42',
+    ],
+    ['Laravel', 'lock', '…framework/schedule-', `shop-cache-framework/schedule-${HEX}5d1c7a90`],
+    ['Flask-Limiter', 'rateLimit', 'LIMITER/', 'LIMITER/10.0.0.7/login/5/1/minute'],
+    ['rate-limiter-flexible', 'rateLimit', 'rlflx:', 'rlflx:10.0.0.7'],
+    ['Celery', 'result', '…celery-task-meta-', `celery-task-meta-${UUID}`],
+    ['Celery', 'result', '…celery-taskset-meta-', `celery-taskset-meta-${UUID}`],
+    ['Celery', 'result', '…chord-unlock-', `chord-unlock-${UUID}`],
+  ] as const
+).map(([software, use, prefix, example]) => ({ software, use, prefix, example }))
 
 function passesFilter(text: string): boolean {
   const key = new ItemKey()
@@ -32,7 +67,13 @@ function passesFilter(text: string): boolean {
   return mayHaveMarker(key)
 }
 
-test('the manual lists exactly the patterns of the table', () => {
+test('the manual names every prefix that a site should keep', () => {
+  const page = readPage('docs/guides/connect-a-client.md')
+  const lasting = KEY_PATTERNS.filter(({ use }) => use !== 'lock' && use !== 'cachedSession')
+  expect(lasting.filter(({ marker }) => !page.includes(`${marker}\``))).toEqual([])
+})
+
+test('every pattern has an example', () => {
   expect(ROWS.map(({ software, use, prefix }) => [software, use, prefix])).toEqual(
     KEY_PATTERNS.map(({ software, use, namespace, marker }) => {
       return [software, use, namespace ? `…${marker}` : marker]
