@@ -5,6 +5,7 @@
  * item. Until they are applied, the leader refuses reads of such keys. A crash would lose the
  * entries, so the directory is marked meanwhile (stale-mark.ts). A server that
  * finds the mark at startup evicts all items if it is elected before it has caught up.
+ * If a majority cannot log at all, a follower that has space may still serve the old values.
  *
  * After a failure of the disk, the refusals last until the restart, and disk-return.ts sets the mark.
  */

@@ -2,6 +2,9 @@
  * The writes in flight whose clients do not wait for a reply. memcached would have applied them by now,
  * so a later read of the same key on another connection waits for them before it starts. So does a
  * later write to a volatile cache, which no log puts in order.
+ *
+ * A write that still waits behind earlier requests of its own connection is not in flight, and delays
+ * no other connection.
  */
 
 import type { Io, Timer } from '../../io/io.ts'

@@ -5,6 +5,10 @@
  * no more than their share. The decision counts the exact growth of the writes in flight, because an
  * upper bound would evict while there is room. No more is evicted than the writes add, so a store
  * that is above a lowered limit loses nothing in bulk.
+ *
+ * The eviction is logged before the write, so it is durable before any read misses the item, and it
+ * stands even if the write then fails. This also applies under `evict none`, where all items are kept.
+ * A lack of disk space evicts no kept item.
  */
 import { parseCommand } from '../../../protocol/commands/commands.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
@@ -25,7 +29,10 @@ import { type ChosenVictim, type Fit, type Reclaimer, victimOf } from './reclaim
 
 /** The share of the memory limit that kept items leave to evictable items. */
 const CACHE_SHARE = 1 / 8
-/** The most that evictable items retain while sessions among them are evicted before older, abandoned kept items. */
+/**
+ * The most that evictable items retain while sessions among them are evicted before older, abandoned
+ * kept items. An idle user with such a session is still logged out sooner than by memcached.
+ */
 const RETAINED_SHARE_MAX = 1 / 4
 /** How many bytes of that share each new kept byte returns, as after a flush. */
 const REGAIN_FACTOR = 4
