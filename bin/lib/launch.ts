@@ -30,8 +30,14 @@ export const EXIT_CONFIG = 78
 
 /** The exit status for an invalid setting. It is needed even if the flags cannot be parsed. */
 export function settingsExitStatus(): number {
-  const isChosen =
-    process.argv.includes('--sysexits') ||
-    /^(1|true|yes|on)$/i.test(process.env.RAFTCACHED_SYSEXITS || '')
-  return isChosen ? EXIT_CONFIG : 1
+  return isSwitchOn('--sysexits', 'RAFTCACHED_SYSEXITS') ? EXIT_CONFIG : 1
+}
+
+export function wantsJsonLog(): boolean {
+  return isSwitchOn('--json-log', 'RAFTCACHED_JSON_LOG')
+}
+
+/** Reads a switch that applies to the whole process, whichever command runs. */
+function isSwitchOn(flag: string, variable: string): boolean {
+  return process.argv.includes(flag) || /^(1|true|yes|on)$/i.test(process.env[variable] || '')
 }

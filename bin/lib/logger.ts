@@ -1,10 +1,12 @@
 /** Creates the logger of a process that runs in the foreground. */
 import { type Logger, levels, pino } from 'pino'
+import { printableMessage } from '../../src/protocol/printable.ts'
+import { wantsJsonLog } from './launch.ts'
 import { LossyOutput } from './lossy-output.ts'
 import { createReadable } from './readable-log.ts'
-import { type LogLevel, withPriority } from './service-manager.ts'
+import { IS_JOURNAL, type LogLevel, withPriority } from './service-manager.ts'
 
-/** Logs to standard error: readable lines on a terminal, and JSON lines otherwise. */
+/** Logs to standard error: readable lines on a terminal and in the journal, and JSON lines otherwise. */
 export function createLogger(name: string, isVerbose = false): Logger {
   const level = isVerbose ? 'debug' : 'info'
   const options = {
@@ -16,12 +18,24 @@ export function createLogger(name: string, isVerbose = false): Logger {
   const output = new LossyOutput(2, (lost) => {
     log.warn({ lost }, `log lines dropped because the output was blocked: ${lost}`)
   })
-  const readable = process.stderr.isTTY
-    ? createReadable({ translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname' })
-    : (line: string) => line
-  const write = (line: string): void => output.write(withPriority(levelOf(line), readable(line)))
+  const format = chooseFormat()
+  const write = (line: string): void => output.write(withPriority(levelOf(line), format(line)))
   const log = pino(options, { write })
   return log
+}
+
+function chooseFormat(): (line: string) => string {
+  if (process.stderr.isTTY)
+    return createReadable({ translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname' })
+  return IS_JOURNAL && !wantsJsonLog() ? journalLineOf : (line) => line
+}
+
+/** The journal records the time, the process and the priority. Only a debug message needs its fields. */
+function journalLineOf(line: string): string {
+  const level = levelOf(line)
+  if (level === 'debug') return line
+  const { msg = '' } = JSON.parse(line) as { msg?: string }
+  return `${level === 'warn' ? 'warning: ' : ''}${printableMessage(msg)}\n`
 }
 
 /** pino begins each line with its level. */

@@ -22,7 +22,7 @@ function isJournal(): boolean {
   return stream === `${dev}:${ino}`
 }
 
-const IS_JOURNAL = isJournal()
+export const IS_JOURNAL = isJournal()
 
 /** Marks the lines of standard error for the journal, which removes the mark; see sd-daemon(3). */
 export function withPriority(level: LogLevel, lines: string): string {

@@ -215,7 +215,7 @@ export class Balancer {
   /** @param request The datagram that the message answers, if any. */
   #send(message: ToServer, to: Address, request: ToBalancer | undefined): void {
     if (message.type === 'campaign') {
-      this.#options.logger.info({ to }, 'the leader is unresponsive: requesting an election')
+      this.#options.logger.info({ to }, 'asking the servers to choose a leader')
     }
     if (message.type !== 'registered') {
       const isQuestion = message.type === 'lbHeartbeat' || message.type === 'status'
@@ -253,7 +253,7 @@ export class Balancer {
     }
     this.#shards.clusterSaved(record)
     const how = record.formedBy
-      ? `server ${record.formedBy} will bootstrap it`
+      ? `server ${record.formedBy} will create it`
       : 'it exists on the servers'
     logger.info({}, `cluster ${record.cluster}: ${how}`)
   }

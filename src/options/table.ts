@@ -721,6 +721,13 @@ const OPTIONS = {
       serve: { flags: '-v, --verbose', parse: (_: string, count: number = 0): number => count + 1 },
     },
   },
+  jsonLog: {
+    flags: '--json-log',
+    help: 'log JSON to the journal too, instead of plain text',
+    isRefusedInFile: true,
+    group: 'other',
+    commands: [...SERVERS, 'up', 'addlb', 'proxy'],
+  },
   extended: {
     flags: '-o, --extended <list>',
     help: 'idle_timeout=SECONDS closes idle connections; tuning options are ignored',

@@ -86,7 +86,9 @@ test('a variable turns cache mode off again, and every start logs the settings',
   ] as const) {
     served.env = { RAFTCACHED_CACHE_MODE: word }
     await served.start(...(word === '1' ? ['--keep', 'session:'] : []))
-    expect(served.log).toContain(`in force: evict all, keep session:, cache mode ${mode}`)
+    expect(served.log).toContain(
+      `kept keys: session:; a restart removes nothing; a flush removes ${mode === 'on' ? 'the cached keys' : 'all keys'}`,
+    )
     expect(await served.stats('settings')).toMatchObject({ cache_mode: mode })
     await served.kill()
   }

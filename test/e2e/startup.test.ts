@@ -106,12 +106,13 @@ test('the port for metrics opens once it is free, and leads to no item', async (
   }
 })
 
-test('lines for the journal have a priority, unless the stream is redirected', () => {
-  const outputOf = (isJournal: boolean) => {
+test('lines for the journal are plain text with a priority, unless the stream is redirected', () => {
+  const outputOf = (isJournal: boolean, jsonLog = '') => {
     const fd = openSync(at('journal'), 'w')
     const { dev, ino } = fstatSync(fd)
     const env = {
       ...environmentWithout(process.env),
+      RAFTCACHED_JSON_LOG: jsonLog,
       JOURNAL_STREAM: `${dev}:${isJournal ? ino : 1}`,
     }
     const args = [commandPath('store'), ...served.args('-t', '4', '-Y', at('none'))]
@@ -119,7 +120,8 @@ test('lines for the journal have a priority, unless the stream is redirected', (
     closeSync(fd)
     return readFileSync(at('journal'), 'utf8')
   }
-  expect(outputOf(true)).toMatch(/^<6>\{.*no effect.*\}\n<3>raftcached serve: .*\n$/)
+  expect(outputOf(true)).toMatch(/^<6>these options have no effect.*\n<3>raftcached serve: .*\n$/)
+  expect(outputOf(true, '1')).toMatch(/^<6>\{.*no effect.*\}\n<3>raftcached serve: .*\n$/)
   expect(outputOf(false)).toMatch(/^\{.*\}\nraftcached serve: .*\n$/)
 })
 

@@ -1,5 +1,10 @@
 /** Logs a member's changes of leader, and the settings of its cluster that are in force. */
-import { describeLists, NO_EVICTION } from '../../protocol/cluster/eviction-settings.ts'
+import {
+  coversPrefix,
+  describeList,
+  type EvictionLists,
+  NO_EVICTION,
+} from '../../protocol/cluster/eviction-settings.ts'
 import { describeOverridden } from '../../protocol/cluster/start-options.ts'
 import { LEADS } from '../../protocol/words.ts'
 import type { ServerOptions } from '../options.ts'
@@ -21,8 +26,12 @@ export class StateLogger {
 
   /** Logs only if the leader has changed. */
   logLeader({ role, term, leaderId }: Pick<Replica['raft'], 'role' | 'term' | 'leaderId'>): void {
-    const following = leaderId === null ? 'has no leader' : `follows ${leaderId}`
-    const state = role === 'leader' ? LEADS : following
+    const following =
+      leaderId === null
+        ? 'waiting for a majority of the servers'
+        : `connected to the cluster, which server ${leaderId} leads`
+    const leading = this.#options.standalone ? 'running as a single server' : LEADS
+    const state = role === 'leader' ? leading : following
     if (state === this.#lastState) return
     this.#lastState = state
     const shard = this.#state.shards ? { shard: this.#state.shards.position.index } : {}
@@ -40,11 +49,23 @@ export class StateLogger {
 
   /** These settings persist, so the flags of a start do not show them. */
   logSettings({ eviction = NO_EVICTION, cacheMode, whenFull }: Config): void {
-    const exception = this.#state.replica?.state.persistsSessions
-      ? ' except for possible sessions'
-      : ''
-    const volatile = this.#state.replica?.volatileCache ? `, volatile cache on${exception}` : ''
-    const settings = `${describeLists(eviction)}, cache mode ${cacheMode ?? 'off'}${volatile}, when-full ${whenFull ?? 'refuse'}`
-    this.#options.logger.info({}, `eviction settings in force: ${settings}`)
+    const { replica } = this.#state
+    const lost = replica?.state.persistsSessions
+      ? 'the cached keys except possible sessions'
+      : 'the cached keys'
+    const effects = [
+      `kept keys: ${describeKept(eviction)}`,
+      `a restart removes ${replica?.volatileCache ? lost : 'nothing'}`,
+      `a flush removes ${cacheMode === 'on' || replica?.volatileCache ? 'the cached keys' : 'all keys'}`,
+      `if kept keys fill the memory, ${whenFull === 'evict' ? 'the least used are evicted' : 'writes fail'}`,
+    ]
+    this.#options.logger.info({}, effects.join('; '))
   }
+}
+
+function describeKept({ evict, keep, except = [] }: EvictionLists): string {
+  if (evict.length === 0) return 'all'
+  const named = `${describeList(keep)}${except.length > 0 ? ` (except ${describeList(except)})` : ''}`
+  if (coversPrefix(evict, '')) return named
+  return `all but ${describeList(evict)}${keep.length > 0 ? `, and also ${named}` : ''}`
 }

@@ -229,7 +229,10 @@ export class Members {
     const next = decision.change && this.#stamped(decision.change)
     if (next && 'refused' in raft.proposeConfig(next)) return
     if (next && decision.why !== this.#loggedWhy) {
-      this.#options.logger.info({ term: raft.term }, `membership: ${decision.why}`)
+      this.#options.logger.info(
+        { term: raft.term },
+        `membership: ${decision.plainWhy ?? decision.why}`,
+      )
     }
     this.#loggedWhy = decision.why
   }

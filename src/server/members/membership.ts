@@ -83,6 +83,8 @@ export interface MembershipDecision {
   readonly change: Config | null
   /** Describes the change, or why there is none. */
   readonly why: string
+  /** The same without the terms of Raft, for the log. */
+  readonly plainWhy?: string
   /** The leader is about to lose its vote, so it must transfer leadership first. */
   readonly transferLeadership: boolean
   /** The member that the change removes because it is unresponsive. */
@@ -261,7 +263,8 @@ class Membership {
 
   #demote(id: ServerId, why: string): MembershipDecision {
     const demoted = this.#with(id, (member) => ({ ...member, voter: false }))
-    return this.#change(demoted, `server ${id} becomes a learner: ${why}`)
+    const plainWhy = `server ${id} no longer counts toward the majority: ${why}`
+    return { ...this.#change(demoted, `server ${id} becomes a learner: ${why}`), plainWhy }
   }
 
   /** The leader is the voter that stays. Its log is whole, because two voters commit nothing without it. */
@@ -311,7 +314,11 @@ class Membership {
 
   #promote(id: ServerId, floor: number, why: string): MembershipDecision {
     const { growth: _, ...config } = this.#with(id, (member) => ({ ...member, voter: true }))
-    return this.#change({ ...config, floor }, `server ${id} becomes a voter: ${why}`)
+    const plainWhy = `server ${id} now counts toward the majority: ${why}`
+    return {
+      ...this.#change({ ...config, floor }, `server ${id} becomes a voter: ${why}`),
+      plainWhy,
+    }
   }
 
   #tooMany(): MembershipDecision | null {
@@ -336,7 +343,11 @@ class Membership {
     const joiner = nonMembers.find((server) => protocolOf(server) >= needed)
     if (!joiner) return null
     const members = [...this.#config.members, { ...addressOf(joiner), voter: false }]
-    return this.#change({ ...this.#config, members }, `server ${joiner.id} joins as a learner`)
+    const plainWhy = `server ${joiner.id} at ${joiner.sip} joins, and copies the items`
+    return {
+      ...this.#change({ ...this.#config, members }, `server ${joiner.id} joins as a learner`),
+      plainWhy,
+    }
   }
 
   #full(): MembershipDecision | null {

@@ -93,7 +93,10 @@ export class VoteTransfer {
       repeat()
     })
     if (!isConfirmed && !keepsVote && raft.isVoter) {
-      logger.info({}, 'stopping as a voter: no leader passed the vote on in time')
+      logger.info(
+        {},
+        'stopping, although this server still counts toward the majority: no other server took its place in time',
+      )
     }
   }
 

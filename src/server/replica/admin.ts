@@ -256,7 +256,7 @@ export class Admin {
   async transferLeadership(): Promise<void> {
     const { isStopped, conditions, raft, wake, logger } = this.#options
     if (isStopped() || !conditions.transferLeadership()) return
-    logger.info({ term: raft.term }, 'transferring leadership')
+    logger.info({ term: raft.term }, 'asking another server to lead')
     await new Promise<void>((resolve) => {
       this.#onDeposed = resolve
       wake()

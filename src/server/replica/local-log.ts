@@ -152,7 +152,7 @@ export class LocalLog {
     lag.applied(last.index, clock.monotonicMs())
     forwarder.snapshotInstalled(state.machine)
     proposals.snapshotInstalled(state.machine, last)
-    logger.info({}, `installed a snapshot as of entry ${last.index}`)
+    logger.info({ index: last.index }, "installed a snapshot of the cluster's items")
     snapshots.installed() // no local snapshot may start before this
   }
 

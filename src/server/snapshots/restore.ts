@@ -164,7 +164,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
     onScanned: (entry) => {
       replay.add(entry)
       scannedBytes += entry.bytes
-      progress.log(() => `read ${mib(scannedBytes)} of the log, to entry ${entry.index}`)
+      progress.log(() => `loading the recent writes${amountRead(scannedBytes)}`)
     },
     // Apply committed entries during the scan, to avoid reading them twice.
     onCommitted: (index) => replay.applyTo(index),
@@ -188,7 +188,9 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
     if (entries.length === 0) throw new Error(`entry ${first} is missing from the log`)
     for (const entry of entries) replay.add(entry)
     replay.applyTo(summary.commitIndex)
-    progress.log(() => `applied entry ${machine.appliedIndex} of ${summary.commitIndex}`)
+    progress.log(
+      () => `loading the recent writes, ${summary.commitIndex - machine.appliedIndex} to go`,
+    )
   }
   const commitIndex = machine.appliedIndex
   store.commitIndex = commitIndex
@@ -284,7 +286,7 @@ async function loadFile(
   let readBytes = 0
   const disk = readOnlyDisk(io.disk, (bytes) => {
     readBytes += bytes
-    progress.log(() => `read ${mib(readBytes)} of ${path}`)
+    progress.log(() => `loading the stored items${amountRead(readBytes)}`)
   })
   try {
     const limitBytes = shedding?.limitBytes
@@ -395,6 +397,6 @@ class Progress {
   }
 }
 
-function mib(bytes: number): string {
-  return `${Math.round(bytes / 1024 / 1024)} MiB`
+function amountRead(bytes: number): string {
+  return bytes < MIB ? '' : `, ${Math.round(bytes / MIB)} MiB so far`
 }

@@ -24,6 +24,6 @@ test('a change whose first proposal was refused is logged once it is proposed', 
   members.change()
   members.change()
   expect(info.mock.calls).toEqual([
-    [{ term: 1 }, 'membership: server 00000002 becomes a voter: has caught up'],
+    [{ term: 1 }, 'membership: server 00000002 now counts toward the majority: has caught up'],
   ])
 })
