@@ -37,7 +37,7 @@ const HAS_RAW = ['get', 'read', 'iget']
 export function clientProgram(): Command {
   const program = createProgram('raftcached client')
     .showHelpAfterError(HELP_HINT)
-    .description('Reads and writes keys of a raftcached cluster, found through its load balancer.')
+    .description('Reads and writes keys, by default those of the raftcached on this machine.')
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? EXIT.done : EXIT.usage))
     .addHelpText(
       'after',

@@ -17,7 +17,8 @@ import { printWarning, warningAbout } from './credentials/secret-file.ts'
 import { readClientTls } from './credentials/tls-files.ts'
 import { io as realIo } from './io.ts'
 import { localServiceAddress } from './local-service.ts'
-import { isMemcached, isOnlyStandalone, isRefused } from './standalone.ts'
+import { whyNoServer } from './no-server.ts'
+import { isOnlyStandalone, isRefused } from './standalone.ts'
 import { explainingRefusals, whyServiceStopped } from './stopped-service.ts'
 
 const LOCAL_BALANCER: Address = balancersOf(defaultsOf('client'))[0] as Address
@@ -64,12 +65,6 @@ function isAddressGiven(command: Command): boolean {
   return ['server', 'lb', 'lbip', 'lbport'].some(isGiven)
 }
 
-/** Whether a command without an address finds no local cluster or server, but finds memcached. */
-export async function findsOnlyMemcached(command: Command): Promise<boolean> {
-  if (isAddressGiven(command) || command.getOptionValue('server')) return false
-  return (await isRefused(realIo, LOCAL_BALANCER)) && isMemcached(realIo, STANDALONE)
-}
-
 /** If no address is given and no local load balancer runs, uses a local `raftcached serve`. */
 export async function defaultToStandalone(command: Command): Promise<void> {
   if (isAddressGiven(command)) return
@@ -102,11 +97,14 @@ export async function readCredentials(
   return { login, tls: await readClientTls(disk, flags) }
 }
 
-/** Reaches a Unix socket too, and says so if a default address fails because the service is stopped. */
+/** Reaches a Unix socket too, and says why a default address fails. A stopped service is the better reason. */
 export function ioToReach(plain: Io, { server, lb }: ClusterFlags): Io {
   const defaults = lb ? [] : [LOCAL_BALANCER, STANDALONE]
   const why = async () => (localServiceAddress() ? null : whyServiceStopped(plain.disk))
-  return throughSocket(explainingRefusals(plain, defaults, why), server)
+  const io = explainingRefusals(plain, lb || server ? [] : [LOCAL_BALANCER], () =>
+    whyNoServer(plain),
+  )
+  return throughSocket(explainingRefusals(io, defaults, why), server)
 }
 
 export function clusterWith(

@@ -16,7 +16,7 @@ import { onStopSignal, terminateIfHungUp } from './signals.ts'
 
 const YES = /^y(es)?$/i
 const NO = /^no?$/i
-const NOT_CONFIRMED = 'not confirmed'
+const NOT_CONFIRMED = 'cancelled'
 
 export interface TerminalOptions {
   /** Whether the operator is asked before a change. */
@@ -98,6 +98,8 @@ async function readAnswer(question: string, signal: AbortSignal): Promise<string
     prompt.question(question, { signal }).then(resolve, () => resolve(null))
   })
   prompt.close()
-  if (answer === null) throw new Error(NOT_CONFIRMED)
-  return answer.trim()
+  if (answer !== null) return answer.trim()
+  // readline ends the prompt's line only after an answer or a signal.
+  if (!signal.aborted) process.stdout.write('\n')
+  throw new Error(NOT_CONFIRMED)
 }

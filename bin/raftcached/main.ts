@@ -4,29 +4,29 @@
 const OVERVIEW = `\
 Usage: raftcached <command> [options]
 
-A durable, replicated key-value store that any memcached client can use.
+A memcached that does not lose your sessions.
 
-Run and use a store:
-  up                   run a local cluster, to try it out
-  serve                run one server, with memcached's options
+Get started:
   takeover             replace this machine's memcached; keep its sessions
-  client               read and write keys, or open a prompt
-  status               print problems, members and statistics
+  status               show whether all is well, and what to do if not
+  client               get, set and delete keys, or open a prompt
+  serve                run one server, with memcached's options
+  up                   run three servers on this machine, to try them out
 
-Replicate to more machines:
+Survive a dead machine:
   invite               print the token with which other machines join
   join                 add this machine to the cluster of a token
   leave                take this machine out of its cluster
 
 Manage data and access:
   usage                print the items and bytes of each key prefix
-  config               print the cluster-wide settings, or change one
+  config               show or change which keys are kept, and other settings
   backup               save all items to a file
   restore              restore a cluster or some keys from a backup
   passwd               add or update a user
   keygen               create a cluster key
 
-Run a cluster with load balancers:
+Run a dedicated cluster (advanced):
   addlb                run a load balancer
   addsrv               run a server that registers with load balancers
   proxy                run a proxy that hides server failures from clients
@@ -35,8 +35,8 @@ Run a cluster with load balancers:
 
 Maintain and repair:
   remove               remove a server from the cluster
-  transfer-leadership  make another voter the leader (alias: hand-over)
-  recover              recover from a lost quorum or a damaged single server
+  transfer-leadership  make another server the leader (alias: hand-over)
+  recover              recover from a lost majority or a damaged single server
   moved                confirm that a server's data directory was moved
   verify               check a server's data or a backup for corruption
   log                  print the writes in a server's log

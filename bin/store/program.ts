@@ -43,7 +43,20 @@ export async function storeProgram(word = ''): Promise<Command> {
   const only = word === 'completion' ? undefined : SUBCOMMANDS.get(word)
   const loaders = only ? [only] : [...SUBCOMMANDS.values()]
   for (const { register } of await Promise.all(loaders.map((load) => load()))) register(program)
+  if (!only && word !== '') await suggestClient(program, word)
   return program
+}
+
+/** Makes `raftcached get` name the command that the user means. */
+async function suggestClient(program: Command, word: string): Promise<void> {
+  const { CLI_COMMANDS } = await import('../client/commands.ts')
+  const names = [...CLI_COMMANDS.map(({ name }) => name), 'watch', 'lock', 'import', 'export']
+  if (!names.includes(word)) return
+  program.on('command:*', () =>
+    program
+      .showHelpAfterError(false)
+      .error(`error: unknown command '${word}'\n(Did you mean raftcached client ${word}?)`),
+  )
 }
 
 export async function runStore(program: Command): Promise<void> {

@@ -121,10 +121,9 @@ export function query(
 
 /** A server that does not answer may be of any kind, so only its port can suggest a command. */
 function startHint(whom: ProcessKind, { port }: Address): string {
-  const question = `is it running, and ${PORT_HINTS[whom]}`
-  if (whom === 'load balancer')
-    return `${question} in a token cluster, name a running member with --server; otherwise start a load balancer with raftcached addlb, or a local store with raftcached up or raftcached serve`
-  return port === SERVE_PORT ? 'is it running? start one with: raftcached serve' : question
+  if (whom === 'server' && port === SERVE_PORT)
+    return 'is it running? start one with: raftcached serve'
+  return `is it running, and ${PORT_HINTS[whom]}`
 }
 
 /**

@@ -1,16 +1,13 @@
 /** Declares `raftcached status` and its flags. */
 import type { Command } from 'commander'
 import { explain } from '../../../src/admin/explain.ts'
-import { addressText } from '../../../src/io/io.ts'
 import { isOwnAddress } from '../../../src/io/own-addresses.ts'
 import { socketPathOf } from '../../../src/io/unix-address.ts'
-import { STANDALONE } from '../../../src/options/defaults.ts'
 import { parseCount } from '../../../src/options/values.ts'
 import {
   addClusterFlags,
   type ClusterFlags,
   clusterOf,
-  findsOnlyMemcached,
   typedClusterFlags,
 } from '../../lib/cluster-flags.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
@@ -18,8 +15,6 @@ import { io } from '../../lib/io.ts'
 import { printing } from '../../lib/output.ts'
 import { whatIsUnfinished } from '../../lib/stopped-service.ts'
 import { type StatusFlags, showStatus } from './show.ts'
-
-const TAKEOVER_ADVICE = `memcached runs at ${addressText(STANDALONE)}: to replace it, run sudo raftcached takeover`
 
 export function register(program: Command): void {
   addClusterFlags(program.command('status'))
@@ -56,9 +51,6 @@ Examples:
       try {
         await showStatus(cluster, { ...flags, clusterFlags: typedClusterFlags(command) })
       } catch (error) {
-        if (unfinished === null && (await findsOnlyMemcached(command))) {
-          throw new Error(`${explain(error)}; ${TAKEOVER_ADVICE}`)
-        }
         const isRepeated = unfinished !== null && explain(error).includes(unfinished)
         throw isRepeated ? new Error('the server does not answer') : error
       }

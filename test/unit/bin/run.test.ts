@@ -1,6 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import { expect, test } from 'vitest'
 import { createProgram } from '../../../bin/lib/environment.ts'
+import { storeProgram } from '../../../bin/store/program.ts'
 import { explain } from '../../../src/admin/explain.ts'
 import { printable } from '../../../src/protocol/printable.ts'
 import { store } from '../../support/bin/programs.ts'
@@ -52,4 +53,16 @@ test('mistyped input stays on one line', async () => {
   written.length = 0
   await expect(program.parseAsync(['node', 'store', 'statu'])).rejects.toThrow()
   expect(written.join('')).toBe("error: unknown command 'statu'\n(Did you mean status?)\n")
+})
+
+test.each(['get', 'set', 'delete', 'export'])('raftcached %s suggests the client', async (word) => {
+  const written: string[] = []
+  const program = (await storeProgram(word)).exitOverride()
+  program.configureOutput({ writeErr: (text) => written.push(text) })
+  await expect(program.parseAsync([word, 'k', '--json'], { from: 'user' })).rejects.toMatchObject({
+    exitCode: 1,
+  })
+  expect(written.join('')).toBe(
+    `error: unknown command '${word}'\n(Did you mean raftcached client ${word}?)\n`,
+  )
 })

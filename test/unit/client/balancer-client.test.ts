@@ -23,12 +23,7 @@ test('a refused client gets the reason', async () => {
 })
 
 test.each([
-  [
-    'load balancer',
-    5002,
-    /\(5002 by default\)\? .*raftcached addlb, or .*raftcached up or raftcached serve$/,
-  ],
-  ['load balancer', 5002, /in a token cluster, name a running member with --server/],
+  ['load balancer', 5002, /is it running, .*\(5002 by default\)\?$/],
   ['server', 7002, /is it running, and is that the right port\?$/],
   ['server', 11_211, /is it running\? start one with: raftcached serve$/],
 ] as const)('an unreachable %s on port %i says what to check', async (whom, port, hint) => {
