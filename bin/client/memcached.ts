@@ -280,7 +280,7 @@ function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
     print(`This command fits: ${command}`)
     if (recommendation.persistsSessions)
       print(
-        `With it, ${SESSIONS_PERSIST}. If the keys marked "copy" are only cache, replace the mode: raftcached serve --volatile-cache removes them at a restart.`,
+        `With it, ${SESSIONS_PERSIST}. If the keys marked "copied" are only cache, replace the mode: raftcached serve --volatile-cache removes them at a restart.`,
       )
   }
   for (const warning of warnings) note(warning)

@@ -14,7 +14,6 @@ import { type ClusterAccess, ioForMembers } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 import { observationFrom } from './observation.ts'
 import { type ObservedShard, observedShards } from './observed-shard.ts'
-import { describeMayFail } from './roles.ts'
 import { obstacleToLeaving, toleranceOf, type UnfitMember, unfitAmong } from './tolerance.ts'
 
 /** Long enough for a dead voter to be replaced. Progress in catching up extends it. */
@@ -61,9 +60,8 @@ export function tokenOf({ cluster, members }: ClusterStatus, key: string): Token
 export function describeTolerance(status: ClusterStatus): string {
   const shard = seenByLeader(status)
   const { members, observation } = shard
-  const { voters, votersAlive, mayFail } = toleranceOf(shard)
-  const oneDisk = voters.length === 1 ? `, and writes rest on the disk of ${voters[0]?.sip}` : ''
-  const tolerance = `The cluster has ${counted(members.length, 'machine')}${oneDisk}: ${describeMayFail({ mayFail, votersAlive }, members, 'machine')}.`
+  const { voters, mayFail } = toleranceOf(shard)
+  const tolerance = `The cluster has ${counted(members.length, 'machine')}, and ${describeSurvival(mayFail)}.`
   const unfit = unfitAmong(members, observation)
   const dead = unfit.find(({ cause }) => cause === 'unresponsive')?.member
   if (dead) {
@@ -74,12 +72,19 @@ export function describeTolerance(status: ClusterStatus): string {
     const { member, cause, text } = unfit[0]
     return `${tolerance}\nNext: ${REMEDIES[cause]} ${member.sip}, which ${text}.`
   }
-  if (members.length >= 3) return `${tolerance}\nNext: check it with raftcached status on a member`
+  if (members.length >= 3)
+    return `${tolerance}\nNext: check it with raftcached status on one of its machines`
   const reboot =
     members.length === 2 && voters.length === 1
       ? `\nDo not reboot ${voters[0]?.sip}: the other machine serves nothing without it.`
       : ''
-  return `${tolerance}${reboot}\nNext: run raftcached join TOKEN on ${counted(3 - members.length, 'more machine')}; raftcached invite prints the token.`
+  return `${tolerance}${reboot}\nNext: run sudo raftcached join TOKEN on ${counted(3 - members.length, 'more machine')}.`
+}
+
+function describeSurvival(mayFail: number): string {
+  return mayFail > 0
+    ? `can survive ${counted(mayFail, 'dead machine')}`
+    : 'cannot survive a dead machine'
 }
 
 /** A token cluster has one shard. No member is queried, so a short silence counts as a failed query. */
@@ -143,15 +148,15 @@ function whyUnsettled(
 ): string | null {
   if (leader !== server) return 'the leader has changed'
   const voters = members.filter(({ voter }) => voter)
-  if (voters.length === 2 && members.length === 2) return 'one of the two voters becomes a learner'
+  if (voters.length === 2 && members.length === 2) return 'the cluster is adjusting to two machines'
   if (joiner === null) return null
   const [own, leading] = [joiner, leader].map((each) => members.find(({ id }) => id === each))
-  if (!own) return 'the leader has not added this server yet'
+  if (!own) return 'the cluster has not added this machine yet'
   const lag = (leading?.lastIndex ?? 0) - (own.lastIndex ?? 0)
   // Its lag grows with every write, which must not count as progress.
-  if (!isAnswering(own)) return 'this server does not answer the leader'
-  if (!own.lastIndex) return `copying the cluster's data, up to log entry ${leading?.lastIndex}`
-  if (lag > LAG_MAX) return `copying the cluster's data: ${lag} log entries to go`
+  if (!isAnswering(own)) return 'this machine does not answer the others'
+  if (!own.lastIndex) return `copying the cluster's data, up to write ${leading?.lastIndex}`
+  if (lag > LAG_MAX) return `copying the cluster's data: ${lag} writes to go`
   const liveCount = members.filter(isAnswering).length
   const { votersMax, evictAfterMs } = membershipRules
   if (liveCount < 3 || voters.filter(isAnswering).length >= votersMax) return null
@@ -165,7 +170,9 @@ function whyUnsettled(
       ? `${dead.sip} does not answer, and is replaced after ${Math.ceil(evictAfterMs / 1_000)} s`
       : null
   }
-  return own.voter && voters.length >= 3 ? null : 'this server is about to become a voter'
+  return own.voter && voters.length >= 3
+    ? null
+    : 'this machine does not count toward the majority yet'
 }
 
 /** Why a member cannot be removed; null if it can. @param status The leader's. */

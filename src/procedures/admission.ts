@@ -50,9 +50,7 @@ export async function checkAdmission(
       : `${variableOf('serve', 'memoryLimit')} of ${ENVIRONMENT_FILE}`
   const users = authFile === undefined ? undefined : await readUsers(authFile)
   const peer = await addressToBind(host, address)
-  operator.say(
-    `Testing TCP, UDP, the key, the version and the memory limit, as ${addressText(address)}`,
-  )
+  operator.say(`Testing the token, the memory limit and the network from ${addressText(address)}`)
   const keys = new ClusterKeys([token.key])
   const joiner = { io, token, keys, peer, sip: address.host, memoryBytes, memorySource, users }
   const leader = await checkJoin({ ...joiner, returnsTo }).catch((error) => {
@@ -64,7 +62,7 @@ export async function checkAdmission(
   })
   if (memoryBytes > (leader.memoryBytes ?? memoryBytes)) {
     operator.warn(
-      "this machine's -m is larger than the leader's, and applies to every member while it leads: give all the same -m",
+      "this machine's -m is larger than the cluster's, and will at times apply to every machine: give all the same -m",
     )
   }
   return leader

@@ -198,7 +198,7 @@ async function startCopy(
       `the cluster can evict ${describeList([word])}, which this server keeps: run raftcached config keep --add ${shellWord(describeList([word]))}`,
     )
   }
-  run.operator.say('Copying the sessions to the cluster; a key that the cluster has wins')
+  run.operator.say('Copying the sessions that the cluster does not have yet')
   const selection = selectForJoin(lists, ownLists)
   return Transfer.start(run, {
     source,

@@ -65,7 +65,7 @@ export async function inviteMachines(
         if (state.isSocketActive) return
         throw new Error(
           describeStoppedService(state.isEnabled, state.data) ??
-            `${SERVICE} is not running: run raftcached takeover first, or add --cluster FILE for a server that you have started yourself`,
+            `${SERVICE} is not running: run sudo raftcached takeover first (for a server that you have started yourself, add --cluster FILE)`,
         )
       },
       enter: (state) => enter(run, state, request),
@@ -153,7 +153,7 @@ export async function inviteWithoutService(
   const token = await firstToken(run, local, given, known)
   await file.save(token)
   await allowGrowth(run, local, token)
-  const summary = `The cluster has 1 machine: no machine may fail.\nNext: restart this server with --cluster ${file.path}, and start two more with a copy of that file.`
+  const summary = `The cluster has 1 machine, and cannot survive a dead machine.\nNext: restart this server with --cluster ${file.path}, and start two more with a copy of that file.`
   return { token, summary }
 }
 
@@ -194,10 +194,8 @@ async function allowGrowth(
   if (stats.has('volatile_cache') || stats.has('persist_sessions')) {
     // Otherwise a flush would remove the sessions from now on.
     await changeSetting(run, local, 'cache-mode on')
-    run.operator.note(
-      'The volatile cache ends: cached items are dropped at the restart, and replicated in cache mode from then on.',
-    )
-    if (stats.has('persist_sessions')) run.operator.note('Sessions and possible sessions stay.')
+    run.operator.note('The server has to restart, which empties the cache once. Kept keys stay.')
+    if (stats.has('persist_sessions')) run.operator.note('Keys that may be sessions stay too.')
   }
   await changeSetting(run, local, 'growth on')
   run.operator.note(
@@ -217,7 +215,7 @@ async function currentInvitation(
   await save(token).catch(() => {})
   const summary = status
     ? describeTolerance(status)
-    : 'The cluster has no leader, so no new machine can join now.\nNext: run raftcached status; if all addresses have changed, run raftcached join TOKEN on the other members, or save the token in their --cluster files'
+    : 'The cluster has no majority, so no new machine can join now.\nNext: run raftcached status; if all addresses have changed, run raftcached join TOKEN on the other members, or save the token in their --cluster files'
   return { token, summary }
 }
 

@@ -26,7 +26,7 @@ import { reportSwitch } from './switch.ts'
 
 const PROGRESS_MS = 2_000
 const NO_MAJORITY_YET =
-  'This machine is a member and reaches another member, but the cluster has no leader yet.\nNext: run raftcached join with the same token on the other members.'
+  'This machine is a member and reaches another member, but the cluster has no majority yet.\nNext: run raftcached join with the same token on the other members.'
 
 export interface JoinRequest extends MemberRequest {
   readonly token: Token
@@ -87,7 +87,7 @@ export function joinCluster(run: ProcedureRun, request: JoinRequest): Promise<vo
       async start(state) {
         run.hasBegun = true
         reportSwitch(run, state.journal, times)
-        run.operator.say('Starting the server as a member')
+        run.operator.say('Starting raftcached')
         // An interrupted command has not restarted the old server.
         if (state.isServiceActive && state.data.isMarkedAside) await run.host.restart(SERVICE)
         await putInService(run.host, state)
@@ -191,7 +191,7 @@ async function settle(
   const outcome =
     journal && journal.origin !== 'member'
       ? 'This machine has joined the cluster.'
-      : 'This machine is already a member.'
+      : 'This machine is already a member of the cluster.'
   const lines = [
     outcome,
     describeServerLists(await serviceListeners(host)),

@@ -14,8 +14,8 @@ import type { ProcedureRun } from './run.ts'
 import { serviceAccess, stopLocalBackups, stopService } from './service.ts'
 import type { HostState } from './state.ts'
 
-const CACHE_SURVIVES = `The cache stays on disk, and would miss the invalidations of an outage. To prevent that, add RAFTCACHED_PERSIST_SESSIONS=1 to ${ENVIRONMENT_FILE}, and restart the service.`
-const ALONE = 'This is the last machine, so no machine may fail.'
+const CACHE_SURVIVES = `Cached keys still survive a restart, so they can be stale after an outage. To prevent that, add RAFTCACHED_PERSIST_SESSIONS=1 to ${ENVIRONMENT_FILE}, and restart the service.`
+const ALONE = 'This is the last machine of its cluster.'
 
 type LeaveStep = 'plan' | 'remove' | 'stop' | 'forget' | 'runAlone' | 'report' | 'finish'
 
@@ -56,7 +56,7 @@ export function leaveCluster(run: ProcedureRun): Promise<void> {
       runAlone: (state) => runAlone(run, state),
       async report({ data }) {
         operator.say(
-          'This machine has left the cluster. Its server has stopped, so its application has no store until you run raftcached join or start memcached.',
+          'This machine has left the cluster. Its application has no server until you start memcached or join again.',
         )
         const worth = data.superseded
           ? 'but may have writes that the cluster lacks'

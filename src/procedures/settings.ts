@@ -115,11 +115,12 @@ export function describeModes({
   const lines: string[] = []
   if (persistSessions)
     lines.push(`After the takeover, ${SESSIONS_PERSIST}. Kept keys survive a flush too.`)
-  else if (volatileCache) lines.push('Volatile cache: only kept keys survive a restart or a flush.')
+  else if (volatileCache)
+    lines.push('After the takeover, only kept keys survive a restart or a flush.')
   else if (cacheMode)
-    lines.push('Cache mode: all keys survive a restart, and kept keys a flush too.')
+    lines.push('After the takeover, all keys survive a restart, and kept keys a flush too.')
   if (whenFull === 'evict') {
-    lines.push('If kept keys fill the memory, the least used are evicted (when-full evict).')
+    lines.push('If kept keys fill the memory, the least used are evicted.')
   }
   return lines
 }

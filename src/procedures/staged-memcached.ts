@@ -44,9 +44,7 @@ export async function stageMemcached(
   // With a memory file, each class takes a page in advance. A plain start tells how many there are.
   const { chunkSizes, pageCount } = (await start(run, 'SIGKILL')).slabs as SlabLayout
   await host.stop(STAGED_MEMCACHED)
-  operator.say(
-    `  until its next restart, it has ${chunkSizes.length} MiB more than -m, which it sets aside at once`,
-  )
+  operator.say(`  until its next restart, memcached uses ${chunkSizes.length} MiB more than -m`)
   const lines = [`-m ${pageCount + chunkSizes.length}`, `-e ${MEMORY_FILE}`]
   return {
     peer: await start(run, 'SIGUSR1', ...lines),

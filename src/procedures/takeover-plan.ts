@@ -126,7 +126,7 @@ async function chooseKeys(
   }
   if (recommendation.acceptsPossible || !recommendation.persistsSessions) return recommendation
   throw new Error(
-    'without possible sessions, a restart would lose the recognized keys marked "copy": add their prefixes to --keep, or to --except',
+    'without possible sessions, a restart would lose the recognized keys marked "copied": add their prefixes to --keep, or to --except',
   )
 }
 

@@ -77,7 +77,7 @@ export function takeOver(run: ProcedureRun, request: TakeoverRequest): Promise<v
             `New connections then waited for at most ${pauseText(startedMs - times.openedMs)}.`,
           )
         operator.say(
-          `The settings are in ${ENVIRONMENT_FILE}. To go back, run raftcached takeover --undo`,
+          `The settings are in ${ENVIRONMENT_FILE}, and sudo raftcached takeover --undo goes back.\nNext: check the server with raftcached status`,
         )
       },
       finish: () => finishProcedure(run),
@@ -117,7 +117,7 @@ async function copyToStaged(
   const settings = await run.askStats(target, 'settings')
   const isKeptOnly = settings.has('volatile_cache') || !recommendation.acceptsPossible
   const selection = (isKeptOnly ? selectKept : selectSurviving)(listsIn(settings))
-  run.operator.say('Copying while memcached serves')
+  run.operator.say('Copying the keys while memcached still serves')
   const transfer = await Transfer.start(run, { source, target, selection })
   await transfer.assertComplete()
   await assertWritable(run, target)

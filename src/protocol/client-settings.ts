@@ -81,7 +81,7 @@ export function describeClientSettings(recognized: Iterable<string>): string[] {
   const names = new Set(recognized)
   return CLIENT_SETTINGS.filter(({ software }) => names.has(software)).flatMap(
     ({ software, place, lines }) => [
-      `So that ${software} outlasts a restart or a failover, set this in ${place}:`,
+      `${software} needs these client timeouts to wait out a restart. Set them in ${place}:`,
       ...lines.map((line) => `    ${line}`),
     ],
   )

@@ -62,6 +62,7 @@ Examples:
     .action(async (flags: InviteFlags) => {
       refuseServerWithoutCluster(command)
       const { token, summary } = await invite(flags)
+      printProgress('This is the token. Keep it secret, because it gives access to all keys:')
       // Only the token goes to standard output.
       process.stdout.write(`${encodeToken(token)}\n`)
       for (const line of summary.split('\n')) printProgress(line)

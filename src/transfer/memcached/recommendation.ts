@@ -197,7 +197,7 @@ function warningsFor(
   warnOf(
     ({ fate, known }) => fate === 'copy' && !known,
     (keys) =>
-      `${keys} may be sessions. ${evictable}. If they are cache instead, they outlive an invalidation that fails while the server is down`,
+      `${keys} may be sessions. ${evictable}. If they are cache instead, they can be stale after a restart, because deletes fail while the server is down`,
   )
   warnOf(
     ({ fate, known }) => fate === 'copy' && known,

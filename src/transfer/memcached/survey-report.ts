@@ -15,17 +15,27 @@ const USES = {
   rateLimit: 'rate limits',
   result: 'task results',
 } as const
-const FATES: Readonly<Record<Fate, string>> = {
-  keep: 'copied and kept',
-  copy: 'copied, but evictable',
-  cache: 'not copied',
+const FATES: Readonly<Record<Fate, { readonly label: string; readonly meaning: string }>> = {
+  keep: {
+    label: 'kept',
+    meaning: 'Kept keys move to raftcached, and survive a restart and a crash.',
+  },
+  copy: {
+    label: 'copied',
+    meaning:
+      'Copied keys move to raftcached, but a flush or a full memory removes them, as in memcached.',
+  },
+  cache: {
+    label: 'cached',
+    meaning: 'Cached keys stay behind, and your application fills the cache again.',
+  },
 }
 
 export function surveyReport(survey: MemcachedSurvey, recommendation: Recommendation): string[] {
   const { limitBytes, evictionCount } = survey
   const { keptBytes, sessionsWithoutExpiry } = recommendation
   const line = (items: string, bytes: string, fate: string, prefix: string): string =>
-    `${items.padStart(10)} ${bytes.padStart(10)}  ${fate.padEnd(5)}  ${prefix}`
+    `${items.padStart(10)} ${bytes.padStart(10)}  ${fate.padEnd(6)}  ${prefix}`
   const rows = recommendation.rows.filter(
     ({ known, fate }, at) => known || fate !== 'cache' || at < ROWS_MAX,
   )
@@ -33,20 +43,28 @@ export function surveyReport(survey: MemcachedSurvey, recommendation: Recommenda
   return [
     `${counted(survey.items, 'item')}, ${sizeText(survey.bytes)}`,
     line('items', 'bytes', '', 'prefix'),
-    ...rows.map((row) => line(String(row.items), sizeText(row.bytes), row.fate, nameOfRow(row))),
-    Object.entries(FATES)
-      .map(([fate, meaning]) => `${fate}: ${meaning}`)
-      .join('; '),
+    ...rows.map((row) =>
+      line(String(row.items), sizeText(row.bytes), FATES[row.fate].label, nameOfRow(row)),
+    ),
+    ...Object.entries(FATES)
+      .filter(([fate]) => rows.some((row) => row.fate === fate))
+      .map(([, { meaning }]) => meaning),
     ...recommendation.keptIndexes.map(
       ({ software, prefix }) =>
         `${textOf(prefix)} is kept with the sessions of ${software}, because a logout needs it.`,
     ),
     `Kept keys take ${share}% of the memory limit of ${sizeText(limitBytes)}.`,
-    `Sessions without an expiry: ${sessionsWithoutExpiry}.`,
-    evictionCount === null
-      ? 'memcached runs with -M, so nothing is evicted, and writes fail once the memory is full.'
-      : `memcached has evicted ${counted(evictionCount, 'item')} since it started.`,
+    ...(sessionsWithoutExpiry > 0 ? [`Sessions that never expire: ${sessionsWithoutExpiry}.`] : []),
+    ...describeEvictions(evictionCount),
   ]
+}
+
+function describeEvictions(count: number | null): string[] {
+  if (count === null)
+    return [
+      'memcached runs with -M, so nothing is evicted, and writes fail once the memory is full.',
+    ]
+  return count > 0 ? [`memcached has evicted ${counted(count, 'item')} since it started.`] : []
 }
 
 function nameOfRow({ prefix, known, mayBeSessions }: SurveyedPrefix): string {

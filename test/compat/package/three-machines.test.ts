@@ -21,8 +21,9 @@ const SETTLE_MS = 60_000
 /** Creating five Debian file systems takes minutes, and so does deleting them. */
 const FILE_SYSTEMS_MS = 1_200_000
 const TOKEN_FILE = '/etc/raftcached/cluster.token'
-const ONE_MAY_FAIL = /3 machines: 1 machine may fail now.\nNext: .*$/
-const LEARNER_MAY_FAIL = /2 machines, .*no machine may fail except .*\nDo not reboot .*\nNext: .*$/
+const ONE_MAY_FAIL = /3 machines, and can survive 1 dead machine.\nNext: .*$/
+const LEARNER_MAY_FAIL =
+  /2 machines, and cannot survive a dead machine.\nDo not reboot .*\nNext: .*$/
 
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('three machines', defineTests)
 
@@ -340,7 +341,7 @@ function defineTests() {
   test('the machines leave down to one, beginning with the leader', SLOW, async () => {
     expect(await leave(web2)).toMatch(LEARNER_MAY_FAIL)
     await expectSessions()
-    expect(await leave(web4)).toMatch(/1 machine, .*no machine may fail/)
+    expect(await leave(web4)).toMatch(/1 machine, and cannot survive a dead machine/)
     expect(await web3.run('raftcached leave')).toContain('single server')
     expect(await web3.run('ss -Hltun sport 6001')).toBe('')
     for (const machine of [web2, web4])
@@ -379,7 +380,7 @@ function defineTests() {
 }
 
 async function invite(machine: WebMachine): Promise<string> {
-  expect(await machine.run('umask 077; raftcached invite > /root/token')).toContain('may fail')
+  expect(await machine.run('umask 077; raftcached invite > /root/token')).toContain('dead machine')
   return machine.run('cat /root/token')
 }
 

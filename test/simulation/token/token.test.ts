@@ -76,7 +76,9 @@ test('while a voter has a full disk, no machine may fail, and no other voter may
   const status = () => first.replica?.info.status() ?? expect.unreachable()
   second.host.disk.isTakenByOthers = true
   await cluster.pass(3_000)
-  expect(describeTolerance(status())).toContain('no machine may fail now.\nNext: free space on m2')
+  expect(describeTolerance(status())).toContain(
+    'cannot survive a dead machine.\nNext: free space on m2',
+  )
   // The follower cannot store this write, and so seems silent from now on.
   await cluster.ask(set('large', 'v'.repeat(100_000)), first)
   await cluster.pass(3_000)
@@ -84,7 +86,7 @@ test('while a voter has a full disk, no machine may fail, and no other voter may
   expect(whyCannotLeave(status(), second.address.id)).toBe(null)
   second.host.disk.isTakenByOthers = false
   await cluster.pass(15_000)
-  expect(describeTolerance(status())).toContain('1 machine may fail now.')
+  expect(describeTolerance(status())).toContain('can survive 1 dead machine.')
 })
 
 test.each(['growth off', 'shard-count 2'])('%s is refused', async (request) => {

@@ -64,7 +64,7 @@ test.each([
   const phrase = new RegExp(`: ${count || 'no'} machines? may fail`)
   expect(overviewOf(seen).mayFail).toBe(count)
   expect(shardsOf(seen)[0]?.mayFail).toBe(count)
-  expect(describeTolerance(told)).toMatch(phrase)
+  expect(describeTolerance(told)).toContain(count ? `can survive ${count} dead` : 'cannot survive')
   expect(describeStatus(told)).toMatch(phrase)
   expect(/can lose (\w+)/.exec(verdictOf(seen).margin)?.[1]).toBe([undefined, 'one', '2'][count])
 })
@@ -76,7 +76,7 @@ test('no voter may fail without a leader', () => {
 test('a voter that has not answered a new leader yet does not count, however short the log', () => {
   const positions = [{ lastIndex: 9 }, { lastIndex: 9 }, { lastIndex: 0 }]
   const members = positions.map((position, at) => member(at + 1, position))
-  expect(describeTolerance(status({ members }))).toContain('no machine may fail now')
+  expect(describeTolerance(status({ members }))).toContain('cannot survive a dead machine')
 })
 
 test('the weakest shard decides', () => {

@@ -48,7 +48,7 @@ test.each(['1', 'true', '"Yes"', 'ON '])(
 test('the modes of memcached.conf are described too', () => {
   expect(
     describeModes(optionsWith('RAFTCACHED_CACHE_MODE=1', { volatileCache: true })).join(),
-  ).toContain('Volatile')
+  ).toContain('only kept keys survive')
 })
 
 test('the variable of -M counts like the flag', async () => {
