@@ -139,7 +139,7 @@ test('raftcached up on a terminal prints what matters, and a stopped terminal do
   const screen = startOnTerminal('up', ...upFlags())
   const first = await screen.until('Press Ctrl-C to stop the cluster')
   expect(first.split('\n').length).toBeLessThan(20)
-  expect(first).toMatch(new RegExp(`srv-${port} +127\\.0\\.0\\.1:${port} +(leads|follows)\r\n`))
+  expect(first).toMatch(new RegExp(`srv-${port} +127\\.0\\.0\\.1:${port} +running(, leader)?\r\n`))
   expect(first).not.toContain('"level"')
   const balancer = [{ host: '127.0.0.1', port: port + 6 }]
   const { leader, members } = await fetchStatus(io, balancer)

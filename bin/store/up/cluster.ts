@@ -29,6 +29,7 @@ import { reportReady } from '../../lib/service-manager.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { type ChildOptions, Supervisor } from '../../lib/supervisor.ts'
 import { mayOfferProxy, pagePortOf } from './page-address.ts'
+import { portsOf, type ServerPorts, unusedDataPorts } from './server-ports.ts'
 import { shardLayoutOf, votersMaxOf } from './shard-plan.ts'
 import type { TerminalView } from './terminal-view.ts'
 import {
@@ -39,7 +40,6 @@ import {
   greeting,
   localHostOf,
 } from './text.ts'
-import { unusedDataPorts } from './unused-data.ts'
 
 /** The members log their own warnings about their files. */
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
@@ -51,7 +51,11 @@ const POLL_MS = 1_000
 
 export { MEMBER_NODE_FLAGS } from '../../lib/fork-member.ts'
 
-export async function up(plain: Io, command: string, flags: UpOptions): Promise<void> {
+export async function up(
+  plain: Io,
+  command: string,
+  flags: UpOptions & ServerPorts,
+): Promise<void> {
   const isOffered = flags.proxy === undefined && (await mayOfferProxy(flags))
   const options = isOffered ? { ...flags, proxy: PROXY_PORT } : flags
   shardLayoutOf(options) // validates the flags before anything is created
@@ -133,7 +137,10 @@ async function awaitReady(
       supervisor.becomeReady()
       reportReady()
       view?.events.becomeReady()
-      return print(`\n${describe(status)}\n${examples(options, view !== null, mayLogIn, pagePort)}`)
+      const verdict = view ? 'The cluster is ready.' : ''
+      return print(
+        `${verdict}\n${describe(status)}\n${examples(options, view !== null, mayLogIn, pagePort)}`,
+      )
     }
     const nowMs = io.clock.monotonicMs()
     if (nowMs - startedMs > READY_MS) {
@@ -141,8 +148,8 @@ async function awaitReady(
       reportReady()
       view?.events.becomeReady(false)
       const rest = view ? `\n${examples(options, true, mayLogIn, pagePort)}` : ''
-      if (status) return print(`not complete yet\n\n${describe(status)}${rest}`)
-      return print(isStarted ? failure : 'not all have started yet')
+      if (status) return print(`The cluster is not ready yet.\n\n${describe(status)}${rest}`)
+      return print(isStarted ? failure : 'The servers are still starting.')
     }
     if (view && nowMs - printedMs > PROGRESS_MS) {
       printedMs = nowMs
@@ -202,7 +209,7 @@ function membersOf(
   unusedPorts: readonly number[],
   isProxyOptional: boolean,
 ): ChildOptions[] {
-  const { servers, data, cip, cport, sport, lbcport, lbsport, memoryLimit, diskReserve } = options
+  const { data, cip, cport, sport, lbcport, lbsport, memoryLimit, diskReserve } = options
   const { maxConnections, clientMemory, idleTimeout, verbose, socket } = options
   const { hport, lbhport = hport === 0 ? 0 : undefined } = options
   const { shards, copies } = shardLayoutOf(options)
@@ -223,7 +230,8 @@ function membersOf(
     shards: (options.shards ?? options.copies) && shards,
     unusedDataPorts: unusedPorts.join() || null,
   })
-  const rest = Array.from({ length: servers }, (_, k) =>
+  const offsets = portsOf(options).map((port) => port - cport)
+  const rest = offsets.map((k) =>
     member(`srv-${cport + k}`, 'addsrv', {
       ...inherited(options, optionsOf('addsrv')),
       cport: cport + k,
@@ -263,13 +271,11 @@ function inherited(flags: FlagValues, options: readonly CommandOption[]): FlagVa
 /** @returns whether all servers are alive, and each shard has its intended number of voters. */
 export function isComplete(
   status: ClusterStatus,
-  options: Pick<UpOptions, 'servers' | 'copies' | 'cport'>,
+  options: ServerPorts & Pick<UpOptions, 'copies'>,
 ): boolean {
-  const { servers, cport } = options
-  const ours = status.members.filter(
-    (member) => member.alive && member.cport >= cport && member.cport < cport + servers,
-  )
-  if (status.whyNoLeader !== null || ours.length < servers) return false
+  const ports = portsOf(options)
+  const ours = status.members.filter((member) => member.alive && ports.includes(member.cport))
+  if (status.whyNoLeader !== null || ours.length < ports.length) return false
   const votersMax = status.isSingle ? 1 : (votersMaxOf(options) ?? DEFAULT_RULES.votersMax)
   // Existing data may have a different shard count than was requested.
   const shards = status.shards?.map(({ members }) => members) ?? [ours.map(({ id }) => id)]

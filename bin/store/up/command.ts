@@ -10,6 +10,7 @@ import { cgroupWarning, defaultMemoryLimit } from '../../lib/memory-limit.ts'
 import { runService, throwOf } from '../../lib/service.ts'
 import { addServiceOptions } from '../../lib/service-manager.ts'
 import { up } from './cluster.ts'
+import { chooseServers } from './server-ports.ts'
 
 export function register(program: Command): void {
   addServiceOptions(program.command('up'), 'up')
@@ -21,6 +22,9 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
+Without --servers, the further servers of an earlier run start too. A server that was removed
+joins again, unless you delete its directory.
+
 Each shard owns part of the keys, and has its own leader and servers. Any server accepts any
 request. \`raftcached shards N\` changes the number of shards later.
 
@@ -33,9 +37,11 @@ Examples:
   raftcached up --servers 6 --shards 2
   raftcached up -n 7 -k 3`,
     )
-    .action((flags: UpOptions) =>
+    .action((given: UpOptions, command: Command) =>
       runService('raftcached up', async () => {
         for (const warning of await environmentWarnings('up')) printWarning(warning)
+        const isGiven = (flag: string) => command.getOptionValueSource(flag) !== 'default'
+        const flags = { ...given, ...(await chooseServers(io.disk, given, isGiven)) }
         const memoryLimit = flags.memoryLimit ?? defaultMemoryLimit(flags.servers)
         const limitBytes = memoryLimit || Number.POSITIVE_INFINITY
         const warning = cgroupWarning(

@@ -115,10 +115,7 @@ export class ClusterEvents {
     if (!isWell || this.#ended.size > 0 || !this.#isTroubled) return
     this.#isTroubled = false
     this.#warnings.clear()
-    const leaders = [...this.#leaderships.values()].map(({ leader }) => leader ?? 'a server')
-    const who =
-      leaders.length > 1 ? `${leaders.join(', ')} lead` : `${leaders[0] ?? 'a server'} leads`
-    say(`all is well again: ${who}, and all others follow`)
+    say('all is well again: every server is running')
   }
 
   #handleText(member: string, text: string): void {

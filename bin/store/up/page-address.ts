@@ -4,6 +4,7 @@ import { BALANCER_PORT } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'
 import { PORT_STEP, PROXY_PORT } from '../../../src/options/defaults.ts'
 import type { UpOptions } from '../../../src/options/table.ts'
+import { portsOf } from './server-ports.ts'
 
 /**
  * Call it before the members start. A member whose default port is in use runs without HTTP, and
@@ -27,10 +28,10 @@ type Ports = Pick<
 
 /** Whether the proxy's default port is free, and the proxy would take no port from a member. */
 export async function mayOfferProxy(options: Ports): Promise<boolean> {
-  const { cip: host, servers, cport, sport, hport = cport + PORT_STEP, lbcport, lbhport } = options
+  const { cip: host, cport, sport, hport = cport + PORT_STEP, lbcport, lbhport } = options
   const isOwn = (port: number) =>
     [lbcport, lbhport].includes(port) ||
-    [cport, sport, hport].some((first) => port >= first && port < first + servers)
+    [cport, sport, hport].some((first) => portsOf(options).includes(cport + port - first))
   if (isOwn(PROXY_PORT) || isOwn(PROXY_PORT + PORT_STEP)) return false
   return isFreePort({ host, port: PROXY_PORT })
 }

@@ -6,11 +6,12 @@ import type { UpOptions } from '../../../src/options/table.ts'
 import type { ClusterStatus } from '../../../src/protocol/cluster/status.ts'
 import { shellWord } from '../../../src/protocol/words.ts'
 import { programCommand } from '../../lib/command-line.ts'
+import { portsOf } from './server-ports.ts'
 import { describeSafety, shardLayoutOf } from './shard-plan.ts'
 
 export function greeting(options: UpOptions): string {
   const { servers, data } = options
-  const start = `Starting a cluster: ${servers} servers and a load balancer, data and logs in ${resolve(data)}`
+  const start = `Starting ${servers} servers, with their data and logs in ${resolve(data)}`
   return [start, ...describeLayout(options)].join('\n')
 }
 
@@ -19,7 +20,7 @@ export function describeLayout(options: UpOptions): string[] {
   const { cip, proxy: port } = options
   const address = port ? addressText({ host: localHostOf(cip), port }) : null
   const proxy = address
-    ? [`Point memcached clients at ${address}, a proxy that hides failures.`]
+    ? [`Point memcached clients at ${address}, which reaches whichever servers are running.`]
     : []
   return [...proxy, ...describeShards(options)]
 }
@@ -40,14 +41,11 @@ export function describeStartup(
   status: ClusterStatus | null,
   { servers }: UpOptions,
 ): string {
-  if (!isStarted) return 'not all processes have started yet'
-  if (!status) return 'the load balancer does not answer yet'
-  const { whyNoLeader, members, shards } = status
-  if (whyNoLeader !== null) return `no leader yet: ${whyNoLeader}`
+  if (!isStarted || !status) return 'the servers are still starting'
+  const { whyNoLeader, members } = status
+  if (whyNoLeader !== null) return `waiting for a majority of the servers: ${whyNoLeader}`
   const joined = members.filter(({ alive, voter }) => alive && voter).length
-  if (shards)
-    return `each shard has a leader, and ${joined} of ${servers} servers have joined so far`
-  return `a server leads, and ${joined} of ${servers} have joined so far`
+  return `${joined} of ${servers} servers are ready`
 }
 
 /** The members and their roles, by the names that they have in the data directory. */
@@ -55,9 +53,9 @@ export function describeMembers({ members, leader, shards }: ClusterStatus): str
   const rows = members.map(({ id, cip, cport, alive }) => {
     const own = shards?.find((shard) => shard.members.includes(id))
     const isLeader = id === (own ? own.leader : leader)
-    const role = alive === false ? 'does not answer' : isLeader ? 'leads' : 'follows'
-    const where = own ? `${isLeader && alive !== false ? '' : ' in'} shard ${own.shard}` : ''
-    return [`srv-${cport}`, addressText({ host: cip, port: cport }), `${role}${where}`]
+    const notes = [...(own ? [`shard ${own.shard}`] : []), ...(isLeader ? ['leader'] : [])]
+    const state = [alive === false ? 'does not answer' : 'running', ...notes].join(', ')
+    return [`srv-${cport}`, addressText({ host: cip, port: cport }), state]
   })
   const width = (at: number) => Math.max(...rows.map((row) => row[at]?.length ?? 0))
   const [names, addresses] = [width(0), width(1)]
@@ -100,7 +98,7 @@ export function examples(
   const status = isOnTerminal ? [`  ${program} status --watch${flags}`] : []
   const plain = `  printf 'set k 0 0 5\\r\\nhello\\r\\nget k\\r\\n' | nc -q1 ${host} ${options.proxy || cport}`
   const scheme = options.tlsCert === undefined ? 'http' : 'https'
-  const logs = `Each member's log is beside its data: ${resolve(data)}/srv-${cport}.log and so on.`
+  const logs = `Each server has a log, such as ${resolve(data)}/srv-${cport}.log`
   return [
     ...(pagePort === null
       ? []
@@ -120,10 +118,10 @@ export function examples(
 
 /** How to reach the cluster from other machines. */
 function elsewhere(options: UpOptions): string[] {
-  const { cip, advertiseCip, servers, cport, lbcport, authFile } = options
+  const { cip, advertiseCip, cport, lbcport, authFile } = options
   if (!isWildcardAddress(cip)) return []
   const where = advertiseCip ?? 'any address of this one'
-  const ports = `ports ${cport} to ${cport + servers - 1}, and ${lbcport}`
+  const ports = `ports ${cport} to ${portsOf(options).at(-1)}, and ${lbcport}`
   const who =
     authFile === undefined
       ? ['Every client has full access: use --auth-file to require a login.']

@@ -54,7 +54,7 @@ test('reports the new leader, the failover time, and when all servers are back',
   story.news.handleStart('srv-2')
   story.role('srv-2', 'follower', 2, true)
   for (let count = 0; count < 2; count++) story.look()
-  expect(story.said).toEqual(['all is well again: srv-1 leads, and all others follow'])
+  expect(story.said).toEqual(['all is well again: every server is running'])
 })
 
 test('a follower that briefly loses its leader causes no event, and skews no later failover time', () => {
@@ -75,7 +75,7 @@ test('a server that hangs is named once', () => {
   story.look()
   expect(story.said).toEqual([
     'srv-2 does not answer',
-    'all is well again: srv-2 leads, and all others follow',
+    'all is well again: every server is running',
   ])
 })
 

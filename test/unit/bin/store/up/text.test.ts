@@ -45,7 +45,7 @@ test('the address of the web page is shown if there is one', () => {
 })
 
 describe('the greeting', () => {
-  const first = 'Starting a cluster: 4 servers and a load balancer, data and logs in /data'
+  const first = 'Starting 4 servers, with their data and logs in /data'
 
   test('shows the sharding and its fault tolerance if the user chose them', () => {
     expect(greeting(options())).toBe(first)
@@ -62,19 +62,17 @@ describe('the greeting', () => {
 
 test('shows the shard of each member only in a sharded cluster', () => {
   expect(describeMembers(divided)).toBe(`\
-  srv-7001  10.0.0.1:7001  leads shard 0
-  srv-7002  10.0.0.1:7002  leads shard 1
-  srv-7003  10.0.0.1:7003  follows in shard 0
-  srv-7004  10.0.0.1:7004  follows in shard 1
+  srv-7001  10.0.0.1:7001  running, shard 0, leader
+  srv-7002  10.0.0.1:7002  running, shard 1, leader
+  srv-7003  10.0.0.1:7003  running, shard 0
+  srv-7004  10.0.0.1:7004  running, shard 1
 `)
   expect(describeMembers(status())).toBe(`\
-  srv-7001  10.0.0.1:7001  leads
-  srv-7002  10.0.0.1:7002  follows
-  srv-7003  10.0.0.1:7003  follows
+  srv-7001  10.0.0.1:7001  running, leader
+  srv-7002  10.0.0.1:7002  running
+  srv-7003  10.0.0.1:7003  running
 `)
-  expect(describeStartup(true, divided, options())).toBe(
-    'each shard has a leader, and 4 of 4 servers have joined so far',
-  )
+  expect(describeStartup(true, divided, options())).toBe('4 of 4 servers are ready')
 })
 
 describe('a cluster is complete', () => {
