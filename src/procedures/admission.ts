@@ -24,6 +24,7 @@ import { serviceOptions, serviceOverrides, setServiceOptions } from './service-o
 import type { HostState } from './state.ts'
 
 const MOVE_MS = 20_000
+const TEST_ATTEMPTS = 3
 
 export interface MemberRequest {
   readonly address?: GivenAddress | undefined
@@ -53,13 +54,15 @@ export async function checkAdmission(
   operator.say(`Testing the token, the memory limit and the network from ${addressText(address)}`)
   const keys = new ClusterKeys([token.key])
   const joiner = { io, token, keys, peer, sip: address.host, memoryBytes, memorySource, users }
-  const leader = await checkJoin({ ...joiner, returnsTo }).catch((error) => {
-    const why =
-      error.code === 'EADDRINUSE'
-        ? `port ${peer.port} is in use: choose another with --address HOST:PORT`
-        : explain(error)
-    throw new Error(`${why}; nothing was changed`)
-  })
+  const leader = await checkJoin({ ...joiner, returnsTo, attemptCount: TEST_ATTEMPTS }).catch(
+    (error) => {
+      const why =
+        error.code === 'EADDRINUSE'
+          ? `port ${peer.port} is in use: choose another with --address HOST:PORT`
+          : explain(error)
+      throw new Error(`${why}; nothing was changed`)
+    },
+  )
   if (memoryBytes > (leader.memoryBytes ?? memoryBytes)) {
     operator.warn(
       "this machine's -m is larger than the cluster's, and will at times apply to every machine: give all the same -m",

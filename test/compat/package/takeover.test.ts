@@ -71,7 +71,7 @@ function defineTests() {
   test('a takeover keeps the sessions, and the application keeps running', SLOW, async () => {
     const before = await propertyOf('application', 'MainPID')
     const output = await switchWith('')
-    expect(output).toMatch(/keep +_session_id:/)
+    expect(output).toMatch(/kept +_session_id:/)
     expect(output).toContain('run raftcached takeover --undo')
     expect(output).toContain('HTTP port, 127.0.0.1:12211')
     expect(await propertyOf('application', 'MainPID')).toBe(before)

@@ -51,7 +51,11 @@ export interface Joiner {
   readonly protocol?: number | undefined
   /** The cluster ID of a member that returns with its data. It needs no leader, because its vote may be missing. */
   readonly returnsTo?: string | undefined
+  /** How often a member that answers only in part is tested. Once is enough for a caller that retries. */
+  readonly attemptCount?: number
 }
+
+class BlockedError extends Error {}
 
 /** A running member's answer, or why there was none. */
 type Answer = MemberFacts | Error
@@ -100,7 +104,7 @@ async function checkMembers(
   const own = addressText({ host: joiner.sip, port: joiner.peer.port })
   for (let to = waiting.shift(); to; to = waiting.shift()) {
     if (answers.has(addressText(to)) || addressText(to) === own) continue
-    const answer = await checkMember(joiner, to, received)
+    const answer = await checkPatiently(joiner, to, received)
     answers.set(addressText(to), answer)
     // The token may name machines that are gone, and lack others.
     if (!(answer instanceof Error) && answer.leader)
@@ -108,7 +112,30 @@ async function checkMembers(
   }
 }
 
-/** @throws Error if the member runs, but one of the transports is blocked in either direction. */
+/** An overloaded member misses some deadlines, whereas a firewall fails the same test every time. */
+async function checkPatiently(
+  joiner: Joiner,
+  to: Address,
+  received: { readonly count: number },
+): Promise<Answer> {
+  const faults = new Set<string>()
+  for (let left = joiner.attemptCount ?? 1; left > 0; left--) {
+    try {
+      const answer = await checkMember(joiner, to, received)
+      if (faults.size === 0 || !(answer instanceof Error)) return answer
+      faults.add(answer.message)
+    } catch (error) {
+      if (!(error instanceof BlockedError)) throw error
+      faults.add(error.message)
+      if (left === 1 && faults.size === 1) throw error
+    }
+  }
+  throw new Error(
+    `${to.host} answers only at times, and may be overloaded: try again when it is less busy`,
+  )
+}
+
+/** @throws BlockedError if the member runs, but one of the transports is blocked in either direction. */
 async function checkMember(
   joiner: Joiner,
   to: Address,
@@ -117,7 +144,7 @@ async function checkMember(
   const { io, sip, peer } = joiner
   const [member, own] = [to, { host: sip, port: peer.port }].map(addressText)
   const blocked = (transport: string, from: string, address = ''): Error =>
-    new Error(
+    new BlockedError(
       `${transport} from ${from} to ${address} is blocked: allow TCP and UDP on that port between all machines`,
     )
   await resolveNames(joiner, to)
