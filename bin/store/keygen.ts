@@ -13,7 +13,7 @@ export function register(program: Command): void {
       `
 Members send with the first key in the file, accept all of its keys, and reload it on change.
 To rotate keys, complete each step on all machines: add the new key, move it to the first line,
-and remove the old key. raftcached status shows when all members have completed a step.
+and remove the old key. raftcached status --verbose shows when all members have completed a step.
 
 Example:
   raftcached keygen /etc/raftcached/cluster.key`,

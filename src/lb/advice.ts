@@ -12,7 +12,7 @@ import type { Incarnation } from './duplicate-servers.ts'
 
 /** How to compare two clusters' data. A mistake may have bootstrapped or recovered the wrong one. */
 const COMPARE =
-  '"raftcached status --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory'
+  '"raftcached status --verbose --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory'
 
 interface Facts {
   readonly cluster: string

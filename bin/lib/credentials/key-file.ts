@@ -27,7 +27,7 @@ export async function addKey({ disk, random }: Io, path: string): Promise<string
   )
   return length === 1
     ? `key ${id} is in ${path}: give that file to all servers and load balancers, as --cluster-key`
-    : `key ${id} is the last line of ${path}: once raftcached status says that all accept it, make it the first`
+    : `key ${id} is the last line of ${path}: once raftcached status --verbose says that all accept it, make it the first`
 }
 
 /** @returns the token, with the key that the members send with now. */

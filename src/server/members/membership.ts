@@ -261,9 +261,9 @@ class Membership {
     return this.#demote(id, 'it is stopping')
   }
 
-  #demote(id: ServerId, why: string): MembershipDecision {
+  #demote(id: ServerId, why: string, reason = why): MembershipDecision {
     const demoted = this.#with(id, (member) => ({ ...member, voter: false }))
-    const plainWhy = `server ${id} no longer counts toward the majority: ${why}`
+    const plainWhy = `server ${id} no longer counts toward the majority: ${reason}`
     return { ...this.#change(demoted, `server ${id} becomes a learner: ${why}`), plainWhy }
   }
 
@@ -276,7 +276,11 @@ class Membership {
     if (other === undefined)
       return growth ? null : this.#change(this.#config, 'the only voter accepts writes')
     if (members.length > 2) return null
-    return this.#demote(other, 'two voters would tolerate no failure')
+    return this.#demote(
+      other,
+      'two voters would tolerate no failure',
+      'with two, both would have to run',
+    )
   }
 
   /** Whether a member of a token cluster has lost its disk: another now answers at its address. */

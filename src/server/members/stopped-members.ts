@@ -46,7 +46,12 @@ export class StoppedMembers {
     const change = this.#withRecord(decision.change ?? config)
     if (decision.change) return { ...decision, change }
     if (JSON.stringify(change.stopped) === JSON.stringify(config.stopped)) return decision
-    return { ...decision, change, why: 'a learner has stopped or started' }
+    return {
+      ...decision,
+      change,
+      why: 'a learner has stopped or started',
+      plainWhy: 'a standby has stopped or started',
+    }
   }
 
   #withRecord({ stopped: _outdated, ...config }: Config): Config {

@@ -332,7 +332,7 @@ describe('bootstrapping a cluster', () => {
     story.set('a', 'down').run(TIMING.forgetMs + 10_000)
     expect(story.log('save', 'form')).toEqual(['1200 save new by a'])
     expect(story.why()).toBe(
-      'waiting for server a, which was chosen to bootstrap the cluster: start the servers that have the data, or wait while they load it; only if it is lost, remove the load balancer\'s data directory, /lb, and start it again: a new cluster forms; first check that no server has your data: "raftcached status --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory',
+      'waiting for server a, which was chosen to bootstrap the cluster: start the servers that have the data, or wait while they load it; only if it is lost, remove the load balancer\'s data directory, /lb, and start it again: a new cluster forms; first check that no server has your data: "raftcached status --verbose --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory',
     )
     story.set('a', 'up').run(0)
     expect(story.log('save', 'form')).toEqual([`${story.nowMs} a form new`])
@@ -438,7 +438,7 @@ describe('a server of an older cluster', () => {
 
 describe('a server of another cluster', () => {
   const refusal =
-    'it belongs to cluster other, this load balancer to c1: give it a load balancer of its own, or check which cluster has your data ("raftcached status --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory); only if it is c1, move this server\'s data directory away, and it joins as a new server'
+    'it belongs to cluster other, this load balancer to c1: give it a load balancer of its own, or check which cluster has your data ("raftcached status --verbose --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory); only if it is c1, move this server\'s data directory away, and it joins as a new server'
 
   test('is refused, and told so every time', () => {
     const story = new Story({ record: OWN }).add('x', { cluster: 'other' }).run(1_000)

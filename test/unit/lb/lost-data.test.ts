@@ -131,7 +131,7 @@ test('unknown servers with data: the load balancer says what to do, and then ser
   const [first] = network.members('other', ...HOSTS)
   network.run(LONG_MS)
   expect(lb.why()).toBe(
-    `this load balancer belongs to cluster old, and only servers ${network.servers.map(({ data }) => data.id).join(', ')} of cluster other register: to serve that one, remove the load balancer's data directory, /data/lb, and start it again; first check which cluster has your data: "raftcached status --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory`,
+    `this load balancer belongs to cluster old, and only servers ${network.servers.map(({ data }) => data.id).join(', ')} of cluster other register: to serve that one, remove the load balancer's data directory, /data/lb, and start it again; first check which cluster has your data: "raftcached status --verbose --server HOST:PORT" shows the cluster and the item count of a running server, and "raftcached log DIR" the latest writes in a data directory`,
   )
   expect(first?.said[0]).toContain('give it a load balancer of its own')
   const next = network.balancer('lb')
