@@ -15,6 +15,7 @@ import {
   describeOpenPorts,
   describeUnusedData,
   type MemberStatus,
+  quorumSize,
 } from '../protocol/cluster/status.ts'
 import { listed } from '../protocol/words.ts'
 import { backupOf, backupProblems } from './backup-status.ts'
@@ -22,7 +23,6 @@ import { accessOf } from './differences.ts'
 import { describeAgo, describeLag, describeSpan, secondsText, shortSizeText } from './format.ts'
 import { connectionsOf, isDiskFull, isDiskLow, mayBeStuck } from './gauges.ts'
 import { memberConditions, processConditions } from './legacy-status.ts'
-import { recoveryAdvice } from './machines.ts'
 import { memoryProblems, volatileSessions } from './memory-problems.ts'
 import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
 import { isUnresponsive, type Observation, ownStatusOf, whyOffline } from './observation.ts'
@@ -104,16 +104,21 @@ function shardProblems(shard: ObservedShard): ProblemDraft[] {
 function leaderless(observed: ObservedShard): ProblemDraft {
   const { shard, status } = observed
   const who = shard === null ? 'no leader' : `shard ${shard} has no leader`
-  const text = `${who}: ${whyLeaderless(observed)}`
-  const cause = whyOffline(observed.observation) ? NO_PEER_ADDRESS : {}
-  const found = (code: ProblemCode, details?: Details): ProblemDraft =>
-    problem(code, text, { shard, kind: 'noLeader', ...details, ...cause })
+  const offline = whyOffline(observed.observation)
+  const cause = offline ? NO_PEER_ADDRESS : {}
+  const found = (
+    code: ProblemCode,
+    details?: Details,
+    why = whyLeaderless(observed),
+  ): ProblemDraft =>
+    problem(code, `${who}: ${why}`, { shard, kind: 'noLeader', ...details, ...cause })
   if (observed.ranges?.length === 0) return found('shardNotReady')
   if (isDataMissing(observed)) return found('dataMissing')
   if (shard === null && status.cluster === null) return found('noCluster')
   const { voters, live, spare } = toleranceOf(observed)
   if (voters.length === 0) return found('votersUnknown')
-  if (spare < 0) return found('noQuorum', lostQuorum(observed))
+  if (spare < 0)
+    return found('noQuorum', lostQuorum(observed), offline ?? describeShortfall(observed))
   const isStuck = live.filter(mayBeStuck).length > spare
   return isStuck
     ? found('noDiskQuorum', { impact: PROBLEMS.noLeader.impact ?? null })
@@ -137,14 +142,14 @@ function outageWithLeader(observed: ObservedShard): ProblemDraft | null {
   const { voters, live, missing, spare } = toleranceOf(observed)
   const hasKeys = observed.ranges?.length !== 0
   if (voters.length === 1 && !status.isSingle && (spare >= 0 || !hasKeys)) {
-    const text = `writes are refused: ${whole} has one voter and needs two: start another server, with an empty data directory`
+    const text = `writes are refused: ${whole} has one server and needs two`
     return problem(hasKeys ? 'singleVoter' : 'shardNotReady', text, { shard })
   }
   if (!hasKeys) return null
   if (voters.length === 0)
-    return problem('votersUnknown', `no voter of ${whole} is known`, { shard })
+    return problem('votersUnknown', `no member of ${whole} is known`, { shard })
   if (spare < 0) {
-    const text = `${whole} may have lost its majority: ${live.length} of ${voters.length} voters answer`
+    const text = `${whole} may have lost its majority: ${describeShortfall(observed)}`
     const impact = 'reads and writes{keys} may fail'
     return problem('noQuorum', text, { shard, kind: 'condition', impact, ...lostQuorum(observed) })
   }
@@ -170,7 +175,7 @@ function noDiskQuorum(
     const summary = 'The disk is full'
     return problem('noDiskQuorum', 'the disk is full: writes are refused', { summary, ...details })
   }
-  const text = `${whole} refuses writes: too few voters have disk space`
+  const text = `${whole} refuses writes: too few servers have disk space`
   return problem('noDiskQuorum', text, { shard, ...details })
 }
 
@@ -179,7 +184,7 @@ function twoVoters(observed: ObservedShard): ProblemDraft[] {
   const { voters, missing } = toleranceOf(observed)
   if (voters.length !== 2 || missing.length > 0 || status.leader === null || ranges?.length === 0)
     return []
-  const text = `${shard === null ? 'the cluster' : `shard ${shard}`} has two voters, and so tolerates no failure: it stops if either does`
+  const text = `${shard === null ? 'the cluster' : `shard ${shard}`} depends on two servers, and stops if either does`
   return [problem('twoVoters', text, { shard })]
 }
 
@@ -187,15 +192,25 @@ function oneDisk(observed: ObservedShard): ProblemDraft[] {
   const [voter, ...others] = toleranceOf(observed).voters
   if (!observed.observation.status.hasToken || !voter || others.length > 0) return []
   const learner = observed.members.find(({ id }) => id !== voter.id)
-  const recovery = learner
-    ? `; do not reboot ${voter.sip}, because ${learner.sip} serves nothing without it; if ${voter.sip} is lost, ${recoveryAdvice(learner.sip, learner.sip)}`
+  const caution = learner
+    ? `; do not reboot ${voter.sip}, because ${learner.sip} serves nothing without it`
     : ''
   return [
     problem(
       'oneDisk',
-      `writes rest on the disk of ${voter.sip} alone until there are three machines${recovery}`,
+      `only ${voter.sip} is sure to have the latest writes until there are three machines${caution}`,
     ),
   ]
+}
+
+function describeShortfall(shard: ObservedShard): string {
+  const { voters, live } = toleranceOf(shard)
+  const hasStandby = shard.members.some((each) => isMember(each) && each.alive && !each.voter)
+  const count =
+    voters.length === 1
+      ? 'the main server does not answer'
+      : `${live.length} of ${voters.length} servers ${live.length === 1 ? 'answers' : 'answer'}, and a majority is ${quorumSize(voters.length)}`
+  return `${count}${hasStandby ? '; a standby does not count' : ''}`
 }
 
 function lostQuorum(shard: ObservedShard): Details {
@@ -203,8 +218,8 @@ function lostQuorum(shard: ObservedShard): Details {
   const count = live.length === 0 ? 'None' : `Only ${live.length}`
   const summary =
     voters.length === 1
-      ? 'The only voter{shard} does not answer'
-      : `${count} of ${voters.length} voters{shard} ${live.length > 1 ? 'answer' : 'answers'}`
+      ? 'The main server{shard} does not answer'
+      : `${count} of ${voters.length} servers{shard} ${live.length > 1 ? 'answer' : 'answers'}`
   const some = -spare < missing.length ? `at least ${-spare} of ` : ''
   return { summary, advice: startAgain(missing, some) }
 }
@@ -371,9 +386,11 @@ function missingStats(
   members: readonly MemberOverview[],
 ): ProblemDraft[] {
   const missing = members.filter(({ id, alive }) => alive !== false && silences.has(id))
-  const reasons = new Map([...silences.values()].map(({ text, code }) => [text, code]))
-  return [...reasons].flatMap(([why, code]) => {
-    const those = missing.filter(({ id }) => silences.get(id)?.text === why)
+  const reasons = new Map([...silences.values()].map((each) => [`${each.code} ${each.text}`, each]))
+  return [...reasons.values()].flatMap(({ code, text: why }) => {
+    const those = missing.filter(
+      ({ id }) => silences.get(id)?.code === code && silences.get(id)?.text === why,
+    )
     if (those.length === 0) return []
     const ids = those.map(({ id }) => id)
     const server = ids.length === 1 ? (ids[0] ?? null) : null

@@ -7,7 +7,7 @@ export interface Observation {
   readonly status: ClusterStatus
   /** Empty if a server was queried instead. */
   readonly balancers: readonly BalancerAnswer[]
-  /** The IDs of the servers that replied, even if only to reject a login or TLS. */
+  /** The IDs of the servers that replied, even if only to reject a login or TLS, or that a member hears. */
   readonly answering: ReadonlySet<string>
   /** Each server's own `status` reply, by server ID. */
   readonly told: ReadonlyMap<string, ClusterStatus>
@@ -17,12 +17,17 @@ export interface Observation {
   readonly before: ReadonlyMap<string, Sample>
   /** Why a queried member has no sample, by server ID. */
   readonly silences: ReadonlyMap<string, QueryFailure>
-  /** The reply to `stats settings`, for which only a single server is asked. */
+  /** The reply to `stats settings` of one member, preferably the leader. */
   readonly settings?: ReadonlyMap<string, string> | undefined
 }
 
 export type QueryFailure = Omit<HealthCondition, 'code'> & {
-  readonly code: 'serverUnreachable' | 'loginRequired' | 'connectionsFull' | 'statsUnavailable'
+  readonly code:
+    | 'serverUnreachable'
+    | 'serverSlow'
+    | 'loginRequired'
+    | 'connectionsFull'
+    | 'statsUnavailable'
 }
 
 export interface BalancerAnswer {

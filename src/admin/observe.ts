@@ -11,13 +11,14 @@ import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { parseStats, type StatLines } from '../protocol/memcached/stat-lines.ts'
 import type { ClusterAccess } from './cluster.ts'
 import { ioForMembers } from './cluster.ts'
+import { contactWith } from './contact.ts'
 import { fetchStatus } from './fetch-status.ts'
 import { isStatusOf } from './legacy-status.ts'
 import type { BalancerAnswer, Observation, QueryFailure, Sample } from './observation.ts'
 import { isMember } from './observed-shard.ts'
-import { isSingleServer } from './single-server.ts'
 
 const TIMEOUT_MS = 1_000
+const TIMED_OUT = `did not answer within ${TIMEOUT_MS} ms`
 /** The interval between two samples. A shorter interval would make the rates too noisy. */
 const SAMPLE_MS = 500
 
@@ -39,7 +40,10 @@ export async function observe(cluster: ClusterAccess, before?: Samples): Promise
   const isAsked = (member: MemberStatus) => member.alive !== false || isMember(member)
   await askServers(servers, status.members.filter(isAsked), replies)
   await askServers(servers, unknownTo(status, replies), replies)
-  const settings = await askSettings(servers, status, replies)
+  const [settings] = await Promise.all([
+    askSettings(servers, status, replies),
+    excuseSlowServers(servers, status, replies),
+  ])
   if (before) return { status, balancers, settings, ...replies, before }
   const first = new Map(replies.samples)
   await sleep(cluster.io.timers, SAMPLE_MS)
@@ -116,6 +120,34 @@ async function askServers(
   await Promise.all(members.map(askOne))
 }
 
+/**
+ * On a busy machine, healthy servers miss the timeout. The other members know better, and are asked
+ * anew, because their earlier answers would also vouch for a server that has just died.
+ */
+async function excuseSlowServers(
+  servers: Io,
+  status: ClusterStatus,
+  { answering, told, silences }: Replies,
+): Promise<void> {
+  const late = status.members.filter(
+    ({ id, alive }) => alive !== false && silences.get(id)?.text === TIMED_OUT,
+  )
+  if (late.length === 0) return
+  const witnesses = status.members.filter(({ id }) => told.has(id) || id === status.server)
+  const answers = await Promise.all(
+    witnesses.map((member) => {
+      // The queried server gets as long as it got for its first answer.
+      const timeoutMs = member.id === status.server ? undefined : TIMEOUT_MS
+      return fetchStatus(servers, [addressOf(member)], 'server', timeoutMs).catch(() => [])
+    }),
+  )
+  for (const { id } of late) {
+    const contact = contactWith(id, answers.flat(), TIMEOUT_MS)
+    if (contact === 'heard') answering.add(id)
+    if (contact !== 'lost') silences.set(id, { code: 'serverSlow', text: TIMED_OUT })
+  }
+}
+
 /** The text is the error's cause, without the server's name and the advice on mistyped addresses. */
 function silenceOf(error: unknown): QueryFailure {
   const cause = error instanceof Error ? (error.cause ?? error) : error
@@ -132,8 +164,11 @@ async function askSettings(
   status: ClusterStatus,
   { samples }: Replies,
 ): Promise<Observation['settings']> {
-  const [member] = status.members
-  if (!member || !samples.has(member.id) || !isSingleServer({ status, samples })) return undefined
+  const answered = status.members.filter((each) => isMember(each) && samples.has(each.id))
+  // A follower may have old lists.
+  const member =
+    answered.find(({ id }) => id === status.leader) ?? answered.find(({ voter }) => voter)
+  if (!member) return undefined
   return (await askStats(io, member, 'stats settings').catch(() => null))?.stats
 }
 

@@ -224,8 +224,8 @@ function filled(
   const withNote = sources.find((source) => source?.note)
   // A process that only refused the login may be another server at the member's address.
   const isIdentified = answering.has(id) && (told.has(id) || samples.has(id))
-  const isAnswering =
-    answering.has(id) || (silences.has(id) && !whyOffline(observation) ? false : null)
+  const isSilent = silences.has(id) && silences.get(id)?.code !== 'serverSlow'
+  const isAnswering = answering.has(id) || (isSilent && !whyOffline(observation) ? false : null)
   const zone = heard.zone ?? self?.zone
   return {
     id,

@@ -17,6 +17,7 @@ import {
 import { type NamedPeerTransport, peerTransportsOf } from './peer-security.ts'
 import type { Problem } from './problems.ts'
 import { type SingleServer, singleServerOf } from './single-server.ts'
+import { type StoreFacts, storeFactsOf } from './store-facts.ts'
 import { mayFailInEach, toleranceOf } from './tolerance.ts'
 
 export interface Overview
@@ -42,6 +43,8 @@ export interface Overview
   readonly shards?: readonly ShardOverview[]
   /** Present for a `serve` that has no other member. */
   readonly singleServer?: SingleServer
+  /** What a cluster keeps and caches; present unless `singleServer` is. */
+  readonly store?: StoreFacts
 }
 
 export interface ShardOverview extends Omit<ShardStatus, 'group'> {
@@ -61,7 +64,8 @@ export function overviewOf(observation: Observation): Overview {
   const members = states.flatMap(shownMembers)
   const isSharded = states.some(({ shard }) => shard !== null)
   const backup = backupOf(observation, states)
-  const singleServer = singleServerOf(observation)
+  const store = storeFactsOf(observation, members)
+  const singleServer = singleServerOf(observation, store)
   return {
     cluster: first.cluster ?? status.cluster,
     leader: first.leader,
@@ -81,8 +85,12 @@ export function overviewOf(observation: Observation): Overview {
     ...(states.some(({ status }) => status.isSingle) ? { isSingle: true } : {}),
     ...(status.hasToken && { hasToken: true }),
     ...(backup && { backup }),
-    ...(singleServer && { singleServer }),
+    ...(singleServer ? { singleServer } : { store }),
   }
+}
+
+export function hasStatistics({ members }: Overview): boolean {
+  return members.some(({ items }) => items !== null)
 }
 
 /** Adds each member's shard, and replaces its internal group ID with the cluster ID. */

@@ -65,10 +65,8 @@ const ADD_MACHINE = advise`Run ${subcommand('join', 'TOKEN')} on a new machine; 
 const KEEP_ALL = advise`To keep them all, raise ${MEMORY_OPTION}, or give sessions a shorter lifetime.`
 const ADD_DISK = 'Free space on the disk, or delete keys.'
 const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
-export const AFTER_RENUMBERING =
-  'If all addresses have changed, run raftcached invite on one machine, and raftcached join TOKEN on the others.'
 const AWAIT_ELECTION =
-  'An election takes a moment. If it lasts, check that a quorum of voters is running and connected.'
+  'Wait a few seconds. If this lasts, check that a majority of the servers run and reach each other.'
 const READ_LOG = 'Its log says what to do.'
 const RENEW = 'Replace the files of --tls-cert and --tls-key; no restart is needed.'
 export const CLOSE_PORTS =
@@ -93,11 +91,8 @@ const DEFINITIONS = {
   },
   noQuorum: {
     ...LEADERLESS,
-    summary: 'Too few voters{shard} answer',
-    advice: {
-      token: `${START_SERVERS} ${AFTER_RENUMBERING}`,
-      otherwise: START_SERVERS,
-    },
+    summary: 'Too few servers{shard} answer',
+    advice: START_SERVERS,
   },
   noLeader: { ...LEADERLESS, summary: 'No server{shard} leads', advice: AWAIT_ELECTION },
   noDiskQuorum: {
@@ -122,7 +117,7 @@ const DEFINITIONS = {
   },
   singleVoter: {
     ...OUTAGE,
-    summary: 'There is only one voter{shard}',
+    summary: 'There is only one server{shard}',
     impact: 'reads continue, writes{keys} are refused',
     advice: {
       token: ADD_MACHINE,
@@ -151,7 +146,7 @@ const DEFINITIONS = {
   diskRefusals: { ...REFUSING, summary: 'A disk is full', impact: NO_ROOM, advice: ADD_DISK },
   votersUnknown: {
     ...UNCERTAIN,
-    summary: 'No voter{shard} is known here',
+    summary: 'No member{shard} is known here',
     advice: 'If servers are running, ask one of them; if not, start them.',
   },
   leaderUnreachable: {
@@ -316,6 +311,14 @@ const DEFINITIONS = {
     impact: 'open connections are still served',
     advice: advise`Find the clients with many connections, or raise ${CONNECTIONS_OPTION}.`,
   },
+  /** A server took over a second to answer this command, but no member reports it as missing. */
+  serverSlow: {
+    ...WARNING,
+    kind: 'figures',
+    summary: '{server} is slow to answer',
+    advice:
+      'Ask again. If this lasts, check the load of the machines and the network between them.',
+  },
   statsUnavailable: {
     ...WARNING,
     kind: 'figures',
@@ -337,13 +340,12 @@ const DEFINITIONS = {
   },
   oneDisk: {
     ...ADVISORY,
-    summary: 'Writes rest on one disk',
-    advice:
-      'Run raftcached invite here, and raftcached join on other machines, until there are three.',
+    summary: 'There is no failover yet',
+    advice: ADD_MACHINE,
   },
   twoVoters: {
     ...ADVISORY,
-    summary: 'The two voters{shard} tolerate no failure',
+    summary: 'The two servers{shard} tolerate no failure',
     advice: {
       token: ADD_MACHINE,
       otherwise: 'Start a third server.',

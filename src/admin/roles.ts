@@ -1,7 +1,7 @@
 /** Describes the roles and votes of members for people. Pure. */
 
 import { quorumSize } from '../protocol/cluster/status.ts'
-import { counted } from '../protocol/words.ts'
+import { counted, listed } from '../protocol/words.ts'
 import { isMember, type MemberOverview, votesOf } from './observed-shard.ts'
 
 /** How many voters there are, and how many of them may fail. */
@@ -28,8 +28,10 @@ export function describeMayFail(
 ): string {
   if (mayFail > 0) return `${counted(mayFail, noun)} may fail now`
   if (votesOf(members).voters !== 1 || votersAlive === 0) return `no ${noun} may fail now`
-  const hasLearner = members.some((member) => isMember(member) && !member.voter)
-  return `no ${noun} may fail${hasLearner ? ' except a learner' : ''}`
+  const standbys = members
+    .filter((member) => isMember(member) && !member.voter)
+    .map(({ sip, id }) => (noun === 'machine' ? sip : id))
+  return `no ${noun} may fail${standbys.length > 0 ? ` except ${listed(standbys)}` : ''}`
 }
 
 /** Like `roleText`, for a server that may not be a member. */

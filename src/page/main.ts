@@ -12,9 +12,9 @@ import { requestsChart } from './requests.ts'
 import { basePathAt, send } from './send.ts'
 import { serversTable } from './servers.ts'
 import { shardsMap } from './shards.ts'
-import { singleServerCards } from './single-server.ts'
 import type { PageSnapshot } from './snapshot.ts'
 import { Sources } from './sources.ts'
+import { topicCards } from './topics.ts'
 import { type Tree, tag } from './tree.ts'
 import { setUpUsage } from './usage.ts'
 import { ClusterPoller } from './watch.ts'
@@ -68,13 +68,11 @@ function drawVerdict(): void {
     )
   }
   const { tone, sentence, margin, advice, details, commands } = snapshot.verdict
-  const [first, second] = snapshot.shards
   say(
     tone,
     sentence,
     advice !== null && tag('p', {}, tag('strong', {}, advice)),
-    !snapshot.singleServer &&
-      tag('p', {}, margin, !second && !!first?.leader && ` Server ${first.leader} leads.`),
+    !snapshot.singleServer && tag('p', {}, margin),
     listOf(details, commands),
   )
 }
@@ -100,9 +98,9 @@ function link(address: string, text: string): Tree {
 }
 
 function drawCluster(snapshot: PageSnapshot): void {
-  const { cluster, from, atMs, access, addresses, move, singleServer } = snapshot
+  const { cluster, from, atMs, access, addresses, move, shards, items, singleServer } = snapshot
   const period = periodOf(snapshot)
-  const sourceName = from === null ? 'the load balancer' : `server ${from}`
+  const sourceName = from === null ? sources.current : `server ${from}`
   const hasNew = addresses.some((address) => !sources.addresses.includes(address))
   draw(
     'source',
@@ -116,8 +114,13 @@ function drawCluster(snapshot: PageSnapshot): void {
   )
   byId('cluster').classList.toggle('single', !!singleServer)
   show('single-server', !!singleServer)
-  for (const id of ['server-card', 'shard-card']) show(id, !singleServer)
-  draw('single-server', !!singleServer && singleServerCards(singleServer))
+  show('server-card', !singleServer)
+  const isSharded = shards.length > 1 || move !== null
+  show('shard-card', isSharded)
+  show('items', !!items)
+  draw('items', !!items && topicCards([items]))
+  byId('cluster').classList.toggle('sharded', isSharded)
+  draw('single-server', !!singleServer && topicCards(singleServer.groups))
   draw('servers', serversTable(snapshot, period))
   draw('requests', requestsChart(snapshot.requests, period))
   draw('cache', cacheFigures(snapshot.cache))

@@ -43,8 +43,8 @@ export function effectOf(reply: HttpReply): 'done' | 'never' | 'unknown' {
 
 /** Why keys can't be changed; null if they can. */
 export function whyOnlyReading({ right }: PagePermissions): string | null {
-  if (right === 'noUsers') return 'Read-only: the servers have no users (--auth-file).'
+  if (right === 'noUsers') return 'View only. To edit keys here, set up logins (--auth-file).'
   if (right === 'unknown') return 'Changes need a server that answers.'
   if (right === 'login') return 'Changes need a login.'
-  return right === 'read' ? 'Read-only: this user may not write.' : null
+  return right === 'read' ? 'View only: this user may not write.' : null
 }

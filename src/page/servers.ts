@@ -13,18 +13,25 @@ interface Column {
   readonly cell: (server: ServerRow) => Tree
 }
 
+/** For readers who do not know Raft. */
+const PLAIN_ROLES: Readonly<Record<string, string>> = {
+  learner: 'standby',
+  candidate: 'waiting',
+  voter: 'member',
+}
+
 const COLUMNS: readonly Column[] = [
   {
     title: 'Behind',
     kind: 'number',
-    hint: "Entries of the leader's log that it lacks",
+    hint: 'Batches of writes that this server has yet to copy',
     cell: ({ lag, isBehind }) =>
       lag === null ? null : tag('span', { class: isBehind ? 'near' : '' }, countText(lag)),
   },
   {
-    title: 'Sync',
+    title: 'Disk write',
     kind: 'number',
-    hint: 'Mean latency of recent log syncs',
+    hint: 'How long a write has recently taken to reach the disk',
     cell: ({ syncMs: ms }) => {
       if (ms === null) return null
       return ms < 0.1 ? '< 0.1 ms' : `${ms < 10 ? ms.toFixed(1) : countText(ms)} ms`
@@ -68,16 +75,17 @@ export function serversTable({ shards, access }: PageSnapshot, period: Period): 
     ...(mayChange ? [head({}, tag('span', { class: 'unseen' }, 'Changes'))] : []),
   ]
   const bodies = shards.map((shard) => {
-    const title = shards.length > 1 ? `Shard ${shard.shard}` : 'Membership'
     const changes = changesOfLeader(shard, period.nowMs)
     const about = [
-      tag('p', {}, tag('strong', {}, title), ' ', shard.membership),
+      shards.length > 1 &&
+        tag('p', {}, tag('strong', {}, `Shard ${shard.shard}`), ' ', shard.membership),
       changes.length > 0 && tag('ul', { 'aria-label': 'Leader changes', tabindex: 0 }, changes),
     ]
     return tag(
       'tbody',
       {},
-      tag('tr', { class: 'about' }, tag('td', { colspan: heads.length }, tag('div', {}, about))),
+      about.some(Boolean) &&
+        tag('tr', { class: 'about' }, tag('td', { colspan: heads.length }, tag('div', {}, about))),
       shard.servers.map((server) => row(server, shard, period, mayChange)),
     )
   })
@@ -108,7 +116,11 @@ function row(
     tag(
       'td',
       { class: 'role' },
-      tag('span', { class: isSilent ? 'gone' : id === leader ? 'led' : '' }, role),
+      tag(
+        'span',
+        { class: isSilent ? 'gone' : id === leader ? 'led' : '' },
+        PLAIN_ROLES[role] ?? role,
+      ),
     ),
     tag('td', { class: 'time' }, lane(server, reigns, period)),
     COLUMNS.map(({ title, kind, cell }) =>

@@ -21,6 +21,8 @@ export interface PageSnapshot {
   readonly events: readonly ClusterEvent[]
   /** Shown in place of the servers and shards, for a `serve` that has no other member. */
   readonly singleServer?: SingleServerView
+  /** What a cluster keeps and caches; absent if no server reported it. */
+  readonly items?: SingleServerView['groups'][number]
   /** Set in a token cluster, which cannot be resharded. */
   readonly hasToken?: true
 }

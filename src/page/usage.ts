@@ -44,16 +44,16 @@ function noteOf({ items, bytes, isSampled, examinedItems }: Usage): string {
 }
 
 function tablesOf({ prefixes, largest, isSampled }: Usage): Tree {
-  const kindOf = (isKept: boolean) => (isKept ? 'kept' : 'evictable')
+  const kindOf = (isKept: boolean) => (isKept ? 'kept' : 'cached')
   return [
     tableOf(
-      ['Prefix', 'Items', 'Bytes', 'Eviction'],
+      ['Prefix', 'Items', 'Bytes', 'Kind'],
       prefixes.map(({ prefix, items, bytes, isKept }) => {
         return [prefix || '(other keys)', countText(items), countText(bytes), kindOf(isKept)]
       }),
     ),
     tableOf(
-      [isSampled ? 'Largest items of the sample' : 'Largest items', 'Bytes', 'Eviction'],
+      [isSampled ? 'Largest items of the sample' : 'Largest items', 'Bytes', 'Kind'],
       largest.map(({ key, valueBytes, isKept }) => [key, countText(valueBytes), kindOf(isKept)]),
     ),
   ]

@@ -278,7 +278,9 @@ longTest(
     // Servers that register before it would bootstrap an empty cluster.
     const status = quote(advice, /raftcached status --lb/)
     await eventually('it leads', async () =>
-      (await operator.run(status, `127.0.0.1:${lbcport}`)).includes(`leads, ${served.address}`),
+      new RegExp(`${served.address} .*, leader`).test(
+        await operator.run(status, `127.0.0.1:${lbcport}`),
+      ),
     )
     for (const server of cluster.servers) cluster.startServer(server)
     await eventually(
@@ -439,7 +441,8 @@ for (const [code, words] of [
         cluster.startBalancer()
         await delay(LEADERLESS_MS)
       }
-      const { text } = await operator.find(code, words)
+      await operator.find(code, words)
+      const text = (await operator.status()).whyNoLeader ?? ''
       expect(await operator.run(quote(text, /raftcached [^"]+/), ...operator.at)).toContain(
         'no leader',
       )

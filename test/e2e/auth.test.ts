@@ -133,9 +133,9 @@ describe('the command-line tools', () => {
     const [leader, follower] = await cluster.leaderAndFollowers()
     await expectRefusals((...flags) => store('status', ...atServer(follower), ...flags))
     const told = await store('status', ...atServer(follower), '--auth-file', authFile)
-    expect(told.stdout).toContain(`leads, 127.0.0.1:${leader.cport}`)
+    expect(told.stdout).toMatch(new RegExp(`127.0.0.1:${leader.cport} .*, leader`))
     const { stdout } = await store('status', '--lbport', `${cluster.lbcport}`)
-    expect(stdout).toContain(`leads, 127.0.0.1:${leader.cport}`)
+    expect(stdout).toMatch(new RegExp(`127.0.0.1:${leader.cport} .*, leader`))
   }, 30_000)
 
   test('raftcached config logs in', async () => {

@@ -101,7 +101,7 @@ describe('at a terminal', () => {
     expect(await enter('read no-such-key')).toContain('no such key: no-such-key\r\n')
     expect(await enter('help')).toMatch(/ {2}write <key> <value> +the same as set\r\n/)
     expect(await enter('help cas')).toContain('cas <key> <expected> <value>')
-    expect(await enter('status')).toMatch(/cluster \w+: server \w+ leads/)
+    expect(await enter('status')).toMatch(/cluster of \d servers: .*, leader/s)
     terminal.type(KEYS.ctrlD)
     expect(await terminal.ended()).toBe(0)
   })

@@ -113,7 +113,7 @@ describe('raftcached up', () => {
     timeout: 60_000,
   }, async () => {
     const first = await up()
-    expect(first.output()).toMatch(/server [0-9a-f]{8} leads, 127\.0\.0\.1:\d+/)
+    expect(first.output()).toMatch(/127\.0\.0\.1:\d+ +[0-9a-f]{8} +up, leader/)
     expect(first.output()).toContain(`${commandPath('raftcached')} client set greeting hello`)
     const client = await TextClient.connect(firstPort)
     expect(await client?.set('kept', 'between runs')).toBe('STORED')

@@ -141,7 +141,9 @@ const logged = (text: string, count: number) =>
 
 test('both commands and curl use TLS, and report what is missing', async () => {
   expect(await runAs('shop', 'client', 'get', `shop/${MARK}-value`)).toContain(`${MARK}\n`)
-  expect(await runAs('shop', 'store', 'status')).toContain(`cluster key ${keyOf(OLD_KEY).id}: `)
+  expect(await runAs('shop', 'store', 'status', '--verbose')).toContain(
+    `cluster key ${keyOf(OLD_KEY).id}: `,
+  )
   expect(await runAs('shop', 'store', 'config', 'reads', 'lease')).toContain(
     'requires the role admin',
   )
@@ -256,7 +258,7 @@ test('servers without the key, or with the old key, are rejected and learn nothi
     expect(readdirSync(stranger.directory)).not.toContain('groups')
     expect(readFileSync(join(stranger.directory, 'identity'), 'utf8')).not.toContain(before.cluster)
   }
-  expect(await runAs('ops', 'store', 'status')).toMatch(
+  expect(await runAs('ops', 'store', 'status', '--verbose')).toMatch(
     /dropped by \S+ \d+ without a key, \d+ with an/,
   )
   await expectUndisturbed()

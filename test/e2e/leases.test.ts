@@ -73,10 +73,10 @@ test('raftcached config and raftcached status show the read mode, and raftcached
   const quorum = 'reads: quorum, a majority confirms that the leader leads\n'
   expect(await store('config')).toBe(`item-size: values may have up to 1048576 bytes\n${lease}`)
   await eventually('the load balancer knows', async () =>
-    (await store('status')).includes('\nreads: lease\n'),
+    (await store('status', '--verbose')).includes('\nreads: lease\n'),
   )
   const leader = await cluster.leader()
-  const atServer = await store('status', '--server', `127.0.0.1:${leader.cport}`)
+  const atServer = await store('status', '--verbose', '--server', `127.0.0.1:${leader.cport}`)
   expect(atServer).toContain('\nreads: lease\n')
 
   expect(await store('config', 'reads', 'quorum')).toBe(quorum)

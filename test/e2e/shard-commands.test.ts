@@ -119,7 +119,7 @@ test('a shard without a majority is reported, and the other keeps serving', {
   expect(problems[0]).toMatchObject({ kind: 'noLeader', shard: 1 })
   await expect(store('status', '--check')).rejects.toMatchObject({
     code: 1,
-    stdout: expect.stringMatching(/: 2 shards, no leader in shard 1\n/),
+    stdout: expect.stringMatching(/ in 2 shards: in shard 1, reads and writes of its keys fail\n/),
   })
   await expect(store('config', 'reads', 'quorum', '--timeout', '500')).rejects.toMatchObject({
     code: 1,
@@ -127,6 +127,6 @@ test('a shard without a majority is reported, and the other keeps serving', {
   })
   expect(await store('shards')).toMatch(/\nshard 1: .* no leader\n! no leader: 1 of 3 /)
   for (const server of victims) cluster.startServer(server)
-  expect(await store('status', '--wait')).toContain(': 2 shards, each has a leader\n')
+  expect(await store('status', '--wait', '--verbose')).toContain(': 2 shards, each has a leader\n')
   expect(await store('config', 'reads', 'quorum')).toMatch(/^reads: quorum, /)
 })

@@ -54,7 +54,7 @@ test('shows every member with its usage and remaining capacity', async () => {
   expect(await client?.set('k', 'value')).toBe('STORED')
   client?.close()
   const screen = await eventually('the item on all servers', async () => {
-    const text = await status()
+    const text = await status('--verbose')
     return (text.match(/^ {2}[0-9a-f]{8} +1 +\d+B .*\d[GMT] /gm) ?? []).length === 3 && text
   })
   for (const { cport } of cluster.servers) {
@@ -63,7 +63,7 @@ test('shows every member with its usage and remaining capacity', async () => {
     )
   }
   expect(screen).toMatch(
-    /^cluster [0-9a-f]+: server [0-9a-f]{8} leads, 127.0.0.1:\d+, term \d+\n\n/,
+    /^cluster [0-9a-f]+: server [0-9a-f]{8} leads, 127.0.0.1:\d+, term \d+\n\n/m,
   )
   expect(screen).toMatch(/^load balancer: 127.0.0.1:\d+$/m)
   for (const line of screen.split('\n')) expect(line.length).toBeLessThanOrEqual(80)
@@ -108,7 +108,7 @@ describe('--json', () => {
         const one = await overview(...flags)
         return one.members.every(({ lag }) => lag !== null) && one
       })
-      expect(Object.keys(told).sort()).toEqual(documented('Cluster').sort())
+      expect(Object.keys(told).sort()).toEqual([...documented('Cluster'), 'store'].sort())
       expect(told.members).toHaveLength(3)
       for (const member of told.members) {
         expect(Object.keys(member).sort()).toEqual(documented('Member').sort())
@@ -135,8 +135,7 @@ describe('--json', () => {
         text: expect.stringContaining(`127.0.0.1:${free} can't be`),
       },
     ])
-    // No command solves this problem.
-    expect([...Object.keys(problem ?? {}), 'commands'].sort()).toEqual(documented('Problem').sort())
+    expect(Object.keys(problem ?? {}).sort()).toEqual(documented('Problem').sort())
     expect(Object.keys(balancers[0] ?? {}).sort()).toEqual(documented('Load balancer').sort())
     expect(balancers.map(({ failure }) => failure === null)).toEqual([true, false])
   })
@@ -145,8 +144,8 @@ describe('--json', () => {
 test('the environment locates the cluster, and flags override it', async () => {
   const ask = (port: number, ...flags: string[]) =>
     run(process.execPath, [store, 'status', ...flags], { RAFTCACHED_LBPORT: String(port) })
-  expect((await ask(cluster.lbcport)).stdout).toContain(' leads, ')
-  expect((await ask(1, ...atBalancer())).stdout).toContain(' leads, ')
+  expect((await ask(cluster.lbcport)).stdout).toContain(', leader')
+  expect((await ask(1, ...atBalancer())).stdout).toContain(', leader')
   await expect(ask(70_000)).rejects.toMatchObject({
     code: 1,
     stderr: expect.stringMatching(
@@ -156,7 +155,7 @@ test('the environment locates the cluster, and flags override it', async () => {
 })
 
 test('a pipe gets no colours unless FORCE_COLOR is set', async () => {
-  const args = [store, 'status', ...atBalancer()]
+  const args = [store, 'status', '--verbose', ...atBalancer()]
   const { stdout } = await run(process.execPath, args, { FORCE_COLOR: '1' })
   expect(stdout).toContain('\x1b[32mleader\x1b[39m')
 })
@@ -185,7 +184,7 @@ describe('--watch into a pipe', () => {
   test('writes screens one after the other until a signal ends it', async () => {
     const args = [store, 'status', '--watch', ...atBalancer()]
     const { child, output, ended } = watching(spawn(process.execPath, args, { env: environment }))
-    await eventually('three screens', () => count(output(), ' leads, ') >= 3)
+    await eventually('three screens', () => count(output(), ', leader') >= 3)
     child.kill('SIGINT')
     expect(await ended).toBe(0)
     expect(output()).not.toContain('\x1b')
@@ -220,7 +219,7 @@ function hasScript(): boolean {
 
 describe.runIf(hasScript())('--watch on a terminal', () => {
   function onTerminal(more: NodeJS.ProcessEnv): Watch {
-    const words = [process.execPath, store, 'status', '--watch', ...atBalancer()]
+    const words = [process.execPath, store, 'status', '--watch', '--verbose', ...atBalancer()]
     const command = `exec ${words.map((word) => `'${word}'`).join(' ')}`
     const env = { ...environment, TERM: 'xterm', ...more }
     return watching(spawn('script', ['-qfec', command, '/dev/null'], { env }))
@@ -233,7 +232,7 @@ describe.runIf(hasScript())('--watch on a terminal', () => {
     await eventually('the reason', () => output().includes("can't be reached"))
     const drawn = output().length
     cluster.startBalancer()
-    await eventually('the leader again', () => output().slice(drawn).includes(' leads, '))
+    await eventually('the leader again', () => output().slice(drawn).includes(', leader'))
     child.stdin?.write('\x03')
     expect(await ended).toBe(0)
     const [before = '', after = ''] = output().split(LEAVE)
@@ -245,7 +244,7 @@ describe.runIf(hasScript())('--watch on a terminal', () => {
 
   test('NO_COLOR turns colours off', async () => {
     const { child, output, ended } = onTerminal({ NO_COLOR: '1' })
-    await eventually('a screen', () => output().includes(' leads, '))
+    await eventually('a screen', () => output().includes(', leader'))
     child.stdin?.write('\x03')
     expect(await ended).toBe(0)
     for (const style of ['\x1b[1m', '\x1b[2m', '\x1b[32m']) expect(output()).not.toContain(style)
@@ -267,7 +266,9 @@ test('a dead member is reported first, with a warning not to stop another', {
   expect(problem.replace(/\s+/g, ' ')).toMatch(
     new RegExp(`^! server [0-9a-f]{8}, 127.0.0.1:${victim.cport}, does not answer: `),
   )
-  expect(screen).toMatch(new RegExp(`^ {2}[0-9a-f]{8} +dead +127.0.0.1:${victim.cport} `, 'm'))
+  expect(screen).toMatch(
+    new RegExp(`^ +127.0.0.1:${victim.cport} +[0-9a-f]{8} +does not answer$`, 'm'),
+  )
   await expect(status('--json', '--check')).rejects.toMatchObject({
     code: 1,
     stdout: expect.stringContaining('"problems":[{"kind":"silent"'),
@@ -280,5 +281,7 @@ test('a dead member is reported first, with a warning not to stop another', {
     ),
   })
   cluster.startServer(victim)
-  expect(await status('--wait', '--check')).toMatch(/\nversion \S+: [0-9a-f]{8} up \d+ s, /)
+  expect(await status('--wait', '--check')).toMatch(
+    /^cluster of 3 servers: healthy\n.*voters: 3, responding: 3.*\nkept .*all keys/s,
+  )
 })

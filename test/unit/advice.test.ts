@@ -30,7 +30,7 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
   // Its advice is checked for each kind, below.
   [/^src\/admin\/problems/, []],
   [/^src\/admin\/lost-shard/, ['recover']],
-  [/^src\/admin\/single-server-view/, ['invite']],
+  [/^src\/admin\/store-view/, ['invite']],
   [/^src\/protocol\/cluster\/unprotected-keys/, ['config']],
   [/^src\/http\/dashboard\/server-flag|^bin\/store\/up\/text/, ['status']],
   // Only `serve` has a volatile cache.

@@ -18,14 +18,18 @@ import { type StatusFlags, showStatus } from './show.ts'
 
 export function register(program: Command): void {
   addClusterFlags(program.command('status'))
-    .description("print the cluster's problems, leaders, members and statistics")
+    .description('say whether the server or cluster is healthy, and what it keeps')
+    .option(
+      '--verbose',
+      "add the advice for every problem, and each server's replication and statistics",
+    )
     .option('--json', 'print one JSON object, described in docs/reference/status.md')
     .option('--watch', 'refresh every second until Ctrl-C')
     .option(
       '--check',
       'exit with status 1 if there is a problem (a line that begins with !, but not with "! warning:")',
     )
-    .option('--wait', 'first wait until all voters are available, so that one can be restarted')
+    .option('--wait', 'first wait until one server can safely be restarted')
     .option(
       '--timeout <ms>',
       'with --wait: fail after this long, and print the reason',
@@ -35,6 +39,7 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
+Columns of --verbose:
   behind    entries of the leader's log that the server is not known to have
   heard     time since the queried load balancer or server last heard from the server
   log       size of the log entries that are newer than the snapshot (keystore)

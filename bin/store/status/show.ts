@@ -15,7 +15,8 @@ import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import { isAdvisory } from '../../../src/admin/problems.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
-import { drawScreen, type ScreenOptions } from '../../../src/admin/status-screen.ts'
+import type { ScreenOptions } from '../../../src/admin/screen-text.ts'
+import { drawScreen } from '../../../src/admin/status-screen.ts'
 import { LoginError } from '../../../src/client/login.ts'
 import { printableJson } from '../../../src/protocol/printable.ts'
 import { printing, printProgress } from '../../lib/output.ts'
@@ -25,6 +26,7 @@ const COLUMNS = 80
 
 export interface StatusFlags {
   readonly json?: boolean
+  readonly verbose?: boolean
   readonly watch?: boolean
   readonly check?: boolean
   readonly wait?: boolean
@@ -53,9 +55,11 @@ async function waitForVoters(cluster: ClusterAccess, timeoutMs: number): Promise
   return observation
 }
 
-function describe(observation: Observation, { json, clusterFlags }: StatusFlags): string {
+function describe(observation: Observation, { json, verbose, clusterFlags }: StatusFlags): string {
   const overview = overviewOf(observation)
-  return json ? `${printableJson(overview)}\n` : drawScreen(overview, { ...lookOf(), clusterFlags })
+  return json
+    ? `${printableJson(overview)}\n`
+    : drawScreen(overview, { ...lookOf(), clusterFlags, isVerbose: verbose })
 }
 
 /** Node enables colours on a terminal unless NO_COLOR is set, and elsewhere with FORCE_COLOR. */

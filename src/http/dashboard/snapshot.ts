@@ -12,7 +12,7 @@ import {
 } from '../../admin/observed-shard.ts'
 import { overviewOf, type ShardOverview, shardsOf } from '../../admin/overview.ts'
 import { describeVotes, roleOf } from '../../admin/roles.ts'
-import { singleServerView } from '../../admin/single-server-view.ts'
+import { clusterGroups, singleServerView } from '../../admin/store-view.ts'
 import { addressText } from '../../io/io.ts'
 import type {
   ClusterEvent,
@@ -57,6 +57,7 @@ export function snapshotOf(
   const overview = overviewOf(observation)
   const { cluster, members } = overview
   const singleServer = singleServerView(overview, serverFlagOf(overview))
+  const items = clusterGroups(overview).find(({ title }) => title === 'Items')
   const shards = shardsOf(observation)
   const events = records.flatMap(({ id: server, address, events, audit = [] }) => {
     const all = [...events, ...audit.map((event) => ({ ...event, isAudit: true }))]
@@ -69,6 +70,7 @@ export function snapshotOf(
     cluster,
     verdict: verdictOf(observation),
     ...(singleServer && { singleServer }),
+    ...(items && { items }),
     ...(overview.hasToken && { hasToken: true }),
     shards: shards.map((shard) => shardOf(shard, members, heard)),
     move: moveOf(shards, heard),

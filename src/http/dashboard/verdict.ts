@@ -6,7 +6,7 @@ import { observedShards } from '../../admin/observed-shard.ts'
 import { overviewOf } from '../../admin/overview.ts'
 import type { Problem } from '../../admin/problems.ts'
 import { isSingleServer } from '../../admin/single-server.ts'
-import { withFlags } from '../../admin/single-server-view.ts'
+import { withFlags } from '../../admin/store-view.ts'
 import { mayFailInEach, ownsKeys, toleranceOf } from '../../admin/tolerance.ts'
 import type { HealthSummary } from '../../page/snapshot.ts'
 import { listed } from '../../protocol/words.ts'
@@ -74,7 +74,7 @@ function marginOf(observation: Observation): string {
     return `No ${other}server${where} may fail now.`
   }
   const mayFail = mayFailInEach(shards)
-  if (mayFail === 0) return 'Stop no server now: not every voter is healthy enough to take over.'
+  if (mayFail === 0) return 'Stop no server now: not every server is healthy enough to take over.'
   const servers = `${mayFail === 1 ? 'server' : 'servers'}${all.length > 1 ? ' of each shard' : ''}`
   const more = shards.some(({ missing }) => missing.length > 0) ? ' more' : ''
   return `The cluster can lose ${mayFail === 1 ? 'one' : mayFail}${more} ${servers} and stay available.`

@@ -54,7 +54,12 @@ export class Operator {
   }
 
   async #advice(): Promise<string[]> {
-    const { stdout } = await runCli('store', ['status', '--server', this.#store.address])
+    const { stdout } = await runCli('store', [
+      'status',
+      '--verbose',
+      '--server',
+      this.#store.address,
+    ])
     return stdout.match(/(?<=^ {4})raftcached config .*/gm) ?? []
   }
 

@@ -98,7 +98,7 @@ function withToken(machine: Machine): TokenMachine {
 /** Transfers the leadership until the machine has the role. */
 async function giveRole(machine: Machine, role: 'leader' | 'follower'): Promise<void> {
   const hasRole = async () => {
-    const status = await machine.run('raftcached status')
+    const status = await machine.run('raftcached status --verbose')
     if (new RegExp(` ${role} +${machine.address}:`).test(status)) return true
     await machine.run('raftcached transfer-leadership')
     return false

@@ -107,15 +107,14 @@ describe('with users', () => {
     await visit(stage.running[3] ?? null, 'anna')
     await expectText(page, 'h1').toBe(WELL)
     await expectText(page, '#reasons').toMatch(
-      /^The cluster can lose one server and stay available. Server \w+ leads.$/,
+      /^The cluster can lose one server and stay available.$/,
     )
-    await expectText(page, '.about p').toBe(
-      'Membership 4 voters, 1 may fail; every server is a voter',
-    )
-    await expectText(page, '[data-title=Sync]').toMatch(/^([\d.,]+ ms\n?){4}$/)
+    await expectText(page, '#items').toMatch(/1 item.*Kept.*all keys/)
+    expect(await page.innerText('#servers')).not.toMatch(/voter|shard/i)
+    await expectText(page, '[data-title="Disk write"]').toMatch(/^([\d.,]+ ms\n?){4}$/)
     await expectText(page, '[data-title=Memory]').toMatch(/^([1-9]\d+B of \S+\n?){4}$/)
     await expectText(page, '[data-title=Disk]').toMatch(/^(.* free\n?){4}$/)
-    await expectText(page, '#shards').toContain('Shard 0: 100.0 %, 1 key')
+    expect(await page.isVisible('#shard-card')).toBe(false)
     await expectSoon(() => page.locator('.chart svg').getAttribute('aria-label')).toMatch(
       /^Up to [1-9]/,
     )
@@ -368,7 +367,9 @@ describe('with users', () => {
     await press(page, `Remove: server ${own}`)
     await confirmChange(page, /and stops.*Afterwards: 3 voters, 1 may fail/)
     await expectSoon(() => stage.running.length).toBe(3)
-    await expectText(page, '.about p').toContain('3 voters, 1 may fail')
+    await expectText(page, '#servers .role').toMatch(
+      /^(no member\n?)?((leader|follower)\n?(no member\n?)?){3}$/,
+    )
     await press(page, `Remove: server ${first}`)
     await expectText(page, '#effects').toMatch(
       /^Not possible now. Removing it would leave 2 voters/,
@@ -447,7 +448,7 @@ describe('with users', () => {
     await openKey(page, '<', KEY)
     await stage.cluster.killServer(await stage.cluster.leader())
     await stage.cluster.killBalancer()
-    await expectText(page, 'h1').toBe('Only 1 of 3 voters answers: reads and writes fail.')
+    await expectText(page, 'h1').toBe('Only 1 of 3 servers answers: reads and writes fail.')
     await expectText(page, '#reasons').toMatch(/Start at least 1 of \w+ at .* and \w+ at /)
     await expectText(page, '.about li').toContain('no leader since then')
     await press(page, 'Read again')
@@ -474,7 +475,7 @@ test(
     const put = { method: 'PUT', body: Buffer.from([0, 255, 13]) }
     await expectSoon(async () => (await stage.ask('/v1/keys/blob', put)).status).toBe(204)
     await page.goto(stage.urlOf(null))
-    await expectText(page, '#who').toMatch(/^Read-only/)
+    await expectText(page, '#who').toMatch(/^View only/)
     await openKey(page, '', 'blob')
     expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
     expect(await page.locator(CHANGING).count()).toBe(0)

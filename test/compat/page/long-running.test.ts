@@ -101,7 +101,7 @@ longDescribe('a page that stays open', { timeout: 900_000 }, () => {
     )
     for (const server of own) await cluster.killServer(server)
     await expectText(page, 'h1').toMatch(
-      /^None of 2 voters of shard \d answers: reads and writes of its keys fail/,
+      /^None of 2 servers of shard \d answers: reads and writes of its keys fail/,
     )
     await Promise.all(Array.from({ length: 20 }, (_, at) => stage.ask(`/v1/keys/0:${at}`)))
     await expectText(page, '#requests .sum').toMatch(/^[1-9]\d* error/)

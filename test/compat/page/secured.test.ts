@@ -12,7 +12,7 @@ import { eventually } from '../../support/eventually.ts'
 import { longTest } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
 import { logIn, startBrowser } from './stage.ts'
-import { confirmChange, expectText, openKey, openTab, press } from './tab.ts'
+import { confirmChange, expectSoon, expectText, openKey, openTab, press } from './tab.ts'
 
 const host = '127.0.0.1'
 const SERVERS = 4
@@ -76,7 +76,9 @@ longTest(
         await confirmChange(page, new RegExp(`to ${count} shards`))
         await expectText(page, '#shards').toMatch(shares)
       }
-      await expectText(page, '.about p').toContain(`${SERVERS} voters`)
+      await expectSoon(() => page.locator('.role', { hasText: /leader|follower/ }).count()).toBe(
+        SERVERS,
+      )
       await openKey(page, 'a/999', 'a/999')
       expect(complaints).toEqual([])
     }
@@ -84,6 +86,8 @@ longTest(
       isOver = true
     })
     await Promise.all([done, write(), ...Array.from({ length: 1 + SERVERS }, listen)])
-    expect([...sentences].filter((each) => /no cluster|No voter|one voter/.test(each))).toEqual([])
+    expect(
+      [...sentences].filter((each) => /no cluster|No member|only one server/.test(each)),
+    ).toEqual([])
   },
 )

@@ -41,7 +41,7 @@ test('the age and a failure are shown, and survive a change of leader', async ()
   await record('1000 the disk is "full"')
   expect(shown().backup).toEqual({ failure: 'the disk is "full"' })
   expect(drawScreen(shown())).toMatch(
-    /! the last backup failed: the disk.*last good backup: never/s,
+    /! the last backup failed: the disk.*last backup +none recorded/s,
   )
   await record('1000')
   expect(codes()).toEqual([])

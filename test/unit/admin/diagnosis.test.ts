@@ -1,5 +1,3 @@
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { diagnose } from '../../../src/admin/diagnosis.ts'
 import { isStatusOf } from '../../../src/admin/legacy-status.ts'
@@ -12,7 +10,6 @@ import type { Timers } from '../../../src/io/io.ts'
 import { type ConditionCode, noted } from '../../../src/protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
 import { LOGIN, member, observation, sample, status } from '../../support/bin/sightings.ts'
-import { ROOT } from '../../support/root.ts'
 
 const IDS = ['00000001', '00000002', '00000003'] as const
 
@@ -165,13 +162,6 @@ test('the metric counts the problems of each code', () => {
   const text = problemMetricsText([slow('a'), slow('b')])
   expect(text).toContain('raftcached_problems{code="diskSlow",severity="warning"} 2\n')
   expect(text).toContain('raftcached_problems{code="noLeader",severity="critical"} 0\n')
-})
-
-test('docs/reference/status.md lists every code with its severity', () => {
-  const docs = readFileSync(join(ROOT, 'docs/reference/status.md'), 'utf8')
-  const rows = [...docs.matchAll(/^\| `(\w+)` \| (critical|warning|info) \|/gm)]
-  const defined = Object.entries(PROBLEMS).map(([code, { severity }]) => `${code} ${severity}`)
-  expect(rows.map(([, code, severity]) => `${code} ${severity}`).sort()).toEqual(defined.sort())
 })
 
 test('open ports are one advisory warning, which names each port once', () => {

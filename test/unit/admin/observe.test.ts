@@ -2,7 +2,9 @@ import net, { type AddressInfo } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
 import { observe } from '../../../src/admin/observe.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
+import { isAdvisory } from '../../../src/admin/problems.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
+import { drawScreen } from '../../../src/admin/status-screen.ts'
 import { withTls } from '../../../src/client/tls.ts'
 import { verdictOf } from '../../../src/http/dashboard/verdict.ts'
 import { createNodeIo } from '../../../src/io/node-js.ts'
@@ -17,11 +19,12 @@ afterEach(() => {
   for (const listener of listeners.splice(0)) listener.close()
 })
 
-/** Answers `stats` and `status`. @returns its port. */
-async function listen(answer: () => ClusterStatus): Promise<number> {
+/** Answers `stats` and `status`. @returns its port. @param isMute Whether it only accepts connections. */
+async function listen(answer: () => ClusterStatus, isMute = false): Promise<number> {
   const listener = net.createServer((socket) => {
     socket.on('error', () => {})
     socket.on('data', (question) => {
+      if (isMute) return
       const isStats = question.toString().startsWith('stats')
       socket.write(isStats ? 'STAT pid 1\r\nEND\r\n' : `${JSON.stringify(answer())}\r\nend\r\n`)
     })
@@ -84,4 +87,41 @@ test('servers that do not use TLS yet are not reported unreachable', async () =>
     sentence: 'Not every server reports its statistics; reads and writes continue.',
     details: [expect.stringContaining('speaks no TLS')],
   })
+})
+
+/** Asks server 2, while the leader and server 3 miss the timeout. @param later What server 2 says by then. */
+async function observeMutePeers(later: (members: MemberStatus[]) => Partial<ClusterStatus>) {
+  const members: MemberStatus[] = []
+  let answerCount = 0
+  const answer = () =>
+    status({ server: '00000002', members, ...(++answerCount > 2 && later(members)) })
+  for (const at of [1, 2, 3]) {
+    const unknown = at !== 2 && { alive: null, lastHeardMsAgo: null }
+    members.push(member(at, { cip: HOST, cport: await listen(answer, at !== 2), ...unknown }))
+  }
+  const asked = [{ host: HOST, port: members[1]?.cport ?? 0 }]
+  return observe({ asked, whom: 'server', io, servers: io }, new Map())
+}
+
+test('a member that hears its leader is believed, but --check and --wait still fail', async () => {
+  const observation = await observeMutePeers(() => ({}))
+  const overview = overviewOf(observation)
+  expect(overview.problems.map(({ code }) => code)).toEqual(['serverSlow'])
+  expect(overview.members.map(({ alive }) => alive)).toEqual([true, true, null])
+  expect(drawScreen(overview)).not.toMatch(/dead|does not answer|invite|Start/)
+  expect(overview.problems.every(isAdvisory)).toBe(false)
+  expect(whyNoneMayStop(observation)).toContain('did not report its status')
+})
+
+test('a member that has lost its leader during the timeout vouches for no server', async () => {
+  const { problems } = overviewOf(await observeMutePeers(() => ({ leader: null })))
+  expect(problems[0]?.code).toBe('noQuorum')
+})
+
+test('a new leader vouches only for the servers that have answered it', async () => {
+  const observation = await observeMutePeers((members) => ({
+    leader: '00000002',
+    members: members.map((each, at) => ({ ...each, lastHeardMsAgo: 10, lastIndex: at })),
+  }))
+  expect(overviewOf(observation).members.map(({ alive }) => alive)).toEqual([false, true, true])
 })

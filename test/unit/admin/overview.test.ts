@@ -91,7 +91,8 @@ test('a sole server, as after a restore, refuses writes: this is reported with a
     {
       kind: 'condition',
       server: null,
-      text: expect.stringMatching(/one voter.*start another server/),
+      text: expect.stringMatching(/one server and needs two/),
+      advice: expect.stringContaining('Start another server'),
     },
   ])
 })

@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
-import { singleServerView } from '../../../src/admin/single-server-view.ts'
-import { drawScreen, PLAIN } from '../../../src/admin/status-screen.ts'
+import { PLAIN } from '../../../src/admin/screen-text.ts'
+import { drawScreen } from '../../../src/admin/status-screen.ts'
+import { singleServerView } from '../../../src/admin/store-view.ts'
 import { serverFlagOf } from '../../../src/http/dashboard/server-flag.ts'
 import { verdictOf } from '../../../src/http/dashboard/verdict.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
@@ -50,7 +51,8 @@ function seen(
   })
 }
 
-const screenOf = (from: Observation) => drawScreen(overviewOf(from))
+const screenOf = (from: Observation, isVerbose = false) =>
+  drawScreen(overviewOf(from), { ...PLAIN, isVerbose })
 
 /** A topic's value, followed by its notes. */
 function linesOf(title: string, from: Observation): string[] {
@@ -172,7 +174,7 @@ test('a user with a prefix is shown the prefixes that apply to it', () => {
 })
 
 test('a server of version 0.4 shows its volatile cache, and needs an upgrade to invite', () => {
-  const screen = screenOf(seen({ volatile_cache: 'on' }, {}, {}))
+  const screen = screenOf(seen({ volatile_cache: 'on' }, {}, { backup: { ageMs: 1 } }))
   expect(screen).toMatch(/loses the cache.*0\.4\.0, up 5 min.*upgrade this server/s)
   expect(screen).not.toMatch(/null|undefined|sudo/)
 })
@@ -203,7 +205,7 @@ test.each([
 })
 
 test('a server that has a token is not offered a new token file, which invite would refuse', () => {
-  const screen = screenOf(seen({ data_directory: '/data' }, {}, { hasToken: true }))
+  const screen = screenOf(seen({ data_directory: '/data' }, {}, { hasToken: true }), true)
   expect(screen).not.toContain('cluster.token')
   expect(screen).toContain('raftcached serve --cluster FILE')
 })
@@ -211,4 +213,23 @@ test('a server that has a token is not offered a new token file, which invite wo
 test('a server on the socket of an unfinished procedure is not called healthy', () => {
   const screen = screenOf(seen({ domain_socket: '/run/raftcached-serve/staged.sock' }))
   expect(screen.replace(/\s+/g, ' ')).toContain('staged.sock: staged, serves no application')
+})
+
+test('possible sessions are explained once', () => {
+  expect(screenOf(seen({ persist_sessions: 'on' })).match(/possible\s+sessions/g)).toHaveLength(1)
+})
+
+test.each([
+  ['backup', seen()],
+  ['invite', seen({}, {}, { isStandalone: true, backup: { ageMs: 1 } })],
+  [
+    'config',
+    seen(
+      {},
+      { kept_evictions: 0, unprotected_keys: 'Rails/session/_session_id:' },
+      { openPorts: ['0.0.0.0:1'] },
+    ),
+  ],
+])('the only next step is %s', (command, from) => {
+  expect(screenOf(from).match(/(?<=raftcached )\w+/g)).toEqual([command])
 })

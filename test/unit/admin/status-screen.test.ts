@@ -3,7 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { inPlace } from '../../../bin/store/status/show.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
-import { drawScreen, PLAIN, wrapped } from '../../../src/admin/status-screen.ts'
+import { PLAIN, wrapped } from '../../../src/admin/screen-text.ts'
+import { drawScreen } from '../../../src/admin/status-screen.ts'
 import {
   member,
   observation,
@@ -14,6 +15,8 @@ import {
 } from '../../support/bin/sightings.ts'
 
 const screen = (differs: Partial<Observation> = {}) => drawScreen(overviewOf(observation(differs)))
+const verbose = (differs: Partial<Observation>) =>
+  drawScreen(overviewOf(observation(differs)), { ...PLAIN, isVerbose: true })
 
 const figures = {
   curr_items: 123_456,
@@ -30,8 +33,44 @@ const samples = new Map(
   ids.map((id) => [id, sample(1_000, { ...figures, cmd_get: 23_456, cmd_set: 1_234 })]),
 )
 
-test('three healthy servers', () => {
-  expect(screen({ before, samples })).toBe(`\
+test('a healthy cluster looks like one server, with a line for each machine', () => {
+  const stats = { ...figures, uptime: 300, unevictable_bytes: 2 ** 20, get_hits: 3, get_misses: 1 }
+  expect(
+    screen({
+      status: status({ hasToken: true }),
+      samples: new Map(ids.map((id) => [id, sample(0, stats)])),
+      settings: new Map(Object.entries({ evict_prefixes: 'all', keep_prefixes: 's:' })),
+    }),
+  ).toMatchInlineSnapshot(`
+    "cluster of 3 machines: healthy
+
+    machines     1 machine may fail now
+                 a majority is 2 (voters: 3, responding: 3)
+                 10.0.0.1:7001  00000001  up 5 min, leader
+                 10.0.0.1:7002  00000002  up 5 min
+                 10.0.0.1:7003  00000003  up 5 min
+
+    memory       45M of 2.0G, 123k items
+    kept         1.0M
+                 keys that begin with "s:"
+                 never evicted: writes fail once kept items fill the memory
+    cache        44M
+                 all other keys
+                 on disk; a flush removes the kept items too
+
+    restart      loses nothing
+                 all items also survive a crash
+    data         50M on disk, 80G free
+    last backup  none recorded
+                   raftcached backup --to backups
+
+    hit rate     75.0 % of 12 reads so far
+    "
+  `)
+})
+
+test('--verbose adds the tables', () => {
+  expect(verbose({ before, samples })).toContain(`\
 cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
 
   server    role      clients        position  behind  heard
@@ -45,8 +84,6 @@ cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
   00000003   123k     45M   2.0G        80G  2.8M       47M   23,456     1,234
   all                                                         70,368     3,702
 
-voters: 3, responding: 3, quorum: 2
-tolerance: 1 server may fail now
 membership: every server is a voter
 reads: quorum
 load balancer: 10.0.0.9:5002
@@ -60,20 +97,31 @@ test('one server dead, one catching up, one removed; no metrics', () => {
     member(3, { voter: false, lastIndex: 400, note: 'learner, 600 entries behind' }),
     member(4, { alive: false, voter: false, lastHeardMsAgo: 6e5, note: 'no member' }),
   ]
-  expect(screen({ status: status({ members, membership: '00000002 does not answer' }) })).toBe(`\
-cluster c1: server 00000001 leads, 10.0.0.1:7001, term 3
+  const seen = { status: status({ members, membership: '00000002 does not answer' }) }
+  expect(screen(seen)).toMatchInlineSnapshot(`
+    "cluster of 3 servers: reads and writes may fail
 
-! the cluster may have lost its majority: 1 of 2 voters answer
-! server 00000002, 10.0.0.1:7002, does not answer: silent 12 s
+    ! the cluster may have lost its majority: 1 of 2 servers answers, and a majority
+      is 2; a standby does not count
+    ! server 00000002, 10.0.0.1:7002, does not answer: silent 12 s
 
+    Next: Start 00000002 at 10.0.0.1:7002 again; if it is running, check the
+      network.
+
+    servers      no server may fail now
+                 a majority is 2 (voters: 2, responding: 1)
+                 10.0.0.1:7001  00000001  up, leader
+                 10.0.0.1:7002  00000002  does not answer
+                 10.0.0.1:7003  00000003  up, copying the data
+    "
+  `)
+  expect(verbose(seen)).toContain(`\
   server    role       clients        position  behind   heard
   00000001  leader     10.0.0.1:7001      1000       0   0.1 s
   00000002  dead       10.0.0.1:7002      1000       0    12 s
   00000003  learner    10.0.0.1:7003       400     600   0.1 s  catching up
   00000004  no member  10.0.0.1:7004      1000       ?  10 min
 
-voters: 2, responding: 1, quorum: 2
-tolerance: no server may fail now
 membership: 00000002 does not answer
 reads: quorum
 load balancer: 10.0.0.9:5002
@@ -82,7 +130,7 @@ load balancer: 10.0.0.9:5002
 
 test('the leader of an earlier term is not shown as a second leader', () => {
   const members = [member(1), member(2, { role: 'leader', term: 2 }), member(3)]
-  const drawn = screen({ status: status({ members }) })
+  const drawn = verbose({ status: status({ members }) })
   expect(drawn).toContain('00000001  leader')
   expect(drawn).toContain('00000002  voter')
 })
@@ -91,7 +139,7 @@ test('versions and uptimes are shown, and differences between servers follow the
   const told = { ...figures, store_version: '0.2.0', uptime: 59 }
   const older = { ...figures, limit_maxbytes: 2 ** 28, uptime: 400_000 }
   const mixed = new Map(ids.map((id, at) => [id, sample(1, at === 1 ? older : told)]))
-  const drawn = screen({ samples: mixed })
+  const drawn = verbose({ samples: mixed })
   expect(drawn.split('\n\n')[1]).toBe(`\
 - server 00000002, 10.0.0.1:7002, has a lower --memory-limit, 256M instead of
   2.0G: while it is the leader, that limit applies to the cluster
@@ -108,7 +156,7 @@ test('untrusted text cannot add lines or control the terminal', () => {
     status: status({ members, membership: forged }),
     samples: new Map([[ids[0] ?? '', version]]),
   }
-  const drawn = screen(told)
+  const drawn = verbose(told)
   expect(drawn).not.toMatch(/^! all/m)
   expect(drawn).not.toContain('\x1b')
   expect(drawn).toContain('membership: well\\n! all is lost\\x1b[2J\n')
@@ -117,15 +165,21 @@ test('untrusted text cannot add lines or control the terminal', () => {
 test('no leader and no known servers', () => {
   const nothing = { cluster: null, leader: null, membership: null, reads: null, members: [] }
   const whyNoLeader = 'no server has registered'
-  expect(screen({ status: { ...nothing, whyNoLeader }, balancers: [] })).toBe(`\
-cluster (none yet): no leader: no server has registered
-`)
+  expect(screen({ status: { ...nothing, whyNoLeader }, balancers: [] })).toMatchInlineSnapshot(`
+    "cluster (none yet): reads and writes fail
+
+    ! no leader: no server has registered
+
+    Next: Start its servers with raftcached addsrv.
+    "
+  `)
 })
 
 describe('colours', () => {
   const marked = (differs: Partial<Observation>) =>
     drawScreen(overviewOf(observation(differs)), {
       columns: 80,
+      isVerbose: true,
       paint: (style, text) => `<${style}>${text}</${style}>`,
     })
 
@@ -137,7 +191,7 @@ describe('colours', () => {
     expect(drawn).toContain('<red>dead</red>')
     expect(drawn).toContain('<red>! server 00000002')
     expect(drawn).toContain('<yellow>1,001</yellow>')
-    expect(drawn.replace(/<\/?[a-z]+>/g, '')).toBe(screen(differs))
+    expect(drawn.replace(/<\/?[a-z]+>/g, '')).toBe(verbose(differs))
   })
 })
 
@@ -176,7 +230,9 @@ test('no line exceeds the terminal width, for any content', () => {
           before: new Map(members.map(({ id }) => [id, sample(0)])),
           silences: new Map([['00000001', { code: 'serverUnreachable', text: why }]]),
         })
-        const lines = drawScreen(overviewOf(given), { columns, paint: (_, one) => one }).split('\n')
+        const lines = drawScreen(overviewOf(given), { ...PLAIN, columns, isVerbose: true }).split(
+          '\n',
+        )
         for (const line of lines) expect(line.length, line).toBeLessThanOrEqual(columns)
       },
     ),
@@ -215,14 +271,17 @@ test('the commands that protect keys are not wrapped', () => {
 })
 
 test('a voter that has just failed to answer is not counted as responding', () => {
-  expect(screen({ silences: new Map([['00000003', REFUSED]]) })).toContain(
-    'voters: 3, responding: 2, quorum: 2\ntolerance: no server may fail now\n',
+  expect(screen({ silences: new Map([['00000003', REFUSED]]) })).toMatch(
+    /no server may fail now\n.*voters: 3, responding: 2/,
   )
 })
 
 test('a learner may fail only while the sole voter answers', () => {
-  const two = status({ members: [member(1), member(2, { voter: false })], hasToken: true })
-  expect(screen({ status: two })).toContain('no machine may fail except a learner\n')
+  const two = status({
+    members: [member(1), member(2, { voter: false, sip: '10.0.0.2' })],
+    hasToken: true,
+  })
+  expect(screen({ status: two })).toContain('no machine may fail except 10.0.0.2\n')
   const silences = new Map([['00000001', REFUSED]])
   expect(screen({ status: two, silences })).toContain('no machine may fail now\n')
 })

@@ -61,11 +61,12 @@ test.each([
 ])('of %s, %d may fail', (states, count) => {
   const told = leaderStatusOf(states)
   const seen = observationFrom(told)
-  const phrase = new RegExp(`: ${count || 'no'} machines? may fail`)
   expect(overviewOf(seen).mayFail).toBe(count)
   expect(shardsOf(seen)[0]?.mayFail).toBe(count)
   expect(describeTolerance(told)).toContain(count ? `can survive ${count} dead` : 'cannot survive')
-  expect(describeStatus(told)).toMatch(phrase)
+  expect(describeStatus(told)).toMatch(
+    new RegExp(`^machines +${count || 'no'} machines? may fail`, 'm'),
+  )
   expect(/can lose (\w+)/.exec(verdictOf(seen).margin)?.[1]).toBe([undefined, 'one', '2'][count])
 })
 

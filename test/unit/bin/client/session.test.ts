@@ -225,7 +225,9 @@ describe('images', () => {
 })
 
 test('status, help', async () => {
-  expect(await say('status')).toMatch(/^cluster c1: no leader: it is a test/)
+  expect(await say('status')).toMatch(
+    /^cluster.*: reads and writes may fail\s+! no leader: it is a test/,
+  )
   expect(await say('help')).toMatch(/^ {2}set <key> <value> +store a value/m)
   expect(await say('help set')).toContain('--expires <seconds>')
   for (const line of (await say('help')).split('\n')) expect(line.length).toBeLessThanOrEqual(100)

@@ -4,6 +4,7 @@ import { describePlan, shardListingOf } from '../../../../bin/store/shards/table
 import type { Observation } from '../../../../src/admin/observation.ts'
 import { overviewOf } from '../../../../src/admin/overview.ts'
 import { whyNoneMayStop } from '../../../../src/admin/restart-check.ts'
+import { PLAIN } from '../../../../src/admin/screen-text.ts'
 import { drawScreen } from '../../../../src/admin/status-screen.ts'
 import type {
   ClusterStatus,
@@ -12,6 +13,7 @@ import type {
 } from '../../../../src/protocol/cluster/status.ts'
 import { member, observation, status } from '../../../support/bin/sightings.ts'
 
+const VERBOSE = { ...PLAIN, isVerbose: true }
 const idOf = (at: number) => `0000000${at}`
 
 /** Servers 1 to 3 are shard 0 and have a long log; 4 to 6 are shard 1, where 4 leads. */
@@ -98,17 +100,26 @@ describe('an overview', () => {
     expect(overview.problems).toMatchObject([
       { kind: 'noLeader', code: 'noCluster', server: null, text: `no leader: ${why}` },
     ])
-    expect(drawScreen(overview)).toBe(`\
-cluster (none yet): no leader: 3 servers have registered, a new cluster of 2
-  shards needs 4
+    expect(drawScreen(overview, VERBOSE)).toMatchInlineSnapshot(`
+      "cluster (none yet): reads and writes fail
 
-  server    role  clients        position  behind  heard
-  00000001  new   10.0.0.1:7001         0       ?  0.1 s
+      ! no leader: 3 servers have registered, a new cluster of 2 shards needs 4. Start
+        its servers with raftcached addsrv.
 
-membership: every server is a voter
-reads: quorum
-load balancer: 10.0.0.9:5002
-`)
+      servers      no server may fail now
+                   10.0.0.1:7001  00000001  has not joined
+
+      cluster (none yet): no leader: 3 servers have registered, a new cluster of 2
+        shards needs 4
+
+        server    role  clients        position  behind  heard
+        00000001  new   10.0.0.1:7001         0       ?  0.1 s
+
+      membership: every server is a voter
+      reads: quorum
+      load balancer: 10.0.0.9:5002
+      "
+    `)
     expect(describePlan(shardListingOf(seen(divided(waiting, [none, none], given))))).toBe(
       `cluster (none yet): ${why}\n`,
     )
@@ -148,31 +159,46 @@ describe('a server may be stopped', () => {
 
 test('the screen has a shard column and one line per shard', () => {
   const given = divided(ours({ 5: dead }), [{}, { membership: '00000005 does not answer' }])
-  expect(drawScreen(overviewOf(seen(given)))).toBe(`\
-cluster c1: 2 shards, each has a leader
+  expect(drawScreen(overviewOf(seen(given)), VERBOSE)).toMatchInlineSnapshot(`
+    "cluster of 6 servers in 2 shards: needs attention
 
-! server 00000005, 10.0.0.1:7005, does not answer: last heard 5.0 s ago
+    ! server 00000005, 10.0.0.1:7005, does not answer: last heard 5.0 s ago. Start
+      00000005 at 10.0.0.1:7005 again; if it is running, check the network.
 
-  shard  server    role      clients        position  behind  heard
-      0  00000001  leader    10.0.0.1:7001      1000       0  0.1 s
-      0  00000002  follower  10.0.0.1:7002      1000       0  0.1 s
-      0  00000003  follower  10.0.0.1:7003      1000       0  0.1 s
-      1  00000004  leader    10.0.0.1:7004        10       0  0.1 s
-      1  00000005  dead      10.0.0.1:7005        10       0  5.0 s
-      1  00000006  follower  10.0.0.1:7006        10       0  0.1 s
+    shard 0      1 server may fail now
+                 a majority is 2 (voters: 3, responding: 3)
+                 10.0.0.1:7001  00000001  up, leader
+                 10.0.0.1:7002  00000002  up
+                 10.0.0.1:7003  00000003  up
+    shard 1      no server may fail now
+                 a majority is 2 (voters: 3, responding: 2)
+                 10.0.0.1:7004  00000004  up, leader
+                 10.0.0.1:7005  00000005  does not answer
+                 10.0.0.1:7006  00000006  up
 
-shard 0: 3 voters, 1 may fail; every server is a voter
-shard 1: 3 voters, of which 2 answer, none may fail; 00000005 does not answer
-reads: quorum
-load balancer: 10.0.0.9:5002
-`)
+    cluster c1: 2 shards, each has a leader
+
+      shard  server    role      clients        position  behind  heard
+          0  00000001  leader    10.0.0.1:7001      1000       0  0.1 s
+          0  00000002  follower  10.0.0.1:7002      1000       0  0.1 s
+          0  00000003  follower  10.0.0.1:7003      1000       0  0.1 s
+          1  00000004  leader    10.0.0.1:7004        10       0  0.1 s
+          1  00000005  dead      10.0.0.1:7005        10       0  5.0 s
+          1  00000006  follower  10.0.0.1:7006        10       0  0.1 s
+
+    shard 0: 3 voters, 1 may fail; every server is a voter
+    shard 1: 3 voters, of which 2 answer, none may fail; 00000005 does not answer
+    reads: quorum
+    load balancer: 10.0.0.9:5002
+    "
+  `)
   const lacking = overviewOf(seen(divided(ours(), [{}, leaderless])))
   const fallen = divided(ours({ 5: dead, 6: dead }), [{}, leaderless])
-  expect(drawScreen(overviewOf(seen(fallen)))).toContain(
-    '\nshard 1: 3 voters, of which 1 answers, too few for a majority\n',
+  expect(drawScreen(overviewOf(seen(fallen)), VERBOSE)).toContain(
+    '\nshard 1: 3 voters, of which 1 answers, too few for a majority',
   )
   expect(drawScreen(lacking)).toMatch(
-    /^cluster c1: 2 shards, no leader in shard 1\n\n! shard 1 has no leader: /,
+    /^cluster of \d servers in 2 shards: in shard 1, reads and writes of its keys fail\n\n! shard 1 has no leader: /,
   )
 })
 

@@ -53,26 +53,26 @@ const shard = (index: number, leader: string | null, ats: number[]) => {
 const GO_ON = 'reads and writes continue.'
 const ONE = 'The cluster can lose one server and stay available.'
 const NONE = 'No other server may fail now.'
-const UNFIT = 'Stop no server now: not every voter is healthy enough to take over.'
+const UNFIT = 'Stop no server now: not every server is healthy enough to take over.'
 
 test.each([
   [`well: The cluster is healthy; ${GO_ON} ${ONE}`, seen()],
   [
-    `warn: The two voters tolerate no failure; ${GO_ON} No server may fail now.`,
+    `warn: The two servers tolerate no failure; ${GO_ON} No server may fail now.`,
     seen({ members: [member(1), member(2)] }),
   ],
   [`warn: Server 00000003 does not answer; ${GO_ON} ${NONE}`, third(DEAD)],
   // The others still take it for alive.
   [`warn: Server 00000002 does not answer; ${GO_ON} ${NONE}`, answering(1, 3)],
   [`down: The leader does not answer: reads and writes may fail. ${NONE}`, answering(2, 3)],
-  ['down: Only 1 of 3 voters answers: reads and writes may fail. Too many', answering(1)],
+  ['down: Only 1 of 3 servers answers: reads and writes may fail. Too many', answering(1)],
   ['down: No server leads: reads and writes fail. No server may fail now.', seen({ leader: null })],
   [
     'down: There is no cluster yet: reads and writes fail.',
     seen({ cluster: null, leader: null, members: [] }),
   ],
   [
-    'down: There is only one voter: reads continue, writes are refused.',
+    'down: There is only one server: reads continue, writes are refused.',
     seen({ members: [member(1)] }),
   ],
   [
@@ -102,7 +102,7 @@ test.each([
     telling({ disk_free: 5, disk_kept_free: 10 }, 2, 3),
   ],
   [
-    'down: Only 1 of 3 voters of shard 1 answers: reads and writes of its keys fail. Too many',
+    'down: Only 1 of 3 servers of shard 1 answers: reads and writes of its keys fail. Too many',
     seen({
       members: [1, 2, 3, 4, 5, 6].map((at) => member(at, { alive: at < 5 })),
       shards: [shard(0, id(1), [1, 2, 3]), shard(1, null, [4, 5, 6])],
@@ -209,7 +209,7 @@ test.each([
     seen({ members: [member(1), member(2, FULL), member(3, FULL)] }),
   ],
   ['Memory is full: reads continue', telling({ bytes: 2 ** 30 - 9, limit_maxbytes: 2 ** 30 }, 1)],
-  ['The only voter does not answer', seen({ leader: null, members: [member(1, DEAD)] })],
+  ['The main server does not answer', seen({ leader: null, members: [member(1, DEAD)] })],
 ])('while no request is refused: %s', (expected, heard) => {
   const { sentence, margin } = verdictOf(heard)
   expect(`${sentence} ${margin}`).toContain(expected)

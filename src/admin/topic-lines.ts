@@ -1,21 +1,15 @@
-/** Lays out the view of a single server for `status`. Pure. */
+/** Lays out a topic for `status`. Pure. */
 
 import { printableMessage } from '../protocol/printable.ts'
-import type { Phrase, SingleServerView, ViewTopic } from './single-server-view.ts'
+import type { ScreenOptions } from './screen-text.ts'
+import type { Phrase, ViewTopic } from './store-view.ts'
 
-const TITLE_COLUMNS = 13
+export const TITLE_COLUMNS = 13
 
-interface Look {
-  readonly columns: number
-  readonly paint: (style: 'bold' | 'yellow', text: string) => string
-}
-
-/** @returns the lines of each group. */
-export function topicBlocks({ groups }: SingleServerView, look: Look): string[][] {
-  return groups.map(({ topics }) => topics.flatMap((topic) => topicLines(topic, look)))
-}
-
-function topicLines({ title, value, notes, command, isAlarming }: ViewTopic, look: Look): string[] {
+export function topicLines(
+  { title, value, notes, command, isAlarming }: ViewTopic,
+  look: ScreenOptions,
+): string[] {
   const columns = look.columns - TITLE_COLUMNS
   const lines = [
     ...filled([value], columns).map((line) => look.paint(isAlarming ? 'yellow' : 'bold', line)),

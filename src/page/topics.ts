@@ -1,10 +1,10 @@
-/** Lays out the view of a single server as cards. */
+/** Lays out groups of topics as cards. */
 import { commandLine } from './commands.ts'
 import type { Phrase, SingleServerView, ViewTopic } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { percent } from './words.ts'
 
-export function singleServerCards({ groups }: SingleServerView): Tree {
+export function topicCards(groups: SingleServerView['groups']): Tree {
   return groups.map(({ title, topics }) =>
     tag(
       'section',

@@ -1,5 +1,5 @@
 /**
- * Describes a single server in topics, which the status screen and the web page only lay out. Pure.
+ * Describes a single server or a cluster in topics, which the status screen and the web page only lay out. Pure.
  * A fact that the server did not report is omitted, never guessed.
  */
 
@@ -16,32 +16,87 @@ import { unescapeKey } from '../protocol/escaped-key.ts'
 import { bytesOf } from '../protocol/latin1.ts'
 import { printableKey } from '../protocol/printable.ts'
 import { describeAgo, describeSpan, secondsText, shortCountText, shortSizeText } from './format.ts'
-import type { MemberStats } from './member-stats.ts'
+import { type MemberStats, sum } from './member-stats.ts'
 import type { Overview } from './overview.ts'
 import type { SingleServer } from './single-server.ts'
+import { onePerShard, type StoreFacts } from './store-facts.ts'
 
 export type { Phrase, SingleServerView, ViewTopic }
 
+type Groups = SingleServerView['groups']
+
+/** Which of the optional steps are offered: a first backup, and then more machines. */
+export type Offers = 'all' | 'first' | 'none'
+
+const NO_FAILOVER = 'one, so there is no failover'
+
 /** @param flags The flags with which a command reaches this server. */
-export function singleServerView(overview: Overview, flags = ''): SingleServerView | null {
+export function singleServerView(
+  overview: Overview,
+  flags = '',
+  offers: Offers = 'all',
+): SingleServerView | null {
   const { singleServer: server, members } = overview
   const [member] = members
   if (!server || !member) return null
-  const groups = [
-    { title: 'Items', topics: [memory(server, member), ...keptAndCache(server, member)] },
-    {
-      title: 'Durability',
-      topics: [restart(server, overview), data(server, member), backup(overview, flags)],
-    },
-    { title: 'Activity', topics: [hitRate(server), evictions(server, member), clients(member)] },
-    { title: 'Server', topics: [version(member), machines(server, overview, flags)] },
-  ]
+  const lastBackup = backup(overview, flags, offers)
+  const offersMachines = offers === 'all' || (offers === 'first' && !lastBackup.command)
   return {
     name: `server ${member.id}${server.address === null ? '' : ` at ${server.address}`}`,
-    groups: groups
-      .map(({ title, topics }) => ({ title, topics: topics.filter((each) => each !== null) }))
-      .filter(({ topics }) => topics.length > 0),
+    groups: groupsOf({
+      Items: [memory(server, member), ...keptAndCache(server, member)],
+      Durability: [restart(server, overview), data(member, server.dataDirectory), lastBackup],
+      Activity: [hitRate(server), evictions(server, member), clients(member)],
+      Server: [
+        version(member),
+        offersMachines ? machines(server, overview, flags) : topic('Machines', NO_FAILOVER),
+      ],
+    }),
   }
+}
+
+/** The same topics for a cluster, as if it were one server; none for a single server. */
+export function clusterGroups(overview: Overview, flags = '', offers: Offers = 'all'): Groups {
+  const { store } = overview
+  if (!store) return []
+  const total = totalOf(overview)
+  const lastBackup = backup(overview, flags, offers)
+  if (!total) return groupsOf({ Durability: [overview.backup ? lastBackup : null] })
+  return groupsOf({
+    Items: [memory(store, total), ...keptAndCache(store, total)],
+    Durability: [restart(store, overview), data(total, null), lastBackup],
+    Activity: [hitRate(store), evictions(store, total), clients(total)],
+    Server: [version(total)],
+  })
+}
+
+/** Counts each item once, and the clients of all members. The free space is that of the fullest disk. */
+function totalOf({ members, readsPerSecond, writesPerSecond }: Overview): MemberStats | null {
+  const copies = onePerShard(members)
+  const [first] = copies
+  if (!first) return null
+  const free = members.flatMap(({ diskFreeBytes }) => diskFreeBytes ?? [])
+  const limits = copies.map((each) => each.memoryLimitBytes)
+  return {
+    ...first,
+    uptimeS: null,
+    items: sum(copies.map((each) => each.items)),
+    itemBytes: sum(copies.map((each) => each.itemBytes)),
+    memoryLimitBytes: limits.includes(0) ? 0 : sum(limits),
+    keptEvictions: sum(copies.map((each) => each.keptEvictions)),
+    logBytes: sum(copies.map((each) => each.logBytes)),
+    keystoreBytes: sum(copies.map((each) => each.keystoreBytes)),
+    diskFreeBytes: free.length > 0 ? Math.min(...free) : null,
+    connections: sum(members.map((each) => each.connections)),
+    readsPerSecond,
+    writesPerSecond,
+  }
+}
+
+function groupsOf(byTitle: Readonly<Record<string, readonly (ViewTopic | null)[]>>): Groups {
+  return Object.entries(byTitle)
+    .map(([title, topics]) => ({ title, topics: topics.filter((each) => each !== null) }))
+    .filter(({ topics }) => topics.length > 0)
 }
 
 /** Adds flags to a command line, before any `--`. */
@@ -69,7 +124,7 @@ function literal(bytes: string): Phrase[number] {
 
 // ---------------------------------------------------------------- items
 
-function memory({ keptBytes, cacheBytes }: SingleServer, member: MemberStats): ViewTopic | null {
+function memory({ keptBytes, cacheBytes }: StoreFacts, member: MemberStats): ViewTopic | null {
   const { items, itemBytes, memoryLimitBytes: limit } = member
   if (items === null || itemBytes === null) return null
   const used = `${shortSizeText(itemBytes)}${limit ? ` of ${shortSizeText(limit)}` : ', no limit'}`
@@ -85,7 +140,7 @@ const STORAGE = {
   durable: 'on disk; a flush removes the kept items too',
   cacheMode: 'cache mode, on disk; a flush spares the kept items',
   volatile: 'volatile cache, in memory only; a flush spares the kept items',
-  persistSessions: 'in memory only, except possible sessions; a flush removes those too',
+  persistSessions: 'a flush removes them all, and spares the kept items',
 } as const
 
 const WHEN_FULL = {
@@ -93,14 +148,12 @@ const WHEN_FULL = {
   evict: 'evicted only as a last resort, the least used first',
 } as const
 
-function keptAndCache(server: SingleServer, { whenFull }: MemberStats): ViewTopic[] {
+function keptAndCache(server: StoreFacts, { whenFull }: MemberStats): ViewTopic[] {
   const { keptBytes, cacheBytes, prefixes, userPrefix, cache } = server
   if (keptBytes === null || cacheBytes === null) return []
   const keys = prefixes && describeKeys(prefixes)
   const scope = userPrefix ? ['within', literal(unescapeKey(userPrefix)), 'only:'] : []
-  const unnamed =
-    cache === 'persistSessions' && 'possible sessions survive a restart without being kept'
-  const kept = [keys && [...scope, ...keys.kept], whenFull && WHEN_FULL[whenFull], unnamed]
+  const kept = [keys && [...scope, ...keys.kept], whenFull && WHEN_FULL[whenFull]]
   const cached = [keys && [...scope, ...keys.cache], cache && STORAGE[cache]]
   return [
     { ...topic('Kept', shortSizeText(keptBytes), ...kept), legend: 'kept' },
@@ -109,7 +162,7 @@ function keptAndCache(server: SingleServer, { whenFull }: MemberStats): ViewTopi
 }
 
 /** A key is cache if it matches `evict`, unless it matches `keep` and not `except`. */
-function describeKeys(lists: NonNullable<SingleServer['prefixes']>): {
+function describeKeys(lists: NonNullable<StoreFacts['prefixes']>): {
   kept: Phrase
   cache: Phrase
 } {
@@ -145,7 +198,7 @@ function coveredBy(cover: PrefixList, list: PrefixList): PrefixList {
 
 // ---------------------------------------------------------------- durability
 
-function restart(server: SingleServer, { problems }: Overview): ViewTopic | null {
+function restart(server: StoreFacts, { problems }: Overview): ViewTopic | null {
   const { cache, cacheBytes, isVolatilePending } = server
   const has = (wanted: string) => problems.some(({ code }) => code === wanted)
   const loses = (what: string, note: string) => topic('Restart', `loses ${what}`, note)
@@ -166,7 +219,7 @@ function restart(server: SingleServer, { problems }: Overview): ViewTopic | null
   return { ...loses(what, 'kept items survive a restart and a crash'), isAlarming }
 }
 
-function data({ dataDirectory }: SingleServer, member: MemberStats): ViewTopic | null {
+function data(member: MemberStats, dataDirectory: string | null): ViewTopic | null {
   const { logBytes, keystoreBytes, diskFreeBytes } = member
   if (logBytes === null || keystoreBytes === null) return null
   const free = diskFreeBytes === null ? '' : `, ${shortSizeText(diskFreeBytes)} free`
@@ -174,9 +227,9 @@ function data({ dataDirectory }: SingleServer, member: MemberStats): ViewTopic |
   return topic('Data', `${shortSizeText(logBytes + keystoreBytes)} on disk${free}`, where)
 }
 
-function backup({ backup = {} }: Overview, flags: string): ViewTopic {
+function backup({ backup = {} }: Overview, flags: string, offers: Offers): ViewTopic {
   const { ageMs, everyMs, failure } = backup
-  const isDue = ageMs === undefined && everyMs === undefined
+  const isDue = offers !== 'none' && ageMs === undefined && everyMs === undefined
   return {
     ...topic(
       'Last backup',
@@ -191,7 +244,7 @@ function backup({ backup = {} }: Overview, flags: string): ViewTopic {
 
 // ---------------------------------------------------------------- activity
 
-function hitRate({ hits, misses }: SingleServer): ViewTopic | null {
+function hitRate({ hits, misses }: StoreFacts): ViewTopic | null {
   if (hits === null || misses === null) return null
   const reads = hits + misses
   if (reads === 0) return topic('Hit rate', 'no reads yet')
@@ -200,7 +253,7 @@ function hitRate({ hits, misses }: SingleServer): ViewTopic | null {
   return topic('Hit rate', `${percent} % of ${countedShort(reads, 'read')} so far`)
 }
 
-function evictions({ evictions }: SingleServer, { keptEvictions }: MemberStats): ViewTopic | null {
+function evictions({ evictions }: StoreFacts, { keptEvictions }: MemberStats): ViewTopic | null {
   if (evictions === null) return null
   const kept = keptEvictions ? `, including ${countedShort(keptEvictions, 'kept item')}` : ''
   return topic('Evictions', `${evictions === 0 ? 'none' : shortCountText(evictions)} so far${kept}`)
@@ -229,7 +282,7 @@ function machines(
   { hasToken }: Overview,
   flags: string,
 ): ViewTopic {
-  const advising = (...note: Phrase) => topic('Machines', 'one, so there is no failover', note)
+  const advising = (...note: Phrase) => topic('Machines', NO_FAILOVER, note)
   if (!canInvite)
     return advising('to add machines, upgrade this server, then run raftcached invite')
   // Without --cluster, the command would restart the service, which is another server.
