@@ -1,5 +1,5 @@
 /**
- * The client library's public types. `connect` is in client.ts; docs/reference/errors.md lists the errors.
+ * The client library's public types. `connect` is in client.ts; docs/reference/library.md lists the errors.
  *
  *     const client = await connect('127.0.0.1:5002')
  *     await client.set('greeting', 'hello', { expiresInS: 3_600 })
@@ -87,7 +87,7 @@ export interface DeleteOptions extends CallOptions {
   readonly casUnique?: bigint
 }
 
-/** Options of `keys`. The timeout applies to each wait for a server that has failed. */
+/** Options of `flushAll`. Without `timeoutMs`, it waits for as long as the flush makes progress. */
 export interface FlushOptions extends CallOptions {
   /** Flushes after this many seconds, instead of immediately. */
   readonly delayS?: number
@@ -95,6 +95,7 @@ export interface FlushOptions extends CallOptions {
   readonly all?: boolean
 }
 
+/** Options of `keys`. The timeout applies to each wait for a server that has failed. */
 export interface KeysOptions extends CallOptions {
   /** Default: all keys. */
   readonly prefix?: string
@@ -301,7 +302,10 @@ export interface Client {
    * @returns the key's resulting value, or null.
    */
   update(key: string, change: Change, options?: WriteOptions | number): Promise<Buffer | null>
-  /** Removes all items. In cache mode it removes only the evictable ones, unless `all` is set. */
+  /**
+   * Removes all items. In cache mode it removes only the evictable ones, unless `all` is set. A failed
+   * flush may have cleared some shards; `definite` is then false.
+   */
   flushAll(options?: FlushOptions): Promise<void>
   /**
    * Reads the statistics of the leader, or of another server if the leader is unreachable. In a
@@ -323,7 +327,7 @@ export interface Client {
     options?: WatchOptions,
   ): AsyncIterableIterator<WatchEvent>
   /**
-   * Waits until no other client holds the lock, and acquires it. Waiters are not served in order.
+   * Waits until no other client holds the lock, and acquires it. Waiters are served only roughly in order.
    * @param name The lock's key. It must not be used for anything else.
    */
   lock(name: string, options?: LockOptions): Promise<Lock>

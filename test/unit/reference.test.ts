@@ -12,9 +12,9 @@ import { ROOT } from '../support/root.ts'
 const REFERENCE = join(ROOT, 'docs', 'reference')
 const HINT = 'run `npm run docs -- reference`'
 
-test('cli.md is current', async () => {
-  const page = cliPage([await storeProgram(), clientProgram()])
-  await expect(page, HINT).toMatchFileSnapshot(join(REFERENCE, 'cli.md'))
+test('commands.md is current', async () => {
+  const page = cliPage(await storeProgram(), clientProgram())
+  await expect(page, HINT).toMatchFileSnapshot(join(REFERENCE, 'commands.md'))
 })
 
 test('metrics.md is current, and lists every metric that the source names', async () => {

@@ -166,8 +166,8 @@ describe('docs', () => {
     expect(PROGRAMS.length).toBeGreaterThanOrEqual(4)
   })
 
-  test('the library guide lists exactly the programs in examples/', () => {
-    const page = readPage(guide('use-the-library.md'))
+  test('the library's page lists exactly the programs in examples/', () => {
+    const page = readPage('docs/reference/library.md')
     const named = [...page.matchAll(/`node examples\/(\S+)`/g)].map(([, name]) => name)
     const programs = readdirSync(join(ROOT, 'examples')).filter((name) => name.endsWith('.mjs'))
     expect(named.sort()).toEqual(programs.sort())

@@ -31,7 +31,7 @@ test("the guide's command builds and installs a Git repository globally", {
     '{"name":"compiler","version":"1.0.0"}',
   )
   writeFileSync(join(repository, 'compiler', 'output'), '#!/bin/sh\necho built\n')
-  const lines = commandsOf('sh manual', 'docs/guides/deploy.md')
+  const lines = commandsOf('sh manual', 'docs/deployments/without-the-package.md')
   const install = lines
     .find((line) => line.includes('git+'))
     ?.replace(/git\+\S+/, `git+file://${repository}`)

@@ -1,4 +1,4 @@
-/** The steps of docs/guides/recover.md for a shard 0 whose data predates a shrink. */
+/** The steps of docs/deployments/shards.md for a shard 0 whose data predates a shrink. */
 import { expect, test } from 'vitest'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
 import { findLostShard } from '../../../src/admin/lost-shard.ts'

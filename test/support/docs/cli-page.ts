@@ -1,9 +1,9 @@
-/** Generates docs/reference/cli.md from the definitions that `--help` prints. */
+/** Generates docs/reference/commands.md from the definitions that `--help` prints. */
 import type { Command, Option } from 'commander'
 import { GENERATED, table } from './markdown.ts'
 
 const INTRODUCTION = `\
-# Command line
+# Commands
 
 ${GENERATED}
 
@@ -11,60 +11,115 @@ ${GENERATED}
 also has them under the names \`store\` and \`client\`.
 
 Unless its description says otherwise, each flag has an environment variable: \`--auth-file\` is \`RAFTCACHED_AUTH_FILE\`.
-A flag overrides its variable, and an empty variable is ignored. Set a switch's variable to \`1\` or \`0\`.`
+A flag overrides its variable, and an empty variable is ignored. Set a switch's variable to \`1\` or \`0\`.
+Set \`RAFTCACHED_LB\`, \`RAFTCACHED_LBPORT\` and the TLS variables for one process at a time, because they mean different things to servers and to clients.`
 
-/** A flag that this many commands define identically is described once for their program. */
-const COMMON_FLAG_COMMANDS_MIN = 6
+type Row = readonly [flag: string, description: string, fallback: string]
 
-export function cliPage(programs: readonly Command[]): string {
-  return `${[INTRODUCTION, ...programs.flatMap(programSection)].join('\n\n')}\n`
+/** Something that these commands define identically. */
+interface Group<T> {
+  readonly item: T
+  readonly commands: Command[]
 }
 
-function programSection(program: Command): string[] {
-  const commands = program.commands
-  const common = commonRows(commands)
-  const isUniversal = commands.every((command) => hasAll(command, common))
-  const links = commands.map((command) => [
-    `[\`${command.name()}\`](#${anchorOf(program)}-${command.name()})`,
+const FLAG_COLUMNS = ['Flag', 'Description', 'Default']
+
+export function cliPage(store: Command, client: Command): string {
+  return `${[INTRODUCTION, ...storeSection(store), ...clientSection(client)].join('\n\n')}\n`
+}
+
+function storeSection(program: Command): string[] {
+  const shared = flagsOf(program).filter(({ commands }) => commands.length > 1)
+  const links = program.commands.map((command) => [
+    `[\`${command.name()}\`](#${program.name()}-${command.name()})`,
     command.description(),
   ])
   return [
     `## ${program.name()}`,
     table(['Command', 'Description'], links),
-    ...notes(program),
-    `### Common flags of ${program.name()}`,
-    isUniversal ? 'Every command accepts these flags:' : 'Several commands accept these flags:',
-    ...optionTable(common),
-    ...commands.flatMap((command) => commandSection(program, command, common, isUniversal)),
+    ...notes(program).map(fenced),
+    ...program.commands.flatMap((command) => commandSection(program, command, shared)),
+    '## Shared flags',
+    flagTable(program, shared),
   ]
-}
-
-function anchorOf(program: Command): string {
-  return program.name().replace(' ', '-')
 }
 
 function commandSection(
   program: Command,
   command: Command,
-  common: readonly Row[],
-  isUniversal: boolean,
+  shared: readonly Group<Row>[],
 ): string[] {
   const name = `${program.name()} ${command.name()}`
   const described = command.registeredArguments.filter(({ description }) => description)
   const args = described.map((argument) => [`\`${argument.name()}\``, argument.description])
-  const omitted = omittedRows(command, common)
+  const sharedFlags = shared
+    .filter(({ commands }) => commands.includes(command))
+    .map(({ item }) => longFlagOf(item))
+  const ownRows = rowsOf(command).filter((row) => !sharedFlags.includes(longFlagOf(row)))
   return [
     `### ${name}`,
     fenced(`${name} ${command.usage()}\n\n${command.description()}`),
     ...command.aliases().map((alias) => `Alias: \`${program.name()} ${alias}\``),
     ...(args.length > 0 ? [table(['Argument', 'Description'], args)] : []),
-    ...optionTable(rowsOf(command).filter((row) => !includes(omitted, row))),
-    ...(omitted.length === 0 || isUniversal ? [] : [commonFlagsLink(program, common, omitted)]),
-    ...notes(command),
+    ...(ownRows.length > 0 ? [table(FLAG_COLUMNS, ownRows)] : []),
+    ...(sharedFlags.length > 0 ? [`[Shared flags](#shared-flags): ${codeList(sharedFlags)}`] : []),
+    ...notes(command).map(fenced),
   ]
 }
 
-type Row = readonly [flag: string, description: string, fallback: string]
+/** The client's commands are small and alike, so they share their tables. */
+function clientSection(program: Command): string[] {
+  const usages = program.commands.map((command) => [
+    `\`${command.name()}${command.usage().replace('[options]', '')}\``,
+    command.description(),
+  ])
+  return [
+    `## ${program.name()}`,
+    '[Command-line client](client.md) has examples.',
+    table(['Command', 'Description'], usages),
+    flagTable(program, flagsOf(program)),
+    ...notes(program).map(fenced),
+    ...groupsOf(program, notesWithoutExamples).flatMap(({ item, commands }) => [
+      `### ${program.name()} ${commands.map((command) => command.name()).join(', ')}`,
+      fenced(item),
+    ]),
+  ]
+}
+
+function groupsOf<T>(program: Command, itemsOf: (command: Command) => T[]): Group<T>[] {
+  const groups = new Map<string, Group<T>>()
+  for (const command of program.commands) {
+    for (const item of itemsOf(command)) {
+      const key = JSON.stringify(item)
+      groups.set(key, { item, commands: [...(groups.get(key)?.commands ?? []), command] })
+    }
+  }
+  return [...groups.values()]
+}
+
+function flagsOf(program: Command): Group<Row>[] {
+  return groupsOf(program, rowsOf).sort((a, b) =>
+    longFlagOf(a.item).localeCompare(longFlagOf(b.item), 'en'),
+  )
+}
+
+function flagTable(program: Command, flags: readonly Group<Row>[]): string {
+  const rows = flags.map(({ item, commands }) => [
+    ...item,
+    commands.length === program.commands.length
+      ? 'all'
+      : codeList(commands.map((command) => command.name())),
+  ])
+  return table([...FLAG_COLUMNS, 'Commands'], rows)
+}
+
+function longFlagOf([flag]: Row): string {
+  return /--[\w-]+/.exec(flag)?.[0] ?? flag
+}
+
+function codeList(words: readonly string[]): string {
+  return words.map((word) => `\`${word}\``).join(', ')
+}
 
 function rowsOf(command: Command): Row[] {
   return command
@@ -90,42 +145,10 @@ function variableNote({ long = '', envVar }: Option): string {
   return envVar === regular ? '' : ` (variable \`${envVar}\`)`
 }
 
-/** The flags that many commands share, taken from the command that has the most of them. */
-function commonRows(commands: readonly Command[]): Row[] {
-  const tables = commands.map(rowsOf)
-  const isCommon = (row: Row) =>
-    tables.filter((rows) => includes(rows, row)).length >= COMMON_FLAG_COMMANDS_MIN
-  return tables
-    .map((rows) => rows.filter(isCommon))
-    .reduce((most, rows) => (rows.length > most.length ? rows : most), [])
-}
-
-/** A command that has only a few of the common flags keeps them in its own table. */
-function omittedRows(command: Command, common: readonly Row[]): Row[] {
-  const rows = rowsOf(command).filter((row) => includes(common, row))
-  return rows.length > common.length / 2 ? rows : []
-}
-
-function commonFlagsLink(
-  program: Command,
-  common: readonly Row[],
-  omitted: readonly Row[],
-): string {
-  const link = `It also accepts the [common flags](#common-flags-of-${anchorOf(program)})`
-  if (omitted.length === common.length) return `${link}.`
-  return `${link} ${omitted.map(([flag]) => flag).join(', ')}.`
-}
-
-function hasAll(command: Command, rows: readonly Row[]): boolean {
-  return rows.every((row) => includes(rowsOf(command), row))
-}
-
-function includes(rows: readonly Row[], row: Row): boolean {
-  return rows.some((other) => other.join() === row.join())
-}
-
-function optionTable(rows: readonly Row[]): string[] {
-  return rows.length > 0 ? [table(['Flag', 'Description', 'Default'], rows)] : []
+function notesWithoutExamples(command: Command): string[] {
+  return notes(command)
+    .map((text) => text.replace(/^Examples?:\n.*/ms, '').trimEnd())
+    .filter((text) => text !== '')
 }
 
 /** The text that `--help` prints after the options, such as examples. */
@@ -138,7 +161,7 @@ function notes(command: Command): string[] {
   })
   command.outputHelp()
   const text = help.replace(command.helpInformation(), '').replace(/^\n+/, '').trimEnd()
-  return text ? [fenced(text)] : []
+  return text ? [text] : []
 }
 
 function fenced(text: string): string {

@@ -24,7 +24,7 @@ export async function metricsPage(): Promise<string> {
 ${GENERATED}
 
 Servers, load balancers and proxies serve \`GET /metrics\` on their HTTP port, in Prometheus text format. See
-[Monitor a cluster](../guides/monitor.md) for scraping and alerts.
+[the monitoring guide](../guides/monitor.md#set-up-prometheus) for scraping and alerts.
 
 ## Server
 
@@ -47,6 +47,19 @@ Servers export these under the names of \`memcached_exporter\`, so its dashboard
 \`stats reset\` resets the counters.
 
 ${metricTable(server, 'memcached_')}
+
+## Dropped messages
+
+\`raftcached_dropped_total\` counts the messages from other machines that a process has rejected. The log names a suspicious sender at most once a minute.
+
+| \`reason\` | Cause |
+|---|---|
+| \`plain\` | A process without a cluster key, or a port scan; a few are normal while you add a key |
+| \`unknownKey\` | A process with a different key |
+| \`forged\` | A datagram that failed authentication |
+| \`repeated\` | A duplicated or replayed datagram; a few are normal if a name has both IPv4 and IPv6 addresses |
+| \`foreign\` | A message for another cluster or an earlier server at this address, or an order from a server that does not lead |
+| \`senseless\` | An invalid message from a faulty member |
 `
 }
 

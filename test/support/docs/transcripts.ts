@@ -63,7 +63,7 @@ export const MANUAL = readdirSync(join(ROOT, 'docs'), { recursive: true, encodin
 export const PAGES = [
   'README.md',
   ...MANUAL.filter((page) => /^docs\/(tutorial|guarantees|guides|deployments)\b/.test(page)),
-  'docs/reference/library.md',
+  ...['client', 'library', 'node-api', 'protocol'].map((name) => `docs/reference/${name}.md`),
 ]
 
 export function canRunPages(): boolean {

@@ -9,10 +9,11 @@ import { getRequest, type LibraryRequest, storeRequest } from '../../../src/clie
 import { type ErrorReply, errorReplyOf } from '../../../src/protocol/memcached/error-replies.ts'
 import { ROOT } from '../../support/root.ts'
 
-const DOCS = join(ROOT, 'docs', 'reference', 'errors.md')
+const DOCS = join(ROOT, 'docs', 'reference', 'library.md')
 
-test('docs/reference/errors.md lists exactly these codes, in order, with their definiteness', () => {
-  const rows = [...readFileSync(DOCS, 'utf8').matchAll(/^\| `(\w+)` \|[^|]+\| (\w+)[^|]*\|/gm)]
+test('docs/reference/library.md lists exactly these codes, in order, with their definiteness', () => {
+  const [section = ''] = /^## Errors$.*?^## /ms.exec(readFileSync(DOCS, 'utf8')) ?? []
+  const rows = [...section.matchAll(/^\| `(\w+)` \|[^|]+\| (\w+)[^|]*\|/gm)]
   const documented = rows.map(([, code, definite]) => [code, definite === 'yes'])
   expect(documented).toEqual(Object.entries(ERROR_CODES))
 })
