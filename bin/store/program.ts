@@ -55,7 +55,7 @@ async function suggestClient(program: Command, word: string): Promise<void> {
   program.on('command:*', () =>
     program
       .showHelpAfterError(false)
-      .error(`error: unknown command '${word}'\n(Did you mean raftcached client ${word}?)`),
+      .error(`error: unknown command '${word}'\n(Did you mean client ${word}?)`),
   )
 }
 

@@ -63,6 +63,6 @@ test.each(['get', 'set', 'delete', 'export'])('raftcached %s suggests the client
     exitCode: 1,
   })
   expect(written.join('')).toBe(
-    `error: unknown command '${word}'\n(Did you mean raftcached client ${word}?)\n`,
+    `error: unknown command '${word}'\n(Did you mean client ${word}?)\n`,
   )
 })

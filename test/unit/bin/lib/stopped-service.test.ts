@@ -29,7 +29,7 @@ test('a stopped service is to be started, and a superseded or removed machine to
   expect(await why(false)).toContain('sudo raftcached join TOKEN')
 })
 
-test('the reason replaces the advice to start a load balancer, but only at the given addresses', async () => {
+test('the reason replaces the general advice, but only at the given addresses', async () => {
   const connect: Io['network']['connect'] = (_, handler) => {
     queueMicrotask(() => handler.onClose(Object.assign(new Error(), { code: 'ECONNREFUSED' })))
     return { write: () => true, destroy() {} } as unknown as Stream
@@ -41,6 +41,6 @@ test('the reason replaces the advice to start a load balancer, but only at the g
       [{ host: 'h', port }],
     )
   await expect(ask(1, 'stopped')).rejects.toThrow(/^stopped$/)
-  await expect(ask(1, null)).rejects.toThrow(/addlb/)
-  await expect(ask(2, 'stopped')).rejects.toThrow(/addlb/)
+  await expect(ask(1, null)).rejects.toThrow(/is it running/)
+  await expect(ask(2, 'stopped')).rejects.toThrow(/is it running/)
 })

@@ -9,7 +9,8 @@ import {
 } from '../../../../../bin/store/up/server-ports.ts'
 import { saveIdentity } from '../../../../../src/server/log/identity.ts'
 import { suiteDirectory } from '../../../../support/directories.ts'
-import { freePorts, io } from '../../../../support/processes.ts'
+import { freePorts } from '../../../../support/ports.ts'
+import { io } from '../../../../support/processes.ts'
 
 const data = suiteDirectory()
 
