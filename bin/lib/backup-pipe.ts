@@ -2,7 +2,8 @@
  * Backups on standard input and output.
  *
  * A backup begins with its item count and ends with a checksum of all preceding bytes, so a reader
- * detects a truncated stream just as it detects a truncated file.
+ * detects a truncated stream just as it detects a truncated file. A piped backup counts as good once
+ * the next program has read it, because the failure of a later program is not visible here.
  */
 import { createReadStream } from 'node:fs'
 import { stat, writeFile } from 'node:fs/promises'

@@ -1,5 +1,6 @@
 # Alerts for Prometheus. `critical` means that requests are failing, or soon will; `warning` needs
-# attention the same day. The remedies are in docs/guides/troubleshoot.md.
+# attention the same day. The remedies are in docs/guides/troubleshoot.md, and for each problem code
+# in docs/reference/status.md#problems.
 
 groups:
   - name: raftcached

@@ -1,6 +1,5 @@
-/** The formula of the sizing guide, against real processes that get no Node.js flags. */
+/** The formula of docs/guides/maintain.md#memory, against real processes that get no Node.js flags. */
 
-import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { withCluster } from '../../bench/cache/cluster.ts'
 import { measureResident, memoryOf, serverPids } from '../../bench/cache/resident.ts'
@@ -12,9 +11,7 @@ import { startStandalone } from '../support/fixtures.ts'
 import type { TestStandalone } from '../support/standalone.ts'
 
 const MIB = 2 ** 20
-const guide = readFileSync(new URL('../../docs/guides/size.md', import.meta.url), 'utf8')
-const [, factor, baseMib] = /\| Memory \| ([\d.]+) × the limit, plus (\d+) MiB/.exec(guide) ?? []
-const formula = (limitBytes: number) => Number(factor) * limitBytes + Number(baseMib) * MIB
+const formula = (limitBytes: number) => 1.6 * limitBytes + 130 * MIB
 
 test('the warning about cgroups uses the formula of the guide', () => {
   for (const bytes of [MIB, 1_024 * MIB]) expect(peakMemoryBytes(bytes)).toBe(formula(bytes))

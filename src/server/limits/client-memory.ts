@@ -26,7 +26,7 @@ export const HOLD_UP_MS = 10_000
 /** Maximum number of waiters woken per event loop turn. */
 const WAKE_MAX = 16
 
-/** The default budget of a server with this memory limit. The formula of size.md includes it. */
+/** The default budget of a server with this memory limit. `peakMemoryBytes` includes it. */
 export function clientMemoryFor(memoryLimitBytes: number): number {
   return Math.min(CLIENT_MEMORY_BYTES, Math.max(32 * MIB, Math.floor(memoryLimitBytes / 8)))
 }

@@ -2,7 +2,13 @@
 import { MIB } from '../../protocol/bytes.ts'
 import { clientMemoryFor } from './client-memory.ts'
 
-/** The formula of docs/guides/size.md. */
+/**
+ * The formula of docs/guides/maintain.md#memory: the peak of a full server under continuous writes,
+ * with 50 clients, pipelines, and values of up to 1 MiB. `MemoryUse` has the parts.
+ *
+ * At a limit of 64 MiB, two loads can exceed it by about 5 MiB: continuous writes of 100 kB to a
+ * cluster, and on Node.js 26, deep pipelines of large writes.
+ */
 export const PEAK_FACTOR = 1.6
 
 export const PEAK_BASE_BYTES = 130 * MIB

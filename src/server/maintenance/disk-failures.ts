@@ -3,6 +3,10 @@
  *
  * A member of a cluster stops in the first two cases, because the others have the data. A standalone
  * server may have the only good copy in its memory, so it refuses writes and keeps serving.
+ *
+ * After a failed write or sync, the writes in flight have an unknown outcome. Kept keys can still be
+ * read and backed up, and a volatile cache works as before. Reads of other evictable keys fail,
+ * because the server can no longer invalidate their values.
  */
 import { asError, type Io, isSystemError } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'

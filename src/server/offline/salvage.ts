@@ -5,6 +5,7 @@
  * A lost item can decide the outcome of a later conditional write, such as `add` or `incr`. Such a key
  * is dropped, unless it is set again. A lost entry may have changed any key: the keys that its bytes
  * still name are dropped, as is the cache of a store in cache mode. The caller must report the rest.
+ * A log that has merely been cut short is not recognized, because a power failure looks the same.
  */
 
 import { crc32 } from 'node:zlib'

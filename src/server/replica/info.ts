@@ -30,7 +30,16 @@ import { type MembershipRules, SILENT_MS } from '../members/membership.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
 
-/** The parts of the process's resident memory, in bytes. The names appear in `stats` and metrics. */
+/**
+ * The parts of the process's resident memory, in bytes. The names appear in `stats` and metrics.
+ *
+ * - `items`: with their index and ranking. At most the limit, plus 30 bytes per evictable item.
+ * - `dead`: dead records and unused space. At most three tenths of the items, plus 20 MiB.
+ * - `snapshot`: replaced items that a snapshot has yet to write. The bound is about an eighth of the
+ *   items, but at least 8 MiB.
+ * - `buffers`: recent log entries, requests and replies. About 30 MiB, plus the client memory in use.
+ * - `other`: Node.js, and buffers that await garbage collection. From 70 to 145 MiB.
+ */
 export type MemoryUse = Readonly<
   Record<'items' | 'dead' | 'snapshot' | 'buffers' | 'other', number>
 >

@@ -1,6 +1,9 @@
 /**
  * The audit trail: logs who changed or copied the cluster, and whose requests were denied.
  * Entries name commands and keys, never values or passwords. All texts are latin1 bytes.
+ *
+ * In the JSON log, an entry has `"audit":true`, and the fields `user`, `address`, `action` and
+ * `outcome`. A request that merely lacks a login is not logged.
  */
 import { type Address, addressText, type Clock, type Timers } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'

@@ -1,6 +1,7 @@
 /** The guides add TLS and users to running servers, and no request of an application fails. */
 import { describe, test } from 'vitest'
 import { blocksIn } from '../../support/docs/pages.ts'
+import { sectionOf } from '../../support/docs/sections.ts'
 import { stepsIn } from '../../support/docs/transcripts.ts'
 import {
   addSettings,
@@ -9,10 +10,9 @@ import {
   GUIDE_TIMEOUT,
   onEachMachine,
   runOnMachines,
-  sectionOf,
 } from './web-machines.ts'
 
-const SERVE = 'serve --keep sessions/ --cache-mode --when-full evict'
+const SERVE = 'serve --keep shop: --cache-mode --when-full evict'
 
 const backUpWith = (settings: string): string =>
   `${settings.trim().replaceAll('/etc/raftcached', '$ETC')} raftcached backup --to backups`
@@ -22,15 +22,12 @@ const expectRefusal = (reason: string): string =>
 
 describe.skipIf(!canCreateMachines()).each(DEPLOYMENTS)('$kind', ({ machines }) => {
   test('gets TLS', GUIDE_TIMEOUT, async () => {
-    const [createCertificate = ''] = stepsIn(
-      sectionOf('enable-tls', 'Try it with a self-signed certificate'),
-    )
-    const section = sectionOf('enable-tls', 'Add TLS to a running cluster')
+    const section = sectionOf('guides/secure', 'Add TLS')
     const [install = '', restart = '', requireTls = ''] = blocksIn('sh manual', section)
     const [serverSettings = '', backupSettings = ''] = blocksIn('ini', section)
     await runOnMachines(machines, [
       SERVE,
-      createCertificate,
+      ...stepsIn(section),
       'start_application',
       onEachMachine(install, addSettings('serve.env', serverSettings), restart),
       'stop_application',
@@ -43,16 +40,15 @@ describe.skipIf(!canCreateMachines()).each(DEPLOYMENTS)('$kind', ({ machines }) 
   })
 
   test('gets users', GUIDE_TIMEOUT, async () => {
-    const [createLogin = '', ...requests] = stepsIn(sectionOf('manage-users', 'Log in'))
-    const section = sectionOf('manage-users', 'Add users to a running cluster')
+    const section = sectionOf('guides/secure', 'Require a login')
+    const [preparation = ''] = section.split('### 2.')
     const [install = '', restart = ''] = blocksIn('sh manual', section)
     const [serverSettings = '', backupSettings = ''] = blocksIn('ini', section)
     await runOnMachines(machines, [
       SERVE,
-      ...stepsIn(sectionOf('manage-users', 'Create users')),
-      createLogin,
+      ...stepsIn(preparation),
+      "(umask 077; echo 'shop:example shop password' > login)",
       'start_application --auth-file login',
-      ...stepsIn(section),
       onEachMachine(
         install,
         addSettings('serve.env', serverSettings),
@@ -60,7 +56,8 @@ describe.skipIf(!canCreateMachines()).each(DEPLOYMENTS)('$kind', ({ machines }) 
         expectRefusal('unauthenticated'),
       ),
       'stop_application',
-      ...requests,
+      'raftcached client set shop:42 alice --auth-file login',
+      'raftcached client set price:1 0 --auth-file login 2>&1 | grep "access denied"',
       backUpWith(backupSettings),
     ])
   })

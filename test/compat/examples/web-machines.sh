@@ -17,8 +17,6 @@ on_each() {
   for n in $(seq "$MACHINES"); do on "$n" "$1" || return; done
 }
 
-sudo() { "$@"; }
-
 # The user namespace has no group raftcached.
 install() { command install "${@/--group=raftcached/--group=0}"; }
 
@@ -54,6 +52,7 @@ create_machines() {
 # Replaces the pages' function. The last machine invites, so that the session talks to a follower.
 serve() {
   local n
+  ln -s web1/data demo
   on "$MACHINES" "start_server ${*@Q}" || return
   [ "$MACHINES" != 1 ] || return 0
   on "$MACHINES" 'raftcached invite --cluster cluster.token && stop_server' &&
@@ -64,11 +63,11 @@ serve() {
 
 # start_application FLAGS...: one process that increments a counter until stop_application.
 start_application() {
-  raftcached client set "sessions/web$MACHINE" 0 "$@" || return
+  raftcached client set "shop:web$MACHINE" 0 "$@" || return
   rm -f "$ETC"/{stop,exit,sent,replies}
   {
     until [ -e "$ETC/stop" ]; do
-      echo "incr sessions/web$MACHINE"
+      echo "incr shop:web$MACHINE"
       sleep 0.1
     done | tee "$ETC/sent" | raftcached client "$@" > "$ETC/replies" 2>&1
     touch "$ETC/exit"

@@ -4,7 +4,6 @@
  */
 import { spawnSync } from 'node:child_process'
 import { shellWord } from '../../../src/protocol/words.ts'
-import { readPage } from '../../support/docs/pages.ts'
 import {
   canRunPages,
   hiddenStep,
@@ -24,17 +23,6 @@ export const DEPLOYMENTS = [
 export function canCreateMachines(): boolean {
   const probe = 'hash nsenter && ip link add type bridge && ip link add type veth'
   return canRunPages() && spawnSync('unshare', [...NAMESPACES, 'bash', '-c', probe]).status === 0
-}
-
-/** The sections of a guide, of which the first is its introduction. */
-export function sectionsOf(guide: string): string[] {
-  return readPage(`docs/guides/${guide}.md`).split(/^## /m)
-}
-
-export function sectionOf(guide: string, heading: string): string {
-  const section = sectionsOf(guide).find((each) => each.startsWith(`${heading}\n`))
-  if (section === undefined) throw new Error(`the guide ${guide} has no section "${heading}"`)
-  return section
 }
 
 /** Runs the lines on one machine after the other, and fails at the first line that fails. */

@@ -318,7 +318,7 @@ function defineTests() {
     await eventually('no leader', async () => (await statusOf(web2)).leader === null)
     await expectRefusal(web2, 'leave', /no majority.*raftcached recover/)
     const guide = readFileSync(join(ROOT, 'docs/guides/recover.md'), 'utf8')
-    const [, commands] = /### In a token cluster.*?```sh manual\n(.*?)```/s.exec(guide) ?? []
+    const [, commands] = /## A majority is lost.*?```sh manual\n(.*?)```/s.exec(guide) ?? []
     await web2.run(`sudo() { "$@"; }\n${commands}systemctl is-active site`)
     visitors.open(web2)
     await expectSessions()

@@ -1,5 +1,5 @@
 /**
- * Rolling upgrades from each release under load, as docs/guides/upgrade.md describes them. A release
+ * Rolling upgrades from each release under load, as docs/guides/maintain.md describes them. A release
  * is built from the Git history, unless `RELEASE` names a built checkout or an installed package:
  *
  *     RELEASE=DIR npx vitest run test/compat/release/upgrade -t 8ffca87

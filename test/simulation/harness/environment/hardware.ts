@@ -21,7 +21,7 @@ const DATA_BYTES = DATA_KEYS * DATA_VALUE_BYTES
 const SMALL_DISKS = [2.5, 6] as const
 /** Maximum size of a log segment. */
 export const SEGMENT_BYTES_MAX = 1_000_000
-/** Guarantees progress: four times the data, two segments and the reserve (docs/guides/size.md). */
+/** Guarantees progress: four times the data, two segments and the reserve (docs/guides/maintain.md#disk). */
 const ENOUGH_BYTES = 4 * DATA_BYTES + 2 * SEGMENT_BYTES_MAX + (SMALL_DISKS[1] * DATA_BYTES) / 8
 
 export interface Hardware {
