@@ -166,7 +166,7 @@ describe('docs', () => {
     expect(PROGRAMS.length).toBeGreaterThanOrEqual(4)
   })
 
-  test('the library's page lists exactly the programs in examples/', () => {
+  test('the library reference lists exactly the programs in examples/', () => {
     const page = readPage('docs/reference/library.md')
     const named = [...page.matchAll(/`node examples\/(\S+)`/g)].map(([, name]) => name)
     const programs = readdirSync(join(ROOT, 'examples')).filter((name) => name.endsWith('.mjs'))
