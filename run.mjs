@@ -109,6 +109,7 @@ async function main([script = '', ...args]) {
 
 /**
  * Uses the major version of Node.js in .node-version, or in $NODE_MAJOR.
+ * That build may need shared libraries, so the tests package this Node.js instead, or $PACKAGE_NODE.
  * @param {Command} command Its program is Node.js.
  * @returns {Command}
  */

@@ -10,6 +10,7 @@
  *
  * While a key is being rolled out, members without a key get plaintext. A probe every second,
  * which is also answered with a challenge, detects which members have the key.
+ * Choosing the encryption for each address saves one round of restarts.
  */
 import type { KeyObject } from 'node:crypto'
 import type { Address, Io } from '../io/io.ts'

@@ -1,4 +1,4 @@
-/** Stable error codes and their HTTP statuses; see docs/reference/errors.md for shared codes. */
+/** Stable error codes and their HTTP statuses; see docs/reference/library.md#errors for shared codes. */
 
 export const FAILURES = {
   invalid: 400,

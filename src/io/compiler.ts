@@ -8,7 +8,10 @@ const WITH_MAGLEV = [
   // V8 would keep the memory of every finished compilation until its queue is empty: up to 50 MiB.
   '--no-maglev-destroy-on-background',
 ]
-/** By the major version of V8. Other versions keep their defaults, because V8 complains of unknown flags. */
+/**
+ * By the major version of V8. Other versions keep their defaults, because V8 complains of unknown
+ * flags. Measure a new version with `npm run bench -- runtime --only pages` before you add it.
+ */
 const FLAGS: Readonly<Record<number, readonly string[]>> = {
   11: ['--interrupt-budget=8000'],
   13: WITH_MAGLEV,

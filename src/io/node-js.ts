@@ -185,7 +185,11 @@ function systemFile(file: string): string {
   }
 }
 
-/** Whether O_DSYNC writes are durable, as Linux guarantees. That saves a separate sync call. */
+/**
+ * Whether O_DSYNC writes are durable, as Linux guarantees. That saves a separate sync call. Each call
+ * is a round trip to the thread pool. Writing on the event loop instead would let a slow disk stall the
+ * server, and O_DIRECT gains almost nothing.
+ */
 const HAS_DURABLE_WRITES = process.platform === 'linux'
 
 class NodeFile implements DiskFile {

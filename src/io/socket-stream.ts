@@ -33,7 +33,10 @@ function descriptorOf(socket: net.Socket): number {
   return (socket as { readonly _handle?: { readonly fd?: number } | null })._handle?.fd ?? -1
 }
 
-/** Parts of a socket's handle that Node's types omit. */
+/**
+ * Parts of a socket's handle that Node's types omit. They are no public API, so each use has a
+ * fallback.
+ */
 interface ReadingHandle {
   readStart(): number
   readStop(): number

@@ -3,6 +3,8 @@
  *
  * A zlib call and its Buffer view cost as much as checksumming 300 bytes here. Short ranges
  * therefore use lookup tables ("slicing by 8", Kounavis and Berry, 2005), and long ranges use zlib.
+ *
+ * A native library would save CPU time on long values, but barely raise the throughput.
  */
 import { crc32 } from 'node:zlib'
 

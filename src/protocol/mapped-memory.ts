@@ -6,7 +6,10 @@
 /// <reference lib="es2024.arraybuffer" />
 import { MIB } from './bytes.ts'
 
-/** glibc maps a buffer of this size by itself, whatever was allocated and freed before. */
+/**
+ * glibc maps a buffer of this size by itself, whatever was allocated and freed before. Its threshold
+ * rises to the largest mapped buffer that has been freed, up to this size.
+ */
 export const ALWAYS_MAPPED_BYTES = 32 * MIB
 
 /**

@@ -55,7 +55,10 @@ export interface PipelineOwner extends ReplyMemory {
   wantsValues(): boolean
 }
 
-/** The limit of keys in flight. It falls to 1 on a failure, and grows on success. */
+/**
+ * The limit of keys in flight. It falls to 1 on a failure, and grows on success. Repeated failures thus
+ * do not resend a long pipeline each time.
+ */
 const KEYS_IN_FLIGHT = { initial: 256, max: 1_024 } as const
 /** A link is congested if an unexpectedly large value begins this long after its request. */
 const CONGESTED_MS = 100

@@ -20,7 +20,10 @@ export const SETTING_VALUES = {
   cacheMode: optional(oneOf('on')),
   /** `evict`: as a last resort, the least used kept items are evicted. Absent: writes are refused. */
   whenFull: optional(oneOf('evict')),
-  /** `on`: the only voter accepts writes. The entry that adds a second voter removes the field. */
+  /**
+   * `on`: the only voter accepts writes. The entry that adds a second voter removes the field. Only a
+   * standalone server accepts the setting, and a restore or a recovery drops it.
+   */
   growth: optional(oneOf('on')),
 }
 /** The field names are disk and wire format. An absent field has its default value. */

@@ -1,6 +1,6 @@
 /**
  * The extension with which a client confirms the leader's term itself, while the leader answers its
- * read. Pure. docs/reference/protocol.md has the rules for clients.
+ * read. Pure. docs/internals/formats.md has the rules for clients.
  *
  *     confirm-reads client      CLIENT <group> <term> <count> <voter>*, or SERVER if declined
  *     confirm-reads server      SERVER

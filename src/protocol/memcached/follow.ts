@@ -1,5 +1,5 @@
 /**
- * The wire format of watches, described in docs/reference/protocol.md. Pure.
+ * The wire format of watches, described in docs/internals/formats.md. Pure.
  *
  * The verb is `follow`, because memcached uses `watch` for its log stream. A subscription covers
  * one key or prefix within a set of hash ranges. The client chooses its ID, and every message

@@ -1,5 +1,5 @@
 /**
- * Provisional replies to idempotent writes (docs/reference/protocol.md). Pure.
+ * Provisional replies to idempotent writes (docs/internals/formats.md). Pure.
  *
  * In cache mode, a leader acknowledges a fill before it is durable, and it never logs a write that
  * changes nothing. Without a record of its sequence number, another copy of such a write could later

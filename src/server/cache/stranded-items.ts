@@ -60,7 +60,9 @@ export class StrandedItems {
     if (!hasVerb(command, 'add')) return
     const { key, exptime, options } = parseCommand(command)
     if (options.has('pin') || options.has('unique') || !machine.items.isEvictableKey(key)) return
+    // A logged get would return the item, and its client could conclude that it holds the lock.
     if (unapplied.hasGetOf(hashOf(key))) return
+    // The add may find another client's lock, so only the unique that the log assigns is evicted.
     const casUnique = machine.sequenceOf(index, position)
     const line = evictLine([{ key, casUnique, expiresAtMs: expiryOf(exptime, timeMs) }])
     if (this.#options.propose(line)) this.#hidden.add(casUnique, raft.log.lastIndex)

@@ -9,7 +9,10 @@
 import { isCount, listOf, type Shaped, shaped } from '../../protocol/cluster/shape.ts'
 import { CRC_BYTES } from '../log/record.ts'
 
-/** So many fit into a link check. */
+/**
+ * So many fit into a link check. A server that returns after more terms, and behind the leader's log,
+ * cannot be compared. It gets a snapshot, which makes it agree.
+ */
 const TERMS_MAX = 12
 /** A machine that is restored with its memory forks within a term. The latest checksums show that. */
 const RECENT_COUNT = 4_096

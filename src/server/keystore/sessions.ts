@@ -128,7 +128,10 @@ export class Sessions {
     for (const { volatile } of this.#sessions.values()) if (volatile) volatile[field] = true
   }
 
-  /** Whether this write may be a copy of one that a volatile cache applied before a restart. */
+  /**
+   * Whether this write may be a copy of one that a volatile cache applied before a restart. Its record
+   * is lost, so it gets `session over` instead of taking effect twice.
+   */
   mayBeLost({ session }: Once, isEvictable: () => boolean): boolean {
     const volatile = this.#sessions.get(session)?.volatile
     return volatile?.isLost === true && (volatile.isOfAnyKey || isEvictable())

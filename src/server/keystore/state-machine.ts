@@ -769,7 +769,10 @@ export class StateMachine {
     return this.#config.shard?.index === 0 && this.#knowsShards
   }
 
-  /** Removes all items. A pending flush with a higher number is kept. */
+  /**
+   * Removes all items at once. Their CAS uniques could not tell later which items are older, because
+   * clients may choose uniques. A pending flush with a higher number is kept.
+   */
   #flush(number: number): void {
     const { done, next } = this.#flushes
     this.#items.clear()

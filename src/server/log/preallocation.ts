@@ -6,6 +6,10 @@
  * Preallocation never overlaps a batch being written (`isExtendingBefore`) and never exceeds the
  * segment size. PostgreSQL and etcd preallocate whole segments; here the space grows with the
  * segment, so that a small log stays small.
+ *
+ * The price is that each byte is written twice. Recycling old segments, as PostgreSQL does, would be
+ * faster, but old records could be mistaken for new records, and files would change under their
+ * readers.
  */
 import { type DiskFile, isOutOfSpace } from '../../io/io.ts'
 

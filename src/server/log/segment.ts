@@ -9,6 +9,8 @@
  *
  * `term before` is the term of the entry before the first. The repair target is the last entry that
  * the log held before corruption truncated it (see LogStore), or `0 0`.
+ *
+ * Segments are small, because deleting a large file can stall the syncs of the log.
  */
 
 import type { DiskFile } from '../../io/io.ts'

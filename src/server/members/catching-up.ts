@@ -11,6 +11,9 @@
  *
  * A follower that still makes no headway is abandoned for a while: its disk or link may be too slow
  * for the load, and it must not slow down the cluster forever.
+ *
+ * Each opening of the throttle admits all waiting writes. Clients with 8 MiB in flight can thus still
+ * write 8 to 16 MiB/s, and a slower follower catches up only when the load falls.
  */
 
 import { MIB } from '../../protocol/bytes.ts'

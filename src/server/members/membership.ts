@@ -241,6 +241,7 @@ class Membership {
       return this.#promote(standbys[0].id, this.#config.floor, `in place of ${id}, stopping`)
     if (this.#voters.length === FLOOR_MAX) return null
     if (this.#hasQuorumWithout(id)) return this.#demoteStopping(id)
+    // Other voters have died, so the quorum depends on the stopping voter until they are demoted.
     const silent = others.find((voter) => !this.#isLive(voter) && this.#hasQuorumWithout(voter))
     return silent ? this.#demote(silent, `it does not answer, and ${id} is stopping`) : null
   }

@@ -686,6 +686,7 @@ export class Connection extends ClientSocket implements Context {
     if (request.once) {
       this.#hasState = true
       slot.isNumbered = true
+      // A second copy of a lost fill could replace a newer value, so the sender has to agree.
       slot.mayBeProvisional = this.writes.provisional !== null && !noreply && !meta?.isQuiet
     }
     slot.refusal = request.refusal ?? null

@@ -8,6 +8,8 @@
  * A pinned read cannot wait at that point. So memory for its reply is reserved before the write is
  * submitted, and the write waits instead if that fails. A read that still cannot be executed at its
  * point fails: at any other point it could return a wrong value.
+ *
+ * A retried numbered write can pin reads too, because the position is that of its new copy in the log.
  */
 import { parseOptions } from '../../protocol/commands/commands.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'

@@ -13,7 +13,10 @@ import { type Reply, Slot } from './slots.ts'
 const REQUEST_BYTES = 1_024
 /** While more than this is unsent, no requests are accepted and no reads executed. */
 const UNSENT_BYTES_MAX = MIB
-/** A longer value is written from the arena instead of being copied into the shared buffer. */
+/**
+ * A longer value is written from the arena instead of being copied into the shared buffer. For shorter
+ * values that is no faster.
+ */
 const COPIED_BYTES_MAX = 32 * 1024
 
 interface Owner {

@@ -1,4 +1,8 @@
-/** Writes replies from memory that their connection does not own. */
+/**
+ * Writes replies from memory that their connection does not own.
+ *
+ * Pinning the arena's segments instead of copying would let a slow reader hold 4 MiB for each value.
+ */
 import type { Stream } from '../../io/io.ts'
 import { isLarge } from '../keystore/item.ts'
 

@@ -4,6 +4,9 @@
  * Servers whose histories differ ignore each other's messages, so neither overwrites the other. A server
  * that remains the leader therefore has a quorum of its own history. A server that differs from such a
  * leader, and has no other, exits. Without a leader nobody exits, because no side has a majority.
+ *
+ * Hellos and link checks carry the histories. A hello precedes all entries and snapshots on its stream,
+ * so the comparison comes before anything can be overwritten.
  */
 
 import { addressText, type Clock } from '../../io/io.ts'
@@ -95,6 +98,7 @@ export class HistoryChecks {
     const replica = this.#options.replica()
     const before = this.#differences.get(id)
     this.#differences.delete(id)
+    // A recovery, a restore and a new shard each have a new group ID, and begin a new chain.
     if (!replica || report?.group !== this.#options.group()) return
     // The evidence against a peer that stands still may have been compacted since.
     const isFound =
@@ -118,6 +122,7 @@ export class HistoryChecks {
         {},
         `the history of server ${id} differs from this server's: ignoring its messages`,
       )
+    // A leader without a quorum steps down sooner, so it cannot stop a healthy majority.
     if (leadsSinceMs === null || heardMs - leadsSinceMs < 3 * quorumTimeoutMs) return
     onFailure(new HistoryError(id, directory))
   }

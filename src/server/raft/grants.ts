@@ -2,7 +2,7 @@
  * The leader's side of the followers' read leases; held-lease.ts is the other side. Pure.
  *
  * Invariant: while a follower's lease holds, its log in memory has every committed entry. The safety
- * argument is in docs/internals/replication.md#leases-at-followers. Recalls and penalties only shorten
+ * argument is in docs/internals/design/reads.md#leases-at-followers. Recalls and penalties only shorten
  * the waits of writes, and safety does not depend on them.
  *
  * Source: Moraru, Andersen and Kaminsky, Paxos Quorum Leases (2014).

@@ -4,7 +4,10 @@
  */
 import type { Pace } from './types.ts'
 
-/** A hold ends after this time, or once it has this many bytes. */
+/**
+ * A hold ends after this time, or once it has this many bytes. Any other write, a read that has to wait
+ * at any member, a leadership transfer or a shutdown ends it sooner. Evictions join a hold.
+ */
 const HOLD_MS = 10
 const HOLD_BYTES_MAX = 256 * 1024
 

@@ -10,7 +10,7 @@
  * lease must be valid on both clocks.
  *
  * The Raft core decides which rounds and acknowledgements count. Source: Ongaro's thesis, 6.4.1.
- * The safety argument and its assumptions are in docs/internals/replication.md.
+ * The safety argument and its assumptions are in docs/internals/design/reads.md.
  */
 
 /** Tolerated clock drift between voter and leader, as a fraction of the election timeout. */

@@ -12,6 +12,7 @@ import {
 } from '../../protocol/cluster/shape.ts'
 import { ENTRY_ID, type Entry } from './types.ts'
 
+/** With more pending fills than this, the leader withholds a read index until they are committed. */
 export const PENDING_KEYS_MAX = 256
 const isPendingKeys = shaped({ last: shaped(ENTRY_ID), hashes: listOf(isCount, PENDING_KEYS_MAX) })
 

@@ -90,6 +90,10 @@ export interface RaftTiming {
 /** A heartbeat arriving this soon after its sender's connection closed may predate the close. */
 const LATE_DATAGRAM_MS = 10
 
+/**
+ * Leases assume that all members, of every version, have the same `electionTimeoutMs`. Pre-votes repeat
+ * without backoff, because little of the request timeout remains after a cut of 3 s.
+ */
 export const DEFAULT_TIMING: RaftTiming = {
   heartbeatMs: 100,
   electionTimeoutMs: 600,

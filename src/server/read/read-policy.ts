@@ -1,6 +1,6 @@
 /**
- * Decides when the applied state may answer a read. Every way to read asks this policy; see the
- * table in docs/internals/replication.md. Pure: the clocks are read by the owner of the facts.
+ * Decides when the applied state may answer a read. Every way to read asks this policy; see
+ * docs/internals/design/reads.md. Pure: the clocks are read by the owner of the facts.
  *
  * A read needs two things:
  *

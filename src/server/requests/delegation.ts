@@ -52,6 +52,7 @@ export class Delegation {
   holdsFor(leader: Leader, { clusterId, lifeOf }: Group): boolean {
     if (clusterId !== this.terms.group || leader.term !== this.terms.term) return false
     if (!leader.knowsCommitIndex || !this.#hasSameVoters(leader.config)) return false
+    // No copy of a voter may answer the client in that voter's place.
     for (const { id, life } of this.#voters) if (lifeOf?.(id) !== life) return false
     return true
   }

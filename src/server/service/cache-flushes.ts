@@ -57,7 +57,10 @@ export interface CacheFlushesOptions {
 /** One pass over the hash space. It completes the flushes that were logged before it began. */
 class Scan {
   leftCount = PARTS
-  /** A shard needs at least this version of the eviction settings, which reach it by gossip. */
+  /**
+   * A shard needs at least this version of the eviction settings, which reach it by gossip. With older
+   * settings it would spare evictable items or remove kept items, so it refuses the step.
+   */
   version = 0
   /** Why a part has failed; null if none has. */
   failure: string | null = null

@@ -15,6 +15,8 @@
  * file does not affect the transfer.
  *
  * `onReceived` is called only for a complete, verified file that is durable under its final name.
+ *
+ * Each leader has its own file, so an election starts a transfer again from its beginning.
  */
 import {
   type Disk,

@@ -1,6 +1,6 @@
 /**
  * Decides which writes are fills, and may be acknowledged before they are durable; see
- * docs/internals/cache-mode.md. Pure. fill-recognizer.ts supplies the facts, and cache/fills.ts sends
+ * docs/internals/design/cache.md. Pure. fill-recognizer.ts supplies the facts, and cache/fills.ts sends
  * the early reply.
  *
  * The waiter, the log and the commands must all agree. They are asked in that order, which is the

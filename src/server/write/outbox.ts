@@ -29,7 +29,10 @@ const VALUE_BYTES_MAX = 16 * 1024
 const RETRY_MS = 20
 /** The send window after a refusal or a timeout. It doubles with each completed batch. */
 const BURST_BYTES = 256 * 1024
-/** Resend timeout, with backoff. A closed connection causes most resends, so it can be long. */
+/**
+ * Resend timeout, with backoff. A closed connection causes most resends, so it can be long. It is
+ * needed because a leader may respond on a connection that this server has already closed.
+ */
 const TIMEOUT: BackoffRange = { firstMs: 2_000, maxMs: 16_000 }
 const SLOW_BYTES_PER_MS = 200
 /** Maximum number of unanswered batches, including those that no client waits for. */
@@ -275,6 +278,7 @@ export class Outbox<T extends Outgoing> {
     const requests = runs.flatMap(({ number, writes }) =>
       writes.map((write, at) => {
         // Send `void` if no client waits for the write, or if the log already has it.
+        // So an acknowledged fill that was lost neither returns, nor leaves a gap in the numbers.
         const command = !write || write.isDone ? VOID : write.command
         return { id: number * RUN_COMMANDS_MAX + at, command }
       }),
@@ -287,6 +291,7 @@ export class Outbox<T extends Outgoing> {
       violated('the numbers of forwarded batches are out of order', facts)
     }
     const about = { id: this.#session as number, heard }
+    // Only a first transmission: an earlier copy of the batch may be in the log of another leader.
     const acceptsFills =
       !isAgain &&
       runs.length > 0 &&
@@ -318,7 +323,10 @@ export class Outbox<T extends Outgoing> {
     for (const write of this.#writesOf(runs)) write.openCount--
   }
 
-  /** Large values would congest replication, so a server that can find them itself does so. */
+  /**
+   * Large values would congest replication, so a server that can find them itself does so. It cannot
+   * reuse a value with the same CAS unique, because clients may choose their uniques.
+   */
   #needsValues(runs: readonly SentRun<T>[]): boolean {
     if (!runs.some(({ writes }) => writes.some((write) => write && returnsValue(write))))
       return false

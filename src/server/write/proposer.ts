@@ -1,6 +1,11 @@
 /**
  * The leader's admission control: decides whether a write is logged, waits or is refused. It checks
  * the members' versions, the shard's hash ranges, disk space and memory, and evicts to make room.
+ *
+ * An eviction precedes its write, and stands even if that write is never applied: the leader may crash
+ * in between, or defer a forwarded batch after evicting for its first commands. The retry finds the
+ * freed memory, so at most one batch and one victim too many are freed. Planning a whole batch first
+ * would not remove the case of the crash.
  */
 import type { Clock } from '../../io/io.ts'
 import { Loan } from '../../protocol/buffer-pool.ts'

@@ -5,6 +5,10 @@
  * and then waits for a confirmation of the same term. A follower's first evaluation is only a guess:
  * it gets a read index, and evaluates the write again. Until then the write can still be logged
  * instead, which keeps it ahead of its connection's next logged write.
+ *
+ * A write without a record is not deduplicated, so a second copy could remove a newer value. Forwarded
+ * writes are therefore always logged, and so are numbered writes whose sender does not accept
+ * provisional replies to all writes.
  */
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
@@ -191,6 +195,7 @@ export class UnchangedWrites {
     if (shard && !acceptsHash(shard, hash, Number.POSITIVE_INFINITY)) return false
     const isLeader = raft.role === 'leader'
     if (isLeader && unapplied.hasAny([hash])) return false
+    // A delete would find nothing, and an earlier set could then land, even after its timeout.
     if (!isLeader && this.#options.forwarder.mayWrite(hash)) return false
     if (!item) return true
     const { logTimeMs, log } = raft
@@ -230,6 +235,7 @@ export class UnchangedWrites {
     const { raft } = this.#options
     // A later leader's confirmation says nothing about what this server's log lacked.
     if (term !== null || raft.role === 'leader') return raft.role === 'leader' && raft.term === term
+    // If a follower's guess was wrong, or it can no longer tell, the write is forwarded.
     return this.#evaluate(command, null, false, waiter.client) === reply
   }
 }

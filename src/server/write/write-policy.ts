@@ -1,5 +1,5 @@
 /**
- * Chooses the way of each write; see the table in docs/internals/replication.md. Pure, and it allocates
+ * Chooses the way of each write, by the first rule that applies. Pure, and it allocates
  * nothing. write/write-path.ts gathers the facts, and carries the decision out.
  *
  * `wayOf` is asked once, when a write arrives. A logged write may then have to wait, so `deliveryOf`

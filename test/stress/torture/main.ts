@@ -9,6 +9,11 @@
  * Exits with 1, and keeps the evidence, if the history is not linearizable, the servers diverge, a
  * process crashes, the cluster does not recover, or the followers of a token cluster with leases
  * answer no read under a lease.
+ *
+ * --token runs `raftcached serve` with kept keys, cache mode and the default timeouts, under which no
+ * member is evicted. The memory never fills. --reads lease adds a steady reader at each server, and
+ * pauses and partitions of 10 to 500 ms. --upgrade-from starts with that build, and upgrades one
+ * process after another during the faults.
  */
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { READ_MODES, type ReadMode } from '../../../src/protocol/cluster/status.ts'

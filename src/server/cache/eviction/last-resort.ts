@@ -32,6 +32,7 @@ const CACHE_SHARE = 1 / 8
 /**
  * The most that evictable items retain while sessions among them are evicted before older, abandoned
  * kept items. An idle user with such a session is still logged out sooner than by memcached.
+ * An eighth is too little to pass test/compat/keep/differential.test.ts.
  */
 const RETAINED_SHARE_MAX = 1 / 4
 /** How many bytes of that share each new kept byte returns, as after a flush. */

@@ -33,6 +33,7 @@ export class EvictionUpkeep {
     accessHints.sendDue(nowMs, this.ranksKept)
     useFile.maybeRestoreTail()
     if (this.ranksKept) useExchange.runDue(nowMs)
+    // An emptier store evicts nothing soon after a crash, so it needs no periodic save.
     const isHalfFull = items.bytes > limits.memoryLimitBytes / 2
     if (evictsKept) useFile.saveIfDue(nowMs, isHalfFull)
     if (!items.evictable) return

@@ -7,6 +7,9 @@
  * missed much: after a start, a snapshot, a lost stream or a change of the leader.
  *
  * Use is advice, so nothing waits for this exchange.
+ *
+ * A member that is elected before its first pass ends evicts by what it knows. Backups and migrations
+ * between shards carry no use.
  */
 import { HASHES } from '../../../protocol/cluster/hash-ranges.ts'
 import type { AppliedState } from '../../keystore/applied-state.ts'

@@ -1,5 +1,5 @@
 /**
- * Keeps the evictable items of a standalone server in memory only (docs/internals/volatile-cache.md).
+ * Keeps the evictable items of a standalone server in memory only (docs/internals/design/cache.md).
  *
  * They live in a second state machine, which applies each write at once. The logged state machine
  * never sees them, so neither its replay nor its snapshots depend on them. A key is in at most one of
@@ -335,6 +335,7 @@ export class VolatileCache {
     const line = withoutNumber(bytes)
     if (!hasKey(line, 0)) return true
     const { key } = parseCommand(line)
+    // A deferred write will be applied to the cache, so its key must not move to the log before then.
     if (this.#deferred.has(key)) return false
     if (this.#mayLog) return this.transit.move(key)
     this.machine.items.delete(key)
@@ -398,7 +399,10 @@ export class VolatileCache {
     return rejectionOf(command, item) !== null || (item !== undefined && command.value.length === 0)
   }
 
-  /** Whether the log may have evictable items: they were kept, are about to be, or have replaced a lock. */
+  /**
+   * Whether the log may have evictable items: they were kept, are about to be, or have replaced a lock.
+   * Such a key stays logged for as long as it has an item, or a crash would bring its old value back.
+   */
   get #hasLoggedItems(): boolean {
     const { evictable } = this.#options.state.machine.items
     if (!this.transit.isEmpty) return true

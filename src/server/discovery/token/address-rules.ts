@@ -45,6 +45,11 @@ export function chooseAddress(facts: AddressFacts): AddressChoice | null {
   return bound ? { advertised: preferred.host, bound } : null
 }
 
+/**
+ * The address in place of a preferred host that the machine lacks: the source of a route to another
+ * member, or else the recorded address, or else the only likely address. It is public only if the
+ * former address was or, without a former address, if the other member's is.
+ */
 function substituteOf({ preferred, recorded, own, routes }: AddressFacts): string | undefined {
   // A substitute from a gap between two leases must not decide which kind of address may follow.
   const former = preferred?.ips.length

@@ -90,7 +90,11 @@ export interface CloneChecksOptions {
   readonly guard: () => SplitGuard | null
   readonly settledMsOf: (id: ServerId) => number
   readonly send: (bytes: Buffer, to: Address) => void
-  /** The cluster, which has these members, needs neither the copy's data nor its vote. */
+  /**
+   * The cluster, which has these members, needs neither the copy's data nor its vote. The new member
+   * asks these members, because the token of an image may be outdated. Their addresses are on disk only
+   * once the leader has sent its log.
+   */
   readonly onRedundant: (members: Token['members']) => void
   readonly onFailure: (error: Error) => void
 }

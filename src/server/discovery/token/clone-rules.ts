@@ -5,7 +5,7 @@
  * data. A cluster that works without the copy needs no such distinction, so the copy becomes a new member,
  * unless it runs in the place of its original.
  *
- * See "Clones" in docs/internals/token-clusters.md.
+ * See "Clones" in docs/internals/design/token-clusters.md.
  */
 import { isSuccessor } from '../../../protocol/cluster/cluster-id.ts'
 import {
@@ -97,6 +97,7 @@ function judgeRedundant(
   if (!isInPlace(copy, leader, place) || hasOriginal(copy, peers)) return { kind: 'join', leader }
   const voters = votersIn(leader)
   const allAnswer = voters.every((voter) => [copy, ...peers].some(({ id }) => id === voter))
+  // No `seek` has arrived, or a voter is down and cannot confirm. A new ID needs neither.
   const isStuck = place.isOverdue && !(place.isSought && allAnswer)
   // The leader's answer may be from before the next member stopped.
   if (isStuck && canElect(voters, peers)) return { kind: 'join', leader }
@@ -122,7 +123,11 @@ export function newerLearnerOf(copy: Holdings, answers: readonly Holdings[]): Se
   )?.id
 }
 
-/** A leader has every committed entry, unless the cluster was recovered or its machines were rolled back. */
+/**
+ * A leader has every committed entry, unless the cluster was recovered or its machines were rolled
+ * back. Once its log is compacted, only the checksums of the last terms and the lineage show a
+ * rollback.
+ */
 function holdsAll(leader: Holdings, copy: Holdings): boolean {
   if (leader.cluster !== copy.cluster || leader.history.index < copy.history.index) return false
   return !hasForked(leader, copy) && !lacksChange(leader, copy)
@@ -145,7 +150,10 @@ function prevailsOver(leader: Holdings, copy: Holdings): boolean {
   return !isMerelyBehind && votersIn(leader).length > 1
 }
 
-/** Whether the cluster may be unable to elect a leader unless the copy votes, and the peers may allow that vote. */
+/**
+ * Whether the cluster may be unable to elect a leader unless the copy votes, and the peers may allow
+ * that vote. Copies of a majority thus confirm each other, even if their originals are only cut off.
+ */
 function mayBeNeeded(copy: Holdings, peers: readonly Holdings[]): boolean {
   if (hasOriginal(copy, peers)) return false
   if (peers.some((peer) => peer.state === 'leading' && !lacksChange(peer, copy))) return false

@@ -1,4 +1,9 @@
-/** Tests whether a machine could be a member of a token cluster. It changes nothing on either side. */
+/**
+ * Tests whether a machine could be a member of a token cluster. It changes nothing on either side.
+ *
+ * It tests TCP and UDP in both directions with every running member. It also compares the version, the
+ * users and the memory limit, because the leader's limit applies to all members.
+ */
 import type { ClusterKeys } from '../../../auth/cluster-keys.ts'
 import { PeerTransport } from '../../../auth/peer-transport.ts'
 import type { Users } from '../../../auth/users.ts'

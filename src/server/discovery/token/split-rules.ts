@@ -5,7 +5,7 @@
  * could disagree, the recovered server decides for both sides: while it is alone, an old member other
  * than a sole voter stops only when it is dismissed.
  *
- * See "When two clusters meet" in docs/internals/token-clusters.md.
+ * See "When two clusters meet" in docs/internals/design/token-clusters.md.
  */
 import { epochOf } from '../../../protocol/cluster/cluster-id.ts'
 import {
@@ -118,6 +118,7 @@ function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): Spl
   const { hasServed, dismissed } = recovery
   if (!standing || standing.hadMajority === null || dismissed.includes(standing.id))
     return 'continue'
+  // Dismissed members stop. If this server yielded to a majority that needs them, both sides would.
   const remaining = standing.voters.filter(
     (id) => id !== own.standing.id && !dismissed.includes(id),
   )

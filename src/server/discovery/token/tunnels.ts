@@ -1,4 +1,9 @@
-/** Serves the streams of protocol/cluster/tunnel.ts, and opens them for the command `relay`. */
+/**
+ * Serves the streams of protocol/cluster/tunnel.ts, and opens them for the command `relay`.
+ *
+ * Client ports are on loopback, so this is how commands reach another member. `join` and `leave` have
+ * the cluster key, and open such streams themselves.
+ */
 import type { PeerTransport } from '../../../auth/peer-transport.ts'
 import { endStream } from '../../../io/end-stream.ts'
 import {

@@ -56,7 +56,10 @@ const PART_LOOKS = 256
 const ENTRY_BYTES = 16 * 1024
 /** How long a shard that declined a batch is offered no other. */
 const DECLINED_MS = 10_000
-/** How long a shard outlives its last key if clients have sessions: the library's default timeout. */
+/**
+ * How long a shard outlives its last key if clients have sessions: the library's default timeout.
+ * Sessions do not migrate, so no other shard could answer a retry.
+ */
 const SESSIONS_MS = 5_000
 
 export interface MigratorOptions {

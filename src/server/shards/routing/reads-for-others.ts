@@ -1,4 +1,9 @@
-/** Serves reads of this shard for servers of other shards, in order of arrival. */
+/**
+ * Serves reads of this shard for servers of other shards, in order of arrival.
+ *
+ * So while the disks stall, a read can wait for the expiry of another read's key, and fail with that
+ * read.
+ */
 
 import { MIB } from '../../../protocol/bytes.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'

@@ -1,4 +1,9 @@
-/** Draws the plans of the README's two deployments: one `raftcached serve`, and a token cluster. */
+/**
+ * Draws the plans of the README's two deployments: one `raftcached serve`, and a token cluster.
+ *
+ * Both keep their sessions under `when-full evict`, mostly in cache mode. Half of the seeds have
+ * exactly the shipped settings. All machines run the current version.
+ */
 import { defaultsOf } from '../../../../src/options/table.ts'
 import { DEFAULT_LIMITS, DEFAULT_SLOWNESS } from '../../../../src/server/limits/capacity-rules.ts'
 import { DEFAULT_TIMING } from '../../../../src/server/raft/raft.ts'

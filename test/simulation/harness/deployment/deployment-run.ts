@@ -1,6 +1,10 @@
 /**
  * A seed of a deployment that the README recommends. A standalone server starts, and may grow into a token
  * cluster. The operator then takes the plan's steps, and after each the site must become healthy by itself.
+ *
+ * The plan's faults pause during recoveries and restores, which bring their own cuts, reboots, wrong
+ * clocks and slow disks. In the end, returning users must outlast a crawler, and some seeds leave one
+ * machine broken while the others must serve.
  */
 
 import { seenByLeader } from '../../../../src/admin/machines.ts'

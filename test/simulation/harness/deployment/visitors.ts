@@ -279,7 +279,7 @@ export class Visitors {
   watchEvictions(): () => void {
     const { evict } = ItemStore.prototype
     const seen = new Set<string>()
-    // As in docs/concepts/guarantees.md. Only these plans write possible sessions.
+    // As in docs/guarantees.md. Only these plans write possible sessions.
     const keptShare = this.#plan.features.includes('persistent sessions') ? 3 / 4 : 7 / 8
     const onEvicted = (key: string, version: string, keptBytes: number): void => {
       if (seen.has(version)) return

@@ -1,4 +1,10 @@
-/** The table of all faults: when each applies, what triggers it, and what it does. */
+/**
+ * The table of all faults: when each applies, what triggers it, and what it does.
+ *
+ * A plan turns some rows on. A trigger fires at random times, periodically, at the start, or after an
+ * event such as a Raft transition, a fill or a step of a migration. A preset's script or a scenario can
+ * also inject any row. Bits flip on no more disks than the cluster can lose.
+ */
 import type { Action, Feature, Setup } from '../plans/plan.ts'
 import * as clocks from './actions/clocks.ts'
 import * as copies from './actions/copied-disk.ts'

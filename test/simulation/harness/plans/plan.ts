@@ -1,4 +1,8 @@
-/** What a seed runs, as plain data. A preset draws the plan before the run, and may add fields. */
+/**
+ * What a seed runs, as plain data. A preset draws the plan before the run, and may add fields.
+ *
+ * The timing is `shipped`, `slowed` to save CPU time, or `fast` so that a write can outlive its leader.
+ */
 import { inspect } from 'node:util'
 import type { Settings, Timing } from '../clusters/processes.ts'
 import type { FaultEvent } from '../faults/context.ts'

@@ -1,4 +1,9 @@
-/** Plants bugs, looks for each with seeds, and prints a table of the results. */
+/**
+ * Plants bugs, looks for each with seeds, and prints a table of the results.
+ *
+ * A bug is found if a seed with the bug's traits fails with the patch, and passes without it. If
+ * several places check one invariant, its bug shows only that one of them works.
+ */
 
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'

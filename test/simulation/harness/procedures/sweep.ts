@@ -1,4 +1,9 @@
-/** Interrupts a scenario at each of its calls to the host. All runs have one seed, so they are equal up to that call. */
+/**
+ * Interrupts a scenario at each of its calls to the host. All runs have one seed, so they are equal up
+ * to that call.
+ *
+ * Kills and reboots at consecutive reads are one case if no time passes between the reads.
+ */
 import { Violation } from '../clusters/processes.ts'
 import { type OnTrace, World } from '../environment/world.ts'
 import { type HostCall, INTERRUPTIONS, type Interruption } from './command.ts'

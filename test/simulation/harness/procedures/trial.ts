@@ -1,4 +1,16 @@
-/** One run of a scenario: disturbed attempts under users, one undisturbed rerun, and a repetition. */
+/**
+ * One run of a scenario: disturbed attempts under users, one undisturbed rerun, and a repetition.
+ *
+ * - After a failure, the port serves the sessions if it did before, unless a leave has removed the
+ *   member.
+ * - After a kill or a reboot, the journal exists, unless nothing has changed or the goal is reached.
+ * - After the rerun, the goal is reached, and nothing temporary is left. No session is lost and no
+ *   logout is undone, except in a window that a command has printed. A boot that starts an empty
+ *   memcached excuses lost sessions, but no undone logout.
+ * - The repetition changes no setting, and restarts no server.
+ *
+ * The first two checks apply only after a single fault.
+ */
 import { type ProcedureName, readJournal } from '../../../../src/procedures/journal.ts'
 import { MEMCACHED, SERVICE } from '../../../../src/procedures/names.ts'
 import { type CheckedServer, fail } from '../checks/invariants.ts'

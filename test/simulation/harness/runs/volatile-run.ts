@@ -1,3 +1,8 @@
+/**
+ * A seed of one server with a volatile cache, through power losses, stalled and failed disks, changes
+ * of the lists, and growth into a cluster. The cache must open sessions, store items and expire them
+ * while the disk stalls. It must hold no kept item, and return no old value.
+ */
 import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
 import type { Dice } from '../../../support/random.ts'
 import { whyDifferent } from '../checks/convergence.ts'

@@ -1,4 +1,10 @@
-/** A modelled Debian machine with memcached and the package installed, and its `ServiceHost`. */
+/**
+ * A modelled Debian machine with memcached and the package installed, and its `ServiceHost`.
+ *
+ * A reboot is a power cut that also empties /run. Not modelled: units that depend on memcached, the
+ * generator, raftcached-addresses.service, several or Unix client addresses, TLS, logins, permissions,
+ * Ctrl-C, full disks, eviction and network faults.
+ */
 import { readFileSync } from 'node:fs'
 import {
   type Address,
