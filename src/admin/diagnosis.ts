@@ -81,6 +81,7 @@ export function diagnose(observation: Observation): Problem[] {
     ),
     ...balancerProblems(observation, members),
     ...missingStats(observation, members),
+    ...ignoredSettings(observation),
     ...openPorts(observation),
     ...shards.flatMap(twoVoters),
     ...shards.flatMap(oneDisk),
@@ -337,6 +338,21 @@ function reportedProblems(
     }
   }
   return [...problems.values()]
+}
+
+function ignoredSettings(observation: Observation): ProblemDraft[] {
+  const { status, balancers } = observation
+  const ofServers = status.members.flatMap((member) => {
+    const where = status.members.length > 1 ? `on ${clientAddressText(member)}, ` : ''
+    const texts = ownStatusOf(member.id, observation)?.settingWarnings ?? []
+    return texts.map((text) => problem('settingIgnored', where + text, { server: member.id }))
+  })
+  const ofBalancers = balancers.flatMap((balancer) =>
+    (balancer.status?.settingWarnings ?? []).map((text) =>
+      problem('settingIgnored', `on load balancer ${addressText(balancer)}, ${text}`),
+    ),
+  )
+  return [...ofServers, ...ofBalancers]
 }
 
 function openPorts({ status, told }: Observation): ProblemDraft[] {

@@ -46,8 +46,8 @@ export async function leaderStatus(cluster: ClusterAccess): Promise<ClusterStatu
 }
 
 /** A machine that is merely cut off sees no majority either, so the advice begins with a second opinion. */
-export function recoveryAdvice(survivor: string, witness = 'another machine'): string {
-  return `run raftcached status on ${witness}; only if no machine has a leader, stop the server on ${survivor}, and run raftcached recover --data DIR there ${DIRECTORY_HINT}`
+export function recoveryAdvice(survivor: string): string {
+  return `run raftcached status on another machine; only if no machine has a leader, stop the server on ${survivor}, and run raftcached recover --data DIR there ${DIRECTORY_HINT}`
 }
 
 /** The members that a token should name: those that answer come first. */

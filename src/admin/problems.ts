@@ -333,6 +333,12 @@ const DEFINITIONS = {
       otherwise: 'This is normal after a failover. If it lasts, read the logs of the servers.',
     },
   },
+  /** A variable or a line of a configuration file is ignored, or is not read as it seems to be meant. */
+  settingIgnored: {
+    ...ADVISORY,
+    summary: 'A setting does not take effect as written',
+    advice: 'Correct the setting, and restart the service.',
+  },
   portOpen: {
     ...ADVISORY,
     summary: 'The items are open to the network without a login',

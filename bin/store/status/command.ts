@@ -14,6 +14,7 @@ import { printWarning } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
 import { printing } from '../../lib/output.ts'
 import { whatIsUnfinished } from '../../lib/stopped-service.ts'
+import { localUnitWarnings } from '../../lib/unit-warnings.ts'
 import { type StatusFlags, showStatus } from './show.ts'
 
 export function register(program: Command): void {
@@ -58,6 +59,8 @@ Examples:
       } catch (error) {
         const isRepeated = unfinished !== null && explain(error).includes(unfinished)
         throw isRepeated ? new Error('the server does not answer') : error
+      } finally {
+        for (const text of localUnitWarnings()) await report(text, flags.json, 'warning: ')
       }
     })
 }
@@ -72,8 +75,12 @@ async function reportUnfinished({
   const isLocal = server ? socketPathOf(server) !== null || isOwnAddress(server.host) : !lb
   const unfinished = isLocal ? await whatIsUnfinished(io.disk) : null
   if (unfinished === null) return null
-  if (json) printWarning(unfinished)
-  else await printing(async (out) => out.line(`! ${unfinished}`))
+  await report(unfinished, json)
   if (check) process.exitCode = 1
   return unfinished
+}
+
+async function report(text: string, isJson = false, label = ''): Promise<void> {
+  if (isJson) printWarning(text)
+  else await printing(async (out) => out.line(`! ${label}${text}`))
 }

@@ -179,3 +179,12 @@ test('a server that its load balancer refuses is named', () => {
   const told = new Map(given.told).set(IDS[2], status({ server: IDS[2], conditions }))
   expect(diagnose({ ...given, told })).toMatchObject([{ code: 'foreignData', server: IDS[2] }])
 })
+
+test('an ignored setting is an advisory warning that names its machine', () => {
+  const given = reporting({})
+  const own = status({ server: IDS[2], settingWarnings: ['RAFTCACHED_DATA is ignored'] })
+  expect(diagnose({ ...given, told: new Map(given.told).set(IDS[2], own) })).toMatchObject([
+    { code: 'settingIgnored', text: 'on 10.0.0.1:7003, RAFTCACHED_DATA is ignored' },
+  ])
+  expect(PROBLEMS.settingIgnored.isAdvisory).toBe(true)
+})
