@@ -71,7 +71,6 @@ const SCRIPTS = {
       'recapture the output of the commands in the manual',
       'test/support/docs/capture',
     ),
-    status: compiled('recapture the screens of `raftcached status`', 'bench/status-screens'),
     page: compiled('recapture the screenshots of the web page', 'bench/page-pictures'),
   },
 }

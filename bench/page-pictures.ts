@@ -1,5 +1,5 @@
 /**
- * Takes the screenshots of docs/guides/web-page.md with Chromium, from a real cluster under load.
+ * Takes the screenshots of the README and the manual with Chromium, from a real cluster under load.
  *
  *     npm run docs -- page
  */
@@ -8,22 +8,20 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
 import sharp from 'sharp'
 import { ask } from '../src/client/balancer-client.ts'
-import { logIn, Stage, startBrowser } from '../test/compat/page/stage.ts'
+import { Stage, startBrowser } from '../test/compat/page/stage.ts'
 import type { ServerProcess } from '../test/support/cluster.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { atEnd, endOnSignals } from './ending.ts'
 import { say } from './measure.ts'
 
 const FOLDER = 'docs/images'
-/** Enough keys for the migration to take several seconds. */
 const KEYS = 200_000
 const VALUE = JSON.stringify({ name: 'Ada', plan: 'pro', note: 'x'.repeat(200) })
 const WAIT_MS = 120_000
-const LOGIN_MS = 20_000
 
 endOnSignals()
 const browser = await startBrowser()
-const stage = await Stage.start(3, 'users')
+const stage = await Stage.start(3, 'noUsers')
 const { cluster } = stage
 let isOver = false
 const end = atEnd(async () => {
@@ -54,22 +52,16 @@ async function open(page: Page): Promise<void> {
   const attempt = async () => {
     await page.goto(stage.urlOf(null))
     const addresses = (await page.getAttribute('body', 'data-addresses')) ?? ''
-    if (addresses.split(' ').length < stage.running.length) return false
-    await logIn(page, 'anna')
-    await page.getByText('anna: admin').waitFor({ timeout: LOGIN_MS })
-    return true
+    return addresses.split(' ').length >= stage.running.length
   }
-  await eventually('a login', attempt, WAIT_MS)
+  await eventually('a page that knows all servers', attempt, WAIT_MS)
 }
 
 async function take(page: Page, name: string, shows: RegExp): Promise<void> {
   await page.getByText(shows).first().waitFor()
-  for (const colorScheme of ['light', 'dark'] as const) {
-    await page.emulateMedia({ colorScheme })
-    const path = `${FOLDER}/${name}-${colorScheme}.png`
-    const picture = sharp(await page.screenshot()).png({ palette: true, dither: 0, effort: 3 })
-    say(`${path}: ${(await picture.toFile(path)).size} bytes`)
-  }
+  const path = `${FOLDER}/${name}-light.png`
+  const picture = sharp(await page.screenshot()).png({ palette: true, dither: 0, effort: 3 })
+  say(`${path}: ${(await picture.toFile(path)).size} bytes`)
 }
 
 try {
@@ -84,21 +76,9 @@ try {
   await page.getByText(/^\d+ keys/).waitFor()
   await take(page, 'healthy', /^The cluster is healthy/)
 
-  await delay(12_000)
   const leader = await cluster.leader()
   await cluster.killServer(leader)
   await take(page, 'failover', /silent 1\d s/)
-
-  await stage.startServer(leader)
-  for (let more = 3; more > 0; more--) await stage.startServer(await cluster.addServer())
-  const next = await cluster.leader()
-  for (let first = 0; first < KEYS; first += 500) {
-    await Promise.all([use(next, first, 500, 1), delay(60)])
-  }
-  await open(page)
-  const reshard = () => stage.ask('/v1/changes/reshard?count=2', { method: 'POST' })
-  await eventually('a move', async () => (await reshard()).ok, WAIT_MS)
-  await take(page, 'moving', /\b([1-3]?\d|4[0-4])\.\d % of all keys/)
 } catch (error) {
   const [page] = browser.contexts().flatMap((context) => context.pages())
   say(`the page shows:\n${await page?.innerText('body')}`)

@@ -5,10 +5,12 @@ import { COMMANDS } from '../protocol/commands/table.ts'
 import type { Observation, Sample } from './observation.ts'
 
 export interface MemberStats {
-  /** The raftcached version; null if the server is too old to report it. */
+  /** The versions of raftcached and Node.js. */
   readonly version: string | null
   readonly nodeVersion: string | null
+  /** Seconds since it started. */
   readonly uptimeS: number | null
+  /** The number of items, and their memory. */
   readonly items: number | null
   readonly itemBytes: number | null
   /** The part of `itemBytes` that is kept: all of it while eviction is off. */
@@ -17,19 +19,25 @@ export interface MemberStats {
   readonly evictions: number | null
   /** The kept items among them. */
   readonly keptEvictions: number | null
-  /** How evictable items are stored; null while eviction is off, or if the server is too old to say. */
+  /**
+   * How cached items are stored: `durable`, `cacheMode`, `volatile` or `persistSessions`; null
+   * while eviction is off.
+   */
   readonly cache: 'durable' | 'cacheMode' | 'volatile' | 'persistSessions' | null
+  /** `evict` or `refuse`. */
   readonly whenFull: WhenFull | null
-  /** 0 if there is no limit. */
+  /** The memory limit; 0 if there is none. */
   readonly memoryLimitBytes: number | null
+  /** Free disk space; null with `--disk-reserve 0`. */
   readonly diskFreeBytes: number | null
   /** Writes are refused when less than this is free; 0 if nothing is reserved. */
   readonly diskKeptBytes: number | null
-  /** The disk is low when less than this is free; null if the server is too old to say. */
+  /** The disk is low when less than this is free, counting the log as free. */
   readonly diskWarningBytes: number | null
-  /** The size of the log since the last snapshot. */
+  /** The size of the log since the last snapshot, and of that snapshot. */
   readonly logBytes: number | null
   readonly keystoreBytes: number | null
+  /** Client connections, including that of the query. */
   readonly connections: number | null
   /** Requests of the clients that are connected to this server. */
   readonly readsPerSecond: number | null

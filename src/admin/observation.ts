@@ -31,9 +31,10 @@ export type QueryFailure = Omit<HealthCondition, 'code'> & {
 }
 
 export interface BalancerAnswer {
+  /** Its address for clients, as given. */
   readonly host: string
   readonly port: number
-  /** null if the load balancer replied. */
+  /** Why it did not answer; null if it did. */
   readonly failure: string | null
   readonly status: ClusterStatus | null
 }

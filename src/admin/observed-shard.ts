@@ -44,7 +44,7 @@ export interface MemberOverview extends Omit<MemberStatus, 'lagBytes'>, MemberSt
   readonly lag: number | null
   /** The approximate size of those entries. */
   readonly lagBytes: number | null
-  /** Absent in an unsharded cluster. */
+  /** Its shard; absent in an unsharded cluster. */
   readonly shard?: number
 }
 

@@ -25,19 +25,25 @@ export interface Overview
     ClusterStatus,
     'members' | 'shards' | 'gate' | 'access' | 'isStandalone' | 'whyNoAddress'
   > {
-  /** Each process's cluster keys and dropped peer traffic; `gates` is the JSON field name. */
+  /**
+   * For each process, its `name` and its `gate`: the IDs of its cluster `keys`, `acceptsPlain`, and
+   * the `dropped` messages by reason.
+   */
   readonly gates: readonly NamedPeerTransport[]
   /** How many more voters can fail in every shard while writes continue. */
   readonly mayFail: number
   /** How many voters answer, in all shards together. */
   readonly votersAlive: number
+  /** The problems, the most serious first. */
   readonly problems: readonly Problem[]
-  /** Settings that differ between servers, which may be intentional. */
+  /** Settings that may be intentional, each with `server`, `text` and perhaps `commands`. */
   readonly differences: readonly Difference[]
+  /** The queried load balancers. */
   readonly balancers: readonly Omit<BalancerAnswer, 'status'>[]
   /** The sum over all servers that report it. */
   readonly readsPerSecond: number | null
   readonly writesPerSecond: number | null
+  /** All known servers, including those that have not joined. */
   readonly members: readonly MemberOverview[]
   /** Absent in an unsharded cluster. When present, `leader` and `membership` describe shard 0. */
   readonly shards?: readonly ShardOverview[]
@@ -45,11 +51,16 @@ export interface Overview
   readonly singleServer?: SingleServer
   /** What a cluster keeps and caches; present unless `singleServer` is. */
   readonly store?: StoreFacts
+  /** Present in a token cluster. Each member's `cip` and `cport` are then its peer address. */
+  readonly hasToken?: boolean
 }
 
 export interface ShardOverview extends Omit<ShardStatus, 'group'> {
+  /** The hashes that it owns, as inclusive `[first, last]` pairs. */
   readonly ranges: readonly HashRange[]
+  /** As for a cluster. */
   readonly reads: ReadMode | null
+  /** How many of its servers count toward the majority. */
   readonly voters: number
   /** How many of its voters answer. */
   readonly votersAlive: number

@@ -14,18 +14,21 @@ export const SEVERITIES = ['critical', 'warning', 'info'] as const
 export type Severity = (typeof SEVERITIES)[number]
 
 export interface Problem {
-  /** The coarse class that scripts used before there were codes. */
+  /** A coarse class: `noLeader`, `silent`, `condition`, `disk`, `balancer` or `figures`. */
   readonly kind: 'noLeader' | 'silent' | 'condition' | 'disk' | 'balancer' | 'figures'
   /** The affected server; null if there is none, or more than one. */
   readonly server: string | null
   /** The full human-readable description. */
   readonly text: string
+  /** The stable name of the problem. */
   readonly code: ProblemCode
+  /** `critical`, `warning` or `info`. */
   readonly severity: Severity
   /** A headline without changing numbers, because a screen reader repeats it at each change. */
   readonly summary: string
   /** The effect on requests; null if reads and writes are served. */
   readonly impact: string | null
+  /** What to do, in the commands and flags of this kind of server. */
   readonly advice: string
   /** The command lines that solve it, if it has any. */
   readonly commands?: readonly string[]
@@ -73,8 +76,9 @@ export const CLOSE_PORTS =
   'A cluster key does not protect these ports. Add --auth-file, listen on 127.0.0.1, or restrict the ports with a firewall.'
 const NO_ROOM = 'reads continue, writes that need space are refused'
 
-/** The most serious first. */
+/** The most serious first. The manual shows the comment of each code, or else its summary. */
 const DEFINITIONS = {
+  /** No cluster has formed. With a token, this machine has no data and reaches no leader. */
   noCluster: {
     ...LEADERLESS,
     summary: 'There is no cluster yet',
@@ -89,18 +93,22 @@ const DEFINITIONS = {
     summary: 'No running server{shard} has the data',
     advice: 'Start the servers that have it, including every one that raftcached restore created.',
   },
+  /** Fewer than a majority of the servers answer. */
   noQuorum: {
     ...LEADERLESS,
     summary: 'Too few servers{shard} answer',
     advice: START_SERVERS,
   },
+  /** There is no leader, although no majority is known to be missing. */
   noLeader: { ...LEADERLESS, summary: 'No server{shard} leads', advice: AWAIT_ELECTION },
+  /** Fewer than a majority of the servers have disk space. */
   noDiskQuorum: {
     ...OUTAGE,
     summary: 'Too few servers{shard} have disk space',
     impact: 'reads continue, writes{keys} are refused',
     advice: ADD_DISK,
   },
+  /** The data directory of a single server was deleted, replaced or unmounted. */
   filesLost: {
     ...OUTAGE,
     summary: 'The data directory is gone, and the only copy of the data is in memory',
@@ -108,6 +116,7 @@ const DEFINITIONS = {
     advice:
       'Put the directory back. Otherwise, do not stop the server yet. Run raftcached backup FILE, then raftcached restore FILE into a new directory, and restart raftcached serve with that directory as --data.',
   },
+  /** A single server could not write to its disk, and goes on from memory. */
   diskFailed: {
     ...OUTAGE,
     summary: 'The disk has failed or is read-only',
@@ -115,6 +124,7 @@ const DEFINITIONS = {
     advice:
       'Do not stop the server yet. Run raftcached backup FILE with a file on another disk, and then repair the disk. Once its data is writable and complete, the server exits so that its service manager restarts it. If you have to stop it for the repair, clear the cached keys afterwards, unless the cache is volatile.',
   },
+  /** The cluster accepts no writes until it has a second server. */
   singleVoter: {
     ...OUTAGE,
     summary: 'There is only one server{shard}',
@@ -142,7 +152,12 @@ const DEFINITIONS = {
     impact: 'clients cannot open new connections',
     advice: RENEW,
   },
+  /**
+   * A write was refused for lack of memory in the last 5 s, or kept items that may not be evicted
+   * leave less than 1 MiB.
+   */
   memoryFull: { ...REFUSING, summary: 'Memory is full', impact: NO_ROOM, advice: ADD_MEMORY },
+  /** A request was refused for lack of disk space in the last 5 s. */
   diskRefusals: { ...REFUSING, summary: 'A disk is full', impact: NO_ROOM, advice: ADD_DISK },
   votersUnknown: {
     ...UNCERTAIN,
@@ -154,23 +169,27 @@ const DEFINITIONS = {
     summary: 'The leader{shard} does not answer',
     advice: AWAIT_ELECTION,
   },
+  /** There is no leader, and `raftcached up` found data outside its range of ports. */
   unusedData: {
     ...WARNING,
     summary: 'There is server data under another port',
     advice: 'Restart raftcached up with its previous --cport and --servers.',
   },
+  /** Two servers have applied different writes, as after a restore from machine images. */
   historyDiffers: {
     ...DEGRADED,
     summary: 'The histories of two servers differ',
     advice:
       'Move the data directory of the server that has exited away, and start that server again.',
   },
+  /** A member does not answer, or another server has its address. */
   serverUnreachable: {
     ...DEGRADED,
     kind: 'silent',
     summary: '{server} does not answer',
     advice: START_SERVERS,
   },
+  /** A server is growing into a cluster, and still accepts writes alone. */
   notReplicated: {
     ...DEGRADED,
     summary: 'The data is not replicated yet',
@@ -196,11 +215,16 @@ const DEFINITIONS = {
     summary: '{server} reaches another server only by TCP or only by UDP',
     advice: 'Allow both TCP and UDP to every --sport, and check that large packets pass (MTU).',
   },
+  /**
+   * A server has only its reserved disk space left. A quota or a lack of inodes (`df -i`) counts
+   * too.
+   */
   diskFull: {
     ...DEGRADED,
     summary: '{server} is out of disk space',
     advice: `${ADD_DISK} Until then it may refuse reads.`,
   },
+  /** A server's disk is much slower than the others. */
   diskSlow: {
     ...DEGRADED,
     summary: '{server} has a slow disk',
@@ -211,6 +235,7 @@ const DEFINITIONS = {
     summary: '{server} has a corrupt log',
     advice: 'It repairs the log from the other servers: stop none of them.',
   },
+  /** A server has repaired corrupt files since it started. */
   diskCorrupt: {
     ...DEGRADED,
     summary: '{server} has a disk that corrupts data',
@@ -229,12 +254,18 @@ const DEFINITIONS = {
       otherwise: 'Start another server to take its place.',
     },
   },
+  /** A server is loading its data, or waits for its moved directory to be confirmed. */
   serverStarting: {
     ...DEGRADED,
     summary: '{server} is still starting',
     advice: 'Wait for it. If this lasts, read its log.',
   },
+  /**
+   * A server has another cluster's data. Before you move any data aside, compare the cluster IDs
+   * and item counts in `raftcached status --verbose`.
+   */
   foreignData: { ...DEGRADED, summary: '{server} has another cluster’s data', advice: READ_LOG },
+  /** A server of another version reports a condition that this version does not know. */
   unknownCondition: { ...DEGRADED, summary: '{server} is unhealthy', advice: READ_LOG },
   clusterKeyMismatch: {
     ...DEGRADED,
@@ -244,12 +275,14 @@ const DEFINITIONS = {
       otherwise: 'Give all servers and load balancers the same --cluster-key.',
     },
   },
+  /** In the last hour, a member died and was removed, and no server has replaced it. */
   serverLost: {
     ...WARNING,
     kind: 'silent',
     summary: '{server} failed and was removed',
     advice: 'Start it again, replace it, or confirm its removal with raftcached remove ID.',
   },
+  /** A load balancer has seen a running server stay outside the cluster for 5 s. */
   serverNotJoined: {
     ...WARNING,
     summary: '{server} cannot join the cluster',
@@ -259,12 +292,15 @@ const DEFINITIONS = {
     },
   },
   diskLow: { ...WARNING, kind: 'disk', summary: '{server} is low on disk space', advice: ADD_DISK },
+  /** Kept items that may not be evicted use 90% of the memory limit. */
   memoryLow: { ...WARNING, summary: '{server} is near its memory limit', advice: ADD_MEMORY },
+  /** A server uses 90% of its connections. */
   connectionsLow: {
     ...WARNING,
     summary: '{server} is near its connection limit',
     advice: advise`Raise its ${CONNECTIONS_OPTION}.`,
   },
+  /** A server lags by 1,000 log entries or 64 MiB. The lag grows while it receives a snapshot. */
   followerBehind: {
     ...WARNING,
     summary: '{server} is far behind',
@@ -275,6 +311,7 @@ const DEFINITIONS = {
     summary: 'A shard is rejecting the keys that migrate to it',
     advice: 'Give it more memory or disk space, or stop the migration.',
   },
+  /** A migration has made no progress for 60 s. */
   migrationStalled: {
     ...WARNING,
     summary: 'A migration is making no progress',
@@ -285,12 +322,14 @@ const DEFINITIONS = {
     summary: 'The last backup failed',
     advice: 'Remove the cause; the next good backup clears this.',
   },
+  /** No scheduled backup has succeeded for two intervals and a minute. */
   backupOverdue: {
     ...WARNING,
     summary: 'A scheduled backup is overdue',
     advice:
       'Check that raftcached backup --every is running, and read its log. To retire the schedule, take one backup without --every.',
   },
+  /** A TLS certificate expires within 14 days. */
   certificateExpiring: { ...WARNING, summary: 'A TLS certificate expires soon', advice: RENEW },
   balancerUnreachable: {
     ...WARNING,
@@ -302,7 +341,7 @@ const DEFINITIONS = {
     ...WARNING,
     kind: 'balancer',
     summary: '{server} is not registered with a load balancer',
-    advice: 'Check its --lb (--join for raftcached serve).',
+    advice: 'List every load balancer in its --lb (--join for raftcached serve), and allow UDP.',
   },
   connectionsFull: {
     ...WARNING,
@@ -319,12 +358,14 @@ const DEFINITIONS = {
     advice:
       'Ask again. If this lasts, check the load of the machines and the network between them.',
   },
+  /** A server rejected the login or the TLS handshake of this command. */
   statsUnavailable: {
     ...WARNING,
     kind: 'figures',
     summary: 'Not every server reports its statistics',
     advice: 'Check the login and the TLS settings.',
   },
+  /** A request failed for another reason in the last 5 s. */
   requestsFailed: {
     ...WARNING,
     summary: 'Some requests have just failed',
@@ -339,16 +380,22 @@ const DEFINITIONS = {
     summary: 'A setting does not take effect as written',
     advice: 'Correct the setting, and restart the service.',
   },
+  /** A client or HTTP port is open to the network without a login. The server cannot see a firewall. */
   portOpen: {
     ...ADVISORY,
     summary: 'The items are open to the network without a login',
     advice: CLOSE_PORTS,
   },
+  /**
+   * A token cluster has fewer than three machines, so only one disk is sure to have the latest
+   * writes.
+   */
   oneDisk: {
     ...ADVISORY,
     summary: 'There is no failover yet',
     advice: ADD_MACHINE,
   },
+  /** The cluster depends on two servers, and stops if either does. */
   twoVoters: {
     ...ADVISORY,
     summary: 'The two servers{shard} tolerate no failure',
@@ -367,6 +414,7 @@ const DEFINITIONS = {
     summary: 'The least used kept items are being evicted',
     advice: KEEP_ALL,
   },
+  /** Under `when-full evict`, kept items use 70% of the memory limit. */
   keptNearLimit: { ...ADVISORY, summary: 'Kept items will soon be evicted', advice: KEEP_ALL },
   cacheStarved: {
     ...ADVISORY,

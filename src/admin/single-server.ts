@@ -11,7 +11,9 @@ import type { Settings, StoreFacts } from './store-facts.ts'
 export interface SingleServer extends StoreFacts {
   /** Where it listens for clients: `host:port`, or the path of a Unix socket. */
   readonly address: string | null
+  /** Its path; null for a user who is not an administrator. */
   readonly dataDirectory: string | null
+  /** Whether the server supports `raftcached invite`. */
   readonly canInvite: boolean
 }
 

@@ -1,4 +1,7 @@
-/** The hit rate, evictions and latencies. Pure. */
+/**
+ * The hit rate, evictions and latencies. Pure. The servers measure the latencies, without the
+ * client's network; that of a read is the wait for the leader's confirmation.
+ */
 import type { CacheFigures } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { countText } from './words.ts'

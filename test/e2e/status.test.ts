@@ -92,11 +92,11 @@ test('counts the client requests of each server', async () => {
 })
 
 describe('--json', () => {
-  /** The names in the first column of the tables below a heading of docs/reference/status.md. */
+  /** The required fields in the tables below a heading of docs/reference/status.md. */
   function documented(heading: string): string[] {
     const docs = readFileSync(join(import.meta.dirname, '../../docs/reference/status.md'), 'utf8')
     const section = docs.split(/^#+ /m).find((part) => part.startsWith(`${heading}\n`)) ?? ''
-    return [...section.matchAll(/^\| `(\w+)` \|/gm)].map((match) => match[1] ?? '')
+    return section.match(/(?<=^\|[^|\n]* `)\w+(?=`(,| \|))/gm) ?? []
   }
 
   test('has the fields that are documented, from a load balancer and from a server', async () => {

@@ -4,9 +4,11 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { clientProgram } from '../../bin/client/program.ts'
 import { storeProgram } from '../../bin/store/program.ts'
+import { PROBLEMS } from '../../src/admin/problems.ts'
 import { cliPage } from '../support/docs/cli-page.ts'
 import { withClientSettings } from '../support/docs/client-guide.ts'
 import { metricsPage } from '../support/docs/metrics-page.ts'
+import { statusPage } from '../support/docs/status-page.ts'
 import { ROOT } from '../support/root.ts'
 
 const REFERENCE = join(ROOT, 'docs', 'reference')
@@ -29,4 +31,10 @@ test('metrics.md is current, and lists every metric that the source names', asyn
 test('the client settings in connect-a-client.md are current', async () => {
   const path = join(ROOT, 'docs', 'guides', 'connect-a-client.md')
   await expect(withClientSettings(readFileSync(path, 'utf8')), HINT).toMatchFileSnapshot(path)
+})
+
+test('status.md is current, and lists every problem', async () => {
+  const page = statusPage()
+  for (const code of Object.keys(PROBLEMS)) expect(page).toContain(`\n| \`${code}\` |`)
+  await expect(page, HINT).toMatchFileSnapshot(join(REFERENCE, 'status.md'))
 })

@@ -28,6 +28,7 @@ interface ShardMember
 }
 
 export interface ShardListing {
+  /** The cluster's ID. */
   readonly cluster: string | null
   /** Why not every shard has a leader; null if all have one. */
   readonly whyNoLeader: string | null
@@ -35,6 +36,10 @@ export interface ShardListing {
   readonly next: number
   /** The zones whose next server joins a different shard, and that shard. */
   readonly nextInZones: Readonly<Record<string, number>>
+  /**
+   * The shards, each with a `problem` (text or null), and with `members` as objects: `id`, `cip`,
+   * `cport`, `zone`, `voter`, `role` and `alive`.
+   */
   readonly shards: readonly ShardPlan[]
   /** Migration progress; null if no keys remain to migrate. */
   readonly moving: string | null

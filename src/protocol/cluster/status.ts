@@ -72,10 +72,11 @@ const PEER_TRANSPORT_STATUS = {
 export type PeerTransportStatus = Shaped<typeof PEER_TRANSPORT_STATUS>
 
 const SHARD_STATUS = {
-  /** Zero-based. */
+  /** The shard's number, from 0. */
   shard: isCount,
   /** The group ID (shard-map.ts), for programs. Users are shown the cluster ID. */
   group: orNull(isName),
+  /** As for a cluster. */
   leader: orNull(isName),
   whyNoLeader: orNull(isText),
   membership: orNull(isText),
@@ -92,6 +93,7 @@ export const RAFT_ROLES = ['follower', 'preCandidate', 'candidate', 'leader'] as
 export type Role = (typeof RAFT_ROLES)[number]
 
 export const SERVER_ADDRESS = {
+  /** The server's ID. */
   id: isName,
   /** The host and port for clients. */
   cip: isName,
@@ -119,15 +121,23 @@ export type LostServerStatus = Shaped<typeof LOST_SERVER_STATUS>
 const MEMBER_STATUS = {
   ...SERVER_ADDRESS,
   ...NOTED,
+  /** The ID of its cluster; null before it joins. */
   cluster: orNull(isName),
+  /** `leader`, `follower`, `candidate` or `preCandidate`. */
   role: orNull(extensible<Role>()),
+  /** Whether it counts toward the majority. */
   voter: isBoolean,
+  /** Its current Raft term. */
   term: orNull(isNumber),
+  /** The term and the index of its last log entry. */
   lastTerm: orNull(isNumber),
   lastIndex: orNull(isNumber),
+  /** The highest index that it knows to be committed, and the highest that it has applied. */
   commitIndex: orNull(isNumber),
   appliedIndex: orNull(isNumber),
+  /** The time since the queried process last heard from it. */
   lastHeardMsAgo: orNull(isNumber),
+  /** Whether it has answered in the last 3 s. */
   alive: orNull(isBoolean),
   /** Approximate size of the entries that the member lacks. Only its leader reports it. */
   lagBytes: optional(orNull(isNumber)),
@@ -143,12 +153,15 @@ const MEMBER_STATUS = {
 export type MemberStatus = Shaped<typeof MEMBER_STATUS>
 
 const CLUSTER_STATUS = {
+  /** The cluster's ID; null before the cluster has formed. */
   cluster: orNull(isName),
   /** The leader's ID; null if there is no leader. */
   leader: orNull(isName),
+  /** Why there is no leader; null if every shard has a leader. */
   whyNoLeader: orNull(isText),
   /** The membership change in progress, or the reason why there is none. */
   membership: orNull(isText),
+  /** How reads are confirmed: `quorum` or `lease`. */
   reads: optional(orNull(extensible<ReadMode>())),
   /** The members of all shards. */
   members: listOf(shaped(MEMBER_STATUS), LISTED_MAX),
@@ -170,7 +183,10 @@ const CLUSTER_STATUS = {
   stalledMs: optional(isNumber),
   /** Client ports for which `raftcached up` found server data but started no server. */
   unusedDataPorts: optional(listOf(isPort, LISTED_MAX)),
-  /** From the servers of shard 0, once a backup is recorded. */
+  /**
+   * Once a backup is recorded: `ageMs` of the last good backup, `everyMs` of its schedule, and
+   * `failure` of a later attempt. Only shard 0 records backups.
+   */
   backup: optional(shaped(BACKUP_STATUS)),
   /** From a server: the lost servers of its own shard; absent if there are none. */
   lostServers: optional(listOf(shaped(LOST_SERVER_STATUS), LISTED_MAX)),
