@@ -35,7 +35,8 @@ function journalLineOf(line: string): string {
   const level = levelOf(line)
   if (level === 'debug') return line
   const { msg = '' } = JSON.parse(line) as { msg?: string }
-  return `${level === 'warn' ? 'warning: ' : ''}${printableMessage(msg)}\n`
+  const label = level === 'warn' && !msg.startsWith('problem: ') ? 'warning: ' : ''
+  return `${label}${printableMessage(msg)}\n`
 }
 
 /** pino begins each line with its level. */

@@ -90,11 +90,11 @@ export function undoTakeover(run: ProcedureRun): Promise<void> {
         if (state.token || state.journal?.origin === 'member') await forgetCluster(host)
         await stopLocalBackups(run)
         await host.syncUnits()
+        operator.say(`The data in ${DATA_DIRECTORY} is no longer used, and can be deleted.`)
         if (tolerance)
           operator.say(
             `This machine has left its cluster, and shares no sessions with it any more.\n${tolerance}`,
           )
-        operator.say(`The data in ${DATA_DIRECTORY} is no longer used, and can be deleted.`)
       },
       finish: () => finishProcedure(run),
     },

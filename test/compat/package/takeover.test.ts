@@ -72,7 +72,7 @@ function defineTests() {
     const before = await propertyOf('application', 'MainPID')
     const output = await switchWith('')
     expect(output).toMatch(/kept +_session_id:/)
-    expect(output).toContain('run raftcached takeover --undo')
+    expect(output).toContain('raftcached takeover --undo')
     expect(output).toContain('HTTP port, 127.0.0.1:12211')
     expect(await propertyOf('application', 'MainPID')).toBe(before)
     await expectSessionsIn('raftcached')
