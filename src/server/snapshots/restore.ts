@@ -106,7 +106,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   const { tail, configs } = surveyed.raftLog
   const lists = shedding.listsAfter(configs.at(-1)?.config)
   if (!isEvicting(lists)) return restoreInto({ items }, options)
-  const limit = mib(shedding.limitBytes)
+  const limit = `${Math.round(shedding.limitBytes / MIB)} MiB`
   logger.info(
     { isStarting: true },
     `starting: dropping evictable items beyond the limit of ${limit}`,
