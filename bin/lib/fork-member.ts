@@ -4,7 +4,7 @@ import { environmentWithout } from './environment.ts'
 import { wantsJsonLog } from './launch.ts'
 
 /**
- * Node flags that reduce tail latency when members share CPUs (docs/internals/decisions.md).
+ * Node flags that reduce tail latency when members share CPUs.
  * Parallel GC threads would wait for a CPU that another member is using, and a smaller young
  * generation reuses its memory sooner.
  */

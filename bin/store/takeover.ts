@@ -1,5 +1,5 @@
 /**
- * `raftcached takeover`: replaces the machine's memcached service; see docs/internals/procedures.md.
+ * `raftcached takeover`: replaces the machine's memcached service; see docs/internals/design/procedures.md.
  */
 import { type Command, Option } from 'commander'
 import { parsePrefixes } from '../../src/options/prefixes.ts'

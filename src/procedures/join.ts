@@ -1,4 +1,4 @@
-/** `raftcached join`: makes this machine's service a member of a token cluster; see docs/internals/token-clusters.md. */
+/** `raftcached join`: makes this machine's service a member of a token cluster; see docs/internals/design/token-clusters.md. */
 import { awaitSettled, describeTolerance, tokenOf } from '../admin/machines.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import type { Token } from '../protocol/cluster/token.ts'

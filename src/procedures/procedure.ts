@@ -1,5 +1,5 @@
 /**
- * Runs a takeover, an undo, an invite, a join or a leave; see docs/internals/procedures.md.
+ * Runs a takeover, an undo, an invite, a join or a leave; see docs/internals/design/procedures.md.
  *
  * A command first removes what a killed command has left in /run, and then takes its steps. A rerun
  * is no special case, because the steps follow from the machine's state. A failure is rolled back.

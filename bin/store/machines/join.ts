@@ -1,4 +1,4 @@
-/** `raftcached join`: makes this machine's service a member of a token cluster; see docs/internals/token-clusters.md. */
+/** `raftcached join`: makes this machine's service a member of a token cluster; see docs/internals/design/token-clusters.md. */
 import type { Command } from 'commander'
 import { joinCluster } from '../../../src/procedures/join.ts'
 import { parseToken } from '../../../src/protocol/cluster/token.ts'

@@ -1,4 +1,4 @@
-/** Copies items between running memcached servers and this store, in passes; see docs/internals/copy.md. */
+/** Copies items between running memcached servers and this store, in passes; see docs/internals/design/procedures.md. */
 
 import { StoreError } from '../../client/errors.ts'
 import { type Io, sleep } from '../../io/io.ts'

@@ -2,7 +2,8 @@
  * One pass of a copy: lists the sources, and brings the target up to date with what has changed.
  *
  * A copy is only ever added, or changed by CAS. A key that the target has in another version, or has
- * lost, belongs to the application from then on. See docs/internals/copy.md.
+ * lost, belongs to the application from then on. The servers' clocks may differ, so an item is copied
+ * with its remaining lifetime.
  */
 
 import { crc32 } from 'node:zlib'
@@ -205,6 +206,10 @@ export class CopyPass {
     }
   }
 
+  /**
+   * After a lost reply, a copy in the store is recognized by its CAS unique, which comes from the range
+   * of this run. In memcached, it is recognized by the checksum that was recorded before the write.
+   */
   #isCopy({ targetUnique, sentChecksum }: KeyRecord, { casUnique, value }: ItemAnswer): boolean {
     const { state, target } = this.#options
     if (casUnique === targetUnique) return true

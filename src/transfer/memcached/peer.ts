@@ -27,7 +27,10 @@ export const OLDEST_MEMCACHED = '1.6.10'
 const RELATIVE_S_MAX = 30 * 24 * 3_600
 
 const ITEM_OVERHEAD_BYTES = 64
-/** Before this version, `md` with a CAS unique never deletes. */
+/**
+ * Before this version, `md` with a CAS unique never deletes. The item is replaced instead, by CAS, with
+ * an expired item.
+ */
 const CONDITIONAL_DELETE_SINCE = '1.6.13'
 /** memcached reads an expiry as a signed 32-bit number, which ends in January 2038. */
 const MEMCACHED_EXPIRY_S_MAX = 2 ** 31 - 1
