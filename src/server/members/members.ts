@@ -7,10 +7,11 @@ import type { Address, Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { Registration, Report } from '../../protocol/cluster/balancer.ts'
 import { forDisplay, type Noted, noted } from '../../protocol/cluster/conditions.ts'
+import { quorumSize } from '../../protocol/cluster/status.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { diskFaults } from '../limits/capacity-rules.ts'
 import type { LogEntry } from '../log/record.ts'
-import { memberOf } from '../raft/config.ts'
+import { memberOf, voterCount } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import { DEFAULT_CATCH_UP } from './catching-up.ts'
@@ -173,7 +174,11 @@ export class Members {
       ({ id }) => !stopping.has(id) && this.#healthOf(id).silentMs < SILENT_MS,
     )
     const { hasToken, votersMax } = this.#options.rules
-    if (hasToken && Math.min(staying.length, votersMax) >= FLOOR_MAX) return false
+    const eligibleCount = hasToken ? Math.min(staying.length, votersMax) : 0
+    if (eligibleCount >= FLOOR_MAX) return false
+    // Two members can become a majority, but only once the stopping voters have answered this leader.
+    const hasQuorum = staying.filter(({ voter }) => voter).length >= quorumSize(voterCount(config))
+    if (eligibleCount >= quorumSize(FLOOR_MAX) && !hasQuorum) return false
     // A step may yet become possible: a standby is catching up, or a new leader awaits responses.
     return config.members.every(({ id, voter }) => {
       const { isLive, isCaughtUp, silentMs } = this.#healthOf(id)
