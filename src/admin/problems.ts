@@ -282,7 +282,7 @@ const DEFINITIONS = {
     summary: '{server} failed and was removed',
     advice: 'Start it again, replace it, or confirm its removal with raftcached remove ID.',
   },
-  /** A load balancer has seen a running server stay outside the cluster for 5 s. */
+  /** A running server has not been added for 5 s, or has the wrong cluster key. */
   serverNotJoined: {
     ...WARNING,
     summary: '{server} cannot join the cluster',
