@@ -62,7 +62,7 @@ test('a new leader releases no stopping voter until the two machines that stay a
   const successor = site.machines[3] as Machine
   // The announcements then reach the new leader before the first acknowledgements do.
   for (const { host } of going) site.cluster.network.slowTo.set(host.name, 50)
-  site.leader?.replica?.raft.transferLeadership(successor.address.id)
+  site.leader?.replica?.raft.transferLeadership((id) => id === successor.id)
   await site.cluster.world.runFor(1_000, () => successor.isLeader)
   expect(successor.isLeader).toBe(true)
   await shutDown(site, going)
