@@ -9,6 +9,7 @@ import { CONNECTIONS_MAX, STANDALONE } from '../src/options/defaults.ts'
 import { defaultsOf } from '../src/options/table.ts'
 import { MIB } from '../src/protocol/bytes.ts'
 import { standaloneRole, startServer } from '../src/server/start.ts'
+import { explainData } from './lib/data-errors.ts'
 import { VERSION } from './lib/environment.ts'
 import { assertFree, freePort, io } from './lib/io.ts'
 
@@ -59,9 +60,20 @@ export async function serve(options: ServeOptions = {}): Promise<RunningServer> 
       const isTaken = wanted === 0 && (error as NodeJS.ErrnoException).code === 'EADDRINUSE'
       if (isTaken && attempt < PORT_ATTEMPTS) continue
       cleanUp()
-      throw error
+      throw withOptionNames(error as Error, directory)
     }
   }
+}
+
+/** Changes only the message, because a program may test the error's `code`. */
+function withOptionNames(error: NodeJS.ErrnoException, directory: string): Error {
+  const { message } = explainData(directory, error) as Error
+  error.message = message.replace(/(?<=another |a |shorter )--data/g, 'path in the option data')
+  if (error.code === 'EADDRINUSE')
+    error.message += ': change the option port, or omit it for a free port'
+  if (error.code === 'EADDRNOTAVAIL')
+    error.message += ': the option host must be an address of this machine'
+  return error
 }
 
 function assertValid(options: ServeOptions): void {
@@ -77,7 +89,9 @@ function assertValid(options: ServeOptions): void {
   if (!Number.isSafeInteger(memoryLimit) || memoryLimit < MIB) {
     throw new RangeError(`memoryLimit is a number of bytes, and must be at least ${MIB}`)
   }
-  if (!Array.isArray(keep)) throw new TypeError('keep must be an array of prefixes')
+  if (!Array.isArray(keep) || keep.some((prefix) => typeof prefix?.valueOf() !== 'string')) {
+    throw new TypeError('keep must be an array of prefixes')
+  }
 }
 
 async function start(

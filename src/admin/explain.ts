@@ -1,9 +1,10 @@
 /** Turns errors into one-line messages for operators. */
+import { forCommands } from '../io/connection-advice.ts'
 import { printableMessage } from '../protocol/printable.ts'
 
 /** Control characters are escaped, because a message may quote files or the network. */
 export function explain(error: unknown): string {
-  return printableMessage(describe(error))
+  return printableMessage(forCommands(describe(error)))
 }
 
 function describe(error: unknown): string {

@@ -58,7 +58,8 @@ export function query(
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<QueryReply> {
-  const where = `${whom} ${addressText(address)}`
+  // The library's `connect` takes a plain address for a load balancer, but a server answers too.
+  const where = `${address.port === SERVE_PORT ? 'server' : whom} ${addressText(address)}`
   return new Promise((resolve, reject) => {
     const fail = (why: string, advice = '') =>
       end(new Error(`${where} ${why}${advice}`, { cause: new Error(why) }))
@@ -121,8 +122,7 @@ export function query(
 
 /** A server that does not answer may be of any kind, so only its port can suggest a command. */
 function startHint(whom: ProcessKind, { port }: Address): string {
-  if (whom === 'server' && port === SERVE_PORT)
-    return 'is it running? start one with: raftcached serve'
+  if (port === SERVE_PORT) return 'is it running? start one with: raftcached serve'
   return `is it running, and ${PORT_HINTS[whom]}`
 }
 

@@ -1,5 +1,7 @@
 /** The errors of the client library. docs/reference/errors.md says what to do about each code. */
 
+import { forLibrary } from '../io/connection-advice.ts'
+
 /** All error codes; the value says whether the call certainly had no effect. */
 export const ERROR_CODES = {
   /** The key, value, number or an option is invalid. */
@@ -48,7 +50,7 @@ export class StoreError extends Error {
   readonly definite: boolean
 
   constructor(code: ErrorCode, message: string, definite: boolean = ERROR_CODES[code]) {
-    super(message)
+    super(forLibrary(message))
     this.name = 'StoreError'
     this.code = code
     this.definite = definite

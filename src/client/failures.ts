@@ -1,4 +1,5 @@
 /** Words the library's errors. Pure. */
+import { ADVICE } from '../io/connection-advice.ts'
 import type { ErrorKind, ErrorReply } from '../protocol/memcached/error-replies.ts'
 import { type ErrorCode, StoreError } from './errors.ts'
 import { type LibraryRequest, shownKey } from './requests.ts'
@@ -20,16 +21,13 @@ const INVALID: Meaning = ['invalid', 'change the call']
 const MEANINGS: Partial<Record<ErrorKind, Meaning>> = {
   sessionOver: UNKNOWN,
   unknown: UNKNOWN,
-  noMemory: [
-    'noRoom',
-    'delete items, or raise --memory-limit on the leader (see raftcached status)',
-  ],
+  noMemory: ['noRoom', 'delete items, or raise the memory limit of the servers'],
   noDisk: ['noRoom', 'free disk space on the servers'],
   tooLarge: ['tooLarge', 'store less, or raise the limit: raftcached config item-size'],
   replyTooLarge: ['tooLarge', 'ask for fewer keys at once'],
   notNumber: ['notNumber', 'store a decimal number below 2^64 first'],
-  unauthenticated: ['login', 'give a login'],
-  denied: ['denied', 'log in as another user, or change --auth-file of the servers'],
+  unauthenticated: ['login', ADVICE.addLogin.command],
+  denied: ['denied', 'log in as another user, or give this user the permission on the servers'],
 }
 
 function meaningOf(reply: ErrorReply, { isRead }: LibraryRequest): Meaning | undefined {

@@ -10,6 +10,7 @@
  * mean that it was stored.
  */
 
+import { ADVICE } from '../io/connection-advice.ts'
 import { type Address, type Io, TLS_WANTED } from '../io/io.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
@@ -43,11 +44,10 @@ export class LoginError extends Error {
 /** @param line The server's "access denied" reply. */
 export function deniedBy(server: string, line: string): LoginError {
   const why = textOf(errorReplyOf(line)?.message ?? line)
-  return new LoginError(`${server}: ${why}: check --auth-file`, true)
+  return new LoginError(`${server}: ${why}: ${ADVICE.checkLogin.command}`, true)
 }
 
-export const WANTS_TLS =
-  'speaks TLS: add --tls or --tls-ca <path> (library option: tls), or --upstream-tls for raftcached proxy'
+export const WANTS_TLS = `speaks TLS: ${ADVICE.addTls.command}`
 
 const REPLY_BYTES_MAX = 1_024
 
@@ -90,9 +90,9 @@ function refusal(line: string, login: Login | null): string | null {
   if (line === TLS_WANTED) return WANTS_TLS
   switch (errorReplyOf(line)?.kind) {
     case 'wrongLogin':
-      return `refused user ${login?.user}: check --auth-file (library option: login)`
+      return `refused user ${login?.user}: ${ADVICE.checkLogin.command}`
     case 'unauthenticated':
-      return 'wants a login: add --auth-file <path> (library option: login)'
+      return `wants a login: ${ADVICE.addLogin.command}`
   }
   return !login && line.startsWith('VERSION ') ? null : `answered ${line}`
 }

@@ -291,7 +291,7 @@ export function flushRequest(
   isOfAll: boolean,
   wallMs: () => number,
 ): LibraryRequest {
-  const delay = exptimeOf('flushAll', '', delayS, wallMs)
+  const delay = exptimeOf('flushAll', '', delayS, wallMs, 'the delay (delayS)')
   const operands = isOfAll ? ` ${delay} ${ALL}` : delay === 0 ? '' : ` ${delay}`
   return write('flushAll', '', `flush_all${operands}\r\n`, readFlushed)
 }
@@ -453,12 +453,18 @@ function unixTime(seconds: number): number {
   return seconds === UNSIGNED_MINUS_ONE ? seconds + 1 : seconds
 }
 
-function exptimeOf(verb: string, key: string, seconds: number, wallMs: () => number): number {
+function exptimeOf(
+  verb: string,
+  key: string,
+  seconds: number,
+  wallMs: () => number,
+  name = 'the expiry (expiresInS)',
+): number {
   if (!Number.isInteger(seconds) || seconds < 0 || seconds > SECONDS_MAX) {
     throw invalid(
       verb,
       key,
-      `a time must be a whole number of seconds, at most ${SECONDS_MAX}`,
+      `${name} must be a whole number of seconds from 0 to ${SECONDS_MAX}`,
       seconds,
     )
   }

@@ -20,7 +20,11 @@ export function parseCluster(cluster: Cluster): Asked {
 
 function parseList(list: readonly Where[], whom: string): Address[] {
   if (!Array.isArray(list) || list.length === 0) {
-    throw new StoreError('invalid', `connect: no ${whom} was named: give at least one host:port`)
+    const example = whom === 'server' ? "{ servers: ['127.0.0.1:11211'] }" : "['10.0.0.8:5002']"
+    throw new StoreError(
+      'invalid',
+      `connect: no ${whom} was named: give at least one host:port, as in ${example}`,
+    )
   }
   return list.map(parseWhere)
 }

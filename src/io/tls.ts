@@ -3,9 +3,11 @@
  * members. A socket is handed over only once the peer has authenticated as required; otherwise it
  * is destroyed with a `TlsError`.
  */
+
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import net from 'node:net'
 import tls from 'node:tls'
+import { ADVICE } from './connection-advice.ts'
 import {
   type Address,
   type Certificates,
@@ -215,7 +217,7 @@ export function startTls(
     const code = String(secure.authorizationError)
     const why = code.includes('ALTNAME')
       ? `has a certificate that does not name ${name}: use a name listed in the certificate`
-      : `has a certificate that is not trusted (${code}): check it and --tls-ca (library option: tls.ca), or --upstream-tls-ca for raftcached proxy`
+      : `has a certificate that is not trusted (${code}): ${ADVICE.checkAuthority.command}`
     onRefused(new TlsError(why))
     secure.destroy()
   })
@@ -226,7 +228,7 @@ function explainEarlyClose(secure: tls.TLSSocket, onRefused: (error: TlsError) =
   const onGone = (error?: NodeJS.ErrnoException) => {
     if (secure.bytesRead > 0 || error?.code?.startsWith('ERR_SSL')) return
     const advice =
-      'check that the client certificate is signed by its --tls-ca and is valid for client use'
+      'check that the client certificate is signed by an authority that the server trusts, and is valid for client use'
     onRefused(new TlsError(`closed the connection after the handshake: ${advice}`))
     secure.destroy()
   }
@@ -234,9 +236,8 @@ function explainEarlyClose(secure: tls.TLSSocket, onRefused: (error: TlsError) =
 }
 
 function whyRefused(reason: string): string {
-  if (/wrong version|packet length/.test(reason))
-    return 'speaks no TLS: omit --tls (library option: tls), or --upstream-tls for raftcached proxy'
-  return `refused TLS (${reason}): check --tls-cert and --tls-key (library options: tls.cert, tls.key), or --upstream-tls-cert and --upstream-tls-key for raftcached proxy`
+  if (/wrong version|packet length/.test(reason)) return `speaks no TLS: ${ADVICE.omitTls.command}`
+  return `refused TLS (${reason}): ${ADVICE.checkCertificate.command}`
 }
 
 /** The options with which servers connect to each other and to themselves. */

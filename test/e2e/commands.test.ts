@@ -323,9 +323,7 @@ describe('refusals are one clear line and exit status 1', () => {
       (error) => error,
     )
     expect(client.code).toBe(EXIT.unreachable)
-    expect(client.stderr).toMatch(
-      /^raftcached client: connect: load balancer .* can't be reached .*\n$/,
-    )
+    expect(client.stderr).toMatch(/^raftcached client: load balancer .* can't be reached .*\n$/)
   })
 
   test('an address that others could not use', async () => {

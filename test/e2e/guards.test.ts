@@ -156,7 +156,9 @@ test('both commands and curl use TLS, and report what is missing', async () => {
   expect(await curl('https', `/v1/keys/shop/${MARK}-value`)).toBe(MARK)
   await eventually('all tell', async () => JSON.parse(await curl('https', '/v1/status')).gates[2])
   expect(await curl('http', '/livez')).toContain('use https://')
-  await expect(connect(`${HOST}:${cluster.lbcport}`)).rejects.toThrow('speaks TLS: add --tls')
+  await expect(connect(`${HOST}:${cluster.lbcport}`)).rejects.toThrow(
+    'speaks TLS: pass the option tls',
+  )
   await expect(connect(`${HOST}:${cluster.lbcport}`, { tls: true })).rejects.toThrow('not trusted')
 })
 

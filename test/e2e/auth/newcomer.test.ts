@@ -39,7 +39,7 @@ longTest('raftcached up says why its load balancer rejects it', async () => {
   const tls = `--tls-cert ${own.certPath} --tls-key ${own.keyPath} --tls-ca ${other.certPath}`
   const terminal = store(`up --data ${directory}/data ${ports.join(' ')} ${tls}`)
   try {
-    await terminal.until('is signed by its --tls-ca')
+    await terminal.until('is signed by an authority')
   } finally {
     terminal.type(KEYS.ctrlC)
     await terminal.ended()

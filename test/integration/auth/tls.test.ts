@@ -134,7 +134,7 @@ test('nothing is sent to an unauthenticated server', async () => {
 test('with a CA, only clients with its certificates are accepted', async () => {
   const { ask, seen } = await echo({ current: { ...signed, ca }, acceptsPlain: false })
   expect(await ask({ ca })).toContain('check --tls-cert')
-  expect(await ask({ ca, ...stranger })).toContain('is signed by its --tls-ca')
+  expect(await ask({ ca, ...stranger })).toContain('is signed by an authority')
   expect(seen.text).toBe('')
   expect(await ask({ ca, ...signed })).toBe('>secret')
 })
@@ -146,7 +146,7 @@ test('an intermediate CA is trusted without its root, by servers and by clients'
   const { ask } = await echo(options)
   expect(await ask({ ca: issuer.cert, ...issued })).toBe('>secret')
   // The root has signed this one, but the intermediate CA has not.
-  expect(await ask({ ca: issuer.cert, ...signed })).toContain('is signed by its --tls-ca')
+  expect(await ask({ ca: issuer.cert, ...signed })).toContain('is signed by an authority')
   options.current = { ...signed, ca: issuer.cert }
   expect(await ask({ ca: issuer.cert, ...issued })).toContain('is not trusted')
   expect(await ask({ ca, ...issued })).toBe('>secret')

@@ -73,16 +73,8 @@ test('a password is counted in bytes', () => {
 
 describe('a server that refuses the login closes the stream', () => {
   test.each([
-    [
-      LOGIN,
-      'CLIENT_ERROR authentication failure',
-      'refused user anna: check --auth-file (library option: login)',
-    ],
-    [
-      null,
-      'CLIENT_ERROR unauthenticated',
-      'wants a login: add --auth-file <path> (library option: login)',
-    ],
+    [LOGIN, 'CLIENT_ERROR authentication failure', 'refused user anna: check --auth-file'],
+    [null, 'CLIENT_ERROR unauthenticated', 'wants a login: add --auth-file <path>'],
     [null, 'STORED', 'answered STORED'],
     [LOGIN, 'VERSION 1.6.45', 'answered VERSION 1.6.45'],
     [null, 'ERROR Too many open connections', 'answered ERROR Too many open connections'],

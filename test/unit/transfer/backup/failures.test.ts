@@ -31,14 +31,8 @@ async function failure(ports: readonly number[], disk: Io['disk'] = io.disk): Pr
 }
 
 test.each([
-  [
-    'CLIENT_ERROR unauthenticated\r\n',
-    'wants a login: add --auth-file <path> (library option: login)',
-  ],
-  [
-    'CLIENT_ERROR authentication failure\r\n',
-    'refused user anna: check --auth-file (library option: login)',
-  ],
+  ['CLIENT_ERROR unauthenticated\r\n', 'wants a login: add --auth-file <path>'],
+  ['CLIENT_ERROR authentication failure\r\n', 'refused user anna: check --auth-file'],
 ])(
   'a refused login is reported as such, even after an unreachable server',
   async (greeting, words) => {
