@@ -56,20 +56,6 @@ test('a dead voter loses its vote first if the quorum depends on the stopping vo
   expect(votersOf(site)).toMatch(/^m2 m3 m4/)
 })
 
-test('a new leader releases no stopping voter until the two machines that stay are a majority', async () => {
-  const site = await siteOf(5)
-  const going = site.machines.slice(0, 3)
-  const successor = site.machines[3] as Machine
-  // The announcements then reach the new leader before the first acknowledgements do.
-  for (const { host } of going) site.cluster.network.slowTo.set(host.name, 50)
-  site.leader?.replica?.raft.transferLeadership((id) => id === successor.id)
-  await site.cluster.world.runFor(1_000, () => successor.isLeader)
-  expect(successor.isLeader).toBe(true)
-  await shutDown(site, going)
-  await site.cluster.pass(3_000)
-  expect(votersOf(site)).toMatch(/^m[123] m4 m5$/)
-})
-
 test('a stop outlasts the death of the leader', async () => {
   const site = await siteOf(6)
   const going = site.machines.slice(1, 3)

@@ -27,3 +27,27 @@ test('a change whose first proposal was refused is logged once it is proposed', 
     [{ term: 1 }, 'membership: server 00000002 now counts toward the majority: has caught up'],
   ])
 })
+
+test('a new leader does not release three stopping voters of five that have not answered yet', () => {
+  const config = { members: [1, 2, 3, 4, 5].map((id) => member(id)), floor: 3, protocol: 6 }
+  const isStopping = (id: string) => Number(id) >= 3
+  const unanswered = { state: 'probe', matchIndex: 0, contactMs: 0, isLive: () => false }
+  const amend = (decision: MembershipDecision) => decision
+  const members = new Members({
+    raft: {
+      id: '00000001',
+      config,
+      log: { lastIndex: 5, commitIndex: 4 },
+      progressOf: (id: string) => (isStopping(id) ? unanswered : undefined),
+    },
+    clock: { monotonicMs: () => 10 },
+    rules: { ...DEFAULT_RULES, hasToken: true },
+    electionTimeoutMs: 600,
+    protocol: config.protocol,
+    protocolOf: () => config.protocol,
+    bytesBehind: () => 0,
+    losses: { amend },
+    stopped: { amend, has: isStopping },
+  } as unknown as MembersOptions)
+  expect(members.transferVotes()).toBe(false)
+})
