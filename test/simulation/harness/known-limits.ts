@@ -15,14 +15,13 @@ export interface KnownLimit {
   readonly remedyAt?: stalls.FindRemedy
 }
 
-const AVAILABILITY = 'docs/concepts/guarantees.md#availability'
-const REMOVAL = 'docs/guides/manage-members.md#remove-a-server'
-const IMAGES = 'docs/guides/scale-and-renumber.md#make-an-image'
-const ADDRESSES = 'docs/guides/scale-and-renumber.md#change-addresses'
-const LOST_MAJORITY = 'docs/guides/scale-and-renumber.md#what-still-loses-the-majority'
-const MOVES = 'docs/guides/manage-members.md#move-a-data-directory'
-const SPLITS = 'docs/internals/token-clusters.md#when-two-clusters-meet'
-const CLONES = 'docs/internals/token-clusters.md#clones'
+const AVAILABILITY = 'docs/guarantees.md#availability'
+const REMOVAL = 'docs/deployments/more-machines.md#remove-a-dead-machine'
+const IMAGES = 'docs/deployments/more-machines.md#make-an-image'
+const ADDRESSES = 'docs/deployments/more-machines.md#change-addresses'
+const LOST_MAJORITY = 'docs/deployments/more-machines.md#what-still-loses-the-majority'
+const MOVES = 'docs/deployments/more-machines.md#move-a-data-directory'
+const RESTORED_IMAGES = 'docs/guides/recover.md#restore-machines-from-images'
 
 const DRAWN = {
   'read skipped by a snapshot': {
@@ -35,7 +34,7 @@ const DRAWN = {
   },
   'incomplete reserve file': {
     what: 'Another program takes the disk space while the reserve file is written, so a write runs out of space.',
-    manual: 'docs/internals/storage.md#admission-control',
+    manual: 'docs/guides/troubleshoot.md#the-disk-is-full',
   },
   'only a copy keeps its address': {
     what: 'The members have new addresses, and a waiting copy does not introduce them. The operator invites and joins.',
@@ -54,7 +53,7 @@ const DRAWN = {
   },
   'clock set around a reboot': {
     what: 'A server takes the change of its clock for downtime, and reports wrong remaining lifetimes.',
-    manual: 'docs/concepts/guarantees.md#expiry',
+    manual: 'docs/guarantees.md#expiry',
   },
   'invite at a copy': {
     what: 'A waiting copy prints no token. The operator asks another machine.',
@@ -72,11 +71,11 @@ const DRAWN = {
   },
   'former member in an image': {
     what: 'Restored machines list a member that has left since. The operator removes that member.',
-    manual: IMAGES,
+    manual: RESTORED_IMAGES,
   },
   'CAS unique after images': {
     what: 'Machines that are restored from images lose writes, and issue the CAS uniques of those writes again.',
-    manual: IMAGES,
+    manual: RESTORED_IMAGES,
   },
   'successor that catches up': {
     what: 'The only voter that stays is still catching up, so a stopping leader hands over to another stopping voter.',
@@ -112,23 +111,23 @@ export const NOT_DRAWN: Readonly<Record<string, KnownLimit>> = {
   },
   'client with an outdated address': {
     what: 'A remote client has cached the former address of a member, and never connects. Applications use their own machine.',
-    manual: 'docs/guides/survive-a-dead-machine.md',
+    manual: ADDRESSES,
   },
   'crash of a clone with an outdated token': {
     what: 'A clone that crashes just after it has taken a new ID knows only the addresses in its token.',
-    manual: CLONES,
+    manual: IMAGES,
   },
   'old rollback of a sole voter': {
     what: 'If only the lineage shows a rollback, a sole voter does not stop a later copy.',
-    manual: CLONES,
+    manual: RESTORED_IMAGES,
   },
   'images without a common address': {
     what: "Restored servers that do not know each other's addresses never meet, and both serve.",
-    manual: SPLITS,
+    manual: RESTORED_IMAGES,
   },
   'wrong clock after reboots of both sides': {
     what: 'After a mistaken recovery, nothing then shows whose clock is wrong.',
-    manual: SPLITS,
+    manual: 'docs/guides/recover.md#a-majority-is-lost',
   },
 }
 
