@@ -8,7 +8,7 @@
 
 import { createRequire } from 'node:module'
 import { Command, type Option } from 'commander'
-import { readSwitch, resetOption, TableOption } from '../../src/options/parser.ts'
+import { readSwitch, resetOption, TableOption, withoutComment } from '../../src/options/parser.ts'
 import { VARIABLE_PREFIX, variableOfFlag } from '../../src/options/table.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { GroupedHelp } from './help-groups.ts'
@@ -84,7 +84,7 @@ class EnvironmentCommand extends Command {
 
   override addOption(option: Option): this {
     if (!(option instanceof TableOption)) addVariable(this.name(), option)
-    if (option.envVar && process.env[option.envVar] === '') delete process.env[option.envVar]
+    cleanVariable(option)
     return super.addOption(option)
   }
 }
@@ -94,6 +94,14 @@ export function environmentWithout(environment: NodeJS.ProcessEnv): NodeJS.Proce
   return Object.fromEntries(
     Object.entries(environment).filter(([name]) => !name.startsWith(VARIABLE_PREFIX)),
   )
+}
+
+/** Commander reads `process.env` itself, and would reject a comment or an empty value. */
+function cleanVariable({ envVar, flags }: Option): void {
+  if (envVar === undefined) return
+  const text = withoutComment(flags, process.env[envVar] ?? '')
+  if (text === '') delete process.env[envVar]
+  else process.env[envVar] = text
 }
 
 function addVariable(command: string, option: Option): void {

@@ -134,6 +134,8 @@ interface PreparedService {
   readonly directory: string
   readonly logger: EventLog
   readonly client: Address
+  /** Already logged; for the status. */
+  readonly settingWarnings: readonly string[]
 }
 
 /** Opens the log of a member of a cluster with load balancers, and warns of doubtful settings. */
@@ -144,10 +146,11 @@ export async function prepareService(
 ): Promise<PreparedService> {
   const directory = resolve(flags.data ?? `./data/${name}`)
   const logger = new EventLog(await loadLogger(name, flags.verbose), io.clock)
-  for (const warning of await environmentWarnings(command)) logger.warn({}, warning)
+  const settingWarnings = environmentWarnings(command, directory)
+  for (const warning of settingWarnings) logger.warn({}, warning)
   for (const flag of ['sip', 'cip'] as const)
     await warnOfLoopbackName(logger, `--${flag}`, flags[flag])
-  return { directory, logger, client: { host: flags.cip, port: flags.cport } }
+  return { directory, logger, settingWarnings, client: { host: flags.cip, port: flags.cport } }
 }
 
 interface Stoppable {

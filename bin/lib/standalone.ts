@@ -7,6 +7,8 @@ import type { Address, Io } from '../../src/io/io.ts'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../src/options/defaults.ts'
 import { parseStats } from '../../src/protocol/memcached/stat-lines.ts'
 
+/** The second is the error for a Unix socket. */
+const NO_LISTENER = ['ECONNREFUSED', 'ENOENT']
 const PROBE_MS = 1_000
 /** A server that cannot start lets its clients wait before it tells them the cause. */
 const PATIENT_MS = SERVE_REQUEST_TIMEOUT_MS + PROBE_MS
@@ -47,7 +49,7 @@ export function isRefused({ network, timers }: Io, address: Address): Promise<bo
       onEnd: close,
       onClose(error) {
         late.cancel()
-        resolve(error !== null && 'code' in error && error.code === 'ECONNREFUSED')
+        resolve(error !== null && 'code' in error && NO_LISTENER.includes(String(error.code)))
       },
     })
   })

@@ -1,10 +1,12 @@
 /** `raftcached addlb`: runs a load balancer. */
+
 import type { Command } from 'commander'
 import { withBalancerHttp } from '../../src/http/app.ts'
 import { addressText } from '../../src/io/io.ts'
 import { Balancer } from '../../src/lb/lb.ts'
 import type { FlagsOf } from '../../src/options/table.ts'
 import { watchKeys, watchTls } from '../lib/credentials/security.ts'
+import { isUnit } from '../lib/environment-warnings.ts'
 import { io } from '../lib/io.ts'
 import { readPageFiles } from '../lib/page-files.ts'
 import { withProxy } from '../lib/proxy-process.ts'
@@ -25,7 +27,7 @@ export function register(program: Command): void {
     .addHelpText('after', '\nExample:\n  raftcached addlb --cip 0.0.0.0 --sip 0.0.0.0')
     .action((flags: FlagsOf<'addlb'>) =>
       runService('raftcached addlb', async () => {
-        const { logger, directory, client } = await prepareService(
+        const { logger, directory, client, settingWarnings } = await prepareService(
           'addlb',
           `lb-${flags.cport}`,
           flags,
@@ -59,6 +61,8 @@ export function register(program: Command): void {
             discover,
             isSingle,
             unusedDataPorts,
+            settingWarnings,
+            isUnit: isUnit(),
             ...(shards === undefined ? {} : { shards }),
           })
           return withProxy(await withBalancerHttp(balancer, http), logger, flags)

@@ -26,7 +26,11 @@ async function run(parsed: FlagsOf<'addsrv'>): Promise<void> {
   const memoryLimit = (parsed.memoryLimit ?? defaultMemoryLimit(1)) || Number.POSITIVE_INFINITY
   const flags = { ...parsed, memoryLimit }
   const { cip, sip, socket, socketMode } = flags
-  const { logger, directory, client } = await prepareService('addsrv', `srv-${flags.cport}`, flags)
+  const { logger, directory, client, settingWarnings } = await prepareService(
+    'addsrv',
+    `srv-${flags.cport}`,
+    flags,
+  )
   const peer = { host: sip, port: flags.sport }
   const warning = cgroupWarning('--memory-limit', flags)
   if (warning) logger.warn({}, warning)
@@ -45,6 +49,9 @@ async function run(parsed: FlagsOf<'addsrv'>): Promise<void> {
       idleTimeoutMs: 1_000 * flags.idleTimeout,
     },
     http: { host: cip, pageFiles: readPageFiles() },
+    beforeReady: ({ reports }) => {
+      reports.settingWarnings = () => settingWarnings
+    },
     removedMessage: 'removed from the cluster: stopping; this server rejoins if it is restarted',
   })
   logger.info(

@@ -3,18 +3,27 @@
  */
 
 import { Argument, type Command, Option } from 'commander'
-import { askAllLeaders, changeAllShards, withEndMarker } from '../../src/admin/ask-leader.ts'
+import {
+  askAllLeaders,
+  askFirstShard,
+  changeAllShards,
+  fetchShards,
+  waitUntil,
+  withEndMarker,
+} from '../../src/admin/ask-leader.ts'
 import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
+import { sleep } from '../../src/io/io.ts'
 import { hasQuotedPrefix } from '../../src/options/prefixes.ts'
 import { parseCount, parseItemSize } from '../../src/options/values.ts'
 import {
   ALL_KEYS,
   describeList,
+  type EvictionLists,
   LIST_NAMES,
   type ListName,
   listOfStat,
-  type PrefixList,
+  NO_EVICTION,
   parsePrefixList,
   type Reclassified,
   SESSIONS_PERSIST,
@@ -23,19 +32,29 @@ import {
   statOfList,
   withoutPrefixes,
 } from '../../src/protocol/cluster/eviction-settings.ts'
+import { describeLostProtection } from '../../src/protocol/cluster/lost-protection.ts'
 import { SETTINGS, type Setting } from '../../src/protocol/cluster/settings.ts'
 import { OLDEST_PEER_PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import { parseStats, type StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
-import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
+import {
+  addClusterFlags,
+  type ClusterFlags,
+  clusterOf,
+  typedClusterFlags,
+} from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
+import { isRefused } from '../lib/standalone.ts'
 
 const NAME_COLUMNS = 11
+/** A script may have started the server just before this command. */
+const LISTEN_MS = 2_000
+const POLL_MS = 100
 const VOLATILE_CACHE =
-  'volatile-cache: on, evictable items are in memory only and a restart removes them'
+  'volatile-cache: on, the cache is in memory only, and does not survive a restart'
 
 interface ConfigFlags extends ClusterFlags {
   readonly timeout: number
@@ -43,11 +62,18 @@ interface ConfigFlags extends ClusterFlags {
   readonly remove?: boolean
 }
 
+interface ChangeFlags extends ConfigFlags {
+  /** Whether `--timeout` was given, which then also covers the wait for a server to start. */
+  readonly isPatient: boolean
+  /** For the commands that a warning suggests. */
+  readonly clusterFlags: string
+}
+
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
     .addArgument(new Argument('[setting]', 'the setting to print or change').choices(SETTING_NAMES))
     .argument('[value...]', 'the new value; for evict, keep and except, a list')
-    .description('print the cluster-wide settings, or change one')
+    .description('print the settings, such as the kept prefixes, or change one')
     .addOption(new Option('--add', 'add the prefixes to the list').conflicts('remove'))
     .option('--remove', 'remove the prefixes from the list')
     .option('--timeout <ms>', 'fail after this long, and print the reason', parseCount, 30_000)
@@ -56,35 +82,43 @@ export function register(program: Command): void {
       `
 Settings apply to all servers, and persist across restarts.
 
+  keep       The prefixes of the kept keys, such as sessions; or none.
+  except     Prefixes within those of keep that are cache nevertheless; or none.
+  evict      Which of the other keys are cache, and may be evicted when memory is full:
+             all, none, or a list of prefixes. Set keep first.
 ${SETTINGS.flatMap(helpOf).join('\n')}
-  evict      The keys that may be evicted when memory is full: none (default), all, or a
-             list of key prefixes.
-  keep       Prefixes of keys that are not evictable, whatever evict says; or none (default).
-             Set it before evict.
-  except     Prefixes within those of keep that stay evictable; or none (default).
 
 Without --add or --remove, the prefixes replace the whole list. Changing a list deletes no item.
 
 Examples:
+  raftcached config keep --add cart:
   raftcached config item-size 4m
   raftcached config reads lease
   raftcached config keep session: lock:
-  raftcached config keep --add cart:
   raftcached config evict all
   raftcached config cache-mode on
   raftcached config when-full evict`,
     )
-    .action(async (setting: string | undefined, values: string[], flags: ConfigFlags) => {
-      const isListChange = LIST_NAMES.some((name) => name === setting) && values.length > 0
-      if ((flags.add || flags.remove) && !isListChange) {
-        throw new Error(
-          '--add and --remove need a list and prefixes, as in raftcached config keep --add session:',
-        )
-      }
-      const cluster = await clusterOf(io, flags)
-      if (setting === undefined || values.length === 0) await printConfig(cluster, setting)
-      else await changeConfig(cluster, setting, values, flags)
-    })
+    .action(
+      async (
+        setting: string | undefined,
+        values: string[],
+        flags: ConfigFlags,
+        command: Command,
+      ) => {
+        const isListChange = LIST_NAMES.some((name) => name === setting) && values.length > 0
+        if ((flags.add || flags.remove) && !isListChange) {
+          throw new Error(
+            '--add and --remove need a list and prefixes, as in raftcached config keep --add session:',
+          )
+        }
+        const cluster = await clusterOf(io, flags)
+        if (setting === undefined || values.length === 0) return printConfig(cluster, setting)
+        const isPatient = command.getOptionValueSource('timeout') !== 'default'
+        const clusterFlags = typedClusterFlags(command)
+        await changeConfig(cluster, setting, values, { ...flags, isPatient, clusterFlags })
+      },
+    )
 }
 
 /** A setting as this command handles it. */
@@ -94,7 +128,7 @@ interface Entry {
   /** Its value while it is not set, if a leader may then omit it. The list omits it too. */
   readonly unset?: string | undefined
   /** Changes it in all shards. @returns the new value. @throws Error if that fails. */
-  readonly change: (cluster: ClusterAccess, texts: string[], flags: ConfigFlags) => Promise<string>
+  readonly change: (cluster: ClusterAccess, texts: string[], flags: ChangeFlags) => Promise<string>
   readonly describe: (value: string) => string
 }
 
@@ -104,27 +138,49 @@ function helpOf({ name, help }: Setting): string[] {
 
 function entryOf(setting: Setting): Entry {
   const { request, stat, isSize, canonical, rule, describe, since, defaultWord } = setting
-  const change: Entry['change'] = async (cluster, [text = '', ...more], { timeout }) => {
+  const change: Entry['change'] = async (cluster, [text = '', ...more], { timeout, isPatient }) => {
     if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
     const word = canonical(isSize ? String(parseItemSize(text)) : text)
     if (word === null) throw new Error(rule)
+    if (!isPatient) await assertRunning(cluster)
     await changeAllShards(cluster, withEndMarker(`${request} ${word}`), timeout, printProgress)
     return word
   }
   return { stat, change, describe, unset: since > OLDEST_PEER_PROTOCOL ? defaultWord : undefined }
 }
 
-function prefixSetting(name: ListName): Entry {
-  const storedList = async (cluster: ClusterAccess): Promise<PrefixList> => {
-    const [value] = await askAllLeaders(cluster, 'stats settings', (lines) =>
-      valueIn(parseStats(lines), entry),
-    )
-    return listOfStat(value)
+/** @throws Error if nothing listens. A change would otherwise be retried, as during an election. */
+async function assertRunning(cluster: ClusterAccess): Promise<void> {
+  for (let waitedMs = 0; waitedMs < LISTEN_MS; waitedMs += POLL_MS) {
+    const refusals = await Promise.all(cluster.asked.map((each) => isRefused(cluster.io, each)))
+    if (refusals.includes(false)) return
+    await sleep(io.timers, POLL_MS)
   }
-  const entry: Entry = {
+  await fetchShards(cluster)
+}
+
+async function storedLists(cluster: ClusterAccess, timeoutMs: number): Promise<EvictionLists> {
+  let lists: EvictionLists = NO_EVICTION
+  const read = (lines: string[]): null => {
+    const stats = parseStats(lines)
+    const listOf = (name: ListName) => listOfStat(valueIn(stats, entryNamed(name)))
+    lists = { evict: listOf('evict'), keep: listOf('keep'), except: listOf('except') }
+    return null
+  }
+  await waitUntil(
+    cluster,
+    () => askFirstShard(cluster, 'stats settings', read),
+    timeoutMs,
+    printProgress,
+  )
+  return lists
+}
+
+function prefixSetting(name: ListName): Entry {
+  return {
     stat: `${name}_prefixes`,
     unset: '',
-    change: async (cluster, texts, { add, remove, timeout }) => {
+    change: async (cluster, texts, { add, remove, timeout, isPatient, clusterFlags }) => {
       const prefixes = parsePrefixList(texts)
       if (add && prefixes.includes(ALL_KEYS))
         throw new Error(
@@ -136,17 +192,22 @@ function prefixSetting(name: ListName): Entry {
         printWarning(
           'the quotation marks are part of the prefixes: omit them unless the keys have them',
         )
-      const absent = remove ? withoutPrefixes(prefixes, await storedList(cluster)) : []
+      if (!isPatient) await assertRunning(cluster)
+      const before = await storedLists(cluster, timeout)
+      const absent = remove ? withoutPrefixes(prefixes, before[name] ?? []) : []
       if (absent.length > 0) printWarning(`${name} does not list ${shellWordsOf(absent)}`)
       const how = add ? 'add' : remove ? 'remove' : 'replace'
       const counts = await changeEviction(cluster, { name, how, prefixes }, timeout, printProgress)
+      const after =
+        how === 'replace' ? { ...before, [name]: prefixes } : await storedLists(cluster, timeout)
+      for (const warning of describeLostProtection(before, after, clusterFlags))
+        printWarning(warning)
       if (counts) printProgress(describeReclassified(counts))
       if (name === 'evict') await warnIfStillEvicting(cluster)
-      return statOfList(how === 'replace' ? prefixes : await storedList(cluster))
+      return statOfList(after[name] ?? [])
     },
     describe: (value) => describeList(listOfStat(value)),
   }
-  return entry
 }
 
 async function warnIfStillEvicting(cluster: ClusterAccess): Promise<void> {
@@ -160,9 +221,9 @@ async function warnIfStillEvicting(cluster: ClusterAccess): Promise<void> {
 }
 
 function describeReclassified({ keptCount, evictableCount }: Reclassified): string {
-  const counts = `${counted(keptCount, 'item')} became kept, and ${evictableCount} became evictable`
+  const counts = `${counted(keptCount, 'item')} became kept, and ${evictableCount} became cache`
   if (evictableCount === 0) return counts
-  return `${counts}: those stay until their memory is needed, a flush, or the next restart of a volatile cache`
+  return `${counts}, which a full memory, a flush or a restart can remove`
 }
 
 const ENTRIES = new Map<string, Entry>([
@@ -203,7 +264,7 @@ async function changeConfig(
   cluster: ClusterAccess,
   name: string,
   texts: string[],
-  flags: ConfigFlags,
+  flags: ChangeFlags,
 ): Promise<void> {
   const value = await entryNamed(name).change(cluster, texts, flags)
   process.stdout.write(`${lineOf(name, value)}\n`)
@@ -218,6 +279,6 @@ function lineOf(name: string, value: string, shard?: number): string {
 function valueIn(stats: StatLines, { stat, unset }: Entry): string {
   const value = stats.get(stat) ?? unset
   if (value === undefined)
-    throw new Error(`the leader does not report ${stat}: it may run an older version`)
+    throw new Error(`the server does not report ${stat}: it may run an older version`)
   return value
 }

@@ -45,7 +45,7 @@ Examples:
         const name = `node-${address.replace(/[^\w.-]+/g, '-')}`
         const directory = resolve(flags.data ?? `./data/${name}`)
         const logger = new EventLog(await loadLogger(name), io.clock)
-        for (const warning of await environmentWarnings('node')) logger.warn({}, warning)
+        for (const warning of environmentWarnings('node')) logger.warn({}, warning)
         const connections = await connectionsFor('node', logger, {
           maxConnections: CONNECTIONS_MAX,
         })

@@ -1,4 +1,5 @@
 /** `raftcached proxy`: runs a proxy that hides server failures from memcached clients. */
+
 import type { Command } from 'commander'
 import { tlsStatusOf } from '../../src/auth/tls-mode.ts'
 import { withTls } from '../../src/client/tls.ts'
@@ -15,6 +16,7 @@ import { io, limitHeap } from '../lib/io.ts'
 import { warnOfOpenPorts } from '../lib/reachability.ts'
 import { connectionsFor, loadLogger, runService, runUntilStopped } from '../lib/service.ts'
 import { addServiceOptions } from '../lib/service-manager.ts'
+import { publishUnitWarnings } from '../lib/unit-warnings.ts'
 import { answerPings } from '../lib/watchdog.ts'
 
 type ProxyFlags = FlagsOf<'proxy'>
@@ -47,7 +49,9 @@ async function run(flags: ProxyFlags, isTcpGiven: boolean): Promise<void> {
   const { addresses, path, areSocketsKept } = await withInherited(configured, isTcpGiven)
   const client = addresses[0] ?? tcp
   const logger = await loadLogger(`proxy-${client.port}`, flags.verbose)
-  for (const warning of await environmentWarnings('proxy')) logger.warn({}, warning)
+  const warnings = environmentWarnings('proxy')
+  publishUnitWarnings(warnings)
+  for (const warning of warnings) logger.warn({}, warning)
   const { connectionsMax, httpConnectionsMax } = await connectionsFor('proxy', logger, flags)
   const { tls, io: memberIo } = await watchTls(io, logger, flags)
   const upstream = flags.memberTls ? memberIo : await upstreamIo(flags)

@@ -70,5 +70,5 @@ export function createHostFiles(disk: Disk): HostFiles {
 
 function accessOf(path: string): FileAccess | null {
   const found = fs.statSync(path, { throwIfNoEntry: false })
-  return found ? { mode: found.mode & 0o777, uid: found.uid, gid: found.gid } : null
+  return found ? { mode: found.mode & 0o2777, uid: found.uid, gid: found.gid } : null
 }

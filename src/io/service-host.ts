@@ -74,6 +74,7 @@ export interface UserIds {
 
 export interface FileAccess extends UserIds {
   /** The permission bits. */
+  /** The permissions, and the set-group-ID bit. */
   readonly mode: number
 }
 

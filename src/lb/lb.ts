@@ -72,6 +72,9 @@ export interface BalancerOptions {
   readonly isSingle?: boolean
   /** See `ClusterStatus`. */
   readonly unusedDataPorts?: readonly number[] | undefined
+  readonly settingWarnings?: readonly string[]
+  /** Whether the options come from a file, which should agree with the cluster. */
+  readonly isUnit?: boolean
   readonly connectionsMax?: number
   readonly tls?: ServerTls | undefined
   /** If absent, datagrams are plaintext, and any process can impersonate a member. */
@@ -286,16 +289,21 @@ export class Balancer {
 
   /** Warns once if the cluster's shard count differs from `--shards`. */
   #announceCount(): void {
+    if (this.#isCountLogged) return
+    for (const warning of this.#countWarnings()) {
+      this.#isCountLogged = true
+      this.#options.logger.warn({}, warning)
+    }
+  }
+
+  #countWarnings(): string[] {
     const { shards: wanted } = this.#options
     const { count, records } = this.#shards
-    if (wanted === undefined || wanted === count || records.length === 0 || this.#isCountLogged)
-      return
-    this.#isCountLogged = true
+    if (wanted === undefined || wanted === count || records.length === 0) return []
     const has = count === 1 ? 'one shard' : `${count} shards`
-    this.#options.logger.warn(
-      {},
+    return [
       `--shards ${wanted} has no effect: this cluster has ${has}; raftcached shards ${wanted} changes that`,
-    )
+    ]
   }
 
   #announceCopy({ copy, refused }: Extract<ToServer, { type: 'registered' }>): void {
@@ -328,6 +336,8 @@ export class Balancer {
 
   get status(): ClusterStatus {
     const { tls, io, unusedDataPorts } = this.#options
+    const { settingWarnings: ofStart = [], isUnit } = this.#options
+    const settingWarnings = isUnit ? [...ofStart, ...this.#countWarnings()] : ofStart
     const access = tlsStatusOf(tls, io.clock)
     const rejected = this.transport.dropped.senders.describe(this.#nowMs)
     const conditions = rejected.map((text): HealthCondition => ({ code: 'serverNotJoined', text }))
@@ -337,6 +347,7 @@ export class Balancer {
       gate: this.transport.status,
       access,
       unusedDataPorts,
+      ...(settingWarnings.length > 0 && { settingWarnings }),
     }
   }
 

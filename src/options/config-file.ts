@@ -7,40 +7,74 @@
  * A `#` within a word is part of it, as in `--keep app#sess:`, unless a space follows or the line is
  * then invalid, as in `-m 64#megabytes`.
  */
+
 import type { Command } from 'commander'
 import { createServeParser, givenOptions } from './parser.ts'
 import type { ServeFlags } from './table.ts'
-import { linesOf } from './text-file.ts'
+import { isBlankOrComment, linesOf } from './text-file.ts'
+import {
+  isSkippedByDebian,
+  seemsToProtect,
+  tolerateValues,
+  type Warn,
+  withFullName,
+  withoutComputedTuning,
+} from './tolerance.ts'
 
 /** Quoted text, an escaped character, or any other character. */
 const TOKEN = /"([^"]*)"|'([^']*)'|\\(.)|(.)/gsu
 
 const HASHES_MAX = 100
 
-/** @returns the options that the file sets. @throws Error that names the first invalid line. */
-export function parseConfigFile(bytes: Buffer, path: string): Partial<ServeFlags> {
-  const command = createServeParser()
-  for (const [at, line] of linesOf(withoutInvalidUtf8(bytes), path).entries()) {
+/**
+ * @param warn If given, a line that tolerance.ts forgives is no error.
+ * @returns the options that the file sets. @throws Error that names the first invalid line.
+ */
+export function parseConfigFile(bytes: Buffer, path: string, warn?: Warn): Partial<ServeFlags> {
+  const lines = linesOf(withoutInvalidUtf8(bytes), path)
+  // A file without any option has another format, and none of its settings would apply.
+  const isTolerant = warn !== undefined && lines.some((line) => /^\s*-/.test(line))
+  let where = ''
+  const warnOfLine: Warn = (warning) => warn?.(`${where}: ${warning}`)
+  const command = isTolerant ? tolerateValues(createServeParser(), warnOfLine) : createServeParser()
+  for (const [at, line] of lines.entries()) {
+    where = `${path}: line ${at + 1}`
     try {
-      parseLine(command, wordsOf(line, hashesToKeep(line)))
+      if (isTolerant) parseTolerantly(command, withoutComputedTuning(line), warnOfLine)
+      else parseLine(command, wordsOf(line, hashesToKeep(line)))
     } catch (error) {
-      const why = (error as Error).message.replace(/^error: /, '')
-      throw new Error(`${path}: line ${at + 1}: ${why}`)
+      throw new Error(`${where}: ${(error as Error).message.replace(/^error: /, '')}`)
     }
   }
   const { daemon: _, ...options } = givenOptions(command)
   return options
 }
 
+function parseTolerantly(command: Command, line: string, warn: Warn): void {
+  if (isSkippedByDebian(line) && !isBlankOrComment(line) && !isValid(line, hashesToKeep(line))) {
+    if (seemsToProtect(line)) parseLine(command, wordsOf(line, 0)) // throws the reason
+    warn(
+      'the line has no effect, because it is not an option such as -m 64: correct or remove the line',
+    )
+    return
+  }
+  const words = wordsOf(line, hashesToKeep(line)).map((word) => withFullName(command, word))
+  parseLine(command, words, warn)
+}
+
+function isValid(line: string, hashCount: number): boolean {
+  try {
+    parseLine(createServeParser(), wordsOf(line, hashCount))
+    return true
+  } catch {
+    return false
+  }
+}
+
 /** The greatest number of `#` within words with which the line is valid. */
 function hashesToKeep(line: string): number {
   for (let count = Math.min(line.match(/(?<=\S)#/g)?.length ?? 0, HASHES_MAX); count > 0; count--) {
-    try {
-      parseLine(createServeParser(), wordsOf(line, count))
-      return count
-    } catch {
-      // the last of them may begin a comment
-    }
+    if (isValid(line, count)) return count
   }
   return 0
 }
@@ -51,16 +85,16 @@ function withoutInvalidUtf8(bytes: Buffer): Buffer {
   return isUtf16 ? bytes : Buffer.from(bytes.toString())
 }
 
-function parseLine(command: Command, [first, ...rest]: readonly string[]): void {
+function parseLine(command: Command, [first, ...rest]: readonly string[], warn?: Warn): void {
   if (first === undefined) return
   if (`${first}${rest}`.includes('\ufffd')) throw new Error('not UTF-8: save the file as UTF-8')
   const words = first === 'logfile' ? [`--logfile=${rest.join(' ')}`] : [first, ...rest]
   if (first === 'logfile' && rest.length === 0) throw new Error('logfile needs a path')
   const { operands, unknown } = command.parseOptions(words)
   if (operands.length > 0) {
-    throw new Error(
-      `'${operands[0]}' is not an option: an option is like -m 64, and a comment begins with #`,
-    )
+    const why = `'${operands[0]}' is not an option: an option is like -m 64, and a comment begins with #`
+    if (!warn || seemsToProtect(operands.join(' '))) throw new Error(why)
+    warn(why)
   }
   if (unknown.length > 0)
     throw new Error(`unknown option '${unknown[0]}': see raftcached serve --help`)

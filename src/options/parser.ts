@@ -56,12 +56,20 @@ export function addTableOption(
   command.addOption(negation.helpGroup(HELP_GROUPS[group]))
 }
 
+/**
+ * systemd and Docker leave a trailing comment in a variable. This removes the comment, unless the
+ * value is free text, in which `#` is legal.
+ */
+export function withoutComment(flags: string, text: string): string {
+  return /<(path|dir|file|name|prefix)/.test(flags) ? text : text.replace(/^([^#/]*?)\s*#.*/, '$1')
+}
+
 /** What is wrong with the value of a variable that must not fail the start; otherwise null. */
 export function whySkipped(
-  { wasIgnored, variable, parse }: CommandOption,
+  { wasIgnored, variable, parse, flags }: CommandOption,
   variables: Variables,
 ): string | null {
-  const text = variable === null ? undefined : variables[variable]
+  const text = variable && withoutComment(flags, variables[variable] ?? '')
   if (!wasIgnored || !text) return null
   try {
     const parseValue: (text: string, before: never) => unknown = parse ?? parseSwitch
@@ -98,7 +106,7 @@ export function readSwitch(command: Command, option: Option, variables: Variable
   const name = option.attributeName()
   const isSwitch = option.isBoolean() || option.negate
   if (!isSwitch || envVar === undefined || command.getOptionValueSource(name) !== 'env') return
-  const text = variables[envVar] ?? ''
+  const text = withoutComment(option.flags, variables[envVar] ?? '')
   try {
     if (parseSwitch(text)) return
   } catch (error) {
@@ -144,7 +152,7 @@ export function parseServeOptions(
   const command = createServeParser(variables)
   command.parseOptions([...args])
   for (const option of command.options) {
-    const text = option.envVar && variables[option.envVar]
+    const text = option.envVar && withoutComment(option.flags, variables[option.envVar] ?? '')
     if (!text || command.getOptionValueSource(option.attributeName()) === 'cli') continue
     // Commander reads only this process's variables, and announces each with this event.
     const events = command as Command & { emit(event: string, text?: string): void }

@@ -19,9 +19,41 @@ export function parsePrefixes(text: string, before: readonly string[] = []): str
   try {
     parsePrefixList(texts)
   } catch (error) {
+    // A comment may have words that no list can have, such as "all".
+    const meant = beforeComment(words)
+    if (meant?.length) return parsePrefixes(meant.join(), before)
     throw new InvalidArgumentError(`${(error as Error).message}.`)
   }
   return texts
+}
+
+/**
+ * The words before what looks like a trailing comment; null if there is none. systemd leaves a comment
+ * in the value, and turns `"a:" # note` into `a:# note`. But `app#sess:` and `user# cart#` are prefixes.
+ */
+function beforeComment(words: readonly string[]): string[] | null {
+  for (const [at, word] of words.entries()) {
+    const hasMoreText = /^[^#]+$/.test(words[at + 1] ?? '')
+    const offset = word.search(hasMoreText ? /(?<=^|[:._/|-])#|#+\p{L}*$/u : /(?<=^|[:._/|-])#/)
+    if (offset >= 0) return [...words.slice(0, at), word.slice(0, offset)].filter(Boolean)
+  }
+  return null
+}
+
+/**
+ * The list that the operator meant. `#` is legal in a prefix, so the words of a comment stay, and `keep`
+ * gains the word without its `#`. The other lists do not, because that would make more keys evictable.
+ */
+export function intendedPrefixes(name: ListName, texts: readonly string[]): PrefixList {
+  const meant = name === 'keep' ? (beforeComment(texts) ?? []) : []
+  for (const words of [[...meant, ...texts], meant]) {
+    try {
+      if (meant.length > 0 && !meant.includes('none')) return unquotedPrefixes(name, words)
+    } catch {
+      // The list is too long, or has "all".
+    }
+  }
+  return unquotedPrefixes(name, texts)
 }
 
 /** A quotation mark, which may have been escaped for a shell. */
@@ -34,11 +66,11 @@ const QUOTED_WORDS = new RegExp(`(?<=^| )${OPENING}(.*?)${CLOSING}(?= |$)`, 'g')
 const OUTER_MARK = new RegExp(`^${OPENING}|${CLOSING}$`)
 
 /**
- * The list that the operator meant. Compose's lists and Docker's `--env-file` leave quotation marks
+ * Compose's lists and Docker's `--env-file` leave quotation marks
  * in a value, so the prefixes are read without them. Every list that is valid with the marks stays
  * valid, and `keep` still protects the keys that really begin with a mark.
  */
-export function intendedPrefixes(name: ListName, texts: readonly string[]): PrefixList {
+function unquotedPrefixes(name: ListName, texts: readonly string[]): PrefixList {
   const literal = parsePrefixList(texts)
   if (!hasQuotedPrefix(texts)) return literal
   const words = texts
@@ -53,10 +85,12 @@ export function intendedPrefixes(name: ListName, texts: readonly string[]): Pref
 
 export type TypedLists = { readonly [name in ListName]?: readonly string[] | undefined }
 
-/** A warning for each list that has quotation marks. */
+/** A warning for each list that has a comment or quotation marks. */
 export function prefixWarnings(lists: TypedLists, isMember = false): string[] {
   return LIST_NAMES.flatMap((name) => {
     const texts = lists[name]
+    if (texts && beforeComment(texts))
+      return `the value of --${name} (RAFTCACHED_${name.toUpperCase()}) seems to end in a comment, whose words count as prefixes too: move the comment to a line of its own`
     if (!texts?.some((text) => OUTER_MARK.test(text))) return []
     if (isMember) {
       return `the value of --${name} contains quotation marks, and a member's options do not change the cluster's list: remove the marks, and correct the list with raftcached config ${name}`

@@ -282,7 +282,7 @@ const OPTIONS = {
   },
   keep: {
     flags: '--keep <prefix...>',
-    help: 'protect keys with these prefixes from eviction; none removes the prefixes of earlier starts (default: unchanged)',
+    help: 'keep the keys with these prefixes, such as sessions; the other keys are cache',
     parse: parsePrefixes,
     group: 'common',
     commands: ['serve'],
@@ -309,7 +309,7 @@ const OPTIONS = {
   },
   cacheMode: {
     flags: '--cache-mode',
-    help: 'do not wait for the disk to store absent evictable keys; flush_all spares kept keys',
+    help: 'a faster cache, and a flush spares the kept keys',
     negationHelp: 'turn cache mode off (default: unchanged, initially off)',
     group: 'eviction',
     commands: ['serve'],
@@ -317,19 +317,19 @@ const OPTIONS = {
   },
   volatileCache: {
     flags: '--volatile-cache',
-    help: 'keep evictable items in memory only; a restart empties them',
-    group: 'common',
+    help: 'hold the cache in memory only, so that a restart empties the cache',
+    group: 'eviction',
     commands: ['serve'],
   },
   persistSessions: {
     flags: '--persist-sessions',
-    help: 'sessions and possible sessions survive a restart, and the cache does not; implies --cache-mode',
+    help: 'sessions and possible sessions survive a restart, and the cache does not',
     group: 'common',
     commands: ['serve'],
   },
   whenFull: {
     flags: '--when-full <action>',
-    help: 'once kept items fill the memory, evict the least used or refuse writes (default: unchanged, initially refuse)',
+    help: 'once kept items fill the memory: evict the least used, or refuse writes (initially refuse)',
     choices: WHEN_FULL,
     group: 'common',
     commands: ['serve'],
@@ -416,7 +416,14 @@ const OPTIONS = {
     default: CONNECTIONS_MAX,
     group: 'client',
     commands: LISTENERS,
-    variants: { serve: { flags: '-c, --conn-limit <count>', default: 1024 } },
+    variants: {
+      serve: {
+        flags: '-c, --conn-limit <count>',
+        help: 'maximum number of connections',
+        group: 'common',
+        default: 1024,
+      },
+    },
   },
   listenBacklog: {
     flags: '-b, --listen-backlog <count>',
@@ -683,7 +690,7 @@ const OPTIONS = {
   // The process
   config: {
     flags: '--config <path>',
-    help: "read options from a file like Debian's /etc/memcached.conf",
+    help: 'read options from a file like /etc/memcached.conf',
     isRefusedInFile: true,
     group: 'common',
     commands: ['serve'],

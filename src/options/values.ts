@@ -71,7 +71,7 @@ export function parseShards(text: string): number {
 }
 
 /** Parses a size in bytes, KiB, MiB, GiB or TiB, such as `300`, `512m` or `2g`. */
-function parseBytes(text: string): number {
+export function parseBytes(text: string): number {
   const match = /^(\d+(?:\.\d+)?)([kmgt]?)(?:i?b)?$/i.exec(text.trim())
   const unit = 1024 ** ' kmgt'.indexOf(match?.[2]?.toLowerCase() || ' ')
   const bytes = Math.floor(Number(match?.[1]) * unit)

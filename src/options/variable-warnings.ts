@@ -3,7 +3,7 @@
 import { Command } from 'commander'
 import { MISSING_OPTIONS } from './differences.ts'
 import type { Variables } from './parser.ts'
-import { addOptions, whySkipped } from './parser.ts'
+import { addOptions, whySkipped, withoutComment } from './parser.ts'
 import { parsePrefixes } from './prefixes.ts'
 import type { ServiceCommand } from './row.ts'
 import { SERVICE_COMMANDS } from './row.ts'
@@ -12,41 +12,91 @@ import { optionsOf, VARIABLE_PREFIX, variableOfFlag } from './table.ts'
 
 /** The program sets or reads these variables without a flag. */
 const WITHOUT_FLAG =
-  /^RAFTCACHED_(HEALTH_FILE|HISTORY|IN_BACKGROUND|LOCK_JOBS|LOCK_TOKEN|STARTS_FILE)$/
+  /^RAFTCACHED_(ENVIRONMENT_FILE|HEALTH_FILE|HISTORY|IN_BACKGROUND|LOCK_JOBS|LOCK_TOKEN|STARTS_FILE)$/
 /** Kubernetes adds these variables for each service whose name begins with raftcached. */
 const SERVICE_LINK =
   /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$/
 const SERVICE_URL = /^(tcp|udp|sctp):\/\//
 
-/** @param loadClientVariables Is called only for a variable that the table lacks, because it is slow. */
-export async function variableWarnings(
-  command: ServiceCommand,
+const BACKUP_VARIABLES = ['--backup-every', '--backup-keep', '--backup-to'].map(variableOfFlag)
+/** The other variables of the commands that end by themselves. A test compares this with their flags. */
+const OF_SHORT_COMMANDS =
+  /^RAFTCACHED_(ADDRESS|CANCEL|CAS|DELAY|EXPIRES|FLAGS|FOLLOW|FULL|JSON|LOCAL|LOST|NO_POSSIBLE_SESSIONS|PREFIX|RAW|RESTORE_PREFIX|TIMEOUT|WAIT|WATCH)$/
+
+/** Each option has no effect beside any of the listed ones. */
+const SUPERSEDED_BY: { readonly [name in FlagName]?: readonly FlagName[] } = {
+  lb: ['server'],
+  lbip: ['server', 'lb'],
+  lbport: ['server', 'lb'],
+}
+
+export type LongCommand = ServiceCommand | 'backup'
+
+/** What a service manager gives to a process. */
+export interface UnitFacts {
+  readonly args: readonly string[]
+  /** The variables in the unit's own file. Unlike a shell's, they cannot be meant for another command. */
+  readonly names: readonly string[]
+}
+
+export function variableWarnings(
+  command: LongCommand,
   variables: Variables,
-  loadClientVariables: () => Promise<readonly string[]>,
-): Promise<string[]> {
-  const warnings = optionsOf(command).flatMap((option) => valueWarning(option, variables) ?? [])
-  const { options } = addOptions(new Command(), command)
+  unit: UnitFacts = { args: [], names: [] },
+): string[] {
+  const options = [...optionsOf(command), ...(command === 'backup' ? optionsOf('client') : [])]
+  const warnings = options.flatMap(
+    (option) =>
+      overrideWarning(option, options, variables, unit) ?? valueWarning(option, variables) ?? [],
+  )
   const expected = [
-    ...options.map(({ envVar }) => envVar),
-    ...[...optionsOf(command), ...optionsOf('client')].map(({ variable }) => variable),
+    ...addOptions(new Command(), command).options.map(({ envVar }) => envVar),
+    ...options.map(({ variable }) => variable),
+    ...(command === 'backup' ? BACKUP_VARIABLES : []),
   ]
-  let clientVariables: readonly string[] | undefined
   for (const [name, value] of Object.entries(variables)) {
     if (!value || !name.startsWith(VARIABLE_PREFIX) || expected.includes(name)) continue
     if (WITHOUT_FLAG.test(name) || isFromKubernetes(name, value)) continue
+    if (isOfShortCommand(name) && !unit.names.includes(name)) continue
     const option = SERVICE_COMMANDS.flatMap(optionsOf).find(
       ({ long }) => variableOfFlag(long) === name,
     )
     // A process without a proxy already does what this value asks for.
     if (option?.name === 'proxy' && value === '0') continue
-    if (!option) clientVariables ??= await loadClientVariables()
-    if (!option && clientVariables?.includes(name)) continue
     const advice =
       (option && replacementOf(command, option.name)) ??
       `remove the variable, or see raftcached ${command} --help for its name`
     warnings.push(`raftcached ${command} ignores ${name}: ${advice}`)
   }
   return warnings
+}
+
+function isOfShortCommand(name: string): boolean {
+  const connects = optionsOf('client').some(({ variable }) => variable === name)
+  return connects || BACKUP_VARIABLES.includes(name) || OF_SHORT_COMMANDS.test(name)
+}
+
+function overrideWarning(
+  { name, flags, long, variable }: CommandOption,
+  options: readonly CommandOption[],
+  variables: Variables,
+  { args }: UnitFacts,
+): string | null {
+  // Only the disk can tell whether two names of a directory differ.
+  if (variable === null || !variables[variable] || name === 'data') return null
+  const words = args.flatMap((word) => word.split('='))
+  const at = words.findLastIndex((word) => flags.split(/[, ]+/).includes(word))
+  const isSame = flags.includes('<')
+    ? words[at + 1] === variables[variable]
+    : variables[variable] === '1'
+  if (at >= 0 && !isSame)
+    return `${variable} has no effect, because the unit sets ${long}: remove the variable`
+  const winner = options.find(
+    (each) => SUPERSEDED_BY[name]?.includes(each.name) && variables[each.variable ?? ''],
+  )
+  return winner
+    ? `${variable} has no effect beside ${winner.variable}: remove one of the two`
+    : null
 }
 
 function isFromKubernetes(name: string, value: string): boolean {
@@ -58,12 +108,14 @@ function valueWarning(option: CommandOption, variables: Variables): string | nul
   const why = whySkipped(option, variables)
   if (why !== null) return `${variable} is ignored, because its value is invalid: ${why}`
   if (variable === null || parse === parsePrefixes) return null
+  if (/\s#|#.*\s/.test(withoutComment(option.flags, variables[variable] ?? '')))
+    return `the comment after ${variable} is part of its value: move the comment to a line of its own`
   return /^(["']).*\1$/.test(variables[variable] ?? '')
     ? `the quotation marks in ${variable} are part of its value, because no shell has removed them: check the variable`
     : null
 }
 
-function replacementOf(command: ServiceCommand, name: FlagName): string | undefined {
+function replacementOf(command: LongCommand, name: FlagName): string | undefined {
   const own = optionsOf(command).find((option) => option.name === name)
   if (own) return `use ${own.variable ?? own.long}`
   if (command !== 'serve' && command !== 'addsrv') return undefined

@@ -83,7 +83,7 @@ export async function arriveFromMemcached(
 ): Promise<SwitchTimes> {
   const { host } = run
   await assertReplaceable(host)
-  const { peer, listeners } = await examineMemcached(run, await readConfig(host))
+  const { peer, listeners } = await examineMemcached(run, await readConfig(host, 'strict'))
   await showClientSettings(run, admitted, peer)
   await beginProcedure(run, { procedure: 'join', origin: 'memcached' })
   const transfer = (await mayCopy(run, admitted, false))

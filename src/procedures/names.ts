@@ -13,6 +13,8 @@ export const STAGED_MEMCACHED = 'raftcached-staged-memcached.service'
 export const GUARD = 'raftcached-guard.service'
 
 export const CONFIG_FILE = '/etc/memcached.conf'
+/** What the service reads; see its unit for when the copy is refreshed. */
+export const CONFIG_COPY = '/etc/raftcached/memcached.conf.copy'
 export const WRAPPER = '/usr/share/memcached/scripts/systemd-memcached-wrapper'
 export const ENVIRONMENT_FILE = '/etc/raftcached/serve.env'
 export const SOCKET_DROP_IN = `/etc/systemd/system/${SOCKET}.d/takeover.conf`

@@ -15,10 +15,13 @@ import { expandCommand } from './units.ts'
 
 export type MemcachedConfig = Partial<ServeFlags>
 
-/** @throws Error if raftcached does not accept the file. */
-export async function readConfig(host: ServiceHost): Promise<MemcachedConfig> {
+/**
+ * @param rigor `strict` while memcached still serves, because an error then costs nothing.
+ * @throws Error if raftcached does not accept the file.
+ */
+export async function readConfig(host: ServiceHost, rigor?: 'strict'): Promise<MemcachedConfig> {
   const bytes = await host.readFile(CONFIG_FILE)
-  if (bytes) return parseConfigFile(bytes, CONFIG_FILE)
+  if (bytes) return parseConfigFile(bytes, CONFIG_FILE, rigor ? undefined : () => {})
   throw new Error(`${CONFIG_FILE} does not exist: install memcached, or restore the file`)
 }
 

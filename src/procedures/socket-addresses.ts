@@ -1,4 +1,7 @@
-/** Keeps the socket unit at the addresses of memcached.conf, as raftcached-addresses.service. */
+/**
+ * Keeps the socket unit at the addresses of memcached.conf, as raftcached-addresses.service.
+ * A socket unit cannot restart while its service starts, so this runs between the service's stop and its start.
+ */
 import { besideInherited, openBeyond } from '../io/endpoints.ts'
 import { findIps } from '../io/find-ips.ts'
 import type { Address } from '../io/io.ts'
@@ -13,6 +16,7 @@ import { defaultsOf } from '../options/table.ts'
 import { NO_BYTES } from '../protocol/bytes.ts'
 import {
   APPLIED_CONFIG,
+  CONFIG_COPY,
   CONFIG_FILE,
   ENVIRONMENT_FILE,
   SERVICE,
@@ -23,10 +27,9 @@ import {
 import type { ProcedureRun } from './run.ts'
 import type { MemcachedConfig } from './service-options.ts'
 import { serviceOverrides } from './service-options.ts'
-import { socketDropIn } from './units.ts'
+import { ownerInDropIn, socketDropIn } from './units.ts'
 
-/** What the service reads; see its unit for when the copy is refreshed. */
-const CONFIG_COPY = '/etc/raftcached/memcached.conf.copy'
+const SET_GROUP_ID = 0o2000
 const REMOVED_MARK = '/etc/raftcached/memcached.removed'
 const DEFAULT_CONFIG = '/usr/share/memcached/memcached.conf.default'
 
@@ -41,16 +44,18 @@ export async function applyAddresses(run: ProcedureRun): Promise<void> {
     original?.equals((await host.readFile(DEFAULT_CONFIG)) ?? NO_BYTES)
   const [bytes, path] = original && !isReinstalled ? [original, CONFIG_FILE] : [copy, CONFIG_COPY]
   if (!bytes) return
-  const config = parseConfigFile(bytes, path)
+  // The server logs the warnings.
+  const config = parseConfigFile(bytes, path, () => {})
   const applied = parseConfigFile(
     (await host.readFile(APPLIED_CONFIG)) ?? copy ?? bytes,
     APPLIED_CONFIG,
+    () => {},
   )
   if (!areSameAddresses(config, applied)) {
     const overrides = await serviceOverrides(host)
     // The change stays due, in case the override is removed.
     if (areSameAddresses({ ...config, ...overrides }, { ...applied, ...overrides })) return
-    return moveSocket(run, { ...config, ...overrides }, bytes)
+    return moveSocket(run, { ...config, ...overrides }, bytes, config.user === applied.user)
   }
   await host.writeFile(APPLIED_CONFIG, bytes)
 }
@@ -59,10 +64,11 @@ export async function moveSocket(
   { host, operator }: ProcedureRun,
   config: MemcachedConfig,
   file: Buffer,
+  keepsOwner = false,
 ): Promise<void> {
   const { socket, socketMode: mode, user = 'root' } = { ...defaultsOf('serve'), ...config }
   const listeners = await listenersFor(host, config)
-  const access = socket ? { mode, ...(await host.userIds(user)) } : null
+  const access = socket ? { mode, ...(await socketOwner(host, socket, user, keepsOwner)) } : null
   await host.writeFile(SOCKET_DROP_IN, socketDropIn(listeners, access), WORLD_READABLE)
   // A socket that is not active starts after this unit.
   const [{ activeState }] = await host.units(SOCKET)
@@ -76,6 +82,19 @@ export async function moveSocket(
     if (typeof listener === 'string' || host.isOwnAddress(listener.host)) continue
     operator.warn(`this machine has no address ${listener.host} now: check -l in ${CONFIG_FILE}`)
   }
+}
+
+/** As with memcached, a set-group-ID directory decides the group. */
+async function socketOwner(
+  host: ServiceHost,
+  path: string,
+  user: string,
+  keepsOwner: boolean,
+): Promise<{ uid: number; gid: number }> {
+  const dropIn = keepsOwner ? await host.readFile(SOCKET_DROP_IN) : null
+  const owner = ownerInDropIn(dropIn?.toString() ?? '') ?? (await host.userIds(user))
+  const directory = await host.stat(path.slice(0, path.lastIndexOf('/')))
+  return directory && directory.mode & SET_GROUP_ID ? { ...owner, gid: directory.gid } : owner
 }
 
 /** Gives the socket unit the addresses of the running memcached, from the next reload on. */

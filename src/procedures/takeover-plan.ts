@@ -61,7 +61,7 @@ export async function planTakeover(
     operator: { say, warn },
   } = run
   await assertMayTakeOver(host, state, flags)
-  const config = await readConfig(host)
+  const config = await readConfig(host, 'strict')
   const { peer: memcached, listeners } = await examineMemcached(run, config)
   const sources = await optionSources(host, config)
   const options = resolveOptions(sources)
@@ -96,7 +96,7 @@ export async function planTakeover(
     ...prefixesOf(recommendation.lists.keep).flatMap((prefix) => softwareOfPrefix(prefix) ?? []),
   ]
   for (const line of describeClientSettings(software)) say(line)
-  const ignored = await variableWarnings('serve', sources.variables, async () => [])
+  const ignored = variableWarnings('serve', sources.variables)
   for (const warning of [...ignored, ...prefixWarnings({ ...options, ...flags })]) warn(warning)
   const losesSessions = recommendation.rows.some(
     ({ known, fate }) => known?.use === 'session' && fate === 'cache',

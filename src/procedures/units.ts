@@ -5,9 +5,23 @@ import type { Variables } from '../options/parser.ts'
 import { textOf } from '../protocol/latin1.ts'
 import type { StatLines } from '../protocol/memcached/stat-lines.ts'
 
-/** The settings of a drop-in for memcached that are harmless to raftcached. */
-const HARMLESS =
-  /^(Description|Documentation|After|Before|Wants|Requires|PartOf|OnFailure|Restart\w*|StartLimit\w+|Limit(NOFILE|MEMLOCK|CORE)|Nice|OOM\w+|CPU\w+|WantedBy)$/
+/**
+ * The settings of a drop-in for memcached that are harmless to raftcached. Limits on memory, tasks,
+ * files and time are not among them, because raftcached needs more of each.
+ */
+const HARMLESS = [
+  /^(Description|Documentation|After|Before|Wants|Requires|Requisite|BindsTo|PartOf|Upholds)$/,
+  /^((Requires|Wants)MountsFor|On(Failure|Success)\w*|(Wanted|Required|Upheld)By)$/,
+  /^(Restart\w*|StartLimit\w+|Limit(NOFILE|MEMLOCK|CORE|NICE|RTPRIO|MSGQUEUE))$/,
+  /^(Slice|Nice|(Managed)?OOM\w+|(Startup)?(CPU\w+|AllowedCPUs|(Block)?IOWeight)|NUMA\w+)$/,
+  /^(\w+Accounting|IOScheduling\w+|Memory(Min|Low|Z?SwapMax)|TimerSlackNSec)$/,
+  /^(Syslog(Identifier|Facility)|LogRateLimit\w+|LogExtraFields|CoredumpFilter)$/,
+  // The unit has these restrictions itself.
+  /^(NoNewPrivileges|PrivateTmp|LockPersonality|RemoveIPC|Restrict(Namespaces|Realtime|SUIDSGID))$/,
+  /^Protect(Clock|ControlGroups|Home|Hostname|Kernel\w+|Proc|System)$/,
+]
+const HARMLESS_LINE =
+  /^((Limit\w+|TasksMax|Memory(Max|High|Limit)|Timeout\w*Sec)\s*=\s*infinity|Standard(Output|Error)\s*=\s*(journal|syslog))$/
 
 /** Reads memcached's replies to `stats settings` and `stats conns`. The latter truncates a path. */
 export function listenersOf(settings: StatLines, connections: StatLines): ListenPoint[] {
@@ -42,13 +56,21 @@ export function socketDropIn(listeners: readonly ListenPoint[], access: FileAcce
   return `${lines.join('\n')}\n`
 }
 
+/** The owner that `socketDropIn` has given to a Unix socket; null if there is none. */
+export function ownerInDropIn(dropIn: string): Omit<FileAccess, 'mode'> | null {
+  const match = /^ExecStartPost=chown (\d+):(\d+) /m.exec(dropIn)
+  return match && { uid: Number(match[1]), gid: Number(match[2]) }
+}
+
 /**
  * systemd applies the drop-ins of memcached.service to every unit with that alias.
  * @returns the first setting that could keep raftcached from running; null if there is none.
  */
 export function riskySetting(dropIn: string): string | null {
-  const names = [...dropIn.matchAll(/^\s*([A-Z]\w*)\s*=/gm)].map(([, name = '']) => name)
-  return names.find((name) => !HARMLESS.test(name)) ?? null
+  for (const [line, name = ''] of dropIn.matchAll(/^\s*([A-Z]\w*)\s*=.*/gm)) {
+    if (!HARMLESS.some((names) => names.test(name)) && !HARMLESS_LINE.test(line.trim())) return name
+  }
+  return null
 }
 
 /** The text of a service and its drop-ins, without the dependencies on another unit. */

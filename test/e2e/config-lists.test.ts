@@ -25,8 +25,7 @@ const store = (port: number, line: string) => runCli('store', at(port, line))
 /** @returns the printed list, and how many items became kept and evictable. */
 async function change(port: number, edit: string): Promise<[string, number, number]> {
   const { stdout, stderr } = await store(port, `config ${edit}`)
-  const [, kept, evictable] =
-    /(\d+) items? became kept, and (\d+) became evictable/.exec(stderr) ?? []
+  const [, kept, evictable] = /(\d+) items? became kept, and (\d+) became cache/.exec(stderr) ?? []
   return [stdout.trimEnd(), Number(kept), Number(evictable)]
 }
 

@@ -70,7 +70,7 @@ test('raftcached config and raftcached status show the read mode, and raftcached
   timeout: 60_000,
 }, async () => {
   const lease = 'reads: lease, the leader answers alone for as long as nobody else can be elected\n'
-  const quorum = 'reads: quorum, a majority confirms that the leader leads\n'
+  const quorum = 'reads: quorum, a majority of the machines confirms each read\n'
   expect(await store('config')).toBe(`item-size: values may have up to 1048576 bytes\n${lease}`)
   await eventually('the load balancer knows', async () =>
     (await store('status', '--verbose')).includes('\nreads: lease\n'),

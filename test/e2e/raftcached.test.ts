@@ -24,7 +24,7 @@ test('its help has one line for each command, in short groups', async () => {
 })
 
 test('the help of serve tells --join from the command join', async () => {
-  const help = (await said('serve', '--help')).replace(/\s+/g, ' ')
+  const help = (await said('serve', '--help', '--verbose')).replace(/\s+/g, ' ')
   expect(help).toMatch(/--join <list> [^<]* not the command raftcached join/)
 })
 

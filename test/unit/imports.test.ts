@@ -251,6 +251,15 @@ test('only src/io accesses the clock, randomness, timers and process', () => {
   expect(wrong).toEqual([])
 })
 
+test('bin/lib imports no command, not even on demand', () => {
+  const commandImport = /(?:from|import)[\s(]+['`](?:\.\.\/)+(?:bin\/)?(?:store|client)[/.]/
+  const wrong = sourceFiles('bin/lib').filter((file) =>
+    commandImport.test(readFileSync(join(ROOT, file), 'utf8')),
+  )
+  expect(wrong).toEqual([])
+  expect("await import('../store/program.ts')").toMatch(commandImport)
+})
+
 test('only entry points choose the real Io', () => {
   const users = files.filter((file) => importsOf(file).includes('src/io/node-js.ts'))
   expect(users.sort()).toEqual([...MAY_IMPORT_REAL_IO].sort())

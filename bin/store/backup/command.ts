@@ -23,12 +23,19 @@ import {
   defaultToStandalone,
 } from '../../lib/cluster-flags.ts'
 import { isStream, type OutputDestination, withRegularFiles } from '../../lib/destination.ts'
+import { environmentWarnings, isUnit } from '../../lib/environment-warnings.ts'
 import { io } from '../../lib/io.ts'
 import { printProgress } from '../../lib/output.ts'
 import { outputDestination, withOutputStream } from '../../lib/output-stream.ts'
-import { addServiceOptions, printError, reportReady } from '../../lib/service-manager.ts'
+import {
+  addServiceOptions,
+  printError,
+  reportReady,
+  withPriority,
+} from '../../lib/service-manager.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { withTemporaryDirectory } from '../../lib/temporary-directory.ts'
+import { publishUnitWarnings } from '../../lib/unit-warnings.ts'
 import { checkTarget } from './target.ts'
 
 interface BackupFlags extends ClusterFlags {
@@ -82,6 +89,7 @@ Examples:
       if (path !== undefined && typed) {
         throw new Error(`--${typed} does not work with a file: name only a directory, with --to`)
       }
+      if (isUnit()) warnOfVariables(flags)
       const cluster = await connect(flags).catch((error) => {
         throw new SettingError(explain(error))
       })
@@ -95,6 +103,12 @@ Examples:
       if (flags.every === undefined) return backUpToDirectory(cluster, flags.to, flags)
       return backUpOnSchedule(flags.to, flags.every, command)
     })
+}
+
+function warnOfVariables({ to }: BackupFlags): void {
+  const warnings = environmentWarnings('backup', to)
+  publishUnitWarnings(warnings)
+  for (const warning of warnings) process.stderr.write(withPriority('warn', `${warning}\n`))
 }
 
 const UNIT_MS: Readonly<Record<string, number>> = {

@@ -13,10 +13,11 @@ import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import { idOf } from '../../../src/io/run-program.ts'
 import { socketAddress } from '../../../src/io/unix-address.ts'
 import { idleTimeoutS, ignoredOptions, tcpAddresses } from '../../../src/options/memcached.ts'
-import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
+import { isUnit } from '../../lib/environment-warnings.ts'
 import { assertFree, assertLocal, assertSocketPath, io } from '../../lib/io.ts'
 import { ADMIN_SOCKET, isLocalService, publishAddress } from '../../lib/local-service.ts'
+import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
 import { runServer, stopGracefully } from '../../lib/run-server.ts'
 import { loadLogger, runService } from '../../lib/service.ts'
@@ -27,45 +28,18 @@ import { StartWatch } from '../../lib/start-watch.ts'
 import { claimConnections, storeConnectionsAtRestart } from './connection-store.ts'
 import { serveEndpoints } from './endpoints.ts'
 import type { ResolvedFlags } from './flags.ts'
-import { assertCompatible, assertHttpPort, flagWarnings, resolveFlags } from './flags.ts'
+import { assertCompatible, assertHttpPort, resolveFlags } from './flags.ts'
+import { addHelp } from './help.ts'
 import { becomeUser, isRoot, reportingStart, startInBackground, writePidFile } from './process.ts'
 import { awaitJoinable, serveRoleOf } from './role.ts'
+import { evictionWarnings, overrideWarnings, settingWarnings } from './warnings.ts'
 
 const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
-const VOLATILE_CACHE_ENDED =
-  'a member of a cluster has no volatile cache, so evictable items are stored on disk: remove --volatile-cache; unless cache mode is on, flush_all now removes the kept keys too'
-const CACHE_PERSISTS =
-  '--persist-sessions has no effect, because a member of a cluster stores all items on disk: remove the option'
-const EVICTION_STAYS_OFF =
-  'eviction stays off, because the stored items were not evictable; writes fail while memory is full: restart with an -m that holds all items (and -M to keep them), or run raftcached config evict all'
-const EVICTION_IS_OFF =
-  'the options differ from the stored setting evict, which applies: eviction stays off; add -M, or run raftcached config evict all'
 
 export function register(program: Command): void {
-  addServiceOptions(program.command('serve'), 'serve')
+  addHelp(addServiceOptions(program.command('serve'), 'serve'))
     .description("run a single durable server in place of memcached, with memcached's options")
-    .addHelpText(
-      'after',
-      `
-memcached's tuning options, such as -t and -f, are accepted and ignored. Flags and variables
-override the options in --config. A -d in that file is ignored, as in Debian's scripts.
-
--I, -M, --keep, --except, --evict, --cache-mode and --when-full change the settings of
-raftcached config, which persist. Each takes effect when it is new or has changed, so a restart
-does not undo raftcached config.
-In a cluster, they apply only to a cluster that this server bootstraps. If eviction was off, it is
-turned on only by --evict, if the store is empty, or if -m is given and the items fit.
---volatile-cache holds only for this start, and removes the evictable items that are on disk.
---persist-sessions does the same, except for keys that may be sessions. It overrides --volatile-cache.
-
-It also accepts clients on the sockets that systemd passes to it. To add machines, see
-raftcached invite --help.
-
-Examples:
-  raftcached serve -p 11211 -m 64 --keep _session_id: --cache-mode --when-full evict
-  raftcached serve --config /etc/memcached.conf`,
-    )
     .action((_, command: Command) => run(command))
 }
 
@@ -95,7 +69,8 @@ async function check(flags: ResolvedFlags): Promise<void> {
   if (flags.data !== undefined) await io.disk.list(resolve(flags.data))
   if (isRoot() && flags.user !== undefined) idOf('-u', flags.user)
   const logger = await loadLogger('serve')
-  for (const warning of await flagWarnings(flags)) logger.warn({}, warning)
+  for (const warning of [...settingWarnings(flags), cgroupWarning('-m', flags)])
+    if (warning) logger.warn({}, warning)
   await watchTls(io, logger, flags)
   if (flags.authFile !== undefined) await watchUsers(io, logger, flags.authFile)
   await serveRoleOf(flags, listen, listen[0] ?? socketAddress(flags.socket ?? ''), logger)
@@ -127,16 +102,15 @@ async function serve(
   // Load the program's files first: the user of -u may be unable to read them.
   const logger = new EventLog(await loadLogger(name, flags.verbose !== undefined), io.clock)
   const pageFiles = readPageFiles()
-  const warnings = await flagWarnings(flags)
+  const ofSettings = settingWarnings(flags, inherited !== null)
+  if (endpoints.warning) ofSettings.push(endpoints.warning)
+  const warnings = [...ofSettings, cgroupWarning('-m', flags)].filter((each) => each !== null)
   if (isRoot()) await becomeUser(flags.user, directory)
 
-  if (endpoints.warning) logger.warn({}, endpoints.warning)
   const ignored = ignoredOptions(flags)
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
   if (!flags.join && flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
-  if ((flags.join || flags.cluster) && flags.volatileCache) logger.warn({}, VOLATILE_CACHE_ENDED)
-  if ((flags.join || flags.cluster) && flags.persistSessions) logger.warn({}, CACHE_PERSISTS)
   for (const warning of warnings) logger.warn({}, warning)
   const { hip, hport } = flags
   assertHttpPort(flags, listen)
@@ -175,6 +149,11 @@ async function serve(
         awaitJoinable(role, flags, users, logger, directory, onWaiting),
       beforeReady: (started) => {
         closeInherited()
+        started.reports.settingWarnings = () => {
+          const stored = started.replica?.raft.config
+          const isComparable = isUnit() && stored && stored.members.length > 0
+          return isComparable ? [...ofSettings, ...overrideWarnings(flags, stored)] : ofSettings
+        }
         // The private server of a join inherits nothing, and leaves the stored connections to its successor.
         if (inherited) storeConnectionsAtRestart(started)
         if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
@@ -183,15 +162,13 @@ async function serve(
     },
   )
   server.admin.verbosity = flags.verbose ?? 0
-  const { eviction, startOptions } = server.replica?.raft.config ?? {}
-  const isOff = role.standalone?.evicts === true && !flags.evict && !isEvicting(eviction)
-  const whyOff = isOff && (startOptions?.isEvictionDeferred ? EVICTION_STAYS_OFF : EVICTION_IS_OFF)
-  if (whyOff) logger.warn({ directory }, whyOff)
+  const ofEviction = evictionWarnings(flags, server.replica?.raft.config ?? {})
+  for (const warning of ofEviction) logger.warn({ directory }, warning)
 
   const page =
     port && `${flags.tlsCert ? 'https' : 'http'}://${addressText({ host: flags.hip, port })}`
   const where = [...listen.map(addressText), ...(socket ? [socket.path] : [])].join(', ')
   const message = `listening on ${where}; data in ${directory}${page ? `; web page at ${page}` : ''}`
   logger.info({ directory }, message)
-  return [message, whyOff, ...warnings].filter(Boolean).join('\n')
+  return [message, ...ofEviction, ...warnings].join('\n')
 }

@@ -2,50 +2,61 @@
 
 import type { Command } from 'commander'
 import type { Address } from '../../../src/io/io.ts'
-import { parseConfigFile } from '../../../src/options/config-file.ts'
 import { givenOptions } from '../../../src/options/parser.ts'
-import { prefixWarnings } from '../../../src/options/prefixes.ts'
-import type { ServeFlags } from '../../../src/options/table.ts'
-import { defaultsOf } from '../../../src/options/table.ts'
-import { readSecretFile } from '../../lib/credentials/secret-file.ts'
-import { environmentWarnings } from '../../lib/environment-warnings.ts'
-import { io } from '../../lib/io.ts'
-import { cgroupWarning } from '../../lib/memory-limit.ts'
+import type { FlagName, ServeFlags } from '../../../src/options/table.ts'
+import { defaultsOf, variableOf } from '../../../src/options/table.ts'
+import { editedFile, readConfigFile } from './config-file.ts'
 
 export interface ResolvedFlags extends ServeFlags {
   /** What a flag, a variable or the file has set, without the defaults. */
   readonly given: Partial<ServeFlags>
   /** Whether a flag or a variable gives an address or a socket. */
   readonly overridesAddress: boolean
+  readonly inFile: Partial<ServeFlags>
+  readonly fileWarnings: readonly string[]
+  /** The variable that has set each option. */
+  readonly variables: ReadonlyMap<string, string>
 }
 
 export async function resolveFlags(command: Command): Promise<ResolvedFlags> {
   const overrides = givenOptions(command)
-  const { config: path } = overrides
-  const inFile =
-    path === undefined ? {} : parseConfigFile(await readSecretFile(io.disk, path, '--config'), path)
+  const fileWarnings: string[] = []
+  const inFile = await readConfigFile(overrides, (warning) => fileWarnings.push(warning))
+  const variables = variablesInUse(command)
   const given = { ...inFile, ...overrides }
+  // memcached accepts a new -M, which protects the items, so the modes of a takeover give way.
+  if (inFile.disableEvictions && !given.check) {
+    const names = optionsThatEvict(given).filter((name) => variables.has(name))
+    for (const name of names) delete given[name]
+    if (names.length > 0) {
+      fileWarnings.push(
+        `-M in ${editedFile(given.config ?? '')} turns eviction off, and overrides ${names.map((name) => variableOf('serve', name)).join(', ')}: remove one or the other`,
+      )
+    }
+  }
   return {
     ...defaultsOf('serve'),
     ...given,
     // A release ignored the variable, so it must not fail a start without a certificate.
     tlsOptional: given.tlsOptional === true && given.tlsCert !== undefined,
     given,
+    inFile,
+    fileWarnings,
+    variables,
     overridesAddress: ['listen', 'cport', 'socket'].some((name) => name in overrides),
   }
 }
 
-/** The settings that are valid, but probably not what the operator meant. */
-export async function flagWarnings(flags: ResolvedFlags): Promise<string[]> {
-  const isWithoutTls = flags.given.tlsOptional && !flags.tlsOptional
-  return [
-    ...(await environmentWarnings('serve')),
-    ...prefixWarnings(flags, Boolean(flags.cluster ?? flags.join)),
-    isWithoutTls
-      ? '--tls-optional has no effect without a certificate: add --tls-cert and --tls-key'
-      : null,
-    cgroupWarning('-m', flags),
-  ].filter((warning) => warning !== null)
+function variablesInUse(command: Command): Map<string, string> {
+  const options = command.options.filter(
+    (option) => option.envVar && command.getOptionValueSource(option.attributeName()) === 'env',
+  )
+  return new Map(options.map((option) => [option.attributeName(), option.envVar ?? '']))
+}
+
+function optionsThatEvict(flags: Partial<ServeFlags>): (FlagName & keyof ServeFlags)[] {
+  const names = ['cacheMode', 'volatileCache', 'persistSessions', 'whenFull', 'evict'] as const
+  return names.filter((name) => flags[name] && !['refuse', 'none'].includes(String(flags[name])))
 }
 
 export function assertHttpPort({ hip, hport }: ServeFlags, listen: readonly Address[]): void {

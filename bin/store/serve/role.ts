@@ -16,6 +16,7 @@ import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
 import { warnOfLoopbackName } from '../../lib/reachability.ts'
 import { notifySystemd } from '../../lib/service-manager.ts'
+import { editedFile } from './config-file.ts'
 import type { ResolvedFlags } from './flags.ts'
 
 /** As long as a member with data waits for its leader. */
@@ -97,8 +98,7 @@ export async function awaitJoinable(
 ): Promise<void> {
   const { token, keys, ownAddress } = role
   if (!token || !keys || !ownAddress || (await identityIn(io.disk, directory))?.clusterId) return
-  const memorySource =
-    flags.config?.replace('raftcached/memcached.conf.copy', 'memcached.conf') ?? 'its options'
+  const memorySource = flags.config === undefined ? 'its options' : editedFile(flags.config)
   const joiner = {
     io,
     token,

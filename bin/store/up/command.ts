@@ -39,7 +39,7 @@ Examples:
     )
     .action((given: UpOptions, command: Command) =>
       runService('raftcached up', async () => {
-        for (const warning of await environmentWarnings('up')) printWarning(warning)
+        for (const warning of environmentWarnings('up')) printWarning(warning)
         const isGiven = (flag: string) => command.getOptionValueSource(flag) !== 'default'
         const flags = { ...given, ...(await chooseServers(io.disk, given, isGiven)) }
         const memoryLimit = flags.memoryLimit ?? defaultMemoryLimit(flags.servers)

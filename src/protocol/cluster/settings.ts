@@ -105,9 +105,9 @@ export const SETTINGS = [
     describe: (mode) =>
       mode === 'lease'
         ? 'lease, the leader answers alone for as long as nobody else can be elected'
-        : `${mode}, a majority confirms that the leader leads`,
+        : `${mode}, a majority of the machines confirms each read`,
     help: [
-      'quorum (default): a quorum confirms the leader for every read. This does not',
+      'quorum (default): a majority of the machines confirms each read. This does not',
       'depend on clocks.',
       'lease: servers answer hits from their own memory, which is faster. Clock rates',
       'must agree within 10 %, and failover takes up to 600 ms longer.',
@@ -131,10 +131,12 @@ export const SETTINGS = [
     // Only the setting of shard 0 decides what a flush removes.
     joined: (words) => (words.includes('on') ? 'on' : 'off'),
     describe: (word) =>
-      word === 'on' ? 'on, fills do not wait for the disk and a flush spares kept keys' : word,
+      word === 'on'
+        ? 'on, new cache items do not wait for the disk, and a flush spares kept keys'
+        : word,
     help: [
-      'on: storing an absent evictable key does not wait for the disk, and flush_all',
-      'removes only evictable items. It needs evict. The default is off.',
+      'on: storing a new cache item does not wait for the disk, and flush_all',
+      'removes only the cache. It needs evict. The default is off.',
     ],
   },
   {
@@ -156,7 +158,7 @@ export const SETTINGS = [
     help: [
       'What happens once kept items fill the memory. refuse (default): writes fail.',
       'evict: the least used kept items are evicted, which leaves an eighth of the',
-      'memory for evictable items. Locks are never evicted.',
+      'memory for the cache. Locks are never evicted.',
     ],
   },
   {

@@ -23,6 +23,7 @@ import {
   withLists,
   withoutPrefixes,
 } from './eviction-settings.ts'
+import { describeLostProtection, uncovered } from './lost-protection.ts'
 import type { SettingValues, WhenFull } from './settings.ts'
 import { SETTINGS, type SettingName, settingNamed, withSetting, wordOf } from './settings.ts'
 import { SINCE } from './versions.ts'
@@ -134,14 +135,13 @@ export function listsWith(
   return turnsOn ? { ...lists, evict: options.evict ?? [ALL_KEYS] } : lists
 }
 
-/** One sentence for each given option that differs from the setting in force. */
-export function describeOverridden(stored: StoredSettings, options: StartOptions): string[] {
+/** Each setting that differs from its given option: the name, the value in force, and the option's. */
+function differences(
+  stored: StoredSettings,
+  options: StartOptions,
+): (readonly [string, string, string | undefined])[] {
   const lists = stored.eviction ?? NO_EVICTION
   const { itemSizeMax, isCacheMode, whenFull } = options
-  const merged = mergedLists(stored, options)
-  const unfit = new Map<string, string | null>(
-    LIST_NAMES.map((name) => [name, whyNoPrefixList(merged[name] ?? [])]),
-  )
   const ofSetting = (name: SettingName, given: string | undefined) =>
     [name, wordOf(settingNamed(name), stored), given] as const
   const ofList = (name: ListName, given: PrefixList | undefined) =>
@@ -157,8 +157,16 @@ export function describeOverridden(stored: StoredSettings, options: StartOptions
     ofList('evict', options.evicts ? options.evict : []),
     ofSetting('cache-mode', isCacheMode === undefined ? undefined : onOrOff(isCacheMode)),
     ofSetting('when-full', options.evicts ? whenFull : 'refuse'),
-  ].flatMap(([name, inForce, given]) => {
-    if (given === undefined || given === inForce) return []
+  ].filter(([, inForce, given]) => given !== undefined && given !== inForce)
+}
+
+/** One sentence for each given option that differs from the setting in force. */
+export function describeOverridden(stored: StoredSettings, options: StartOptions): string[] {
+  const merged = mergedLists(stored, options)
+  const unfit = new Map<string, string | null>(
+    LIST_NAMES.map((name) => [name, whyNoPrefixList(merged[name] ?? [])]),
+  )
+  return differences(stored, options).map(([name, inForce, given]) => {
     const why = unfit.get(name)
     if (why)
       return `--${name} is not applied, because with the prefixes of raftcached config, ${why}: remove some`
@@ -166,19 +174,32 @@ export function describeOverridden(stored: StoredSettings, options: StartOptions
   })
 }
 
-/** One sentence for each setting that a start changes. */
+/** The settings whose option has no effect. A list may have more prefixes than its option. */
+export function overriddenSettings(stored: StoredSettings, options: StartOptions): string[] {
+  const lists = stored.eviction ?? NO_EVICTION
+  const isApplied = (name: ListName): boolean =>
+    Boolean(options[name]?.length) && uncovered(options[name], lists[name]).length === 0
+  const applied: readonly string[] = LIST_NAMES.filter(isApplied)
+  return differences(stored, options).flatMap(([name]) => (applied.includes(name) ? [] : name))
+}
+
+/** One sentence for each setting that a start changes, and for the keys that it stops keeping. */
 export function describeChanged(before: StoredSettings, after: StoredSettings): string[] {
   const wordsOf = (stored: StoredSettings): (readonly [string, string])[] => [
     ...SETTINGS.map((setting) => [setting.name, wordOf(setting, stored)] as const),
     ...LIST_NAMES.map((name) => [name, shellWordsOf(stored.eviction?.[name] ?? [])] as const),
   ]
   const former = new Map(wordsOf(before))
-  return wordsOf(after)
+  const changes = wordsOf(after)
     .filter(([name, word]) => word !== former.get(name))
     .map(
       ([name, word]) =>
         `the options have changed the setting ${name} from "${former.get(name)}" to "${word}"`,
     )
+  return [
+    ...changes,
+    ...describeLostProtection(before.eviction ?? NO_EVICTION, after.eviction ?? NO_EVICTION),
+  ]
 }
 
 /** The settings that the first server of a new cluster gives it. Unasked, a cluster does not evict. */

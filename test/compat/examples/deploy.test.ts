@@ -221,7 +221,13 @@ test('each Compose server is published at its advertised address', () => {
 test('each member of the Compose cluster has its own name and data, and the shared token', async () => {
   const services: Record<string, { environment: Record<string, string>; volumes: string[] }> =
     parseAllDocuments(read('compose-cluster.yaml'), { merge: true })[0]?.toJS().services
-  const help = await outputOf(process.execPath, commandPath('store'), 'serve', '--help')
+  const help = await outputOf(
+    process.execPath,
+    commandPath('store'),
+    'serve',
+    '--help',
+    '--verbose',
+  )
   expect(Object.keys(services)).toHaveLength(3)
   for (const [name, { environment, volumes }] of Object.entries(services)) {
     expect(volumes).toEqual([`${name}:/data`, 'cluster:/cluster'])

@@ -1,21 +1,21 @@
 /** The table of options, and the warnings that derive from it. */
 import { Command } from 'commander'
 import { expect, test } from 'vitest'
-import { loadClientVariables } from '../../../bin/lib/environment-warnings.ts'
+import { clientProgram } from '../../../bin/client/program.ts'
 import { storeProgram } from '../../../bin/store/program.ts'
 import { MISSING_OPTIONS } from '../../../src/options/differences.ts'
 import { addOptions, parseServeOptions } from '../../../src/options/parser.ts'
 import { intendedPrefixes, parsePrefixes, prefixWarnings } from '../../../src/options/prefixes.ts'
 import type { OptionCommand, ServiceCommand } from '../../../src/options/row.ts'
 import { SERVICE_COMMANDS } from '../../../src/options/row.ts'
-import { optionsOf } from '../../../src/options/table.ts'
+import { optionsOf, variableOfFlag } from '../../../src/options/table.ts'
 import { variableWarnings } from '../../../src/options/variable-warnings.ts'
 import { describeList } from '../../../src/protocol/cluster/eviction-settings.ts'
 
 const namesOf = (command: OptionCommand) => optionsOf(command).map(({ name }) => name)
 const warningsOf = (command: ServiceCommand, assignment: string) => {
   const [name, value] = assignment.split('=')
-  return variableWarnings(command, { [`RAFTCACHED_${name}`]: value }, loadClientVariables)
+  return variableWarnings(command, { [`RAFTCACHED_${name}`]: value })
 }
 
 test.each([
@@ -44,8 +44,8 @@ test.each([
   ['serve', 'DATA="/secret"', 'quotation marks'],
   ['addsrv', 'KEEP=secret', 'raftcached config'],
   ['node', 'MEMORY_LIMIT=1g', 'node --help'],
-] as const)('%s warns once of %s', async (command, assignment, advice) => {
-  const warnings = await warningsOf(command, assignment)
+] as const)('%s warns once of %s', (command, assignment, advice) => {
+  const warnings = warningsOf(command, assignment)
   expect(warnings).toEqual([expect.stringContaining(advice)])
   expect(warnings[0]).toContain(`RAFTCACHED_${assignment.split('=')[0]}`)
   expect(warnings[0]).not.toContain('secret')
@@ -68,8 +68,17 @@ test.each([
   'LB_SERVICE_PORT_HTTP=1',
   'PORT_11211_TCP_ADDR=a',
   'LB_PORT=udp://a:1',
-])('serve does not warn of %s', async (assignment) => {
-  expect(await warningsOf('serve', assignment)).toEqual([])
+])('serve does not warn of %s', (assignment) => {
+  expect(warningsOf('serve', assignment)).toEqual([])
+})
+
+test('a shell may have the variables of any command that ends by itself', async () => {
+  const client = clientProgram()
+  const inTable = SERVICE_COMMANDS.flatMap(optionsOf).map(({ long }) => variableOfFlag(long))
+  const names = [client, ...client.commands, ...(await storeProgram()).commands]
+    .flatMap(({ options }) => options.flatMap(({ envVar }) => envVar ?? []))
+    .filter((name) => !inTable.includes(name))
+  expect(names.flatMap((name) => variableWarnings('serve', { [name]: '1' }))).toEqual([])
 })
 
 test('an invalid variable that a release ignored leaves the default', () => {

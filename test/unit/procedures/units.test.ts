@@ -35,5 +35,7 @@ test('a Unix socket keeps its mode and its owner', () => {
 
 test("a drop-in of memcached may set limits, but not the service's user", () => {
   expect(riskySetting('[Service]\n# User=a\nLimitNOFILE=8192\nRestart=always\n')).toBeNull()
+  expect(riskySetting('Slice=a.slice\nMemoryAccounting=yes\nTasksMax=infinity\r\n')).toBeNull()
+  expect(riskySetting('Slice=a.slice\nMemoryMax=80M\n')).toBe('MemoryMax')
   expect(riskySetting('[Service]\n User = memcache\n')).toBe('User')
 })

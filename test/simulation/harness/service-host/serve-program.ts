@@ -92,7 +92,11 @@ async function serve(
 
 function givenOptionsOf({ process, variables, command }: Launch): Partial<ServeFlags> {
   try {
-    const config = parseConfigFile(process.machine.files.disk.bytes(CONFIG_FILE), CONFIG_FILE)
+    const config = parseConfigFile(
+      process.machine.files.disk.bytes(CONFIG_FILE),
+      CONFIG_FILE,
+      () => {},
+    )
     return { ...config, ...parseServeOptions(variables, command) }
   } catch (error) {
     throw new SettingError(String(error))

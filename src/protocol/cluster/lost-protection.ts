@@ -1,0 +1,57 @@
+/** Names the prefixes that a change of the eviction lists stops keeping, and the way back. Pure. */
+import {
+  ALL_KEYS,
+  coversPrefix,
+  type EvictionLists,
+  type PrefixList,
+  prefixesOf,
+  shellWordsOf,
+} from './eviction-settings.ts'
+
+/** @param flags What `raftcached config` needs to reach the server. */
+export function describeLostProtection(
+  before: EvictionLists,
+  after: EvictionLists,
+  flags = '',
+): string[] {
+  const undo = (edit: string, list: PrefixList): string => {
+    const dashes = list.some((word) => word.startsWith('-')) ? '--' : ''
+    const words = [flags, edit, dashes, shellWordsOf(list)].filter(Boolean)
+    return `To undo that, run: raftcached config ${words.join(' ')}`
+  }
+  const warnings: string[] = []
+  const dropped = uncovered(before.keep, after.keep)
+  if (dropped.length > 0) {
+    const verdict =
+      dropped.length === 1 ? 'is no longer a kept prefix' : 'are no longer kept prefixes'
+    warnings.push(
+      `${shellWordsOf(dropped)} ${verdict}. ${undo(dropped.includes(ALL_KEYS) ? 'keep' : 'keep --add', dropped)}`,
+    )
+  }
+  const excepted = uncovered(after.except, before.except).filter((word) =>
+    overlaps(word, before.keep),
+  )
+  if (excepted.length > 0)
+    warnings.push(
+      `keep no longer applies to ${shellWordsOf(excepted)}. ${undo('except --remove', excepted)}`,
+    )
+  const evictable = uncovered(after.evict, [...before.evict, ...after.keep])
+  if (evictable.length > 0) {
+    const keys = evictable.includes(ALL_KEYS)
+      ? 'all keys'
+      : `keys that begin with ${shellWordsOf(evictable)}`
+    warnings.push(
+      `${keys} are now cache, unless they have a kept prefix. ${undo('evict', before.evict)}`,
+    )
+  }
+  return warnings
+}
+
+/** The prefixes of `list` that match some key which `other` does not. */
+export function uncovered(list: PrefixList = [], other: PrefixList = []): PrefixList {
+  return list.filter((word) => !prefixesOf([word]).every((prefix) => coversPrefix(other, prefix)))
+}
+
+function overlaps(word: string, list: PrefixList): boolean {
+  return uncovered([word], list).length === 0 || uncovered(list, [word]).length < list.length
+}
