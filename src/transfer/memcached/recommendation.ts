@@ -1,6 +1,5 @@
 /**
  * Chooses the settings of a server that replaces memcached, for the dry run and the takeover. Pure.
- * docs/guides/configure.md states the same rule:
  *
  * 1. If memcached runs with `-M`, nothing is evicted.
  * 2. Otherwise, well-known sessions are kept, with cache mode and `when-full evict`. Kept sessions
