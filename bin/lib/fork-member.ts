@@ -1,7 +1,7 @@
 /** Starts `raftcached` commands as child processes, which stop when their parent exits. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { environmentWithout } from './environment.ts'
-import { wantsJsonLog } from './launch.ts'
+import { wantsPlainLog } from './launch.ts'
 
 /**
  * Node flags that reduce tail latency when members share CPUs.
@@ -16,7 +16,7 @@ export function forkMember(
   args: readonly string[],
   isRead: boolean,
 ): ChildProcess {
-  return fork(command, [...args, ...argumentsOf({ jsonLog: wantsJsonLog() })], {
+  return fork(command, [...args, ...argumentsOf({ plainLog: wantsPlainLog() })], {
     execArgv: [...MEMBER_NODE_FLAGS, ...process.execArgv], // flags that were typed override these
     detached: true,
     // otherwise RAFTCACHED_LB could connect it to another cluster

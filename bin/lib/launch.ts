@@ -33,8 +33,8 @@ export function settingsExitStatus(): number {
   return isSwitchOn('--sysexits', 'RAFTCACHED_SYSEXITS') ? EXIT_CONFIG : 1
 }
 
-export function wantsJsonLog(): boolean {
-  return isSwitchOn('--json-log', 'RAFTCACHED_JSON_LOG')
+export function wantsPlainLog(): boolean {
+  return isSwitchOn('--plain-log', 'RAFTCACHED_PLAIN_LOG')
 }
 
 /** Reads a switch that applies to the whole process, whichever command runs. */

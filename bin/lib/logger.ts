@@ -1,12 +1,15 @@
 /** Creates the logger of a process that runs in the foreground. */
 import { type Logger, levels, pino } from 'pino'
 import { printableMessage } from '../../src/protocol/printable.ts'
-import { wantsJsonLog } from './launch.ts'
+import { wantsPlainLog } from './launch.ts'
 import { LossyOutput } from './lossy-output.ts'
 import { createReadable } from './readable-log.ts'
 import { IS_JOURNAL, type LogLevel, withPriority } from './service-manager.ts'
 
-/** Logs to standard error: readable lines on a terminal and in the journal, and JSON lines otherwise. */
+/**
+ * Logs to standard error: readable lines on a terminal, and JSON lines otherwise. The journal gets plain
+ * text only with `--plain-log`, which a new installation sets, so that an upgrade breaks no log collector.
+ */
 export function createLogger(name: string, isVerbose = false): Logger {
   const level = isVerbose ? 'debug' : 'info'
   const options = {
@@ -27,7 +30,7 @@ export function createLogger(name: string, isVerbose = false): Logger {
 function chooseFormat(): (line: string) => string {
   if (process.stderr.isTTY)
     return createReadable({ translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname' })
-  return IS_JOURNAL && !wantsJsonLog() ? journalLineOf : (line) => line
+  return IS_JOURNAL && wantsPlainLog() ? journalLineOf : (line) => line
 }
 
 /** The journal records the time, the process and the priority. Only a debug message needs its fields. */

@@ -728,9 +728,9 @@ const OPTIONS = {
       serve: { flags: '-v, --verbose', parse: (_: string, count: number = 0): number => count + 1 },
     },
   },
-  jsonLog: {
-    flags: '--json-log',
-    help: 'log JSON to the journal too, instead of plain text',
+  plainLog: {
+    flags: '--plain-log',
+    help: "log plain text to systemd's journal, instead of JSON",
     isRefusedInFile: true,
     group: 'other',
     commands: [...SERVERS, 'up', 'addlb', 'proxy'],

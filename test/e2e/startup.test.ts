@@ -107,12 +107,12 @@ test('the port for metrics opens once it is free, and leads to no item', async (
 })
 
 test('lines for the journal are plain text with a priority, unless the stream is redirected', () => {
-  const outputOf = (isJournal: boolean, jsonLog = '') => {
+  const outputOf = (isJournal: boolean, plainLog = '1') => {
     const fd = openSync(at('journal'), 'w')
     const { dev, ino } = fstatSync(fd)
     const env = {
       ...environmentWithout(process.env),
-      RAFTCACHED_JSON_LOG: jsonLog,
+      RAFTCACHED_PLAIN_LOG: plainLog,
       JOURNAL_STREAM: `${dev}:${isJournal ? ino : 1}`,
     }
     const args = [commandPath('store'), ...served.args('-t', '4', '-Y', at('none'))]
@@ -121,7 +121,7 @@ test('lines for the journal are plain text with a priority, unless the stream is
     return readFileSync(at('journal'), 'utf8')
   }
   expect(outputOf(true)).toMatch(/^<6>these options have no effect.*\n<3>raftcached serve: .*\n$/)
-  expect(outputOf(true, '1')).toMatch(/^<6>\{.*no effect.*\}\n<3>raftcached serve: .*\n$/)
+  expect(outputOf(true, '')).toMatch(/^<6>\{.*no effect.*\}\n<3>raftcached serve: .*\n$/)
   expect(outputOf(false)).toMatch(/^\{.*\}\nraftcached serve: .*\n$/)
 })
 
