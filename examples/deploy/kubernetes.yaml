@@ -1,5 +1,5 @@
 # Three servers, a load balancer, two proxies and hourly backups (see
-# docs/guides/deploy-containers.md). Adjust `image` and the sizes. Memcached clients connect to
+# docs/deployments/containers.md). Adjust `image` and the sizes. Memcached clients connect to
 # raftcached-proxy:11211. The client library finds the leader through raftcached-lb:5002. The service
 # raftcached routes to any ready server.
 #

@@ -1,4 +1,4 @@
-/** The errors of the client library. docs/reference/errors.md says what to do about each code. */
+/** The errors of the client library. docs/reference/library.md#errors says what to do about each code. */
 
 import { forLibrary } from '../io/connection-advice.ts'
 
