@@ -54,6 +54,7 @@ const SCRIPTS = {
     pages: compiled('whole pages of Django, Rails and PHP across a network', 'bench/pages'),
     restarts: compiled('the outage when a full server restarts', 'bench/restarts'),
     service: compiled('the wait of open connections during systemctl restart', 'bench/service'),
+    shards: compiled('throughput and keys per server with 1, 3 and 5 copies', 'bench/shards'),
     profile: compiled('CPU profile of one workload', 'bench/profile'),
     cache: compiled('eviction, memory use and cache mode', 'bench/cache'),
     watch: compiled('cost and latency of watches', 'bench/watch'),

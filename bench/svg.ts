@@ -2,11 +2,13 @@
 
 export const WIDTH = 760
 export const LINE_HEIGHT = 18
+export const BAR_HEIGHT = 12
 export const MARGIN = 12
 
 const STYLE = `
 text { font: 12px system-ui, sans-serif; fill: #24292f }
 .name { font-weight: 600 }
+.own { fill: #1f77e0 }
 .axis { stroke: #d0d7de }
 .tick { text-anchor: middle }
 .end { text-anchor: end }

@@ -1,5 +1,5 @@
 /** Renders the time of each page relative to memcached as SVG, with a panel for each store. Pure. */
-import { LINE_HEIGHT, MARGIN, picture, text, WIDTH } from '../svg.ts'
+import { BAR_HEIGHT, LINE_HEIGHT, MARGIN, picture, text, WIDTH } from '../svg.ts'
 
 export interface ChartRow {
   readonly title: string
@@ -11,7 +11,6 @@ const TITLE_WIDTH = 260
 const TOP = MARGIN + 5 * LINE_HEIGHT
 /** The bar of this ratio, or of its inverse, reaches the edge of its panel. */
 const RATIO_MAX = 12
-const BAR_HEIGHT = 12
 const GAP = 4
 const FASTER = '#1f77e0'
 const SLOWER = '#d55e00'

@@ -43,7 +43,10 @@ beforeAll(() => {
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
-function bench(program: 'main' | 'pages' | 'pair' | 'profile' | 'restarts', ...args: string[]) {
+function bench(
+  program: 'main' | 'pages' | 'pair' | 'profile' | 'restarts' | 'shards',
+  ...args: string[]
+) {
   const path = join(ROOT, 'dist-test', 'bench', `${program}.js`)
   const env = { ...process.env, TMPDIR: temporary }
   return run(process.execPath, ['--enable-source-maps', path, ...args], { cwd: directory, env })
@@ -221,3 +224,26 @@ test('rejects unknown rows, systems and builds', async () => {
   await expect(bench('main', '--against-build', 'x')).rejects.toThrow('store.js does not exist')
   await expect(bench('profile', '--row', 'nonsense')).rejects.toThrow("no row 'nonsense'")
 })
+
+longTest(
+  'measures seven servers with one, three and five replicas, and the keys of each',
+  async () => {
+    const { stdout } = await bench('shards', '--ops', '400', '--svg', 'pictures')
+    const rows = [...stdout.matchAll(/^k = (\d) +\d+ +(.*)$/gm)].map(([, copies, keys = '']) => {
+      const counts = keys.split(/ +/).map(Number)
+      return [Number(copies), counts.length, counts.reduce((sum, count) => sum + count, 0)]
+    })
+    expect(rows.map(([copies, servers]) => [copies, servers])).toEqual([
+      [1, 7],
+      [3, 7],
+      [5, 7],
+    ])
+    // Servers that stand by have the keys as well.
+    expect([rows[0]?.[2], rows[2]?.[2]]).toEqual([200, 7 * 200])
+    for (const name of ['copies-rate.svg', 'copies-keys.svg']) {
+      expect(readFileSync(join(directory, 'pictures', name), 'utf8')).toContain('</svg>')
+    }
+    expect(readdirSync(temporary)).toEqual([])
+  },
+  120_000,
+)
