@@ -192,7 +192,7 @@ export const CLI_COMMANDS: readonly CliCommand[] = [
     name: 'flush',
     params: '',
     options: ['delay', 'all'],
-    help: 'remove all items; in cache mode, only the evictable ones',
+    help: 'remove all items; in cache mode, only the cache',
     example: 'flush --delay 60',
     run: async (context, _args, { delay, all }) => {
       const delayS = delay === undefined ? {} : { delayS: wholeNumber('--delay', delay) }

@@ -9,7 +9,7 @@ import { io } from '../lib/io.ts'
 import { printing } from '../lib/output.ts'
 
 const NUMBER_COLUMNS = 11
-const KIND_COLUMNS = 9
+const KIND_COLUMNS = 6
 
 export function register(program: Command): void {
   addClusterFlags(program.command('usage'))
@@ -19,7 +19,7 @@ export function register(program: Command): void {
       'after',
       `
 A prefix is the part of a key before its first ID, or a longer prefix of raftcached config keep or
-evict. Items that are never evicted are "kept". A shard with more than 10,000 items is sampled,
+evict. Each prefix is "kept" or "cached". A shard with more than 10,000 items is sampled,
 its long items by their sizes.
 
 Examples:
@@ -65,7 +65,7 @@ function lineOf(numbers: readonly string[], kind: string, name: string): string 
 }
 
 function kindOf({ isKept }: { readonly isKept: boolean }): string {
-  return isKept ? 'kept' : 'evictable'
+  return isKept ? 'kept' : 'cached'
 }
 
 function countOf(count: number): string {
