@@ -1,0 +1,96 @@
+/** The commands of the operator's guides that need systemd, as the pages have them. */
+import { describe, expect, test } from 'vitest'
+import { blocksIn } from '../../support/docs/pages.ts'
+import { sectionOf } from '../../support/docs/sections.ts'
+import { stepsIn } from '../../support/docs/transcripts.ts'
+import { eventually } from '../../support/eventually.ts'
+import { HAS_LONG_TESTS } from '../../support/long.ts'
+import { canBootWith } from './debian.ts'
+import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
+
+const SLOW = { timeout: 600_000 }
+const PREVIOUS_RELEASE = 'ceb7893'
+/** The scripts run as root, and nobody answers the questions of apt. */
+const PRELUDE = `sudo() { "$@"; }
+apt() { apt-get --yes "$@"; }
+cd /root
+ln -f ${PREVIOUS_RELEASE}.deb previous.deb`
+const EARLY = 'memc.sess.key.early'
+const LATE = 'memc.sess.key.late'
+
+const blocksOf = (guide: string, heading: string): string[] =>
+  blocksIn('sh manual', sectionOf(`guides/${guide}`, heading))
+
+const commandsOf = (guide: string, heading: string): string[] =>
+  stepsIn(sectionOf(`guides/${guide}`, heading)).map(({ command }) => command)
+
+const follow = (machine: FleetMachine, ...blocks: string[]): Promise<string> =>
+  machine.run([PRELUDE, ...blocks].join('\n'))
+
+const keysAt = async (machine: FleetMachine) =>
+  (await machine.ask(`get ${EARLY} ${LATE}`)).match(/(?<=^VALUE )\S+/gm)
+
+if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('the guides', defineTests)
+
+function defineTests() {
+  const boot = useFleet([PREVIOUS_RELEASE], 'trixie')
+  const bootCluster = async (release?: string) => {
+    const machines = await Promise.all([boot(release), boot(release), boot(release)])
+    await formFleet(...machines)
+    await machines[0].ask(`set ${EARLY} 0 0 1`, 'x')
+    return machines
+  }
+
+  test('a rollback keeps the logins and logouts since the upgrade', SLOW, async () => {
+    const machines = await bootCluster(PREVIOUS_RELEASE)
+    const [first, ...others] = machines
+    const upgrade = blocksOf('maintain', 'Upgrade')
+    const [downgrade = '', reset = '', restore = ''] = blocksOf('maintain', 'Roll back')
+
+    await follow(first, ...commandsOf('maintain', 'Upgrade'), ...upgrade, downgrade)
+    await first.expectSessions('raftcached', machines)
+
+    for (const machine of machines) await follow(machine, ...upgrade)
+    await first.ask(`delete ${EARLY}`, `set ${LATE} 0 0 1`, 'x')
+    await follow(first, ...commandsOf('maintain', 'Roll back'))
+    for (const machine of others) await follow(machine, reset)
+    await follow(first, reset, restore)
+    for (const machine of others) await machine.joinTo(first)
+    for (const machine of machines) {
+      await machine.expectSessions('raftcached', machines)
+      expect(await keysAt(machine)).toEqual([LATE])
+    }
+  })
+
+  test('a key, a member and a cluster are restored, also on a larger disk', SLOW, async () => {
+    const machines = await bootCluster()
+    const [first, ...others] = machines
+    await first.run('mkdir /mnt/large; mount -t tmpfs large /mnt/large')
+    await follow(first, ...blocksOf('maintain', 'Move to a larger disk'))
+
+    await follow(first, ...blocksOf('back-up', 'Back up every hour'))
+    await eventually('the first backup', () =>
+      first.run('ls /var/lib/raftcached-backup/*.keystore'),
+    )
+    const backup = await follow(first, ...blocksOf('back-up', 'Restore one key'))
+    await first.ask(`delete ${EARLY}`, `set ${LATE} 0 0 1`, 'x')
+    await first.run(`raftcached restore ${backup} --live --key ${EARLY}`)
+
+    const startEmpty = blocksOf('recover', 'One machine of three has lost its data')
+    await follow(first, ...startEmpty, 'rm -r "$data.old"')
+    expect(await keysAt(first)).toEqual([EARLY, LATE])
+
+    const [reset = '', restore = ''] = blocksOf('back-up', 'Restore a whole server')
+    await follow(first, `cp ${backup} monday.keystore`, reset, restore)
+    for (const machine of others) await follow(machine, reset)
+    for (const machine of others) await machine.joinTo(first)
+    for (const machine of machines) {
+      await machine.expectSessions('raftcached', machines)
+      expect(await keysAt(machine)).toEqual([EARLY])
+    }
+
+    await first.run('raftcached client flush')
+    const findFlush = blocksOf('troubleshoot', 'Users are logged out')
+    expect(await follow(first, 'journalctl --sync', ...findFlush)).toMatch(/audit: .*flush_all: OK/)
+  })
+}
