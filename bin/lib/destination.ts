@@ -12,7 +12,10 @@ import { FileError } from '../../src/transfer/errors.ts'
 export interface OutputDestination {
   /** A `stream` is a pipe, a device, a socket, or another open file of the process. */
   readonly kind: 'absent' | 'file' | 'directory' | 'stream' | 'stdout'
-  /** For a symbolic link to a file or to nothing, where it leads. Otherwise the given path. */
+  /**
+   * For a symbolic link to a file or to nothing, where it leads, so `--force` replaces the link's
+   * target. Otherwise the given path.
+   */
   readonly path: string
 }
 

@@ -1,4 +1,4 @@
-/** The login form. Credentials are verified by the next poll. */
+/** The login form. Credentials are verified by the next poll, and stay in memory until a reload. */
 import { byId, draw, onSubmit, show } from './dom.ts'
 import { whyOnlyReading } from './replies.ts'
 import { basePathAt } from './send.ts'

@@ -15,7 +15,10 @@ import type { TransferItem } from './item-line.ts'
 
 export type TransferClient = Pick<Client, 'add' | 'cas' | 'get' | 'replace' | 'set'> & Inspector
 
-/** After this many lost races, the key is taken for a busy value such as a counter, and replaced. */
+/**
+ * After this many lost races, the key is taken for a busy value such as a counter, and replaced.
+ * That can overwrite a lock that was acquired just after the last inspection.
+ */
 const CONFLICTS_MAX = 10
 const ATTEMPTS_MAX = 100
 /** The value of a lock of the library or of `raftcached client lock`. */

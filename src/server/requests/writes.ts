@@ -64,7 +64,10 @@ export interface Waiter {
   arrivedUs: number
   /** Whether reads are pinned to it: its outcome then waits until this server has applied it. */
   readonly hasPinnedReads?: boolean
-  /** Set for a get whose reply does not include the value, such as a binary touch. */
+  /**
+   * Set for a get whose reply does not include the value, such as a binary touch. The leader's outcome
+   * then suffices, so a follower does not wait until it has applied the entry.
+   */
   readonly omitsValue?: boolean
   /** Whether it may be acknowledged before it is durable, if it is a fill. */
   readonly mayBeProvisional?: boolean

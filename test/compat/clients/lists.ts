@@ -1,6 +1,6 @@
 /**
  * The libraries that fail over to another server in their list, with the settings from
- * docs/guides/connect-a-client.md.
+ * docs/deployments/proxy.md#without-a-proxy.
  *
  * Each program in `lists` sets and gets one key after another, and prints a line for each: the
  * start (Unix milliseconds), the duration in milliseconds, and 1 if both calls succeeded.

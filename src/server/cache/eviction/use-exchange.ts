@@ -48,7 +48,10 @@ export interface UseExchangeOptions {
   readonly state: AppliedState
   readonly snapshots: SnapshotExchange
   readonly send: (message: PeerMessage) => number | null
-  /** Called after a fast pass, if this member had missed the reuse of an item. */
+  /**
+   * Called after a fast pass, if this member had missed the reuse of an item. The use must then be
+   * saved at once, because this member may crash when the member that told it is gone.
+   */
   readonly onCaughtUp: () => void
 }
 
