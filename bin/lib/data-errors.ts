@@ -22,7 +22,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ELOOP: 'contains a symbolic link loop: fix the link, or choose another --data',
   // Creating a directory with its parents also fails with ENOENT when the disk is full.
   ENOENT:
-    "can't be created, a symbolic link is broken or the disk is full: fix that, or choose another --data",
+    "can't be created, a symbolic link is broken or the disk is full: mount the disk or make room, or choose another --data",
 }
 
 const NO_SYNC = ['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']

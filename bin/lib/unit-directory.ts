@@ -12,6 +12,8 @@ import { SettingError } from '../../src/server/setting-error.ts'
 
 /** `PrivateTmp=` makes whatever is there look absent. */
 const HIDDEN = /^(\/var)?\/tmp\//
+/** With `ProtectHome=` as well, a link to these places would lead nowhere. */
+const OUT_OF_REACH = /^\/(home|root|tmp|var\/tmp)\//
 
 /** @throws SettingError if the unit's directory is empty, and the named directory may have data. */
 export function assertNoDataMissed(setting: string, named: string, own: string): void {
@@ -19,15 +21,21 @@ export function assertNoDataMissed(setting: string, named: string, own: string):
   const isHidden = HIDDEN.test(named) && !fs.existsSync(named)
   if (hasData(named) === false && !isHidden) return
   const [from, to] = [shellWord(own), shellWord(resolve(named))]
+  const command = OUT_OF_REACH.test(named) ? 'mv' : 'ln -s'
   throw new SettingError(
-    `the server would start empty, because the unit uses ${own} whatever ${setting} says. To use the data in ${named}, run: sudo rm -d ${from} && sudo ln -s ${to} ${from}`,
+    `the server would start empty, because the unit uses ${own} whatever ${setting} says. To use the data in ${named}, run: sudo rm -d ${from} && sudo ${command} ${to} ${from}`,
   )
 }
 
 export function otherDirectoryWarnings(setting: string, named: string, own: string): string[] {
   if (!isOther(named, own)) return []
+  const verdict = `${setting} has no effect, because the unit uses ${own}`
+  if (hasData(named))
+    return [
+      `${verdict}, but ${named} has files too: check which data is current before you delete either`,
+    ]
   return [
-    `${setting} has no effect, because the unit uses ${own}: to use another disk, stop the service, move that directory, and leave a symbolic link in its place`,
+    `${verdict}: to use another disk, stop the service, move that directory, and leave a symbolic link in its place`,
   ]
 }
 

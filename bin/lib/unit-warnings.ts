@@ -20,12 +20,22 @@ export function publishUnitWarnings(warnings: readonly string[]): void {
 export function localUnitWarnings(): string[] {
   return UNITS.flatMap((unit) => {
     try {
-      const lines = fs.readFileSync(fileOf(unit), 'utf8').split('\n').filter(Boolean)
+      const lines = readWithoutFollowing(fileOf(unit)).split('\n').filter(Boolean)
       return lines.map((line) => `${unit}.service: ${printableMessage(line)}`)
     } catch {
       return []
     }
   })
+}
+
+/** Root may be the reader, and the unit's user can replace the file by a link or a pipe. */
+function readWithoutFollowing(path: string): string {
+  const file = fs.openSync(path, fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK)
+  try {
+    return fs.readFileSync(file, 'utf8')
+  } finally {
+    fs.closeSync(file)
+  }
 }
 
 function fileOf(unit: string): string {

@@ -90,6 +90,13 @@ function defineTests() {
     await expectSession()
   })
 
+  test('a start does not give away the target of a link', async () => {
+    await machine.try(`mkdir /srv/notes; rm -r /var/lib/raftcached-lb; ln -s /srv/notes /var/lib/raftcached-lb
+      : >/etc/raftcached/lb.env; systemctl start raftcached-lb`)
+    const mode = await machine.run('systemctl stop raftcached-lb; stat -c %U:%a /srv/notes')
+    expect(mode).toBe('root:755')
+  })
+
   test('the backups report a variable without effect', async () => {
     await machine.run(
       'echo RAFTCACHED_BACKUP_TO=/srv >>/etc/raftcached/backup.env; systemctl start raftcached-backup',
