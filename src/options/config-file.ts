@@ -92,9 +92,10 @@ function parseLine(command: Command, [first, ...rest]: readonly string[], warn?:
   if (first === 'logfile' && rest.length === 0) throw new Error('logfile needs a path')
   const { operands, unknown } = command.parseOptions(words)
   if (operands.length > 0) {
-    const why = `'${operands[0]}' is not an option: an option is like -m 64, and a comment begins with #`
-    if (!warn || seemsToProtect(operands.join(' '))) throw new Error(why)
-    warn(why)
+    const why = 'is not an option: an option is like -m 64, and a comment begins with #'
+    if (!warn || seemsToProtect(operands.join(' '))) throw new Error(`'${operands[0]}' ${why}`)
+    // Every client can read the warning in the status, and the word may be a password.
+    warn(`a word ${why}`)
   }
   if (unknown.length > 0)
     throw new Error(`unknown option '${unknown[0]}': see raftcached serve --help`)

@@ -16,9 +16,11 @@ type Repair = readonly [text: string | null, warning: string]
 const MEMCACHED_ITEM_BYTES_MAX = 2 ** 30
 const HARMLESS_EXTENDED =
   /^((no_)?ext_\w+|temporary_ttl|expirezero_does_not_evict|no_drop_privileges|relaxed_privileges)(=|$)/
-/** An option about addresses, logins, TLS, commands, eviction or data, even after a typographic dash. */
+/** An option about addresses, logins, TLS, commands, memory or data, even after a typographic dash. */
 const PROTECTING =
-  /(^|[\s"'=])[-‐‑–—−]+([vdkrL]*[lpsaSYZFXWMo]|unix|enable|disable|tls|keep|data|extended)/
+  /(^|[\s"'=])[-‐‑–—−]+([vdkrL]*[lpsaSYZFXWMmo]|cluster|join|unix|enable|disable|tls|keep|data|extended)/
+/** Such a setting without its dash, or the unit of `-m 2 GB`, without which the limit would evict sessions. */
+const PROTECTING_WORD = /RAFTCACHED_|ssl_|\bdrop_privileges|^\s*(keep|gi?b?|gig\w*)\b/i
 /** A tuning option whose value the shell computes, such as `-t $(nproc)`. */
 const COMPUTED_TUNING = /(?<=^|\s)(-[tfnRN]|--threads)[\s=]*("?)(\$\([^()]*\)|`[^`]*`)\2/g
 
@@ -83,7 +85,7 @@ export function tolerateValues(command: Command, warn: Warn): Command {
 
 /** memcached ignores such text too, but its author believes in a protection. */
 export function seemsToProtect(text: string): boolean {
-  return PROTECTING.test(text)
+  return PROTECTING.test(text) || PROTECTING_WORD.test(text)
 }
 
 /** Whether Debian's start script would not pass the line to memcached. */

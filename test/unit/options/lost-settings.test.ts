@@ -49,9 +49,21 @@ describe('memcached.conf at a start', () => {
     '-a rw',
     '-c many',
     '-I 2g',
+    '-m 2 GB',
+    '–m 4096',
+    '-d -U 11211 -m 4096',
+    'RAFTCACHED_AUTH_FILE=users',
+    'keep session:',
+    '-o modern ssl_chain_cert=c',
   ])('refuses %s', (line) => {
     expect(() => parseConfigFile(Buffer.from(`-c 50\n${line}`), 'm', () => {})).toThrow('line 2')
   })
+})
+
+test('a warning does not quote a stray word', () => {
+  const warnings: string[] = []
+  parseConfigFile(Buffer.from('-Y users anna:secret'), 'm', (text) => warnings.push(text))
+  expect(warnings).toEqual([expect.not.stringContaining('secret')])
 })
 
 describe('an environment file', () => {
