@@ -20,8 +20,11 @@ export function parsePrefixes(text: string, before: readonly string[] = []): str
     parsePrefixList(texts)
   } catch (error) {
     // A comment may have words that no list can have, such as "all".
-    const meant = beforeComment(words)
-    if (meant?.length) return parsePrefixes(meant.join(), before)
+    const shortened = withoutCommentText(words)
+    if (shortened.length < words.length)
+      return parsePrefixes(shortened.join().replace(/(?<=[^,#])#+$/, ',#'), before)
+    const [first = '', second = ''] = texts
+    if (texts.length === 2 && /^(all|none)$/.test(first) && second.startsWith('#')) return [first]
     throw new InvalidArgumentError(`${(error as Error).message}.`)
   }
   return texts
@@ -33,19 +36,36 @@ export function parsePrefixes(text: string, before: readonly string[] = []): str
  */
 function beforeComment(words: readonly string[]): string[] | null {
   for (const [at, word] of words.entries()) {
-    const hasMoreText = /^[^#]+$/.test(words[at + 1] ?? '')
-    const offset = word.search(hasMoreText ? /(?<=^|[:._/|-])#|#+\p{L}*$/u : /(?<=^|[:._/|-])#/)
+    const next = words[at + 1] ?? ''
+    if (ENDS_LIKE_PREFIX.test(word) && !isProse(next)) continue
+    const offset = word.search(isProse(next) ? /(?<=^|[:._/|-])#|#+\p{L}*$/u : /(?<=^|[:._/|-])#/)
     if (offset >= 0) return [...words.slice(0, at), word.slice(0, offset)].filter(Boolean)
   }
   return null
 }
 
+const ENDS_LIKE_PREFIX = /[:_/|-]$/
+
+function isProse(word: string): boolean {
+  return /^[^#]+$/.test(word) && !ENDS_LIKE_PREFIX.test(word)
+}
+
+/** Drops the words that follow an unmistakable `#`. The word with the `#` stays, and causes the warning. */
+function withoutCommentText(words: readonly string[]): readonly string[] {
+  const at = words.findIndex((word, index) => {
+    return word === '#' || (/^#|#$/.test(word) && isProse(words[index + 1] ?? ''))
+  })
+  return at < 0 ? words : words.slice(0, at + 1)
+}
+
 /**
- * The list that the operator meant. `#` is legal in a prefix, so the words of a comment stay, and `keep`
- * gains the word without its `#`. The other lists do not, because that would make more keys evictable.
+ * The list that the operator meant. `#` is legal in a prefix, so `keep` retains the words of a comment, and
+ * gains the word without its `#`. In the other lists, a comment such as `# session locks` would make the
+ * sessions evictable, so its words are dropped.
  */
 export function intendedPrefixes(name: ListName, texts: readonly string[]): PrefixList {
-  const meant = name === 'keep' ? (beforeComment(texts) ?? []) : []
+  if (name !== 'keep') return unquotedPrefixes(name, withoutCommentText(texts))
+  const meant = beforeComment(texts) ?? []
   for (const words of [[...meant, ...texts], meant]) {
     try {
       if (meant.length > 0 && !meant.includes('none')) return unquotedPrefixes(name, words)
@@ -90,7 +110,7 @@ export function prefixWarnings(lists: TypedLists, isMember = false): string[] {
   return LIST_NAMES.flatMap((name) => {
     const texts = lists[name]
     if (texts && beforeComment(texts))
-      return `the value of --${name} (RAFTCACHED_${name.toUpperCase()}) seems to end in a comment, whose words count as prefixes too: move the comment to a line of its own`
+      return `the value of --${name} (RAFTCACHED_${name.toUpperCase()}) seems to end in a comment, which is read as part of the list: move the comment to a line of its own`
     if (!texts?.some((text) => OUTER_MARK.test(text))) return []
     if (isMember) {
       return `the value of --${name} contains quotation marks, and a member's options do not change the cluster's list: remove the marks, and correct the list with raftcached config ${name}`

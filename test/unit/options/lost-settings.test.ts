@@ -94,7 +94,7 @@ describe('an environment file', () => {
     ['CACHE_MODE=0 # for now', { cacheMode: false }],
     ['REQUEST_TIMEOUT=900 # ms', { requestTimeout: 900 }],
     ['HPORT= # default', {}],
-    ['KEEP=a: # all sessions', { keep: ['a:'] }],
+    ['KEEP=a: # all sessions', { keep: ['a:', '#'] }],
     ['AUTH_FILE=a#b', { authFile: 'a#b' }],
   ])('may have %s', (line, options) => {
     expect(parseServeOptions(bySystemd(`RAFTCACHED_${line}`))).toEqual(options)
@@ -121,6 +121,10 @@ test.each([
   ['a: # note', 'a: # note', 1],
   ['all# note', 'all', 1],
   ['app#sess: b:', 'app#sess: b:', 0],
+  ['sess# all of them', 'sess #', 1],
+  ['all # note', 'all', 0],
+  ['app:#sess:', 'app:#sess:', 0],
+  ['user#id cart:', 'user#id cart:', 0],
   ['user# cart#', 'user# cart#', 0],
 ])('--keep %j keeps %s', (text, kept, warningCount) => {
   const keep = parsePrefixes(text)
@@ -139,4 +143,14 @@ test.each([
   const before = { keep: ['a:'], evict: ['a'] }
   const warnings = describeLostProtection(before, { ...before, ...change })
   expect(warnings.map((text) => text.split('raftcached config ')[1])).toEqual(edits)
+})
+
+test.each(['except', 'evict'] as const)('a comment after --%s unprotects no key', (name) => {
+  const texts = parsePrefixes('session:lock: # session locks')
+  expect(describeList(intendedPrefixes(name, texts))).toBe('session:lock: #')
+  expect(prefixWarnings({ [name]: texts })).toHaveLength(1)
+})
+
+test('an invalid list is not cut short at a prefix with #', () => {
+  expect(() => parsePrefixes('a:#1 b: c: all')).toThrow('all')
 })
