@@ -1,5 +1,7 @@
 /** Runs `raftcached client lock`, which holds a lock for as long as a command runs. */
+
 import { constants } from 'node:os'
+import { explain } from '../../src/admin/explain.ts'
 import type { Client, Lock } from '../../src/client/api.ts'
 import { StoreError } from '../../src/client/errors.ts'
 import { sleep } from '../../src/io/io.ts'
@@ -64,7 +66,7 @@ export async function runLock(
   const status = await runUnder(lock, command, 1_000 * GRACE_SHARE * expires, ignoresHangup)
   const wasLost = lock.signal.aborted
   const wasHeld = await lock.release().catch((error: Error) => {
-    return warn(`lock ${name} could not be released, and will expire: ${error.message}`)
+    return warn(`lock ${name} could not be released, and will expire: ${explain(error)}`)
   })
   if (!wasLost && wasHeld === false) warn(`lock ${name} was lost while the command ran`)
   return wasLost || wasHeld === false ? EXIT.unknown : status

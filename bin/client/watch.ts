@@ -1,15 +1,11 @@
 /**
  * Runs `raftcached client watch`, which prints one line for each change until it is interrupted.
  */
+import { explain } from '../../src/admin/explain.ts'
 import type { Client, WatchEvent, WatchOptions } from '../../src/client/api.ts'
 import { keyBytes } from '../../src/client/key-strings.ts'
 import { decodeUtf8 } from '../../src/protocol/latin1.ts'
-import {
-  onOneLine,
-  printableJson,
-  printableMessage,
-  valueJson,
-} from '../../src/protocol/printable.ts'
+import { onOneLine, printableJson, valueJson } from '../../src/protocol/printable.ts'
 import { EXIT, errorJson, UsageError } from './outcome.ts'
 import { assertIntact } from './single.ts'
 
@@ -73,14 +69,14 @@ function print(line: string): Promise<void> {
 
 export function eventLine(event: WatchEvent): string {
   if (event.type === 'synced') return 'synced'
-  if (event.type === 'stale') return `stale: ${printableMessage(event.error.message)}`
+  if (event.type === 'stale') return `stale: ${explain(event.error)}`
   const head = `${event.type} ${onOneLine(bufferOf(event.key))}`
   return event.type === 'put' ? `${head} ${onOneLine(event.item.value)}` : head
 }
 
 export function eventJson(event: WatchEvent): object {
   if (event.type === 'stale')
-    return { type: 'stale', ...errorJson(event.error, event.error.message) }
+    return { type: 'stale', ...errorJson(event.error, explain(event.error)) }
   if (event.type === 'synced') return event
   const head = { type: event.type, ...keyJson(event.key) }
   if (event.type === 'delete') return head

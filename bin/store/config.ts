@@ -13,7 +13,8 @@ import {
 } from '../../src/admin/ask-leader.ts'
 import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
-import { sleep } from '../../src/io/io.ts'
+import { isLoopback, sleep } from '../../src/io/io.ts'
+import { socketPathOf } from '../../src/io/unix-address.ts'
 import { hasQuotedPrefix } from '../../src/options/prefixes.ts'
 import { parseCount, parseItemSize } from '../../src/options/values.ts'
 import {
@@ -51,7 +52,7 @@ import { isRefused } from '../lib/standalone.ts'
 
 const NAME_COLUMNS = 11
 /** A script may have started the server just before this command. */
-const LISTEN_MS = 2_000
+const LISTEN_MS = 4_000
 const POLL_MS = 100
 const VOLATILE_CACHE =
   'volatile-cache: on, the cache is in memory only, and does not survive a restart'
@@ -151,6 +152,8 @@ function entryOf(setting: Setting): Entry {
 
 /** @throws Error if nothing listens. A change would otherwise be retried, as during an election. */
 async function assertRunning(cluster: ClusterAccess): Promise<void> {
+  // A script may configure another machine, or another container, which is still starting.
+  if (cluster.asked.some((each) => !isLoopback(each.host) && socketPathOf(each) === null)) return
   for (let waitedMs = 0; waitedMs < LISTEN_MS; waitedMs += POLL_MS) {
     const refusals = await Promise.all(cluster.asked.map((each) => isRefused(cluster.io, each)))
     if (refusals.includes(false)) return

@@ -88,7 +88,7 @@ function overrideWarning(
   const at = words.findLastIndex((word) => flags.split(/[, ]+/).includes(word))
   const isSame = flags.includes('<')
     ? words[at + 1] === variables[variable]
-    : variables[variable] === '1'
+    : /^(1|true|yes|on)$/i.test(variables[variable])
   if (at >= 0 && !isSame)
     return `${variable} has no effect, because the unit sets ${long}: remove the variable`
   const winner = options.find(

@@ -38,5 +38,5 @@ test('a server whose start has failed does not open its data again while it stop
   cluster.connect(server).send('get k j\r\ndelete k\r\n') // the stop waits for these
   await cluster.world.runFor(8_000, () => lines.some((line) => line.startsWith('failed')))
   expect(lines.at(-1)).toMatch(/^failed: EIO/)
-  expect(lines.filter((line) => line.includes('follows'))).toEqual([])
+  expect(lines.filter((line) => line.includes('connected to the cluster'))).toEqual([])
 })

@@ -90,8 +90,10 @@ export function overrideWarnings(flags: ResolvedFlags, stored: StoredSettings): 
     const variable = variableOfFlag(flag)
     const source = [...flags.variables.values()].includes(variable)
       ? variable
-      : `the option for ${name}`
-    return `${source} has no effect, because the stored setting differs: see raftcached config ${name}, and make the two agree`
+      : flags.disableEvictions && (name === 'evict' || name === 'when-full')
+        ? '-M'
+        : `the option for ${name}`
+    return `${source} has no effect, because the stored setting differs: remove ${source} and restart, or change the setting with raftcached config ${name}`
   })
 }
 

@@ -33,7 +33,7 @@ export function describeLostProtection(
   )
   if (excepted.length > 0)
     warnings.push(
-      `keep no longer applies to ${shellWordsOf(excepted)}. ${undo('except --remove', excepted)}`,
+      `keys that begin with ${shellWordsOf(excepted)} are no longer kept. ${undo('except --remove', excepted)}`,
     )
   const evictable = uncovered(after.evict, [...before.evict, ...after.keep])
   if (evictable.length > 0) {

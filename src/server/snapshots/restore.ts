@@ -107,10 +107,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   const lists = shedding.listsAfter(configs.at(-1)?.config)
   if (!isEvicting(lists)) return restoreInto({ items }, options)
   const limit = `${Math.round(shedding.limitBytes / MIB)} MiB`
-  logger.info(
-    { isStarting: true },
-    `starting: dropping evictable items beyond the limit of ${limit}`,
-  )
+  logger.info({ isStarting: true }, `starting: dropping cached items beyond the limit of ${limit}`)
   for (const entry of tail) survey.spare(entry) // they are applied after the load
   const shedder = new Shedder(items, shedding.limitBytes, lists, survey)
   const restored = await restoreInto(targetOf(shedder), options)

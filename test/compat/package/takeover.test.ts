@@ -203,14 +203,14 @@ function defineTests() {
 
   test('a bad setting fails once, with priority, and leaves no client waiting', SLOW, async () => {
     const restart = 'systemctl restart --job-mode=ignore-requirements memcached'
-    expect((await guest.try(`echo "-I 32m" >> /etc/memcached.conf; ${restart}`)).status).toBe(1)
+    expect((await guest.try(`echo "-c many" >> /etc/memcached.conf; ${restart}`)).status).toBe(1)
     await guest.run('while systemctl -q is-active raftcached-serve.socket; do sleep 1; done')
     expect((await guest.try('exec 3<>/dev/tcp/127.0.0.1/11211')).output).toContain('refused')
     expect(await propertyOf('memcached', 'ActiveState,NRestarts')).toBe('0\nfailed')
     expect(await guest.run('journalctl -b -o cat -p err -u raftcached-serve')).toMatch(
-      /^raftcached serve: .*32m/m,
+      /^raftcached serve: .*many/m,
     )
-    await guest.run("sed -i '/^-I 32m/d' /etc/memcached.conf; systemctl start memcached")
+    await guest.run("sed -i '/^-c many/d' /etc/memcached.conf; systemctl start memcached")
   })
 
   test('a purge of memcached and a crash lose nothing', SLOW, async () => {
