@@ -52,10 +52,12 @@ export function parseConfigFile(bytes: Buffer, path: string, warn?: Warn): Parti
 
 function parseTolerantly(command: Command, line: string, warn: Warn): void {
   if (isSkippedByDebian(line) && !isBlankOrComment(line) && !isValid(line, hashesToKeep(line))) {
-    if (seemsToProtect(line)) parseLine(command, wordsOf(line, 0)) // throws the reason
-    warn(
-      'the line has no effect, because it is not an option such as -m 64: correct or remove the line',
-    )
+    // Such a line either applies, or fails with its reason.
+    if (seemsToProtect(line)) parseLine(command, wordsOf(line, 0))
+    else
+      warn(
+        'the line has no effect, because it is not an option such as -m 64: correct or remove the line',
+      )
     return
   }
   const words = wordsOf(line, hashesToKeep(line)).map((word) => withFullName(command, word))
