@@ -76,7 +76,7 @@ longDescribe('the guides', () => {
         await runOnMachines(3, [
           'serve',
           'on 2 "stop_server -KILL" && on 3 "stop_server -KILL"',
-          'await status_has "no majority"',
+          'await status_has "no leader"',
           `raftcached status --json | grep '"code":"noQuorum"'`,
           'raftcached status --verbose | grep -E "^cluster [0-9a-f]+:"',
           'raftcached client stats --server 127.0.0.1:11211 | grep -x "curr_items 0"',
