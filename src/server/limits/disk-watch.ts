@@ -430,7 +430,11 @@ export class DiskWatch implements LogReserve {
   /** Recreates a missing reserve file. On success, the reported free space is trusted again. */
   #maybeAllocateFile(): void {
     if (this.#file.isWanted || this.#blockedCount > 0 || this.#nowMs < this.#allocateAtMs) return
-    if (!this.#fitsFile) return
+    if (!this.#fitsFile) {
+      // A disk that is large enough for writes, but not for the file, can never give that proof.
+      if (this.#reportedBytes >= this.keptBytes) this.#hasWriteFailed = false
+      return
+    }
     this.#allocateAtMs = this.#nowMs + ALLOCATE_MS
     void this.#file.allocate().then((foundBytes) => {
       if (this.#isStopped) return

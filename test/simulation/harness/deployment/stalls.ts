@@ -18,7 +18,7 @@ export const reuniteAfterExchange: FindRemedy = (site) => {
   const { machines } = site
   const isAtOtherPort = ({ address }: Machine): boolean =>
     machines.some(({ host, peerPort }) => host.name === address.sip && peerPort !== address.sport)
-  if (!machines.every(isAtOtherPort)) return null
+  if (machines.length === 0 || !machines.every(isAtOtherPort)) return null
   return () => reinvite(site, site.leader ?? site.world.pick(machines))
 }
 

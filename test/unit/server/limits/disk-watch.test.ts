@@ -248,3 +248,21 @@ test('an idle server with ample space polls rarely, until its first write', asyn
   expect(asked).toBe(before + 1)
   expect(await pollsIn(1)).toBe(1)
 })
+
+test('a disk that is too small for a reserve file takes writes again after a failed write', async () => {
+  const freeBytes = async () => 11 * 2 ** 20
+  const { machine, watch: watched } = await watch(null, {
+    freeBytes,
+    sizeBytes: async () => 2 ** 35,
+  })
+  expect(watched.room).toBe('enough')
+  let attempts = 0
+  const written = watched.withRoom(async () => {
+    if (attempts++ === 0) throw lackOfSpace()
+  })
+  await machine.advance()
+  expect(watched.room).toBe('none')
+  for (let look = 0; look < 24; look++) await machine.advance(LOOK_MS)
+  await written
+  expect(watched.room).toBe('enough')
+})
