@@ -1,4 +1,5 @@
 /** Explains data directory errors in one line: what is wrong with which path, and what to do. */
+import { existsSync, lstatSync, readlinkSync } from 'node:fs'
 import { constants } from 'node:os'
 
 /** System calls on open files, whose errors do not name a path. Sockets use other calls. */
@@ -37,12 +38,20 @@ export function explainData(directory: string, error: unknown): unknown {
     error as NodeJS.ErrnoException
   if (path === undefined || !path.startsWith(directory)) return error
   const code = errorName(error)
+  if (code === 'ENOENT' && isBrokenLink(directory)) {
+    const message = `${directory} is a symbolic link to ${readlinkSync(directory)}, which is missing: mount that disk, or remove the link if you have deleted the data (${code})`
+    return new Error(message, { cause: error })
+  }
   const reason =
     syscall === 'fsync' && NO_SYNC.includes(code)
       ? "can't be synced, so a power cut could lose what is there: choose a --data on another file system"
       : REASONS[code]
   if (reason === undefined) return error
   return new Error(`${path} ${reason} (${code})`, { cause: error })
+}
+
+function isBrokenLink(path: string): boolean {
+  return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true && !existsSync(path)
 }
 
 /** Node gives EDQUOT no name in `code`. */

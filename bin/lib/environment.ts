@@ -56,7 +56,7 @@ export function createProgram(name: string): Command {
   const program = new EnvironmentCommand(name)
   program.version(VERSION, '-V, --version', 'print the version')
   program.configureOutput({
-    outputError: (text, write) => write(withPriority('error', printableError(text))),
+    outputError: (text, write) => write(withPriority('error', printableError(withFileName(text)))),
   })
   return program.hook('preAction', (_, command) => {
     for (const one of [program, command]) {
@@ -64,6 +64,12 @@ export function createProgram(name: string): Command {
     }
     for (const group of ALTERNATIVES) preferTyped(command, group)
   })
+}
+
+/** Under a unit, an invalid variable is in a file that the operator must edit. */
+function withFileName(text: string): string {
+  const path = process.env.RAFTCACHED_ENVIRONMENT_FILE
+  return path ? text.replace(/from env '(\w+)'/, `of $1 in ${path}`) : text
 }
 
 /** Escapes the typed text, but keeps commander's suggestion on a line of its own. */

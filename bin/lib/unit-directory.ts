@@ -35,7 +35,7 @@ export function otherDirectoryWarnings(setting: string, named: string, own: stri
       `${verdict}, but ${named} has files too: check which data is current before you delete either`,
     ]
   return [
-    `${verdict}: to use another disk, stop the service, move that directory, and leave a symbolic link in its place`,
+    `${verdict}: to use another disk, follow docs/guides/maintain.md#move-to-a-larger-disk in /usr/share/doc/raftcached`,
   ]
 }
 

@@ -19,6 +19,9 @@ export function publishUnitWarnings(warnings: readonly string[]): void {
 
 export function localUnitWarnings(): string[] {
   return UNITS.flatMap((unit) => {
+    const isEnabled = fs.existsSync(`/etc/systemd/system/multi-user.target.wants/${unit}.service`)
+    if (isEnabled && !fs.existsSync(`/run/${unit}`))
+      return `${unit}.service is enabled, but does not run: see sudo journalctl -u ${unit}`
     try {
       const lines = readWithoutFollowing(fileOf(unit)).split('\n').filter(Boolean)
       return lines.map((line) => `${unit}.service: ${printableMessage(line)}`)

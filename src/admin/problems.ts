@@ -378,7 +378,7 @@ const DEFINITIONS = {
   settingIgnored: {
     ...ADVISORY,
     summary: 'A setting does not take effect as written',
-    advice: 'Correct the setting, and restart the service.',
+    advice: 'Do what the warning says. After editing a file, restart its service.',
   },
   /** A client or HTTP port is open to the network without a login. The server cannot see a firewall. */
   portOpen: {

@@ -297,6 +297,11 @@ function machines(
       command: withFlags('raftcached invite --cluster cluster.token', flags),
     }
   }
+  if (dataDirectory === SERVICE_DIRECTORY)
+    return {
+      ...advising('to add two more, run this on its machine'),
+      command: 'sudo raftcached invite',
+    }
   return {
     ...advising(
       'to add two more, run this on its machine; add',

@@ -85,16 +85,18 @@ function idleVariableWarnings(flags: ResolvedFlags, hasSocketUnit: boolean): str
 
 /** For the status of a unit. `raftcached config` can change the answer at any time. */
 export function overrideWarnings(flags: ResolvedFlags, stored: StoredSettings): string[] {
-  return overriddenSettings(stored, startOptionsOf(flags.given)).map((name) => {
-    const flag = name === 'item-size' ? '--max-item-size' : `--${name}`
-    const variable = variableOfFlag(flag)
-    const source = [...flags.variables.values()].includes(variable)
-      ? variable
-      : flags.disableEvictions && (name === 'evict' || name === 'when-full')
-        ? '-M'
-        : `the option for ${name}`
-    return `${source} has no effect, because the stored setting differs: remove ${source} and restart, or change the setting with raftcached config ${name}`
+  return overriddenSettings(stored, startOptionsOf(flags.given)).map(({ name, command }) => {
+    const source = sourceOf(name, flags)
+    return `${source} has no effect, because the stored setting differs: remove ${source} and restart, or run ${command}`
   })
+}
+
+/** The variable or option that the operator has written for a stored setting. */
+function sourceOf(name: string, { variables, disableEvictions }: ResolvedFlags): string {
+  if (disableEvictions && (name === 'evict' || name === 'when-full')) return '-M'
+  const variable = variableOfFlag(name === 'item-size' ? '--max-item-size' : `--${name}`)
+  if ([...variables.values()].includes(variable)) return variable
+  return name === 'item-size' ? '-I' : `--${name}`
 }
 
 /** What the stored settings mean for the keys, where the options suggest otherwise. */

@@ -170,17 +170,34 @@ export function describeOverridden(stored: StoredSettings, options: StartOptions
     const why = unfit.get(name)
     if (why)
       return `--${name} is not applied, because with the prefixes of raftcached config, ${why}: remove some`
-    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; update the options, or change the setting with raftcached config`
+    const step = isApplied(stored, options, name)
+      ? 'nothing needs to change if you have added the other prefixes'
+      : `update the options, or run ${commandFor(name, given)}`
+    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; ${step}`
   })
 }
 
-/** The settings whose option has no effect. A list may have more prefixes than its option. */
-export function overriddenSettings(stored: StoredSettings, options: StartOptions): string[] {
-  const lists = stored.eviction ?? NO_EVICTION
-  const isApplied = (name: ListName): boolean =>
-    Boolean(options[name]?.length) && uncovered(options[name], lists[name]).length === 0
-  const applied: readonly string[] = LIST_NAMES.filter(isApplied)
-  return differences(stored, options).flatMap(([name]) => (applied.includes(name) ? [] : name))
+/** The settings whose option has no effect, each with the command that applies the option. */
+export function overriddenSettings(
+  stored: StoredSettings,
+  options: StartOptions,
+): { readonly name: string; readonly command: string }[] {
+  return differences(stored, options)
+    .filter(([name]) => !isApplied(stored, options, name))
+    .map(([name, , given]) => ({ name, command: commandFor(name, given) }))
+}
+
+/** A list may have more prefixes than its option. */
+function isApplied({ eviction }: StoredSettings, options: StartOptions, setting: string): boolean {
+  const name = LIST_NAMES.find((each) => each === setting)
+  if (!name || !options[name]?.length) return false
+  return uncovered(options[name], eviction?.[name]).length === 0
+}
+
+/** Without `--add`, the command would drop the prefixes that the option lacks. */
+function commandFor(name: string, words = ''): string {
+  const isAddition = LIST_NAMES.some((each) => each === name) && !/^(all|none)$/.test(words)
+  return `raftcached config ${name}${isAddition ? ' --add' : ''} ${words}`
 }
 
 /** One sentence for each setting that a start changes, and for the keys that it stops keeping. */

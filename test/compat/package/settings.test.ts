@@ -85,7 +85,7 @@ function defineTests() {
 
   test('clients get an error while that disk is missing', async () => {
     await machine.try(`${STOP}; mount -t tmpfs empty /mnt/large; systemctl start memcached`)
-    expect(await ask('mg session:1')).toMatch(/^SERVER_ERROR .*symbolic link/)
+    expect(await ask('mg session:1')).toMatch(/^SERVER_ERROR .*symbolic link.*mount that disk/)
     await machine.run('umount /mnt/large; systemctl restart memcached')
     await expectSession()
   })
@@ -105,6 +105,14 @@ function defineTests() {
     await machine.run(
       `timeout 30 sh -c 'until journalctl -u raftcached-backup | grep -q " items, "; do sleep 0.2; done'`,
     )
+  })
+
+  test('an invalid variable names its file, and the status reports the stopped backups', async () => {
+    await machine.try(`echo RAFTCACHED_BACKUP_EVERY=daily >>/etc/raftcached/backup.env
+      systemctl enable raftcached-backup; systemctl restart raftcached-backup`)
+    expect(await status()).toContain('raftcached-backup.service is enabled, but does not run')
+    const log = await machine.run('journalctl -u raftcached-backup')
+    expect(log).toContain('of RAFTCACHED_BACKUP_EVERY in /etc/raftcached/backup.env')
   })
 
   test('an undo finds the moved data, and so does the next takeover', async () => {

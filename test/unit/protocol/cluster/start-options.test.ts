@@ -92,6 +92,13 @@ test('a changed list omits the prefixes that raftcached config has removed', () 
   ])
 })
 
+test('the command that applies an overridden list drops no other prefix', () => {
+  const stored = configured(FIRST, { keep: ['a:', 'b:'] })
+  const adviceFor = (...keep: string[]) => describeOverridden(stored, { evicts: true, keep }).join()
+  expect(adviceFor('a:', 'c:')).toContain('run raftcached config keep --add a: c:')
+  expect(adviceFor('a:')).toContain('nothing needs to change')
+})
+
 test('a list that does not fit applies at a later start', () => {
   const keep = ['a:', ...Array.from({ length: 31 }, (_, at) => `p${at}:`)]
   const options = { keep: ['a:', 'new:'] }
