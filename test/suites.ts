@@ -10,7 +10,10 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
   stress: ['stress'],
 }
 
-/** The files of the slower suites that `.ci/run` runs, by area, without `.test.ts`. */
+/**
+ * The files of the slower suites that `.ci/run` runs, by area, without `.test.ts`. A slow file is left
+ * to the release gate if faster files cover its area.
+ */
 export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   storage: [
     'integration/server/power-cut',

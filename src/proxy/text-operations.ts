@@ -178,7 +178,10 @@ function metaLine({ code, keyText, flags, valueBytes }: MetaRequest): string {
   return [code, key, ...(code === 'ms' ? [valueBytes] : []), ...kept].join(' ')
 }
 
-/** It is sent as a read first. Only if it would change the item is it numbered and logged. */
+/**
+ * It is sent as a read first. Only if it would change the item is it numbered and logged. Any `mg` may
+ * change its item, because the first reader of a stale item wins the right to refresh it.
+ */
 export class MetaRead extends Operation {
   readonly #get: MetaGet
 

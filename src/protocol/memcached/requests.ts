@@ -2,6 +2,9 @@
  * Client request types, and the parser for commands without a data block. Pure.
  *
  * Source: memcached's doc/protocol.txt and the behaviour of 1.6.45.
+ *
+ * A local read is a command of its own, `get-local`, so that it can share a connection with other
+ * reads.
  */
 
 import { MIB } from '../bytes.ts'

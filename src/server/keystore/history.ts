@@ -4,6 +4,9 @@
  * After a majority was rolled back, terms and indexes are used again, so they do not prove that two
  * logs are equal. Histories fork where a leader begins its term, so the checksums of those entries are
  * kept: with them, two servers can compare their histories although neither has the other's log.
+ *
+ * A recovery, a restore and a new shard each have a new group ID, so their histories are never
+ * compared with those of the earlier group.
  */
 
 import { isCount, listOf, type Shaped, shaped } from '../../protocol/cluster/shape.ts'

@@ -4,6 +4,8 @@
  * A check asks the peer, in a datagram, how many bytes of the stream have arrived. A stream is
  * therefore stalled only on the evidence of a running peer: a slow link makes progress, and a paused
  * peer does not answer. Time is counted in checks, so a pause of this process counts as one.
+ *
+ * This relies on receivers that never stop reading: backpressure would look like a stalled stream.
  */
 
 /**

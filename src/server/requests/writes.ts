@@ -145,7 +145,10 @@ export interface Outgoing {
   answer: WriteOutcome | null
   /** Whether its client has an answer. */
   readonly isDone: boolean
-  /** How often it was sent, minus the times that a leader refused it. */
+  /**
+   * How often it was sent, minus the times that a leader refused it. A repeated message can change
+   * this count, so no assertion may check it.
+   */
   openCount: number
   /** The reason for the last refusal. */
   whyNotTaken: string

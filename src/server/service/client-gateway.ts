@@ -205,6 +205,7 @@ export class ClientGateway implements ClientStore {
     return this.#options.hasToken === true
   }
 
+  /** A token cluster never delegates, because the client ports of its voters are usually on loopback. */
   delegate(): Delegation | null {
     return this.#mustWait || this.hasToken ? null : (this.replica?.delegate() ?? null)
   }

@@ -196,7 +196,10 @@ export class MemcachedPeer extends Peer {
     }
   }
 
-  /** memcached suspends its own crawls for a minute whenever one meets a listing. */
+  /**
+   * memcached suspends its own crawls for a minute whenever one meets a listing. It would then evict
+   * live items instead of freeing expired items, so the copy requests crawls itself.
+   */
   override async freeExpired(): Promise<void> {
     const nowMs = this.io.clock.monotonicMs()
     if (nowMs < this.#crawledMs + CRAWL.everyMs) return

@@ -67,6 +67,7 @@ export async function askMeta(
   return answers
 }
 
+/** The flag `u` keeps the reads of a copy from promoting items in the LRU. */
 function metaRequest(request: ItemRequest, at: number): (Buffer | string)[] {
   const isPlain = request.key.length > BASE64_KEY_BYTES_MAX || /^[!-~]+$/.test(request.key)
   const key = isPlain ? request.key : Buffer.from(request.key, 'latin1').toString('base64')

@@ -1,4 +1,7 @@
-/** Chooses the kept items that last-resort.ts evicts, from samples in hash order. */
+/**
+ * Chooses the kept items that last-resort.ts evicts, from samples in hash order. Kept items have no
+ * ranking table. Each record holds its own use, so a change of the settings forgets nothing.
+ */
 import { HASHES } from '../../../protocol/cluster/hash-ranges.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
 import type { AppliedState } from '../../keystore/applied-state.ts'
