@@ -16,7 +16,7 @@ import {
   isSkippedByDebian,
   seemsToProtect,
   tolerateValues,
-  type Warn,
+  type WarnOfLine,
   withFullName,
   withoutComputedTuning,
 } from './tolerance.ts'
@@ -30,12 +30,16 @@ const HASHES_MAX = 100
  * @param warn If given, a line that tolerance.ts forgives is no error.
  * @returns the options that the file sets. @throws Error that names the first invalid line.
  */
-export function parseConfigFile(bytes: Buffer, path: string, warn?: Warn): Partial<ServeFlags> {
+export function parseConfigFile(
+  bytes: Buffer,
+  path: string,
+  warn?: WarnOfLine,
+): Partial<ServeFlags> {
   const lines = linesOf(withoutInvalidUtf8(bytes), path)
   // A file without any option has another format, and none of its settings would apply.
   const isTolerant = warn !== undefined && lines.some((line) => /^\s*-/.test(line))
   let where = ''
-  const warnOfLine: Warn = (warning) => warn?.(`${where}: ${warning}`)
+  const warnOfLine: WarnOfLine = (warning) => warn?.(`${where}: ${warning}`)
   const command = isTolerant ? tolerateValues(createServeParser(), warnOfLine) : createServeParser()
   for (const [at, line] of lines.entries()) {
     where = `${path}: line ${at + 1}`
@@ -50,7 +54,7 @@ export function parseConfigFile(bytes: Buffer, path: string, warn?: Warn): Parti
   return options
 }
 
-function parseTolerantly(command: Command, line: string, warn: Warn): void {
+function parseTolerantly(command: Command, line: string, warn: WarnOfLine): void {
   if (isSkippedByDebian(line) && !isBlankOrComment(line) && !isValid(line, hashesToKeep(line))) {
     // Such a line either applies, or fails with its reason.
     if (seemsToProtect(line)) parseLine(command, wordsOf(line, 0))
@@ -87,7 +91,7 @@ function withoutInvalidUtf8(bytes: Buffer): Buffer {
   return isUtf16 ? bytes : Buffer.from(bytes.toString())
 }
 
-function parseLine(command: Command, [first, ...rest]: readonly string[], warn?: Warn): void {
+function parseLine(command: Command, [first, ...rest]: readonly string[], warn?: WarnOfLine): void {
   if (first === undefined) return
   if (`${first}${rest}`.includes('\ufffd')) throw new Error('not UTF-8: save the file as UTF-8')
   const words = first === 'logfile' ? [`--logfile=${rest.join(' ')}`] : [first, ...rest]

@@ -8,7 +8,7 @@ import type { Command } from 'commander'
 import { ITEM_SIZE_BOUNDS } from '../protocol/bounds.ts'
 import { parseBytes } from './values.ts'
 
-export type Warn = (warning: string) => void
+export type WarnOfLine = (warning: string) => void
 
 /** A value that raftcached accepts, or null to skip the option; and the warning. */
 type Repair = readonly [text: string | null, warning: string]
@@ -64,7 +64,7 @@ const REPAIRS: Readonly<Record<string, (text: string) => Repair | null>> = {
 }
 
 /** Makes a parser repair the values that it would refuse. */
-export function tolerateValues(command: Command, warn: Warn): Command {
+export function tolerateValues(command: Command, warn: WarnOfLine): Command {
   for (const option of command.options) {
     const [parse, repair] = [option.parseArg, REPAIRS[option.short ?? '']]
     if (!parse || !repair) continue

@@ -31,7 +31,7 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^src\/admin\/problems/, []],
   [/^src\/admin\/lost-shard/, ['recover']],
   [/^src\/admin\/store-view/, ['invite']],
-  [/^src\/protocol\/cluster\/unprotected-keys/, ['config']],
+  [/^src\/protocol\/cluster\/(unprotected-keys|lost-protection)/, ['config']],
   [/^src\/http\/dashboard\/server-flag|^bin\/store\/up\/text/, ['status']],
   // Only `serve` has a volatile cache.
   [/^src\/(admin\/memory-problems|server\/replica\/admin)/, ['serve']],

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs'
 import { parseConfigFile } from '../../../src/options/config-file.ts'
 import type { ServeFlags } from '../../../src/options/table.ts'
-import type { Warn } from '../../../src/options/tolerance.ts'
+import type { WarnOfLine } from '../../../src/options/tolerance.ts'
 import { CONFIG_COPY, CONFIG_FILE } from '../../../src/procedures/names.ts'
 import { readSecretFile } from '../../lib/credentials/secret-file.ts'
 import { io } from '../../lib/io.ts'
@@ -18,7 +18,7 @@ export function editedFile(path: string): string {
 
 export async function readConfigFile(
   { config: path, check, memoryLimit }: Partial<ServeFlags>,
-  warn: Warn,
+  warn: WarnOfLine,
 ): Promise<Partial<ServeFlags>> {
   const bytes = path === undefined ? null : await readSecretFile(io.disk, path, '--config')
   const hasOptions = bytes ? bytes.length > 0 : memoryLimit !== undefined
@@ -27,7 +27,7 @@ export async function readConfigFile(
       path === undefined
         ? 'give its options as flags'
         : `write its options to ${path === CONFIG_COPY ? CONFIG_FILE : path}`
-    warn(`raftcached does not read ${SYSCONFIG_FILE}: ${step}, such as -m for CACHESIZE`)
+    warn(`the server does not read ${SYSCONFIG_FILE}: ${step}, such as -m for CACHESIZE`)
   }
   return path && bytes ? parseConfigFile(bytes, editedFile(path), check ? undefined : warn) : {}
 }

@@ -197,7 +197,9 @@ function isApplied({ eviction }: StoredSettings, options: StartOptions, setting:
 /** Without `--add`, the command would drop the prefixes that the option lacks. */
 function commandFor(name: string, words = ''): string {
   const isAddition = LIST_NAMES.some((each) => each === name) && !/^(all|none)$/.test(words)
-  return `raftcached config ${name}${isAddition ? ' --add' : ''} ${words}`
+  return isAddition
+    ? `raftcached config ${name} --add ${words}`
+    : `raftcached config ${name} ${words}`
 }
 
 /** One sentence for each setting that a start changes, and for the keys that it stops keeping. */
