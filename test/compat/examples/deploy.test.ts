@@ -259,7 +259,8 @@ test('each flag and variable exists', async () => {
   expect(commands).toHaveLength(14)
   const help = new Map<string, string>()
   for (const name of ['addsrv', 'addlb', 'backup', 'proxy', 'serve']) {
-    help.set(name, await outputOf(process.execPath, commandPath('store'), name, '--help'))
+    const flags = name === 'serve' ? ['--help', '--verbose'] : ['--help']
+    help.set(name, await outputOf(process.execPath, commandPath('store'), name, ...flags))
   }
   for (const command of commands) {
     const [name = '', ...words] = command.split(/\s+/)
