@@ -17,7 +17,7 @@ test('its help has one line for each command, in short groups', async () => {
   const groups = help.split('\n\n').map((text) => text.match(/(?<=^ {2})\w\S*(?= {2,}\w)/gm) ?? [])
   const names = ['client', ...store.commands.map((command) => command.name())]
   expect(groups.flat().sort()).toEqual(names.sort())
-  expect(groups.flat().slice(0, 5)).toEqual(['up', 'serve', 'takeover', 'client', 'status'])
+  expect(groups.flat().slice(0, 5)).toEqual(['takeover', 'status', 'client', 'serve', 'up'])
   expect(groups.filter((group) => group.length > 8)).toEqual([])
   expect(help.split('\n').filter((line) => line.length > 80)).toEqual([])
   expect(help).toContain('raftcached client --help')
