@@ -47,6 +47,15 @@ test('a flush removes possible sessions for good', async () => {
   expect(await present()).toEqual(['session:1'])
 })
 
+test('a possible session on a failed disk never reads as a miss, because it may return', async () => {
+  const { server, ask } = await withItems()
+  server.host.disk.failsWith = 'EIO'
+  expect(await ask(`delete ${BARE}\r\n`)).toMatch(/^SERVER_ERROR/)
+  for (const read of [`mg ${BARE} v`, `get ${BARE}`, `gat 60 ${BARE}`, `delete ${BARE}`])
+    expect(await ask(`${read}\r\n`), read).toMatch(/^SERVER_ERROR/)
+  expect(await ask('mg page:1\r\n', 'mg session:1\r\n', 'mg digest:sess\r\n')).toBe('HD HD EN')
+})
+
 test('a delayed flush outlasts a restart', async () => {
   const { cluster, ask, restart, present } = await withItems()
   expect(await ask('flush_all 10\r\n')).toBe('OK')

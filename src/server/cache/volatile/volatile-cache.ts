@@ -6,8 +6,8 @@
  * the two: a write is logged if its key is kept or about to be, if it takes a lock, or if the log has
  * the key.
  *
- * With `--persist-sessions`, the writes of possible sessions are logged too. Reads never ask whether a
- * key may be a session, so a later version is free to judge keys differently.
+ * With `--persist-sessions`, the writes of possible sessions are logged too. While the disk works, reads
+ * never ask whether a key may be a session, so a later version is free to judge keys differently.
  */
 import type { Io } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
@@ -155,9 +155,20 @@ export class VolatileCache {
     this.#follow()
     const { machine: logged } = this.#options.state
     if (!logged.items.isEvictableKey(key)) return null
+    if (this.#mayBeOnFailedDisk(key)) return null
     if (!logged.find(key) && !this.transit.machineFor(key)) return this.machine
     if (this.machine.find(key)) violated('a key is in two state machines', { hash: hashOf(key) })
     return null
+  }
+
+  /**
+   * A refused write removes its item from memory alone (detached-items.ts). A possible session would
+   * then read as a miss, and return after a crash, so its reads have to fail instead.
+   */
+  #mayBeOnFailedDisk(key: string): boolean {
+    const { files, state } = this.#options
+    if (!files.failure || !state.persistsSessions || this.machine.find(key)) return false
+    return state.machine.items.evictable?.isPossibleSession(key) === true
   }
 
   /** Whether a delayed flush has yet to remove the evictable items of the log. */
