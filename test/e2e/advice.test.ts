@@ -422,7 +422,7 @@ longTest(
 )
 
 for (const [code, words] of [
-  ['noQuorum', /a majority is 2/],
+  ['noQuorum', /^no leader: .*a majority is 2/],
   ['noLeader', /start the servers that are missing/],
 ] as const) {
   longTest(
