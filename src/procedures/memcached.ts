@@ -31,7 +31,7 @@ export async function awaitMemcached(io: Io, peer: MemcachedPeer): Promise<void>
 
 /** @throws Error unless the unit runs as packaged, so that an alias can replace it. */
 export async function assertReplaceable(host: ServiceHost): Promise<void> {
-  const byHand = 'follow the guide "Move from memcached" instead'
+  const byHand = 'follow docs/deployments/without-the-package.md instead'
   const [{ path, command, dropInPaths }] = await host.units(MEMCACHED)
   if (path.startsWith('/etc/')) {
     throw new Error(`${path} has the name that raftcached needs: remove the file, or ${byHand}`)

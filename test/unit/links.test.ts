@@ -26,7 +26,7 @@ const PAGES = [
   ...filesIn(['examples', 'test'], /\.md$/),
 ]
 const SOURCES = filesIn(
-  ['src', 'bin', 'bench', 'examples', 'test'],
+  ['src', 'bin', 'bench', 'examples', 'packaging', 'test'],
   /(\.(ts|mjs|json|html|ya?ml|service|env)|Dockerfile)$/,
 )
 
@@ -78,6 +78,11 @@ test('every page that a source file mentions exists', () => {
     read(file).match(/(?<![\w/])docs\/[\w/-]+\.md(#[\w-]+)?/g) ?? []
   expect(SOURCES.flatMap(mentionsOf).length).toBeGreaterThan(10)
   expect(broken(SOURCES, mentionsOf)).toEqual([])
+})
+
+test('source files name pages and sections by their paths, because titles are not checked', () => {
+  const byTitle = /the guide ["']|["'] in (the \w+ guide|docs\/)/
+  expect(SOURCES.filter((file) => byTitle.test(read(file)))).toEqual([])
 })
 
 test('the index links to every page of the manual', () => {

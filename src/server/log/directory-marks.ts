@@ -25,7 +25,7 @@ export const REJOIN_ADVICE =
   'run raftcached join with a current token, which sets the data aside, or start with an empty data directory'
 
 export function adviceOnSuperseded(directory: string): string {
-  return `${REJOIN_ADVICE}. That needs a leader: if the status on the other machines shows none, first recover one of those, and not this machine. Nothing in ${directory} was deleted: to export its items, see "Get the items of a stopped server" in the recovery guide`
+  return `${REJOIN_ADVICE}. That needs a leader: if the status on the other machines shows none, first recover one of those, and not this machine. Nothing in ${directory} was deleted: to export its items, see docs/guides/recover.md#get-the-items-of-a-stopped-server`
 }
 
 export interface DirectoryMarks {

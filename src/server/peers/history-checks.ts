@@ -33,7 +33,7 @@ export class HistoryError extends Error {
   constructor(leaderId: ServerId, directory: string) {
     const why = `this server's history differs from that of the leader, server ${leaderId}, as after machines were restored from images of different ages`
     super(
-      `${why}. ${directory} is kept, and may have writes that the cluster has lost: move it away, and start this server again with an empty directory; see "Restore machines from images" in the backup guide`,
+      `${why}. ${directory} is kept, and may have writes that the cluster has lost: move it away, and start this server again with an empty directory; see docs/guides/recover.md#restore-machines-from-images`,
     )
     this.leaderId = leaderId
     this.why = why

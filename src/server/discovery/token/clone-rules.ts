@@ -5,7 +5,7 @@
  * data. A cluster that works without the copy needs no such distinction, so the copy becomes a new member,
  * unless it runs in the place of its original.
  *
- * See "Clones" in docs/internals/design/token-clusters.md.
+ * See docs/internals/design/token-clusters.md#clones.
  */
 import { isSuccessor } from '../../../protocol/cluster/cluster-id.ts'
 import {

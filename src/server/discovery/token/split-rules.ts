@@ -5,7 +5,7 @@
  * could disagree, the recovered server decides for both sides: while it is alone, an old member other
  * than a sole voter stops only when it is dismissed.
  *
- * See "When two clusters meet" in docs/internals/design/token-clusters.md.
+ * See docs/internals/design/token-clusters.md#when-two-clusters-meet.
  */
 import { epochOf } from '../../../protocol/cluster/cluster-id.ts'
 import {
