@@ -16,7 +16,8 @@ A server whose data directory is a copy waits until every other voter confirms t
 process uses its ID. If some voters are gone, use this command instead. Stop the server first.
 
 Warning: do not confirm an out-of-date copy. Writes that the original acknowledged after the
-copy was made can be lost. If in doubt, start the server with an empty data directory instead.
+copy was made can be lost. If in doubt, and the other servers are serving, start this server
+with an empty data directory instead.
 
 Example:
   raftcached moved ./data/srv-7001`,

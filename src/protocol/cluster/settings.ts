@@ -125,7 +125,7 @@ export const SETTINGS = [
     rule: 'cache mode is either on or off',
     whyRefused: (word, { eviction }) =>
       word === 'on' && !isEvicting(eviction)
-        ? 'cache mode needs eviction: first run raftcached config evict all, or name prefixes to evict'
+        ? 'cache mode needs eviction: first protect the sessions with raftcached config keep --add PREFIX, and then run raftcached config evict all'
         : null,
     stored: (word) => (word === 'on' ? word : undefined),
     // Only the setting of shard 0 decides what a flush removes.

@@ -30,7 +30,9 @@ async function withSlowDisks(shards = 1): Promise<Scenario> {
 describe('the setting', () => {
   test('is refused while eviction is off, and keeps eviction on', async () => {
     const { cluster } = await new Scenario().ready()
-    expect(await configure(cluster, 'cache-mode on')).toMatch(/^refused cache mode needs eviction/)
+    expect(await configure(cluster, 'cache-mode on')).toMatch(
+      /^refused cache mode needs eviction: .*config keep --add .*config evict all/,
+    )
     await configure(cluster, 'eviction evict all')
     expect(await configure(cluster, 'cache-mode on')).toBe('done on')
     expect(await configure(cluster, 'eviction evict none')).toMatch(/^refused .*cache-mode off/)
