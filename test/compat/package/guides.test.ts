@@ -45,7 +45,7 @@ function defineTests() {
     const machines = await bootCluster(PREVIOUS_RELEASE)
     const [first, ...others] = machines
     const upgrade = blocksOf('maintain', 'Upgrade')
-    const [downgrade = '', reset = '', restore = ''] = blocksOf('maintain', 'Roll back')
+    const [downgrade = '', reset = '', ...restore] = blocksOf('maintain', 'Roll back')
 
     await follow(first, ...commandsOf('maintain', 'Upgrade'), ...upgrade, downgrade)
     await first.expectSessions('raftcached', machines)
@@ -54,7 +54,7 @@ function defineTests() {
     await first.ask(`delete ${EARLY}`, `set ${LATE} 0 0 1`, 'x')
     await follow(first, ...commandsOf('maintain', 'Roll back'))
     for (const machine of others) await follow(machine, reset)
-    await follow(first, reset, restore)
+    await follow(first, reset, ...restore)
     for (const machine of others) await machine.joinTo(first)
     for (const machine of machines) {
       await machine.expectSessions('raftcached', machines)
@@ -77,7 +77,7 @@ function defineTests() {
     await first.run(`raftcached restore ${backup} --live --key ${EARLY}`)
 
     const startEmpty = blocksOf('recover', 'One machine of three has lost its data')
-    await follow(first, ...startEmpty, 'rm -r "$data.old"')
+    await follow(first, ...startEmpty)
     expect(await keysAt(first)).toEqual([EARLY, LATE])
 
     const [reset = '', restore = ''] = blocksOf('back-up', 'Restore a whole server')
