@@ -200,7 +200,7 @@ describe('docs', () => {
     const help = new Map<string, string>()
     for (const line of lines) {
       const [, name, rest = ''] =
-        /(?:^|(?:sudo|npx|exec \S+|lb|--|[$|&;]) )raftcached ((?:client )?[a-z][a-z-]*)([^|&]*)/.exec(
+        /(?:^|(?:sudo|npx|exec \S+|--|[$|&;]) )raftcached ((?:client )?[a-z][a-z-]*)([^|&]*)/.exec(
           line.trim(),
         ) ?? []
       if (name === undefined) continue
