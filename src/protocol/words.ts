@@ -4,9 +4,6 @@ import { MIB } from './bytes.ts'
 /** Follows the name of a peer whose reply cannot be parsed. */
 export const WRONG_PROTOCOL = 'does not speak this protocol'
 
-/** Logged by a new leader. The page of a single server omits it. */
-export const LEADS = 'this server leads'
-
 /** Such as `1 key` or `2 keys`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`

@@ -24,7 +24,6 @@ import type {
 } from '../../page/snapshot.ts'
 import { movesOf } from '../../protocol/cluster/layout.ts'
 import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
-import { LEADS } from '../../protocol/words.ts'
 import { cacheFiguresOf } from './cache.ts'
 import { mergeLeaderHistories } from './leader-history.ts'
 import { serverFlagOf } from './server-flag.ts'
@@ -61,9 +60,7 @@ export function snapshotOf(
   const shards = shardsOf(observation)
   const events = records.flatMap(({ id: server, address, events, audit = [] }) => {
     const all = [...events, ...audit.map((event) => ({ ...event, isAudit: true }))]
-    return all
-      .filter(({ text }) => !singleServer || text !== LEADS)
-      .map((event) => ({ ...event, server, address }))
+    return all.map((event) => ({ ...event, server, address }))
   })
   return {
     atMs,

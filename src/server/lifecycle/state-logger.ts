@@ -6,7 +6,6 @@ import {
   NO_EVICTION,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { describeOverridden } from '../../protocol/cluster/start-options.ts'
-import { LEADS } from '../../protocol/words.ts'
 import type { ServerOptions } from '../options.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
@@ -30,7 +29,7 @@ export class StateLogger {
       leaderId === null
         ? 'waiting for a majority of the servers'
         : `connected to the cluster, which server ${leaderId} leads`
-    const leading = this.#options.standalone ? 'running as a single server' : LEADS
+    const leading = this.#options.standalone ? 'running as a single server' : 'this server leads'
     const state = role === 'leader' ? leading : following
     if (state === this.#lastState) return
     this.#lastState = state
