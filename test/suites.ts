@@ -123,6 +123,7 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/keep/crawlers.test.ts',
   'test/compat/outages/',
   'test/compat/package/replacement.test.ts',
+  'test/compat/package/takeover.test.ts',
   'test/compat/package/three-machines.test.ts',
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
