@@ -180,6 +180,27 @@ test.each(ON_DISK)(
   },
 )
 
+test.each(ON_DISK)(
+  'with %j, pages do not take the memory that is retained for evictable sessions',
+  async (mode) => {
+    const limits = { memoryBytes: MIB, diskReserveBytes: null }
+    const run = await startVolatile(1, { limits, segmentBytes: 100_000 })
+    const { store, found } = siteOf(run.scenario, run.server)
+    const visitorsOf = (round: number) => keys(`visitor${round}:${'a'.repeat(32)}`, 20)
+    await run.restart({ ...mode, isCacheMode: true, whenFull: 'evict' })
+    for (let round = 0; round < 50; round++) {
+      await store(keys(`session:${round}-`, 30))
+      await store(visitorsOf(round))
+      await store(keys(`page${round}-`, 10))
+      await run.cluster.pass(100)
+    }
+    // These take more than half of the retained quarter.
+    const recent = [43, 44, 45, 46, 47, 48, 49].flatMap(visitorsOf)
+    expect(await found(recent)).toBe(recent.length)
+    expect(await found(keys('page49-', 10))).toBe(10)
+  },
+)
+
 test.each([1, 2])(
   'with %d shards, the reads at a follower protect sessions, also under the next leader',
   async (shards) => {

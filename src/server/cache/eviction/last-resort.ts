@@ -29,6 +29,8 @@ import { type ChosenVictim, type Fit, type Reclaimer, victimOf } from './reclaim
 
 /** The share of the memory limit that kept items leave to evictable items. */
 const CACHE_SHARE = 1 / 8
+/** Logged evictable items may be sessions, so they leave only this share to a volatile cache. */
+const VOLATILE_SHARE = CACHE_SHARE / 2
 /**
  * The most that evictable items retain while sessions among them are evicted before older, abandoned
  * kept items. An idle user with such a session is still logged out sooner than by memcached.
@@ -83,13 +85,17 @@ export class LastResort {
     return this.isOn ? Math.max(CACHE_SHARE, this.#retained?.share ?? 0) * this.#limitBytes() : 0
   }
 
+  /** The part of that size which a volatile cache keeps, however many evictable sessions are logged. */
+  get volatileFloorBytes(): number {
+    return this.isOn ? VOLATILE_SHARE * this.#limitBytes() : 0
+  }
+
   /** The memory of a volatile cache that logged items cannot take. */
   get reservedBytes(): number {
     const { volatileItems } = this.#options.state
     if (!volatileItems) return 0
-    // Items that have become evictable on disk may be sessions, and get up to half of the share.
-    const loggedBytes = Math.min(this.#reclaimer.cacheBytes, this.cacheFloorBytes / 2)
-    return Math.min(volatileItems.bytes, this.cacheFloorBytes - loggedBytes)
+    const leftBytes = this.cacheFloorBytes - this.#reclaimer.cacheBytes
+    return Math.min(volatileItems.bytes, Math.max(leftBytes, this.volatileFloorBytes))
   }
 
   /**

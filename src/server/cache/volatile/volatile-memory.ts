@@ -120,7 +120,7 @@ export class VolatileMemory {
     const { reclaimer, lastResort } = this.#options
     const victim = reclaimer.cacheBytes > 0 && this.#mayEvictLogged ? reclaimer.nextVictim() : null
     if (!victim) return null
-    const hasPages = rival && this.#cache.items.bytes > lastResort.cacheFloorBytes / 2
+    const hasPages = rival && this.#cache.items.bytes > lastResort.volatileFloorBytes
     if (hasPages && lastResort.isRecentSession(victim)) return null
     const scoreIn = ({ items }: StateMachine, { hash, bytes }: ChosenVictim): number =>
       idleScoreOf(items.uses.get(hash), bytes, this.#cache.timeMs)
