@@ -198,6 +198,14 @@ test.each(ON_DISK)(
     const recent = [43, 44, 45, 46, 47, 48, 49].flatMap(visitorsOf)
     expect(await found(recent)).toBe(recent.length)
     expect(await found(keys('page49-', 10))).toBe(10)
+
+    // Pages take the memory of users who log out, and return it when others log in.
+    await run.ask(...recent.map((key) => `delete ${key}\r\n`))
+    await store(keys('page', 200))
+    await run.cluster.pass(2_000)
+    const newcomers = [50, 51, 52, 53, 54].flatMap(visitorsOf)
+    for (const key of newcomers) await store([key])
+    expect(await found(newcomers)).toBe(newcomers.length)
   },
 )
 

@@ -92,9 +92,14 @@ export class LastResort {
 
   /** The memory of a volatile cache that logged items cannot take. */
   get reservedBytes(): number {
+    return this.#reservedBeside(this.#reclaimer.cacheBytes)
+  }
+
+  /** @param loggedBytes The size of the evictable items in the log. */
+  #reservedBeside(loggedBytes: number): number {
     const { volatileItems } = this.#options.state
     if (!volatileItems) return 0
-    const leftBytes = this.cacheFloorBytes - this.#reclaimer.cacheBytes
+    const leftBytes = this.cacheFloorBytes - loggedBytes
     return Math.min(volatileItems.bytes, Math.max(leftBytes, this.volatileFloorBytes))
   }
 
@@ -134,10 +139,15 @@ export class LastResort {
     const reclaimer = this.#reclaimer
     const { projection, batchBytes } = this.#options.pendingWrites.after(batch)
     const costBytes = projection.growthOf(command)
-    const freeBytes = this.#freeBytesAfter(projection) - this.reservedBytes
-    if (costBytes <= Math.max(0, freeBytes)) return 'now'
+    if (costBytes <= 0) return 'now'
     const parsed = parseCommand(command)
     const { key } = parsed
+    const addedCacheBytes = machine.items.isEvictableKey(key) ? costBytes : 0
+    // This write counts too, or a new session could only replace a session, and never a volatile page.
+    const loggedBytes = reclaimer.cacheBytes + projection.cacheGrowthBytes + addedCacheBytes
+    const reservedBytes = this.#reservedBeside(loggedBytes)
+    const freeBytes = this.#freeBytesAfter(projection) - reservedBytes
+    if (costBytes <= freeBytes) return 'now'
     const current = reclaimer.isChosen(hashOf(key)) ? undefined : machine.look(key)
     const isFinal =
       current && !isExpired(current.expiresAtMs, raft.logTimeMs) && !projection.hasChanged(key)
@@ -150,10 +160,8 @@ export class LastResort {
     // Items in flight cannot be chosen, so a long burst would displace the items that are in use.
     if (isBusy && projection.growthBytes - batchBytes > BURST_SHARE * this.#limitBytes())
       return 'soon'
-    const cacheBytes = reclaimer.cacheBytes + projection.cacheGrowthBytes + this.reservedBytes
-    const addedCacheBytes = machine.items.isEvictableKey(key) ? costBytes : 0
     this.#reviewRetained(costBytes - addedCacheBytes)
-    const spareBytes = cacheBytes + addedCacheBytes - this.cacheFloorBytes
+    const spareBytes = loggedBytes + reservedBytes - this.cacheFloorBytes
     let lackingBytes = this.#lackAfterSweep(costBytes, freeBytes)
     const wantedBytes = Math.min(lackingBytes, spareBytes)
     if (wantedBytes > 0) {
