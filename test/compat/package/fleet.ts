@@ -78,10 +78,10 @@ export function useFleet(
     directory = makeDirectory()
     bridge = new Bridge()
     await bridge.create()
-    const debs = [(await buildPackages(join(directory, 'packages'), 'none')).deb]
-    for (const commit of releases) debs.push(await buildReleasedDeb(commit, directory))
+    const files = Object.values(await buildPackages(join(directory, 'packages'), 'none'))
+    for (const commit of releases) files.push(await buildReleasedDeb(commit, directory))
     image = new Container(directory)
-    await image.build(debs, [], suite)
+    await image.build(files, [], suite)
   }, FILE_SYSTEMS_MS)
 
   afterAll(async () => {

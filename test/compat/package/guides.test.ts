@@ -1,4 +1,6 @@
 /** The commands of the operator's guides that need systemd, as the pages have them. */
+import { copyFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { blocksIn } from '../../support/docs/pages.ts'
 import { sectionOf } from '../../support/docs/sections.ts'
@@ -50,7 +52,11 @@ function defineTests() {
     await follow(first, ...commandsOf('maintain', 'Upgrade'), ...upgrade, downgrade)
     await first.expectSessions('raftcached', machines)
 
-    for (const machine of machines) await follow(machine, ...upgrade)
+    const oldVersion = await first.run('raftcached --version')
+    for (const machine of machines) {
+      await follow(machine, ...upgrade)
+      expect(await machine.run('raftcached --version')).not.toBe(oldVersion)
+    }
     await first.ask(`delete ${EARLY}`, `set ${LATE} 0 0 1`, 'x')
     await follow(first, ...commandsOf('maintain', 'Roll back'))
     for (const machine of others) await follow(machine, reset)
@@ -93,4 +99,54 @@ function defineTests() {
     const findFlush = blocksOf('troubleshoot', 'Users are logged out')
     expect(await follow(first, 'journalctl --sync', ...findFlush)).toMatch(/audit: .*flush_all: OK/)
   })
+
+  test('a new machine gets the sessions and the mode of a lost machine', SLOW, async () => {
+    const [lost, fresh] = await Promise.all([boot(), boot()])
+    await follow(lost, 'raftcached takeover --yes', 'raftcached backup monday.keystore')
+    await fresh.run('systemctl restart memcached')
+    await eventually('memcached', () => fresh.ask('version'))
+    await fresh.run('raftcached takeover --yes')
+    for (const file of ['root/monday.keystore', 'etc/raftcached/serve.env']) {
+      copyFileSync(join(lost.root, file), join(fresh.root, file))
+    }
+
+    await follow(fresh, ...blocksOf('back-up', 'Restore a whole server'))
+    await fresh.ask('set page 0 0 1', 'x')
+    await follow(fresh, ...blocksOf('maintain', 'Restart'))
+    expect(await fresh.ask('get page')).toBe('END')
+    await fresh.run('raftcached client flush')
+    await fresh.expectSessions('raftcached', [lost])
+  })
+
+  test(
+    'the units of the tarball serve the sessions of a server started by hand',
+    SLOW,
+    async () => {
+      const blocks = (heading: string) =>
+        blocksIn('sh manual', sectionOf('deployments/without-the-package', heading))
+      const [unpack = ''] = blocks('Install')
+      const [copyUnits = '', restore = '', start = ''] = blocks('Run under systemd')
+      const machine = await boot()
+      await machine.run('dpkg --purge raftcached; userdel raftcached')
+      await follow(
+        machine,
+        unpack,
+        'raftcached serve -d -P pid -p 11311 -m 64 --data sessions --keep memc.sess.key. --cache-mode',
+        'export RAFTCACHED_SERVER=127.0.0.1:11311',
+        'raftcached client import --from-memcached 127.0.0.1:11211',
+        'raftcached backup sessions.keystore',
+        'kill "$(cat pid)"',
+      )
+      await follow(
+        machine,
+        'editor() { echo RAFTCACHED_KEEP=memc.sess.key. >> "$1"; }',
+        'cd /opt/raftcached/examples/deploy/systemd',
+        copyUnits,
+      )
+      await follow(machine, restore, 'systemctl stop memcached', start)
+      await machine.expectSessions('raftcached', [machine])
+      await machine.reboot()
+      await machine.expectSessions('raftcached', [machine])
+    },
+  )
 }
