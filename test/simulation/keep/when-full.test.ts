@@ -87,6 +87,18 @@ describe.each([{ isVolatile: true }, ...ON_DISK])('one server with %j', (mode) =
     expect(await found(['page'])).toBe(1)
   })
 
+  test('keeps a large page that has displaced many small evictable sessions', async () => {
+    const { crawl, store, found, cluster } = await start()
+    await crawl('a', CAPACITY)
+    await cluster.pass(2_000)
+    for (let batch = 0; batch < 150; batch++) {
+      await store(keys(`visitor${batch}:${'a'.repeat(32)}`, 10), 'x'.repeat(200))
+    }
+    await store(['page'], 'x'.repeat(50_000))
+    await cluster.pass(1_000)
+    expect(await found(['page'])).toBe(1)
+  })
+
   test('above a lowered limit, evicts only as much as the writes add', async () => {
     const { store, found, restart, limits, cluster, keptEvictions } = await start()
     await store(keys('session:', 900))

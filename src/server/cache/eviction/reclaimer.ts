@@ -53,6 +53,8 @@ export interface ChosenVictim extends Victim {
 interface Pending {
   readonly id: EntryId
   readonly bytes: number
+  /** The part of `bytes` that its items have. The rest offsets the cost of its own log lines. */
+  readonly freedBytes: number
   /** The size of its evictable victims. */
   readonly cacheBytes: number
   /** The hashes of its victims or the buckets that it sweeps, and the set that holds them. */
@@ -73,6 +75,7 @@ export class Reclaimer {
   readonly #options: ReclaimerOptions
   readonly #pending: Pending[] = []
   #pendingBytes = 0
+  #pendingFreedBytes = 0
   #pendingCacheBytes = 0
   readonly #chosen = new Set<number>()
   readonly #sweeping = new Set<number>()
@@ -91,10 +94,17 @@ export class Reclaimer {
       if (first.id.term === raft.term && first.id.index > state.machine.appliedIndex) break
       this.#pending.shift()
       this.#pendingBytes -= first.bytes
+      this.#pendingFreedBytes -= first.freedBytes
       this.#pendingCacheBytes -= first.cacheBytes
       for (const member of first.members) first.set.delete(member)
     }
     return this.#pendingBytes
+  }
+
+  /** The size of all items that those removals leave. */
+  get remainingBytes(): number {
+    const { bytes } = this.#options.state.machine.items
+    return this.pendingBytes > 0 ? bytes - this.#pendingFreedBytes : bytes
   }
 
   /** The size of the evictable items that those removals leave. */
@@ -279,7 +289,8 @@ export class Reclaimer {
       bytes += itemBytes(line.length, 0) // the proposer counts every command as a new item
     }
     if (id) {
-      this.#pending.push({ id, bytes, cacheBytes, members, set })
+      this.#pending.push({ id, bytes, freedBytes, cacheBytes, members, set })
+      this.#pendingFreedBytes += freedBytes
       this.#pendingCacheBytes += cacheBytes
       this.#pendingBytes += bytes
     } else for (const member of members) set.delete(member)

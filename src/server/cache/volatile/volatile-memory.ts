@@ -77,8 +77,7 @@ export class VolatileMemory {
   get #excessBytes(): number {
     const { limits, reclaimer, lastResort } = this.#options
     const { bytes, smallBytes } = this.#cache.items
-    const { items } = this.#options.state.machine
-    const overLimit = bytes + items.bytes - reclaimer.pendingBytes - limits.memoryLimitBytes
+    const overLimit = bytes + reclaimer.remainingBytes - limits.memoryLimitBytes
     const overFloor = bytes + reclaimer.cacheBytes - lastResort.cacheFloorBytes
     return Math.max(Math.min(overLimit, overFloor), smallBytes - SMALL_BYTES_MAX)
   }
