@@ -13,10 +13,17 @@ test('general seeds are clean, and each is a minute of faults and operations', a
   }
 })
 
-test('a plan with leases spends much of its time under a lease', async () => {
-  const { leaseCount, eventCount } = await cleanResult(
-    ({ preset, features }) => preset === 'general' && features.includes('leases'),
-  )
+test('plans with leases spend much of their time under a lease', async () => {
+  let [leaseCount, eventCount] = [0, 0]
+  // The share of a single seed depends on the faults that it draws.
+  for (let nth = 1; nth <= 3; nth++) {
+    const result = await cleanResult(
+      ({ preset, features }) => preset === 'general' && features.includes('leases'),
+      nth,
+    )
+    leaseCount += result.leaseCount
+    eventCount += result.eventCount
+  }
   expect(leaseCount).toBeGreaterThan(eventCount / 5)
 })
 
