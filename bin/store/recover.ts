@@ -167,6 +167,7 @@ async function recoverShard(
   process.stdout.write(`${lines.join('\n')}\n`)
   if (!isForced) throw new Error('nothing was changed; add --force to do it')
   await recoverLost(cluster.io, lost, { directory, address: FIRST_ADDRESS })
+  keepOwner(directory)
   const more = isSingle ? '' : ', then others with empty directories'
   const settings = lost.settings
     ? 'The shard has the settings of the other shards.'

@@ -17,6 +17,7 @@ import { addClusterFlags } from '../../lib/cluster-flags.ts'
 import { programCommand } from '../../lib/command-line.ts'
 import { explainData } from '../../lib/data-errors.ts'
 import { io } from '../../lib/io.ts'
+import { keepOwner } from '../../lib/keep-owner.ts'
 import { advertised } from '../../lib/service.ts'
 import { type LiveFlags, runLiveRestore } from './live-command.ts'
 
@@ -130,6 +131,7 @@ async function restoreFrom(
     return { directory, address: { ...address, cport: cport + at, sport: sport + at } }
   })
   const restored = await restoreBackup(io, path, homes)
+  for (const directory of directories) keepOwner(directory)
   const { clusterId, servers, from, part, index, timeMs } = restored
   const asOf = `as of entry ${index} of cluster ${from}, ${new Date(timeMs).toISOString()}`
   const starts = homes.map(({ directory, address: { cport, sport } }) => {
