@@ -6,7 +6,7 @@
  * - After a kill or a reboot, the journal exists, unless nothing has changed or the goal is reached.
  * - After the rerun, the goal is reached, and nothing temporary is left. No session is lost and no
  *   logout is undone, except in a window that a command has printed. A boot that starts an empty
- *   memcached excuses lost sessions, but no undone logout.
+ *   memcached excuses lost sessions, but no undone logout. A power cut excuses the last fills.
  * - The repetition changes no setting, and restarts no server.
  *
  * The first two checks apply only after a single fault.
@@ -153,6 +153,7 @@ export class ProcedureTrial {
     const outcome = await this.#run(this.#scenario.procedure, interruption)
     const { end } = outcome
     if (end === 'reboot') {
+      for (const users of [this.#users, this.#witnessUsers]) users.notePowerCut()
       await this.#world.runFor(REBOOT_MS + 1)
       if (this.#runsMemcached) this.#emptiedMs = this.#users.wallMs
     }

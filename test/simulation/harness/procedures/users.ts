@@ -10,6 +10,8 @@ const PORT = { host: '127.0.0.1', port: 11_211 }
 /** As in the manual's clients. */
 const TIMEOUT_MS = 6_000
 const FIRST_LOGINS = 6
+/** How long after its reply a fill may still be unsynced, on these machines' disks. */
+const UNSYNCED_MS = 100
 
 /** In Unix milliseconds. */
 export type TimeSpan = readonly [fromMs: number, toMs: number]
@@ -17,6 +19,8 @@ export type TimeSpan = readonly [fromMs: number, toMs: number]
 /** The last write of a session. */
 interface Write {
   readonly isLogin: boolean
+  /** A login without a prefix, at a server whose whole cache is on disk. */
+  readonly isFill: boolean
   readonly span: TimeSpan
 }
 
@@ -71,8 +75,17 @@ export class MachineUsers {
       if (before) this.#sessions.set(key, before)
     } else if (/^(HD|NF)/.test(reply)) {
       this.stats.storedCount++
-      this.#sessions.set(key, { isLogin: !loggedIn, span: [startMs, this.wallMs] })
+      const isFill = !loggedIn && isBare && this.#machine.server.replica?.volatileCache === null
+      this.#sessions.set(key, { isLogin: !loggedIn, isFill, span: [startMs, this.wallMs] })
     } else this.stats.unknownCount++
+  }
+
+  /** The last fills now have an unknown outcome: see docs/guarantees.md#durability. */
+  notePowerCut(): void {
+    for (const [key, { isFill, span }] of this.#sessions) {
+      const [, repliedMs] = span
+      if (isFill && this.wallMs - repliedMs <= UNSYNCED_MS) this.#sessions.delete(key)
+    }
   }
 
   /** @returns `HD` if the port stores a session, or else `refused`, `reset`, `timeout` or an error. */
