@@ -18,7 +18,7 @@ interface Step {
   /** The arguments of `node`. */
   readonly args: readonly string[]
   readonly env?: Readonly<Record<string, string>>
-  /** Whether the step gets only the CPU time that the other steps of its stage leave. */
+  /** Whether the step gets only the CPU time that the other steps leave. */
   readonly isBackground?: boolean
 }
 
@@ -38,27 +38,37 @@ if (orphans.length > 0) {
 }
 
 const results: string[] = []
-for (const steps of stagesOfPart()) {
-  console.log(`\n=== ${steps.map(({ name }) => name).join(', and ')}\n`)
-  const startMs = performance.now()
-  const running = steps.map(async (step) => {
+// Many tests run alone and mostly wait, so the planted bugs use the CPU time that the tests leave.
+await Promise.all([runInOrder(testSteps()), runInOrder(plantedBugSteps())])
+console.log(`\n=== part ${shard}\n\n${results.join('\n')}`)
+
+async function runInOrder(steps: readonly Step[]): Promise<void> {
+  for (const step of steps) {
+    console.log(`\n=== ${step.name}\n`)
+    const startMs = performance.now()
     const isPassed = await run(step)
     const minutes = ((performance.now() - startMs) / 60_000).toFixed(1)
     results.push(`${isPassed ? 'passed' : 'FAILED'} ${minutes.padStart(5)} min  ${step.name}`)
     if (!isPassed) process.exitCode = 1
-  })
-  await Promise.all(running)
-}
-console.log(`\n=== part ${shard}\n\n${results.join('\n')}`)
-
-/** The steps of one stage run at the same time. */
-function stagesOfPart(): Step[][] {
-  const isInPart = (_: unknown, at: number): boolean => at % partCount === part - 1
-  const compiled = (name: string, source: string, ...args: string[]): Step => {
-    return { name, args: ['--enable-source-maps', `dist-test/test/${source}/main.js`, ...args] }
   }
-  const vitest = join('node_modules', 'vitest', 'vitest.mjs')
+}
+
+function isInPart(_: unknown, at: number): boolean {
+  return at % partCount === part - 1
+}
+
+function compiled(name: string, source: string, ...args: string[]): Step {
+  return { name, args: ['--enable-source-maps', `dist-test/test/${source}/main.js`, ...args] }
+}
+
+function plantedBugSteps(): Step[] {
   const bugs = PLANTED_BUGS.filter(isInPart).map(({ name }) => name)
+  const step = compiled('planted bugs', 'simulation/harness', '--bug', ...bugs)
+  return bugs.length > 0 ? [{ ...step, isBackground: true }] : []
+}
+
+function testSteps(): Step[] {
+  const vitest = join('node_modules', 'vitest', 'vitest.mjs')
   const programs = [
     compiled('packaging', 'compat/install'),
     compiled('torture', 'stress/torture', '--seconds', TORTURE_SECONDS),
@@ -78,16 +88,9 @@ function stagesOfPart(): Step[][] {
     env: { ...env, PARTS: `${partCount}`, WITHOUT_GUEST: '1' },
   }
   // With less than a whole core, the emulated server misses its request timeout.
-  const plantedBugs = {
-    ...compiled('planted bugs', 'simulation/harness', '--bug', ...bugs),
-    isBackground: true,
-  }
-  const last = [
-    ...(bugs.length > 0 ? [plantedBugs] : []),
-    ...(part === partCount ? [{ name: 'the guest', args: [vitest, 'run', GUEST_FILE], env }] : []),
-  ]
-  const stages = [[tests], ...programs.filter(isInPart).map((step) => [step]), last]
-  return stages.filter((steps) => steps.length > 0)
+  const guest = { name: 'the guest', args: [vitest, 'run', GUEST_FILE], env }
+  // The short steps come first, so that their failures appear in the first minutes.
+  return [...programs.filter(isInPart), ...(part === partCount ? [guest] : []), tests]
 }
 
 /** @returns whether the step passed. Exits if a signal interrupts it. */
