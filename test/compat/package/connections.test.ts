@@ -13,6 +13,7 @@ import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
 const SLOW = { timeout: 600_000 }
 const RESTART = 'systemctl restart memcached'
 const UPGRADE = 'dpkg -i /root/raftcached_*.deb'
+const JOURNAL = 'journalctl --output short-unix --unit raftcached-serve'
 const SETTINGS = '/etc/raftcached/serve.env'
 const DROP_IN = '/run/systemd/system/raftcached-serve.service.d'
 /** These tests assert no speed. */
@@ -142,6 +143,7 @@ async function underLoad(machines: readonly FleetMachine[], work: () => Promise<
   for (const { stdin } of clients) stdin.end()
   for (const output of outputs) {
     const { errors, ...counts } = JSON.parse(await output)
+    if (errors.length > 0) for (const machine of machines) console.log(await machine.run(JOURNAL))
     expect.soft(errors).toEqual([])
     for (const count of Object.values(counts)) expect.soft(count).toBeGreaterThan(10)
   }

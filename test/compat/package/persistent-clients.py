@@ -44,7 +44,7 @@ def run(work, *args):
     try:
         work(*args)
     except Exception as error:
-        result["errors"].append(f"{work.__name__}: {error!r}")
+        result["errors"].append(f"{time.time():.3f} {work.__name__}: {error!r}")
 
 
 jobs = [(write_sessions, False), (write_sessions, True), (count,)]
