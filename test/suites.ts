@@ -122,6 +122,7 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/applications/',
   'test/compat/keep/crawlers.test.ts',
   'test/compat/outages/',
+  'test/compat/package/connections.test.ts',
   'test/compat/package/replacement.test.ts',
   'test/compat/package/takeover.test.ts',
   'test/compat/package/three-machines.test.ts',
