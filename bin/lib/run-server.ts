@@ -35,6 +35,8 @@ export interface ServerProcess {
     users: Users | undefined,
     onWaiting: (why: string) => void,
   ) => Promise<void>
+  /** Runs before the server can have a client. */
+  readonly onCreated?: (server: Server) => void
   /** Runs before the service manager learns that the server is ready. */
   readonly beforeReady?: (server: Server) => void
 }
@@ -55,6 +57,7 @@ export async function runServer(
     removedMessage,
     startWatch,
     beforeStart,
+    onCreated,
     beforeReady,
   }: ServerProcess,
 ): Promise<StartedServer> {
@@ -67,6 +70,8 @@ export async function runServer(
     flags.authFile === undefined ? undefined : await watchUsers(io, logger, flags.authFile)
   limitHeap(slabBytes)
   let whyWaiting = (): string | null => null
+  let starting: Server | undefined
+  let hasStarted = false
   const start = (failStart: (error: Error) => void): Promise<Server> =>
     startServer(
       { ...flags, maxConnections: connectionsMax },
@@ -85,15 +90,17 @@ export async function runServer(
         },
         onFailure: (error) => {
           // An exit at once would leave the clients in the backlog, attempt after attempt.
-          if (sockets && !sockets.areTakenOver && isSystemError(error)) failStart(error)
+          if (sockets && !hasStarted && isSystemError(error)) failStart(error)
           else failWith(logger, directory)(error)
         },
       },
       (created) => {
         whyWaiting = () => created.whyStartWaits
+        starting = created
+        onCreated?.(created)
       },
     )
-  const { server, httpPort = 0 } = await runUntilStopped(directory, async () => {
+  const startWithHttp = async (): ReturnType<typeof withHttp> => {
     void startWatch?.watch(() => whyWaiting())
     await beforeStart?.(users, (why) => {
       whyWaiting = () => why
@@ -101,6 +108,7 @@ export async function runServer(
     const server = await new Promise<Server>((resolve, reject) =>
       start(reject).then(resolve, reject),
     )
+    hasStarted = true
     startWatch?.started()
     const running = await withHttp(server, {
       ...http,
@@ -115,7 +123,10 @@ export async function runServer(
     })
     beforeReady?.(server)
     return running
-  })
+  }
+  const { server, httpPort = 0 } = await runUntilStopped(directory, startWithHttp, () =>
+    starting?.abandonStart(),
+  )
   await reportOpenPorts(server, logger, [...listen, { host: http.host, port: httpPort }])
   return { server, httpPort }
 }

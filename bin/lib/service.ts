@@ -159,11 +159,12 @@ interface Stoppable {
 
 /**
  * Starts a service, and stops it gracefully on a signal or when its parent (`raftcached up`) exits.
- * A signal during startup exits immediately, which is safe because startup tolerates crashes.
+ * A signal during startup exits after `abandonStart`, which is safe because startup tolerates crashes.
  */
 export async function runUntilStopped<T extends Stoppable>(
   directory: string,
   start: () => Promise<T>,
+  abandonStart?: () => Promise<void> | undefined,
 ): Promise<T> {
   isConfigured = true
   let running: T | null = null
@@ -172,7 +173,7 @@ export async function runUntilStopped<T extends Stoppable>(
     if (isStopping) return
     isStopping = true
     try {
-      await running?.stop()
+      await (running ? running.stop() : abandonStart?.())
       exit(0)
     } catch (error) {
       printError(`${explain(explainData(directory, error))}\n`)
@@ -186,7 +187,7 @@ export async function runUntilStopped<T extends Stoppable>(
   }
   try {
     running = await start()
-    reportReady()
+    if (!isStopping) reportReady()
     compileSooner()
     // If sending fails the parent process is gone; then `disconnect` stops the service.
     if (process.connected) process.send?.(STARTED, undefined, undefined, () => {})

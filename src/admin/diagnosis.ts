@@ -104,6 +104,13 @@ function shardProblems(shard: ObservedShard): ProblemDraft[] {
 
 function leaderless(observed: ObservedShard): ProblemDraft {
   const { shard, status } = observed
+  if (status.isRelaying) {
+    const text = 'this server is still starting, and serves its clients through another member'
+    return problem('serverStarting', text, {
+      summary: 'This server is still starting',
+      advice: 'Run raftcached status --wait before you stop another server.',
+    })
+  }
   const who = shard === null ? 'no leader' : `shard ${shard} has no leader`
   const offline = whyOffline(observed.observation)
   const cause = offline ? NO_PEER_ADDRESS : {}

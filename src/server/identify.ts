@@ -21,7 +21,7 @@ interface IdentifyOptions {
  */
 export async function identify(
   options: IdentifyOptions,
-): Promise<{ readonly identity: Identity; readonly arrival: Arrival }> {
+): Promise<{ readonly identity: Identity; readonly arrival: Arrival; readonly term?: number }> {
   const { io, logger, directory } = options
   const identity = await loadIdentity(io.disk, directory, io.random)
   const arrival = await checkLocation(io, directory)
@@ -35,9 +35,9 @@ export async function identify(
     return renewed(`this may be a copy of server ${identity.serverId}, as ${arrival.why}`)
   }
   try {
-    const { file } = await VoteFile.open(io.disk, directory, identity.serverId)
+    const { file, hardState } = await VoteFile.open(io.disk, directory, identity.serverId)
     await file.close()
-    return { identity, arrival }
+    return { identity, arrival, term: hardState.term }
   } catch (error) {
     if (!(error instanceof VoteCorruptError)) throw error
     const { clusterId } = identity

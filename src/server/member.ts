@@ -165,6 +165,11 @@ export class Member {
     return this.#selfReport.forBalancers()
   }
 
+  /** Whether it is loading data under an ID that is certainly its own. */
+  get isLoading(): boolean {
+    return this.#state.isLoading && this.#state.arrival.why === null
+  }
+
   get whyNoReplica(): string {
     return this.#selfReport.whyNoReplica
   }
@@ -193,10 +198,10 @@ export class Member {
     await this.#options.admission.leave()
   }
 
-  /** Completes pending disk writes and closes the files. */
-  async stop(): Promise<void> {
+  /** Completes pending disk writes and closes the files. See `Replica.stop`. */
+  async stop(isLoadHidden = false): Promise<void> {
     this.#state.shards?.stop()
-    await this.#state.replica?.stop()
+    await this.#state.replica?.stop(isLoadHidden)
     await this.#state.guard?.close()
   }
 
@@ -232,8 +237,10 @@ export class Member {
         this.#addressBook.heardAt(hello)
         options.admission.onHello(hello.from, hello.admits)
       },
-      onOther: (text, from) =>
-        this.#clones?.receive(text, from) || (this.#tokenLink?.receive(text, from) ?? false),
+      onOther: (text, from) => {
+        options.gateway.relay?.consider(from) // the addresses in the token may be outdated
+        return this.#clones?.receive(text, from) || (this.#tokenLink?.receive(text, from) ?? false)
+      },
       onTunnel: tunnels && ((stream, kind) => tunnels.accept(stream, kind)),
       refusalOf: (message, spoken) => this.#dispatch.refusalOf(message, spoken),
       onMessage: (message) => this.#dispatch.receive(message),
@@ -407,10 +414,11 @@ export class Member {
   }
 
   #createTunnels(): Tunnels {
-    const { io, transport, users, clients } = this.#options
+    const { io, transport, users, clients, relayServer } = this.#options
     return new Tunnels({
       io,
       transport,
+      relayServer,
       hasUsers: users !== undefined,
       serve: (stream, isTrusted) => clients.acceptTunnel(stream, isTrusted),
       sendDatagram: (bytes, to) => this.#peers.sendDatagram(bytes, to),

@@ -8,7 +8,8 @@ import { asError, type DetachedStream, type FileLock } from '../io/io.ts'
 import { CONNECTIONS_MAX } from '../options/defaults.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { describeConditions } from '../protocol/cluster/conditions.ts'
-import type { Token } from '../protocol/cluster/token.ts'
+import { peerAddressOf, type Token } from '../protocol/cluster/token.ts'
+import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import type { HeardBalancer } from './discovery/balancer-link.ts'
 import { retryJoinCheck } from './discovery/token/await-admission.ts'
 import type { Joiner } from './discovery/token/join-checks.ts'
@@ -22,7 +23,10 @@ import { UNSETTLED } from './log/fingerprint.ts'
 import { Member } from './member.ts'
 import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
+import { configProtocol, voterCount } from './raft/config.ts'
 import { readerOf } from './read/reads.ts'
+import { MemberRelay } from './relay/relay.ts'
+import { RelayServer } from './relay/relay-server.ts'
 import type { Replica } from './replica/replica.ts'
 import { Administration } from './service/administration.ts'
 import { Admission } from './service/admission.ts'
@@ -53,10 +57,14 @@ export class Server {
   readonly #transport: PeerTransport
   readonly #clients: Clients
   readonly #admission: Admission
+  /** Undefined unless it is a member of a token cluster. */
+  readonly #relayServer: RelayServer | undefined
   #member: Member
   #httpPort = 0
   #isStopped = false
   #hasLoaded = false
+  #hasStarted = false
+  #listening: Promise<void> | null = null
   /** Set while the server replaces its member. */
   #moving: Promise<void> | null = null
   /** `stop` awaits this to drain the users of `gateway` other than memcached clients. */
@@ -83,6 +91,14 @@ export class Server {
       whyNoReplica: () => this.#member.whyNoReplica,
     })
     this.gateway = gateway
+    if (options.token && (options.protocol ?? PROTOCOL) >= SINCE.relay) {
+      this.#relayServer = new RelayServer({
+        io,
+        needsLogin: this.users !== null,
+        clusterId: () => this.group,
+        replica: () => this.#startedReplica,
+      })
+    }
     this.admin = new Administration({
       gateway,
       logger,
@@ -115,6 +131,7 @@ export class Server {
       heardBalancers: () => this.balancers,
       whyNoAddress: () => this.#member.whyNoAddress,
       linkConditions: () => this.#member.linkConditions,
+      isLoading: (id) => this.#relayServer?.isLoading(id) === true,
       connectionCount: () => this.#clients.count,
       clientBytes: () => this.#clients.heldBytes,
       connections: (nowMs) => this.#clients.facts(nowMs),
@@ -175,15 +192,17 @@ export class Server {
         ? identifyStandalone(io, directory, advertisedAddress(options))
         : identify(options)
     }
-    const { identity, arrival } = await open().catch(async (error) => {
+    const identified = await open().catch(async (error) => {
       await lock.release()
       throw error
     })
-    const { clusterId } = identity
+    const { clusterId } = identified.identity
     const known = clusterId === null ? null : await readShardFile(io, directory, clusterId)
     const admission = await Admission.open(options, clusterId !== null)
-    const server = new Server(options, lock, { identity, arrival, known }, admission)
+    const found: Found = { ...identified, known }
+    const server = new Server(options, lock, found, admission)
     onCreated?.(server)
+    server.#beginRelay(found)
     await server.#listen().catch(async (error) => {
       await server.stop()
       throw error
@@ -195,8 +214,51 @@ export class Server {
     if (this.#isOnlyAddress) await this.#member.begin()
     this.#hasLoaded = true
     await this.#awaitLeader()
-    await this.#clients.listen()
+    this.#hasStarted = true
+    this.gateway.relay?.update()
+    await this.#openPorts()
     if (!this.#isOnlyAddress) await this.#member.begin()
+  }
+
+  async #openPorts(): Promise<void> {
+    if (!this.#isStopped) this.#listening ??= this.#clients.listen()
+    await this.#listening
+  }
+
+  /** Until the start has ended, the data may turn out to be outdated. */
+  get #startedReplica(): Replica | null {
+    return this.#hasStarted ? this.gateway.servingReplica : null
+  }
+
+  /** A token member opens its ports as soon as another member can answer its clients. */
+  #beginRelay({ term = 0 }: Found): void {
+    const { gateway } = this
+    const { token, advertiseSip, peer } = this.#options
+    if (!token || !this.#relayServer) return
+    const relay = new MemberRelay({
+      ...this.#options,
+      transport: this.#transport,
+      own: () => ({
+        id: this.id,
+        origin: token.cluster,
+        cluster: this.group,
+        term,
+        isAdmitted: this.#admission.isServing,
+      }),
+      isLoading: () => this.#member.isLoading,
+      replica: () => this.#startedReplica,
+      onTimeout: () => gateway.countTimeout(),
+      onChange: () => {
+        gateway.relayChanged()
+        const mayServe = relay.target !== null && gateway.whyRefused === null
+        if (mayServe) this.#openPorts().catch(() => {}) // `#listen` reports the failure
+      },
+    })
+    gateway.relay = relay
+    for (const member of token.members) {
+      if (member.sip !== advertiseSip || member.sport !== peer.port)
+        relay.consider(peerAddressOf(member))
+    }
   }
 
   /**
@@ -239,6 +301,7 @@ export class Server {
       reports: this.reports,
       clients: this.#clients,
       admission: this.#admission,
+      relayServer: this.#relayServer,
       httpPort: () => this.#httpPort,
       onReleased: (shard?: number) => this.#move(shard),
       onRedundant: (members: Token['members']) => this.#joinAsNew(members),
@@ -379,26 +442,58 @@ export class Server {
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
+    const isLoadHidden = this.#willRelay
     this.#member.replica?.endLeases()
     // The clients of a token cluster know no other server, so they are served during this wait.
     const hasToken = this.#options.token !== undefined
     if (hasToken) await this.#member.replica?.admin.transferVote()
+    const [{ stored }] = await Promise.all([this.#releaseClients(), this.#relayServer?.drain()])
+    await this.#moving
+    if (!hasToken) await this.#member.replica?.admin.transferVote()
+    await this.#member.retire()
+    await this.#member.replica?.admin.transferLeadership()
+    await Promise.all([this.#clients.drain(this.#drainMs), this.drainOthers()])
+    this.gateway.relay?.end()
+    await this.#member.stop(isLoadHidden)
+    await stored
+    this.#clients.destroy()
+    this.#relayServer?.close()
+    await this.#member.close()
+    await this.#lock.release()
+  }
+
+  /**
+   * Like `stop`, for a server that is still starting, but does not wait for its data. The process must
+   * exit afterwards, which is safe because a start tolerates crashes.
+   */
+  async abandonStart(): Promise<void> {
+    if (this.#isStopped) return
+    this.#isStopped = true
+    if (!this.#listening) return
+    const [{ stored }] = await Promise.all([this.#releaseClients(), this.#relayServer?.drain()])
+    await Promise.all([this.#clients.drain(this.#drainMs), stored])
+  }
+
+  /** Closes the ports, and begins to pass on the connections that the next process can continue. */
+  async #releaseClients(): Promise<{ readonly stored: Promise<void> | undefined }> {
+    await this.#listening?.catch(() => {})
     await this.#clients.close()
     const { storeConnections } = this
     await (this.#isOnlyAddress
       ? this.#clients.linger(storeConnections !== null)
       : this.#clients.serveReceived())
-    const drainMs = this.#isOnlyAddress ? this.#options.requestTimeoutMs + LAST_REPLY_MS : undefined
-    const stored = storeConnections?.(await this.#clients.handOver(drainMs))
-    await this.#moving
-    if (!hasToken) await this.#member.replica?.admin.transferVote()
-    await this.#member.retire()
-    await this.#member.replica?.admin.transferLeadership()
-    await Promise.all([this.#clients.drain(drainMs), this.drainOthers()])
-    await this.#member.stop()
-    await stored
-    this.#clients.destroy()
-    await this.#member.close()
-    await this.#lock.release()
+    return { stored: storeConnections?.(await this.#clients.handOver(this.#drainMs)) }
+  }
+
+  /** Whether the other members are likely to serve this server's clients during its next start. */
+  get #willRelay(): boolean {
+    if (!this.#relayServer || !this.replica) return false
+    const { config, leaderId, isVoter } = this.replica.raft
+    const isDispensable = leaderId !== null && (!isVoter || voterCount(config) > 2)
+    return isDispensable && configProtocol(config) >= SINCE.relay
+  }
+
+  get #drainMs(): number | undefined {
+    return this.#isOnlyAddress ? this.#options.requestTimeoutMs + LAST_REPLY_MS : undefined
   }
 }

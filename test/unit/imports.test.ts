@@ -209,6 +209,7 @@ const SERVER_PARTS = [
   'memcached',
   'service',
   'watch',
+  'relay',
   'shards',
   'discovery',
   'replica',

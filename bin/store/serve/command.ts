@@ -147,6 +147,10 @@ async function serve(
       startWatch,
       beforeStart: (users, onWaiting) =>
         awaitJoinable(role, flags, users, logger, directory, onWaiting),
+      onCreated: (created) => {
+        // The private server of a join inherits nothing, and leaves the stored connections to its successor.
+        if (inherited) storeConnectionsAtRestart(created)
+      },
       beforeReady: (started) => {
         closeInherited()
         started.reports.settingWarnings = () => {
@@ -154,8 +158,6 @@ async function serve(
           const isComparable = isUnit() && stored && stored.members.length > 0
           return isComparable ? [...ofSettings, ...overrideWarnings(flags, stored)] : ofSettings
         }
-        // The private server of a join inherits nothing, and leaves the stored connections to its successor.
-        if (inherited) storeConnectionsAtRestart(started)
         if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
         if (isLocalService) publishAddress(logger, path ?? client)
       },

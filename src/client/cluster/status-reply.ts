@@ -17,11 +17,12 @@ export interface ShardServers {
   readonly leader: Address | null
 }
 
-/** @param who Names the sender. @throws Error if the reply lists no server. */
+/** @param who Names the sender. @throws Error if the reply offers no server. */
 export function readStatus(lines: readonly string[], who: string): ClusterStatus {
   const status = parseStatus(lines, who)
-  const { members, whyNoLeader } = status
-  if (members.length === 0) throw new Error(`${who} knows no server: ${whyNoLeader ?? 'start one'}`)
+  const { members, whyNoLeader, isRelaying } = status
+  if (members.length === 0 && !isRelaying)
+    throw new Error(`${who} knows no server: ${whyNoLeader ?? 'start one'}`)
   return status
 }
 

@@ -61,6 +61,10 @@ const CONDITIONS_MAX = 256
 export const areConditions = listOf(shaped(CONDITION), CONDITIONS_MAX)
 
 export const NOT_MEMBER: HealthCondition = { code: 'notMember', text: 'no member' }
+export const LOADING_DATA: HealthCondition = {
+  code: 'serverStarting',
+  text: 'is starting: it is loading its data',
+}
 
 export const NOTED = {
   /** The joined texts; null for a healthy voter. Frozen: releases up to 8ffca87 parse it. */

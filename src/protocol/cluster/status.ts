@@ -171,6 +171,8 @@ const CLUSTER_STATUS = {
   isSingle: optional(isBoolean),
   /** Present in a token cluster. Every member then has the client address of the responding server. */
   hasToken: optional(isBoolean),
+  /** Present while the responding server is starting, and another member executes its clients' requests. */
+  isRelaying: optional(isBoolean),
   /** Why the answering member of a token cluster has no peer address; absent if it has an address. */
   whyNoAddress: optional(isText),
   /** In a token cluster: the responding server's `--max-voters` and `--evict-after`; absent before version 0.6. */

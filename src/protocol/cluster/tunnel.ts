@@ -1,5 +1,5 @@
 /**
- * Streams to the peer port of a token cluster that carry no frames. The first byte names the kind; that
+ * Streams to the peer port of a token cluster that carry no Raft messages. The first byte names the kind; that
  * of a frame is 0. Only a holder of the cluster key can open one.
  */
 import {
@@ -24,6 +24,8 @@ export const TUNNEL = {
   loggedIn: 'L',
   /** A `JoinCheck` follows, and is answered by `MemberFacts`, each as a line of JSON. */
   check: 'C',
+  /** A starting member has the receiver execute its clients' requests (server/relay). */
+  relay: 'R',
 } as const
 
 /** A member's reply to `relay`, after which the connection leads to the other member. */

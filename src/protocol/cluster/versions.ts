@@ -1,5 +1,5 @@
 /**
- * Peer protocol versions. The releases speak 6, and 10 to 15.
+ * Peer protocol versions. The releases speak 6, and 10 to 16.
  *
  * To allow rolling upgrades, a server announces its version in its hello and sends only messages
  * that the peer's version supports. Once all members speak a later version, the configuration
@@ -7,7 +7,7 @@
  */
 
 /** The version of this program. */
-export const PROTOCOL = 16
+export const PROTOCOL = 17
 
 /** The oldest version that a peer may speak. */
 export const OLDEST_PEER_PROTOCOL = 6
@@ -100,4 +100,6 @@ export const SINCE = {
   quorumLost: 15,
   /** Followers hold read leases (grants.ts). */
   followerLeases: 16,
+  /** Tunnels that carry the requests of a starting member (relay.ts). */
+  relay: 17,
 } as const

@@ -48,12 +48,13 @@ export function encodeUses({ uses, count }: ItemStore, first: number, itemCount:
 /**
  * Visits the entries of consecutive blocks, up to the first corrupt block.
  * @param target The tracker whose items `visit` looks up, so that they can be prefetched.
+ * @returns false if a block is corrupt.
  */
 export function decodeUses(
   bytes: Buffer,
   visit: (hash: number, use: ItemUse) => void,
   target?: UseTracker,
-): void {
+): boolean {
   const view = viewOf(bytes)
   const hashes = new Uint32Array(PREFETCHED_AT_ONCE)
   const visitBatch = (start: number, end: number): void => {
@@ -68,10 +69,21 @@ export function decodeUses(
   }
   for (let offset = 0; offset + HEADER_BYTES <= bytes.length; ) {
     const start = offset + HEADER_BYTES
-    const end = start + bytes.readUInt32LE(offset)
+    const end = endOfBlock(bytes, offset)
     if (end > bytes.length || crc32Of(bytes, start, end) >>> 0 !== bytes.readUInt32LE(offset + 4))
-      return
+      return false
     for (let at = start; at < end; at += hashes.length * USE_ENTRY_BYTES) visitBatch(at, end)
     offset = end
   }
+  return true
+}
+
+/** Splits consecutive blocks, without checking them. */
+export function* blocksIn(bytes: Buffer): Generator<Buffer> {
+  for (let offset = 0; offset + HEADER_BYTES <= bytes.length; offset = endOfBlock(bytes, offset))
+    yield bytes.subarray(offset, endOfBlock(bytes, offset))
+}
+
+function endOfBlock(bytes: Buffer, offset: number): number {
+  return offset + HEADER_BYTES + bytes.readUInt32LE(offset)
 }

@@ -6,6 +6,7 @@ import type { CloneChecksOptions } from '../discovery/token/clone-checks.ts'
 import type { Clients } from '../memcached/listener.ts'
 import type { ServerOptions } from '../options.ts'
 import type { ShardView } from '../peers/peer-messages.ts'
+import type { RelayServer } from '../relay/relay-server.ts'
 import type { ReplicaOptions } from '../replica/open.ts'
 import type { Administration } from '../service/administration.ts'
 import type { Admission } from '../service/admission.ts'
@@ -20,6 +21,7 @@ export interface MemberOptions extends ServerOptions {
   readonly reports: Reports
   readonly clients: Clients
   readonly admission: Admission
+  readonly relayServer: RelayServer | undefined
   /** The HTTP port to advertise; 0 if there is none. */
   readonly httpPort: () => number
   /** Called when the server has been released from its shard and should join another. */

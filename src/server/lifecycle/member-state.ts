@@ -14,6 +14,8 @@ import { advertisedAddress } from './member-options.ts'
 export interface Found {
   readonly identity: Identity
   readonly arrival: Arrival
+  /** The term in the vote file, if that was read. */
+  readonly term?: number
   readonly known: KnownShards | null
 }
 

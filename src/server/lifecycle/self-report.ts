@@ -1,5 +1,6 @@
 /** What a member says about itself to load balancers, to clients and to machines that join. */
 import type { Report } from '../../protocol/cluster/balancer.ts'
+import { LOADING_DATA } from '../../protocol/cluster/conditions.ts'
 import type { MemberFacts } from '../../protocol/cluster/tunnel.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { BalancerLink } from '../discovery/balancer-link.ts'
@@ -9,8 +10,6 @@ import { configProtocol, EMPTY_CONFIG } from '../raft/config.ts'
 import type { MemberOptions } from './member-options.ts'
 import type { MemberState } from './member-state.ts'
 import type { Sharding } from './sharding.ts'
-
-const LOADING = 'is starting: it is loading its data'
 
 export interface SelfReportParts {
   readonly state: MemberState
@@ -43,7 +42,7 @@ export class SelfReport {
     return {
       ...shared,
       isLoading: state.isLoading || undefined,
-      waits: state.isLoading ? LOADING : (presence.whyWaiting ?? undefined),
+      waits: state.isLoading ? LOADING_DATA.text : (presence.whyWaiting ?? undefined),
       ...state.self,
       cluster: state.identity.clusterId,
       role: 'follower',
@@ -66,7 +65,7 @@ export class SelfReport {
         'this server has not joined a cluster yet: a new cluster needs a load balancer and two servers'
       )
     }
-    if (state.isLoading) return `this server ${LOADING}`
+    if (state.isLoading) return `this server ${LOADING_DATA.text}`
     return `this server ${presence.whyWaiting ?? 'is still joining its cluster'}`
   }
 

@@ -55,7 +55,7 @@ export abstract class ClientSocket implements StreamHandler {
   protected isPaused = false
   /** The input since `takeIsStreaming`. A pause counts as a full read. */
   #recentBytes = 0
-  /** Input is ignored, because the process is stopping. */
+  /** Input is ignored; see `endEarly`. */
   protected isDraining = false
   /** The client is gone, and the writes that it has sent are still being carried out. */
   protected isAbandoned = false
@@ -250,12 +250,17 @@ export abstract class ClientSocket implements StreamHandler {
   }
 
   /** Accepts no more requests, and ends the stream when those in flight are answered. */
+  endEarly(): void {
+    this.isDraining = true
+    if (this.isPaused) this.stream.resume() // a paused stream does not report that it closed
+    this.end()
+  }
+
+  /** Like `endEarly`, and resolves when the replies are sent. */
   drain(): Promise<void> {
     return new Promise((resolve) => {
       this.#onDrained = resolve
-      this.isDraining = true
-      if (this.isPaused) this.stream.resume() // a paused stream does not report that it closed
-      this.end()
+      this.endEarly()
     })
   }
 

@@ -89,7 +89,7 @@ type WriteRequest = Omit<Extract<Request, { readonly kind: 'write' }>, 'kind'>
 
 export class Connection extends ClientSocket implements Context {
   readonly store: ClientStore
-  readonly client = new ClientState()
+  readonly client: ClientState = new ClientState(this)
   readonly writes = new WriteOrder()
   readonly deadlines: Deadlines
   /** Created by the first read that cannot take the fast path. */
@@ -222,9 +222,9 @@ export class Connection extends ClientSocket implements Context {
     return !this.#hasState && this.#access === null && this.#claimedOwner === null
   }
 
-  override drain(): Promise<void> {
+  override endEarly(): void {
     this.#held = null
-    return super.drain()
+    super.endEarly()
   }
 
   // ---------------------------------------------------------------- accepting requests

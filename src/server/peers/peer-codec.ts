@@ -178,7 +178,7 @@ export class PeerCodec {
 /** Forwarded commands are copied into one buffer if they are no longer than this on average. */
 const JOINED_BYTES_MAX = 4 * 1024
 
-function payloadOf(message: PeerMessage): Buffer[] {
+export function payloadOf(message: PeerMessage): Buffer[] {
   switch (message.type) {
     case 'append':
       return coalesce(message.entries)

@@ -15,7 +15,7 @@ import { FetchedItems } from './read-view.ts'
 import { keysOfReader, type Reader, type Reads, type UnappliedReads } from './reads.ts'
 
 /** Maximum number of keys in one request. */
-const KEYS_MAX = 1_000
+export const FETCHED_KEYS_MAX = 1_000
 /** An unanswered request is repeated after this time. */
 const TIMEOUT_MS = 1_000
 /** How often waiting reads are examined, and the pause after a request that served none. */
@@ -45,6 +45,22 @@ interface Fetch {
 export class LeaderView extends FetchedItems implements ReadView {
   readonly isFromLeader = true
   readonly sent = new Map<string, SentItem | null>()
+
+  /** @param items As in `ReadsResp`. @param timeMs See `FetchedItems.add`. */
+  constructor(keys: readonly string[] = [], items: ReadsResp['items'] = [], timeMs = 0) {
+    super()
+    for (const [at, key] of keys.entries()) {
+      const item = items[at]
+      if (item === undefined || item === 'moved') continue
+      this.sent.set(key, item)
+      this.add(key, item, timeMs)
+    }
+  }
+
+  override release(): void {
+    super.release()
+    this.sent.clear()
+  }
 
   itemsFor(key: string): Items | null {
     return this.has(key) ? this : null
@@ -100,9 +116,9 @@ export class LeaderReads {
         const position = reader.position?.() ?? 'first'
         // In a sharded cluster it would hold up the reader that has replaced it.
         if (position === 'obsolete') reads.serveOne(group, reader, WHY_OBSOLETE)
-        if (position !== 'first' || keyCount === KEYS_MAX) continue
+        if (position !== 'first' || keyCount === FETCHED_KEYS_MAX) continue
         const all = keysOfReader(reader) ?? []
-        const keys = all.slice(0, KEYS_MAX - keyCount)
+        const keys = all.slice(0, FETCHED_KEYS_MAX - keyCount)
         keyCount += keys.length
         if (keys.length > 0) fetches.push({ group, reader, keys })
       }
@@ -117,19 +133,13 @@ export class LeaderReads {
     this.#notBeforeMs = nowMs + POLL_MS
     let at = 0
     for (const { group, reader, keys } of fetches) {
-      const view = new LeaderView()
-      for (const key of keys) {
-        const item = items[at++]
-        if (item === undefined || item === 'moved') continue
-        view.sent.set(key, item)
-        view.add(key, item, logTimeMs())
-      }
+      const view = new LeaderView(keys, items.slice(at, at + keys.length), logTimeMs())
+      at += keys.length
       if (view.has(keys[0] as string)) {
         this.#notBeforeMs = 0
         reads.serveOne(group, reader, null, view)
       }
       view.release()
-      view.sent.clear()
     }
   }
 }

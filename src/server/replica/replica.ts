@@ -140,11 +140,7 @@ export class Replica {
       const { machine, raft } = replica
       return machine.items.bytes + (raft.role === 'leader' ? raft.unappliedBytes : 0)
     })
-    const tailUses = await restoreUses(
-      options.io.disk,
-      directoryOf(options),
-      recovered.machine.items,
-    )
+    const tailUses = await restoreUses(options.io, directoryOf(options), recovered.machine.items)
     replica = new Replica(options, recovered, tailUses)
     return replica
   }
@@ -169,12 +165,15 @@ export class Replica {
     wireVolatileCache(this.#stages, this.#writePath, this.admin)
   }
 
-  /** Fails all pending requests, and writes a snapshot and the log's last durability marker. */
-  async stop(): Promise<void> {
+  /**
+   * Fails all pending requests, and writes a snapshot and the log's last durability marker.
+   * @param isLoadHidden Whether other members will serve its clients during the next start.
+   */
+  async stop(isLoadHidden = false): Promise<void> {
     if (this.#loop.isStopped) return
     const { core, storage, upkeep } = this.#stages
     this.#halt()
-    this.keystore.beginStop()
+    this.keystore.beginStop(isLoadHidden)
     await this.#loop.settled()
     if (this.raft.endHold()) this.#localLog.append(this.raft.takeReady()?.entries ?? [])
     this.#openRequests.failAll('this server is stopping')
@@ -186,8 +185,8 @@ export class Replica {
     await storage.staleCache.settled()
     await storage.diskFailures.diskReturn?.stop()
     await core.store.close()
-    if (!received) await this.keystore.writeLast()
-    await upkeep.useFile.close(!received && upkeep.evictionUpkeep.ranksKept)
+    if (!received) await this.keystore.writeLast(isLoadHidden)
+    await upkeep.useFile.close(!received && upkeep.evictionUpkeep.ranksKept, isLoadHidden)
     await core.voteFile.close()
   }
 

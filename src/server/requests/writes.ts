@@ -34,6 +34,21 @@ export class ClientState extends ClientPace {
 
   /** Whether a cross-shard `flush_all` is in flight. */
   isFlushing = false
+  /** Whether a write that has ended could still take effect after the connection's next writes. */
+  isOrderLost = false
+  readonly #connection: { endEarly(): void } | undefined
+
+  constructor(connection?: { endEarly(): void }) {
+    super()
+    this.#connection = connection
+  }
+
+  /** Ends the connection, because nothing else would tell a client that has asked for no reply. */
+  loseOrder(): void {
+    if (!this.#connection) return
+    this.isOrderLost = true
+    this.#connection.endEarly()
+  }
 
   /** How many writes are in flight to any shard, excluding those that this server has proposed. */
   get openCount(): number {

@@ -1,7 +1,7 @@
 /**
  * The data path of a server: passes reads and writes to its `Replica`, or to the shard router.
  * There is no replica until the server joins a cluster: requests then wait as in any outage
- * (outage-rule.ts), and fail with the reason.
+ * (outage-rule.ts), and fail with the reason. A token member that is starting uses its `MemberRelay` instead.
  */
 import type { Io } from '../../io/io.ts'
 import type { ServerFlags } from '../../options/table.ts'
@@ -14,6 +14,7 @@ import { configProtocol } from '../raft/config.ts'
 import type { ReadPolicy } from '../read/read-policy.ts'
 import type { OverlapView, ReadView } from '../read/read-view.ts'
 import { type Reader, readerOf } from '../read/reads.ts'
+import type { MemberRelay, Way } from '../relay/relay.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
@@ -44,6 +45,7 @@ export interface ClientGatewayOptions {
 const SHARD_CHANGE_MS = 10_000
 /** Longer than an election, even with leases and a split vote. */
 const ISOLATED_MS = 4_000
+const ORDER_LOST = 'an earlier write of this connection has an unknown outcome'
 export const LOADING = 'this server is loading a snapshot: try again, or ask another server'
 
 export class ClientGateway implements ClientStore {
@@ -56,11 +58,13 @@ export class ClientGateway implements ClientStore {
   replica: Replica | null = null
   /** Routes requests for other shards' keys; null in an unsharded cluster. */
   shards: ShardRouter | null = null
+  /** Set from the start of a token member until all connections use the replica. */
+  relay: MemberRelay | null = null
   readonly #options: ClientGatewayOptions
   #overlapView: ReplicaView | null = null
   /** null while a leader is known, and without `--close-when-isolated`. */
   #leaderlessSinceMs: number | null = null
-  /** Requests that are waiting for a replica. */
+  /** Requests that are waiting for their way, oldest first. */
   readonly #waiting = new Set<() => void>()
   /** It begins when the first request has to wait for a replica. */
   readonly #outage: Outage = { leaderlessSinceMs: null, stalledSinceMs: null }
@@ -93,6 +97,30 @@ export class ClientGateway implements ClientStore {
     return this.isHolding || !this.#options.admission.isServing
   }
 
+  /** null while requests have to wait for the replica. */
+  get servingReplica(): Replica | null {
+    return this.#mustWait ? null : this.replica
+  }
+
+  /** Where a request about items goes now. @param client Given for a write. */
+  #wayOf(client?: ClientState): Way {
+    const way = this.relay?.wayOf(client) ?? 'replica'
+    if (way === 'replica') return this.servingReplica ? way : 'wait'
+    return this.isHolding ? 'wait' : way
+  }
+
+  /** See `MemberRelayOptions.onChange`. */
+  relayChanged(): void {
+    const { relay } = this
+    if (!relay) return
+    // Time under a target is no outage.
+    if (relay.targetState) this.#outage.leaderlessSinceMs = relay.servedMs
+    if (relay.isOver) this.relay = null
+    if (relay.wayOf() === 'replica')
+      for (const reader of relay.reads.takeAll()) this.barrier(reader)
+    this.resumeWaiting()
+  }
+
   /** Why this server refuses clients; null if it serves them or may soon. */
   get whyRefused(): string | null {
     return this.#options.admission.whyRefused
@@ -106,7 +134,9 @@ export class ClientGateway implements ClientStore {
 
   get resetsConnections(): boolean {
     const sinceMs = this.#leaderlessSinceMs
-    return sinceMs !== null && this.#options.io.clock.monotonicMs() - sinceMs >= ISOLATED_MS
+    if (sinceMs === null) return false
+    const servedMs = Math.max(sinceMs, this.relay?.servedMs ?? sinceMs)
+    return this.#options.io.clock.monotonicMs() - servedMs >= ISOLATED_MS
   }
 
   /** Why `replica` is null. */
@@ -123,25 +153,30 @@ export class ClientGateway implements ClientStore {
     this.shards = null
     this.#overlapView = null
     this.isHolding = false
+    this.resumeWaiting()
   }
 
-  /** Resumes the requests that were waiting for a replica. Call it once the replica is set. */
+  /** Resumes the waiting requests that have a way now. Call it once the replica is set. */
   resumeWaiting(): void {
-    if (!this.replica || this.#mustWait) return
-    this.#isChangingShard = false
-    this.#outage.leaderlessSinceMs = null
-    const all = [...this.#waiting]
-    this.#waiting.clear()
-    for (const resume of all) resume()
+    if (this.servingReplica) {
+      this.#isChangingShard = false
+      this.#outage.leaderlessSinceMs = null
+    }
+    for (const resume of [...this.#waiting]) resume()
   }
 
   write(command: Buffer, waiter: Waiter): void {
     if (this.shards && !this.#mustWait) return this.shards.writes.write(command, waiter)
-    if (this.replica && !this.#mustWait) return this.replica.write(command, waiter)
+    const { client } = waiter
+    if (client.isOrderLost) return waiter.done({ kind: 'notStored', why: ORDER_LOST })
+    const way = this.#wayOf(client)
+    if (way === 'replica') return this.replica?.write(command, waiter)
+    if (way === 'relay') return this.relay?.write(command, waiter)
     const kept = Buffer.from(command)
     this.#whenJoined(
       () => this.write(kept, waiter),
       (why) => waiter.done({ kind: 'notStored', why }),
+      () => client.isOrderLost || this.#wayOf(client) !== 'wait',
     )
   }
 
@@ -150,7 +185,7 @@ export class ClientGateway implements ClientStore {
   }
 
   writeSets(commands: Buffer, waiter: Waiter): boolean {
-    if (this.#mustWait) return false
+    if (this.#mustWait || this.relay) return false
     if (this.shards && !this.shards.writes.areOwn(commands, waiter.client)) return false
     return this.replica?.writeSets(commands, waiter) ?? false
   }
@@ -165,11 +200,20 @@ export class ClientGateway implements ClientStore {
       const isReady = isRetrying || reader.key !== undefined || reader.keys !== undefined
       return this.shards.reads.barrier(isReady ? reader : this.#acrossShardChange(reader))
     }
-    if (this.replica && !this.#mustWait) return this.replica.barrier(reader)
+    const way = this.#wayOfRead(reader)
+    if (way === 'replica') return this.replica?.barrier(reader)
+    if (way === 'relay') return this.relay?.reads.add(reader)
     this.#whenJoined(
       () => this.barrier(reader, isRetrying),
       (why) => reader.done(why),
+      () => this.#wayOfRead(reader) !== 'wait',
     )
+  }
+
+  /** A read without keys, such as a listing or a readiness check, is about this server's own data. */
+  #wayOfRead({ key, keys }: Reader): Way {
+    if (key !== undefined || keys !== undefined) return this.#wayOf()
+    return this.servingReplica ? 'replica' : 'wait'
   }
 
   /** A barrier without keys needs this server's own shard, so it outwaits a change of shards. */
@@ -216,7 +260,7 @@ export class ClientGateway implements ClientStore {
 
   overlapView(client: ClientState): OverlapView | null {
     const { replica, shards } = this
-    if (!replica?.policy.mayPin || this.#mustWait) return null
+    if (!replica?.policy.mayPin || this.#mustWait || this.relay) return null
     replica.refreshTime()
     if (shards && !shards.writes.areAllHere(client)) return null
     if (!this.#overlapView?.isUpToDate) this.#overlapView = new ReplicaView(this, replica)
@@ -228,6 +272,7 @@ export class ClientGateway implements ClientStore {
   }
 
   get failsAtOnce(): boolean {
+    if (this.relay?.target) return false
     if (this.replica && !this.#mustWait) return this.replica.failsAtOnce('read')
     const { io, requestTimeoutMs } = this.#options
     return waitLeftMs('read', this.#outage, io.clock.monotonicMs(), requestTimeoutMs) === 0
@@ -236,6 +281,7 @@ export class ClientGateway implements ClientStore {
   whyUnavailable(hash: number | null): string | null {
     const { replica, shards } = this
     if (this.#isChangingShard || this.isHolding) return null // these requests may wait longer
+    if (this.relay?.target) return null
     if (!replica) return this.#options.whyNoReplica()
     if (this.#mustWait) return this.#options.admission.whyNotServing
     if (!shards || hash === null)
@@ -292,8 +338,12 @@ export class ClientGateway implements ClientStore {
   }
 
   preview(item: KeystoreItem | undefined, options: Options) {
-    if (!this.replica) return { reply: null, after: undefined }
-    return previewGet(item, options, this.replica.raft.logTimeMs)
+    return previewGet(item, options, this.logTimeMs)
+  }
+
+  get logTimeMs(): number {
+    const relayedMs = this.relay?.target ? this.relay.targetState?.logTimeMs : undefined
+    return relayedMs ?? this.replica?.raft.logTimeMs ?? 0
   }
 
   /** Unix time according to the voters' median clock, because the local clock may be wrong. */
@@ -330,7 +380,8 @@ export class ClientGateway implements ClientStore {
   }
 
   get itemSizeMax(): number {
-    return this.replica?.raft.config.itemSizeMax ?? this.#itemSizeMaxBefore
+    const settings = this.relay?.targetState ?? this.replica?.raft.config
+    return settings?.itemSizeMax ?? this.#itemSizeMaxBefore
   }
 
   speaks(protocol: number): boolean {
@@ -338,11 +389,13 @@ export class ClientGateway implements ClientStore {
     return this.shards?.gossip.views.every((view) => (view?.protocol ?? 0) >= protocol) ?? true
   }
 
-  #whenJoined(run: () => void, refuse: (why: string) => void): void {
-    let isDone = false
+  #whenJoined(
+    run: () => void,
+    refuse: (why: string) => void,
+    isReady = (): boolean => this.servingReplica !== null,
+  ): void {
     const tryNow = () => {
-      if (isDone || !this.replica || this.#mustWait) return
-      isDone = true
+      if (!isReady() || !this.#waiting.delete(tryNow)) return
       timer.cancel()
       run()
     }
@@ -355,11 +408,11 @@ export class ClientGateway implements ClientStore {
         timer = io.timers.after(leftMs, giveUp)
         return
       }
-      isDone = true
       this.#waiting.delete(tryNow)
       this.countTimeout()
       refuse(this.replica && !admission.isServing ? admission.whyNotServing : whyNoReplica())
     }
+    if (this.relay?.target) this.#outage.leaderlessSinceMs = null
     this.#outage.leaderlessSinceMs ??= startMs
     const waitMs = waitLeftMs('read', this.#outage, startMs, requestTimeoutMs)
     let timer = io.timers.after(waitMs, giveUp)

@@ -10,7 +10,7 @@ import {
   type ServerTls,
   type SocketFile,
 } from '../../io/io.ts'
-import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
+import { type HealthCondition, LOADING_DATA, noted } from '../../protocol/cluster/conditions.ts'
 import { isEvicting } from '../../protocol/cluster/eviction-settings.ts'
 import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import { settingsOf } from '../../protocol/cluster/settings.ts'
@@ -62,6 +62,8 @@ export interface ReportsOptions {
   readonly heardBalancers: () => readonly HeardBalancer[]
   readonly whyNoAddress: () => string | null
   readonly linkConditions: () => readonly HealthCondition[]
+  /** Whether another member is known to be loading its data. */
+  readonly isLoading: (id: string) => boolean
   readonly connectionCount: () => number
   /** The memory that the clients' connections hold. */
   readonly clientBytes: () => number
@@ -209,7 +211,7 @@ export class Reports {
   }
 
   status(): ClusterStatus {
-    const { io, serverId, heardBalancers, hasToken } = this.#options
+    const { io, serverId, heardBalancers, hasToken, isLoading } = this.#options
     const status = this.#clusterStatus()
     const refusals = this.#gateway.metrics.recentRefusals(io.clock.monotonicMs())
     const evicts = isEvicting(this.replica?.machine.config.eviction)
@@ -223,11 +225,15 @@ export class Reports {
     const whyNoAddress = this.#options.whyNoAddress()
     return {
       ...status,
+      members: status.members.map((member) =>
+        isLoading(member.id) ? { ...member, alive: true, ...noted([LOADING_DATA]) } : member,
+      ),
       server: serverId(),
       conditions,
       gate: this.transport.status,
       access: this.access,
       ...(hasToken && { hasToken }),
+      ...(this.#gateway.relay?.target && { isRelaying: true }),
       ...(whyNoAddress !== null && { whyNoAddress }),
       ...(this.#options.isStandalone && { isStandalone: true }),
       ...(this.openPorts.length > 0 && { openPorts: this.openPorts }),

@@ -8,14 +8,14 @@
  *
  * It consists of the blocks of keystore/use-blocks.ts.
  */
-import { asError, type Disk, type Io } from '../../../io/io.ts'
+import { asError, type Io } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
 import { replaceFile } from '../../../io/replace-file.ts'
 import { HASHES } from '../../../protocol/cluster/hash-ranges.ts'
 import type { AppliedState } from '../../keystore/applied-state.ts'
 import type { ItemStore } from '../../keystore/item-store.ts'
 import { type ItemUse, usedMsOf } from '../../keystore/item-use.ts'
-import { decodeUses, encodeUses, USE_ENTRY_BYTES } from '../../keystore/use-blocks.ts'
+import { blocksIn, decodeUses, encodeUses, USE_ENTRY_BYTES } from '../../keystore/use-blocks.ts'
 import type { DiskWatch } from '../../limits/disk-watch.ts'
 import type { FileWatch } from '../../log/file-watch.ts'
 import { groupDirectory } from '../../log/group-directory.ts'
@@ -26,6 +26,8 @@ import type { SnapshotExchange } from '../../snapshots/snapshot-exchange.ts'
 
 const NAME = 'use'
 const BLOCK_ITEMS = 4_096
+/** Saving the use of this many items takes no noticeable time. */
+const HURRIED_ITEMS_MAX = 16_384
 /** The interval between saves grows with the items, so that a quiet server writes 12 kB a second at most. */
 const INTERVAL_MS_MIN = 1_000
 const INTERVAL_MS_PER_ITEM = 1
@@ -55,6 +57,7 @@ export interface UseFileOptions {
 export class UseFile {
   readonly #options: UseFileOptions
   #saving: Promise<void> | null = null
+  readonly #cancelled = new AbortController()
   #isRequested = false
   #tail: { readonly uses: TailUses; readonly lastIndex: number } | null
   #last: { readonly atMs: number; readonly useCount: number; readonly createdCount: number }
@@ -94,10 +97,15 @@ export class UseFile {
     })
   }
 
-  /** @param isWanted Whether to save the file once more. */
-  async close(isWanted: boolean): Promise<void> {
+  /**
+   * @param isWanted Whether to save the file once more.
+   * @param isHurried Whether only this stop keeps clients waiting. Other members know the use too.
+   */
+  async close(isWanted: boolean, isHurried: boolean): Promise<void> {
+    if (isHurried && this.#options.state.machine.items.count > HURRIED_ITEMS_MAX)
+      this.#cancelled.abort()
     await this.#saving
-    if (isWanted) await this.#save()
+    if (isWanted && !this.#cancelled.signal.aborted) await this.#save()
   }
 
   #isOutdated(nowMs: number): boolean {
@@ -114,7 +122,7 @@ export class UseFile {
     const { items } = machine
     if (files.loss !== null || space.room !== 'enough') return
     if (space.isTightAfter(USE_ENTRY_BYTES * items.count)) return
-    await saveUses({ io, logger }, directory, items)
+    await saveUses({ io, logger }, directory, items, this.#cancelled.signal)
   }
 }
 
@@ -123,17 +131,19 @@ async function saveUses(
   { io, logger }: SaveContext,
   directory: string,
   items: ItemStore,
+  signal?: AbortSignal,
 ): Promise<void> {
   try {
-    await replaceFile(io.disk, directory, NAME, blocksOf(items))
+    await replaceFile(io.disk, directory, NAME, blocksOf(items, signal))
   } catch (error) {
     logger.debug?.({}, `the use of the items was not saved: ${asError(error).message}`)
     await io.disk.remove(`${directory}/${NAME}.tmp`).catch(() => {})
   }
 }
 
-function* blocksOf(items: ItemStore): Generator<Buffer> {
+function* blocksOf(items: ItemStore, signal?: AbortSignal): Generator<Buffer> {
   for (let first = 0; first < HASHES; ) {
+    signal?.throwIfAborted()
     const { block, last } = encodeUses(items, first, BLOCK_ITEMS)
     first = last + 1
     yield block
@@ -142,7 +152,7 @@ function* blocksOf(items: ItemStore): Generator<Buffer> {
 
 /** Applies the intact blocks of the file, if there is one, to items that have just been loaded. */
 export async function restoreUses(
-  disk: Disk,
+  { disk, timers }: Pick<Io, 'disk' | 'timers'>,
   directory: string,
   items: ItemStore,
 ): Promise<TailUses> {
@@ -154,7 +164,12 @@ export async function restoreUses(
     uses.restore(hash, use)
     if (usedMsOf(use) >= uses.nowMs && tailUses.size < TAIL_USES_MAX) tailUses.set(hash, use)
   }
-  decodeUses(bytes, restore, uses)
+  let blockCount = 0
+  for (const block of blocksIn(bytes)) {
+    // A member relays its clients' requests meanwhile.
+    if (blockCount++ > 0) await new Promise<void>((resolve) => timers.soon(resolve))
+    if (!decodeUses(block, restore, uses)) break
+  }
   items.rerank()
   return tailUses
 }
@@ -166,6 +181,6 @@ export async function carryUses(
   items: ItemStore,
 ): Promise<void> {
   const { io, directory, group, clusterId } = survivor
-  await restoreUses(io.disk, groupDirectory(directory, group, clusterId), items)
+  await restoreUses(io, groupDirectory(directory, group, clusterId), items)
   await saveUses(survivor, groupDirectory(directory, group, newClusterId), items)
 }

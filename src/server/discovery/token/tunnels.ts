@@ -36,6 +36,8 @@ export interface TunnelsOptions {
   readonly hasUsers: boolean
   /** Serves a client, who needs no login if it is trusted. */
   readonly serve: (stream: Stream, isTrusted: boolean) => void
+  /** Absent before protocol 17. */
+  readonly relayServer: { accept(stream: Stream): StreamHandler } | undefined
   readonly facts: () => Omit<MemberFacts, 'hasConnected'>
   readonly sendDatagram: (bytes: Buffer, to: Address) => void
 }
@@ -61,8 +63,9 @@ export class Tunnels {
 
   /** @returns the handler for everything after the stream's first byte. */
   accept(stream: Stream, kind: string): StreamHandler {
-    const { io, serve, hasUsers } = this.#options
+    const { io, serve, hasUsers, relayServer } = this.#options
     if (kind === TUNNEL.check) return this.#acceptCheck(stream)
+    if (kind === TUNNEL.relay && relayServer) return relayServer.accept(stream)
     let handler: StreamHandler = {
       onData: () => {},
       onEnd: () => stream.destroy(),

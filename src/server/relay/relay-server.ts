@@ -1,0 +1,208 @@
+/**
+ * The target's side of relay.ts: executes the requests of members that are starting. Those members have
+ * checked the permissions. The writes of one tunnel keep their order, like those of one connection.
+ */
+import { type Io, type Stream, type StreamHandler, sleep, type Timer } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
+import { ITEM_SIZE_MAX, isCanonical } from '../../protocol/commands/commands.ts'
+import type { ReadsRequest } from '../peers/peer-messages.ts'
+import type { WriteOutcome } from '../peers/peer-outcomes.ts'
+import { readerOf } from '../read/reads.ts'
+import type { Replica } from '../replica/replica.ts'
+import { ClientState, waiterOf } from '../requests/writes.ts'
+import { ReadsForOthers } from '../shards/routing/reads-for-others.ts'
+import { ENDS, REPORT_MS, type RelayMessage, RelayStream } from './relay-stream.ts'
+
+/** A member whose probe has waited this long for its confirmation no longer offers to serve. */
+const UNCONFIRMED_MS = 500
+/** A tunnel is closed after this much silence. */
+const SILENT_MS = 5_000
+/** A tunnel is not read while this much is in flight or unsent. Each write counts at least `WRITE_BYTES`. */
+const HELD_BYTES_MAX = 8 * MIB
+const WRITE_BYTES = 4 * 1024
+/** How long a stop waits for the other members to choose another target. */
+const DRAIN_MS = 1_000
+const DRAIN_POLL_MS = 5
+
+export interface RelayServerOptions {
+  readonly io: Io
+  readonly needsLogin: boolean
+  readonly clusterId: () => string | null
+  /** null unless the replica may serve clients. */
+  readonly replica: () => Replica | null
+}
+
+export class RelayServer {
+  readonly #options: RelayServerOptions
+  readonly #tunnels = new Set<ServedTunnel>()
+  #isStopping = false
+
+  constructor(options: RelayServerOptions) {
+    this.#options = options
+  }
+
+  accept(stream: Stream): StreamHandler {
+    const tunnel = new ServedTunnel(stream, this.#options, () => this.#tunnels.delete(tunnel))
+    this.#tunnels.add(tunnel)
+    if (this.#isStopping) stream.destroy()
+    return tunnel
+  }
+
+  /** Whether that member says that it is loading its data. */
+  isLoading(id: string): boolean {
+    return [...this.#tunnels].some(({ loadingId }) => loadingId === id)
+  }
+
+  /** Resolves once the other members have the outcomes of their writes, and send no more. */
+  async drain(): Promise<void> {
+    const { clock, timers } = this.#options.io
+    const endMs = clock.monotonicMs() + DRAIN_MS
+    this.#isStopping = true
+    for (const tunnel of this.#tunnels) tunnel.announceStop()
+    while (this.#tunnels.size > 0 && clock.monotonicMs() < endMs) await sleep(timers, DRAIN_POLL_MS)
+  }
+
+  close(): void {
+    this.#isStopping = true
+    for (const tunnel of this.#tunnels) tunnel.onEnd()
+  }
+}
+
+class ServedTunnel implements StreamHandler {
+  /** The other member's ID while that member is loading. */
+  loadingId: string | null = null
+  readonly #options: RelayServerOptions
+  readonly #socket: Stream
+  readonly #stream: RelayStream
+  readonly #onClosed: () => void
+  readonly #client = new ClientState()
+  #timer: Timer | null = null
+  #inFlightBytes = 0
+  #isPaused = false
+  #isStopping = false
+  /** The result of the last probe, which is a read of no keys. */
+  #isConfirmed = false
+  /** For how long the present probe has waited; null if there is none. */
+  #probedMs: number | null = null
+
+  constructor(socket: Stream, options: RelayServerOptions, onClosed: () => void) {
+    this.#options = options
+    this.#socket = socket
+    this.#stream = new RelayStream(socket, options.io.timers)
+    this.#onClosed = onClosed
+    this.#tick()
+  }
+
+  onData(chunk: Buffer): void {
+    this.#stream.receive(chunk, (message) => this.#handle(message))
+    this.#limitInput()
+  }
+
+  onDrain(): void {
+    this.#limitInput()
+  }
+
+  onEnd(): void {
+    this.#stream.flush()
+    this.#stream.destroy()
+  }
+
+  onClose(): void {
+    this.#timer?.cancel()
+    this.#onClosed()
+  }
+
+  announceStop(): void {
+    this.#isStopping = true
+    if (this.#options.replica()) this.#report()
+    else this.onEnd()
+  }
+
+  #tick(): void {
+    this.#timer = this.#options.io.timers.after(REPORT_MS, () => this.#tick())
+    if (++this.#stream.silentCount * REPORT_MS > SILENT_MS) return this.#stream.destroy()
+    this.#limitInput()
+    if (this.#probedMs === null) return this.#probe()
+    this.#probedMs += REPORT_MS
+    if (this.#probedMs >= UNCONFIRMED_MS) this.#isConfirmed = false
+    this.#report()
+  }
+
+  #probe(): void {
+    const replica = this.#options.replica()
+    if (!replica) return
+    const done = (failure: string | null): void => {
+      this.#probedMs = null
+      this.#isConfirmed = failure === null
+      this.#report()
+    }
+    this.#probedMs = 0
+    replica.barrier(readerOf(done, undefined, () => []))
+  }
+
+  #report(): void {
+    const { needsLogin, clusterId } = this.#options
+    const replica = this.#options.replica()
+    const cluster = clusterId()
+    if (!replica || cluster === null) return
+    const { raft, machine } = replica
+    this.#stream.report({
+      type: 'targetState',
+      cluster,
+      term: raft.term,
+      isLeader: raft.role === 'leader',
+      isServing: this.#isConfirmed && !this.#isStopping,
+      isStopping: this.#isStopping,
+      needsLogin,
+      appliedIndex: machine.appliedIndex,
+      logTimeMs: Math.floor(raft.logTimeMs),
+      itemSizeMax: raft.config.itemSizeMax ?? ITEM_SIZE_MAX,
+      members: raft.config.members,
+    })
+  }
+
+  #handle(message: RelayMessage): void {
+    switch (message.type) {
+      case 'relaying':
+        this.loadingId = message.isLoading ? message.server : null
+        break
+      case 'reads':
+        this.#read(message)
+        break
+      case 'forward':
+        for (const { id, command } of message.requests) this.#write(id, command)
+        break
+    }
+  }
+
+  #read(request: ReadsRequest): void {
+    const replica = this.#options.replica()
+    if (!replica) return this.onEnd()
+    new ReadsForOthers(replica).answer(request, (answer) => {
+      this.#stream.send({ type: 'readsResp', ...ENDS, id: request.id, ...answer })
+    })
+  }
+
+  #write(id: number, command: Buffer): void {
+    const replica = this.#options.replica()
+    const bytes = Math.max(command.length, WRITE_BYTES)
+    const done = (outcome: WriteOutcome): void => {
+      this.#inFlightBytes -= bytes
+      this.#stream.send({ type: 'forwardResp', ...ENDS, results: [{ id, outcome }] })
+      this.#limitInput()
+    }
+    this.#inFlightBytes += bytes
+    if (!replica) return done({ kind: 'notStored', why: 'the member that was asked has stopped' })
+    if (!isCanonical(command)) return done({ kind: 'notStored', why: 'not a command' })
+    // The client may have asked for no reply.
+    replica.write(command, { ...waiterOf(this.#client, done), isUnanswered: true })
+  }
+
+  #limitInput(): void {
+    const isFull = this.#inFlightBytes + this.#socket.bufferedBytes >= HELD_BYTES_MAX
+    if (isFull === this.#isPaused) return
+    this.#isPaused = isFull
+    if (isFull) this.#socket.pause()
+    else this.#socket.resume()
+  }
+}

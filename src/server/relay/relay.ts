@@ -1,0 +1,205 @@
+/**
+ * Has another member, the target, execute the reads and writes of this token member's clients, from
+ * the start of the process until its own replica has caught up once. The connections stay here, with
+ * their logins, permissions and limits. See docs/internals/design/token-clusters.md.
+ *
+ * Invariants:
+ *
+ * - A write is sent once, so it takes effect at most once.
+ * - A connection has writes in flight in only one place: at one target, or at this server's replica.
+ * - After an unknown outcome, a connection starts no further write, which the lost write could overtake.
+ */
+import type { PeerTransport } from '../../auth/peer-transport.ts'
+import { type Address, addressText, type Io } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
+import { peerAddressOf } from '../../protocol/cluster/token.ts'
+import { memberOf } from '../raft/config.ts'
+import type { Replica } from '../replica/replica.ts'
+import type { ClientState, Waiter } from '../requests/writes.ts'
+import { RelayLink } from './relay-link.ts'
+import { REPORT_MS, type TargetState } from './relay-stream.ts'
+import { RelayedReads } from './relayed-reads.ts'
+import { mayRelayTo, type OwnFacts } from './target-rules.ts'
+
+/** How long requests wait for a target although this server has a replica. An election takes less. */
+const TARGET_WAIT_MS = 1_000
+const RECONNECT_MS = 500
+const ADDRESSES_MAX = 64
+
+export interface MemberRelayOptions {
+  readonly io: Io
+  readonly logger: Logger
+  readonly transport: PeerTransport
+  readonly requestTimeoutMs: number
+  readonly own: () => OwnFacts
+  readonly isLoading: () => boolean
+  /** null while this server has no replica that may serve. */
+  readonly replica: () => Replica | null
+  /** Called when the result of `wayOf` may have changed. */
+  readonly onChange: () => void
+  readonly onTimeout: () => void
+}
+
+/** Where a request is executed, unless it has to wait. */
+export type Way = 'relay' | 'replica' | 'wait'
+
+export class MemberRelay {
+  readonly reads: RelayedReads
+  /** The last report of any target. */
+  targetState: TargetState | null = null
+  /** When there last was a target, or when the relay began. */
+  servedMs: number
+  readonly #options: MemberRelayOptions
+  /** By address. All members get a tunnel, so that they know that this server is loading. */
+  readonly #links = new Map<string, RelayLink>()
+  /** The connections that have relayed writes in flight. */
+  readonly #writers = new Map<ClientState, { readonly link: RelayLink; count: number }>()
+  #target: RelayLink | null = null
+  #isEnded = false
+
+  constructor(options: MemberRelayOptions) {
+    const { io } = options
+    this.#options = options
+    this.servedMs = io.clock.monotonicMs()
+    this.reads = new RelayedReads({
+      ...options,
+      logTimeMs: () => this.targetState?.logTimeMs ?? 0,
+      stream: () => this.#target?.stream ?? null,
+    })
+    io.timers.after(REPORT_MS, () => this.#tick())
+  }
+
+  /** The target's peer address; null if there is no target. */
+  get target(): Address | null {
+    return this.#target?.address ?? null
+  }
+
+  /** Whether all connections have returned to the replica. */
+  get isOver(): boolean {
+    return this.#isEnded && this.#writers.size === 0
+  }
+
+  /** @param client Given for a write. */
+  wayOf(client?: ClientState): Way {
+    const writer = client && this.#writers.get(client)
+    if (writer && writer.link !== this.#target) return 'wait'
+    if (this.#isEnded) return 'replica'
+    return this.#target ? 'relay' : 'wait'
+  }
+
+  /** Requires the way `relay`. @param command Valid only during the call. */
+  write(command: Buffer, waiter: Waiter): void {
+    const { client } = waiter
+    const writer = this.#writers.get(client) ?? { link: this.#target as RelayLink, count: 0 }
+    this.#writers.set(client, writer)
+    writer.count++
+    writer.link.write(command, (outcome) => {
+      if (outcome.kind === 'unknown') client.loseOrder()
+      // While the write still counts, the writes that `done` starts queue behind those that wait.
+      waiter.done(outcome)
+      if (--writer.count > 0) return
+      this.#writers.delete(client)
+      this.reads.askSoon()
+      if (writer.link !== this.#target) this.#options.onChange()
+    })
+  }
+
+  /** @param address A peer address at which a member may be. */
+  consider(address: Address): void {
+    if (!this.#links.has(addressText(address)) && this.#links.size < ADDRESSES_MAX)
+      this.#connect(address)
+  }
+
+  #connect(address: Address): void {
+    if (this.#isEnded) return
+    const { io, own } = this.#options
+    const link = new RelayLink(address, {
+      ...this.#options,
+      onState: ({ members }) => {
+        this.update()
+        for (const member of members)
+          if (member.id !== own().id) this.consider(peerAddressOf(member))
+      },
+      onItems: (answer) => this.reads.receive(answer),
+      onClosed: () => {
+        this.update()
+        if (!this.#isEnded) io.timers.after(RECONNECT_MS, () => this.#connect(address))
+      },
+    })
+    this.#links.set(addressText(address), link)
+    this.#report(link)
+  }
+
+  #report({ stream }: RelayLink): void {
+    const { own, isLoading } = this.#options
+    stream.report({ type: 'relaying', server: own().id, isLoading: isLoading() })
+  }
+
+  get #openLinks(): RelayLink[] {
+    return [...this.#links.values()].filter(({ isClosed }) => !isClosed)
+  }
+
+  #tick(): void {
+    const { io } = this.#options
+    const nowMs = io.clock.monotonicMs()
+    for (const link of this.#openLinks) {
+      this.#report(link)
+      link.tick(nowMs)
+      if (this.#isEnded) link.closeIfIdle()
+    }
+    this.update()
+    this.reads.expire(nowMs)
+    this.reads.askSoon()
+    if (!this.isOver) io.timers.after(REPORT_MS, () => this.#tick())
+  }
+
+  /** Chooses the target, or ends the relay. */
+  update(): void {
+    if (this.#isEnded) return
+    const { io, logger, onChange } = this.#options
+    const nowMs = io.clock.monotonicMs()
+    const target = this.#chooseTarget()
+    if (this.#isReplicaBetter(target?.state ?? null, nowMs)) {
+      if (this.targetState) logger.info({}, 'serving clients from the data of this server now')
+      return this.end()
+    }
+    if (target) {
+      const where = addressText(target.address)
+      if (!this.targetState)
+        logger.info({}, `serving clients through ${where} until this server has caught up`)
+      this.targetState = target.state
+      this.servedMs = nowMs
+    }
+    if (target === this.#target) return
+    this.#target = target
+    this.reads.askAgain()
+    onChange()
+  }
+
+  /** The leader saves a round trip. */
+  #chooseTarget(): RelayLink | null {
+    const own = this.#options.own()
+    const usable = this.#openLinks.filter(({ state }) => state && mayRelayTo(state, own))
+    const present = usable.find((link) => link === this.#target)
+    return usable.find(({ state }) => state?.isLeader) ?? present ?? usable[0] ?? null
+  }
+
+  #isReplicaBetter(target: TargetState | null, nowMs: number): boolean {
+    const replica = this.#options.replica()
+    if (!replica) return false
+    const { raft, machine, policy } = replica
+    if (raft.role === 'leader') return true
+    const follows = raft.leaderId !== null && memberOf(machine.config, raft.id) !== undefined
+    if (follows && policy.mayPin) return true
+    if (!target) return this.#openLinks.length === 0 || nowMs >= this.servedMs + TARGET_WAIT_MS
+    return follows && !replica.isLoadingSnapshot && machine.appliedIndex >= target.appliedIndex
+  }
+
+  /** Relays no further request. The writes in flight still get their outcomes. */
+  end(): void {
+    this.#isEnded = true
+    this.#target = null
+    for (const link of this.#openLinks) link.closeIfIdle()
+    this.#options.onChange()
+  }
+}
