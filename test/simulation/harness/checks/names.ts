@@ -103,6 +103,8 @@ export const INVARIANTS = [
   'a copy keeps the writes that the cluster has lost',
   'no detected copy votes beside its original',
   'a clone draws no traffic away from its original',
+  'a loading member serves its clients',
+  'a relayed connection keeps its order',
   'a short cut causes no error',
   'calls fail at once in a long outage',
   'calls work again as soon as there is a leader',

@@ -251,6 +251,11 @@ export class ServerProcess extends Process {
     return this.host.isUp ? (this.#created?.replica ?? null) : null
   }
 
+  /** The peer address of the member that executes its clients' requests. */
+  get relayTarget() {
+    return this.#created?.gateway.relay?.target ?? null
+  }
+
   protected get whyNoReplica(): string | undefined {
     return this.#created?.gateway.whyNoReplica
   }
@@ -362,14 +367,16 @@ export class ServerProcess extends Process {
   /** Shuts down gracefully, as on SIGTERM. */
   stopCleanly(downMs: number): void {
     const { server, host, world } = this
-    if (!server) return
+    const relaying = this.relayTarget && this.#created
+    if (!server && !relaying) return
     const { epoch } = host
     world.trace(host.name, () => 'is asked to stop')
     world.hasPromises = true
     const end = () => {
       if (host.epoch === epoch && host.isUp) this.kill(downMs)
     }
-    server.stop().then(end, end)
+    const stopped = server?.stop() ?? relaying?.abandonStart()
+    stopped?.then(end, end)
   }
 
   stopped(): void {

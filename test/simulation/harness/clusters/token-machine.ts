@@ -46,6 +46,8 @@ export class Machine extends ServerProcess {
   startOptions: StartOptions = { evicts: false }
   /** `--max-voters` and `--evict-after`, if they are given. */
   membership: MembershipRules | undefined
+  /** Further options of a member, such as its users. */
+  memberOptions: ServerProcess['overrides'] = {}
   /** The server's ID when its disk was last replaced by a copy. */
   copiedId: string | null = null
   /** Oldest first. */
@@ -134,6 +136,7 @@ export class Machine extends ServerProcess {
       ...role,
       readToken: async () => this.token ?? token,
       isOnlyAddress: true,
+      ...this.memberOptions,
       ...(this.membership && { membership: this.membership }),
     }
     const identity = await identityIn(io.disk, DATA)

@@ -199,11 +199,11 @@ function checkNoUsurper(copies: readonly Machine[], id: Image['id']): void {
   if (usurper) fail('no detected copy votes beside its original', usurper.host.name)
 }
 
-/** No member connects to a clone that still has the ID of its original. */
+/** No member connects to a clone that still has the ID of its original. A relay tunnel is for no ID. */
 function checkNoTraffic({ network }: Site, clones: readonly Machine[], id: Image['id']): void {
   for (const { host, peerPort } of clones.filter((clone) => clone.id === id)) {
     const isDialed = [...network.streams].some(
-      ({ remote }) => remote.host === host.name && remote.port === peerPort,
+      ({ remote, isRelay }) => !isRelay && remote.host === host.name && remote.port === peerPort,
     )
     if (isDialed) fail('a clone draws no traffic away from its original', host.name)
   }

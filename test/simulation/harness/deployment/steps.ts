@@ -7,6 +7,7 @@ import * as images from './images.ts'
 import * as recoveries from './recoveries.ts'
 import * as shutdowns from './shutdowns.ts'
 import type { Site } from './site.ts'
+import { startSlowly } from './slow-starts.ts'
 
 const MACHINES_MAX = 5
 
@@ -41,6 +42,7 @@ const ROWS = {
     take: shutdowns.overlapShutdowns,
     weightAt: (count) => (count === 3 ? 1 : 0),
   },
+  'slow start': { take: startSlowly, isTimed: true, weightAt: from(2, 5) },
   'short cut': { take: cuts.cutBriefly, isTimed: true, weightAt: from(2, 3) },
   'long cut': { take: cuts.cutForLong, isTimed: true, weightAt: from(2, 2) },
   replacement: { take: changes.replace, weightAt: from(2, 2) },

@@ -20,6 +20,7 @@ import type {
 } from '../../../../src/io/io.ts'
 import '../../../support/protocol/poison-loans.ts'
 import { DATAGRAM_BYTES_MAX } from '../../../../src/protocol/cluster/parts.ts'
+import { TUNNEL } from '../../../../src/protocol/cluster/tunnel.ts'
 import { fail } from '../checks/invariants.ts'
 import type { Keyring } from '../faults/keyring.ts'
 import { AddressPlan } from './address-plan.ts'
@@ -351,6 +352,8 @@ export class SimStream implements Stream {
   isClosed = false
   /** While set, this end sends nothing. */
   isStalled = false
+  /** Whether this end has opened a relay tunnel. */
+  isRelay = false
   readonly #network: SimNetwork
   #handler: StreamHandler | null = null
   #isOpen = false
@@ -405,6 +408,7 @@ export class SimStream implements Stream {
   }
 
   write(chunk: Uint8Array | string): boolean {
+    if (chunk === TUNNEL.relay) this.isRelay = true
     return this.writeAll([typeof chunk === 'string' ? Buffer.from(chunk, 'latin1') : chunk])
   }
 

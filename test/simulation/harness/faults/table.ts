@@ -17,6 +17,7 @@ import * as leases from './actions/leases.ts'
 import * as migrations from './actions/migrations.ts'
 import * as network from './actions/network.ts'
 import * as processes from './actions/processes.ts'
+import { disturbRelay } from './actions/relays.ts'
 import { loadSlowly } from './actions/slow-loading.ts'
 import { strandReaders } from './actions/stranded-readers.ts'
 import { onAll, onAny, onBalancer, onLeader, onRunning, type Strike } from './actions/targets.ts'
@@ -51,6 +52,7 @@ const every = (...pauseMs: [number, number]): Trigger => ({ kind: 'periodic', pa
 const at = (event: FaultEvent): Trigger => ({ kind: 'event', event })
 
 const PEERS: Need = ({ topology }) => topology.kind !== 'standalone'
+const TOKEN: Need = ({ topology }) => topology.kind === 'token'
 const BALANCER: Need = ({ topology }) => topology.balancers > 0
 const SHARDS: Need = ({ topology }) => topology.shards > 1
 const SPARE_SERVERS: Need = ({ topology }) => topology.servers > 3
@@ -81,6 +83,7 @@ const ROWS = {
   'return under load': row(RANDOM, processes.returnUnderLoad, PEERS),
   'scale down': row(RANDOM, processes.scaleDown, SPARE_SERVERS),
   'slow loading': row(RANDOM, loadSlowly),
+  'disturbed relay': row(RANDOM, disturbRelay, TOKEN),
 
   // Load balancers
   'balancer kill': row(RANDOM, onBalancer(processes.kill), BALANCER),

@@ -39,6 +39,7 @@ export type Action =
   | 'removal'
   | 'replacement'
   | 'new address'
+  | 'slow start'
   | 'scaling in'
   | 'shutdown and return'
   | 'late address'

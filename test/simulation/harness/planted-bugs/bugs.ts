@@ -10,6 +10,7 @@ import { MEMBER_BUGS } from './areas/members.ts'
 import { OUTAGE_BUGS } from './areas/outages.ts'
 import { PROCEDURE_BUGS } from './areas/procedures.ts'
 import { RAFT_BUGS } from './areas/raft.ts'
+import { RELAY_BUGS } from './areas/relays.ts'
 import { SHARD_BUGS } from './areas/shards.ts'
 import { STORAGE_BUGS } from './areas/storage.ts'
 import { VOLATILE_BUGS } from './areas/volatile.ts'
@@ -28,6 +29,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   OUTAGE_BUGS,
   PROCEDURE_BUGS,
   RAFT_BUGS,
+  RELAY_BUGS,
   SHARD_BUGS,
   STORAGE_BUGS,
   VOLATILE_BUGS,

@@ -1,0 +1,274 @@
+/** A member that loads or catches up has another member execute its clients' requests. */
+import { beforeEach, describe, expect, test } from 'vitest'
+import { diagnose } from '../../../src/admin/diagnosis.ts'
+import { observe } from '../../../src/admin/observe.ts'
+import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
+import { connect } from '../../../src/client/client.ts'
+import { SINCE } from '../../../src/protocol/cluster/versions.ts'
+import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
+import type { ServerOptions } from '../../../src/server/options.ts'
+import { usersOf } from '../../support/auth/users.ts'
+import { replyPackets, requestPacket, word } from '../../support/protocol/packets.ts'
+import { CountingClient } from '../harness/clients/counting-client.ts'
+import { CLIENT_PORT } from '../harness/clusters/processes.ts'
+import { SETTINGS } from '../harness/clusters/small-cluster.ts'
+import type { Machine } from '../harness/clusters/token-machine.ts'
+import { within } from '../harness/clusters/with-library.ts'
+import { set } from '../harness/clusters/with-proxy.ts'
+import { Host } from '../harness/environment/host.ts'
+import { repliesWithin } from '../replies-within.ts'
+import { ScriptedSite } from './scripted-site.ts'
+
+const SESSION = 'VALUE session 0 4\r\nkept\r\nEND\r\n'
+
+let site: ScriptedSite
+let io: ReturnType<Host['boot']>
+let member: Machine
+
+beforeEach(() => {
+  site = new ScriptedSite()
+  site.settings = { ...SETTINGS, timing: 'shipped' }
+  io = new Host(site.cluster.world, site.cluster.network, 'application').boot()
+})
+
+async function grow(count: number) {
+  await site.grow(count)
+  member = site.followers[0] as Machine
+}
+
+async function restartSlowly(machine = member) {
+  machine.host.isLoadDelayed = () => true
+  machine.kill(0)
+  await site.cluster.pass(300)
+}
+
+async function finishLoading() {
+  member.host.isLoadDelayed = () => false
+  await site.until(() => member.server?.gateway.relay === null)
+}
+
+function say(requests: string, ms = 300) {
+  return repliesWithin(ms, site.cluster, member, requests)
+}
+
+function stallTunnels(isStalled: boolean) {
+  for (const stream of site.cluster.network.streams)
+    if (stream.isRelay) stream.isStalled = isStalled
+}
+
+/** @returns the longest wait of clients that stream requests while `act` runs. */
+async function expectUnnoticed(act: () => unknown) {
+  const { world } = site.cluster
+  const clients = [1, 2, 3, 4].map((at) => new CountingClient(world, io, member.host, `n${at}`))
+  await site.cluster.pass(300)
+  await act()
+  await site.cluster.pass(1_000)
+  for (const client of clients)
+    expect(client).toMatchObject({ error: null, violation: null, isClosed: false })
+  for (const client of clients) client.isStopped = true
+  await site.until(() => clients.every(({ isAllAnswered }) => isAllAnswered))
+  return Math.max(...clients.map(({ longestWaitMs }) => longestWaitMs))
+}
+
+describe('a loading member', () => {
+  test.each([2, 3])('of %i answers the text, meta and binary protocols', async (count) => {
+    await grow(count)
+    await restartSlowly()
+    expect(
+      await say('set n 0 0 1 noreply\r\n1\r\nincr n 2\r\ngat 50 n absent\r\nget session\r\n'),
+    ).toBe(`3\r\nVALUE n 0 1\r\n3\r\nEND\r\n${SESSION}`)
+    expect(await say('mg n t v\r\nmd n I\r\nmg n\r\nmg n\r\nmg new N30 t\r\nmn\r\n')).toBe(
+      'VA 1 t50\r\n3\r\nHD\r\nHD X W\r\nHD Z X\r\nHD t30 W\r\nMN\r\n',
+    )
+    const packets = [
+      requestPacket(OPCODE.set, { key: 'a b', extras: word(0) + word(0), value: 'v' }),
+      requestPacket(OPCODE.getAndTouch, { key: 'a b', extras: word(60) }),
+      requestPacket(OPCODE.flush),
+      requestPacket(OPCODE.get, { key: 'a b' }),
+    ]
+    expect(replyPackets(await say(packets.join('')))).toMatchObject([
+      { status: 0 },
+      { status: 0, value: 'v' },
+      { status: 0 },
+      { status: 1 },
+    ])
+    expect(member.replica).toBeNull()
+  })
+
+  test('answers a get of more keys and bytes than one fetch has', async () => {
+    await grow(3)
+    await restartSlowly()
+    const value = 'v'.repeat(600_000)
+    await say(set('large', value), 1_000)
+    const replies = await say(`get large ${'session '.repeat(1_500)}large large\r\n`, 3_000)
+    expect([replies.split(value).length, replies.split('kept').length]).toEqual([4, 1_501])
+  })
+
+  test('serves the library', async () => {
+    await grow(3)
+    await restartSlowly()
+    const use = async () => {
+      const client = await connect({ servers: [`${member.host.name}:${CLIENT_PORT}`] }, { io })
+      await client.set('user', 'alice')
+      return String(await client.get('user'))
+    }
+    expect(await within(site.cluster, 500, use())).toBe('alice')
+  })
+
+  test('finds a target although its token names only itself', async () => {
+    await grow(3)
+    member = site.machines[0] as Machine
+    await restartSlowly()
+    await site.cluster.pass(500)
+    expect(await say('get session\r\n')).toBe(SESSION)
+  })
+
+  test('is reported as loading by every member, and lets no other member stop', async () => {
+    await grow(3)
+    await restartSlowly()
+    await site.cluster.pass(5_000)
+    for (const { host } of site.machines) {
+      const asked = [{ host: host.name, port: CLIENT_PORT }]
+      const access = { asked, whom: 'server', io, servers: io } as const
+      const observation = await within(site.cluster, 3_000, observe(access))
+      const codes = diagnose(observation).map(({ code }) => code)
+      expect(codes).toEqual(['serverStarting'])
+      expect(whyNoneMayStop(observation)).toContain('starting')
+    }
+    expect(member.server).toBeNull()
+    expect(await say('get-local session\r\n')).toContain('loading its data')
+  })
+
+  test('keeps its port closed while the others have no majority', async () => {
+    await grow(3)
+    site.followers[1]?.retire()
+    await restartSlowly()
+    await site.cluster.pass(2_000)
+    expect(await say('version\r\n')).toBe('')
+    await finishLoading()
+    expect(await say('get session\r\n')).toBe(SESSION)
+  })
+
+  test('keeps its port closed beside members that are too old', async () => {
+    site.prepare = (machine) => {
+      machine.olderProtocol = SINCE.relay - 1
+    }
+    await grow(3)
+    member.olderProtocol = undefined
+    await restartSlowly()
+    expect(await say('version\r\n')).toBe('')
+    await finishLoading()
+    expect(await say('get session\r\n')).toBe(SESSION)
+  })
+
+  test('fails requests in time once the others have lost their majority', async () => {
+    await grow(3)
+    await restartSlowly()
+    site.followers[1]?.retire()
+    const ms = SETTINGS.requestTimeoutMs + 500
+    expect(await say('get session\r\n', ms)).toMatch(/^SERVER_ERROR/)
+    expect(await say(set('a', 'b'), ms)).toMatch(/^SERVER_ERROR not stored/)
+    expect(await say('get session\r\n', 50)).toMatch(/^SERVER_ERROR/)
+  })
+
+  test('answers its requests in flight, and stops without waiting for its data', async () => {
+    await grow(3)
+    await restartSlowly()
+    stallTunnels(true)
+    const connection = site.cluster.connect(member)
+    connection.send(`${set('a', 'b')}get session\r\n`)
+    await site.cluster.pass(50)
+    member.stopCleanly(60_000)
+    await site.cluster.pass(200)
+    stallTunnels(false)
+    await site.cluster.pass(1_000)
+    expect([connection.replies, member.host.isUp]).toEqual([`STORED\r\n${SESSION}`, false])
+  })
+})
+
+describe('a connection', () => {
+  test('returns to the replica without a pause', async () => {
+    await grow(3)
+    await restartSlowly()
+    expect(await expectUnnoticed(finishLoading)).toBeLessThan(150)
+  })
+
+  test('returns only once its relayed writes have ended', async () => {
+    await grow(3)
+    await restartSlowly()
+    await expectUnnoticed(async () => {
+      stallTunnels(true)
+      await site.cluster.pass(100)
+      member.host.isLoadDelayed = () => false
+      await site.cluster.pass(600)
+      expect(await say(set('other', 'client'), 100)).toBe('STORED\r\n')
+      stallTunnels(false)
+    })
+  })
+
+  test('outlasts the graceful stop of the target', async () => {
+    await grow(5)
+    await restartSlowly()
+    expect(await expectUnnoticed(() => site.leader?.stopCleanly(60_000))).toBeLessThan(500)
+  })
+
+  test('outlasts the death of the target, unless it has a write in flight', async () => {
+    await grow(5)
+    await restartSlowly()
+    const [reader, writer] = [site.cluster.connect(member), site.cluster.connect(member)]
+    stallTunnels(true)
+    reader.send('get session\r\n')
+    writer.send(`${set('a', 'first')}get a\r\n${set('a', 'second')}`)
+    await site.cluster.pass(50)
+    site.leader?.retire()
+    stallTunnels(false)
+    await site.cluster.pass(1_500)
+    expect(reader.replies).toBe(SESSION)
+    expect(writer.replies).toMatch(/^SERVER_ERROR outcome unknown.*\r\n$/)
+    expect(await say('get a\r\n')).toBe('END\r\n')
+  })
+})
+
+test('a machine that joins serves before it has received the data', async () => {
+  await grow(3)
+  for (let at = 0; at < 8; at++) await say(set(`page${at}`, 'p'.repeat(500_000)))
+  site.prepare = ({ host }) => {
+    host.isLoadDelayed = () => true
+  }
+  member = site.join()
+  await site.cluster.pass(500)
+  expect(await expectUnnoticed(finishLoading)).toBeLessThan(300)
+})
+
+describe('with logins', () => {
+  const LOGIN = 'set auth 0 0 11\r\nshop secret\r\n'
+
+  async function restartAll(options: Partial<ServerOptions>, machines: readonly Machine[]) {
+    for (const machine of machines) {
+      machine.memberOptions = options
+      machine.kill(0)
+      await site.cluster.pass(2_000)
+    }
+  }
+  const guarded = () => ({ users: usersOf('users 2', 'shop write session* secret') })
+
+  test("a user has only that user's permissions", async () => {
+    await grow(3)
+    await restartAll(guarded(), site.machines)
+    await restartSlowly()
+    await site.cluster.pass(1_000)
+    expect(await say('get session\r\n')).toContain('unauthenticated')
+    expect(await say(`${LOGIN}get session\r\n`)).toBe(`STORED\r\n${SESSION}`)
+    for (const request of ['get other\r\n', set('other', 'v'), 'flush_all\r\n'])
+      expect(await say(LOGIN + request)).toContain('access denied')
+  })
+
+  test('a member without users does not expose members that require a login', async () => {
+    await grow(3)
+    const others = site.machines.filter((machine) => machine !== member)
+    await restartAll(guarded(), others)
+    await restartSlowly()
+    await site.cluster.pass(2_000)
+    expect(await say('get session\r\n')).toBe('')
+  })
+})
