@@ -18,7 +18,6 @@ const SETTINGS = '/etc/raftcached/serve.env'
 const DROP_IN = '/run/systemd/system/raftcached-serve.service.d'
 /** These tests assert no speed. */
 const CLIENT_TIMEOUT_MS = 30_000
-const PIPELINE_DEPTH = 200
 
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('on Debian 13', defineTests)
 
@@ -118,20 +117,11 @@ function replyAfter(machine: FleetMachine, commands: string): Promise<string> {
 }
 
 async function underLoad(machines: readonly FleetMachine[], work: () => Promise<void>) {
-  // Each member applies every write, and all share the cores, so the total work stays the same.
-  const depth = Math.floor(PIPELINE_DEPTH / machines.length ** 2)
   const programs = { py: PYTHON, mjs: process.execPath }
   const clients = machines.flatMap(({ network, name }) =>
     Object.entries(programs).map(([extension, program]) => {
       const script = join(import.meta.dirname, `persistent-clients.${extension}`)
-      const args = [
-        `--net=${network.path}`,
-        program,
-        script,
-        name,
-        `${CLIENT_TIMEOUT_MS}`,
-        `${depth}`,
-      ]
+      const args = [`--net=${network.path}`, program, script, name, `${CLIENT_TIMEOUT_MS}`]
       const client = spawn('nsenter', args, { stdio: ['pipe', 'pipe', 'inherit'] })
       onTestFinished(() => void client.kill())
       return client

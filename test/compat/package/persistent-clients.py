@@ -8,7 +8,7 @@ import time
 import pylibmc
 
 NAME = sys.argv[1]
-DEPTH = int(sys.argv[3])
+DEPTH = 200
 stopping = threading.Event()
 result = {"errors": [], "sessions": 0, "counter": 0}
 

@@ -25,8 +25,8 @@ beforeEach(() => {
   cluster = stopAfterTest(new TestTokenCluster())
 })
 
-async function addReleased(): Promise<ServerProcess> {
-  return cluster.addServer(placeOf(await buildRelease('4312e6b')))
+async function addReleased(release = '4312e6b'): Promise<ServerProcess> {
+  return cluster.addServer(placeOf(await buildRelease(release)))
 }
 
 /** @returns the sessions that the first machine had before the others joined. */
@@ -85,10 +85,14 @@ async function awaitTraffic({ entries }: HistoryWithErrors): Promise<void> {
   }
 }
 
-test(
-  'a token cluster of release 4312e6b upgrades under load, and refuses and loses nothing',
-  async () => {
-    const machines = [await addReleased(), await addReleased(), await addReleased()] as const
+test.each(['4312e6b', 'fa9f6ed'])(
+  'a token cluster of release %s upgrades under load, and refuses and loses nothing',
+  async (release) => {
+    const machines = [
+      await addReleased(release),
+      await addReleased(release),
+      await addReleased(release),
+    ] as const
     const sessions = await form(machines[0])
     const token = readFileSync(tokenOf(machines[0]))
     for (const machine of machines) {

@@ -72,6 +72,7 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['a38a0b3', 1, 'without'],
   ['4312e6b', 1, 'without'],
   ['ceb7893', 1, 'without'],
+  ['fa9f6ed', 1, 'without'],
 ]
 if (HAS_LONG_TESTS) {
   UPGRADES.push(
@@ -82,6 +83,7 @@ if (HAS_LONG_TESTS) {
     ['a38a0b3', 2, 'without'],
     ['4312e6b', 2, 'without'],
     ['ceb7893', 2, 'without'],
+    ['fa9f6ed', 2, 'without'],
   )
 }
 
