@@ -30,7 +30,9 @@ import {
 
 const WALL_MS = 1_000_000
 const DELIVERIES_MAX = 10_000
-const RUN_STEP_MS = 10
+export const RUN_STEP_MS = 10
+/** The distance between the holder numbers of two processes, each of which counts up from its own. */
+const HOLDER_STEP = 1_000
 
 interface Server {
   readonly id: string
@@ -61,6 +63,9 @@ export class RaftCluster {
   #commitDelayMs = 0
   #batchBytes = 0
   #network: Message<TestEntry>[] = []
+  /** Messages that `delay` has taken off the network, until `release`. */
+  readonly #delayed: Message<TestEntry>[] = []
+  #bootCount = 0
   readonly #cut = new Set<string>()
   #lines: string[] = []
   #detail: Detail = 'messages'
@@ -72,6 +77,11 @@ export class RaftCluster {
     if (command === 'run' || command === 'elect') this.#detail = 'events'
     this.#run(command, args)
     return this.#lines.join('\n') || 'ok'
+  }
+
+  /** The cores of the servers that are running. */
+  get cores(): Raft<TestEntry>[] {
+    return [...this.#servers.values()].flatMap(({ raft }) => raft ?? [])
   }
 
   #run(command: string, args: readonly string[]): void {
@@ -128,6 +138,15 @@ export class RaftCluster {
         })
       case 'lease':
         return this.#describeLease(this.#server(id))
+      case 'asklease':
+        return this.#act(id, (raft) => {
+          const { nowMs, wallMs } = this.#server(id)
+          if (!raft.askForLease(nowMs, wallMs)) this.#say('no request')
+        })
+      case 'returnlease':
+        return this.#act(id, (raft) => raft.returnLease())
+      case 'stepdown':
+        return this.#act(id, (raft) => raft.stepDown())
       case 'lost':
         return this.#act(id, (raft) => raft.outgoingLost(rest[0] ?? ''))
       case 'closed':
@@ -138,6 +157,13 @@ export class RaftCluster {
         return args.length === 0 ? this.#deliverAll() : this.#deliverSome(args)
       case 'drop':
         return this.#drop(args)
+      case 'delay':
+        this.#delayed.push(...this.#take(args))
+        return
+      case 'release':
+        if (this.#delayed.length === 0) this.#say('nothing to deliver')
+        for (const message of this.#delayed.splice(0)) this.#deliver(message)
+        return
       case 'cut':
         for (const other of this.#servers.keys()) {
           if (args.includes(other)) continue
@@ -241,7 +267,7 @@ export class RaftCluster {
     const { id, hardState, nowMs, wallMs } = server
     server.raft = new Raft<TestEntry>({
       id,
-      holder: 0,
+      holder: HOLDER_STEP * ++this.#bootCount,
       hardState,
       log: { ...logState(server.disk, commitIndex), repairTarget: server.owed },
       nowMs,
@@ -417,13 +443,17 @@ export class RaftCluster {
   }
 
   /** `deliver <from>-><to> [type] [count]`: delivers the messages now in flight on that link. */
-  #deliverSome([link = '', type, count = '']: readonly string[]): void {
+  #deliverSome(args: readonly string[]): void {
+    for (const message of this.#take(args)) this.#deliver(message)
+  }
+
+  #take([link = '', type, count = '']: readonly string[]): Message<TestEntry>[] {
     const taken = this.#network
       .filter((message) => isOn(message, link) && (!type || type === '*' || message.type === type))
       .slice(0, count === '' ? Infinity : Number(count))
     this.#network = this.#network.filter((message) => !taken.includes(message))
     if (taken.length === 0) this.#say('nothing to deliver')
-    for (const message of taken) this.#deliver(message)
+    return taken
   }
 
   /** `drop <to>...` or `drop <from>-><to>... [type]`. */
@@ -515,7 +545,8 @@ export class RaftCluster {
 
   /** Uses the server's current clocks, without a tick. */
   #describeLease({ raft, nowMs, wallMs }: Server): void {
-    this.#say(raft?.holdsLease(nowMs, wallMs) ? 'held' : 'none')
+    const isHeld = raft?.holdsLease(nowMs, wallMs) || raft?.holdsFollowerLease(nowMs, wallMs)
+    this.#say(isHeld ? 'held' : 'none')
   }
 
   #describeVote({ hardState: { term, vote } }: Server): void {
