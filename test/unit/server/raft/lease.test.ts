@@ -45,6 +45,7 @@ test('both clocks must agree that the lease holds', () => {
     [999, 1_000, false],
     [999, 100, true],
     [999, 99, false],
+    [99, 999, false],
   ] as const) {
     expect(lease.leftMs(monotonicMs, WALL_MS + wallMs) > 0).toBe(holds)
   }
