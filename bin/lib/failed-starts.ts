@@ -19,6 +19,10 @@ export function recordFailedStart(attemptMs: number): number {
   return sinceMs === null || sinceMs > Date.now() ? Number.POSITIVE_INFINITY : Date.now() - sinceMs
 }
 
+export function hasFailedStart(): boolean {
+  return withRecord(failingSinceMs) !== null
+}
+
 export function forgetFailedStarts(): void {
   withRecord((fd) => fs.futimesSync(fd, 0, 0))
 }
@@ -32,7 +36,8 @@ function failingSinceMs(fd: number): number | null {
 function withRecord<T>(use: (fd: number) => T): T | null {
   const { RAFTCACHED_STARTS_FILE: path } = process.env
   try {
-    if (!path) return use(FIRST_FD)
+    // A server that has listened may have closed the socket, whose number a file may have now.
+    if (!path) return fs.fstatSync(FIRST_FD).isSocket() ? use(FIRST_FD) : null
     const fd = fs.openSync(path, 'a')
     try {
       return use(fd)

@@ -81,6 +81,7 @@ export async function runServer(
         logger,
         users,
         tls,
+        followsFailure: startWatch?.followsFailure,
         version: VERSION,
         moveCommand: moveCommandFor(directory),
         ...(flags.enableShutdown ? { onShutdown: stopGracefully } : {}),
@@ -107,7 +108,10 @@ export async function runServer(
     })
     const server = await new Promise<Server>((resolve, reject) =>
       start(reject).then(resolve, reject),
-    )
+    ).catch(async (error) => {
+      await starting?.abandonStart() // a member may have clients already
+      throw error
+    })
     hasStarted = true
     startWatch?.started()
     const running = await withHttp(server, {

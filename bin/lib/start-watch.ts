@@ -12,7 +12,7 @@ import { type Io, sleep } from '../../src/io/io.ts'
 import type { ListenPoint } from '../../src/io/listen-points.ts'
 import { defaultsOf } from '../../src/options/table.ts'
 import { HeldSockets } from '../../src/server/memcached/held-sockets.ts'
-import { forgetFailedStarts, recordFailedStart } from './failed-starts.ts'
+import { forgetFailedStarts, hasFailedStart, recordFailedStart } from './failed-starts.ts'
 import { io } from './io.ts'
 import { EXIT_CONFIG } from './launch.ts'
 import { isLocalService, publishAddress } from './local-service.ts'
@@ -36,6 +36,7 @@ export class StartWatch {
   readonly io: Io
   /** The default applies until the options have been read. */
   timeoutMs: number = defaultsOf('serve').requestTimeout
+  readonly followsFailure = hasFailedStart()
   readonly #points: readonly ListenPoint[]
   readonly #stall = new DiskStall(io.disk, io.clock)
   #isOver = false
@@ -74,7 +75,7 @@ export class StartWatch {
   /** Ends the process, at once if the clients can wait for another attempt, or if none will follow. */
   async failed(error: unknown, exitStatus: number): Promise<void> {
     this.#isOver = true
-    if (exitStatus !== EXIT_CONFIG && !this.sockets.areTakenOver && !this.#mayClientsWait()) {
+    if (exitStatus !== EXIT_CONFIG && !this.#mayClientsWait() && !this.sockets.areTakenOver) {
       this.sockets.withhold()
       onStopSignal(() => exit(0))
       await this.#refuse(error)

@@ -6,6 +6,7 @@ import { changeShardOf } from '../../src/admin/ask-leader.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import {
+  assertLoaded,
   awaitSettled,
   describeTolerance,
   leaderStatus,
@@ -34,7 +35,9 @@ export function register(program: Command): void {
 
 /** @throws Error with the reason why the server is still a member. */
 async function removeServer(cluster: ClusterAccess, id: string, timeoutMs: number): Promise<void> {
-  const { members, hasToken, server } = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
+  const asked = await fetchStatus(cluster.io, cluster.asked, cluster.whom)
+  assertLoaded(asked)
+  const { members, hasToken, server } = asked
   if (hasToken && id === server)
     throw new Error(`server ${id} runs on this machine: run raftcached leave instead`)
   // Without a leader, the request below waits for an election.

@@ -1,5 +1,6 @@
 /** Decides from the statuses of other members whether a server that missed a timeout is running. Pure. */
 
+import { isStarting } from '../protocol/cluster/conditions.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 
 /**
@@ -20,7 +21,7 @@ export function contactWith(
       : status
     return member && shard ? { server, member, leader: shard.leader } : []
   })
-  if (reports.some(({ server }) => server === id)) return 'heard'
+  if (reports.some(({ server, member }) => server === id || isStarting(member))) return 'heard'
   const ofLeader = reports.find(({ server, leader }) => server === leader)
   if (ofLeader) {
     const { lastHeardMsAgo, lastIndex } = ofLeader.member

@@ -93,6 +93,9 @@ export function diagnose(observation: Observation): Problem[] {
 }
 
 function shardProblems(shard: ObservedShard): ProblemDraft[] {
+  const { isRelaying, leader, members, server } = shard.status
+  if (isRelaying && (leader === null || members.every(({ id }) => id !== server)))
+    return [relayingServer(shard)]
   const outage = shard.status.leader === null ? leaderless(shard) : outageWithLeader(shard)
   const ofMembers = shard.members.flatMap((member) => {
     return isMember(member) ? memberProblems(member, shard) : foreignData(member, shard)
@@ -102,15 +105,18 @@ function shardProblems(shard: ObservedShard): ProblemDraft[] {
 
 // ---------------------------------------------------------------- availability of a shard
 
+/** A server that relays has found a majority, although it does not know its cluster yet. */
+function relayingServer({ status }: ObservedShard): ProblemDraft {
+  const hasOwnReason = status.cluster !== null && status.reads === null
+  const why = hasOwnReason ? status.whyNoLeader : 'this server is starting: it is catching up'
+  return problem('serverStarting', `${why}; another member serves its clients meanwhile`, {
+    summary: 'This server is still starting',
+    advice: 'Run raftcached status --wait before you stop another server.',
+  })
+}
+
 function leaderless(observed: ObservedShard): ProblemDraft {
   const { shard, status } = observed
-  if (status.isRelaying) {
-    const text = 'this server is still starting, and serves its clients through another member'
-    return problem('serverStarting', text, {
-      summary: 'This server is still starting',
-      advice: 'Run raftcached status --wait before you stop another server.',
-    })
-  }
   const who = shard === null ? 'no leader' : `shard ${shard} has no leader`
   const offline = whyOffline(observed.observation)
   const cause = offline ? NO_PEER_ADDRESS : {}

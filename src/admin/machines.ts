@@ -6,6 +6,7 @@ import { type Io, type SharedKey, sleep } from '../io/io.ts'
 import { DEFAULT_RULES } from '../options/defaults.ts'
 import { DIRECTORY_HINT } from '../options/service-paths.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
+import { isStarting } from '../protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../protocol/cluster/token.ts'
 import { counted } from '../protocol/words.ts'
@@ -34,6 +35,12 @@ const REMEDIES: Readonly<Record<UnfitMember['cause'], string>> = {
 export function accessByKey(plain: Io, key: SharedKey, members: Token['members']): ClusterAccess {
   const io = withLogin(withClusterKey(plain, key), null)
   return { asked: members.map(peerAddressOf), whom: 'server', io, servers: io, hasKey: true }
+}
+
+/** @throws Error if the server answers clients already, but does not know the members yet. */
+export function assertLoaded({ isRelaying, members }: ClusterStatus): void {
+  if (isRelaying && members.length === 0)
+    throw new Error('the server is still starting: run raftcached status --wait, and try again')
 }
 
 /** Only the leader knows which members answer. @throws Error if there is no leader. */
@@ -89,7 +96,10 @@ function describeSurvival(mayFail: number): string {
 
 /** A token cluster has one shard. No member is queried, so a short silence counts as a failed query. */
 export function seenByLeader(status: ClusterStatus): ObservedShard {
-  const members = status.members.map((member) => ({ ...member, alive: isAnswering(member) }))
+  const members = status.members.map((member) => ({
+    ...member,
+    alive: isAnswering(member) || isStarting(member),
+  }))
   return observedShards(observationFrom({ ...status, members }))[0] as ObservedShard
 }
 

@@ -94,6 +94,11 @@ export function sleep(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((resolve) => timers.after(delayMs, resolve))
 }
 
+/** Resolves after the event loop has read the sockets, in whichever phase it is now. */
+export function pollNetwork(timers: Timers): Promise<void> {
+  return new Promise((resolve) => timers.soon(() => timers.soon(resolve)))
+}
+
 /**
  * Files and directories. Paths use `/`. Every failure rejects with an Error that has a `code`. New
  * files are accessible only to their owner; a replaced file keeps its permissions.

@@ -4,6 +4,7 @@ import type { ClusterAccess } from '../admin/cluster.ts'
 import { fetchStatus } from '../admin/fetch-status.ts'
 import {
   accessByKey,
+  assertLoaded,
   describeTolerance,
   leaderStatus,
   outlastBurst,
@@ -117,6 +118,7 @@ export async function memberStatus(local: ClusterAccess, token: Token): Promise<
   const status = await fetchStatus(local.io, local.asked, local.whom)
   if (!status.hasToken)
     throw new Error('the server does not run with --cluster: name a member with --server')
+  assertLoaded(status)
   if (status.members.length === 0)
     throw new Error(`the server has not joined yet: ${status.whyNoLeader}`)
   if (originOf(status.cluster ?? '') === token.cluster) return status

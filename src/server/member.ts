@@ -33,9 +33,11 @@ import { GROUP } from './log/group-directory.ts'
 import { Duplicates } from './peers/duplicates.ts'
 import { HistoryChecks } from './peers/history-checks.ts'
 import { type PeerIdentity, Peers } from './peers/peers.ts'
+import { configProtocol, isQuorum } from './raft/config.ts'
 import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { ReplicaOptions } from './replica/open.ts'
 import { Replica } from './replica/replica.ts'
+import { ClientTurns } from './service/client-turns.ts'
 import type { BalancersNow } from './shards/migration/reshard.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import type { KnownShards } from './shards/topology/shard-file.ts'
@@ -165,9 +167,17 @@ export class Member {
     return this.#selfReport.forBalancers()
   }
 
-  /** Whether it is loading data under an ID that is certainly its own. */
+  /** Whether it loads, or has just loaded and awaits its leader. A copy's ID may not be its own. */
   get isLoading(): boolean {
-    return this.#state.isLoading && this.#state.arrival.why === null
+    const { isLoading, replica, arrival } = this.#state
+    return (isLoading || replica?.info.leaderCount === 0) && arrival.why === null
+  }
+
+  /** Whether the other members are likely to serve this server's clients during its next start. */
+  get willRelay(): boolean {
+    const config = this.replica?.raft.config
+    if (!config || !this.#options.relayServer || configProtocol(config) < SINCE.relay) return false
+    return isQuorum(config, (id) => id !== this.id && !this.#peers.isSilent(id))
   }
 
   get whyNoReplica(): string {
@@ -199,9 +209,9 @@ export class Member {
   }
 
   /** Completes pending disk writes and closes the files. See `Replica.stop`. */
-  async stop(isLoadHidden = false): Promise<void> {
+  async stop(willRelay = false): Promise<void> {
     this.#state.shards?.stop()
-    await this.#state.replica?.stop(isLoadHidden)
+    await this.#state.replica?.stop(willRelay)
     await this.#state.guard?.close()
   }
 
@@ -238,7 +248,7 @@ export class Member {
         options.admission.onHello(hello.from, hello.admits)
       },
       onOther: (text, from) => {
-        options.gateway.relay?.consider(from) // the addresses in the token may be outdated
+        options.gateway.relay?.addCandidate(from) // the addresses in the token may be outdated
         return this.#clones?.receive(text, from) || (this.#tokenLink?.receive(text, from) ?? false)
       },
       onTunnel: tunnels && ((stream, kind) => tunnels.accept(stream, kind)),
@@ -360,6 +370,7 @@ export class Member {
       elsewhereCount: () => this.#sharding.elsewhereCount,
       onRecovered: (found, machine) => this.#arrivalCheck.confirm(found, machine),
       send: (message) => this.#peers.send(message),
+      yieldToClients: new ClientTurns(io, gateway.stats).yieldToClients,
       flush: () => this.#peers.flush(),
       isDrained: () => this.#peers.isDrained,
       onLeave: () => this.#exits.asRemoved(),

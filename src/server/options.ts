@@ -51,6 +51,8 @@ export interface ServerOptions {
   readonly isOnlyAddress?: boolean
   /** Whether a service manager keeps the clients' sockets open during a restart. */
   readonly areSocketsKept?: boolean
+  /** Whether the previous start has failed. A member then relays nothing, which would hide the cause. */
+  readonly followsFailure?: boolean | undefined
   /** Runs once the directory is locked, before anything in it changes. If it throws, so does the start. */
   readonly beforeOpen?: () => Promise<void>
   readonly requestTimeoutMs: number

@@ -1,6 +1,6 @@
 /**
- * A server: its data directory, its client port, and its cluster identity (member.ts). The port
- * opens at once. Clients stay connected when the server takes a new ID, as in another shard.
+ * A server: its data directory, its client port, and its cluster identity (member.ts).
+ * Clients stay connected when the server takes a new ID, as in another shard.
  */
 import { PeerTransport } from '../auth/peer-transport.ts'
 import type { Users } from '../auth/users.ts'
@@ -23,7 +23,6 @@ import { UNSETTLED } from './log/fingerprint.ts'
 import { Member } from './member.ts'
 import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
-import { configProtocol, voterCount } from './raft/config.ts'
 import { readerOf } from './read/reads.ts'
 import { MemberRelay } from './relay/relay.ts'
 import { RelayServer } from './relay/relay-server.ts'
@@ -233,8 +232,8 @@ export class Server {
   /** A token member opens its ports as soon as another member can answer its clients. */
   #beginRelay({ term = 0 }: Found): void {
     const { gateway } = this
-    const { token, advertiseSip, peer } = this.#options
-    if (!token || !this.#relayServer) return
+    const { token, advertiseSip, peer, followsFailure } = this.#options
+    if (!token || !this.#relayServer || followsFailure) return
     const relay = new MemberRelay({
       ...this.#options,
       transport: this.#transport,
@@ -257,7 +256,7 @@ export class Server {
     gateway.relay = relay
     for (const member of token.members) {
       if (member.sip !== advertiseSip || member.sport !== peer.port)
-        relay.consider(peerAddressOf(member))
+        relay.addCandidate(peerAddressOf(member))
     }
   }
 
@@ -442,19 +441,19 @@ export class Server {
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
-    const isLoadHidden = this.#willRelay
+    const willRelay = this.#member.willRelay
     this.#member.replica?.endLeases()
     // The clients of a token cluster know no other server, so they are served during this wait.
     const hasToken = this.#options.token !== undefined
     if (hasToken) await this.#member.replica?.admin.transferVote()
-    const [{ stored }] = await Promise.all([this.#releaseClients(), this.#relayServer?.drain()])
+    const { stored } = await this.#releaseClients()
     await this.#moving
     if (!hasToken) await this.#member.replica?.admin.transferVote()
     await this.#member.retire()
     await this.#member.replica?.admin.transferLeadership()
     await Promise.all([this.#clients.drain(this.#drainMs), this.drainOthers()])
     this.gateway.relay?.end()
-    await this.#member.stop(isLoadHidden)
+    await this.#member.stop(willRelay)
     await stored
     this.#clients.destroy()
     this.#relayServer?.close()
@@ -470,27 +469,22 @@ export class Server {
     if (this.#isStopped) return
     this.#isStopped = true
     if (!this.#listening) return
-    const [{ stored }] = await Promise.all([this.#releaseClients(), this.#relayServer?.drain()])
+    const { stored } = await this.#releaseClients()
     await Promise.all([this.#clients.drain(this.#drainMs), stored])
   }
 
   /** Closes the ports, and begins to pass on the connections that the next process can continue. */
   async #releaseClients(): Promise<{ readonly stored: Promise<void> | undefined }> {
+    const drained = this.#relayServer?.drain()
     await this.#listening?.catch(() => {})
     await this.#clients.close()
     const { storeConnections } = this
     await (this.#isOnlyAddress
       ? this.#clients.linger(storeConnections !== null)
       : this.#clients.serveReceived())
-    return { stored: storeConnections?.(await this.#clients.handOver(this.#drainMs)) }
-  }
-
-  /** Whether the other members are likely to serve this server's clients during its next start. */
-  get #willRelay(): boolean {
-    if (!this.#relayServer || !this.replica) return false
-    const { config, leaderId, isVoter } = this.replica.raft
-    const isDispensable = leaderId !== null && (!isVoter || voterCount(config) > 2)
-    return isDispensable && configProtocol(config) >= SINCE.relay
+    const stored = storeConnections?.(await this.#clients.handOver(this.#drainMs))
+    await drained
+    return { stored }
   }
 
   get #drainMs(): number | undefined {

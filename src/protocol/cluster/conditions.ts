@@ -80,6 +80,10 @@ export function noted(conditions: readonly HealthCondition[]): Noted {
   return { note: conditions.map(({ text }) => text).join('; '), conditions }
 }
 
+export function isStarting({ conditions = [] }: Noted): boolean {
+  return conditions.some(({ code }) => code === 'serverStarting')
+}
+
 /** By code, the frozen beginning of a condition's text, and the words that people see instead. */
 const WORDINGS: Readonly<Partial<Record<ConditionCode, readonly [string, string]>>> = {
   standby: ['learner, stands by', 'learner, standby'],

@@ -102,4 +102,6 @@ export const SINCE = {
   followerLeases: 16,
   /** Tunnels that carry the requests of a starting member (relay.ts). */
   relay: 17,
+  /** A follower that catches up sends `processed`. */
+  catchUpReports: 17,
 } as const

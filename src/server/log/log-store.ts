@@ -110,6 +110,8 @@ export interface LogStoreOptions {
   readonly readOnly?: boolean
   /** Provides the memory of the entries that `onScanned` receives. */
   readonly scanBuffer?: (length: number) => Buffer
+  /** Is awaited before the scan gets each chunk. */
+  readonly afterScanRead?: (() => Promise<void>) | undefined
   /** Called during open for each entry found. A later entry may supersede it. */
   readonly onScanned?: (entry: LogEntry) => void
   /** Called during open: entries up to this index can no longer be superseded. */
@@ -846,7 +848,11 @@ export class LogStore {
       }
     }
     const scanned = (file: DiskFile): ReadableFile => ({
-      read: (offset, length) => readFrom(file, offset, length, this.#options.scanBuffer?.(length)),
+      read: async (offset, length) => {
+        const bytes = await readFrom(file, offset, length, this.#options.scanBuffer?.(length))
+        await this.#options.afterScanRead?.()
+        return bytes
+      },
       size: () => file.size(),
     })
     return {

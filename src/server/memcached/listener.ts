@@ -9,12 +9,12 @@ import {
   type DetachedStream,
   type Io,
   type Listener,
+  pollNetwork,
   type ServerTls,
   type SocketFile,
   type Stream,
   sleep,
   type Timer,
-  type Timers,
 } from '../../io/io.ts'
 import { RefusedStreams } from '../../io/refused-streams.ts'
 import type { ClientServices } from '../service/client-services.ts'
@@ -301,11 +301,6 @@ export class ClientListener {
       if (this.#connections.size > 0 || this.#garbage.isAny) this.#checkConnections()
     })
   }
-}
-
-/** Resolves after the event loop has read the sockets, in whichever phase it is now. */
-function pollNetwork(timers: Timers): Promise<void> {
-  return new Promise((resolve) => timers.soon(() => timers.soon(resolve)))
 }
 
 /** The clients of a server. */

@@ -300,6 +300,7 @@ export class Peers {
       return 0
     }
     if (message.type === 'uses' && !this.#speaks(to, SINCE.useExchange)) return null
+    if (message.type === 'processed' && !this.#speaks(to, SINCE.catchUpReports)) return null
     const outgoing = this.#streamTo(to, address)
     if (needsShards(message) && !this.#speaksShards(to)) return null
     if (!outgoing) return null

@@ -87,6 +87,8 @@ export const RAFT_FRAMES = {
   /** The leader's driver adds `pending`, which the response repeats. */
   readIndex: { ...IN_TERM, id: isCount, pending: optional(isPendingKeys) },
   readIndexResp: { ...IN_TERM, id: isCount, index: isCount, pending: optional(isPendingKeys) },
+  /** From a follower that catches up, for flow control only (catch-up-window.ts). Since version 17. */
+  processed: { ...IN_TERM, index: isCount },
   /**
    * The sender has the entries up to `index` in memory. This message and the next four belong to the
    * leases of followers (grants.ts). Since version 16.

@@ -5,22 +5,20 @@
  * - replicate: appends are pipelined, with limits on unacknowledged messages and bytes. While an
  *   append is in flight, new entries are batched for the next, as in Nagle's algorithm. Batches
  *   thus grow with load and sync latency, which amortizes the fixed cost per message. Until the
- *   peer has been sent all committed entries, catch-up-window.ts lowers the limit on bytes.
+ *   peer has been sent all committed entries, catch-up-window.ts adds a lower limit.
  * - snapshot: the entries that the peer needs were compacted. No entries are sent until the driver
  *   has delivered a snapshot.
  *
  * Source: etcd's raft, tracker; Ongaro's thesis, 10.2.1 on pipelining.
  */
 
-import {
-  APPEND_BYTES_MAX,
-  CatchUpWindow,
-  INFLIGHT_BYTES_MAX,
-  type InflightAppend,
-} from './catch-up-window.ts'
+import { MIB } from '../../protocol/bytes.ts'
+import { CatchUpWindow } from './catch-up-window.ts'
 import type { LogRead } from './types.ts'
 
 const INFLIGHT_APPENDS_MAX = 256
+const INFLIGHT_BYTES_MAX = 16 * MIB
+const APPEND_BYTES_MAX = MIB
 /** Size of the driver's log reads; larger than an append, to amortize their latency. */
 const READ_BYTES_MAX = 4 * APPEND_BYTES_MAX
 /** A peer whose disk has stalled acknowledges nothing, but its clients may wait for the next entries. */
@@ -61,12 +59,13 @@ export class Progress {
   /** The newest heartbeat round that the peer has acknowledged. */
   round = 0
   readonly #roundTripsMs: number[] = []
-  #inflight: InflightAppend[] = []
+  #inflight: { readonly lastIndex: number; readonly bytes: number }[] = []
   #inflightBytes = 0
   /** When the newest append in flight was sent. */
   #sentMs = 0
-  /** null once the peer has caught up. */
+  /** null unless the peer catches up. */
   #window: CatchUpWindow | null = null
+  #reportsProcessed = false
 
   constructor(nextIndex: number, nowMs: number) {
     this.nextIndex = nextIndex
@@ -77,26 +76,39 @@ export class Progress {
   get isPaused(): boolean {
     if (this.logRead !== null || this.state === 'snapshot') return true
     if (this.state === 'probe') return this.probeSentMs !== null
-    if (this.#inflight.length >= INFLIGHT_APPENDS_MAX) return true
-    if (!this.#window) return this.#inflightBytes >= INFLIGHT_BYTES_MAX
-    // One entry can take most of the window, so the number of appends is rounded to the nearest.
-    return this.#inflightBytes + (this.#inflight.at(-1)?.bytes ?? 0) / 2 > this.#window.bytes
+    if (this.#window?.isFull) return true
+    return (
+      this.#inflight.length >= INFLIGHT_APPENDS_MAX || this.#inflightBytes >= INFLIGHT_BYTES_MAX
+    )
   }
 
   /** Maximum size of the entries in the next append, though a single entry may be larger. */
   get appendBytes(): number {
     if (this.state === 'probe') return PROBE_BYTES_MAX
-    return this.#window?.appendBytes ?? APPEND_BYTES_MAX
+    return Math.min(APPEND_BYTES_MAX, this.#window?.appendBytes ?? APPEND_BYTES_MAX)
   }
 
   /** The same for the next read from the log files, all of which is sent at once. */
   get readBytes(): number {
     if (this.state === 'probe') return PROBE_BYTES_MAX
-    const roomBytes = (this.#window?.bytes ?? Number.POSITIVE_INFINITY) - this.#inflightBytes
+    const roomBytes = this.#window?.roomBytes ?? READ_BYTES_MAX
     return Math.min(READ_BYTES_MAX, Math.max(this.appendBytes, roomBytes))
   }
 
-  /** Commits may wait for the entries after `commitIndex`, so those get the full window. */
+  /** Handles the message `processed`. Such a peer is busy, although it may have acknowledged everything. */
+  processed(index: number, nowMs: number): void {
+    this.#reportsProcessed = true
+    this.contactMs = nowMs
+    this.idleSinceMs = null
+    this.#window?.processed(index, nowMs)
+  }
+
+  /** Before protocol 17, acknowledgements take the place of that message. */
+  acknowledged(index: number, nowMs: number): void {
+    if (!this.#reportsProcessed) this.#window?.processed(index, nowMs)
+  }
+
+  /** Commits may wait for the entries after `commitIndex`, so no window delays those. */
   maybeEndCatchUp(commitIndex: number): void {
     if (this.nextIndex > commitIndex) this.#window = null
   }
@@ -174,13 +186,14 @@ export class Progress {
     }
     if (lastIndex < this.nextIndex) return // no entries, nothing to wait for
     this.nextIndex = lastIndex + 1
-    this.#inflight.push({ lastIndex, bytes, aheadBytes: this.#inflightBytes, sentMs: nowMs })
+    this.#inflight.push({ lastIndex, bytes })
     this.#inflightBytes += bytes
     this.#sentMs = nowMs
+    this.#window?.sent(lastIndex, bytes, nowMs)
   }
 
   /** The peer has acknowledged entries up to `matchIndex`. @returns whether that is new. */
-  maybeMatch(matchIndex: number, nowMs: number): boolean {
+  maybeMatch(matchIndex: number): boolean {
     const isAdvanced = matchIndex > this.matchIndex
     if (isAdvanced) this.matchIndex = matchIndex
     this.idleSinceMs = null
@@ -188,6 +201,7 @@ export class Progress {
       this.becomeProbe(this.matchIndex + 1)
       this.state = 'replicate'
       this.#window = new CatchUpWindow()
+      this.#reportsProcessed = false
     }
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1)
     let freed = 0
@@ -196,13 +210,7 @@ export class Progress {
       this.#inflightBytes -= bytes
       freed++
     }
-    if (freed === 0) return isAdvanced
-    this.#window?.acknowledged(
-      this.#inflight[freed - 1] as InflightAppend,
-      this.#inflight.length,
-      nowMs,
-    )
-    this.#inflight.splice(0, freed)
+    if (freed > 0) this.#inflight.splice(0, freed)
     return isAdvanced
   }
 }

@@ -21,7 +21,7 @@ const SILENT_MS = 2_000
 const GRACE_MS = 200
 const LOST: WriteOutcome = {
   kind: 'unknown',
-  why: 'this server is starting, and the member that has received the write does not answer',
+  why: 'this server is starting, and the member that has received the write has not confirmed it',
 }
 
 export interface RelayLinkOptions {
@@ -77,8 +77,11 @@ export class RelayLink {
   /** Call it every `REPORT_MS`. */
   tick(nowMs: number): void {
     this.stream.silentCount++
-    if (nowMs >= this.#writes.dueMs) this.#close()
-    else if (this.#silentMs > SILENT_MS) this.closeIfIdle()
+    for (const { id, dueMs } of this.#writes) {
+      if (dueMs > nowMs) break
+      this.#writes.take(id)?.(LOST)
+    }
+    if (this.#silentMs > SILENT_MS) this.closeIfIdle()
   }
 
   closeIfIdle(): void {

@@ -5,6 +5,8 @@
 import { type Io, type Stream, type StreamHandler, sleep, type Timer } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { ITEM_SIZE_MAX, isCanonical } from '../../protocol/commands/commands.ts'
+import { isFlushRange } from '../../protocol/commands/flush-lines.ts'
+import { isRemovalLine } from '../../protocol/commands/removal-lines.ts'
 import type { ReadsRequest } from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { readerOf } from '../read/reads.ts'
@@ -15,6 +17,8 @@ import { ENDS, REPORT_MS, type RelayMessage, RelayStream } from './relay-stream.
 
 /** A member whose probe has waited this long for its confirmation no longer offers to serve. */
 const UNCONFIRMED_MS = 500
+/** Nor does it offer a tunnel that has been silent for this long, which may work in one direction only. */
+const UNHEARD_MS = 1_000
 /** A tunnel is closed after this much silence. */
 const SILENT_MS = 5_000
 /** A tunnel is not read while this much is in flight or unsent. Each write counts at least `WRITE_BYTES`. */
@@ -120,7 +124,9 @@ class ServedTunnel implements StreamHandler {
 
   #tick(): void {
     this.#timer = this.#options.io.timers.after(REPORT_MS, () => this.#tick())
-    if (++this.#stream.silentCount * REPORT_MS > SILENT_MS) return this.#stream.destroy()
+    // A tunnel that waits for this server's own writes is not read.
+    if (!this.#isPaused || this.#inFlightBytes === 0) this.#stream.silentCount++
+    if (this.#stream.silentCount * REPORT_MS > SILENT_MS) return this.#stream.destroy()
     this.#limitInput()
     if (this.#probedMs === null) return this.#probe()
     this.#probedMs += REPORT_MS
@@ -146,12 +152,13 @@ class ServedTunnel implements StreamHandler {
     const cluster = clusterId()
     if (!replica || cluster === null) return
     const { raft, machine } = replica
+    const isHeard = this.#stream.silentCount * REPORT_MS <= UNHEARD_MS
     this.#stream.report({
       type: 'targetState',
       cluster,
       term: raft.term,
       isLeader: raft.role === 'leader',
-      isServing: this.#isConfirmed && !this.#isStopping,
+      isServing: this.#isConfirmed && isHeard && !this.#isStopping,
       isStopping: this.#isStopping,
       needsLogin,
       appliedIndex: machine.appliedIndex,
@@ -193,7 +200,8 @@ class ServedTunnel implements StreamHandler {
     }
     this.#inFlightBytes += bytes
     if (!replica) return done({ kind: 'notStored', why: 'the member that was asked has stopped' })
-    if (!isCanonical(command)) return done({ kind: 'notStored', why: 'not a command' })
+    if (!isCanonical(command) && !(isFlushRange(command) && isRemovalLine(command)))
+      return done({ kind: 'notStored', why: 'not a command' })
     // The client may have asked for no reply.
     replica.write(command, { ...waiterOf(this.#client, done), isUnanswered: true })
   }

@@ -13,7 +13,7 @@ import type { PeerTransport } from '../../auth/peer-transport.ts'
 import { type Address, addressText, type Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { peerAddressOf } from '../../protocol/cluster/token.ts'
-import { memberOf } from '../raft/config.ts'
+import { memberOf, voterCount } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
 import { RelayLink } from './relay-link.ts'
@@ -35,13 +35,13 @@ export interface MemberRelayOptions {
   readonly isLoading: () => boolean
   /** null while this server has no replica that may serve. */
   readonly replica: () => Replica | null
-  /** Called when the result of `wayOf` may have changed. */
+  /** Called when the result of `routeOf` may have changed. */
   readonly onChange: () => void
   readonly onTimeout: () => void
 }
 
 /** Where a request is executed, unless it has to wait. */
-export type Way = 'relay' | 'replica' | 'wait'
+export type RequestRoute = 'relay' | 'replica' | 'wait'
 
 export class MemberRelay {
   readonly reads: RelayedReads
@@ -80,14 +80,14 @@ export class MemberRelay {
   }
 
   /** @param client Given for a write. */
-  wayOf(client?: ClientState): Way {
+  routeOf(client?: ClientState): RequestRoute {
     const writer = client && this.#writers.get(client)
     if (writer && writer.link !== this.#target) return 'wait'
     if (this.#isEnded) return 'replica'
     return this.#target ? 'relay' : 'wait'
   }
 
-  /** Requires the way `relay`. @param command Valid only during the call. */
+  /** Requires the route `relay`. @param command Valid only during the call. */
   write(command: Buffer, waiter: Waiter): void {
     const { client } = waiter
     const writer = this.#writers.get(client) ?? { link: this.#target as RelayLink, count: 0 }
@@ -105,7 +105,7 @@ export class MemberRelay {
   }
 
   /** @param address A peer address at which a member may be. */
-  consider(address: Address): void {
+  addCandidate(address: Address): void {
     if (!this.#links.has(addressText(address)) && this.#links.size < ADDRESSES_MAX)
       this.#connect(address)
   }
@@ -118,7 +118,7 @@ export class MemberRelay {
       onState: ({ members }) => {
         this.update()
         for (const member of members)
-          if (member.id !== own().id) this.consider(peerAddressOf(member))
+          if (member.id !== own().id) this.addCandidate(peerAddressOf(member))
       },
       onItems: (answer) => this.reads.receive(answer),
       onClosed: () => {
@@ -188,7 +188,11 @@ export class MemberRelay {
     const replica = this.#options.replica()
     if (!replica) return false
     const { raft, machine, policy } = replica
-    if (raft.role === 'leader') return true
+    if (raft.role === 'leader') {
+      // A sole voter that the target contradicts is a restored image, and is about to stop.
+      const hasOtherVoter = target?.members.some(({ id, voter }) => voter && id !== raft.id)
+      return voterCount(raft.config) > 1 || !hasOtherVoter
+    }
     const follows = raft.leaderId !== null && memberOf(machine.config, raft.id) !== undefined
     if (follows && policy.mayPin) return true
     if (!target) return this.#openLinks.length === 0 || nowMs >= this.servedMs + TARGET_WAIT_MS

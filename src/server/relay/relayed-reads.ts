@@ -5,7 +5,9 @@
 import type { Io } from '../../io/io.ts'
 import type { ReadsResp } from '../peers/peer-messages.ts'
 import { FETCHED_KEYS_MAX, LeaderView, WHY_OBSOLETE } from '../read/leader-reads.ts'
+import type { Items } from '../read/read-view.ts'
 import { keysOfReader, type Reader } from '../read/reads.ts'
+import type { ClientPace } from '../requests/batch-delay.ts'
 import { ENDS, type RelayStream } from './relay-stream.ts'
 
 /** The pause after a request that served no read. */
@@ -25,7 +27,22 @@ interface Fetch {
   readonly keys: readonly string[]
 }
 
+/** Records which of the fetched keys the connection has used. */
+class RelayedView extends LeaderView {
+  readonly usedKeys = new Set<string>()
+
+  override itemsFor(key: string): Items | null {
+    this.usedKeys.add(key)
+    return super.itemsFor(key)
+  }
+}
+
 export class RelayedReads {
+  /**
+   * How many keys to fetch for a connection that has not used all of a fetch. It drops the rest after a
+   * read that changes an item, or when its reply is full, so fetching all again would take quadratic time.
+   */
+  readonly #keyLimits = new WeakMap<ClientPace, number>()
   readonly #options: RelayedReadsOptions
   /** Oldest first. */
   readonly #waiting = new Set<Reader>()
@@ -72,7 +89,8 @@ export class RelayedReads {
     let roomCount = FETCHED_KEYS_MAX
     for (const reader of [...this.#waiting]) {
       const position = reader.position?.() ?? 'first'
-      const keys = keysOfReader(reader)?.slice(0, roomCount) ?? []
+      const limit = Math.min(roomCount, this.#keyLimits.get(reader.pace) ?? roomCount)
+      const keys = keysOfReader(reader)?.slice(0, limit) ?? []
       if (position === 'obsolete') this.#end(reader, WHY_OBSOLETE)
       else if (keys.length === 0) this.#end(reader, null, new LeaderView())
       else if (position === 'first') {
@@ -92,16 +110,22 @@ export class RelayedReads {
     let isAnyServed = false
     let at = 0
     for (const { reader, keys } of fetches) {
-      const view = new LeaderView(keys, items.slice(at, at + keys.length), logTimeMs())
+      const view = new RelayedView(keys, items.slice(at, at + keys.length), logTimeMs())
       at += keys.length
       if (failure === null && !view.has(keys[0] as string)) continue
       isAnyServed = true
       reader.pace.fetchCount++
       this.#end(reader, failure, view)
+      this.#adjustLimit(reader.pace, keys.length, view)
       view.release()
     }
     if (isAnyServed) this.askSoon()
     else io.timers.after(RETRY_MS, () => this.askSoon())
+  }
+
+  #adjustLimit(client: ClientPace, askedCount: number, { usedKeys, sent }: RelayedView): void {
+    if (usedKeys.size < sent.size) this.#keyLimits.set(client, usedKeys.size + 1)
+    else if (this.#keyLimits.get(client) === askedCount) this.#keyLimits.set(client, 2 * askedCount)
   }
 
   #end(reader: Reader, failure: string | null, view?: LeaderView): void {
@@ -116,6 +140,11 @@ export class RelayedReads {
 
   /** Fails the reads that have timed out. */
   expire(nowMs: number): void {
+    // A read behind a long reply waits for its own client, and not for the cluster.
+    for (const reader of this.#options.stream() ? this.#waiting : []) {
+      if (reader.position?.() === 'later')
+        reader.deadlineMs = nowMs + this.#options.requestTimeoutMs
+    }
     const late = [...this.#waiting].filter(({ deadlineMs }) => deadlineMs <= nowMs)
     if (late.length === 0) return
     // A connection reuses its reader, whose next read must not get the answer to this request.

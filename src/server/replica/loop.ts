@@ -65,10 +65,11 @@ export interface ReplicaLoopOptions {
   readonly roleChanges: RoleChanges
   readonly admin: Admin
   readonly tick: () => void
-  /** See `ReplicaOptions` for these three. */
+  /** See `ReplicaOptions` for these four. */
   readonly send: (message: PeerMessage) => number | null
   readonly flush: (() => void) | undefined
   readonly onSettled: (() => void) | undefined
+  readonly yieldToClients: (() => Promise<void>) | undefined
   readonly fail: (error: Error) => void
 }
 
@@ -166,6 +167,7 @@ export class ReplicaLoop {
         if (!ready.hardState) this.#sendAll(ready.messages)
         if (ready.entries.length > 0) localLog.append(ready.entries)
         localLog.apply(ready.committed)
+        if (ready.committed.length > 0 && raft.isCatchingUp) this.#pauseApplying()
         if (ready.hardState) {
           this.isSavingVote = true
           await voteFile.write(ready.hardState)
@@ -187,6 +189,17 @@ export class ReplicaLoop {
       this.wake()
     }
     this.#arm()
+  }
+
+  /** A follower that catches up serves its clients between two steps. */
+  #pauseApplying(): void {
+    const { raft, timers, yieldToClients } = this.#options
+    raft.isApplyingPaused = true
+    timers.soon(async () => {
+      await yieldToClients?.()
+      raft.isApplyingPaused = false
+      this.wake()
+    })
   }
 
   /** Does what the passing of time has made due. */

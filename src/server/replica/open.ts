@@ -88,6 +88,8 @@ export interface ReplicaOptions {
   readonly onRelease: (message: Release) => void
   /** Called when the role, the leader or the members have changed. */
   readonly onChange: () => void
+  /** See client-turns.ts. */
+  readonly yieldToClients?: (() => Promise<void>) | undefined
   /** Writes all buffered messages to the network. */
   readonly flush?: () => void
   /** Returns whether all messages have been written, so that their buffers can be reused. */

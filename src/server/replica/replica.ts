@@ -167,13 +167,13 @@ export class Replica {
 
   /**
    * Fails all pending requests, and writes a snapshot and the log's last durability marker.
-   * @param isLoadHidden Whether other members will serve its clients during the next start.
+   * @param willRelay Whether other members will serve its clients during the next start.
    */
-  async stop(isLoadHidden = false): Promise<void> {
+  async stop(willRelay = false): Promise<void> {
     if (this.#loop.isStopped) return
     const { core, storage, upkeep } = this.#stages
     this.#halt()
-    this.keystore.beginStop(isLoadHidden)
+    this.keystore.beginStop(willRelay)
     await this.#loop.settled()
     if (this.raft.endHold()) this.#localLog.append(this.raft.takeReady()?.entries ?? [])
     this.#openRequests.failAll('this server is stopping')
@@ -185,8 +185,8 @@ export class Replica {
     await storage.staleCache.settled()
     await storage.diskFailures.diskReturn?.stop()
     await core.store.close()
-    if (!received) await this.keystore.writeLast(isLoadHidden)
-    await upkeep.useFile.close(!received && upkeep.evictionUpkeep.ranksKept, isLoadHidden)
+    if (!received) await this.keystore.writeLast(willRelay)
+    await upkeep.useFile.close(!received && upkeep.evictionUpkeep.ranksKept, willRelay)
     await core.voteFile.close()
   }
 

@@ -14,7 +14,7 @@ import { configProtocol } from '../raft/config.ts'
 import type { ReadPolicy } from '../read/read-policy.ts'
 import type { OverlapView, ReadView } from '../read/read-view.ts'
 import { type Reader, readerOf } from '../read/reads.ts'
-import type { MemberRelay, Way } from '../relay/relay.ts'
+import type { MemberRelay, RequestRoute } from '../relay/relay.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
 import type { Delegation } from '../requests/delegation.ts'
@@ -26,7 +26,7 @@ import { Watches } from '../watch/watches.ts'
 import type { Admission } from './admission.ts'
 import { CacheFlushes } from './cache-flushes.ts'
 import type { ClientStore } from './client-store.ts'
-import { type ItemLists, NO_CLUSTER } from './dump-reply.ts'
+import type { ItemLists } from './dump-reply.ts'
 import { NoreplyWrites } from './noreply-writes.ts'
 import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
@@ -64,7 +64,7 @@ export class ClientGateway implements ClientStore {
   #overlapView: ReplicaView | null = null
   /** null while a leader is known, and without `--close-when-isolated`. */
   #leaderlessSinceMs: number | null = null
-  /** Requests that are waiting for their way, oldest first. */
+  /** Requests that are waiting for their route, oldest first. */
   readonly #waiting = new Set<() => void>()
   /** It begins when the first request has to wait for a replica. */
   readonly #outage: Outage = { leaderlessSinceMs: null, stalledSinceMs: null }
@@ -103,20 +103,20 @@ export class ClientGateway implements ClientStore {
   }
 
   /** Where a request about items goes now. @param client Given for a write. */
-  #wayOf(client?: ClientState): Way {
-    const way = this.relay?.wayOf(client) ?? 'replica'
-    if (way === 'replica') return this.servingReplica ? way : 'wait'
-    return this.isHolding ? 'wait' : way
+  #routeOf(client?: ClientState): RequestRoute {
+    const route = this.relay?.routeOf(client) ?? 'replica'
+    if (route === 'replica') return this.servingReplica ? route : 'wait'
+    return this.isHolding ? 'wait' : route
   }
 
   /** See `MemberRelayOptions.onChange`. */
   relayChanged(): void {
     const { relay } = this
     if (!relay) return
-    // Time under a target is no outage.
+    // An outage counts from the last moment at which there was a target.
     if (relay.targetState) this.#outage.leaderlessSinceMs = relay.servedMs
     if (relay.isOver) this.relay = null
-    if (relay.wayOf() === 'replica')
+    if (relay.routeOf() === 'replica')
       for (const reader of relay.reads.takeAll()) this.barrier(reader)
     this.resumeWaiting()
   }
@@ -156,7 +156,7 @@ export class ClientGateway implements ClientStore {
     this.resumeWaiting()
   }
 
-  /** Resumes the waiting requests that have a way now. Call it once the replica is set. */
+  /** Resumes the waiting requests that have a route now. Call it once the replica is set. */
   resumeWaiting(): void {
     if (this.servingReplica) {
       this.#isChangingShard = false
@@ -169,14 +169,14 @@ export class ClientGateway implements ClientStore {
     if (this.shards && !this.#mustWait) return this.shards.writes.write(command, waiter)
     const { client } = waiter
     if (client.isOrderLost) return waiter.done({ kind: 'notStored', why: ORDER_LOST })
-    const way = this.#wayOf(client)
-    if (way === 'replica') return this.replica?.write(command, waiter)
-    if (way === 'relay') return this.relay?.write(command, waiter)
+    const route = this.#routeOf(client)
+    if (route === 'replica') return this.replica?.write(command, waiter)
+    if (route === 'relay') return this.relay?.write(command, waiter)
     const kept = Buffer.from(command)
-    this.#whenJoined(
+    this.#whenRoutable(
       () => this.write(kept, waiter),
       (why) => waiter.done({ kind: 'notStored', why }),
-      () => client.isOrderLost || this.#wayOf(client) !== 'wait',
+      () => client.isOrderLost || this.#routeOf(client) !== 'wait',
     )
   }
 
@@ -200,19 +200,19 @@ export class ClientGateway implements ClientStore {
       const isReady = isRetrying || reader.key !== undefined || reader.keys !== undefined
       return this.shards.reads.barrier(isReady ? reader : this.#acrossShardChange(reader))
     }
-    const way = this.#wayOfRead(reader)
-    if (way === 'replica') return this.replica?.barrier(reader)
-    if (way === 'relay') return this.relay?.reads.add(reader)
-    this.#whenJoined(
+    const route = this.#routeOfRead(reader)
+    if (route === 'replica') return this.replica?.barrier(reader)
+    if (route === 'relay') return this.relay?.reads.add(reader)
+    this.#whenRoutable(
       () => this.barrier(reader, isRetrying),
       (why) => reader.done(why),
-      () => this.#wayOfRead(reader) !== 'wait',
+      () => this.#routeOfRead(reader) !== 'wait',
     )
   }
 
   /** A read without keys, such as a listing or a readiness check, is about this server's own data. */
-  #wayOfRead({ key, keys }: Reader): Way {
-    if (key !== undefined || keys !== undefined) return this.#wayOf()
+  #routeOfRead({ key, keys }: Reader): RequestRoute {
+    if (key !== undefined || keys !== undefined) return this.#routeOf()
     return this.servingReplica ? 'replica' : 'wait'
   }
 
@@ -238,11 +238,11 @@ export class ClientGateway implements ClientStore {
   }
 
   canReadNow(client?: ClientPace): boolean {
-    return !this.#mustWait && (this.replica?.canReadNow('keys', client) ?? false)
+    return this.#routeOf() === 'replica' && (this.replica?.canReadNow('keys', client) ?? false)
   }
 
   canReadLeased(keys: readonly string[], client: ClientPace): boolean {
-    return !this.#mustWait && (this.replica?.canReadLeased(keys, client) ?? false)
+    return this.#routeOf() === 'replica' && (this.replica?.canReadLeased(keys, client) ?? false)
   }
 
   get hasToken(): boolean {
@@ -359,10 +359,12 @@ export class ClientGateway implements ClientStore {
         : null
     const after: NonNullable<ItemLists['ofAllShards']> = (what, done) => {
       if (!this.isSharded) {
-        return done(itemsAfter(what.after, what.looksMax) ?? (this.replica ? LOADING : NO_CLUSTER))
+        return done(
+          itemsAfter(what.after, what.looksMax) ?? (this.replica ? LOADING : this.whyNoReplica),
+        )
       }
       const { shards } = this
-      if (!shards || this.#mustWait) return this.#whenJoined(() => after(what, done), done)
+      if (!shards || this.#mustWait) return this.#whenRoutable(() => after(what, done), done)
       shards.lists.after(what, (part) => {
         const hasLeft = typeof part === 'string' && this.shards !== shards
         if (hasLeft) after(what, done)
@@ -389,7 +391,7 @@ export class ClientGateway implements ClientStore {
     return this.shards?.gossip.views.every((view) => (view?.protocol ?? 0) >= protocol) ?? true
   }
 
-  #whenJoined(
+  #whenRoutable(
     run: () => void,
     refuse: (why: string) => void,
     isReady = (): boolean => this.servingReplica !== null,

@@ -23,7 +23,7 @@ export const CLASS = 1
 const CLASSES_MAX = 64
 /** The number of items scanned per part, which keeps a part below 256 KiB. */
 const PART_LOOKS = 256
-export const NO_CLUSTER = 'this server belongs to no cluster'
+const NO_CLUSTER = 'this server belongs to no cluster'
 
 /** The percent-encoding of each byte. */
 const ESCAPES = Array.from({ length: 256 }, (_, byte) => {

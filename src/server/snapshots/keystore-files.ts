@@ -260,24 +260,24 @@ export class KeystoreFiles {
   }
 
   /** Call it when a stop begins. Cancels the file in flight, unless that is worth the wait. */
-  beginStop(isLoadHidden: boolean): void {
+  beginStop(willRelay: boolean): void {
     if (!this.#inFlight || !this.#open || this.#isNeeded) return
     const { itemBytes } = this.#open
     const unwrittenBytes = itemBytes - this.#options.disk.writtenFileBytes
     const replacedBytes = this.bytes + this.#coveredBytes
-    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes }, isLoadHidden)
+    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes }, willRelay)
     if (waitMs === 0) this.#cancelled.abort()
     else void this.#limitWait(this.#inFlight, waitMs)
   }
 
   /** Writes a final file at shutdown if the next start saves more time than that takes. */
-  async writeLast(isLoadHidden: boolean): Promise<void> {
+  async writeLast(willRelay: boolean): Promise<void> {
     const { machine, raft, disk } = this.#options
     if (machine().appliedIndex > raft.log.stableIndex || this.#abandoned.signal.aborted) return
     if (disk.isSnapshotPending) return this.#write()
     const itemBytes = machine().items.bytes
     const replacedBytes = this.bytes + this.grownBytes
-    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes: itemBytes }, isLoadHidden)
+    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes: itemBytes }, willRelay)
     if (this.grownBytes === 0 || waitMs === 0 || this.#isTooSlow) return
     await (this.#isNeeded ? this.#write() : this.#limitWait(this.#write(), waitMs))
   }

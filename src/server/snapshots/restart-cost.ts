@@ -24,14 +24,14 @@ export interface SnapshotSizes {
 /**
  * How long a stop may wait for the snapshot: the time that the next start would save. Only a slow
  * disk reaches this limit.
- * @param isLoadHidden Whether clients wait for this stop, but not for the next start's load.
+ * @param willRelay Whether clients wait for this stop, but not for the next start's load.
  * @returns 0 if the snapshot would lengthen the restart.
  */
 export function stopWaitMs(
   { replacedBytes, itemBytes, unwrittenBytes }: SnapshotSizes,
-  isLoadHidden = false,
+  willRelay = false,
 ): number {
-  const savedBytes = isLoadHidden ? 0 : replacedBytes - itemBytes
+  const savedBytes = willRelay ? 0 : replacedBytes - itemBytes
   if (unwrittenBytes > INSTANT_BYTES && savedBytes <= WRITE_COST * unwrittenBytes) return 0
   return Math.max(WAIT_MS_MIN, savedBytes / LOAD_BYTES_PER_MS)
 }

@@ -62,6 +62,8 @@ export interface RestoreOptions {
   /** Modifies no file; appending to the log is not allowed. */
   readonly readOnly?: boolean
   readonly isStandalone?: boolean
+  /** See client-turns.ts. */
+  readonly yieldToClients?: (() => Promise<void>) | undefined
   /** Only for a server that no other server has to agree with. */
   readonly shedding?: SheddingRules | undefined
 }
@@ -157,6 +159,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
       }
       await removeUnfinished(io.disk, at)
     },
+    afterScanRead: options.yieldToClients,
     scanBuffer: (length) => replay.nextBuffer(length),
     onScanned: (entry) => {
       replay.add(entry)
@@ -275,7 +278,7 @@ interface Loaded {
 }
 
 async function loadFile(
-  { io, logger, clusterId, shedding, isStandalone, readOnly }: RestoreOptions,
+  { io, logger, clusterId, shedding, isStandalone, readOnly, yieldToClients }: RestoreOptions,
   path: string,
   { items, onLoaded }: Target,
   progress: Progress,
@@ -284,6 +287,7 @@ async function loadFile(
   const disk = readOnlyDisk(io.disk, (bytes) => {
     readBytes += bytes
     progress.log(() => `loading the stored items${amountRead(readBytes)}`)
+    return yieldToClients?.()
   })
   try {
     const limitBytes = shedding?.limitBytes

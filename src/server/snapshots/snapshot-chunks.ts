@@ -255,6 +255,8 @@ export interface ReceivedSnapshot {
 
 export interface ReceiverOptions {
   readonly disk: Disk
+  /** See client-turns.ts. */
+  readonly yieldToClients?: (() => Promise<void>) | undefined
   /** The group directory. */
   readonly directory: string
   readonly clusterId: string
@@ -383,6 +385,7 @@ export class SnapshotReceiver {
     const part = `${directory}/${SNAPSHOT_PART}`
     const reading = readOnlyDisk(disk, () => {
       if (this.#isStopped) throw new Error('this server is stopping')
+      return this.#options.yieldToClients?.()
     })
     // Verify before loading: loading destroys the old items, even if the file proves corrupt.
     const header = await readKeystore(reading, part, () => {})

@@ -41,6 +41,8 @@ export interface SnapshotExchangeOptions {
   readonly onCorrupt: () => void
   readonly onFailure: (error: unknown) => void
   readonly wake: () => void
+  /** See client-turns.ts. */
+  readonly yieldToClients?: (() => Promise<void>) | undefined
 }
 
 export class SnapshotExchange {
@@ -75,6 +77,7 @@ export class SnapshotExchange {
     })
     this.#receiver = new SnapshotReceiver({
       disk: io.disk,
+      yieldToClients: options.yieldToClients,
       directory,
       clusterId,
       send: (message) => send({ ...message, ...signed() }),
@@ -193,6 +196,7 @@ export class SnapshotExchange {
     const { io, clusterId, isStopped } = this.#options
     const disk = readOnlyDisk(io.disk, () => {
       if (isStopped()) throw new Error('this server is stopping')
+      return this.#options.yieldToClients?.()
     })
     const items = this.#options.items()
     items.clear()

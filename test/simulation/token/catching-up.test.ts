@@ -16,10 +16,10 @@ const BYTES_PER_MS = 2_500
 
 test.each([
   { valueBytes: 20_000, syncMs: 2, waitMsMax: 600 },
-  { valueBytes: 20_000, syncMs: 100, waitMsMax: 1_200 },
+  { valueBytes: 20_000, syncMs: 300, waitMsMax: 600 },
   { valueBytes: 1_000_000, syncMs: 2, waitMsMax: 3_000 },
 ])(
-  'values of $valueBytes bytes, and syncs of $syncMs ms',
+  'values of $valueBytes bytes, and syncs of up to $syncMs ms',
   async ({ valueBytes, syncMs, waitMsMax }) => {
     const site = new ScriptedSite()
     site.settings = {
@@ -40,7 +40,7 @@ test.each([
     const lastIndex = leader.replica?.raft.log.lastIndex ?? 0
 
     network.thinTo.set(member.host.name, BYTES_PER_MS)
-    member.host.syncDelayMs = [syncMs, syncMs]
+    member.host.syncDelayMs = [1, syncMs]
     network.cuts.clear()
     await site.until(() => leader.replica?.raft.progressOf(member.id ?? '')?.state === 'replicate')
     const startMs = world.nowMs

@@ -1,6 +1,7 @@
 /** A member that loads or catches up has another member execute its clients' requests. */
 import { beforeEach, describe, expect, test } from 'vitest'
 import { diagnose } from '../../../src/admin/diagnosis.ts'
+import { describeTolerance } from '../../../src/admin/machines.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import { connect } from '../../../src/client/client.ts'
@@ -10,9 +11,10 @@ import type { ServerOptions } from '../../../src/server/options.ts'
 import { usersOf } from '../../support/auth/users.ts'
 import { replyPackets, requestPacket, word } from '../../support/protocol/packets.ts'
 import { CountingClient } from '../harness/clients/counting-client.ts'
+import { timedCall } from '../harness/clients/timed-call.ts'
 import { CLIENT_PORT } from '../harness/clusters/processes.ts'
 import { SETTINGS } from '../harness/clusters/small-cluster.ts'
-import type { Machine } from '../harness/clusters/token-machine.ts'
+import type { Image, Machine } from '../harness/clusters/token-machine.ts'
 import { within } from '../harness/clusters/with-library.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 import { Host } from '../harness/environment/host.ts'
@@ -49,6 +51,11 @@ async function finishLoading() {
 
 function say(requests: string, ms = 300) {
   return repliesWithin(ms, site.cluster, member, requests)
+}
+
+function observeAt({ host }: Machine) {
+  const asked = [{ host: host.name, port: CLIENT_PORT }]
+  return within(site.cluster, 3_000, observe({ asked, whom: 'server', io, servers: io }))
 }
 
 function stallTunnels(isStalled: boolean) {
@@ -104,6 +111,53 @@ describe('a loading member', () => {
     expect([replies.split(value).length, replies.split('kept').length]).toEqual([4, 1_501])
   })
 
+  test('flushes the cache in cache mode', async () => {
+    await grow(3)
+    for (const request of ['eviction evict page', 'cache-mode on'])
+      await repliesWithin(500, site.cluster, site.leader as Machine, `${request}\r\n`)
+    await restartSlowly()
+    const replies = await say(`${set('page', 'v')}flush_all\r\nget page session\r\n`)
+    expect(replies).toBe(`STORED\r\nOK\r\n${SESSION}`)
+  })
+
+  test('does not fetch a whole pipeline again after each touch', async () => {
+    await grow(3)
+    const keys = Array.from({ length: 100 }, (_, at) => `k${at}`)
+    await say(keys.map((key) => set(key, 'v'.repeat(10_000))).join(''), 1_000)
+    await restartSlowly()
+    const { network } = site.cluster
+    const bytesBefore = network.deliveredBytes
+    const replies = await say(keys.map((key) => `mg ${key} v T99\r\n`).join(''), 3_000)
+    expect(replies.split('VA ')).toHaveLength(101)
+    expect(network.deliveredBytes - bytesBefore).toBeLessThan(6_000_000)
+  })
+
+  test('does not time out a read behind a reply that its client takes slowly', async () => {
+    await grow(3)
+    await say(set('large', 'v'.repeat(500_000)), 1_000)
+    await restartSlowly()
+    site.cluster.network.thinTo.set('application', 1_000)
+    let replies = ''
+    const parts = [
+      [0, `get${' large'.repeat(8)}\r\n`],
+      [50, 'get session\r\n'],
+    ] as const
+    timedCall(io, member.host, parts, (all) => {
+      replies = all
+    })
+    await site.until(() => replies !== '')
+    expect(replies.slice(-SESSION.length)).toBe(SESSION)
+  })
+
+  test("fails only the overdue writes, and not another client's later write", async () => {
+    await grow(3)
+    await restartSlowly()
+    site.cluster.network.thinTo.set(site.leader?.host.name ?? '', 1_000)
+    site.cluster.connect(member).send(set('large', 'v'.repeat(1_000_000)).repeat(3))
+    await site.cluster.pass(SETTINGS.requestTimeoutMs)
+    expect(await say(set('small', 'v'), 2_000)).toBe('STORED\r\n')
+  })
+
   test('serves the library', async () => {
     await grow(3)
     await restartSlowly()
@@ -127,16 +181,17 @@ describe('a loading member', () => {
     await grow(3)
     await restartSlowly()
     await site.cluster.pass(5_000)
-    for (const { host } of site.machines) {
-      const asked = [{ host: host.name, port: CLIENT_PORT }]
-      const access = { asked, whom: 'server', io, servers: io } as const
-      const observation = await within(site.cluster, 3_000, observe(access))
+    for (const machine of site.machines) {
+      const observation = await observeAt(machine)
       const codes = diagnose(observation).map(({ code }) => code)
       expect(codes).toEqual(['serverStarting'])
       expect(whyNoneMayStop(observation)).toContain('starting')
     }
     expect(member.server).toBeNull()
-    expect(await say('get-local session\r\n')).toContain('loading its data')
+    for (const request of ['get-local session', 'lru_crawler metadump all'])
+      expect(await say(`${request}\r\n`)).toContain('loading its data')
+    const status = site.leader?.server?.reports.status()
+    expect(status && describeTolerance(status)).toContain('loading its data')
   })
 
   test('keeps its port closed while the others have no majority', async () => {
@@ -147,6 +202,13 @@ describe('a loading member', () => {
     expect(await say('version\r\n')).toBe('')
     await finishLoading()
     expect(await say('get session\r\n')).toBe(SESSION)
+  })
+
+  test('keeps its port closed after a failed start, whose cause clients should learn', async () => {
+    await grow(3)
+    member.memberOptions = { followsFailure: true }
+    await restartSlowly()
+    expect(await say('version\r\n')).toBe('')
   })
 
   test('keeps its port closed beside members that are too old', async () => {
@@ -237,7 +299,46 @@ test('a machine that joins serves before it has received the data', async () => 
   }
   member = site.join()
   await site.cluster.pass(500)
-  expect(await expectUnnoticed(finishLoading)).toBeLessThan(300)
+  const fetchSlowly = async () => {
+    site.cluster.network.thinTo.set(member.host.name, 1_000)
+    member.host.isLoadDelayed = () => false
+    await site.until(() => Boolean(member.replica?.raft.leaderId))
+    expect(diagnose(await observeAt(member)).map(({ code }) => code)).toEqual(['serverStarting'])
+    await finishLoading()
+  }
+  expect(await expectUnnoticed(fetchSlowly)).toBeLessThan(300)
+})
+
+test('the image of a sole voter never returns its clients to its outdated data', async () => {
+  await site.start(1)
+  await site.cluster.pass(3_000)
+  member = site.machines[0] as Machine
+  member.takeImage()
+  site.join()
+  site.join()
+  await site.until(() => site.has([3, 3]))
+  await say('delete session\r\n', 1_000)
+  member.host.isLoadDelayed = () => true
+  member.restore(member.images[0] as Image)
+  await site.cluster.pass(3_000)
+  site.cluster.network.datagramsLostTo.add(member.host.name)
+  member.host.isLoadDelayed = () => false
+  for (let left = 3; left > 0; left--) expect(await say('get session\r\n', 1_000)).toBe('END\r\n')
+})
+
+test.each([
+  ['skips', 0],
+  ['writes', 1],
+])('a stop %s its last snapshot with %i other members dead', async (verb, deadCount) => {
+  site.settings = { ...site.settings, segmentBytes: 100_000_000 }
+  await grow(3)
+  for (let at = 0; at < 15; at++) await say(set(`page${at % 5}`, 'p'.repeat(1_000_000)))
+  if (deadCount > 0) site.followers[1]?.retire()
+  await site.cluster.pass(2_000)
+  const keystore = member.replica?.keystore
+  member.stopCleanly(60_000)
+  await site.until(() => !member.host.isUp)
+  expect((keystore?.bytes ?? 0) > 5_000_000).toBe(verb === 'writes')
 })
 
 describe('with logins', () => {

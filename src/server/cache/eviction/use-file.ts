@@ -27,7 +27,7 @@ import type { SnapshotExchange } from '../../snapshots/snapshot-exchange.ts'
 const NAME = 'use'
 const BLOCK_ITEMS = 4_096
 /** Saving the use of this many items takes no noticeable time. */
-const HURRIED_ITEMS_MAX = 16_384
+const INSTANT_ITEMS_MAX = 16_384
 /** The interval between saves grows with the items, so that a quiet server writes 12 kB a second at most. */
 const INTERVAL_MS_MIN = 1_000
 const INTERVAL_MS_PER_ITEM = 1
@@ -99,10 +99,10 @@ export class UseFile {
 
   /**
    * @param isWanted Whether to save the file once more.
-   * @param isHurried Whether only this stop keeps clients waiting. Other members know the use too.
+   * @param willRelay See `Replica.stop`. A long save is then skipped, because the other members know the use.
    */
-  async close(isWanted: boolean, isHurried: boolean): Promise<void> {
-    if (isHurried && this.#options.state.machine.items.count > HURRIED_ITEMS_MAX)
+  async close(isWanted: boolean, willRelay: boolean): Promise<void> {
+    if (willRelay && this.#options.state.machine.items.count > INSTANT_ITEMS_MAX)
       this.#cancelled.abort()
     await this.#saving
     if (isWanted && !this.#cancelled.signal.aborted) await this.#save()

@@ -223,6 +223,7 @@ function createLoop(
     send: options.send,
     flush: options.flush,
     onSettled: options.onSettled,
+    yieldToClients: options.yieldToClients,
     fail: callbacks.fail,
   })
 }

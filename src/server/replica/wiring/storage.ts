@@ -71,6 +71,7 @@ export function wireStorage(
     clusterId,
     keystore,
     items: () => state.machine.items,
+    yieldToClients: options.yieldToClients,
     directory: groupAt,
     chunkBytes: options.snapshotChunkBytes ?? SNAPSHOT_CHUNK_BYTES,
     send: (message) => void send(message),

@@ -20,7 +20,9 @@ export async function startSlowly(site: Site): Promise<void> {
   visitors.resume()
   await startUndisturbed(site, pickDispensable(site))
   for (let left = world.integer(1, 3); left > 0; left--) {
+    visitors.pause()
     await site.checkHealthy()
+    visitors.resume()
     const target = pickDispensable(site)
     driver.faults.inject('disturbed relay', { target })
     await world.runFor(RELAY_MS, () => !target.replica && target.relayTarget !== null)

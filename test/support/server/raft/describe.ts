@@ -132,6 +132,8 @@ function describeBody(message: Message<TestEntry>): string {
       return `id=${message.id}`
     case 'readIndexResp':
       return `id=${message.id} index=${message.index}`
+    case 'processed':
+      return `index=${message.index}`
     case 'receipt':
     case 'lease':
       return `holder=${message.holder} index=${message.index}`

@@ -6,7 +6,7 @@ const MEBIBYTE = 1024 * 1024
 /** Its logs agree up to 10; nothing is on its way. */
 function createReplicating(): Progress {
   const progress = new Progress(11, 0)
-  progress.maybeMatch(10, 0)
+  progress.maybeMatch(10)
   progress.maybeEndCatchUp(10)
   return progress
 }
@@ -16,7 +16,7 @@ test('a probe waits for its answer', () => {
   expect(progress.isPaused).toBe(false)
   progress.sent(12, 100, 5)
   expect(progress).toMatchObject({ state: 'probe', nextIndex: 11, isPaused: true, probeSentMs: 5 })
-  expect(progress.maybeMatch(12, 0)).toBe(true)
+  expect(progress.maybeMatch(12)).toBe(true)
   expect(progress).toMatchObject({ state: 'replicate', matchIndex: 12, nextIndex: 13 })
   expect(progress.isPaused).toBe(false)
 })
@@ -41,7 +41,7 @@ describe('pipeline', () => {
     expect(progress.isPaused).toBe(false)
     progress.sent(11 + 255, 1, 0)
     expect(progress.isPaused).toBe(true)
-    progress.maybeMatch(11, 0)
+    progress.maybeMatch(11)
     expect(progress).toMatchObject({ isPaused: false, inflightCount: 255 })
   })
 
@@ -52,16 +52,16 @@ describe('pipeline', () => {
     expect(progress.isPaused).toBe(false)
     progress.sent(13, 1, 0)
     expect(progress.isPaused).toBe(true)
-    progress.maybeMatch(11, 0)
+    progress.maybeMatch(11)
     expect(progress.isPaused).toBe(false)
   })
 
   test('frees an append once all of it is acknowledged', () => {
     const progress = createReplicating()
     progress.sent(13, 100, 0)
-    progress.maybeMatch(12, 0)
+    progress.maybeMatch(12)
     expect(progress).toMatchObject({ matchIndex: 12, nextIndex: 14, inflightCount: 1 })
-    progress.maybeMatch(13, 0)
+    progress.maybeMatch(13)
     expect(progress.inflightCount).toBe(0)
   })
 })
@@ -69,7 +69,7 @@ describe('pipeline', () => {
 test('an old acknowledgement does not regress progress', () => {
   const progress = createReplicating()
   progress.sent(12, 100, 0)
-  expect(progress.maybeMatch(9, 0)).toBe(false)
+  expect(progress.maybeMatch(9)).toBe(false)
   expect(progress).toMatchObject({ matchIndex: 10, nextIndex: 13, inflightCount: 1 })
 })
 
@@ -93,7 +93,7 @@ test('a loss restarts probing from the acknowledged index, with nothing in fligh
     inflightCount: 0,
     isPaused: false,
   })
-  progress.maybeMatch(10, 0)
+  progress.maybeMatch(10)
   progress.sent(12, 1, 0)
   expect(progress.isPaused).toBe(false)
 })

@@ -1,0 +1,39 @@
+/**
+ * Shares the event loop between clients and long work, such as loading or catching up.
+ *
+ * Node.js accepts one connection per iteration, and a relayed request takes several iterations. If each
+ * iteration had a step of that work, PHP could open only a few dozen connections a second.
+ */
+import { type Io, pollNetwork } from '../../io/io.ts'
+import type { Stats } from './stats.ts'
+
+const PAUSE_MS_MAX = 50
+
+export class ClientTurns {
+  readonly #io: Pick<Io, 'clock' | 'timers'>
+  readonly #stats: Stats
+  #seenActivity = 0
+  #resumedMs = 0
+
+  constructor(io: Pick<Io, 'clock' | 'timers'>, stats: Stats) {
+    this.#io = io
+    this.#stats = stats
+  }
+
+  /** Call it between two steps. Resolves once the clients are idle, or have had as long as the last step. */
+  readonly yieldToClients = async (): Promise<void> => {
+    const { clock, timers } = this.#io
+    const startMs = clock.monotonicMs()
+    const endMs = startMs + Math.min(PAUSE_MS_MAX, startMs - this.#resumedMs)
+    while (this.#activity !== this.#seenActivity && clock.monotonicMs() < endMs) {
+      this.#seenActivity = this.#activity
+      await pollNetwork(timers)
+    }
+    this.#resumedMs = clock.monotonicMs()
+  }
+
+  get #activity(): number {
+    const { counts, bytesRead, bytesWritten } = this.#stats
+    return counts.total_connections + bytesRead + bytesWritten
+  }
+}
