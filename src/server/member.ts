@@ -370,7 +370,11 @@ export class Member {
       elsewhereCount: () => this.#sharding.elsewhereCount,
       onRecovered: (found, machine) => this.#arrivalCheck.confirm(found, machine),
       send: (message) => this.#peers.send(message),
-      yieldToClients: new ClientTurns(io, gateway.stats).yieldToClients,
+      yieldToClients: new ClientTurns(
+        io,
+        gateway.stats,
+        () => this.replica?.isLoadingSnapshot ?? true,
+      ).yieldToClients,
       flush: () => this.#peers.flush(),
       isDrained: () => this.#peers.isDrained,
       onLeave: () => this.#exits.asRemoved(),

@@ -20,7 +20,11 @@ test.each([
   }
   const clock = { ...io.clock, monotonicMs: () => nowMs }
   accept()
-  await new ClientTurns({ clock, timers: { ...io.timers, soon } }, stats).yieldToClients()
+  await new ClientTurns(
+    { clock, timers: { ...io.timers, soon } },
+    stats,
+    () => false,
+  ).yieldToClients()
   expect(stats.counts.total_connections).toBe(acceptedCount)
   expect(nowMs - 20).toBeLessThanOrEqual(0.3 * acceptedCount)
 })
