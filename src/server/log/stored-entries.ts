@@ -83,6 +83,8 @@ export class StoredEntries {
         bytes += entry.bytes
         if (entries.length > 0 && bytes > bytesMax) return entries
         entries.push(entry)
+        // The next entry is probably as large, and would be read only to find that it does not fit.
+        if (entry.bytes > READ_CHUNK_BYTES && bytes + entry.bytes > bytesMax) return entries
       }
       if (stopIndex > lastIndex) break
     }

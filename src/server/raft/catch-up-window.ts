@@ -13,7 +13,7 @@
 import { MIB } from '../../protocol/bytes.ts'
 
 const WINDOW_BYTES = { min: 64 * 1024, first: 256 * 1024, max: 16 * MIB } as const
-const QUEUE_MS = 60
+const QUEUE_MS = 120
 /** Per round trip. */
 const GROWTH_MAX = 4
 /** Several appends share the window, so that the link and the follower work at the same time. */
