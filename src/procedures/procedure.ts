@@ -41,6 +41,7 @@ export async function runProcedure<Step extends string>(
   try {
     if (await host.stat(WORK_DIRECTORY)) {
       await sleep(io.timers, SETTLE_MS)
+      await awaitJobs(host) // systemd completes a switch by itself
       await removeTemporaries(host)
     }
     const journal = await readJournal(host)

@@ -63,7 +63,7 @@ export async function stopService(host: ServiceHost): Promise<void> {
  * Gives raftcached the name and the port of memcached. Both services must be stopped: the reload merges
  * their states, and systemd 252 crashes if a process of either then exits.
  */
-export async function openSocket(host: ServiceHost): Promise<void> {
+async function openSocket(host: ServiceHost): Promise<void> {
   await removeOverride(host, MEMCACHED)
   await host.enable(SERVICE, SOCKET)
   await host.start(SOCKET)

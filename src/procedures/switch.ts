@@ -12,10 +12,15 @@ import { updateJournal } from './journal.ts'
 import { awaitMemcached, enableMemcached, firstListener } from './memcached.ts'
 import { CONFIG_FILE, HOLD_FILE, MEMCACHED, SERVICE, SOCKET, WRAPPER } from './names.ts'
 import type { ProcedureRun } from './run.ts'
-import { openSocket } from './service.ts'
 import { readConfig } from './service-options.ts'
 import { awaitMemoryFile, stageMemcached } from './staged-memcached.ts'
-import { holdMemcached, overrideService, STOP_AT_ONCE } from './temporaries.ts'
+import {
+  holdMemcached,
+  overrideService,
+  overrideSocket,
+  readBoundMs,
+  STOP_AT_ONCE,
+} from './temporaries.ts'
 import { Transfer } from './transfer.ts'
 
 /** Unix milliseconds. The port was closed for no longer than from `closingMs` to `openedMs`. */
@@ -60,15 +65,14 @@ export async function switchToRaftcached(
 ): Promise<SwitchTimes> {
   const { host } = run
   await overrideService(host, MEMCACHED, ...STOP_AT_ONCE)
+  await overrideSocket(host)
   await host.reload()
-  const close = async (): Promise<void> => {
-    await holdMemcached(host)
-    await host.stop(MEMCACHED)
-  }
+  const close = (): Promise<void> => holdMemcached(host)
   return recordingLoss(run, async () => {
-    const times = await switchServers(run, transfer, close, () => openSocket(host))
+    const times = await switchServers(run, transfer, close, () => host.start(SOCKET))
     await host.start(SERVICE, 'queued')
-    return times
+    const boundMs = await readBoundMs(host)
+    return { ...times, closedMs: boundMs, openedMs: boundMs }
   })
 }
 

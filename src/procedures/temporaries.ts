@@ -10,6 +10,7 @@ import {
   MEMORY_DIRECTORY,
   RUNTIME_UNITS,
   SERVICE,
+  SOCKET,
   STAGED,
   STAGED_MEMCACHED,
   WORK_DIRECTORY,
@@ -20,6 +21,7 @@ import {
 export const DROP_IN = 'zz-raftcached-takeover.conf'
 /** The settings with which a stop frees a port at once. A graceful stop goes on accepting writes. */
 export const STOP_AT_ONCE = ['KillSignal=SIGKILL', 'SuccessExitStatus=SIGKILL']
+const BOUND_FILE = `${WORK_DIRECTORY}/bound`
 const PRIVATE_VARIABLES = `${WORK_DIRECTORY}/private.env`
 
 /** memcached's user must be able to enter the directory. */
@@ -47,8 +49,33 @@ export function overrideService(
   return addUnitFile(host, `${service}.d/${DROP_IN}`, [...condition, '[Service]', ...settings])
 }
 
-export function removeOverride(host: ServiceHost, service: string): Promise<void> {
-  return host.remove(`${RUNTIME_UNITS}/${service}.d/${DROP_IN}`)
+export function removeOverride(host: ServiceHost, unit: string): Promise<void> {
+  return host.remove(overrideOf(unit))
+}
+
+function overrideOf(unit: string): string {
+  return `${RUNTIME_UNITS}/${unit}.d/${DROP_IN}`
+}
+
+/**
+ * Makes the next start of the socket take the port and the name of a held memcached. systemd binds the port
+ * between the two groups of commands, and starts the service only after both. So clients wait in the backlog
+ * during the slow reload, for which both services must be stopped; see `openSocket`.
+ */
+export function overrideSocket(host: ServiceHost): Promise<void> {
+  return addUnitFile(host, `${SOCKET}.d/${DROP_IN}`, [
+    '[Socket]',
+    `ExecStartPre=test -e ${HOLD_FILE}`,
+    `ExecStartPre=systemctl stop --job-mode=ignore-dependencies ${MEMCACHED}`,
+    `ExecStartPost=-sh -c 'date +%%s%%3N >${BOUND_FILE}'`,
+    `ExecStartPost=rm -f ${overrideOf(MEMCACHED)} ${overrideOf(SOCKET)}`,
+    `ExecStartPost=systemctl --quiet enable ${SERVICE} ${SOCKET}`,
+  ])
+}
+
+/** @returns by when that start had bound the port, in Unix milliseconds. */
+export async function readBoundMs(host: ServiceHost): Promise<number> {
+  return Number(`${await host.readFile(BOUND_FILE)}`) || host.io.clock.wallMs()
 }
 
 /** Keeps other units from starting an empty memcached in the middle of a switch. */
@@ -89,7 +116,7 @@ export async function removeTemporaries(host: ServiceHost): Promise<void> {
   // The units go first: without its configuration file, memcached would run as root on all addresses.
   for (const unit of [GUARD, STAGED, STAGED_MEMCACHED]) await host.stop(unit)
   await host.remove(`${RUNTIME_UNITS}/${STAGED}`)
-  await removeOverride(host, SERVICE)
+  for (const unit of [SERVICE, SOCKET]) await removeOverride(host, unit)
   const isSwitching = (await host.stat(HOLD_FILE)) || (await host.stat(MEMORY_DIRECTORY))
   const isStopped = memcached.id === MEMCACHED && memcached.activeState !== 'active'
   const staysHeld = isSwitching && isStopped && (await readJournal(host))

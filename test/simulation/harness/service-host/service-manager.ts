@@ -186,15 +186,36 @@ export class ModelManager {
     const service = this.#resolve(unit.name.replace('.socket', '.service'))
     if (service.process || this.#machine.cannotStart(unit.name, {}))
       throw new Error(`Job for ${unit.name} failed`)
+    const { file } = unit
+    await this.#runCommands(file.all('ExecStartPre'))
     const socket = new ActivatedSocket()
-    const address = parseListener(unit.file.last('ListenStream')) as Address
+    const address = parseListener(file.last('ListenStream')) as Address
     socket.listener = await this.#init.io.network.listen(address, (stream) => {
       socket.receive(stream)
       this.#maybeActivate(service)
     })
     socket.hold(this.#init)
     unit.socket = socket
+    await this.#runCommands(file.all('ExecStartPost'))
+    if (unit.socket !== socket) throw new Error(`Job for ${unit.name} canceled`)
     unit.state = 'active'
+  }
+
+  /** Knows only the commands with which a socket replaces memcached. */
+  async #runCommands(lines: readonly string[]): Promise<void> {
+    const { io } = this.#init
+    for (const line of lines) {
+      await sleep(io.timers, this.#machine.world.between(...EXEC_MS))
+      const host = this.#machine.hostOf(this.#init)
+      const [program, ...words] = line.split(' ').filter((word) => !word.startsWith('-'))
+      const [first = '', ...rest] = words
+      const dateFile = /date \+%%s%%3N >([^']+)/.exec(line)?.[1]
+      if (dateFile) await host.writeFile(dateFile, `${Math.ceil(io.clock.wallMs())}`)
+      else if (program === 'rm') for (const path of words) await host.remove(path)
+      else if (first === 'stop') await host.stop(rest.join())
+      else if (first === 'enable') await host.enable(...rest)
+      else if (program !== 'test' || !(await host.stat(first))) throw new Error(`${line} failed`)
+    }
   }
 
   #maybeActivate(service: Unit): void {
