@@ -9,6 +9,7 @@ import { isSystemError } from '../../src/io/io.ts'
 import { throughSocket } from '../../src/io/unix-address.ts'
 import type { ServerFlags } from '../../src/options/table.ts'
 import { slabBytes } from '../../src/server/keystore/slabs.ts'
+import type { Preloaded } from '../../src/server/replica/preload.ts'
 import type { Server } from '../../src/server/server.ts'
 import type { ServerSetup } from '../../src/server/start.ts'
 import { startServer } from '../../src/server/start.ts'
@@ -30,13 +31,13 @@ export interface ServerProcess {
   readonly removedMessage: string
   /** Given if a service manager holds the sockets. */
   readonly startWatch?: StartWatch | undefined
-  /** Waits for whatever the start needs. A signal ends the wait. */
+  /** Waits for whatever the start needs. A signal ends the wait. @returns the items that it has loaded. */
   readonly beforeStart?: (
     users: Users | undefined,
     onWaiting: (why: string) => void,
-  ) => Promise<void>
-  /** Runs before the server can have a client. */
-  readonly onCreated?: (server: Server) => void
+  ) => Promise<Preloaded | undefined>
+  /** Runs on a signal, and calls `stop`. The server may still be starting. */
+  readonly aroundStop?: ((server: Server, stop: () => Promise<void>) => Promise<void>) | undefined
   /** Runs before the service manager learns that the server is ready. */
   readonly beforeReady?: (server: Server) => void
 }
@@ -57,7 +58,7 @@ export async function runServer(
     removedMessage,
     startWatch,
     beforeStart,
-    onCreated,
+    aroundStop = (_, stop) => stop(),
     beforeReady,
   }: ServerProcess,
 ): Promise<StartedServer> {
@@ -71,6 +72,7 @@ export async function runServer(
   limitHeap(slabBytes)
   let whyWaiting = (): string | null => null
   let starting: Server | undefined
+  let preloaded: Preloaded | undefined
   let hasStarted = false
   const start = (failStart: (error: Error) => void): Promise<Server> =>
     startServer(
@@ -80,6 +82,7 @@ export async function runServer(
         io: startWatch?.io ?? io,
         logger,
         users,
+        preloaded,
         tls,
         followsFailure: startWatch?.followsFailure,
         version: VERSION,
@@ -98,12 +101,11 @@ export async function runServer(
       (created) => {
         whyWaiting = () => created.whyStartWaits
         starting = created
-        onCreated?.(created)
       },
     )
   const startWithHttp = async (): ReturnType<typeof withHttp> => {
     void startWatch?.watch(() => whyWaiting())
-    await beforeStart?.(users, (why) => {
+    preloaded = await beforeStart?.(users, (why) => {
       whyWaiting = () => why
     })
     const server = await new Promise<Server>((resolve, reject) =>
@@ -126,11 +128,13 @@ export async function runServer(
       clientMemoryBytes: flags.clientMemory,
     })
     beforeReady?.(server)
-    return running
+    return { ...running, stop: () => aroundStop(server, running.stop) }
   }
-  const { server, httpPort = 0 } = await runUntilStopped(directory, startWithHttp, () =>
-    starting?.abandonStart(),
-  )
+  const abandonStart = async (): Promise<void> => {
+    const server = starting
+    if (server) await aroundStop(server, () => server.abandonStart())
+  }
+  const { server, httpPort = 0 } = await runUntilStopped(directory, startWithHttp, abandonStart)
   await reportOpenPorts(server, logger, [...listen, { host: http.host, port: httpPort }])
   return { server, httpPort }
 }

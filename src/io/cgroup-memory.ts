@@ -17,6 +17,22 @@ export function cgroupMemoryBytes(read: ReadText): number {
   return Math.min(...limits.map(Number).filter((bytes) => bytes > 0))
 }
 
+/**
+ * The least memory that any of these cgroups has left, if Linux drops its page cache. Other services may
+ * share a slice's limit. @returns infinity without a limit, and with version 1.
+ */
+export function cgroupSpareBytes(read: ReadText): number {
+  const [, path = '..'] = /^0::(.*)$/m.exec(read('/proc/self/cgroup')) ?? []
+  const spares = lineageOf(ROOT, path).flatMap((group) => {
+    const cached = [...read(`${group}/memory.stat`).matchAll(/^(?:in)?active_file (\d+)$/gm)]
+    const cachedBytes = cached.reduce((sum, [, bytes]) => sum + Number(bytes), 0)
+    const usedBytes = Number(read(`${group}/memory.current`)) - cachedBytes
+    const limits = ['max', 'high'].map((name) => Number(read(`${group}/memory.${name}`)))
+    return limits.filter((bytes) => bytes > 0).map((bytes) => bytes - usedBytes)
+  })
+  return Math.min(...spares)
+}
+
 /** @param line `ID:CONTROLLERS:PATH`; version 2 names no controllers. */
 function limitsOf(line: string, read: ReadText): string[] {
   const [, controllers, path = ''] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? []

@@ -3,38 +3,91 @@
  * listener that would accept it now, and so meets this process's TLS setting, logins and limits.
  */
 import net from 'node:net'
+import { readQueue } from './connection-queues.ts'
 import { covers } from './endpoints.ts'
 
-/** Each with the path of its Unix socket, if that is known. They do not read. */
+/** The connections without a listener, each with the path of its Unix socket if that is known. They do not read. */
 const waiting = new Map<net.Socket, string | undefined>()
+/** Each with the path of its Unix socket. */
+const listeners = new Map<net.Server, string | undefined>()
+/** The queues are read only once this process listens. Until then, another process can take its place. */
+const unreadFds: number[] = []
+const queues = new Set<net.Socket>()
+let onQueuesEnded: (error?: unknown) => void = () => {}
+let areAllListening = false
 
+/** Version 0.7 has stored each connection by itself. */
 export function inheritConnection(fd: number, path: string | undefined): void {
-  const options = { fd, allowHalfOpen: true, manualStart: true }
-  waiting.set(
-    new net.Socket(options).on('error', () => {}),
-    path,
-  )
+  add({ fd }, path)
 }
 
 export function hasInheritedConnections(): boolean {
   return waiting.size > 0
 }
 
+/** See connection-queues.ts. */
+export function inheritQueue(fd: number): void {
+  unreadFds.push(fd)
+}
+
+/** @param callback Is called once all queues are empty and have lost their senders, or cannot be read. */
+export function whenQueuesEnd(callback: (error?: unknown) => void): void {
+  onQueuesEnded = callback
+}
+
 /** @param path Given if the server listens at a Unix socket. */
 export function acceptInherited(server: net.Server, path?: string): void {
-  for (const [socket, socketPath] of waiting) {
-    // The path is unknown if the client is in another network namespace, as in a container.
-    const isAtPath = socket.localPort === undefined && (socketPath ?? path) === path
-    if (!(path === undefined ? isAtAddressOf(server, socket) : isAtPath)) continue
-    waiting.delete(socket)
-    server.emit('connection', socket)
+  if (waiting.size + unreadFds.length + queues.size === 0) return
+  listeners.set(server, path)
+  for (const [socket, socketPath] of waiting)
+    if (deliver(socket, socketPath)) waiting.delete(socket)
+  try {
+    for (const fd of unreadFds.splice(0)) startReading(fd)
+  } catch (error) {
+    onQueuesEnded(error)
   }
 }
 
-/** Closes the connections that no listener has accepted, even if the service manager still has them. */
+/** Leaves the connections that are still queued to the next process. */
+export function stopInheriting(): void {
+  unreadFds.length = 0
+  for (const queue of queues) queue.destroy()
+}
+
+/** From now on, closes the connections that no listener accepts, even if the service manager still has them. */
 export function closeInherited(): void {
+  areAllListening = true
   for (const socket of waiting.keys()) socket.destroySoon()
   waiting.clear()
+}
+
+function startReading(fd: number): void {
+  const queue = readQueue(fd, (handle, path) => add({ handle }, path))
+  queues.add(queue)
+  queue.once('end', () => {
+    queues.delete(queue)
+    if (queues.size === 0) onQueuesEnded()
+  })
+}
+
+function add(source: { fd: number } | { handle: object }, path: string | undefined): void {
+  const options = { ...source, allowHalfOpen: true, manualStart: true }
+  const socket = new net.Socket(options).on('error', () => {})
+  if (deliver(socket, path)) return
+  if (areAllListening) socket.destroySoon()
+  else waiting.set(socket, path)
+}
+
+/** @returns false if no listener would accept the connection. */
+function deliver(socket: net.Socket, socketPath: string | undefined): boolean {
+  for (const [server, path] of listeners) {
+    if (!server.listening) continue
+    // The path is unknown if version 0.7 has stored a client of another network namespace.
+    const isAtPath = socket.localPort === undefined && (socketPath ?? path) === path
+    if (path === undefined ? isAtAddressOf(server, socket) : isAtPath)
+      return server.emit('connection', socket)
+  }
+  return false
 }
 
 function isAtAddressOf(server: net.Server, { localAddress = '', localPort }: net.Socket): boolean {

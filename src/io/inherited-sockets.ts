@@ -4,11 +4,14 @@
  */
 import fs from 'node:fs'
 import net from 'node:net'
-import { inheritConnection } from './inherited-connections.ts'
+import { inheritConnection, inheritQueue } from './inherited-connections.ts'
 import type { Address } from './io.ts'
 
 export const FIRST_FD = 3
-/** The name under which the service manager stores client connections. */
+/**
+ * The name under which the service manager stores the queues of client connections. Version 0.7 stores
+ * connections under this name, and so closes the queues after a downgrade, instead of failing to start.
+ */
 export const CONNECTION_NAME = 'raftcached-client'
 /** Linux lowers this to its own limit. */
 const BACKLOG = 65_535
@@ -39,7 +42,9 @@ export function inheritSockets(): InheritedSockets | null {
   const pathOf = (fd: number): string | undefined => pathsByInode.get(fs.fstatSync(fd).ino)
   for (let fd = FIRST_FD; fd < FIRST_FD + Number(count); fd++) {
     if (names[fd - FIRST_FD] === CONNECTION_NAME) {
-      inheritConnection(fd, pathOf(fd))
+      const path = pathOf(fd)
+      if (path === '') inheritQueue(fd)
+      else inheritConnection(fd, path)
       continue
     }
     const socket = openSocket(fd)
@@ -49,7 +54,7 @@ export function inheritSockets(): InheritedSockets | null {
       unused.set(`${host} ${port}`, socket)
     } else {
       const path = pathOf(fd)
-      if (path === undefined)
+      if (!path)
         throw new Error(
           `the inherited Unix socket ${fd} has no path: give ListenStream= an absolute path`,
         )
@@ -93,9 +98,9 @@ function openSocket(fd: number): net.Socket {
   throw new Error(`the inherited descriptor ${fd} is a connection: ${advice}`)
 }
 
-/** Node.js does not report the path of a Unix socket. */
+/** Node.js does not report the path of a Unix socket. That of a socket pair is empty. */
 function unixSocketPaths(): Map<number, string> {
   const table = fs.existsSync(UNIX_SOCKETS) ? fs.readFileSync(UNIX_SOCKETS, 'utf8') : ''
-  const rows = [...table.matchAll(/^(?:\S+ +){6}(\d+) (\/.*)$/gm)]
+  const rows = [...table.matchAll(/^(?:\S+ +){6}(\d+)(?: (\/.*))?$/gm)]
   return new Map(rows.map(([, inode, path = '']) => [Number(inode), path]))
 }

@@ -384,8 +384,9 @@ export interface Stream extends LocalEnd {
 }
 
 export interface DetachedStream {
-  /** Negative once the stream is closed. */
-  readonly fd: number
+  readonly remote: Address
+  /** Node.js's handle; null once the stream is closed. */
+  readonly handle: object | null
   /** Does not wait. @returns no bytes if none have arrived. */
   read(bytesMax: number): Buffer
 }

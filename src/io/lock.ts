@@ -58,6 +58,11 @@ export async function lockFile(path: string): Promise<FileLock | null> {
   return null
 }
 
+/** Loads the addon ahead of a moment at which clients wait for the lock. */
+export async function prepareLocking(): Promise<void> {
+  await import('fs-native-extensions').catch(() => {})
+}
+
 /** Takes the fcntl(2) lock, which every version of this program takes. */
 async function lockByFcntl(file: FileHandle): Promise<Outcome> {
   try {

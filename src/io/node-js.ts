@@ -24,7 +24,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { findAddresses, listenOnEachFamily, lookUpAll, resolveAhead } from './addresses.ts'
-import { cgroupMemoryBytes } from './cgroup-memory.ts'
+import { cgroupMemoryBytes, cgroupSpareBytes } from './cgroup-memory.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
 import { collectGarbage } from './heap.ts'
 import { acceptInherited } from './inherited-connections.ts'
@@ -378,7 +378,13 @@ export function machineMemoryBytes(): number {
   return Math.min(os.totalmem(), constrained, cgroupMemoryBytes(readOrEmpty))
 }
 
-function readOrEmpty(file: string): string {
+/** How much memory another process in the same cgroup could take, without swapping or being killed. */
+export function spareMemoryBytes(): number {
+  const ownBytes = machineMemoryBytes() - process.memoryUsage.rss()
+  return Math.max(0, Math.min(os.freemem(), ownBytes, cgroupSpareBytes(readOrEmpty)))
+}
+
+export function readOrEmpty(file: string): string {
   try {
     return fs.readFileSync(file, 'utf8')
   } catch {

@@ -169,13 +169,14 @@ export class NodeStream implements Stream {
     handle.readStop()
     handle.readStart = () => 0
     return {
-      get fd() {
-        return descriptorOf(socket)
+      remote: this.remote,
+      get handle() {
+        return descriptorOf(socket) < 0 ? null : handle
       },
       read(bytesMax) {
         const buffer = Buffer.allocUnsafe(Math.min(bytesMax, READ_BYTES))
         try {
-          return buffer.subarray(0, fs.readSync(this.fd, buffer))
+          return buffer.subarray(0, fs.readSync(descriptorOf(socket), buffer))
         } catch {
           return buffer.subarray(0, 0) // nothing has arrived, or the connection is broken
         }

@@ -5,13 +5,14 @@
 import { besideInherited, openBeyond } from '../io/endpoints.ts'
 import { findIps } from '../io/find-ips.ts'
 import type { Address } from '../io/io.ts'
-import { addressText } from '../io/io.ts'
+import { addressText, sleep } from '../io/io.ts'
 import type { ListenPoint } from '../io/listen-points.ts'
 import { listenerText } from '../io/listen-points.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import { parseConfigFile } from '../options/config-file.ts'
 import { PORT_STEP, STANDALONE } from '../options/defaults.ts'
 import { tcpAddresses } from '../options/memcached.ts'
+import { PREDECESSOR_FILE } from '../options/service-paths.ts'
 import { defaultsOf } from '../options/table.ts'
 import { NO_BYTES } from '../protocol/bytes.ts'
 import {
@@ -29,6 +30,8 @@ import type { MemcachedConfig } from './service-options.ts'
 import { serviceOverrides } from './service-options.ts'
 import { ownerInDropIn, socketDropIn } from './units.ts'
 
+const STOP_MS = 15_000
+const POLL_MS = 20
 const SET_GROUP_ID = 0o2000
 const REMOVED_MARK = '/etc/raftcached/memcached.removed'
 const DEFAULT_CONFIG = '/usr/share/memcached/memcached.conf.default'
@@ -72,6 +75,7 @@ export async function moveSocket(
   await host.writeFile(SOCKET_DROP_IN, socketDropIn(listeners, access), WORLD_READABLE)
   // A socket that is not active starts after this unit.
   const [{ activeState }] = await host.units(SOCKET)
+  await endPredecessor(host)
   if (activeState === 'active') await host.stop(SOCKET)
   await host.reload()
   await host.writeFile(APPLIED_CONFIG, file)
@@ -82,6 +86,15 @@ export async function moveSocket(
     if (typeof listener === 'string' || host.isOwnAddress(listener.host)) continue
     operator.warn(`this machine has no address ${listener.host} now: check -l in ${CONFIG_FILE}`)
   }
+}
+
+/** The old process of an overlapping restart still has the old addresses. It stops once its file is gone. */
+async function endPredecessor(host: ServiceHost): Promise<void> {
+  const pid = Number.parseInt(`${await host.readFile(PREDECESSOR_FILE)}`, 10)
+  if (!(pid > 0)) return
+  await host.remove(PREDECESSOR_FILE)
+  for (let left = STOP_MS / POLL_MS; left > 0 && (await host.isProcessOf(pid, SERVICE)); left--)
+    await sleep(host.io.timers, POLL_MS)
 }
 
 /** As with memcached, a set-group-ID directory decides the group. */

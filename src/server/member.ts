@@ -208,10 +208,10 @@ export class Member {
     await this.#options.admission.leave()
   }
 
-  /** Completes pending disk writes and closes the files. See `Replica.stop`. */
-  async stop(willRelay = false): Promise<void> {
+  /** Completes pending disk writes and closes the files. */
+  async stop(): Promise<void> {
     this.#state.shards?.stop()
-    await this.#state.replica?.stop(willRelay)
+    await this.#state.replica?.stop()
     await this.#state.guard?.close()
   }
 

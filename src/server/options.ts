@@ -10,6 +10,7 @@ import type { OwnAddress } from './discovery/token/own-address.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
 import type { MembershipRules } from './members/membership.ts'
 import type { RaftTiming } from './raft/raft.ts'
+import type { Preloaded } from './replica/preload.ts'
 
 export interface ServerOptions {
   readonly io: Io
@@ -53,6 +54,8 @@ export interface ServerOptions {
   readonly areSocketsKept?: boolean
   /** Whether the previous start has failed. A member then relays nothing, which would hide the cause. */
   readonly followsFailure?: boolean | undefined
+  /** See preload.ts. */
+  readonly preloaded?: Preloaded | undefined
   /** Runs once the directory is locked, before anything in it changes. If it throws, so does the start. */
   readonly beforeOpen?: () => Promise<void>
   readonly requestTimeoutMs: number

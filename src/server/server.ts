@@ -36,6 +36,7 @@ import type { OpenTunnel } from './service/client-services.ts'
 import { Reports } from './service/reports.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
+import { INSTANT_BYTES } from './snapshots/restart-cost.ts'
 import { identifyStandalone } from './standalone.ts'
 
 export type { ServerOptions } from './options.ts'
@@ -68,8 +69,10 @@ export class Server {
   #moving: Promise<void> | null = null
   /** `stop` awaits this to drain the users of `gateway` other than memcached clients. */
   drainOthers: () => Promise<void> = async () => {}
-  /** If it is set, `stop` leaves connections open, and passes them on with this function. It never rejects. */
-  storeConnections: ((streams: readonly DetachedStream[]) => Promise<void>) | null = null
+  /** If so, `stop` leaves the connections open that the next process can continue. */
+  keepsConnections = false
+  /** After `stop`: those connections, the most recently active first. */
+  keptConnections: readonly DetachedStream[] = []
 
   private constructor(options: ServerOptions, lock: FileLock, found: Found, admission: Admission) {
     this.#admission = admission
@@ -340,6 +343,19 @@ export class Server {
     return this.#member.clientHosts
   }
 
+  get isListening(): boolean {
+    return this.#listening !== null
+  }
+
+  get connectionCount(): number {
+    return this.#clients.count
+  }
+
+  /** See `Member.willRelay`. */
+  get willRelay(): boolean {
+    return this.#member.willRelay
+  }
+
   get isStopped(): boolean {
     return this.#isStopped
   }
@@ -441,20 +457,22 @@ export class Server {
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
-    const willRelay = this.#member.willRelay
+    // A small snapshot costs nothing, and helps if the other members stop too.
+    const isLarge = (this.replica?.machine.items.bytes ?? 0) > INSTANT_BYTES
+    if (isLarge && this.willRelay) this.replica?.skipLastFiles()
     this.#member.replica?.endLeases()
     // The clients of a token cluster know no other server, so they are served during this wait.
     const hasToken = this.#options.token !== undefined
     if (hasToken) await this.#member.replica?.admin.transferVote()
-    const { stored } = await this.#releaseClients()
+    if (this.keepsConnections) await this.#prepareHandover()
+    await this.#releaseClients()
     await this.#moving
     if (!hasToken) await this.#member.replica?.admin.transferVote()
     await this.#member.retire()
     await this.#member.replica?.admin.transferLeadership()
     await Promise.all([this.#clients.drain(this.#drainMs), this.drainOthers()])
     this.gateway.relay?.end()
-    await this.#member.stop(willRelay)
-    await stored
+    await this.#member.stop()
     this.#clients.destroy()
     this.#relayServer?.close()
     await this.#member.close()
@@ -469,22 +487,27 @@ export class Server {
     if (this.#isStopped) return
     this.#isStopped = true
     if (!this.#listening) return
-    const { stored } = await this.#releaseClients()
-    await Promise.all([this.#clients.drain(this.#drainMs), stored])
+    await this.#releaseClients()
+    await this.#clients.drain(this.#drainMs)
   }
 
-  /** Closes the ports, and begins to pass on the connections that the next process can continue. */
-  async #releaseClients(): Promise<{ readonly stored: Promise<void> | undefined }> {
+  /** Takes the slow steps of a stop while the ports are still open. */
+  async #prepareHandover(): Promise<void> {
+    await this.#member.replica?.admin.transferLeadership()
+    await this.#clients.awaitPages()
+  }
+
+  /** Closes the ports, and detaches the connections that the next process can continue. */
+  async #releaseClients(): Promise<void> {
+    const { keepsConnections } = this
     const drained = this.#relayServer?.drain()
     await this.#listening?.catch(() => {})
     await this.#clients.close()
-    const { storeConnections } = this
     await (this.#isOnlyAddress
-      ? this.#clients.linger(storeConnections !== null)
+      ? this.#clients.linger(keepsConnections)
       : this.#clients.serveReceived())
-    const stored = storeConnections?.(await this.#clients.handOver(this.#drainMs))
+    if (keepsConnections) this.keptConnections = await this.#clients.handOver(this.#drainMs)
     await drained
-    return { stored }
   }
 
   get #drainMs(): number | undefined {

@@ -10,13 +10,7 @@
 import { type Io, sleep } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { type Advice, advise, renderAdvice, subcommand } from '../options/advice.ts'
-import {
-  areSameLists,
-  coversPrefix,
-  type EvictionLists,
-  NO_EVICTION,
-  STILL_EVICTS,
-} from '../protocol/cluster/eviction-settings.ts'
+import { coversPrefix, NO_EVICTION, STILL_EVICTS } from '../protocol/cluster/eviction-settings.ts'
 import type { Changed } from '../protocol/cluster/settings.ts'
 import { areSameSettings } from '../protocol/cluster/settings.ts'
 import {
@@ -30,12 +24,8 @@ import {
 } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
-import { EVICT_ALL } from '../protocol/commands/refused-sets.ts'
-import { evictLine } from '../protocol/commands/removal-lines.ts'
 import { counted } from '../protocol/words.ts'
-import { EvictionRule, possibleSessionsUnder } from './keystore/evictable.ts'
-import type { StateMachine } from './keystore/state-machine.ts'
-import { hashSteps } from './keystore/use-tracker.ts'
+import { type LoggedCache, removalsOfCache } from './cache/volatile/logged-cache.ts'
 import { type Arrival, checkLocation } from './log/fingerprint.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
 import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
@@ -61,8 +51,6 @@ const START_AS_MEMBER: Advice = {
   dedicated: advise`add --join, start it with ${subcommand('addsrv')}`,
   otherwise: 'start it with its previous command and options',
 }
-/** How many items one line of the log may remove at startup. */
-const REMOVED_AT_ONCE = 128
 const POLL_MS = 1
 /** The limit for the election, and for each configuration change at startup. */
 const STEP_MS = 30_000
@@ -152,6 +140,7 @@ export async function lead(
   options: StartOptions,
   logger: Logger,
   protocol: number = PROTOCOL,
+  loggedCache?: LoggedCache,
 ): Promise<void> {
   const { raft, admin, proposer } = replica
   const complete = async (step: () => Changed): Promise<void> => {
@@ -183,6 +172,7 @@ export async function lead(
       return { isDone, why: 'the log is not applied yet' }
     })
   await applied()
+  loggedCache?.close()
   const { items } = replica.machine
   const flag = optionNeedingEviction(raft.config, options, items)
   if (flag !== null) {
@@ -196,7 +186,7 @@ export async function lead(
   const { persistsSessions = false } = options
   if (isVolatile) {
     const countBefore = items.count
-    for (const line of removalsOfCache(replica.machine, lists, persistsSessions)) {
+    for (const line of removalsOfCache(replica.machine, lists, persistsSessions, loggedCache)) {
       await complete(() => ({ isDone: replica.proposeInternal(line, 1), why: 'the log is busy' }))
     }
     await applied()
@@ -228,35 +218,4 @@ export async function lead(
 function areSameAtStart(a: Config, b: Config): boolean {
   const isSameRecord = JSON.stringify(a.startOptions) === JSON.stringify(b.startOptions)
   return isSameRecord && a.eviction === b.eviction && areSameSettings(a, b)
-}
-
-/**
- * The log lines that remove the items which are evictable both now and under `lists`. Items that only
- * become evictable stay, so that another start can correct a mistyped option.
- */
-function* removalsOfCache(
-  machine: StateMachine,
-  lists: EvictionLists,
-  persistsSessions: boolean,
-): Generator<Buffer> {
-  const { evictable } = machine.items
-  while (evictable?.isCounting) machine.items.countEvictable()
-  if (!evictable?.bytes) return
-  if (!persistsSessions && areSameLists(evictable.lists, lists)) return yield EVICT_ALL
-  const rule = new EvictionRule(lists)
-  const exceptions = persistsSessions ? [evictable.lists, lists].map(possibleSessionsUnder) : []
-  // Each start with possible sessions examines all keys, so it must not copy their values.
-  for (const range of hashSteps(machine.items.count, REMOVED_AT_ONCE)) {
-    const victims = machine.items
-      .evictableKeysIn(range)
-      .filter(
-        (key) =>
-          !exceptions.some((isPossibleSession) => isPossibleSession(key)) && rule.allowsKey(key),
-      )
-      .flatMap((key) => {
-        const item = machine.look(key)
-        return item ? [{ key, ...item }] : []
-      })
-    while (victims.length > 0) yield evictLine(victims.splice(0, REMOVED_AT_ONCE))
-  }
 }

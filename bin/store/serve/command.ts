@@ -25,12 +25,14 @@ import { addServiceOptions } from '../../lib/service-manager.ts'
 import { defaultDirectory, serverName } from '../../lib/standalone.ts'
 import { isInBackground } from '../../lib/start-report.ts'
 import { StartWatch } from '../../lib/start-watch.ts'
-import { claimConnections, storeConnectionsAtRestart } from './connection-store.ts'
+import { claimConnections } from './connection-store.ts'
 import { serveEndpoints } from './endpoints.ts'
 import type { ResolvedFlags } from './flags.ts'
 import { assertCompatible, assertHttpPort, resolveFlags } from './flags.ts'
 import { addHelp } from './help.ts'
+import { Predecessor } from './predecessor.ts'
 import { becomeUser, isRoot, reportingStart, startInBackground, writePidFile } from './process.ts'
+import { Restart } from './restart.ts'
 import { awaitJoinable, serveRoleOf } from './role.ts'
 import { evictionWarnings, overrideWarnings, settingWarnings } from './warnings.ts'
 
@@ -118,6 +120,7 @@ async function serve(
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stopGracefully)
 
+  let restart: Restart | undefined
   const { server, httpPort: port } = await runServer(
     path === null ? flags : { hport: 0, ...flags },
     {
@@ -145,12 +148,15 @@ async function serve(
       },
       removedMessage: role.token ? 'removed from the cluster: stopping' : REMOVED,
       startWatch,
-      beforeStart: (users, onWaiting) =>
-        awaitJoinable(role, flags, users, logger, directory, onWaiting),
-      onCreated: (created) => {
+      beforeStart: async (users, onWaiting) => {
         // The private server of a join inherits nothing, and leaves the stored connections to its successor.
-        if (inherited) storeConnectionsAtRestart(created)
+        if (inherited) restart = new Restart(logger, flags.maxConnections)
+        const persistsSessions = role.standalone?.persistsSessions === true
+        const preloaded = await Predecessor.find(logger)?.succeed(directory, persistsSessions)
+        await awaitJoinable(role, flags, users, logger, directory, onWaiting)
+        return preloaded
       },
+      aroundStop: (stopping, stop) => restart?.stop(stopping, stop) ?? stop(),
       beforeReady: (started) => {
         closeInherited()
         started.reports.settingWarnings = () => {

@@ -1,71 +1,88 @@
 /**
- * Keeps client connections open across a restart, in systemd's file descriptor store. Node.js cannot
- * send descriptors, but `systemd-notify --fd` can. That flag and `$FDSTORE` both came with systemd 254.
+ * Keeps client connections open across a restart, in queues (connection-queues.ts) whose receiving ends are
+ * in systemd's file descriptor store. Storing the connections themselves would take quadratic time.
+ * `systemd-notify --fd` and `$FDSTORE` both came with systemd 254.
  */
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import type { Socket } from 'node:net'
 import { explain } from '../../../src/admin/explain.ts'
-import { closeInherited, hasInheritedConnections } from '../../../src/io/inherited-connections.ts'
+import { QUEUE_LENGTH, QueueWriter } from '../../../src/io/connection-queues.ts'
+import {
+  closeInherited,
+  hasInheritedConnections,
+  whenQueuesEnd,
+} from '../../../src/io/inherited-connections.ts'
 import { CONNECTION_NAME, FIRST_FD } from '../../../src/io/inherited-sockets.ts'
-import type { DetachedStream } from '../../../src/io/io.ts'
-import type { Server } from '../../../src/server/server.ts'
 import { printError } from '../../lib/service-manager.ts'
 
-/**
- * The unit's `RestartKillSignal=`. Every release stops gracefully on this signal. The unit of an older
- * release sends SIGTERM, so a downgrade stores no connection, which that release could not inherit.
- */
-const RESTART_SIGNAL = 'SIGINT'
 /** Linux passes at most 253 descriptors in one message. */
-const BATCH_MAX = 250
+const QUEUES_MAX = 250
+/** So many connections may still arrive between the opening of the queues and the stop. */
+const GROWTH_COUNT = 4_096
 const NOTIFY_MS = 10_000
 
+/** The removal of what the previous process has stored. null once this process stores its own queues. */
+let removal: Promise<void> | null = Promise.resolve()
+
 /**
- * Await it before reading from an inherited connection. Otherwise a crash would pass a half-read
- * request to the next process, and a closed connection would stay open.
+ * Await it before this process listens. A connection that version 0.7 has stored must leave the store
+ * before it is read, or a crash would pass a half-read request to the next process.
  */
 export async function claimConnections(): Promise<void> {
+  whenQueuesEnd((error) => {
+    if (error) reportLoss(error)
+    removal &&= removeStored().catch(() => {}) // the next process finds empty queues
+  })
   if (!hasInheritedConnections()) return
-  await notify(['FDSTOREREMOVE=1', `FDNAME=${CONNECTION_NAME}`]).catch((error) => {
+  await removeStored().catch((error) => {
     reportLoss(error)
     closeInherited()
   })
 }
 
-export function storeConnectionsAtRestart(server: Server): void {
-  const countMax = Number(process.env.FDSTORE)
-  if (!(countMax > 0)) return
-  process.prependListener(RESTART_SIGNAL, () => {
-    server.storeConnections = (streams) => store(streams.slice(0, countMax))
-  })
+function removeStored(): Promise<void> {
+  return exitOf(notify(['FDSTOREREMOVE=1', `FDNAME=${CONNECTION_NAME}`], 0))
 }
 
-async function store(streams: readonly DetachedStream[]): Promise<void> {
-  const fds = streams.map(({ fd }) => fd).filter((fd) => fd >= 0)
-  const batches: Promise<void>[] = []
-  while (fds.length > 0) {
-    const batch = fds.splice(0, BATCH_MAX)
-    const flags = batch.map((_, at) => `--fd=${FIRST_FD + at}`)
-    // With polling, systemd would discard the last requests of a client that has disconnected.
-    batches.push(
-      notify([`--fdname=${CONNECTION_NAME}`, ...flags, 'FDPOLL=0'], batch).catch(reportLoss),
-    )
+/** @returns null if connections cannot survive this restart. */
+export async function openQueues(
+  openCount: number,
+  connectionsMax: number,
+): Promise<QueueWriter | null> {
+  const wantedCount = Math.ceil(Math.min(connectionsMax, openCount + GROWTH_COUNT) / QUEUE_LENGTH)
+  const count = Math.min(wantedCount, QUEUES_MAX, Number(process.env.FDSTORE))
+  if (!(count > 0)) return null
+  const earlier = removal
+  removal = null
+  await earlier
+  try {
+    const flags = Array.from({ length: count }, (_, at) => `--fd=${FIRST_FD + at}`)
+    // With polling, systemd would discard a queue as soon as this process has exited.
+    const child = notify([`--fdname=${CONNECTION_NAME}`, ...flags, 'FDPOLL=0'], count)
+    await exitOf(child)
+    return new QueueWriter(child.stdio.slice(FIRST_FD) as Socket[])
+  } catch (error) {
+    reportLoss(error)
+    return null
   }
-  await Promise.all(batches)
+}
+
+function notify(args: readonly string[], pairCount: number): ChildProcess {
+  return spawn('systemd-notify', args, {
+    stdio: ['ignore', 'ignore', 'ignore', ...Array<'pipe'>(pairCount).fill('pipe')],
+    timeout: NOTIFY_MS,
+  })
 }
 
 /** Resolves once systemd has processed the message. */
-async function notify(args: readonly string[], fds: readonly number[] = []): Promise<void> {
-  const child = spawn('systemd-notify', args, {
-    stdio: ['ignore', 'ignore', 'ignore', ...fds],
-    timeout: NOTIFY_MS,
-  })
-  await new Promise((resolve, reject) => child.once('exit', resolve).once('error', reject))
-  const { exitCode: status, signalCode: signal } = child
-  if (status !== 0) throw new Error(`it ended with ${signal ?? `status ${status}`}`)
+async function exitOf(child: ChildProcess): Promise<void> {
+  const [status, signal] = await once(child, 'exit')
+  if (status !== 0) throw new Error(`systemd-notify has ended with ${signal ?? `status ${status}`}`)
 }
 
 function reportLoss(error: unknown): void {
   printError(
-    `this restart closes open connections, because systemd-notify has failed (${explain(error)}): check that the unit has NotifyAccess=all\n`,
+    `this restart closes open connections, because systemd has not kept them (${explain(error)}): see journalctl for its reason\n`,
   )
 }

@@ -58,6 +58,7 @@ export function replicaSettingsOf(options: ServerOptions): Partial<ReplicaOption
     isStandalone: standalone !== undefined,
     isVolatile: standalone?.isVolatile === true && !standalone.persistsSessions,
     startOptions,
+    preloaded: options.preloaded,
     shedding: standalone && limits && sheddingOf(standalone, limits.memoryBytes),
   }
 }

@@ -63,7 +63,7 @@ export class Startup {
   /** Rejoins the cluster named in the data directory, or waits to be assigned to one. */
   async begin(): Promise<void> {
     const { state, peers, link, exits, stateLogger, addressWatch, tokenLink } = this.#parts
-    const { io, logger, protocol, standalone } = this.#options
+    const { io, logger, protocol, standalone, preloaded } = this.#options
     if (!standalone) await peers.start(addressWatch && (() => addressWatch.start()))
     // Loading may take minutes. Register first, or a load balancer that does not know this cluster
     // could let empty servers bootstrap a new one.
@@ -81,7 +81,15 @@ export class Startup {
     })
     if (exits.isHalted) return
     if (standalone && state.replica)
-      await lead(io, state.replica, state.self, standalone, logger, protocol)
+      await lead(
+        io,
+        state.replica,
+        state.self,
+        standalone,
+        logger,
+        protocol,
+        preloaded?.loggedCache,
+      )
     // A growing server is the only voter, so its clients need not wait for an election timeout.
     else if (state.isSoleVoter) state.replica?.admin.campaign()
     if (state.replica) stateLogger.logSettings(state.replica.raft.config)

@@ -49,7 +49,7 @@ export abstract class ClientSocket implements StreamHandler {
   readonly budget: MemoryBudget
   protected decoder: RequestDecoder | BinaryDecoder
   /** When the client last sent something or waited for a reply. */
-  protected activeMs = 0 // a number from the start: V8 then stores later fractions in place
+  activeMs = 0 // a number from the start: V8 then stores later fractions in place
   /** No more requests will arrive. The stream ends after the last reply. */
   protected isEnded = false
   protected isPaused = false

@@ -171,14 +171,34 @@ export class ClientListener {
   }
 
   destroy(): void {
-    for (const connection of this.#connections) connection.destroy()
+    for (const connection of this.#connections)
+      if (!this.#detached.has(connection)) connection.destroy()
+  }
+
+  /**
+   * Waits for a moment at which no page uses a connection that cannot be handed over, or at most for
+   * `PAGE_MS`. Call it before `close`, so that no other client waits meanwhile.
+   */
+  async awaitPages(): Promise<void> {
+    const { clock, timers } = this.#options.io
+    const endMs = clock.monotonicMs() + PAGE_MS
+    for (let nowMs = clock.monotonicMs(); nowMs < endMs; nowMs = clock.monotonicMs()) {
+      if ([...this.#connections].every((each) => !this.#isYoung(each, nowMs) || each.mayHandOver))
+        return
+      await sleep(timers, LINGER_POLL_MS)
+    }
+  }
+
+  #isYoung(connection: ClientSocket, nowMs: number): boolean {
+    return nowMs < (this.#acceptedMs.get(connection) ?? -PAGE_MS) + PAGE_MS
   }
 
   /**
    * Keeps serving the open connections for a moment, because their clients have no other server: a
    * client that has just connected is about to send a request, and may log a user out if that fails.
    * Resolves once the requests that were received have begun, or after `PAGE_MS`.
-   * @param handsOver Whether `handOver` follows. Its connections need no such time.
+   * @param handsOver Whether `handOver` follows. Its connections need no such time. If there are any,
+   *   new clients are probably of their kind, and must not wait for the pages of the other kind.
    */
   async linger(handsOver = false): Promise<void> {
     const { timers } = this.#options.io
@@ -188,19 +208,26 @@ export class ClientListener {
         for (const connection of this.#connections) if (connection.isSending) connection.destroy()
       })
     }
-    await this.#serveUntilQuiet(GRACE_MS, handsOver)
+    const closing = [...this.#connections].filter((each) => !(handsOver && each.mayHandOver))
+    const isHurried = closing.length < this.#connections.size
+    await this.#serveUntilQuiet(closing, isHurried ? 0 : GRACE_MS, !isHurried, handsOver)
   }
 
   /** Like `linger`, where clients have other servers: serves only the requests that have arrived. */
   serveReceived(): Promise<void> {
-    return this.#serveUntilQuiet(0)
+    return this.#serveUntilQuiet([...this.#connections], 0, true)
   }
 
-  async #serveUntilQuiet(graceMs: number, handsOver = false): Promise<void> {
+  async #serveUntilQuiet(
+    connections: readonly ClientSocket[],
+    graceMs: number,
+    awaitsPages: boolean,
+    handsOver = false,
+  ): Promise<void> {
     const { clock, timers } = this.#options.io
     const startMs = clock.monotonicMs()
     /** For each connection, when its socket last may have held more input. */
-    const served = new Map([...this.#connections].map((connection) => [connection, -QUIET_MS]))
+    const served = new Map(connections.map((connection) => [connection, -QUIET_MS]))
     for (const connection of served.keys()) connection.takeIsStreaming()
     for (let nowMs = startMs; served.size > 0 && nowMs < startMs + PAGE_MS; ) {
       await sleep(timers, LINGER_POLL_MS)
@@ -208,7 +235,8 @@ export class ClientListener {
       nowMs = clock.monotonicMs()
       const neededMs = nowMs < startMs + graceMs ? QUIET_MS : 0
       for (const [connection, streamedMs] of served) {
-        const isYoung = nowMs < (this.#acceptedMs.get(connection) ?? -PAGE_MS) + PAGE_MS
+        const isYoung = awaitsPages && this.#isYoung(connection, nowMs)
+        // Where TLS is optional, only its first bytes show that a client does not use TLS.
         const continues = handsOver && connection.mayHandOver
         if (continues || !this.#connections.has(connection)) served.delete(connection)
         else if (connection.takeIsStreaming()) served.set(connection, nowMs)
@@ -221,7 +249,7 @@ export class ClientListener {
     }
   }
 
-  /** @returns the streams that the next process can continue. Resolves within `timeoutMs`. */
+  /** @returns the streams that the next process can continue, the most recently active first. Resolves within `timeoutMs`. */
   async handOver(timeoutMs = DRAIN_MS): Promise<DetachedStream[]> {
     const { io } = this.#options
     const endMs = io.clock.monotonicMs() + timeoutMs
@@ -231,7 +259,8 @@ export class ClientListener {
         this.#detached.set(connection, stream)
     }
     await Promise.all([...this.#connections].map(finish))
-    return [...this.#detached.values()]
+    const kept = [...this.#detached].sort(([a], [b]) => b.activeMs - a.activeMs)
+    return kept.map(([, stream]) => stream)
   }
 
   /** Closes each connection once its requests are answered. Resolves within `timeoutMs`. */

@@ -29,7 +29,7 @@ import type { RaftLogState } from '../raft/raft-log.ts'
 import type { Config, HardState, ServerId } from '../raft/types.ts'
 import type { RequestMetrics } from '../requests/metrics.ts'
 import { corruptionError } from '../snapshots/only-copy.ts'
-import { type Restored, restore } from '../snapshots/restore.ts'
+import { type LoadedKeystore, type Restored, restore } from '../snapshots/restore.ts'
 import type { SheddingRules } from '../snapshots/shedding.ts'
 
 export interface ReplicaOptions {
@@ -62,6 +62,8 @@ export interface ReplicaOptions {
   /** The settings of a cluster that this server bootstraps. */
   readonly startOptions?: StartOptions | undefined
   readonly shedding?: SheddingRules | undefined
+  /** See `RestoreOptions`. */
+  readonly preloaded?: LoadedKeystore | undefined
   /** See `Arrival`. */
   readonly isUnconfirmed?: boolean
   /** Returns a peer's protocol version; null if unknown. */

@@ -140,7 +140,11 @@ export class Replica {
       const { machine, raft } = replica
       return machine.items.bytes + (raft.role === 'leader' ? raft.unappliedBytes : 0)
     })
-    const tailUses = await restoreUses(options.io, directoryOf(options), recovered.machine.items)
+    const { machine } = recovered
+    const tailUses =
+      machine === options.preloaded?.machine
+        ? new Map()
+        : await restoreUses(options.io, directoryOf(options), machine.items)
     replica = new Replica(options, recovered, tailUses)
     return replica
   }
@@ -166,14 +170,28 @@ export class Replica {
   }
 
   /**
-   * Fails all pending requests, and writes a snapshot and the log's last durability marker.
-   * @param willRelay Whether other members will serve its clients during the next start.
+   * Writes the files of a stop while clients are still served, for the next process to preload.
+   * @throws Error if the snapshot cannot be written.
    */
-  async stop(willRelay = false): Promise<void> {
+  async checkpoint(): Promise<void> {
+    const { core, upkeep } = this.#stages
+    await core.store.endSegment() // the next start then reads no entry that the snapshot covers
+    await this.keystore.writeNow()
+    if (upkeep.evictionUpkeep.ranksKept) await upkeep.useFile.saveNow()
+  }
+
+  /** Makes the stop write no file that is only meant to speed up the next start. */
+  skipLastFiles(): void {
+    this.keystore.skipsLastFile = true
+    this.#stages.upkeep.useFile.cancel()
+  }
+
+  /** Fails all pending requests, and writes a snapshot and the log's last durability marker. */
+  async stop(): Promise<void> {
     if (this.#loop.isStopped) return
     const { core, storage, upkeep } = this.#stages
     this.#halt()
-    this.keystore.beginStop(willRelay)
+    this.keystore.beginStop()
     await this.#loop.settled()
     if (this.raft.endHold()) this.#localLog.append(this.raft.takeReady()?.entries ?? [])
     this.#openRequests.failAll('this server is stopping')
@@ -185,8 +203,8 @@ export class Replica {
     await storage.staleCache.settled()
     await storage.diskFailures.diskReturn?.stop()
     await core.store.close()
-    if (!received) await this.keystore.writeLast(willRelay)
-    await upkeep.useFile.close(!received && upkeep.evictionUpkeep.ranksKept, willRelay)
+    if (!received) await this.keystore.writeLast()
+    await upkeep.useFile.close(!received && upkeep.evictionUpkeep.ranksKept)
     await core.voteFile.close()
   }
 

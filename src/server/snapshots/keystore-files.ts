@@ -95,6 +95,8 @@ export class KeystoreFiles {
   #cancelled = new AbortController()
   /** Whether a stop has waited for a file in vain. */
   #isTooSlow = false
+  /** Whether clients wait for the stop, but will not wait for the next start's load. */
+  skipsLastFile = false
   /** How many repairs wait for the file in flight. */
   #repairCount = 0
   #inFlight: Promise<void> | null = null
@@ -260,25 +262,26 @@ export class KeystoreFiles {
   }
 
   /** Call it when a stop begins. Cancels the file in flight, unless that is worth the wait. */
-  beginStop(willRelay: boolean): void {
+  beginStop(): void {
     if (!this.#inFlight || !this.#open || this.#isNeeded) return
     const { itemBytes } = this.#open
     const unwrittenBytes = itemBytes - this.#options.disk.writtenFileBytes
     const replacedBytes = this.bytes + this.#coveredBytes
-    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes }, willRelay)
-    if (waitMs === 0) this.#cancelled.abort()
+    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes })
+    if (waitMs === 0 || this.skipsLastFile) this.#cancelled.abort()
     else void this.#limitWait(this.#inFlight, waitMs)
   }
 
   /** Writes a final file at shutdown if the next start saves more time than that takes. */
-  async writeLast(willRelay: boolean): Promise<void> {
+  async writeLast(): Promise<void> {
     const { machine, raft, disk } = this.#options
     if (machine().appliedIndex > raft.log.stableIndex || this.#abandoned.signal.aborted) return
     if (disk.isSnapshotPending) return this.#write()
     const itemBytes = machine().items.bytes
     const replacedBytes = this.bytes + this.grownBytes
-    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes: itemBytes }, willRelay)
+    const waitMs = stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes: itemBytes })
     if (this.grownBytes === 0 || waitMs === 0 || this.#isTooSlow) return
+    if (this.skipsLastFile && !this.#isNeeded) return
     await (this.#isNeeded ? this.#write() : this.#limitWait(this.#write(), waitMs))
   }
 

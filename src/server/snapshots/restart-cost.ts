@@ -8,7 +8,7 @@ import { MIB } from '../../protocol/bytes.ts'
 /** The cost of writing and syncing one byte of a snapshot. */
 const WRITE_COST = 1.5
 /** Writing this much takes no noticeable time. */
-const INSTANT_BYTES = 4 * MIB
+export const INSTANT_BYTES = 4 * MIB
 /** About how fast a start loads a snapshot. */
 const LOAD_BYTES_PER_MS = 256 * 1024
 const WAIT_MS_MIN = 1_000
@@ -24,14 +24,10 @@ export interface SnapshotSizes {
 /**
  * How long a stop may wait for the snapshot: the time that the next start would save. Only a slow
  * disk reaches this limit.
- * @param willRelay Whether clients wait for this stop, but not for the next start's load.
  * @returns 0 if the snapshot would lengthen the restart.
  */
-export function stopWaitMs(
-  { replacedBytes, itemBytes, unwrittenBytes }: SnapshotSizes,
-  willRelay = false,
-): number {
-  const savedBytes = willRelay ? 0 : replacedBytes - itemBytes
+export function stopWaitMs({ replacedBytes, itemBytes, unwrittenBytes }: SnapshotSizes): number {
+  const savedBytes = replacedBytes - itemBytes
   if (unwrittenBytes > INSTANT_BYTES && savedBytes <= WRITE_COST * unwrittenBytes) return 0
   return Math.max(WAIT_MS_MIN, savedBytes / LOAD_BYTES_PER_MS)
 }

@@ -51,6 +51,9 @@ const REPLAY_BYTES = 4 * MIB
 const GARBAGE_BYTES_MAX = 8 * MIB
 const PROGRESS_MS = 1_000
 
+/** A member that changes its identity opens another replica with the same options. */
+const taken = new WeakSet<LoadedKeystore>()
+
 export interface RestoreOptions {
   readonly io: Io
   readonly logger: Logger
@@ -66,6 +69,8 @@ export interface RestoreOptions {
   readonly yieldToClients?: (() => Promise<void>) | undefined
   /** Only for a server that no other server has to agree with. */
   readonly shedding?: SheddingRules | undefined
+  /** A snapshot that was loaded before the directory was locked. Its items are used or cleared. */
+  readonly preloaded?: LoadedKeystore | undefined
 }
 
 export interface Restored {
@@ -84,14 +89,17 @@ export interface Restored {
 
 interface Target {
   readonly items: ItemStore
+  /** Given if the items are those of the keystore file already. */
+  readonly loaded?: LoadedKeystore | undefined
   /** Is called for each item that is loaded, and after each entry that is applied. */
   readonly onLoaded?: (entry?: LogEntry) => void
 }
 
 export async function restore(options: RestoreOptions): Promise<Restored> {
   const { shedding, logger } = options
-  const items = new ItemStore()
-  if (!shedding) return restoreInto({ items }, options)
+  const loaded = await takePreloaded(options)
+  const items = loaded?.machine.items ?? new ItemStore()
+  if (!shedding) return restoreInto({ items, loaded }, options)
   const survey = new Survey(items, shedding.limitBytes)
   const targetOf = (watcher: Survey | Shedder): Target => {
     const onLoaded = (entry?: LogEntry): void => {
@@ -100,7 +108,8 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     }
     return { items, onLoaded }
   }
-  const surveyed = await restoreInto(targetOf(survey), options)
+  if (loaded) survey.onLoaded()
+  const surveyed = await restoreInto({ ...targetOf(survey), loaded }, options)
   if (!survey.hasOverflowed) return surveyed
   await surveyed.store.close()
   items.clear()
@@ -115,6 +124,29 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   const restored = await restoreInto(targetOf(shedder), options)
   shedder.dropRange()
   return { ...restored, hasShed: shedder.hasDropped }
+}
+
+/** The previous process may have written or received another snapshot since the preload. */
+async function takePreloaded({
+  io,
+  directory,
+  group,
+  clusterId,
+  preloaded,
+}: RestoreOptions): Promise<LoadedKeystore | undefined> {
+  if (!preloaded) return undefined
+  const { header, machine } = preloaded
+  const at = groupDirectory(directory, group, clusterId)
+  const isCurrent =
+    !taken.has(preloaded) &&
+    header?.clusterId === clusterId &&
+    header.index === (await indexOf(io.disk, `${at}/${KEYSTORE}`)) &&
+    !(await io.disk.list(at)).includes(SNAPSHOT)
+  taken.add(preloaded)
+  if (isCurrent) return preloaded
+  machine.items.clear()
+  io.process.freeMemory?.()
+  return undefined
 }
 
 /** Does for dropped items what `MemoryReturn` does in a running server. */
@@ -246,6 +278,7 @@ async function removeUnfinished(disk: Disk, at: string): Promise<void> {
  * one is corrupt, so that the items are in memory only once.
  */
 async function load(options: RestoreOptions, at: string, target: Target, progress: Progress) {
+  if (target.loaded) return { ...target.loaded, isSnapshot: false }
   const { disk } = options.io
   const [keystore, snapshot] = [`${at}/${KEYSTORE}`, `${at}/${SNAPSHOT}`]
   const loadFrom = async (path: string) => {
@@ -270,7 +303,7 @@ async function indexOf(disk: Disk, path: string): Promise<number> {
   }
 }
 
-interface Loaded {
+export interface LoadedKeystore {
   readonly machine: StateMachine
   readonly header: KeystoreHeader | null
   /** The file's size. */
@@ -282,7 +315,7 @@ async function loadFile(
   path: string,
   { items, onLoaded }: Target,
   progress: Progress,
-): Promise<Loaded> {
+): Promise<LoadedKeystore> {
   let readBytes = 0
   const disk = readOnlyDisk(io.disk, (bytes) => {
     readBytes += bytes
@@ -325,7 +358,7 @@ export async function loadKeystore(
   clusterId: string | null,
   items: ItemStore,
   { isWanted, onLoaded, limitBytes = Number.POSITIVE_INFINITY }: LoadOptions = {},
-): Promise<Loaded> {
+): Promise<LoadedKeystore> {
   const machine = new StateMachine(items)
   const sessions: [id: string, text: string][] = []
   let bytes = 0

@@ -26,8 +26,6 @@ import type { SnapshotExchange } from '../../snapshots/snapshot-exchange.ts'
 
 const NAME = 'use'
 const BLOCK_ITEMS = 4_096
-/** Saving the use of this many items takes no noticeable time. */
-const INSTANT_ITEMS_MAX = 16_384
 /** The interval between saves grows with the items, so that a quiet server writes 12 kB a second at most. */
 const INTERVAL_MS_MIN = 1_000
 const INTERVAL_MS_PER_ITEM = 1
@@ -97,15 +95,22 @@ export class UseFile {
     })
   }
 
-  /**
-   * @param isWanted Whether to save the file once more.
-   * @param willRelay See `Replica.stop`. A long save is then skipped, because the other members know the use.
-   */
-  async close(isWanted: boolean, willRelay: boolean): Promise<void> {
-    if (willRelay && this.#options.state.machine.items.count > INSTANT_ITEMS_MAX)
-      this.#cancelled.abort()
+  async saveNow(): Promise<void> {
     await this.#saving
-    if (isWanted && !this.#cancelled.signal.aborted) await this.#save()
+    this.requestSave()
+    this.saveIfDue(this.#options.io.clock.monotonicMs(), false)
+    await this.#saving
+  }
+
+  /** Ends the save in flight, and begins no other. */
+  cancel(): void {
+    this.#cancelled.abort()
+  }
+
+  /** @param isWanted Whether to save the file once more. */
+  async close(isWanted: boolean): Promise<void> {
+    await this.#saving
+    if (isWanted) await this.#save()
   }
 
   #isOutdated(nowMs: number): boolean {
@@ -120,7 +125,7 @@ export class UseFile {
     const { disk: space, files, io, logger, directory, state } = this.#options
     const { machine } = state
     const { items } = machine
-    if (files.loss !== null || space.room !== 'enough') return
+    if (files.loss !== null || space.room !== 'enough' || this.#cancelled.signal.aborted) return
     if (space.isTightAfter(USE_ENTRY_BYTES * items.count)) return
     await saveUses({ io, logger }, directory, items, this.#cancelled.signal)
   }

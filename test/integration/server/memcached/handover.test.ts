@@ -45,13 +45,13 @@ async function start(setup = {}) {
   })
   /** @returns how many connections were passed on. */
   const stop = async (next = async (_: DetachedStream) => {}) => {
-    let count = 0
-    server.storeConnections = async (streams) => {
-      for (const stream of streams) await next(stream)
-      count = streams.length
-    }
+    server.keepsConnections = true
     await server.stop()
-    return count
+    for (const stream of server.keptConnections) {
+      await next(stream)
+      new net.Socket({ handle: stream.handle, manualStart: true } as object).destroy()
+    }
+    return server.keptConnections.length
   }
   return { server, socket, stop, received: () => received }
 }
@@ -73,7 +73,7 @@ test.each([
         chunk = stream.read(2 ** 16)
         unreadBytes += chunk.length
       }
-      writeSync(stream.fd, 'next')
+      writeSync((stream.handle as { fd: number }).fd, 'next')
     })
     await eventually('the last reply', () => received().endsWith('next'))
     expect(unreadBytes).toBeGreaterThan(0)
