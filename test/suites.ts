@@ -79,6 +79,8 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'e2e/startup',
     'compat/package/takeover',
     'integration/server/memcached/handover',
+    'integration/server/snapshots/preload',
+    'integration/io/connection-queues',
   ],
   applications: ['compat/clients/proxy', 'compat/page/single-server'],
   releases: ['compat/release/data', 'compat/release/fa9f6ed'],

@@ -47,10 +47,10 @@ function openPipe(fd: number): PipeHandle {
 export class QueueWriter {
   readonly #pipes: readonly PipeHandle[]
 
-  /** @param sockets This process's ends of the socket pairs. Nothing else may use them. */
-  constructor(sockets: readonly net.Socket[]) {
+  /** @param sockets This process's ends of the socket pairs, as `net.Socket`. Nothing else may use them. */
+  constructor(sockets: readonly unknown[]) {
     this.#pipes = sockets.map((socket) => {
-      const { _handle: handle } = socket as unknown as { readonly _handle: PipeHandle }
+      const { _handle: handle } = socket as { readonly _handle: PipeHandle }
       handle.readStop()
       handle.readStart = () => 0
       return openPipe(handle.fd)

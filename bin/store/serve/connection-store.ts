@@ -4,8 +4,6 @@
  * `systemd-notify --fd` and `$FDSTORE` both came with systemd 254.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import type { Socket } from 'node:net'
 import { explain } from '../../../src/admin/explain.ts'
 import { QUEUE_LENGTH, QueueWriter } from '../../../src/io/connection-queues.ts'
 import {
@@ -61,7 +59,7 @@ export async function openQueues(
     // With polling, systemd would discard a queue as soon as this process has exited.
     const child = notify([`--fdname=${CONNECTION_NAME}`, ...flags, 'FDPOLL=0'], count)
     await exitOf(child)
-    return new QueueWriter(child.stdio.slice(FIRST_FD) as Socket[])
+    return new QueueWriter(child.stdio.slice(FIRST_FD))
   } catch (error) {
     reportLoss(error)
     return null
@@ -77,7 +75,8 @@ function notify(args: readonly string[], pairCount: number): ChildProcess {
 
 /** Resolves once systemd has processed the message. */
 async function exitOf(child: ChildProcess): Promise<void> {
-  const [status, signal] = await once(child, 'exit')
+  await new Promise((resolve, reject) => child.once('exit', resolve).once('error', reject))
+  const { exitCode: status, signalCode: signal } = child
   if (status !== 0) throw new Error(`systemd-notify has ended with ${signal ?? `status ${status}`}`)
 }
 

@@ -9,10 +9,9 @@ import fs from 'node:fs'
 import { sleep } from '../../../src/io/io.ts'
 import { prepareLocking } from '../../../src/io/lock.ts'
 import type { Logger } from '../../../src/io/logger.ts'
-import { readOrEmpty } from '../../../src/io/node-js.ts'
 import { PREDECESSOR_FILE } from '../../../src/options/service-paths.ts'
 import { type Preloaded, preload } from '../../../src/server/replica/preload.ts'
-import { io } from '../../lib/io.ts'
+import { io, readOrEmpty } from '../../lib/io.ts'
 import { isLocalService } from '../../lib/local-service.ts'
 
 export const PREDECESSOR_WORDS = {

@@ -1,19 +1,18 @@
 /**
  * The old process's side of `systemctl restart`. It always passes its connections on. If it may, it also
  * resigns as the unit's main process, and serves until the new process has loaded its code and its data.
- * See docs/internals/design/procedures.md.
+ * See docs/internals/design/restarts.md.
  */
 import { spawn } from 'node:child_process'
 import fs from 'node:fs'
 import { explain } from '../../../src/admin/explain.ts'
 import { stopInheriting } from '../../../src/io/inherited-connections.ts'
 import type { Logger } from '../../../src/io/logger.ts'
-import { spareMemoryBytes } from '../../../src/io/node-js.ts'
 import { PREDECESSOR_FILE } from '../../../src/options/service-paths.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { PEAK_BASE_BYTES } from '../../../src/server/limits/peak-memory.ts'
 import type { Server } from '../../../src/server/server.ts'
-import { io } from '../../lib/io.ts'
+import { io, spareMemoryBytes } from '../../lib/io.ts'
 import { isLocalService } from '../../lib/local-service.ts'
 import { openQueues } from './connection-store.ts'
 import { PREDECESSOR_WORDS, TOUCH_MS } from './predecessor.ts'

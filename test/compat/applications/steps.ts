@@ -15,6 +15,7 @@ import type { Period } from './users.ts'
 
 /** MediaWiki does not cache a user for 11 s after a change, such as a login. */
 const WIKI_HOLD_OFF_MS = 12_000
+const RESTART_COUNT = 20
 
 export interface Outcome {
   /** When connections were broken or refused, as the manual admits. */
@@ -33,12 +34,12 @@ export interface Step {
 
 export const STEPS: readonly Step[] = [
   { name: 'Takeover', needsRaftcached: true, run: takeOver },
-  { name: 'Restart', run: restart },
+  { name: `${RESTART_COUNT} restarts`, run: restart },
   { name: '`kill -9`', run: killServer },
   { name: 'Stop, revocation and start', run: revokeWhileStopped },
   { name: 'Flush and single logout', run: flushAndLogOut },
   { name: 'Growth to three machines', needsRaftcached: true, run: grow },
-  { name: 'Restart of a member', needsRaftcached: true, run: restart },
+  { name: 'Rolling restart', needsRaftcached: true, run: restartEach },
   { name: 'Dead leader', run: killLeader },
 ]
 
@@ -51,8 +52,19 @@ async function takeOver({ front }: Site): Promise<Outcome> {
   return { outage, hasClosedPort: true }
 }
 
+/** memcached's unit allows only five starts in 10 s. */
 async function restart({ front }: Site): Promise<Outcome> {
-  await front.run('systemctl restart memcached')
+  await front.run(
+    `for _ in $(seq ${RESTART_COUNT}); do sleep 2.5; systemctl restart memcached; done`,
+  )
+  return {}
+}
+
+async function restartEach({ machines }: Site): Promise<Outcome> {
+  for (const machine of machines)
+    await machine.run(
+      'raftcached status --wait; systemctl restart memcached; raftcached status --wait',
+    )
   return {}
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { cgroupMemoryBytes } from '../../../src/io/cgroup-memory.ts'
+import { cgroupMemoryBytes, cgroupSpareBytes } from '../../../src/io/cgroup-memory.ts'
 
 const NO_LIMIT_V1 = '9223372036854771712\n'
 
@@ -34,4 +34,17 @@ test('there is no limit without cgroups, or from a cgroup that is not an ancesto
   expect(limitOf('', {})).toBe(Number.POSITIVE_INFINITY)
   expect(limitOf('0::/a\n', { 'a/memory.max': 'max\n' })).toBe(Number.POSITIVE_INFINITY)
   expect(limitOf('0::/../a\n', { 'memory.max': '500\n' })).toBe(Number.POSITIVE_INFINITY)
+})
+
+test("the spare memory counts a slice's other services, but not the page cache", () => {
+  const files: Record<string, string> = {
+    '/proc/self/cgroup': '0::/a/b\n',
+    '/sys/fs/cgroup/a/b/memory.max': '600\n',
+    '/sys/fs/cgroup/a/b/memory.current': '100\n',
+    '/sys/fs/cgroup/a/memory.high': '900\n',
+    '/sys/fs/cgroup/a/memory.current': '800\n',
+    '/sys/fs/cgroup/a/memory.stat': 'anon 750\ninactive_file 30\nactive_file 20\n',
+  }
+  expect(cgroupSpareBytes((path) => files[path] ?? '')).toBe(150)
+  expect(cgroupSpareBytes(() => '')).toBe(Number.POSITIVE_INFINITY)
 })
