@@ -1,5 +1,5 @@
 /**
- * The settings with which well-known software outlasts a restart and a failover. Pure.
+ * The settings with which well-known software outlasts a crash and a failover. Pure.
  * `npm run docs -- reference` writes these lines into docs/guides/connect-a-client.md.
  */
 
@@ -15,6 +15,9 @@ const PHP_OPTIONS =
   '[\\Memcached::OPT_CONNECT_TIMEOUT => 6000, \\Memcached::OPT_POLL_TIMEOUT => 6000]'
 const PYLIBMC_BEHAVIORS = '{"connect_timeout": 6000, "_poll_timeout": 6000, "retry_timeout": 0}'
 const NODE_OPTIONS = ['timeout: 6_000,', 'retries: 1,', 'retry: 1,', 'failures: 1_000_000,']
+
+const PLANNED_RESTARTS =
+  'From Debian 13 on, systemctl restart and package upgrades need no client setting.'
 
 export const CLIENT_SETTINGS: readonly ClientSettings[] = [
   {
@@ -79,10 +82,11 @@ export const CLIENT_SETTINGS: readonly ClientSettings[] = [
 /** What the takeover and a join print; nothing if none of this software has settings. */
 export function describeClientSettings(recognized: Iterable<string>): string[] {
   const names = new Set(recognized)
-  return CLIENT_SETTINGS.filter(({ software }) => names.has(software)).flatMap(
+  const advice = CLIENT_SETTINGS.filter(({ software }) => names.has(software)).flatMap(
     ({ software, place, lines }) => [
-      `${software} needs these client timeouts to wait out a restart. Set them in ${place}:`,
+      `${software} needs these client timeouts to wait out this switch, a crash or a failover. Set them in ${place}:`,
       ...lines.map((line) => `    ${line}`),
     ],
   )
+  return advice.length === 0 ? [] : [...advice, PLANNED_RESTARTS]
 }
