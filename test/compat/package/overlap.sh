@@ -9,7 +9,7 @@ await() { local end=$((SECONDS + 60)); until eval "$1"; do [ $SECONDS -lt $end ]
 requested() { old=$(main); systemctl restart --no-block $unit; }
 signalled() { requested; await "systemctl show -p SubState $unit | grep -qv -e =running -e '=stop$'"; }
 resigning() { requested; await "[[ -s $file && \$(<$file) = $old* ]]"; }
-started() { resigning; await 'new=$(main); [ $new != 0 ] && [ $new != $old ]'; }
+started() { resigning; await 'new=$(main); [ $new != $old ] && grep -qs -e --sysexits /proc/$new/cmdline'; }
 loading() { started; await "[ \$(cut -d' ' -f2 /proc/$new/statm) -gt 15000 ]"; }
 released() { started; await "[[ \$(<$file) = *released* ]]"; }
 exited() { released; await "[ ! -e /proc/$old/exe ]"; }

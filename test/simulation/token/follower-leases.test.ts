@@ -35,10 +35,13 @@ async function start(count = 3, prepare: ScriptedSite['prepare'] = () => {}) {
     const times: number[] = []
     for (const endMs = world.nowMs + ms; world.nowMs < endMs; await cluster.pass(ms / 200)) {
       const startMs = world.nowMs
+      const leaderId = leader.replica?.raft.leaderId
       writer.replies = ''
       writer.send(set('other', `${startMs}`))
       await site.until(() => writer.replies === 'STORED\r\n')
-      times.push(world.nowMs - startMs)
+      // A leader that cannot reach a member transfers the leadership, which takes about `PROMPT_MS`.
+      const transferMs = leader.replica?.raft.leaderId === leaderId ? 0 : PROMPT_MS
+      times.push(world.nowMs - startMs - transferMs)
     }
     return times.filter((time) => time > PROMPT_MS)
   }

@@ -29,6 +29,7 @@ export async function grown(count: number) {
   while (all.length < count) await add()
   return {
     machines: all as [Machine, Machine, Machine],
+    network,
     add,
     pass,
     isolate: (machine: Machine) => {
