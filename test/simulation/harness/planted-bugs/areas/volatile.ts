@@ -52,7 +52,7 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-entered-late': {
     what: 'the evictable items on disk stay when a volatile cache starts',
     plan: ['volatile'],
-    edit: ['server/standalone.js', 'if (!evictable?.bytes)', 'if (true)'],
+    edit: ['server/cache/volatile/logged-cache.js', 'if (!evictable?.bytes)', 'if (true)'],
   },
   'possible-session-unlogged': {
     what: 'a possible session is written to the volatile cache',
@@ -67,7 +67,11 @@ export const VOLATILE_BUGS: Bugs = {
   'possible-session-spares-cache': {
     what: 'a start that spares possible sessions spares the cached items on disk too',
     plan: ['volatile'],
-    edit: ['server/standalone.js', '=> isPossibleSession(key)', '=> true'],
+    edit: [
+      'server/cache/volatile/logged-cache.js',
+      '(isPossibleSession) => isPossibleSession(key)',
+      '() => true',
+    ],
   },
   'volatile-outlives-keep': {
     what: 'a volatile item stays while its key is kept',
