@@ -2,34 +2,42 @@
 import { expect, test } from 'vitest'
 import { PROCEDURE_SEEDS } from '../harness/plans/presets.ts'
 import type { Interruption } from '../harness/procedures/command.ts'
-import type { Obstacle, ScenarioName } from '../harness/procedures/scenarios.ts'
+import type { ScenarioName } from '../harness/procedures/scenarios.ts'
 import { sweepPointsOf, violationWith } from '../harness/procedures/sweep.ts'
 import { cleanResults } from '../harness/runs/clean-results.ts'
 
-/** Interrupts the last call that matches. */
+/** With this call, systemd stops memcached, binds the port and enables the units. */
+const SWITCH = /^start raftcached-serve.socket/
+
+/** Interrupts the last call that matches, `delayMs` after its beginning. */
 async function expectSafe(
   name: ScenarioName,
   kind: Interruption['kind'],
   call: RegExp,
-  obstacle?: Obstacle,
+  delayMs = 0,
 ): Promise<void> {
-  const points = await sweepPointsOf(name, obstacle)
-  const interruption = points.findLast((point) => point.kind === kind && call.test(point.text))
-  if (!interruption) throw new ReferenceError(`no call matches ${call}`)
-  expect(await violationWith(name, { interruption, obstacle })).toBeNull()
+  const points = await sweepPointsOf(name)
+  const point = points.findLast((point) => point.kind === kind && call.test(point.text))
+  if (!point) throw new ReferenceError(`no call matches ${call}`)
+  expect(await violationWith(name, { interruption: { ...point, delayMs } })).toBeNull()
 }
 
 test('the guard reopens the port of a killed join', () =>
   expectSafe('join from a server', 'kill', /^writeFile .*set-aside/))
 
-test('a takeover discards its copy after a reboot', () =>
-  expectSafe('takeover', 'reboot', /^stop memcached/))
+test('a takeover discards its copy after a reboot', () => expectSafe('takeover', 'reboot', SWITCH))
 
 test('a join follows a memcached that has restarted', () =>
-  expectSafe('join from memcached', 'reboot', /^stop memcached/))
+  expectSafe('join from memcached', 'reboot', SWITCH))
 
-test('a takeover that is killed with the port closed keeps its copy', () =>
-  expectSafe('takeover', 'kill', /^enable/))
+test.each([0, 30, 60, 90, 120, 150])(
+  'a takeover that is killed %i ms into its switch keeps its copy',
+  (delayMs) => expectSafe('takeover', 'kill', SWITCH, delayMs),
+)
+
+test.each([60, 120])('a takeover survives a reboot %i ms into its switch', (delayMs) =>
+  expectSafe('takeover', 'reboot', SWITCH, delayMs),
+)
 
 test('a join whose member cannot start restores memcached', async () => {
   expect(await violationWith('join from memcached', { obstacle: 'a member' })).toBeNull()
