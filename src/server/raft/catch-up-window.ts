@@ -13,7 +13,8 @@
 import { MIB } from '../../protocol/bytes.ts'
 
 const WINDOW_BYTES = { min: 64 * 1024, first: 256 * 1024, max: 16 * MIB } as const
-const QUEUE_MS = 120
+/** A write at the follower waits behind the queue twice. At 60 ms, scheduling delays shrink the window. */
+const QUEUE_MS = 100
 /** Per round trip. */
 const GROWTH_MAX = 4
 /** Several appends share the window, so that the link and the follower work at the same time. */
