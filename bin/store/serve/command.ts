@@ -116,7 +116,9 @@ async function serve(
   for (const warning of warnings) logger.warn({}, warning)
   const { hip, hport } = flags
   assertHttpPort(flags, listen)
-  const role = await serveRoleOf(flags, listen, client, logger, directory)
+  const predecessor = Predecessor.find(logger)
+  const hasPredecessor = predecessor !== null
+  const role = await serveRoleOf(flags, listen, client, logger, { directory, hasPredecessor })
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stopGracefully)
 
@@ -152,7 +154,7 @@ async function serve(
         // The private server of a join inherits nothing, and leaves the stored connections to its successor.
         if (inherited) restart = new Restart(logger, flags.maxConnections)
         const persistsSessions = role.standalone?.persistsSessions === true
-        const preloaded = await Predecessor.find(logger)?.succeed(directory, persistsSessions)
+        const preloaded = await predecessor?.succeed(directory, persistsSessions)
         await awaitJoinable(role, flags, users, logger, directory, onWaiting)
         return preloaded
       },

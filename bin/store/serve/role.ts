@@ -7,6 +7,7 @@ import { type Address, isWildcardAddress } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { createHostNetwork } from '../../../src/io/own-addresses.ts'
 import { retryJoinCheck } from '../../../src/server/discovery/token/await-admission.ts'
+import type { OwnAddressOptions } from '../../../src/server/discovery/token/own-address.ts'
 import { assertAdvertisable } from '../../../src/server/discovery/token/peer-address.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
 import type { ServerRole } from '../../../src/server/start.ts'
@@ -22,15 +23,17 @@ import type { ResolvedFlags } from './flags.ts'
 /** As long as a member with data waits for its leader. */
 const READY_MS = 5_000
 
+type Start = Pick<OwnAddressOptions, 'directory' | 'hasPredecessor'>
+
 /** @throws Error if the cluster's proxies and clients could not reach a member. */
 export async function serveRoleOf(
   flags: ResolvedFlags,
   listen: readonly Address[],
   client: Address,
   logger: Logger,
-  directory?: string,
+  start?: Start,
 ): Promise<ServerRole> {
-  if (flags.cluster !== undefined) return tokenRole(flags.cluster, flags, client, logger, directory)
+  if (flags.cluster !== undefined) return tokenRole(flags.cluster, flags, client, logger, start)
   const { join: balancers, sip, sport } = flags
   if (!balancers) return standaloneRole(client, flags.given)
   if (isWildcardAddress(sip)) {
@@ -61,7 +64,7 @@ async function tokenRole(
   flags: ResolvedFlags,
   client: Address,
   logger: Logger,
-  directory?: string,
+  start?: Start,
 ): Promise<ServerRole> {
   if (flags.join || flags.clusterKey !== undefined || flags.acceptPlain) {
     throw new Error(
@@ -73,9 +76,9 @@ async function tokenRole(
   if (given.sip !== undefined) assertAdvertisable(given.sip, await findIps(io, given.sip))
   const keys = (await watchKeys(io, logger, { clusterKey: path })) as ClusterKeys
   // `--check` has no directory, and must send nothing.
-  if (directory === undefined) return standaloneRole(client, given)
+  if (!start) return standaloneRole(client, given)
   return {
-    ...(await peerRole({ network: createHostNetwork(io), directory, given, token, keys })),
+    ...(await peerRole({ network: createHostNetwork(io), ...start, given, token, keys })),
     readToken: () => readTokenFile(io.disk, path),
     isOnlyAddress: true,
     startOptions: startOptionsOf(given),

@@ -33,6 +33,8 @@ export interface OwnAddressOptions {
   readonly given: GivenAddress
   readonly token: Pick<Token, 'members'>
   readonly keys: ClusterKeys
+  /** Whether the previous process of an overlapping restart still has the peer port. */
+  readonly hasPredecessor?: boolean
 }
 
 /** @returns the host that is known not to be forwarded by NAT. */
@@ -71,7 +73,7 @@ export class OwnAddress {
     this.preferredHost = given.sip ?? listed?.sip
   }
 
-  /** Call it while the peer port is closed, so that only another member can answer there. */
+  /** Call it before this process opens the peer port, so that only another member can answer there. */
   static async open(options: OwnAddressOptions): Promise<OwnAddress> {
     const { network, directory, token, keys } = options
     const { io } = network
@@ -80,7 +82,8 @@ export class OwnAddress {
     const address = new OwnAddress(options, listed ?? (await savedListing(options)))
     const { preferredHost: host, port } = address
     address.isDirect = host !== undefined && host === (await directHostIn(io.disk, directory))
-    const choice = address.isDirect ? null : await address.choose()
+    // The previous process would answer itself, and has asked at its own start.
+    const choice = address.isDirect || options.hasPredecessor ? null : await address.choose()
     if (choice && choice.advertised !== choice.bound) {
       const asker = { io, keys, peer: { host: choice.bound, port } }
       const to = { host: choice.advertised, port }
