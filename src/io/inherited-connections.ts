@@ -10,7 +10,7 @@ import { covers } from './endpoints.ts'
 const waiting = new Map<net.Socket, string | undefined>()
 /** Each with the path of its Unix socket. */
 const listeners = new Map<net.Server, string | undefined>()
-/** The queues are read only once this process listens. Until then, another process can take its place. */
+/** The queues are read only once this process accepts clients. Until then, another process can take its place. */
 const unreadFds: number[] = []
 const queues = new Set<net.Socket>()
 let onQueuesEnded: (error?: unknown) => void = () => {}
@@ -41,6 +41,10 @@ export function acceptInherited(server: net.Server, path?: string): void {
   listeners.set(server, path)
   for (const [socket, socketPath] of waiting)
     if (deliver(socket, socketPath)) waiting.delete(socket)
+}
+
+/** Call it once an inherited socket listens. A member opens its peer port earlier. */
+export function readQueues(): void {
   try {
     for (const fd of unreadFds.splice(0)) startReading(fd)
   } catch (error) {

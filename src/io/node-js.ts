@@ -27,7 +27,7 @@ import { findAddresses, listenOnEachFamily, lookUpAll, resolveAhead } from './ad
 import { cgroupMemoryBytes, cgroupSpareBytes } from './cgroup-memory.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
 import { collectGarbage } from './heap.ts'
-import { acceptInherited } from './inherited-connections.ts'
+import { acceptInherited, readQueues } from './inherited-connections.ts'
 import { isInherited, listenOnInherited } from './inherited-sockets.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
 import { BACKLOG, codeOf, TLS_WANTED } from './io.ts'
@@ -288,13 +288,14 @@ const nodeNetwork: Network = {
     }
     const server = create()
     await listenOnInherited(server, { host, port })
+    readQueues()
     return listenerOf([server])
   },
 
   async listenAtFile(local, onStream, hasSharedReads = false) {
     const remote = { host: `unix:${local.path}`, port: 0 }
     const server = createListener(onStream, hasSharedReads, undefined, () => remote)
-    if (isInherited(local.path)) await listenOnInherited(server, local.path)
+    if (isInherited(local.path)) await listenOnInherited(server, local.path).then(readQueues)
     else await listenAtFile(server, local)
     server.on('error', () => {}) // a client that left before it was accepted
     return listenerOf([server], local.path)

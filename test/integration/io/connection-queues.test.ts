@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import net from 'node:net'
+import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
 import { QUEUE_LENGTH, QueueWriter } from '../../../src/io/connection-queues.ts'
@@ -12,6 +13,14 @@ const RECEIVER = `
   import { readQueue } from '${ROOT}/dist/src/io/connection-queues.js'
   process.stdin.resume().on('end', () => {
     for (const fd of [3, 4]) readQueue(fd, (handle, path) => new net.Socket({ handle }).end(path ?? 'tcp'))
+  })`
+const PEER = `
+  import { io } from '${ROOT}/dist/bin/lib/io.js'
+  import { hasInheritedConnections, inheritQueue } from '${ROOT}/dist/src/io/inherited-connections.js'
+  inheritQueue(3)
+  process.stdin.resume().on('end', async () => {
+    await io.network.listen({ host: '127.0.0.1', port: 0 }, () => {})
+    setTimeout(() => process.stdout.write(hasInheritedConnections() + '\\n', () => process.exit()), 200)
   })`
 
 test('full queues keep their connections open after the sender has closed everything', async () => {
@@ -42,4 +51,24 @@ test('full queues keep their connections open after the sender has closed everyt
     ...Array(2 * QUEUE_LENGTH - 1).fill('tcp'),
     '',
   ])
+})
+
+test('a listener at another port, such as the peer port, leaves the connections queued', async () => {
+  const server = net.createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const client = net.connect((server.address() as net.AddressInfo).port, '127.0.0.1')
+  const [accepted] = await once(server, 'connection')
+  server.close()
+  const receiver = spawn(process.execPath, ['--input-type=module', '--eval', PEER], {
+    stdio: ['pipe', 'pipe', 'inherit', 'pipe'],
+  })
+  onTestFinished(() => {
+    receiver.kill()
+    for (const socket of [client, accepted]) socket.destroy()
+  })
+  const remote = { host: '127.0.0.1', port: 0 }
+  const stream = { handle: Reflect.get(accepted, '_handle'), remote, read: () => Buffer.alloc(0) }
+  new QueueWriter(receiver.stdio.slice(3)).send([stream])
+  receiver.stdin?.end()
+  expect(await text(receiver.stdout as Readable)).toBe('false\n')
 })
