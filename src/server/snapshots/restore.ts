@@ -97,8 +97,7 @@ interface Target {
 
 export async function restore(options: RestoreOptions): Promise<Restored> {
   const { shedding, logger } = options
-  const loaded = await takePreloaded(options)
-  const items = loaded?.machine.items ?? new ItemStore()
+  const { items, loaded } = await takePreloaded(options)
   if (!shedding) return restoreInto({ items, loaded }, options)
   const survey = new Survey(items, shedding.limitBytes)
   const targetOf = (watcher: Survey | Shedder): Target => {
@@ -133,20 +132,22 @@ async function takePreloaded({
   group,
   clusterId,
   preloaded,
-}: RestoreOptions): Promise<LoadedKeystore | undefined> {
-  if (!preloaded) return undefined
+}: RestoreOptions): Promise<Target> {
+  if (!preloaded || taken.has(preloaded)) return { items: new ItemStore() }
+  taken.add(preloaded)
   const { header, machine } = preloaded
+  const { items } = machine
   const at = groupDirectory(directory, group, clusterId)
   const isCurrent =
-    !taken.has(preloaded) &&
     header?.clusterId === clusterId &&
     header.index === (await indexOf(io.disk, `${at}/${KEYSTORE}`)) &&
     !(await io.disk.list(at)).includes(SNAPSHOT)
-  taken.add(preloaded)
-  if (isCurrent) return preloaded
-  machine.items.clear()
+  if (isCurrent) return { items, loaded: preloaded }
+  // A cleared store keeps its memory, so the load has to use that store.
+  items.clear()
+  items.setEviction(undefined)
   io.process.freeMemory?.()
-  return undefined
+  return { items }
 }
 
 /** Does for dropped items what `MemoryReturn` does in a running server. */

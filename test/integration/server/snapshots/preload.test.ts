@@ -59,7 +59,9 @@ test.each([
   await old.server.stop()
   const next = await start(directory, DURABLE, preloaded)
   expect(await next.present('s:early', 's:deleted', 's:late')).toEqual(['s:early', 's:late'])
-  expect(preloaded?.machine.items.count).toBe(isUsed ? 2 : 0)
+  expect(next.server.replica?.machine === preloaded?.machine).toBe(isUsed)
+  // Nothing would free the memory of a second store.
+  expect(next.server.replica?.machine.items === preloaded?.machine.items).toBe(true)
 })
 
 test('a preload of another cluster is dropped', async () => {
