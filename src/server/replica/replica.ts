@@ -175,6 +175,8 @@ export class Replica {
    */
   async checkpoint(): Promise<void> {
     const { core, upkeep } = this.#stages
+    // The log would wait for room until the stop.
+    if (core.disk.isBlocked) throw new Error('the disk is full')
     await core.store.endSegment() // the next start then reads no entry that the snapshot covers
     await this.keystore.writeNow()
     if (upkeep.evictionUpkeep.ranksKept) await upkeep.useFile.saveNow()

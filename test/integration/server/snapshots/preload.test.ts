@@ -2,10 +2,13 @@
 import { rmSync } from 'node:fs'
 import net from 'node:net'
 import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
+import type { Disk } from '../../../../src/io/io.ts'
 import { defaultsOf } from '../../../../src/options/table.ts'
 import { type Preloaded, preload } from '../../../../src/server/replica/preload.ts'
 import { standaloneRole, startServer } from '../../../../src/server/start.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { freePorts } from '../../../support/ports.ts'
 import { io, makeDirectory } from '../../../support/processes.ts'
 
@@ -19,12 +22,12 @@ function useDirectory(): string {
   return directory
 }
 
-async function start(directory: string, given: object, preloaded?: Preloaded) {
+async function start(directory: string, given: object, preloaded?: Preloaded, disk = io.disk) {
   const client = { host: '127.0.0.1', port: await freePorts(1) }
   const ignore = () => {}
   const server = await startServer(defaultsOf('serve'), {
     ...standaloneRole(client, given),
-    io,
+    io: { ...io, disk },
     client,
     directory,
     preloaded,
@@ -90,4 +93,21 @@ test.each([
   const next = await start(directory, PERSISTING, preloaded)
   expect(next.server.replica?.machine).toBe(preloaded?.machine)
   expect(await next.present('s:1', ID, 'page')).toEqual(['s:1', ID])
+})
+
+test('a checkpoint fails instead of waiting for a full disk', async () => {
+  let isFull = false
+  const open: Disk['open'] = async (...args) => {
+    const file = await io.disk.open(...args)
+    const write = file.write.bind(file)
+    const noSpace = Object.assign(new Error('no space'), { code: 'ENOSPC' })
+    file.write = (...parts) => (isFull ? Promise.reject(noSpace) : write(...parts))
+    return file
+  }
+  const { server, store } = await start(useDirectory(), DURABLE, undefined, { ...io.disk, open })
+  isFull = true
+  store('s:1').catch(() => {})
+  await eventually('the full disk', () => server.replica?.info.isDiskBlocked)
+  const ended = Promise.race([server.replica?.checkpoint(), sleep(2_000)])
+  await expect(ended).rejects.toThrow('disk is full')
 })
