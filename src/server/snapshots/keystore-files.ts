@@ -308,11 +308,12 @@ export class KeystoreFiles {
     while (this.#index < index) {
       if (this.#options.disk.room !== 'enough') throw new Error(LOW_DISK_SPACE)
       const before = this.#count
+      const isNew = this.#inFlight === null // an earlier file may have been counted already
       this.begin()
       if (!this.#inFlight) throw new Error(this.#options.whyNot() ?? LOW_DISK_SPACE)
       await this.#inFlight
       // The items may have grown since the free space was checked.
-      if (this.#count === before) throw new Error(this.#options.whyNot() ?? LOW_DISK_SPACE)
+      if (isNew && this.#count === before) throw new Error(this.#options.whyNot() ?? LOW_DISK_SPACE)
     }
     return this.path
   }

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Disk } from '../../../../src/io/io.ts'
 import { defaultsOf } from '../../../../src/options/table.ts'
+import { BLOCK_SUMS } from '../../../../src/server/keystore/block-sums.ts'
 import { type Preloaded, preload } from '../../../../src/server/replica/preload.ts'
 import { standaloneRole, startServer } from '../../../../src/server/start.ts'
 import { eventually } from '../../../support/eventually.ts'
@@ -110,4 +111,18 @@ test('a checkpoint fails instead of waiting for a full disk', async () => {
   await eventually('the full disk', () => server.replica?.info.isDiskBlocked)
   const ended = Promise.race([server.replica?.checkpoint(), sleep(2_000)])
   await expect(ended).rejects.toThrow('disk is full')
+})
+
+test('a checkpoint succeeds while an earlier snapshot is being completed', async () => {
+  let isCompleting = false
+  const rename: Disk['rename'] = async (from, to) => {
+    isCompleting = to.endsWith(BLOCK_SUMS)
+    if (isCompleting) await sleep(500)
+    return io.disk.rename(from, to)
+  }
+  const { server, store } = await start(useDirectory(), DURABLE, undefined, { ...io.disk, rename })
+  server.replica?.keystore.begin()
+  await eventually('the last step of the snapshot', () => isCompleting)
+  await store('s:1')
+  await server.replica?.checkpoint()
 })
