@@ -494,7 +494,7 @@ export class Server {
   /** Takes the slow steps of a stop while the ports are still open. */
   async #prepareHandover(): Promise<void> {
     await this.#member.replica?.admin.transferLeadership()
-    await this.#clients.awaitPages()
+    await Promise.all([this.#clients.awaitPages(), this.drainOthers()])
   }
 
   /** Closes the ports, and detaches the connections that the next process can continue. */

@@ -142,7 +142,11 @@ export abstract class ClientSocket implements StreamHandler {
 
   /** Whether replies wait for the client to read them. */
   get isSending(): boolean {
-    return this.stream.bufferedBytes > 0
+    return this.unsentBytes > 0
+  }
+
+  get unsentBytes(): number {
+    return this.stream.bufferedBytes
   }
 
   /** Whether the client waits for data that is not a queued reply. */

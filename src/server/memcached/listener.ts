@@ -42,6 +42,8 @@ const GRACE_MS = 250
  * `linger` serves a connection until it is this old.
  */
 const PAGE_MS = 2_000
+/** How long a connection that has to close may go on sending while other connections wait for the handover. */
+const HURRIED_MS = 100
 const LINGER_POLL_MS = 5
 /** Long enough for the next call of a busy client to find the port closed. */
 const PORT_PAUSE_MS = 2_000
@@ -176,17 +178,24 @@ export class ClientListener {
   }
 
   /**
-   * Waits for a moment at which no page uses a connection that cannot be handed over, or at most for
-   * `PAGE_MS`. Call it before `close`, so that no other client waits meanwhile.
+   * Waits, at most for `PAGE_MS`, for a moment at which no page uses a connection that cannot be handed
+   * over. Closes the connections that read nothing of their replies in that time.
+   * Call it before `close`, so that no other client waits meanwhile.
    */
   async awaitPages(): Promise<void> {
     const { clock, timers } = this.#options.io
     const endMs = clock.monotonicMs() + PAGE_MS
+    const sending = [...this.#connections].filter((each) => each.isSending)
+    const stalled = new Map(sending.map((each) => [each, each.unsentBytes]))
     for (let nowMs = clock.monotonicMs(); nowMs < endMs; nowMs = clock.monotonicMs()) {
-      if ([...this.#connections].every((each) => !this.#isYoung(each, nowMs) || each.mayHandOver))
-        return
+      const hasPage = [...this.#connections].some(
+        (each) => this.#isYoung(each, nowMs) && !each.mayHandOver,
+      )
+      if (!hasPage && stalled.size === 0) return
       await sleep(timers, LINGER_POLL_MS)
+      for (const [each, bytes] of stalled) if (each.unsentBytes !== bytes) stalled.delete(each)
     }
+    for (const connection of stalled.keys()) connection.destroy()
   }
 
   #isYoung(connection: ClientSocket, nowMs: number): boolean {
@@ -226,10 +235,11 @@ export class ClientListener {
   ): Promise<void> {
     const { clock, timers } = this.#options.io
     const startMs = clock.monotonicMs()
+    const endMs = startMs + (awaitsPages ? PAGE_MS : HURRIED_MS)
     /** For each connection, when its socket last may have held more input. */
     const served = new Map(connections.map((connection) => [connection, -QUIET_MS]))
     for (const connection of served.keys()) connection.takeIsStreaming()
-    for (let nowMs = startMs; served.size > 0 && nowMs < startMs + PAGE_MS; ) {
+    for (let nowMs = startMs; served.size > 0 && nowMs < endMs; ) {
       await sleep(timers, LINGER_POLL_MS)
       await pollNetwork(timers)
       nowMs = clock.monotonicMs()

@@ -112,3 +112,25 @@ test.each([
   expect(await stop()).toBe(0)
   await eventually('the end', () => socket.destroyed)
 })
+
+test.each([
+  ['that could be passed on', ''],
+  ['that has to close', 'status\r\n'],
+])('a connection %s does not hold up the others by not reading', async (_, first) => {
+  const { server, socket, stop, received } = await start()
+  socket.write(`set big 0 0 500000\r\n${'v'.repeat(500_000)}\r\n`)
+  await once(socket, 'data')
+  const slow = net.connect(socket.remotePort ?? 0, '127.0.0.1').on('error', () => {})
+  onTestFinished(() => void slow.destroy())
+  slow.write(`${first}${'get big\r\n'.repeat(50)}`)
+  await sleep(2_100) // it no longer counts as a page
+  expect(server.connectionCount).toBe(2)
+  const stopped = stop()
+  for (let count = 0; count < 5; count++) {
+    await sleep(20)
+    socket.write('mn\r\n')
+    await Promise.race([once(socket, 'data'), stopped])
+  }
+  expect(await stopped).toBe(1)
+  expect(received()).toBe(`STORED\r\n${'MN\r\n'.repeat(5)}`)
+})
