@@ -1,6 +1,7 @@
 /** A starting member's tunnel to one other member, with the writes that are in flight there. */
 import type { PeerTransport } from '../../auth/peer-transport.ts'
 import type { Address, Io } from '../../io/io.ts'
+import { MIB } from '../../protocol/bytes.ts'
 import { TUNNEL } from '../../protocol/cluster/tunnel.ts'
 import type { ReadsResp } from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
@@ -19,6 +20,12 @@ const SUSPECT_MS = 500
 const SILENT_MS = 2_000
 /** The target's own timeout should come first, because the target may know that a write was not stored. */
 const GRACE_MS = 200
+/** A write that has timed out stays in the stream, where no limit of its client counts it. */
+const BUFFERED_BYTES_MAX = 64 * MIB
+const CONGESTED: WriteOutcome = {
+  kind: 'notStored',
+  why: 'this server is starting, and its link to the other members is too slow for these writes',
+}
 const LOST: WriteOutcome = {
   kind: 'unknown',
   why: 'this server is starting, and the member that has received the write has not confirmed it',
@@ -62,8 +69,9 @@ export class RelayLink {
     return this.stream.silentCount * REPORT_MS
   }
 
-  /** Sends the write exactly once. @param command Valid only during the call. */
+  /** Sends the write at most once. @param command Valid only during the call. */
   write(command: Buffer, done: (outcome: WriteOutcome) => void): void {
+    if (this.stream.bufferedBytes > BUFFERED_BYTES_MAX) return done(CONGESTED)
     const { io, requestTimeoutMs } = this.#options
     const { id } = this.#writes.add(
       done,

@@ -62,6 +62,11 @@ export class RelayStream {
     this.#timers = timers
   }
 
+  /** The bytes that the stream has yet to send, apart from those of the present turn. */
+  get bufferedBytes(): number {
+    return this.#stream.bufferedBytes
+  }
+
   /** The line feed makes a member before protocol 17 reply with an error, which ends the tunnel at once. */
   report(report: Report): void {
     this.#write(encodeFrame(`${JSON.stringify(report)}\n`))

@@ -158,6 +158,19 @@ describe('a loading member', () => {
     expect(await say(set('small', 'v'), 2_000)).toBe('STORED\r\n')
   })
 
+  test('limits the writes that it queues for a slow tunnel', async () => {
+    await grow(3)
+    await restartSlowly()
+    const { network } = site.cluster
+    network.thinTo.set(site.leader?.host.name ?? '', 200)
+    const writes = set('large', 'v'.repeat(1_000_000)).repeat(3)
+    for (let round = 0; round < 6; round++) {
+      for (let at = 0; at < 5; at++) site.cluster.connect(member).send(writes)
+      await site.cluster.pass(SETTINGS.requestTimeoutMs + 500)
+    }
+    expect(network.bufferedBytesMax).toBeLessThan(75_000_000)
+  })
+
   test('serves the library', async () => {
     await grow(3)
     await restartSlowly()
