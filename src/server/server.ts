@@ -247,7 +247,8 @@ export class Server {
         term,
         isAdmitted: this.#admission.isServing,
       }),
-      isLoading: () => this.#member.isLoading,
+      // A member that still hears no leader after its start has a fault, which the others should report.
+      isLoading: () => !this.#hasStarted && this.#member.isLoading,
       replica: () => this.#startedReplica,
       onTimeout: () => gateway.countTimeout(),
       onChange: () => {

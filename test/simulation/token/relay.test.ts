@@ -207,6 +207,21 @@ describe('a loading member', () => {
     expect(status && describeTolerance(status)).toContain('loading its data')
   })
 
+  test('is no longer reported as loading once it has loaded, although it hears no leader', async () => {
+    site.settings = { ...site.settings, evictAfterMs: 60_000 }
+    await grow(3)
+    site.cluster.network.datagramsLostTo.add(member.host.name)
+    for (const { host } of site.machines) {
+      const link = `${host.name}>${member.host.name}:${member.address.sport}`
+      site.cluster.network.portFaults.set(link, 'dropped')
+    }
+    member.kill(0)
+    await site.cluster.pass(10_000)
+    expect(await say('get session\r\n')).toBe(SESSION)
+    const status = site.leader?.server?.reports.status()
+    expect(status && describeTolerance(status)).toContain('does not answer')
+  })
+
   test('keeps its port closed while the others have no majority', async () => {
     await grow(3)
     site.followers[1]?.retire()
