@@ -73,6 +73,8 @@ export class Server {
   keepsConnections = false
   /** After `stop`: those connections, the most recently active first. */
   keptConnections: readonly DetachedStream[] = []
+  /** Whether `stop` has ended, so that another process can open the data directory. */
+  hasUnlocked = false
 
   private constructor(options: ServerOptions, lock: FileLock, found: Found, admission: Admission) {
     this.#admission = admission
@@ -478,6 +480,7 @@ export class Server {
     this.#relayServer?.close()
     await this.#member.close()
     await this.#lock.release()
+    this.hasUnlocked = true
   }
 
   /**

@@ -28,6 +28,9 @@ const OVERLAP_SIGNAL = 'SIGURG'
 const RESIGN_MS = 5_000
 /** How long to wait for the new process, plus a multiple of the time that the snapshot has taken. */
 const SUCCESSOR = { ms: 60_000, snapshotFactor: 3 } as const
+/** A disk that fills or stalls would hold the snapshot until systemd's timeout. */
+const SNAPSHOT_MS = 120_000
+const SLOW_SNAPSHOT = 'the snapshot has not been written in time'
 /** The memory of loaded items, relative to their size. */
 const LOADED_FACTOR = 1.3
 
@@ -65,7 +68,8 @@ export class Restart {
     }
     stopInheriting()
     await stop()
-    if (this.#hasResigned) announceRelease()
+    // An abandoned start keeps the lock until the exit.
+    if (this.#hasResigned && server.hasUnlocked) announceRelease()
     queues.send(server.keptConnections)
   }
 
@@ -75,7 +79,8 @@ export class Restart {
     if (!replica) return
     assertMemory(PEAK_BASE_BYTES + (willRelay ? 0 : LOADED_FACTOR * replica.machine.items.bytes))
     const startMs = io.clock.monotonicMs()
-    if (!willRelay) await replica.checkpoint()
+    if (!willRelay)
+      await Promise.race([replica.checkpoint(), failAfter(SNAPSHOT_MS, SLOW_SNAPSHOT)])
     const waitMs = SUCCESSOR.ms + SUCCESSOR.snapshotFactor * (io.clock.monotonicMs() - startMs)
     const words = willRelay ? [] : [PREDECESSOR_WORDS.preload]
     fs.writeFileSync(PREDECESSOR_FILE, `${[process.pid, ...words].join('\n')}\n`)
@@ -84,12 +89,13 @@ export class Restart {
       {},
       'restarting: serving until the new process is ready, which is why systemd reports a left-over process',
     )
-    await Promise.race([this.#terminated, this.#resign(waitMs)])
+    const late = failAfter(waitMs, 'the new process has not become ready in time')
+    await Promise.race([this.#terminated, this.#resign(), late])
     replica.skipLastFiles()
   }
 
-  /** Resolves if the file disappears. @throws Error if no new process comes. */
-  #resign(waitMs: number): Promise<void> {
+  /** Resolves if the file disappears. @throws Error if systemd ignores the resignation. */
+  #resign(): Promise<void> {
     const signalCount = this.#overlapSignalCount
     return new Promise((resolve, reject) => {
       // An orphan names itself as the main process and exits, so systemd takes the service for stopped.
@@ -101,10 +107,13 @@ export class Restart {
         if (this.#overlapSignalCount === signalCount)
           reject(new Error('this version of systemd does not let two processes overlap'))
       }, RESIGN_MS)
-      setTimeout(() => reject(new Error('the new process has not become ready in time')), waitMs)
       setInterval(() => touchFile() || resolve(), TOUCH_MS)
     })
   }
+}
+
+function failAfter(ms: number, why: string): Promise<never> {
+  return new Promise((_, reject) => setTimeout(() => reject(new Error(why)), ms))
 }
 
 function assertMemory(neededBytes: number): void {
