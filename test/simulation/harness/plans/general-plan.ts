@@ -9,7 +9,7 @@ import { balanced, chosen, type Drawn, type Plan, type Setup, type Topology } fr
 /** Mostly three, as in production; larger clusters cost more time and find few more bugs. */
 const SERVER_COUNTS = [2, 3, 3, 3, 3, 4, 5, 5, 6, 7]
 /** The peer protocols of the releases. */
-const RELEASED_PROTOCOLS = [6, 10, 11, 12, 13, 14, 15]
+const RELEASED_PROTOCOLS = [6, 10, 11, 12, 13, 14, 15, 16]
 /** Slow syncs leave time to lose a fill after its reply has arrived. */
 const CACHE_SYNC_MS = [5, 40] as const
 
