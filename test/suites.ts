@@ -77,6 +77,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   deployment: [
     'compat/examples/deploy',
     'e2e/startup',
+    'integration/start-watch',
     'compat/package/takeover',
     'integration/server/memcached/handover',
     'integration/server/snapshots/preload',

@@ -55,6 +55,8 @@ export class StartWatch {
       const beforeMs = uptimeMs()
       await sleep(io.timers, POLL_MS)
       if (this.#isOver) return
+      // If this process was frozen, its timers run before it learns that the disk has finished.
+      if (uptimeMs() - beforeMs > STALL_MS / 2) continue
       const why = whyWaiting()
       const stalledMs = this.#stall.durationMs
       if (why !== null) {

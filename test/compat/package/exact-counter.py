@@ -8,7 +8,7 @@ import time
 KEY = b"memc.sess.key.counter%d" % time.time_ns()
 DEPTH = 20
 HANG_SECONDS = 45
-result = {"errors": [], "closedCount": 0}
+result = {"errors": [], "closings": []}
 acknowledged = 0
 # The increments whose connection has closed may or may not count.
 unknown = 0
@@ -39,8 +39,9 @@ def count(link):
         try:
             link = link or connect()
             increment(link)
-        except ConnectionError:
-            result["closedCount"] += link is not None
+        except ConnectionError as error:
+            if link:
+                result["closings"].append(f"{time.time():.3f} {error!r}")
             link = None
     increment(link or connect())
 

@@ -123,9 +123,9 @@ async function expectExact(machine: FleetMachine, script: string, closedMax = In
   const printed = text(client.stdout)
   const { status, output } = await machine.try(`${FUNCTIONS}\n${script}\nsettled`)
   client.stdin.end()
-  const { errors, closedCount } = JSON.parse(await printed)
+  const { errors, closings } = JSON.parse(await printed)
   const log = await machine.run(`journalctl -o short-unix -u raftcached-serve --since @${since}`)
   expect
-    .soft({ status, errors, hasClosed: closedCount > closedMax }, `${script}\n${output}\n${log}`)
-    .toEqual({ status: 0, errors: [], hasClosed: false })
+    .soft({ status, errors, closings: closings.slice(closedMax) }, `${script}\n${output}\n${log}`)
+    .toEqual({ status: 0, errors: [], closings: [] })
 }
