@@ -135,7 +135,9 @@ export class Server {
       heardBalancers: () => this.balancers,
       whyNoAddress: () => this.#member.whyNoAddress,
       linkConditions: () => this.#member.linkConditions,
-      isLoading: (id) => this.#relayServer?.isLoading(id) === true,
+      isLoading: (id, isSilent) =>
+        this.#relayServer?.isLoading(id) === true ||
+        (isSilent && this.#relayServer?.hasJustLoaded(id) === true),
       connectionCount: () => this.#clients.count,
       clientBytes: () => this.#clients.heldBytes,
       connections: (nowMs) => this.#clients.facts(nowMs),

@@ -27,6 +27,8 @@ const WRITE_BYTES = 4 * 1024
 /** How long a stop waits for the other members to choose another target. */
 const DRAIN_MS = 1_000
 const DRAIN_POLL_MS = 5
+/** By then the leader has heard from a member that has loaded, and has told its followers. */
+const JUST_LOADED_MS = 2_000
 
 export interface RelayServerOptions {
   readonly io: Io
@@ -39,6 +41,7 @@ export interface RelayServerOptions {
 export class RelayServer {
   readonly #options: RelayServerOptions
   readonly #tunnels = new Set<ServedTunnel>()
+  readonly #justLoaded = new Set<string>()
   #isStopping = false
 
   constructor(options: RelayServerOptions) {
@@ -46,7 +49,10 @@ export class RelayServer {
   }
 
   accept(stream: Stream): StreamHandler {
-    const tunnel = new ServedTunnel(stream, this.#options, () => this.#tunnels.delete(tunnel))
+    const tunnel: ServedTunnel = new ServedTunnel(stream, this.#options, {
+      onLoaded: (id) => this.#noteLoaded(id),
+      onClosed: () => this.#tunnels.delete(tunnel),
+    })
     this.#tunnels.add(tunnel)
     if (this.#isStopping) stream.destroy()
     return tunnel
@@ -55,6 +61,16 @@ export class RelayServer {
   /** Whether that member says that it is loading its data. */
   isLoading(id: string): boolean {
     return [...this.#tunnels].some(({ loadingId }) => loadingId === id)
+  }
+
+  /** Whether that member has only just loaded its data, so that the leader may still count it as silent. */
+  hasJustLoaded(id: string): boolean {
+    return this.#justLoaded.has(id)
+  }
+
+  #noteLoaded(id: string): void {
+    this.#justLoaded.add(id)
+    this.#options.io.timers.after(JUST_LOADED_MS, () => this.#justLoaded.delete(id))
   }
 
   /** Resolves once the other members have the outcomes of their writes, and send no more. */
@@ -72,13 +88,18 @@ export class RelayServer {
   }
 }
 
+interface TunnelEvents {
+  readonly onLoaded: (id: string) => void
+  readonly onClosed: () => void
+}
+
 class ServedTunnel implements StreamHandler {
   /** The other member's ID while that member is loading. */
   loadingId: string | null = null
   readonly #options: RelayServerOptions
   readonly #socket: Stream
   readonly #stream: RelayStream
-  readonly #onClosed: () => void
+  readonly #events: TunnelEvents
   readonly #client = new ClientState()
   #timer: Timer | null = null
   #inFlightBytes = 0
@@ -89,11 +110,11 @@ class ServedTunnel implements StreamHandler {
   /** For how long the present probe has waited; null if there is none. */
   #probedMs: number | null = null
 
-  constructor(socket: Stream, options: RelayServerOptions, onClosed: () => void) {
+  constructor(socket: Stream, options: RelayServerOptions, events: TunnelEvents) {
     this.#options = options
     this.#socket = socket
     this.#stream = new RelayStream(socket, options.io.timers)
-    this.#onClosed = onClosed
+    this.#events = events
     this.#tick()
   }
 
@@ -113,7 +134,8 @@ class ServedTunnel implements StreamHandler {
 
   onClose(): void {
     this.#timer?.cancel()
-    this.#onClosed()
+    if (this.loadingId !== null) this.#events.onLoaded(this.loadingId)
+    this.#events.onClosed()
   }
 
   announceStop(): void {
@@ -171,6 +193,7 @@ class ServedTunnel implements StreamHandler {
   #handle(message: RelayMessage): void {
     switch (message.type) {
       case 'relaying':
+        if (this.loadingId !== null && !message.isLoading) this.#events.onLoaded(this.loadingId)
         this.loadingId = message.isLoading ? message.server : null
         break
       case 'reads':

@@ -62,8 +62,8 @@ export interface ReportsOptions {
   readonly heardBalancers: () => readonly HeardBalancer[]
   readonly whyNoAddress: () => string | null
   readonly linkConditions: () => readonly HealthCondition[]
-  /** Whether another member is known to be loading its data. */
-  readonly isLoading: (id: string) => boolean
+  /** Whether another member is known to be loading its data, or counts as silent only because it was. */
+  readonly isLoading: (id: string, isSilent: boolean) => boolean
   readonly connectionCount: () => number
   /** The memory that the clients' connections hold. */
   readonly clientBytes: () => number
@@ -225,9 +225,11 @@ export class Reports {
     const whyNoAddress = this.#options.whyNoAddress()
     return {
       ...status,
-      members: status.members.map((member) =>
-        isLoading(member.id) ? { ...member, alive: true, ...noted([LOADING_DATA]) } : member,
-      ),
+      members: status.members.map((member) => {
+        const isSilent = member.conditions?.some(({ code }) => code === 'cutOff') === true
+        if (!isLoading(member.id, isSilent)) return member
+        return { ...member, alive: true, ...noted([LOADING_DATA]) }
+      }),
       server: serverId(),
       conditions,
       gate: this.transport.status,

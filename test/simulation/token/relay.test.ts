@@ -207,6 +207,21 @@ describe('a loading member', () => {
     expect(status && describeTolerance(status)).toContain('loading its data')
   })
 
+  test('is not reported as silent at the end of a long load', async () => {
+    await grow(3)
+    await restartSlowly()
+    // Its first reply to the leader waits for the disk.
+    member.host.syncDelayMs = [200, 300]
+    await site.cluster.pass(10_000)
+    member.host.isLoadDelayed = () => false
+    const others = site.machines.filter((each) => each !== member)
+    for (let count = 0; count < 300; count++) {
+      await site.cluster.pass(10)
+      const notes = others.flatMap(({ server }) => server?.reports.status().members ?? [])
+      expect(notes.map(({ note }) => note).join()).not.toContain('silent')
+    }
+  })
+
   test('is no longer reported as loading once it has loaded, although it hears no leader', async () => {
     site.settings = { ...site.settings, evictAfterMs: 60_000 }
     await grow(3)
