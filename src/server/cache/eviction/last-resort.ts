@@ -161,7 +161,7 @@ export class LastResort {
     if (isBusy && projection.growthBytes - batchBytes > BURST_SHARE * this.#limitBytes())
       return 'soon'
     this.#reviewRetained(costBytes - addedCacheBytes)
-    const spareBytes = loggedBytes + reservedBytes - this.cacheFloorBytes
+    const spareBytes = loggedBytes + reservedBytes - this.#floorBeside(reservedBytes)
     let lackingBytes = this.#lackAfterSweep(costBytes, freeBytes)
     const wantedBytes = Math.min(lackingBytes, spareBytes)
     if (wantedBytes > 0) {
@@ -203,6 +203,12 @@ export class LastResort {
     if (!this.isCrowded(this.cacheFloorBytes) || !mustSurvive(key)) return false
     const keptUse = this.#victims.nextUse()
     return keptUse !== null && this.#options.state.machine.items.uses.get(hash) > keptUse
+  }
+
+  /** In cache mode, pages go before possible sessions. So the pages' reserve must not be at their expense. */
+  #floorBeside(reservedBytes: number): number {
+    const addedBytes = this.#options.state.persistsSessions ? reservedBytes : 0
+    return Math.min(this.cacheFloorBytes + addedBytes, RETAINED_SHARE_MAX * this.#limitBytes())
   }
 
   get #areClassesKnown(): boolean {
