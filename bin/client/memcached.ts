@@ -261,6 +261,7 @@ function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
       return {
         ...row,
         prefix: textOf(row.prefix),
+        form: row.form ? textOf(row.form) : null,
         software: known?.software ?? null,
         use: known?.use ?? null,
       }

@@ -15,7 +15,6 @@ import { printProgress } from './output.ts'
 import { onStopSignal, terminateIfHungUp } from './signals.ts'
 
 const YES = /^y(es)?$/i
-const NO = /^no?$/i
 const NOT_CONFIRMED = 'cancelled'
 
 export interface TerminalOptions {
@@ -46,7 +45,8 @@ export function createRun(
     warn: printWarning,
     confirm: async (question) => (asks ? confirm(question, signal) : undefined),
     // Without a terminal, the rest of the plan is still shown, and `confirm` fails.
-    ask: async (question) => (asks && process.stdin.isTTY ? ask(question, signal) : true),
+    choose: async (question, answers) =>
+      asks && process.stdin.isTTY ? choose(question, answers, signal) : answers[0],
   }
   return new ProcedureRun(createSystemdHost(io), operator, security)
 }
@@ -84,10 +84,18 @@ async function confirm(question: string, signal: AbortSignal): Promise<void> {
   if (!YES.test(await readAnswer(`${question} [y/N] `, signal))) throw new Error(NOT_CONFIRMED)
 }
 
-async function ask(question: string, signal: AbortSignal): Promise<boolean> {
-  const answer = await readAnswer(`${question} [Y/n] `, signal)
-  if (answer === '' || YES.test(answer)) return true
-  return NO.test(answer) ? false : ask(question, signal)
+/** The beginning of an answer is enough. */
+async function choose<T extends string>(
+  question: string,
+  answers: readonly T[],
+  signal: AbortSignal,
+): Promise<T> {
+  const typed = await readAnswer(
+    `${question} [${answers.join('/')}, default ${answers[0]}] `,
+    signal,
+  )
+  const answer = answers.find((each) => each.startsWith(typed.toLowerCase()))
+  return answer ?? choose('Please answer', answers, signal)
 }
 
 /** @throws Error after Ctrl-C or Ctrl-D. */

@@ -15,17 +15,21 @@ import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { isLoopback, sleep } from '../../src/io/io.ts'
 import { socketPathOf } from '../../src/io/unix-address.ts'
-import { hasQuotedPrefix } from '../../src/options/prefixes.ts'
+import { formWarning, hasQuotedPrefix } from '../../src/options/prefixes.ts'
 import { parseCount, parseItemSize } from '../../src/options/values.ts'
 import {
   ALL_KEYS,
   describeList,
   type EvictionLists,
+  keptEntriesOf,
   LIST_NAMES,
+  LISTS,
   type ListName,
+  listNamed,
   listOfStat,
+  listsIn,
   NO_EVICTION,
-  parsePrefixList,
+  parseList,
   type Reclassified,
   SESSIONS_PERSIST,
   STILL_EVICTS,
@@ -73,7 +77,7 @@ interface ChangeFlags extends ConfigFlags {
 export function register(program: Command): void {
   addClusterFlags(program.command('config'))
     .addArgument(new Argument('[setting]', 'the setting to print or change').choices(SETTING_NAMES))
-    .argument('[value...]', 'the new value; for evict, keep and except, a list')
+    .argument('[value...]', 'the new value; for keep, except, evict and their like, a list')
     .description('print the settings, such as the kept prefixes, or change one')
     .addOption(new Option('--add', 'add the prefixes to the list').conflicts('remove'))
     .option('--remove', 'remove the prefixes from the list')
@@ -84,7 +88,13 @@ export function register(program: Command): void {
 Settings apply to all servers, and persist across restarts.
 
   keep       The prefixes of the kept keys, such as sessions; or none.
+  keep-id    The forms of further kept keys; or none. They are printed with keep. A form is an
+             optional prefix and {ALPHABET:LENGTH}, as in laravel_cache:{alnum:40}. The
+             alphabets are hex, base32 (0-9, a-v), alnum, base64url, and tomcat (hex in capitals,
+             with any route). From 32 characters on, only hex matches a hexadecimal digest.
   except     Prefixes within those of keep that are cache nevertheless; or none.
+  except-suffix
+             The same by the end of the key, such as :lock; or none.
   evict      Which of the other keys are cache, and may be evicted when memory is full:
              all, none, or a list of prefixes. Set keep first.
 ${SETTINGS.flatMap(helpOf).join('\n')}
@@ -93,6 +103,7 @@ Without --add or --remove, the prefixes replace the whole list. Changing a list 
 
 Examples:
   raftcached config keep --add cart:
+  raftcached config keep-id --add '{hex:64}'
   raftcached config item-size 4m
   raftcached config reads lease
   raftcached config keep session: lock:
@@ -107,7 +118,7 @@ Examples:
         flags: ConfigFlags,
         command: Command,
       ) => {
-        const isListChange = LIST_NAMES.some((name) => name === setting) && values.length > 0
+        const isListChange = listNamed(setting) && values.length > 0
         if ((flags.add || flags.remove) && !isListChange) {
           throw new Error(
             '--add and --remove need a list and prefixes, as in raftcached config keep --add session:',
@@ -165,9 +176,7 @@ async function assertRunning(cluster: ClusterAccess): Promise<void> {
 async function storedLists(cluster: ClusterAccess, timeoutMs: number): Promise<EvictionLists> {
   let lists: EvictionLists = NO_EVICTION
   const read = (lines: string[]): null => {
-    const stats = parseStats(lines)
-    const listOf = (name: ListName) => listOfStat(valueIn(stats, entryNamed(name)))
-    lists = { evict: listOf('evict'), keep: listOf('keep'), except: listOf('except') }
+    lists = listsIn(parseStats(lines))
     return null
   }
   await waitUntil(
@@ -180,14 +189,15 @@ async function storedLists(cluster: ClusterAccess, timeoutMs: number): Promise<E
 }
 
 function prefixSetting(name: ListName): Entry {
+  const { word, stat } = LISTS[name]
   return {
-    stat: `${name}_prefixes`,
+    stat,
     unset: '',
     change: async (cluster, texts, { add, remove, timeout, isPatient, clusterFlags }) => {
-      const prefixes = parsePrefixList(texts)
+      const prefixes = parseList(name, texts)
       if (add && prefixes.includes(ALL_KEYS))
         throw new Error(
-          `all would replace the other prefixes of ${name}: omit --add if you want that`,
+          `all would replace the other prefixes of ${word}: omit --add if you want that`,
         )
       const joined = texts.find((text) => text.includes(','))
       if (joined) printWarning(`"${joined}" is one prefix: separate several with spaces`)
@@ -195,10 +205,17 @@ function prefixSetting(name: ListName): Entry {
         printWarning(
           'the quotation marks are part of the prefixes: omit them unless the keys have them',
         )
+      const instead = remove
+        ? 'raftcached config keep-id --remove'
+        : 'raftcached config keep-id --add'
+      const misplaced = name !== 'keepId' && formWarning(name, prefixes, instead)
+      if (misplaced && !remove) printWarning(misplaced)
       if (!isPatient) await assertRunning(cluster)
       const before = await storedLists(cluster, timeout)
       const absent = remove ? withoutPrefixes(prefixes, before[name] ?? []) : []
-      if (absent.length > 0) printWarning(`${name} does not list ${shellWordsOf(absent)}`)
+      const form = name === 'keep' && absent.find((each) => before.keepId?.includes(each))
+      if (form) throw new Error(`${shellWordsOf([form])} is a form: remove it with ${instead}`)
+      if (absent.length > 0) printWarning(`${word} does not list ${shellWordsOf(absent)}`)
       const how = add ? 'add' : remove ? 'remove' : 'replace'
       const counts = await changeEviction(cluster, { name, how, prefixes }, timeout, printProgress)
       const after =
@@ -207,7 +224,7 @@ function prefixSetting(name: ListName): Entry {
         printWarning(warning)
       if (counts) printProgress(describeReclassified(counts))
       if (name === 'evict') await warnIfStillEvicting(cluster)
-      return statOfList(after[name] ?? [])
+      return statOfList(name === 'keep' ? keptEntriesOf(after) : (after[name] ?? []))
     },
     describe: (value) => describeList(listOfStat(value)),
   }
@@ -231,9 +248,7 @@ function describeReclassified({ keptCount, evictableCount }: Reclassified): stri
 
 const ENTRIES = new Map<string, Entry>([
   ...SETTINGS.map((setting) => [setting.name, entryOf(setting)] as const),
-  ['evict', prefixSetting('evict')],
-  ['keep', prefixSetting('keep')],
-  ['except', prefixSetting('except')],
+  ...LIST_NAMES.map((name) => [LISTS[name].word, prefixSetting(name)] as const),
 ])
 
 const SETTING_NAMES = [...ENTRIES.keys()]
@@ -245,7 +260,7 @@ function entryNamed(name: string): Entry {
 
 /** @param only The setting to print; all of them by default. */
 async function printConfig(cluster: ClusterAccess, only?: string): Promise<void> {
-  const names = only ? [only] : SETTING_NAMES
+  const names = only ? [only] : SETTING_NAMES.filter((name) => name !== LISTS.keepId.word)
   const replies = await askAllLeaders(cluster, 'stats settings', parseStats)
   const shards = replies.map((stats) => names.map((name) => valueIn(stats, entryNamed(name))))
   await printing(async (out) => {
@@ -280,6 +295,7 @@ function lineOf(name: string, value: string, shard?: number): string {
 }
 
 function valueIn(stats: StatLines, { stat, unset }: Entry): string {
+  if (stat === LISTS.keep.stat) return statOfList(keptEntriesOf(listsIn(stats)))
   const value = stats.get(stat) ?? unset
   if (value === undefined)
     throw new Error(`the server does not report ${stat}: it may run an older version`)

@@ -1,12 +1,14 @@
 /**
  * `raftcached takeover`: replaces the machine's memcached service; see docs/internals/design/procedures.md.
  */
+
 import { type Command, Option } from 'commander'
-import { parsePrefixes } from '../../src/options/prefixes.ts'
+import { parseForms, parsePrefixes, parseSuffixes } from '../../src/options/prefixes.ts'
 import { applyAddresses } from '../../src/procedures/socket-addresses.ts'
 import { takeOver } from '../../src/procedures/takeover.ts'
 import type { TakeoverRequest } from '../../src/procedures/takeover-plan.ts'
 import { undoTakeover } from '../../src/procedures/undo.ts'
+import { LIST_NAMES } from '../../src/protocol/cluster/eviction-settings.ts'
 import { assertManagesServices, createRun, withSignalsDeferred } from '../lib/terminal-operator.ts'
 
 interface TakeoverFlags extends TakeoverRequest {
@@ -21,10 +23,16 @@ export function register(program: Command): void {
     .description("replace this machine's memcached service, and keep its sessions")
     .option(
       '--keep <prefix...>',
-      'copy and keep keys with these prefixes (default: well-known sessions, locks and rate limits)',
+      'copy and keep keys with these prefixes (default: well-known sessions and rate limits)',
       parsePrefixes,
     )
+    .option(
+      '--keep-id <form...>',
+      'copy and keep keys of these forms, such as {hex:64} (default: those of recognized sessions)',
+      parseForms,
+    )
     .option('--except <prefix...>', 'do not apply --keep to these prefixes', parsePrefixes)
+    .option('--except-suffix <suffix...>', 'do not apply --keep to these suffixes', parseSuffixes)
     .option('--evict <prefix...>', 'copy and keep all keys except these', parsePrefixes)
     .option(
       '--no-possible-sessions',
@@ -54,7 +62,7 @@ Examples:
 async function act(flags: TakeoverFlags): Promise<void> {
   if (
     flags.undo &&
-    (flags.keep || flags.except || flags.evict || flags.replace || !flags.possibleSessions)
+    (LIST_NAMES.some((name) => flags[name]) || flags.replace || !flags.possibleSessions)
   ) {
     throw new Error('--undo copies the keys that the server keeps: give no other flag than --yes')
   }

@@ -1,11 +1,14 @@
 /** Changes one of the cluster's eviction lists. */
+
 import {
+  LISTS,
   type ListName,
   type PrefixList,
   type Reclassified,
   WRITING_KEPT,
   wordsOfList,
 } from '../protocol/cluster/eviction-settings.ts'
+import { SINCE } from '../protocol/cluster/versions.ts'
 import {
   askAllLeaders,
   askFirstShard,
@@ -37,15 +40,16 @@ export async function changeEviction(
   const awaitVersion = (version: string): Promise<void> =>
     changeAllShards(cluster, withEndMarker(`eviction version ${version}`), timeoutMs, say)
   await awaitVersion('0') // fails unless all shards support eviction
-  const request = `eviction ${how === 'replace' ? '' : `${how} `}${name} ${wordsOfList(prefixes)}`
+  const { word, since } = LISTS[name]
+  const request = `eviction ${how === 'replace' ? '' : `${how} `}${word} ${wordsOfList(prefixes)}`
   let version = ''
   let replyCount = 0
   const change = (): Promise<string | null> =>
     askFirstShard(cluster, request, (lines) => {
       if (lines[0]?.includes('expected evict LIST')) {
         throw new RefusedError(
-          how === 'replace'
-            ? `the servers are too old for ${name}: upgrade all of them first`
+          how === 'replace' || since >= SINCE.keyForms
+            ? `the servers are too old for ${word}: upgrade all of them first`
             : `the servers are too old for --${how}: give the whole list instead`,
         )
       }

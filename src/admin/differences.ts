@@ -2,10 +2,12 @@
  * Finds settings in which servers differ, that have no effect, or that leave sessions evictable. They
  * may be intended, so they are not problems. Pure.
  */
+
 import { addressText } from '../io/io.ts'
-import { describeList } from '../protocol/cluster/eviction-settings.ts'
+import { describeList, listsIn } from '../protocol/cluster/eviction-settings.ts'
 import {
   keepAdviceFor,
+  lockAdviceFor,
   readUnprotected,
   type Unprotected,
 } from '../protocol/cluster/unprotected-keys.ts'
@@ -40,6 +42,7 @@ export function differencesOf(
   const general = (text: string): Difference => ({ server: null, text })
   return [
     ...unprotectedKeys(observation, shards),
+    ...keptLocks(observation),
     ...access.map(general),
     ...limits,
     ...mixed.map(general),
@@ -50,6 +53,11 @@ export function differencesOf(
 function unprotectedKeys(observation: Observation, shards: readonly ObservedShard[]): Difference[] {
   const unprotected = unprotectedOf(observation, shards)
   const advice = unprotected && keepAdviceFor(unprotected)
+  return advice ? [{ server: null, ...advice }] : []
+}
+
+function keptLocks({ settings }: Observation): Difference[] {
+  const advice = settings && lockAdviceFor(listsIn(settings))
   return advice ? [{ server: null, ...advice }] : []
 }
 

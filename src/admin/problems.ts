@@ -407,7 +407,7 @@ const DEFINITIONS = {
   sessionsVolatile: {
     ...ADVISORY,
     summary: 'The next restart would lose sessions',
-    advice: 'Keep their prefixes, which deletes nothing.',
+    advice: 'Keep those keys, which deletes nothing.',
   },
   keptEvicted: {
     ...ADVISORY,

@@ -3,7 +3,8 @@
 import {
   coversPrefix,
   type ListName,
-  listOfStat,
+  listsIn,
+  listsOf,
   type PrefixList,
 } from '../protocol/cluster/eviction-settings.ts'
 import { unescapeKey } from '../protocol/escaped-key.ts'
@@ -15,7 +16,7 @@ export type Settings = ReadonlyMap<string, string>
 
 /** Unknown values are null. */
 export interface StoreFacts {
-  /** The lists `evict`, `keep` and `except`, percent-encoded; `["all"]` matches every key. */
+  /** The lists `evict`, `keep`, `keepId`, `except` and `exceptSuffix`, percent-encoded; `["all"]` matches every key. */
   readonly prefixes: Readonly<Record<ListName, PrefixList>> | null
   /** The prefix that the user is limited to, escaped as the lists are; empty if there is none. */
   readonly userPrefix: string
@@ -46,7 +47,7 @@ export function storeFactsOf(
   const keptBytes = sum(copies.map((each) => each.unevictableBytes))
   const userPrefix = settings?.get('user_prefix') ?? ''
   return {
-    prefixes: settings ? prefixesIn(settings, unescapeKey(userPrefix)) : null,
+    prefixes: settings ? visibleLists(settings, unescapeKey(userPrefix)) : null,
     userPrefix,
     keptBytes,
     cacheBytes: itemBytes === null ? null : Math.max(0, itemBytes - (keptBytes ?? 0)),
@@ -75,12 +76,11 @@ export function onePerShard(members: readonly MemberOverview[]): MemberOverview[
 }
 
 /** Omits the prefixes that match none of the user's keys. */
-function prefixesIn(settings: Settings, userPrefix: string): StoreFacts['prefixes'] {
-  const list = (name: ListName) =>
-    listOfStat(settings.get(`${name}_prefixes`)).filter(
-      (word) => coversPrefix([word], userPrefix) || unescapeKey(word).startsWith(userPrefix),
-    )
-  return { evict: list('evict'), keep: list('keep'), except: list('except') }
+function visibleLists(settings: Settings, userPrefix: string): StoreFacts['prefixes'] {
+  const lists = listsIn(settings)
+  const applies = (word: string): boolean =>
+    coversPrefix([word], userPrefix) || unescapeKey(word).startsWith(userPrefix)
+  return listsOf((name) => (name === 'exceptSuffix' ? lists[name] : lists[name].filter(applies)))
 }
 
 function cacheIn(settings: Settings): StoreFacts['cache'] {

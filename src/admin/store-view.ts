@@ -8,6 +8,7 @@ import type { Phrase, SingleServerView, ViewTopic } from '../page/snapshot.ts'
 import {
   ALL_KEYS,
   coversPrefix,
+  keptEntriesOf,
   type PrefixList,
   prefixesOf,
   SESSIONS_PERSIST,
@@ -161,20 +162,26 @@ function keptAndCache(server: StoreFacts, { whenFull }: MemberStats): ViewTopic[
   ]
 }
 
-/** A key is cache if it matches `evict`, unless it matches `keep` and not `except`. */
+/** A key is cache if it matches `evict`, unless it matches `keep` or `keepId`, and no exception. */
 function describeKeys(lists: NonNullable<StoreFacts['prefixes']>): {
   kept: Phrase
   cache: Phrase
 } {
   const keepsAll = lists.keep.includes(ALL_KEYS)
   const evict = keepsAll ? intersection(lists.evict, lists.except) : lists.evict
-  const overruled = coveredBy(lists.except, lists.keep)
-  const effective = keepsAll ? [] : lists.keep.filter((word) => !overruled.includes(word))
+  const entries = keptEntriesOf(lists)
+  const overruled = coveredBy(lists.except, entries)
+  const effective = keepsAll ? [] : entries.filter((word) => !overruled.includes(word))
   const keep = intersection(effective, evict)
   const except = intersection(keep, lists.except)
   const literals = (list: PrefixList) => prefixesOf(list).map(literal)
   const keysOf = (list: PrefixList) => ['keys that begin with', ...literals(list)]
-  const kept = [...keysOf(keep), ...(except.length > 0 ? ['except', ...literals(except)] : [])]
+  const suffixes = lists.exceptSuffix.map((word) => `*${word}`)
+  const exceptions = literals([...except, ...suffixes])
+  const kept = [
+    ...(lists.keepId.length > 0 ? ['keys that match', ...literals(keep)] : keysOf(keep)),
+    ...(exceptions.length > 0 ? ['except', ...exceptions] : []),
+  ]
   if (evict.length === 0) return { kept: ['all keys'], cache: ['no keys'] }
   if (evict.includes(ALL_KEYS)) {
     return keep.length === 0

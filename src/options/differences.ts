@@ -23,7 +23,9 @@ export const MISSING_OPTIONS: Readonly<Record<'serve' | 'addsrv', readonly Missi
     {
       names: [
         'keep',
+        'keepId',
         'except',
+        'exceptSuffix',
         'evict',
         'disableEvictions',
         'cacheMode',

@@ -1,12 +1,16 @@
-/** The key prefixes of `--keep`, `--except` and `--evict`. Pure. */
+/** The lists of `--keep`, `--keep-id`, `--except`, `--except-suffix` and `--evict`. Pure. */
 
 import { InvalidArgumentError } from 'commander'
 import type { ListName, PrefixList } from '../protocol/cluster/eviction-settings.ts'
 import {
   ALL_KEYS,
   describeList,
-  LIST_NAMES,
+  formsOf,
+  LISTS,
+  PREFIX_LIST_NAMES,
+  parseList,
   parsePrefixList,
+  shellWordsOf,
   unionOf,
   whyNoPrefixList,
 } from '../protocol/cluster/eviction-settings.ts'
@@ -28,6 +32,27 @@ export function parsePrefixes(text: string, before: readonly string[] = []): str
     throw new InvalidArgumentError(`${(error as Error).message}.`)
   }
   return texts
+}
+
+export const parseForms = listParser('keepId', 'a form is like {hex:64}.')
+export const parseSuffixes = listParser('exceptSuffix', 'a suffix is like :lock.')
+
+/** No release has read these lists literally, so quotation marks and a comment can be dropped. */
+function listParser(name: ListName, hint: string) {
+  return (text: string, before: readonly string[] = []): string[] => {
+    const bare = text
+      .replace(/#+(\s.*|$)|\s#.*/s, '')
+      .replace(/[,\s]+/g, ' ')
+      .trim()
+    const words = bare.replace(QUOTED_WORDS, '$1').split(' ').filter(Boolean)
+    if (words.length === 0) throw new InvalidArgumentError(hint)
+    try {
+      parseList(name, [...before, ...words])
+    } catch (error) {
+      throw new InvalidArgumentError(`${(error as Error).message}.`)
+    }
+    return [...before, ...words]
+  }
 }
 
 /**
@@ -64,6 +89,7 @@ function withoutCommentText(words: readonly string[]): readonly string[] {
  * sessions evictable, so its words are dropped.
  */
 export function intendedPrefixes(name: ListName, texts: readonly string[]): PrefixList {
+  if (name === 'keepId' || name === 'exceptSuffix') return parseList(name, texts)
   if (name !== 'keep') return unquotedPrefixes(name, withoutCommentText(texts))
   const meant = beforeComment(texts) ?? []
   for (const words of [[...meant, ...texts], meant]) {
@@ -105,10 +131,12 @@ function unquotedPrefixes(name: ListName, texts: readonly string[]): PrefixList 
 
 export type TypedLists = { readonly [name in ListName]?: readonly string[] | undefined }
 
-/** A warning for each list that has a comment or quotation marks. */
+/** A warning for each list of prefixes that has a comment, quotation marks or a form. */
 export function prefixWarnings(lists: TypedLists, isMember = false): string[] {
-  return LIST_NAMES.flatMap((name) => {
+  return PREFIX_LIST_NAMES.flatMap((name) => {
     const texts = lists[name]
+    const misplaced = texts && formWarning(name, intendedPrefixes(name, texts), '--keep-id')
+    if (misplaced) return misplaced
     if (texts && beforeComment(texts))
       return `the value of --${name} (RAFTCACHED_${name.toUpperCase()}) seems to end in a comment, which is read as part of the list: move the comment to a line of its own`
     if (!texts?.some((text) => OUTER_MARK.test(text))) return []
@@ -118,6 +146,16 @@ export function prefixWarnings(lists: TypedLists, isMember = false): string[] {
     const intended = describeList(intendedPrefixes(name, texts))
     return `the value of --${name} contains quotation marks, and is read as the prefixes ${intended}; remove the marks, which only a shell and systemd need`
   })
+}
+
+/**
+ * Braces are legal in a prefix, so such a word stays a prefix.
+ * @param instead Where a form belongs.
+ */
+export function formWarning(name: ListName, prefixes: PrefixList, instead: string): string | null {
+  const words = prefixes.filter((word) => formsOf([word]).length > 0)
+  if (words.length === 0) return null
+  return `${LISTS[name].word} reads ${shellWordsOf(words)} literally, with its braces: to keep the keys of that form, use ${instead}`
 }
 
 export function hasQuotedPrefix(texts: readonly string[]): boolean {

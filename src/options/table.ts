@@ -31,7 +31,7 @@ import {
   parseMemory,
   parseUdpPort,
 } from './memcached.ts'
-import { parsePrefixes } from './prefixes.ts'
+import { parseForms, parsePrefixes, parseSuffixes } from './prefixes.ts'
 import type { FlagsIn, OptionCommand, OptionRow, OptionSpec } from './row.ts'
 import {
   parseAddress,
@@ -287,10 +287,24 @@ const OPTIONS = {
     group: 'common',
     commands: ['serve'],
   },
+  keepId: {
+    flags: '--keep-id <form...>',
+    help: 'keep the keys of these forms too, such as {hex:64} or laravel_cache:{alnum:40}',
+    parse: parseForms,
+    group: 'eviction',
+    commands: ['serve'],
+  },
   except: {
     flags: '--except <prefix...>',
     help: 'do not apply --keep to keys with these prefixes; none removes the prefixes of earlier starts (default: unchanged)',
     parse: parsePrefixes,
+    group: 'eviction',
+    commands: ['serve'],
+  },
+  exceptSuffix: {
+    flags: '--except-suffix <suffix...>',
+    help: 'do not apply --keep to keys with these suffixes, such as :lock (default: unchanged)',
+    parse: parseSuffixes,
     group: 'eviction',
     commands: ['serve'],
   },

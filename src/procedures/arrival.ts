@@ -1,18 +1,25 @@
 /** The three ways in which a joining machine hands its port to the new member, and brings its sessions along. */
+
 import { explain } from '../admin/explain.ts'
 import { pauseText } from '../admin/format.ts'
 import { listenerText } from '../io/listen-points.ts'
 import { STAGED_SOCKET } from '../options/service-paths.ts'
 import { describeClientSettings } from '../protocol/client-settings.ts'
 import type { EvictionLists } from '../protocol/cluster/eviction-settings.ts'
-import { describeList, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
+import {
+  describeList,
+  formsOf,
+  listsIn,
+  listsOf,
+  prefixesOf,
+} from '../protocol/cluster/eviction-settings.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import { recognizeKey, softwareOfPrefix } from '../protocol/known-keys.ts'
 import { counted, shellWord } from '../protocol/words.ts'
 import type { GivenAddress } from '../server/discovery/token/peer-address.ts'
 import { mayServe } from '../server/log/directory-marks.ts'
 import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
-import { listsIn, selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
+import { selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
 import { markDataAside } from './data.ts'
 import { accessByToken, prepareMembership } from './membership.ts'
 import { assertReplaceable, examineMemcached } from './memcached.ts'
@@ -39,7 +46,7 @@ import { closePort, guardPort, reopenPort } from './temporaries.ts'
 import { Transfer } from './transfer.ts'
 
 /** The cluster's settings replace these. */
-const OWN_SETTINGS: OptionTexts = { keep: '', except: '', evict: '', cacheMode: '', whenFull: '' }
+const OWN_SETTINGS: OptionTexts = { ...listsOf(() => ''), cacheMode: '', whenFull: '' }
 
 /** A machine that the cluster would admit. */
 export interface Admitted {
@@ -196,6 +203,12 @@ async function startCopy(
     if (prefixesOf([word]).every(kept.includes)) continue
     run.operator.warn(
       `the cluster can evict ${describeList([word])}, which this server keeps: run raftcached config keep --add ${shellWord(describeList([word]))}`,
+    )
+  }
+  for (const word of ownLists?.keepId ?? []) {
+    if (formsOf([word]).every(({ example }) => kept.includes(example))) continue
+    run.operator.warn(
+      `the cluster can evict ${describeList([word])}, which this server keeps: run raftcached config keep-id --add ${shellWord(describeList([word]))}`,
     )
   }
   run.operator.say('Copying the sessions that the cluster does not have yet')

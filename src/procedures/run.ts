@@ -21,8 +21,8 @@ export interface Operator {
   readonly warn: (warning: string) => void
   /** @throws Error unless the operator agrees. */
   readonly confirm: (question: string) => Promise<void>
-  /** A question whose default answer is yes. */
-  readonly ask: (question: string) => Promise<boolean>
+  /** The first answer is the default, also if nobody can be asked. */
+  readonly choose: <T extends string>(question: string, answers: readonly [T, ...T[]]) => Promise<T>
 }
 
 interface Closable {

@@ -5,11 +5,12 @@ import type { TypedLists } from '../options/prefixes.ts'
 import { hasQuotedPrefix, intendedPrefixes } from '../options/prefixes.ts'
 import type { FlagName, ServeFlags } from '../options/table.ts'
 import { defaultsOf, variableOf } from '../options/table.ts'
-import type { ListName, PrefixList } from '../protocol/cluster/eviction-settings.ts'
+import type { PrefixList } from '../protocol/cluster/eviction-settings.ts'
 import {
   ALL_KEYS,
   describeList,
   LIST_NAMES,
+  listsOf,
   SESSIONS_PERSIST,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { ChosenLists, Recommendation } from '../transfer/memcached/recommendation.ts'
@@ -51,11 +52,10 @@ export function chosenLists(typed: TypedLists, options: Partial<ServeFlags>): Ch
     if (!LIST_NAMES.some((name) => typed[name])) return { evict: [] }
     throw new Error('memcached runs with -M, so every key is kept: give no prefixes')
   }
-  const listOf = (name: ListName): PrefixList | undefined => {
+  return listsOf((name) => {
     const texts = typed[name] ?? options[name]
     return texts && intendedPrefixes(name, texts)
-  }
-  return { keep: listOf('keep'), except: listOf('except'), evict: listOf('evict') }
+  })
 }
 
 /** A mode that the operator has set stays, unless it would lose keys that are copied. */
@@ -74,7 +74,9 @@ export function settingsFor(
     list.map((word) => describeList([word])).join()
   const settings: OptionTexts = {
     keep: textOfList(lists.keep) || (config.keep ? 'none' : ''),
+    keepId: textOfList(lists.keepId) || (config.keepId ? 'none' : ''),
     except: textOfList(lists.except) || (config.except ? 'none' : ''),
+    exceptSuffix: textOfList(lists.exceptSuffix) || (config.exceptSuffix ? 'none' : ''),
     evict: lists.evict[0] === ALL_KEYS && !config.evict ? '' : textOfList(lists.evict),
   }
   // The operator's own spelling stays where it was written.

@@ -7,13 +7,24 @@ import { prefixWarnings, wordsWithPrefixes } from '../options/prefixes.ts'
 import { variableOf } from '../options/table.ts'
 import { variableWarnings } from '../options/variable-warnings.ts'
 import { describeClientSettings } from '../protocol/client-settings.ts'
-import { LIST_NAMES, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
+import {
+  formsOf,
+  LIST_NAMES,
+  prefixesIn,
+  prefixesOf,
+} from '../protocol/cluster/eviction-settings.ts'
 import { softwareOfPrefix } from '../protocol/known-keys.ts'
+import { printableMessage } from '../protocol/printable.ts'
 import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
-import type { ChosenLists, Recommendation } from '../transfer/memcached/recommendation.ts'
-import { recommend } from '../transfer/memcached/recommendation.ts'
+import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
+import type {
+  ChosenLists,
+  GroupVerdict,
+  Recommendation,
+} from '../transfer/memcached/recommendation.ts'
+import { describeKeys, recommend } from '../transfer/memcached/recommendation.ts'
 import { type MemcachedSurvey, survey } from '../transfer/memcached/survey.ts'
 import { surveyReport } from '../transfer/memcached/survey-report.ts'
 import { dataFiles } from './data.ts'
@@ -27,7 +38,7 @@ import {
   SERVICE,
   SOCKET,
 } from './names.ts'
-import type { ProcedureRun } from './run.ts'
+import type { Operator, ProcedureRun } from './run.ts'
 import { assertInstalled } from './service.ts'
 import type { MemcachedConfig } from './service-options.ts'
 import { optionSources, readConfig, serviceOverrides } from './service-options.ts'
@@ -35,9 +46,11 @@ import { chosenLists, describeModes, resolveOptions, settingsFor } from './setti
 import { httpAddressOf } from './socket-addresses.ts'
 import type { HostState } from './state.ts'
 
-const QUESTION = `Some programs, such as LemonLDAP::NG, store sessions under random keys. Others, such as Keystone, store their cache that way.
-If you are unsure, answer yes: a wrong no logs users out.
-Are any of the keys marked "may be sessions" really sessions?`
+const ABOUT_QUESTIONS = `Some programs store sessions under random keys, and others store their cache that way. Say what these keys are.
+Sessions are kept, so a flush no longer removes them. A restart removes cache. If you are unsure, the keys survive a restart, but not a flush.`
+const VERDICTS: readonly [GroupVerdict, ...GroupVerdict[]] = ['unsure', 'sessions', 'cache']
+/** The last question covers all smaller groups. */
+const QUESTIONS_MAX = 10
 
 export interface TakeoverRequest extends TypedLists {
   readonly replace?: boolean
@@ -79,9 +92,12 @@ export async function planTakeover(
   // A rerun adds to the prefixes that the interrupted run has recorded.
   const earlier = state.journal ? options.keep : []
   const keep = flags.keep && wordsWithPrefixes(earlier, flags.keep)
-  const chosen = chosenLists({ ...flags, keep }, options)
-  const configured = prefixesOf(LIST_NAMES.flatMap((name) => chosen[name] ?? []))
-  const surveyed = await retrying(io, [memcached], () => survey(io, [memcached], configured))
+  const keepId =
+    flags.keepId && wordsWithPrefixes(state.journal ? options.keepId : [], flags.keepId)
+  const chosen = chosenLists({ ...flags, keep, keepId }, options)
+  const surveyed = await retrying(io, [memcached], () =>
+    survey(io, [memcached], prefixesIn(chosen), formsOf(chosen.keepId)),
+  )
   const found = { ...surveyed, limitBytes: options.memoryLimit }
   const recommendation = await chooseKeys(run, found, chosen, flags.possibleSessions)
   const planned = resolveOptions(sources, settingsFor(sources, recommendation))
@@ -92,7 +108,7 @@ export async function planTakeover(
       `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and access to all keys. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
     )
   const software = [
-    ...found.prefixes.flatMap(({ known }) => known?.software ?? []),
+    ...found.prefixes.flatMap(({ known, partlyOf }) => known?.software ?? partlyOf ?? []),
     ...prefixesOf(recommendation.lists.keep).flatMap((prefix) => softwareOfPrefix(prefix) ?? []),
   ]
   for (const line of describeClientSettings(software)) say(line)
@@ -117,17 +133,36 @@ async function chooseKeys(
   acceptsPossible = true,
 ): Promise<Recommendation> {
   let recommendation = recommend(found, chosen, acceptsPossible)
+  const { rows } = recommendation
   for (const line of surveyReport(found, recommendation)) operator.say(line)
-  for (const warning of recommendation.warnings) operator.warn(warning)
-  const isInDoubt = recommendation.rows.some(({ fate, known }) => fate === 'copy' && !known)
-  if (isInDoubt && !(await operator.ask(QUESTION))) {
-    operator.say('Those keys are cache, and are not copied.')
-    recommendation = recommend(found, chosen, false)
+  const undecided = found.prefixes.filter(({ known }, at) => rows[at]?.fate === 'copy' && !known)
+  const verdicts = await askVerdicts(operator, undecided)
+  if ([...verdicts.values()].some((verdict) => verdict !== 'unsure')) {
+    recommendation = recommend(found, chosen, acceptsPossible, verdicts)
+    for (const line of surveyReport(found, recommendation)) operator.say(line)
   }
+  for (const warning of recommendation.warnings) operator.warn(warning)
   if (recommendation.acceptsPossible || !recommendation.persistsSessions) return recommendation
   throw new Error(
     'without possible sessions, a restart would lose the recognized keys marked "copied": add their prefixes to --keep, or to --except',
   )
+}
+
+async function askVerdicts(
+  operator: Operator,
+  undecided: readonly SurveyedPrefix[],
+): Promise<Map<SurveyedPrefix, GroupVerdict>> {
+  const verdicts = new Map<SurveyedPrefix, GroupVerdict>()
+  for (let at = 0; at < Math.min(undecided.length, QUESTIONS_MAX); at++) {
+    const rows = undecided.slice(at, at + 1 < QUESTIONS_MAX ? at + 1 : undefined)
+    const software = rows.find(({ partlyOf }) => partlyOf)?.partlyOf
+    const hint = software ? `, of which some are sessions of ${software}` : ''
+    const introduction = at === 0 ? `${ABOUT_QUESTIONS}\n` : ''
+    const question = `${introduction}What are the ${printableMessage(describeKeys(rows))}${hint}?`
+    const verdict = await operator.choose(question, VERDICTS)
+    for (const row of rows) verdicts.set(row, verdict)
+  }
+  return verdicts
 }
 
 async function assertMayTakeOver(

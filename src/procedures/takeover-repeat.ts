@@ -1,4 +1,5 @@
 /** A takeover of a machine that raftcached already serves. It can only add kept prefixes. */
+
 import { changeEviction } from '../admin/change-eviction.ts'
 import { wordsWithPrefixes } from '../options/prefixes.ts'
 import type { EvictionLists, ListName, PrefixList } from '../protocol/cluster/eviction-settings.ts'
@@ -7,15 +8,17 @@ import {
   coversPrefix,
   describeList,
   LIST_NAMES,
+  LISTS,
+  listsIn,
   prefixesOf,
   shellWordsOf,
   unionOf,
+  withoutPrefixes,
 } from '../protocol/cluster/eviction-settings.ts'
 import { escapeKey } from '../protocol/escaped-key.ts'
 import { logoutIndexesOf } from '../protocol/logout-indexes.ts'
 import { ClusterPeer } from '../transfer/memcached/peer.ts'
 import type { ChosenLists } from '../transfer/memcached/recommendation.ts'
-import { listsIn } from '../transfer/memcached/selection.ts'
 import { accessByToken } from './membership.ts'
 import { DATA_DIRECTORY, ENVIRONMENT_FILE, SERVICE } from './names.ts'
 import type { ProcedureRun } from './run.ts'
@@ -56,11 +59,7 @@ export async function repeatTakeover(
   const isSecured = !state.token && isClosedToPlainClients(options)
   const cluster = state.token ? accessByToken(run.io, state.token) : await serviceAccess(run)
   const stored = isSecured
-    ? {
-        evict: configured.evict ?? [ALL_KEYS],
-        keep: configured.keep ?? [],
-        except: configured.except,
-      }
+    ? { ...configured, evict: configured.evict ?? [ALL_KEYS], keep: configured.keep ?? [] }
     : listsIn(await run.askStats(run.using(new ClusterPeer(cluster)), 'settings'))
   const prefixes = prefixesToAdd(wanted, configured, stored)
   if (prefixes.length === 0) return operator.say(unchanged)
@@ -90,7 +89,11 @@ export function prefixesToAdd(
     words.filter((word) => !coversPrefix(list, prefixesOf([word])[0] as string))
   const { evict = stored.evict, keep = [] } = wanted
   const { except: excepted = [] } = stored
-  for (const name of ['keep', 'except'] as const) {
+  for (const name of ['keepId', 'exceptSuffix'] as const) {
+    const missing = withoutPrefixes(wanted[name] ?? [], stored[name] ?? [])
+    if (missing.length > 0) throw notApplied(name, `--add ${shellWordsOf(missing)}`)
+  }
+  for (const name of ['keep', 'except', 'keepId', 'exceptSuffix'] as const) {
     if (wanted[name]?.length === 0 && stored[name]?.length) throw notApplied(name, 'none')
   }
   if (String(evict.toSorted()) !== String(stored.evict.toSorted()))
@@ -108,6 +111,6 @@ export function prefixesToAdd(
 
 function notApplied(flag: ListName, words: string, setting: ListName = flag): Error {
   return new Error(
-    `raftcached has already replaced memcached, and --${flag} differs from the stored setting, which stays: to change it, run raftcached config ${setting} ${words}`,
+    `raftcached has already replaced memcached, and --${LISTS[flag].word} differs from the stored setting, which stays: to change it, run raftcached config ${LISTS[setting].word} ${words}`,
   )
 }

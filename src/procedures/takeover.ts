@@ -1,9 +1,11 @@
 /** `raftcached takeover`: moves the machine from memcached to raftcached. */
+
 import { pauseText } from '../admin/format.ts'
+import { listsIn } from '../protocol/cluster/eviction-settings.ts'
 import { counted } from '../protocol/words.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
-import { listsIn, selectKept, selectSurviving } from '../transfer/memcached/selection.ts'
+import { selectKept, selectSurviving } from '../transfer/memcached/selection.ts'
 import { discardData } from './data.ts'
 import { CONFIG_FILE, ENVIRONMENT_FILE, MEMCACHED, SERVICE } from './names.ts'
 import { runProcedure } from './procedure.ts'

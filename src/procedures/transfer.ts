@@ -1,12 +1,14 @@
 /** Copies the kept keys from one server to the other, around a switch of the port. */
+
 import { dirname } from 'node:path'
 import type { Io } from '../io/io.ts'
+import { listsIn } from '../protocol/cluster/eviction-settings.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { counted } from '../protocol/words.ts'
 import { Copy } from '../transfer/memcached/copy.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
 import type { Selection } from '../transfer/memcached/selection.ts'
-import { listsIn, selectSurviving } from '../transfer/memcached/selection.ts'
+import { selectSurviving } from '../transfer/memcached/selection.ts'
 import { CopyState } from '../transfer/memcached/state.ts'
 import { WORK_DIRECTORY } from './names.ts'
 import type { Operator, ProcedureRun } from './run.ts'

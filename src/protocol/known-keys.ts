@@ -33,6 +33,8 @@ export interface KnownKey {
   readonly use: KeyUse
   /** The key up to its ID: the argument for `--keep`, or for `--except` if it needs no keeping. */
   readonly prefix: string
+  /** Present if only the value has revealed the software: the argument for `--keep-id`, instead of the prefix. */
+  readonly form?: string
 }
 
 /** A key consists of the application's namespace, the software's marker and an ID. */
@@ -77,7 +79,7 @@ export const KEY_PATTERNS: readonly KeyPattern[] = (
     ['SimpleSAMLphp', 'session', ONE_WORD, '.session.', /^[0-9a-f]{32}$/],
     ['SimpleSAMLphp', 'logoutIndex', ANY, '.saml.LogoutStore.', NOT_EMPTY],
     ['Flask-Session', 'session', ONE_NAME, 'session:', FLASK_ID],
-    // These two have no marker of their own. The manual recommends this one.
+    // These two have no marker of their own. Earlier manuals recommended this one.
     ['express-session', 'session', ONE_NAME, 'session:', /^[\w-]{32}$/],
     ['Laravel', 'session', null, 'session:', /^[A-Za-z0-9]{40}$/],
     ['Laravel', 'lock', ANY, 'laravel_unique_job:', NOT_EMPTY],
@@ -109,20 +111,30 @@ export function recognizeKey(key: string): KnownKey | null {
 
 /** The software whose keys have this prefix; null unless there is exactly one. */
 export function softwareOfPrefix(prefix: string): string | null {
-  const patterns = KEY_PATTERNS.filter(
+  const [first, second] = patternsOfPrefix(prefix)
+  return first && first.marker !== second?.marker ? first.software : null
+}
+
+function patternsOfPrefix(prefix: string): KeyPattern[] {
+  return KEY_PATTERNS.filter(
     ({ namespace, marker }) =>
       prefix.endsWith(marker) &&
       (namespace?.test(prefix.slice(0, -marker.length)) ?? prefix === marker),
   )
-  const [first, second] = patterns
-  return first && first.marker !== second?.marker ? first.software : null
 }
 
-/** These locks have no expiry by default, so only a flush or a restart frees that of a dead worker. */
-const ENDLESS_LOCKS = ['laravel_unique_job:', 'laravel-queue-overlap:']
+/** A lock that is kept outlives a dead holder, whereas memcached frees it at a restart or a flush. */
+export function needsKeeping({ use }: KnownKey): boolean {
+  return use !== 'sessionLock' && use !== 'lock' && use !== 'cachedSession'
+}
 
-/** A lock that is kept could outlive its holder, unless it expires. */
-export function needsKeeping({ use, prefix }: KnownKey): boolean {
-  if (use === 'sessionLock' || use === 'cachedSession') return false
-  return !ENDLESS_LOCKS.some((marker) => prefix.endsWith(marker))
+/** The suffixes of the session locks that keeping these sessions would keep too. */
+export function lockSuffixesOf({ software, use }: KnownKey): string[] {
+  return software === 'CodeIgniter' && use === 'session' ? [':lock'] : []
+}
+
+/** What a prefix that ends in a marker selects; null for any other prefix. */
+export function recognizePrefix(prefix: string): KnownKey | null {
+  const [pattern] = patternsOfPrefix(prefix)
+  return pattern ? { software: pattern.software, use: pattern.use, prefix } : null
 }

@@ -24,6 +24,23 @@ const KNOWN_CACHE = new RegExp(
     .map(({ source }) => source)
     .join('|'),
 )
+/**
+ * More caches, and locks, by the name around a long ID. The ID itself can spell a word, and a start deletes
+ * the sessions that this file rejects. For the same reason, a lock's word must be next to the ID or begin
+ * the key, because an application can be called `smart_lock`.
+ *
+ * Sources: Cache_Memcached.php of W3 Total Cache, the default prefixes of sorl-thumbnail,
+ * django-compressor and Jinja, and `MemcachedLock` of dogpile.cache.
+ */
+const CACHE_NAME = /^w3tc_|(^|:)(sorl-thumbnail\|\||django_compressor\.|jinja2\/bytecode\/)/
+const LOCK_WORD = '(?:[Ll]ock|LOCK|[Mm]utex|[Ss]emaphore)s?'
+const ENDS_IN_LOCK = new RegExp(`((^|[^A-Za-z])${LOCK_WORD}|[a-z](Lock|Mutex))[^A-Za-z0-9]*$`)
+const BEGINS_WITH_LOCK = new RegExp(`^[^A-Za-z0-9]*${LOCK_WORD}($|[^A-Za-z])`)
+const DIGEST = /[0-9a-f]{32,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/
+const LONG_TOKEN = /(?<=[^A-Za-z0-9])[A-Za-z0-9]{32,}$/
+/** Tomcat appends the name of a node and any route to a session's ID. */
+const TOMCAT_ID = /(^|[^A-Za-z0-9])[0-9A-F]{32}[-.]/
+const TOMCAT_LENGTH_MIN = 33
 const SESSION_NAME = /(?<!as|ob|pos)sess|(^|[^a-z])sid[^a-z]/i
 /** Matches whatever `SESSION_NAME` does, and fails much faster. */
 const SESSION_HINT = /s(?:ess|id)/i
@@ -33,7 +50,7 @@ const ANY_LOCK = /(^|[:._/-])(lock|mutex)([:./]|$)/i
 /** CodeIgniter and PHP's extension memcache append this to the key of the session. */
 const LOCK_SUFFIX = /[:.]lock$/
 const TOKEN_LENGTH_MIN = 20
-/** Tomcat and Jetty append the names of nodes to a session's ID. */
+/** Jetty appends the name of a node to a session's ID. */
 const NODE_SUFFIX = /([-.][a-z]{1,8}\d{1,3}){1,2}$/
 /** The characters of a token or a node's suffix, by their code. */
 const IS_IN_TAIL = Array.from({ length: 256 }, (_, code) =>
@@ -42,14 +59,29 @@ const IS_IN_TAIL = Array.from({ length: 256 }, (_, code) =>
 const UUID_AT_END = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 export function isKnownCache(key: string): boolean {
-  return KNOWN_CACHE.test(key)
+  return KNOWN_CACHE.test(key) || CACHE_NAME.test(namesAroundId(key)[0])
 }
 
 export function mayBeSession(key: string): boolean {
   if (key.startsWith('d:') && PLAIN_LOGOUT_INDEX.test(key)) return true
+  const tomcatId = key.length < TOMCAT_LENGTH_MIN ? null : TOMCAT_ID.exec(key)
+  if (tomcatId) {
+    const name = key.slice(0, tomcatId.index + 1)
+    return !KNOWN_CACHE.test(name) && !ANY_LOCK.test(name) && !LOCK_SUFFIX.test(key)
+  }
   if (!hasLongTail(key) && !SESSION_HINT.test(key)) return false
   if (KNOWN_CACHE.test(key) || ANY_LOCK.test(key)) return false
+  const [before, after] = namesAroundId(key)
+  if (CACHE_NAME.test(before) || ENDS_IN_LOCK.test(before) || BEGINS_WITH_LOCK.test(after))
+    return false
+  if (BEGINS_WITH_LOCK.test(before) && !SESSION_NAME.test(before)) return false
   return endsInToken(key) || SESSION_NAME.test(key) || endsInToken(key.replace(NODE_SUFFIX, ''))
+}
+
+/** Both are empty if the key has no long ID. */
+function namesAroundId(key: string): readonly [before: string, after: string] {
+  const id = DIGEST.exec(key) ?? LONG_TOKEN.exec(key)
+  return id ? [key.slice(0, id.index), key.slice(id.index + id[0].length)] : ['', '']
 }
 
 /** Whether a move must not lose this key, even if the store does not keep it. */
@@ -57,7 +89,7 @@ export function mustSurvive(key: string): boolean {
   // A shortcut for most of MediaWiki's keys, which are long, and so take the patterns the most time.
   if (key.startsWith('WANCache:')) return false
   const known = recognizeKey(key)
-  return known ? needsKeeping(known) && known.use !== 'lock' : mayBeSession(key)
+  return known ? needsKeeping(known) : mayBeSession(key)
 }
 
 /** A copy of such a lock would outlive its holder. */

@@ -10,7 +10,12 @@
 import { type Io, sleep } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { type Advice, advise, renderAdvice, subcommand } from '../options/advice.ts'
-import { coversPrefix, NO_EVICTION, STILL_EVICTS } from '../protocol/cluster/eviction-settings.ts'
+import {
+  coversPrefix,
+  keptEntriesOf,
+  NO_EVICTION,
+  STILL_EVICTS,
+} from '../protocol/cluster/eviction-settings.ts'
 import type { Changed } from '../protocol/cluster/settings.ts'
 import { areSameSettings } from '../protocol/cluster/settings.ts'
 import {
@@ -192,7 +197,7 @@ export async function lead(
     await applied()
     const removed = `the volatile cache has removed ${counted(countBefore - items.count, 'evictable item')} from the disk`
     if (items.count < countBefore) logger.warn({}, removed)
-    const keepsNothing = lists.keep.length === 0 && coversPrefix(lists.evict, '')
+    const keepsNothing = keptEntriesOf(lists).length === 0 && coversPrefix(lists.evict, '')
     if (keepsNothing && !persistsSessions) logger.warn({}, NOTHING_KEPT)
   } else if (options.isVolatile) logger.warn({}, `${volatileFlagOf(options)} ${NOTHING_VOLATILE}`)
   if (!areSameAtStart(next, raft.config)) {

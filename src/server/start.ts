@@ -5,6 +5,7 @@ import type { Address } from '../io/io.ts'
 import { PEER_PORT, STANDALONE } from '../options/defaults.ts'
 import { intendedPrefixes } from '../options/prefixes.ts'
 import type { ServeFlags, ServerFlags } from '../options/table.ts'
+import { listsOf } from '../protocol/cluster/eviction-settings.ts'
 import type { StartOptions } from '../protocol/cluster/start-options.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import type { OwnAddressOptions } from './discovery/token/own-address.ts'
@@ -104,9 +105,7 @@ export function startOptionsOf(given: Partial<ServeFlags>): StartOptions {
     itemSizeMax: given.maxItemSize,
     evicts: !given.disableEvictions,
     ownLimitBytes: given.memoryLimit,
-    evict: given.evict && intendedPrefixes('evict', given.evict),
-    keep: given.keep && intendedPrefixes('keep', given.keep),
-    except: given.except && intendedPrefixes('except', given.except),
+    ...listsOf((name) => given[name] && intendedPrefixes(name, given[name])),
     isVolatile: persistsSessions ?? given.volatileCache,
     persistsSessions,
     isCacheMode: given.cacheMode ?? persistsSessions,

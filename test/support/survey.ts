@@ -6,12 +6,19 @@ import { survey } from '../../src/transfer/memcached/survey.ts'
 
 export function surveyOf(
   keys: readonly string[],
-  { evictions = 'on', expiresS = 100, configured = [] as string[] } = {},
+  {
+    evictions = 'on',
+    expiresS = 100,
+    configured = [] as string[],
+    values = {} as Record<string, string>,
+  } = {},
 ) {
   const settings = { evictions, maxbytes: '1048576', item_size_max: '1048576', tcpport: '11211' }
   const peer = {
     stats: async () => new Map(Object.entries(settings)),
     facts: async () => ({ evictionCount: 7 }),
+    ask: async (requests: { key: string }[]) =>
+      requests.map(({ key }) => ({ value: Buffer.from(values[key] ?? 'x', 'latin1') })),
     list: async (_: unknown, onItem: (item: DumpedItem) => void) => {
       for (const key of keys) onItem({ key, expiresS, accessedS: 0, casUnique: '1', bytes: 100 })
     },

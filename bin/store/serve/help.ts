@@ -11,9 +11,9 @@ const DETAILS = `
 memcached's tuning options, such as -t and -f, are accepted and ignored. Flags override variables,
 which override the file of --config. A -d in that file is ignored, as in Debian's scripts.
 
--I, -M, --keep, --except, --evict, --cache-mode and --when-full change the settings of
-raftcached config, which persist. Each takes effect when it is new or has changed, so a restart
-does not undo raftcached config. --keep none removes the prefixes of earlier starts.
+-I, -M, --keep, --keep-id, --except, --except-suffix, --evict, --cache-mode and --when-full change
+the settings of raftcached config, which persist. Each takes effect when it is new or has changed,
+so a restart does not undo raftcached config. --keep none removes the prefixes of earlier starts.
 In a cluster, they apply only to a cluster that this server creates. If eviction was off, it is
 turned on only by --evict, if the store is empty, or if -m is given and the items fit.
 

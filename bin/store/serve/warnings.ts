@@ -4,7 +4,7 @@ import { Option } from 'commander'
 import { ignoredOptions, TUNING_FLAGS } from '../../../src/options/memcached.ts'
 import { prefixWarnings } from '../../../src/options/prefixes.ts'
 import { variableOfFlag } from '../../../src/options/table.ts'
-import { isEvicting } from '../../../src/protocol/cluster/eviction-settings.ts'
+import { isEvicting, keptEntriesOf } from '../../../src/protocol/cluster/eviction-settings.ts'
 import {
   overriddenSettings,
   type StoredSettings,
@@ -110,7 +110,7 @@ export function evictionWarnings(
     warnings.push(startOptions?.isEvictionDeferred ? EVICTION_STAYS_OFF : EVICTION_IS_OFF)
   const isVolatile =
     !isMember && isEvicting(eviction) && (flags.volatileCache || flags.persistSessions)
-  if (eviction?.keep.length && !cacheMode && !isVolatile) {
+  if (eviction && keptEntriesOf(eviction).length > 0 && !cacheMode && !isVolatile) {
     const step =
       isMember || flags.cacheMode ? 'run raftcached config cache-mode on' : 'add --cache-mode'
     warnings.push(isEvicting(eviction) ? `${FLUSH_REMOVES_KEPT}: ${step}` : FLUSH_REMOVES_KEPT)

@@ -3,16 +3,24 @@
  * shards log the newest version that they see, in gossip or before they import items.
  */
 import { escapeKey, unescapeKey } from '../escaped-key.ts'
+import { FORM_RULE, KeyForm } from '../key-forms.ts'
 import { bytesOf, textOf } from '../latin1.ts'
 import { printableMessage } from '../printable.ts'
 import { shellWord } from '../words.ts'
 import { isCount, isText, optional, type Shaped } from './shape.ts'
+import { SINCE } from './versions.ts'
 
-/** Key prefixes, escaped as in escaped-key.ts. The single word `all` matches every key. */
+/**
+ * Key prefixes, escaped as in escaped-key.ts. The single word `all` matches every key. The lists of forms
+ * and suffixes have the same type and limits, but no such word.
+ */
 export type PrefixList = readonly string[]
 
-const isPrefixList = (value: unknown): value is PrefixList =>
-  Array.isArray(value) && value.every(isText) && whyNoPrefixList(value) === null
+const isList =
+  (name: 'keep' | 'keepId' | 'exceptSuffix') =>
+  (value: unknown): value is PrefixList =>
+    Array.isArray(value) && value.every(isText) && whyNoList(name, value) === null
+const isPrefixList = isList('keep')
 
 /** Stored in each group's configuration, so the field names are disk and wire format. */
 export const EVICTION_SETTINGS = {
@@ -23,12 +31,33 @@ export const EVICTION_SETTINGS = {
   keep: isPrefixList,
   /** Since version 13: `keep` does not apply to keys with these prefixes. Absent if there are none. */
   except: optional(isPrefixList),
+  /** Since version 17: keys of these forms (key-forms.ts) are kept like those of `keep`. Absent likewise. */
+  keepId: optional(isList('keepId')),
+  /** Since version 17: like `except`, for the keys with these suffixes. Absent likewise. */
+  exceptSuffix: optional(isList('exceptSuffix')),
 }
 export type EvictionSettings = Shaped<typeof EVICTION_SETTINGS>
 export type EvictionLists = Omit<EvictionSettings, 'version'>
 
-export const LIST_NAMES = ['evict', 'keep', 'except'] as const
+export const PREFIX_LIST_NAMES = ['evict', 'keep', 'except'] as const
+export const LIST_NAMES = [...PREFIX_LIST_NAMES, 'keepId', 'exceptSuffix'] as const
 export type ListName = (typeof LIST_NAMES)[number]
+
+/** Each list's name as a flag and a setting, its name in `stats settings`, and its protocol version. */
+export const LISTS: Readonly<
+  Record<ListName, { readonly word: string; readonly stat: string; readonly since: number }>
+> = {
+  evict: { word: 'evict', stat: 'evict_prefixes', since: SINCE.eviction },
+  keep: { word: 'keep', stat: 'keep_prefixes', since: SINCE.eviction },
+  except: { word: 'except', stat: 'except_prefixes', since: SINCE.keepExceptions },
+  keepId: { word: 'keep-id', stat: 'keep_ids', since: SINCE.keyForms },
+  exceptSuffix: { word: 'except-suffix', stat: 'except_suffixes', since: SINCE.keyForms },
+}
+
+/** @param word As in `LISTS`. */
+export function listNamed(word: string | undefined): ListName | undefined {
+  return LIST_NAMES.find((name) => LISTS[name].word === word)
+}
 
 /** How many stored items the last change of the eviction lists has moved to each class. */
 export interface Reclassified {
@@ -63,6 +92,34 @@ export function whyNoPrefixList(words: readonly string[]): string | null {
   return words.every((word) => /^[!-~]+$/.test(word)) ? null : 'prefixes must be percent-encoded'
 }
 
+/** @returns why these words are not a value of that list; null if they are one. */
+export function whyNoList(name: ListName, words: readonly string[]): string | null {
+  const malformed = name === 'keepId' && words.find((word) => !KeyForm.parse(unescapeKey(word)))
+  if (typeof malformed === 'string')
+    return `"${describeList([malformed])}" is not the form of a key: ${FORM_RULE}`
+  if (name === 'exceptSuffix' && words.includes(ALL_KEYS))
+    return `"${ALL_KEYS}" is no suffix: give the end of the keys, such as :lock`
+  return whyNoPrefixList(words)
+}
+
+/**
+ * Parses what an operator typed for that list.
+ * @throws Error if the list is invalid.
+ */
+export function parseList(name: ListName, texts: readonly string[]): PrefixList {
+  const why = whyNoList(name, listOfTexts(texts))
+  if (why !== null && name === 'keepId') throw new Error(why)
+  if (name === 'exceptSuffix' && texts.some((text) => text.startsWith('*')))
+    throw new Error('a suffix is not a pattern: remove the *')
+  const list = parsePrefixList(texts)
+  if (why !== null) throw new Error(why)
+  return list
+}
+
+function listOfTexts(texts: readonly string[]): PrefixList {
+  return listOfWords([...new Set(texts)].map((text) => escapeKey(bytesOf(text))))
+}
+
 /**
  * Parses what an operator typed: `all`, `none` or prefixes.
  * @throws Error if the list is invalid.
@@ -72,7 +129,7 @@ export function parsePrefixList(texts: readonly string[]): PrefixList {
   if (texts.some((text) => text.endsWith('*'))) {
     throw new Error('a prefix is not a pattern: remove the *')
   }
-  const list = listOfWords([...new Set(texts)].map((text) => escapeKey(bytesOf(text))))
+  const list = listOfTexts(texts)
   const why = whyNoPrefixList(list)
   if (why !== null) throw new Error(why)
   return list
@@ -96,14 +153,36 @@ export function listOfStat(stat: string | undefined): PrefixList {
   return stat ? stat.split(',').map((word) => word.replaceAll('%2C', ',')) : []
 }
 
+/** @param settings The reply to `stats settings`. */
+export function listsIn(settings: ReadonlyMap<string, string>): Record<ListName, PrefixList> {
+  return listsOf((name) => listOfStat(settings.get(LISTS[name].stat)))
+}
+
+export function listsOf<T>(listOf: (name: ListName) => T): Record<ListName, T> {
+  return Object.fromEntries(LIST_NAMES.map((name) => [name, listOf(name)])) as Record<ListName, T>
+}
+
 /** The list as an operator would type it. */
 export function describeList(list: PrefixList): string {
   return textOf(unescapeKey(wordsOfList(list)))
 }
 
-export function describeLists({ evict, keep, except = [] }: EvictionLists): string {
-  const exceptions = except.length === 0 ? '' : `, except ${describeList(except)}`
-  return `evict ${describeList(evict)}, keep ${describeList(keep)}${exceptions}`
+export function describeLists(lists: EvictionLists): string {
+  return LIST_NAMES.flatMap((name) => {
+    const list = withoutEmptyLists(lists)[name]
+    return list ? `${LISTS[name].word} ${describeList(list)}` : []
+  }).join(', ')
+}
+
+/** The prefixes and the forms of the kept keys, which the screens show as one list. */
+export function keptEntriesOf({ keep, keepId = [] }: EvictionLists): PrefixList {
+  return [...keep, ...keepId]
+}
+
+/** The protocol version that members need for these lists. */
+export function protocolForLists(lists: Partial<EvictionLists>): number {
+  const used = LIST_NAMES.filter((name) => lists[name]?.length)
+  return Math.max(SINCE.eviction, ...used.map((name) => LISTS[name].since))
 }
 
 export function areSameLists(a: EvictionLists, b: EvictionLists): boolean {
@@ -118,8 +197,14 @@ export function withLists(
 ): EvictionSettings {
   // With the time in it, a shard that was recovered from old data does not reuse a version.
   const version = Math.max(current.version + 1, Math.floor(unixMs))
-  const { except = [], ...others } = { ...current, ...lists, version }
-  return except.length > 0 ? { ...others, except } : others
+  return withoutEmptyLists({ ...current, ...lists, version })
+}
+
+/** Omits the optional lists that are empty, which older versions do not know. */
+function withoutEmptyLists<T extends EvictionLists>(lists: T): T {
+  const { except, keepId, exceptSuffix, ...required } = lists
+  const used = Object.entries({ except, keepId, exceptSuffix }).filter(([, list]) => list?.length)
+  return { ...required, ...Object.fromEntries(used) } as T
 }
 
 /** The result may be too long to be valid. */
@@ -146,6 +231,17 @@ export function shellWordsOf(list: PrefixList): string {
 /** The prefixes as latin1 strings. */
 export function prefixesOf(list: PrefixList): string[] {
   return list.map((word) => (word === ALL_KEYS ? '' : unescapeKey(word)))
+}
+
+/** The prefixes of all lists, as latin1 strings. */
+export function prefixesIn(
+  lists: { readonly [Name in ListName]?: PrefixList | undefined },
+): string[] {
+  return prefixesOf(PREFIX_LIST_NAMES.flatMap((name) => lists[name] ?? []))
+}
+
+export function formsOf(list: PrefixList = []): KeyForm[] {
+  return list.flatMap((word) => KeyForm.parse(unescapeKey(word)) ?? [])
 }
 
 export function isEvicting(settings: EvictionLists | undefined): settings is EvictionLists {

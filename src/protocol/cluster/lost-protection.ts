@@ -3,9 +3,11 @@ import {
   ALL_KEYS,
   coversPrefix,
   type EvictionLists,
+  keptEntriesOf,
   type PrefixList,
   prefixesOf,
   shellWordsOf,
+  withoutPrefixes,
 } from './eviction-settings.ts'
 
 /** @param flags What `raftcached config` needs to reach the server. */
@@ -28,8 +30,18 @@ export function describeLostProtection(
       `${shellWordsOf(dropped)} ${verdict}. ${undo(dropped.includes(ALL_KEYS) ? 'keep' : 'keep --add', dropped)}`,
     )
   }
+  const forms = uncovered(withoutPrefixes(before.keepId ?? [], after.keepId ?? []), after.keep)
+  if (forms.length > 0)
+    warnings.push(
+      `keys of the form ${shellWordsOf(forms)} are no longer kept. ${undo('keep-id --add', forms)}`,
+    )
+  const suffixes = withoutPrefixes(after.exceptSuffix ?? [], before.exceptSuffix ?? [])
+  if (suffixes.length > 0 && keptEntriesOf(before).length > 0)
+    warnings.push(
+      `keys that end with ${shellWordsOf(suffixes)} are no longer kept. ${undo('except-suffix --remove', suffixes)}`,
+    )
   const excepted = uncovered(after.except, before.except).filter((word) =>
-    overlaps(word, before.keep),
+    overlaps(word, [...before.keep, ...literalPrefixesOf(before.keepId)]),
   )
   if (excepted.length > 0)
     warnings.push(
@@ -50,6 +62,11 @@ export function describeLostProtection(
 /** The prefixes of `list` that match some key which `other` does not. */
 export function uncovered(list: PrefixList = [], other: PrefixList = []): PrefixList {
   return list.filter((word) => !prefixesOf([word]).every((prefix) => coversPrefix(other, prefix)))
+}
+
+/** A form without a prefix is left out, because an exception hardly ever matches its random IDs. */
+function literalPrefixesOf(forms: PrefixList = []): PrefixList {
+  return forms.map((word) => word.slice(0, word.indexOf('{'))).filter(Boolean)
 }
 
 function overlaps(word: string, list: PrefixList): boolean {

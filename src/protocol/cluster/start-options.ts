@@ -13,13 +13,17 @@ import {
   type EvictionSettings,
   isEvicting,
   LIST_NAMES,
+  LISTS,
   type ListName,
+  listNamed,
+  listsOf,
   NO_EVICTION,
   type PrefixList,
   prefixesOf,
+  protocolForLists,
   shellWordsOf,
   unionOf,
-  whyNoPrefixList,
+  whyNoList,
   withLists,
   withoutPrefixes,
 } from './eviction-settings.ts'
@@ -38,6 +42,8 @@ export interface StartOptions {
   readonly evict?: PrefixList | undefined
   readonly keep?: PrefixList | undefined
   readonly except?: PrefixList | undefined
+  readonly keepId?: PrefixList | undefined
+  readonly exceptSuffix?: PrefixList | undefined
   /** Whether evictable items live in memory only. It holds for this process alone. */
   readonly isVolatile?: boolean | undefined
   /** Whether a volatile cache leaves possible sessions on disk, likewise. */
@@ -95,7 +101,7 @@ export function withStartOptions<T extends StoredSettings>(
     (asksForEviction(stored, changed) || stored.startOptions?.isEvictionDeferred === true)
   // A list that does not fit is not recorded, so the next start tries it again.
   const merged = mergedLists(stored, options)
-  const unfit = LIST_NAMES.filter((name) => whyNoPrefixList(merged[name] ?? []) !== null)
+  const unfit = LIST_NAMES.filter((name) => whyNoList(name, merged[name] ?? []) !== null)
   const applied = { ...options, ...Object.fromEntries(unfit.map((name) => [name, undefined])) }
   return { ...next, startOptions: recordOf(stored.startOptions, applied, isDeferred) }
 }
@@ -124,9 +130,9 @@ export function listsWith(
   const current = stored.eviction ?? NO_EVICTION
   const changed = changedOptions(stored, options)
   const merged = mergedLists(stored, options)
-  const valid = (name: ListName): PrefixList =>
-    (whyNoPrefixList(merged[name] ?? []) === null ? merged[name] : current[name]) ?? []
-  const lists = { evict: valid('evict'), keep: valid('keep'), except: valid('except') }
+  const lists = listsOf(
+    (name) => (whyNoList(name, merged[name] ?? []) === null ? merged[name] : current[name]) ?? [],
+  )
   if (changed.evicts === false || changed.evict?.length === 0) return { ...lists, evict: [] }
   // Items that were stored without eviction may be data, so none of them may have to go.
   const fits = items.count === 0 || items.bytes <= (options.ownLimitBytes ?? 0)
@@ -146,14 +152,16 @@ function differences(
     [name, wordOf(settingNamed(name), stored), given] as const
   const ofList = (name: ListName, given: PrefixList | undefined) =>
     [
-      name,
+      LISTS[name].word,
       shellWordsOf((lists[name] ?? []).toSorted()),
       given && shellWordsOf(given.toSorted()),
     ] as const
   return [
     ofSetting('item-size', itemSizeMax?.toString()),
     ofList('keep', options.keep),
+    ofList('keepId', options.keepId),
     ofList('except', options.except),
+    ofList('exceptSuffix', options.exceptSuffix),
     ofList('evict', options.evicts ? options.evict : []),
     ofSetting('cache-mode', isCacheMode === undefined ? undefined : onOrOff(isCacheMode)),
     ofSetting('when-full', options.evicts ? whenFull : 'refuse'),
@@ -164,7 +172,7 @@ function differences(
 export function describeOverridden(stored: StoredSettings, options: StartOptions): string[] {
   const merged = mergedLists(stored, options)
   const unfit = new Map<string, string | null>(
-    LIST_NAMES.map((name) => [name, whyNoPrefixList(merged[name] ?? [])]),
+    LIST_NAMES.map((name) => [LISTS[name].word, whyNoList(name, merged[name] ?? [])]),
   )
   return differences(stored, options).map(([name, inForce, given]) => {
     const why = unfit.get(name)
@@ -189,14 +197,14 @@ export function overriddenSettings(
 
 /** A list may have more prefixes than its option. */
 function isApplied({ eviction }: StoredSettings, options: StartOptions, setting: string): boolean {
-  const name = LIST_NAMES.find((each) => each === setting)
+  const name = listNamed(setting)
   if (!name || !options[name]?.length) return false
   return uncovered(options[name], eviction?.[name]).length === 0
 }
 
 /** Without `--add`, the command would drop the prefixes that the option lacks. */
 function commandFor(name: string, words = ''): string {
-  const isAddition = LIST_NAMES.some((each) => each === name) && !/^(all|none)$/.test(words)
+  const isAddition = listNamed(name) && !/^(all|none)$/.test(words)
   return isAddition
     ? `raftcached config ${name} --add ${words}`
     : `raftcached config ${name} ${words}`
@@ -206,7 +214,9 @@ function commandFor(name: string, words = ''): string {
 export function describeChanged(before: StoredSettings, after: StoredSettings): string[] {
   const wordsOf = (stored: StoredSettings): (readonly [string, string])[] => [
     ...SETTINGS.map((setting) => [setting.name, wordOf(setting, stored)] as const),
-    ...LIST_NAMES.map((name) => [name, shellWordsOf(stored.eviction?.[name] ?? [])] as const),
+    ...LIST_NAMES.map(
+      (name) => [LISTS[name].word, shellWordsOf(stored.eviction?.[name] ?? [])] as const,
+    ),
   ]
   const former = new Map(wordsOf(before))
   const changes = wordsOf(after)
@@ -223,8 +233,8 @@ export function describeChanged(before: StoredSettings, after: StoredSettings): 
 
 /** The settings that the first server of a new cluster gives it. Unasked, a cluster does not evict. */
 export function bootstrapSettings(options: StartOptions, unixMs: number): StoredSettings {
-  const { keep, except, evict, isVolatile, isCacheMode = isVolatile, whenFull } = options
-  const isCache = Boolean(keep || except || evict || isCacheMode || whenFull === 'evict')
+  const { isVolatile, isCacheMode = isVolatile, whenFull } = options
+  const isCache = LIST_NAMES.some((name) => options[name]) || isCacheMode || whenFull === 'evict'
   const wanted = { ...options, isCacheMode, evicts: options.evicts && isCache }
   const { startOptions: _, ...settings } = withStartOptions<StoredSettings>(
     {},
@@ -238,9 +248,11 @@ export function bootstrapSettings(options: StartOptions, unixMs: number): Stored
 /** The peer protocol version that members need for these settings; 0 if any will do. */
 export function protocolForSettings(settings: StoredSettings): number {
   const { eviction, cacheMode, whenFull } = settings
-  if (whenFull) return SINCE.whenFull
-  if (eviction?.except) return SINCE.keepExceptions
-  return cacheMode ? SINCE.cacheMode : eviction ? SINCE.eviction : 0
+  return Math.max(
+    whenFull ? SINCE.whenFull : 0,
+    cacheMode ? SINCE.cacheMode : 0,
+    eviction ? protocolForLists(eviction) : 0,
+  )
 }
 
 /** Whether the stored lists may have come either from `raftcached config` or from options. */
@@ -285,14 +297,14 @@ function withChanges(
   changed: Partial<StartOptions>,
   record: StartRecord | undefined,
 ): EvictionLists {
-  const listOf = (name: ListName, notAdded: PrefixList = []): PrefixList => {
+  return listsOf((name) => {
+    const notAdded = name === 'evict' ? [ALL_KEYS] : []
     const [given, list = []] = [changed[name], current[name]]
     if (!given) return list
     const recorded = record?.[name] ?? []
     const wanted = withoutPrefixes(given, withoutPrefixes(recorded, list))
     return unionOf(wanted, withoutPrefixes(list, [...recorded, ...notAdded]))
-  }
-  return { evict: listOf('evict', [ALL_KEYS]), keep: listOf('keep'), except: listOf('except') }
+  })
 }
 
 /** Lists that keep every key which the stored lists or the options keep. */
@@ -313,6 +325,9 @@ function keptByEither(current: EvictionLists, options: StartOptions): EvictionLi
       ...apart(excepted, keep),
       ...apart(except, current.keep),
     ]),
+    keepId: unionOf(current.keepId ?? [], options.keepId ?? []),
+    // A new suffix could match any kept key. The stored list stays until raftcached config changes it.
+    exceptSuffix: current.exceptSuffix,
   }
 }
 
@@ -322,11 +337,11 @@ function recordOf(
   options: StartOptions,
   isDeferred: boolean,
 ): StartRecord {
-  const { keep, except, itemSizeMax } = before ?? {}
+  const { keep, except, keepId, exceptSuffix, itemSizeMax } = before ?? {}
   const isOff = !options.evicts || options.evict?.length === 0
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
   return {
-    ...(isOff ? { keep, except, itemSizeMax } : before),
+    ...(isOff ? { keep, except, keepId, exceptSuffix, itemSizeMax } : before),
     ...Object.fromEntries(given),
     evicts: options.evicts,
     isEvictionDeferred: isDeferred || undefined,

@@ -3,13 +3,23 @@
  * settings that protect them. Pure.
  */
 import { escapeKey, unescapeKey } from '../escaped-key.ts'
-import { KEY_PATTERNS, type KeyUse, type KnownKey } from '../known-keys.ts'
+import { KeyForm } from '../key-forms.ts'
+import {
+  KEY_PATTERNS,
+  type KeyUse,
+  type KnownKey,
+  lockSuffixesOf,
+  recognizePrefix,
+} from '../known-keys.ts'
 import { logoutIndexesOf } from '../logout-indexes.ts'
+import { companionsOf } from '../session-values.ts'
 import { listed } from '../words.ts'
 import {
   coversPrefix,
+  type EvictionLists,
   listOfStat,
   type PrefixList,
+  prefixesOf,
   shellWordsOf,
   statOfList,
   unionOf,
@@ -46,9 +56,12 @@ const NOUNS: Partial<Record<KeyUse, string>> = {
 export function statsOfUnprotected(unprotected: Unprotected): [name: string, value: string][] {
   const { found, keep, except } = unprotected
   if (found.length === 0) return []
-  const words = found.map(({ software, use, prefix }) => `${software}/${use}/${escapeKey(prefix)}`)
+  const statOf = (those: readonly KnownKey[]): string =>
+    statOfList(those.map((each) => `${each.software}/${each.use}/${escapeKey(entryOf(each))}`))
   const lines: [string, string][] = [
-    ['unprotected_keys', statOfList(words)],
+    ['unprotected_keys', statOf(found.filter(({ form }) => !form))],
+    // An older command would take a form for a prefix.
+    ['unprotected_ids', statOf(found.filter(({ form }) => form))],
     ['keep_prefixes', statOfList(keep)],
     ['except_prefixes', statOfList(except)],
   ]
@@ -57,10 +70,19 @@ export function statsOfUnprotected(unprotected: Unprotected): [name: string, val
 
 export function readUnprotected(stats: ReadonlyMap<string, string>): Unprotected {
   const list = (name: string) => listOfStat(stats.get(name))
-  const found = list('unprotected_keys').map((word): KnownKey => {
+  const knownOf = (word: string): KnownKey => {
     const [software = '', use, ...prefix] = word.split('/')
     return { software, use: use as KeyUse, prefix: unescapeKey(prefix.join('/')) }
-  })
+  }
+  const forms = list('unprotected_ids').map(knownOf)
+  const found = [
+    ...list('unprotected_keys').map(knownOf),
+    ...forms.map((each) => ({
+      ...each,
+      form: each.prefix,
+      prefix: each.prefix.split('{')[0] ?? '',
+    })),
+  ]
   const isVolatile = stats.has('volatile_cache')
   return {
     found,
@@ -73,18 +95,21 @@ export function readUnprotected(stats: ReadonlyMap<string, string>): Unprotected
 
 /** @returns null if nothing was found. `found` may repeat a prefix. */
 export function keepAdviceFor(unprotected: Unprotected): KeepAdvice | null {
-  const byPrefix = new Map(unprotected.found.map((each) => [each.prefix, each]))
-  const found = [...byPrefix.values()].sort((a, b) => (a.prefix < b.prefix ? -1 : 1))
+  const byEntry = new Map(unprotected.found.map((each) => [entryOf(each), each]))
+  const found = [...byEntry.values()].sort((a, b) => (entryOf(a) < entryOf(b) ? -1 : 1))
   if (found.length === 0) return null
   const kinds = found.map(({ software, use }) => `${software} ${NOUNS[use] ?? 'data'}`)
-  const prefixes = shellWordsOf(found.map(({ prefix }) => escapeKey(prefix)))
+  const prefixes = shellWordsOf(found.map((each) => escapeKey(entryOf(each))))
   const loss = unprotected.isVolatile ? ', and the next restart removes them' : ''
   const hasIndex = found.some(({ use }) => use === 'logoutIndex')
   const harm = hasIndex ? ', so a logout can leave the user logged in' : ''
-  const what = `keys that look like ${listed([...new Set(kinds)])} can be evicted (${prefixes})${loss}${harm}`
+  const forms = found.flatMap(({ form }) => (form ? withCompanions(form) : [])).map(escapeKey)
+  const check =
+    forms.length > 0 ? '; raftcached usage --scan shows whether cached keys have that form too' : ''
+  const what = `keys that look like ${listed([...new Set(kinds)])} can be evicted (${prefixes})${loss}${harm}${check}`
   const { keep, except } = unprotected
-  const indexes = logoutIndexesOf([...byPrefix.keys()])
-  const wanted = [...new Set([...found, ...indexes].map(({ prefix }) => prefix))]
+  const literal = found.flatMap(({ prefix, form }) => (form ? [] : prefix))
+  const wanted = [...new Set([...literal, ...logoutIndexesOf(literal).map(({ prefix }) => prefix)])]
   const tooWide = except.filter((word) => wanted.some((prefix) => coversPrefix([word], prefix)))
   const locks = missingIn(withoutPrefixes(except, tooWide), found.flatMap(lockPrefixesOf))
   const kept = missingIn(keep, wanted)
@@ -102,13 +127,53 @@ export function keepAdviceFor(unprotected: Unprotected): KeepAdvice | null {
   const edits = [
     ['except --remove', tooWide],
     ['except --add', locks],
+    ['except-suffix --add', found.flatMap(lockSuffixesOf)],
     ['keep --add', kept],
+    ['keep-id --add', forms],
   ] as const
-  const commands = edits.flatMap(([edit, list]) => {
+  return { text: what, commands: commandsFor(edits) }
+}
+
+/** @returns null unless the lists keep well-known locks. */
+export function lockAdviceFor({
+  evict,
+  keep,
+  except = [],
+  exceptSuffix = [],
+}: EvictionLists): KeepAdvice | null {
+  const kept = prefixesOf(keep)
+    .filter((prefix) => coversPrefix(evict, prefix) && !coversPrefix(except, prefix))
+    .flatMap((prefix) => recognizePrefix(prefix) ?? [])
+  const removed = kept.filter(({ use }) => use === 'lock').map(({ prefix }) => escapeKey(prefix))
+  const prefixes = missingIn(except, kept.flatMap(lockPrefixesOf))
+  const suffixes = withoutPrefixes(kept.flatMap(lockSuffixesOf), exceptSuffix)
+  const locks = [...removed, ...prefixes, ...suffixes.map((word) => `*${word}`)]
+  if (locks.length === 0) return null
+  return {
+    text: `locks are kept (${shellWordsOf(locks)}), so neither a restart nor a flush frees the lock of a dead holder`,
+    commands: commandsFor([
+      ['keep --remove', removed],
+      ['except --add', prefixes],
+      ['except-suffix --add', suffixes],
+    ]),
+  }
+}
+
+function commandsFor(edits: readonly (readonly [string, PrefixList])[]): string[] {
+  return edits.flatMap(([edit, list]) => {
     const endOfFlags = list.some((word) => word.startsWith('-')) ? '-- ' : ''
     return list.length === 0 ? [] : `raftcached config ${edit} ${endOfFlags}${shellWordsOf(list)}`
   })
-  return { text: what, commands }
+}
+
+function entryOf({ prefix, form }: KnownKey): string {
+  return form ?? prefix
+}
+
+/** The form of some sessions, and the forms that have to be kept with it. */
+export function withCompanions(text: string): string[] {
+  const form = KeyForm.parse(text)
+  return form ? [form, ...companionsOf(form)].map((each) => each.text) : []
 }
 
 /** The prefixes of session locks that keeping these sessions would keep too. */

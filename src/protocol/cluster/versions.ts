@@ -104,4 +104,6 @@ export const SINCE = {
   relay: 17,
   /** A follower that catches up sends `processed`. */
   catchUpReports: 17,
+  /** The eviction lists `keepId` and `exceptSuffix`. */
+  keyForms: 17,
 } as const

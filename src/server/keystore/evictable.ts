@@ -4,11 +4,13 @@
  */
 import {
   type EvictionLists,
+  formsOf,
   namedCacheOf,
   type PrefixList,
   prefixesOf,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
+import type { KeyForm } from '../../protocol/key-forms.ts'
 import { type KnownKey, needsKeeping, recognizeKey } from '../../protocol/known-keys.ts'
 import { logoutIndexOf } from '../../protocol/logout-indexes.ts'
 import { mustSurvive } from '../../protocol/possible-sessions.ts'
@@ -25,18 +27,23 @@ export class EvictionRule {
   readonly #evict: readonly string[]
   readonly #keep: readonly string[]
   readonly #except: readonly string[]
+  readonly #forms: readonly KeyForm[]
+  readonly #suffixes: readonly string[]
   readonly #key = new ItemKey()
 
-  constructor({ evict, keep, except = [] }: EvictionLists) {
+  constructor({ evict, keep, except = [], keepId, exceptSuffix = [] }: EvictionLists) {
     this.#evict = prefixesOf(evict)
     this.#keep = prefixesOf(keep)
     this.#except = prefixesOf(except)
+    this.#forms = formsOf(keepId)
+    this.#suffixes = prefixesOf(exceptSuffix)
   }
 
   /** Whether an item with this key and these state bits is evictable. */
   allows(key: ItemKey, marks: number): boolean {
     if ((marks & PINNED) !== 0 || !hasPrefix(key, this.#evict)) return false
-    return !hasPrefix(key, this.#keep) || hasPrefix(key, this.#except)
+    if (!hasPrefix(key, this.#keep) && !hasForm(key, this.#forms)) return true
+    return hasPrefix(key, this.#except) || hasSuffix(key, this.#suffixes)
   }
 
   allowsKey(key: string, marks = 0): boolean {
@@ -48,7 +55,11 @@ export class EvictionRule {
 /** Whether an evictable key may be a session. A key that a list names as cache is none. */
 export function possibleSessionsUnder(lists: EvictionLists): (key: string) => boolean {
   const cache = prefixesOf(namedCacheOf(lists))
-  return (key) => mustSurvive(key) && !cache.some((prefix) => key.startsWith(prefix))
+  const suffixes = prefixesOf(lists.exceptSuffix ?? [])
+  return (key) =>
+    mustSurvive(key) &&
+    !cache.some((prefix) => key.startsWith(prefix)) &&
+    !suffixes.some((suffix) => key.endsWith(suffix))
 }
 
 export class Evictable {
@@ -73,7 +84,7 @@ export class Evictable {
   /** @param unprotected What was found earlier under the same lists. */
   constructor(lists: EvictionLists, unprotected: readonly KnownKey[] = []) {
     this.unprotected = [...unprotected]
-    this.#recognized = unprotected.map(({ prefix }) => prefix)
+    this.#recognized = unprotected.flatMap(({ prefix, form }) => (form ? [] : prefix))
     this.lists = lists
     this.rule = new EvictionRule(lists)
     this.isPossibleSession = possibleSessionsUnder(lists)
@@ -136,6 +147,12 @@ export class Evictable {
     return false
   }
 
+  /** Reports an evictable session that its value has revealed. */
+  addUnprotected(session: KnownKey): void {
+    const isNew = this.unprotected.every(({ form }) => form !== session.form)
+    if (isNew && this.unprotected.length < RECOGNIZED_MAX) this.unprotected.push(session)
+  }
+
   #recognize(key: ItemKey): void {
     if (this.#recognized.length >= RECOGNIZED_MAX || hasPrefix(key, this.#recognized)) return
     const known = recognizeKey(key.toString())
@@ -151,10 +168,26 @@ export class Evictable {
 
 function hasPrefix({ bytes, start, length }: ItemKey, prefixes: readonly string[]): boolean {
   for (const prefix of prefixes) {
-    if (prefix.length > length) continue
-    let at = 0
-    while (at < prefix.length && bytes[start + at] === prefix.charCodeAt(at)) at++
-    if (at === prefix.length) return true
+    if (prefix.length <= length && hasTextAt(bytes, start, prefix)) return true
   }
+  return false
+}
+
+function hasSuffix({ bytes, start, length }: ItemKey, suffixes: readonly string[]): boolean {
+  for (const suffix of suffixes) {
+    const offset = length - suffix.length
+    if (offset >= 0 && hasTextAt(bytes, start + offset, suffix)) return true
+  }
+  return false
+}
+
+function hasTextAt(bytes: Buffer, start: number, text: string): boolean {
+  let at = 0
+  while (at < text.length && bytes[start + at] === text.charCodeAt(at)) at++
+  return at === text.length
+}
+
+function hasForm({ bytes, start, length }: ItemKey, forms: readonly KeyForm[]): boolean {
+  for (const form of forms) if (form.matchesBytes(bytes, start, length)) return true
   return false
 }

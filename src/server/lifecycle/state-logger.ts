@@ -3,6 +3,7 @@ import {
   coversPrefix,
   describeList,
   type EvictionLists,
+  keptEntriesOf,
   NO_EVICTION,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { describeOverridden } from '../../protocol/cluster/start-options.ts'
@@ -62,7 +63,10 @@ export class StateLogger {
   }
 }
 
-function describeKept({ evict, keep, except = [] }: EvictionLists): string {
+function describeKept(lists: EvictionLists): string {
+  const { evict, exceptSuffix = [] } = lists
+  const keep = keptEntriesOf(lists)
+  const except = [...(lists.except ?? []), ...exceptSuffix.map((word) => `*${word}`)]
   if (evict.length === 0) return 'all'
   const named = `${describeList(keep)}${except.length > 0 ? ` (except ${describeList(except)})` : ''}`
   if (coversPrefix(evict, '')) return named

@@ -12,6 +12,7 @@ import {
   type EvictionSettings,
   isNewer,
   NO_EVICTION,
+  protocolForLists,
   withLists,
 } from '../../protocol/cluster/eviction-settings.ts'
 import {
@@ -149,7 +150,7 @@ export class Admin {
     const current = config.eviction ?? NO_EVICTION
     const eviction = withLists(current, lists, clocks.unixMs)
     const isCurrent = areSameLists(eviction, current)
-    const since = eviction.except ? SINCE.keepExceptions : SINCE.eviction
+    const since = protocolForLists(eviction)
     const tooOld = isCurrent ? null : this.#whyUnsupported(since)
     if (tooOld) return tooOld
     if (this.listChange && eviction.evict.length === 0) {
@@ -198,7 +199,8 @@ export class Admin {
    */
   adoptEviction(eviction: EvictionSettings | undefined): boolean {
     const { config } = this.#options.raft
-    if (!isNewer(eviction, config.eviction) || configProtocol(config) < SINCE.eviction) return true
+    if (!isNewer(eviction, config.eviction)) return true
+    if (configProtocol(config) < protocolForLists(eviction)) return true
     return this.changeConfig({ ...config, eviction })
   }
 

@@ -8,10 +8,11 @@
 
 import { resultOfWords } from '../../protocol/cluster/backup-record.ts'
 import {
-  LIST_NAMES,
+  listNamed,
   listOfWords,
+  protocolForLists,
   unionOf,
-  whyNoPrefixList,
+  whyNoList,
   withoutPrefixes,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { settingNamed } from '../../protocol/cluster/settings.ts'
@@ -134,20 +135,21 @@ function changeEviction(
   if (words.join(' ') === 'changes') return progress(admin.countReclassified())
   const edit = words[0] === 'add' || words[0] === 'remove' ? words[0] : null
   const [word, ...prefixes] = words.slice(edit ? 1 : 0)
-  const name = LIST_NAMES.find((each) => each === word)
+  const name = listNamed(word)
   if (!name || prefixes.length === 0) {
     return failure(
-      'expected evict LIST, keep LIST or except LIST, which may follow add or remove; version N; or changes',
+      'expected evict LIST, keep LIST, keep-id LIST, except LIST or except-suffix LIST, which may follow add or remove; version N; or changes',
     )
   }
   const given = listOfWords(prefixes)
-  const invalid = whyNoPrefixList(given)
+  const invalid = whyNoList(name, given)
   if (invalid !== null) return failure(invalid)
   const current = raft.config.eviction?.[name] ?? []
   const list = edit === null ? given : (edit === 'add' ? unionOf : withoutPrefixes)(current, given)
-  // An older shard would adopt the new version without the exceptions.
-  const isTooNew = name === 'except' && list.length > 0 && !gateway.speaks(SINCE.keepExceptions)
-  const why = isTooNew ? WHY_OLDER : whyNoPrefixList(list)
+  // An older shard would adopt the new version without a list that it does not know.
+  const since = protocolForLists({ [name]: list })
+  const isTooNew = since > SINCE.eviction && !gateway.speaks(since)
+  const why = isTooNew ? WHY_OLDER : whyNoList(name, list)
   if (why !== null) return progress({ isDone: false, isRefused: true, why })
   return progress(admin.changeEviction({ [name]: list }))
 }

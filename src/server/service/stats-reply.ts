@@ -14,6 +14,7 @@ import {
   type EvictionLists,
   isEvicting,
   LIST_NAMES,
+  LISTS,
   type PrefixList,
   statOfList,
 } from '../../protocol/cluster/eviction-settings.ts'
@@ -323,7 +324,7 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
 function evictionLists({ eviction }: ServerFacts): Line[] {
   return LIST_NAMES.flatMap((name): Line[] => {
     const list = eviction?.[name] ?? []
-    return list.length === 0 ? [] : [[`${name}_prefixes`, statOfList(list)]]
+    return list.length === 0 ? [] : [[LISTS[name].stat, statOfList(list)]]
   })
 }
 

@@ -1,6 +1,6 @@
-/** Reports the items by key prefix, or by a longer prefix from the eviction settings. Pure. */
+/** Reports the items by key prefix, or by a longer prefix or a form from the eviction settings. Pure. */
 
-import { prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
+import { formsOf, NO_EVICTION, prefixesIn } from '../../protocol/cluster/eviction-settings.ts'
 import { largestOf, mergedPrefixes, type Usage } from '../../protocol/cluster/usage.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
 import { type ItemStore, itemBytes } from '../keystore/item-store.ts'
@@ -12,13 +12,14 @@ const SAMPLE_ITEMS = 10_000
 
 export function usageOf(...stores: readonly ItemStore[]): Usage {
   const sample = stores.flatMap((items) => items.sample(SAMPLE_ITEMS / stores.length))
-  const { evict = [], keep = [], except = [] } = stores[0]?.evictable?.lists ?? {}
-  const configured = prefixesOf([...evict, ...keep, ...except]).sort((a, b) => b.length - a.length)
+  const lists = stores[0]?.evictable?.lists ?? NO_EVICTION
+  const configured = prefixesIn(lists).sort((a, b) => b.length - a.length)
+  const forms = formsOf(lists.keepId)
   const rows = groupByPrefix(sample).flatMap(([shared, members]) => {
     return members.map(({ key, valueBytes, isKept, weight }) => {
       const longer = configured.find((each) => each.length > shared.length && key.startsWith(each))
       return {
-        prefix: longer ?? shared,
+        prefix: (isKept && forms.find((form) => form.matches(key))?.text) || (longer ?? shared),
         items: weight,
         bytes: weight * itemBytes(key.length, valueBytes),
         isKept,

@@ -2,6 +2,7 @@
 
 import { StoreError } from '../../client/errors.ts'
 import { type Io, sleep } from '../../io/io.ts'
+import { listsIn } from '../../protocol/cluster/eviction-settings.ts'
 import { recognizeKey } from '../../protocol/known-keys.ts'
 import { textOf } from '../../protocol/latin1.ts'
 import { mayBeSession } from '../../protocol/possible-sessions.ts'
@@ -20,7 +21,7 @@ import { PassingError } from './link.ts'
 import { COPY_UNIQUES, CopyPass, type PassResult, SLACK_S } from './pass.ts'
 import type { Peer, PeerFacts } from './peer.ts'
 import type { Selection } from './selection.ts'
-import { listsIn, selectKept } from './selection.ts'
+import { selectKept } from './selection.ts'
 import type { SlabPlan } from './slabs.ts'
 import type { CopyState, KeyRecord, StateHeader } from './state.ts'
 

@@ -1,11 +1,11 @@
 /** Which keys a copy covers. Pure. */
 
 import {
+  ALL_KEYS,
   coversPrefix,
   type EvictionLists,
-  type ListName,
-  listOfStat,
-  type PrefixList,
+  formsOf,
+  listsIn,
   prefixesOf,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { logoutIndexesOf } from '../../protocol/logout-indexes.ts'
@@ -57,15 +57,11 @@ export function selectByDefault(settings: StatLines): Selection {
     : withLogoutIndexes(selectKept(lists))
 }
 
-export function listsIn(settings: StatLines): EvictionLists {
-  const listOf = (name: ListName): PrefixList => listOfStat(settings.get(`${name}_prefixes`))
-  return { evict: listOf('evict'), keep: listOf('keep'), except: listOf('except') }
-}
-
 export function selectKept(lists: EvictionLists): Selection {
   const rule = new EvictionRule(lists)
+  const kept = [...prefixesOf(lists.keep), ...formsOf(lists.keepId).map(({ prefix }) => prefix)]
   return {
-    prefixes: coversPrefix(lists.evict, '') ? prefixesOf(lists.keep) : [''],
+    prefixes: coversPrefix(lists.evict, '') ? kept : [''],
     includes: (key) => !rule.allowsKey(key) && !isSessionLock(key),
   }
 }
@@ -91,10 +87,10 @@ export function selectSurviving(lists: EvictionLists): Selection {
 export function selectForJoin(cluster: EvictionLists, own: EvictionLists | null): Selection {
   const all = own ? [cluster, own] : [cluster]
   const selections = all.map(selectSurviving)
-  const named = all.flatMap(({ keep }) => prefixesOf(keep))
+  const named = all.map(({ keep, keepId }) => new EvictionRule({ evict: [ALL_KEYS], keep, keepId }))
   const includes = (key: string): boolean =>
     selections.some((selection) => selection.includes(key)) &&
-    (mustSurvive(key) || !isKnownCache(key) || named.some((prefix) => key.startsWith(prefix)))
+    (mustSurvive(key) || !isKnownCache(key) || named.some((rule) => !rule.allowsKey(key)))
   // No prefixes, so that a rerun resumes the copy although the lists have changed.
   return { ...selectSurviving(cluster), prefixes: [], includes }
 }

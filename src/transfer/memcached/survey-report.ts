@@ -1,8 +1,9 @@
 /** What the dry run and the takeover print about memcached's keys. Pure. */
 import { textOf } from '../../protocol/latin1.ts'
 import { counted, sizeText } from '../../protocol/words.ts'
+import type { SurveyedPrefix } from './key-groups.ts'
 import type { Fate, Recommendation } from './recommendation.ts'
-import type { MemcachedSurvey, SurveyedPrefix } from './survey.ts'
+import type { MemcachedSurvey } from './survey.ts'
 
 /** Smaller groups of cached items are omitted. */
 const ROWS_MAX = 30
@@ -31,6 +32,8 @@ const FATES: Readonly<Record<Fate, { readonly label: string; readonly meaning: s
   },
 }
 
+const FORMS = 'Braces stand for an ID, with its alphabet and its length.'
+
 export function surveyReport(survey: MemcachedSurvey, recommendation: Recommendation): string[] {
   const { limitBytes, evictionCount } = survey
   const { keptBytes, sessionsWithoutExpiry } = recommendation
@@ -49,6 +52,7 @@ export function surveyReport(survey: MemcachedSurvey, recommendation: Recommenda
     ...Object.entries(FATES)
       .filter(([fate]) => rows.some((row) => row.fate === fate))
       .map(([, { meaning }]) => meaning),
+    ...(rows.some(({ form }) => form) ? [FORMS] : []),
     ...recommendation.keptIndexes.map(
       ({ software, prefix }) =>
         `${textOf(prefix)} is kept with the sessions of ${software}, because a logout needs it.`,
@@ -67,8 +71,15 @@ function describeEvictions(count: number | null): string[] {
   return count > 0 ? [`memcached has evicted ${counted(count, 'item')} since it started.`] : []
 }
 
-function nameOfRow({ prefix, known, mayBeSessions }: SurveyedPrefix): string {
-  const name = textOf(prefix) || '(other keys)'
+export function nameOfRow({
+  prefix,
+  form,
+  known,
+  mayBeSessions,
+  partlyOf,
+}: SurveyedPrefix): string {
+  const name = textOf(form ?? prefix) || '(other keys)'
   if (known) return `${name}  (${USES[known.use]} of ${known.software})`
+  if (partlyOf) return `${name}  (sessions of ${partlyOf}, and other values)`
   return mayBeSessions ? `${name}  (may be sessions)` : name
 }

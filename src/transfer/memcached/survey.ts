@@ -1,31 +1,32 @@
-/** The dry run: what memcached servers hold, and how they are set up. */
-
+/**
+ * The dry run: what memcached servers hold, and how they are set up.
+ *
+ * Possible sessions need further listings. A sample of their keys and values suggests forms, and the next
+ * listing sorts all keys by those forms. No possible session is thus left out, however rare its kind is.
+ */
 import type { Io } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
-import { type KnownKey, recognizeKey } from '../../protocol/known-keys.ts'
-import { type LogoutIndex, logoutIndexOf } from '../../protocol/logout-indexes.ts'
+import type { KeyForm } from '../../protocol/key-forms.ts'
+import type { LogoutIndex } from '../../protocol/logout-indexes.ts'
 import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
-import { mustSurvive } from '../../protocol/possible-sessions.ts'
-import type { SampledItem } from '../../server/keystore/item-store.ts'
-import { groupByPrefix } from '../../server/keystore/prefix-groups.ts'
-import type { DumpedItem } from './listing.ts'
+import { type RecognizedSession, recognizeSession } from '../../protocol/session-values.ts'
+import {
+  type FormCandidate,
+  KeyGroups,
+  type SampledKey,
+  type SurveyedPrefix,
+} from './key-groups.ts'
+import { shapesOf } from './key-shapes.ts'
 import type { Peer } from './peer.ts'
 
-/** Keys that match no pattern are grouped by a sample of this size. */
-const SAMPLE_ITEMS = 10_000
-const KNOWN_PREFIXES_MAX = 1_000
-
-export interface SurveyedPrefix {
-  /** A latin1 string; empty for all other keys. */
-  readonly prefix: string
-  items: number
-  bytes: number
-  itemsWithoutExpiry: number
-  /** Absent if the keys match no pattern. The counts may then be estimates. */
-  readonly known?: KnownKey
-  /** Whether the keys match no pattern, but may be sessions. */
-  readonly mayBeSessions: boolean
-}
+const LISTINGS_MAX = 3
+/** For each listing: how many shapes of keys are probed, and by how many values each. */
+const PROBED = { shapeCount: 200, valueCount: 10 } as const
+/** How many forms of unknown software each listing adds. Beyond that, keys are grouped by prefix. */
+const UNKNOWN_FORMS_MAX = 16
+/** Of the values of one shape or form, no more than about this much is read. */
+const READ_BYTES_MAX = 4 * MIB
+const BATCH_KEYS = 100
 
 export interface MemcachedSurvey {
   readonly items: number
@@ -41,95 +42,105 @@ export interface MemcachedSurvey {
   readonly flags: readonly string[]
 }
 
-/** A uniform sample of keys that match no pattern. */
-class Reservoir {
-  readonly #sample: (SampledItem & { readonly expires: boolean })[] = []
-  #count = 0
-
-  add({ key, bytes, expiresS }: DumpedItem, random: Io['random']): void {
-    const at =
-      ++this.#count <= SAMPLE_ITEMS ? this.#sample.length : Math.floor(random.float() * this.#count)
-    if (at >= SAMPLE_ITEMS) return
-    this.#sample[at] = {
-      key,
-      valueBytes: bytes,
-      isKept: false,
-      weight: 1,
-      expires: expiresS !== -1,
-    }
-  }
-
-  /** @param shared A prefix that all keys have. */
-  rows(shared: string, mayBeSessions: boolean): SurveyedPrefix[] {
-    const scaled = (value: number): number =>
-      Math.round((value * this.#count) / this.#sample.length)
-    const groups = groupByPrefix(this.#sample).filter(([, members]) => members.length > 0)
-    return groups.map(([prefix, members]) => ({
-      prefix: prefix.length > shared.length ? prefix : shared,
-      items: scaled(members.length),
-      bytes: scaled(members.reduce((sum, { valueBytes }) => sum + valueBytes, 0)),
-      itemsWithoutExpiry: scaled(members.filter(({ expires }) => !expires).length),
-      mayBeSessions,
-    }))
-  }
-}
-
-/** @param configured Prefixes whose keys share no row with others, as latin1 strings. */
+/**
+ * @param configured Prefixes whose keys share no row with others, as latin1 strings.
+ * @param keptForms Likewise.
+ */
 export async function survey(
   { random }: Io,
   sources: readonly Peer[],
   configured: readonly string[] = [],
+  keptForms: readonly KeyForm[] = [],
 ): Promise<MemcachedSurvey> {
-  const rowsOfKnown = new Map<string, SurveyedPrefix>()
-  const indexes = new Map<string, LogoutIndex>()
-  // Possible sessions have a sample of their own, or many pages would hide a few of them.
-  const samples = [...configured, '']
-    .sort((a, b) => b.length - a.length)
-    .map((prefix) => ({ prefix, sessions: new Reservoir(), others: new Reservoir() }))
-  let [items, bytes, evictionCount] = [0, 0, 0]
-  const add = (item: DumpedItem): void => {
-    items++
-    bytes += item.bytes
-    const index = logoutIndexOf(item.key)
-    if (index && indexes.size < KNOWN_PREFIXES_MAX) indexes.set(index.prefix, index)
-    const known = recognizeKey(item.key)
-    if (!known || (!rowsOfKnown.has(known.prefix) && rowsOfKnown.size >= KNOWN_PREFIXES_MAX)) {
-      const sample = samples.find(({ prefix }) => item.key.startsWith(prefix))
-      return sample?.[mustSurvive(item.key) ? 'sessions' : 'others'].add(item, random)
-    }
-    const { prefix } = known
-    const row = rowsOfKnown.get(prefix) ?? {
-      prefix,
-      items: 0,
-      bytes: 0,
-      itemsWithoutExpiry: 0,
-      known,
-      mayBeSessions: false,
-    }
-    rowsOfKnown.set(prefix, row)
-    row.items++
-    row.bytes += item.bytes
-    if (item.expiresS === -1) row.itemsWithoutExpiry++
-  }
   const settings: StatLines[] = []
+  let evictionCount = 0
   for (const source of sources) {
     settings.push(await source.stats('settings'))
     evictionCount += (await source.facts()).evictionCount
-    await source.list([''], add)
   }
-  const rows = samples.flatMap(({ prefix, sessions, others }) => [
-    ...sessions.rows(prefix, true),
-    ...others.rows(prefix, false),
-  ])
+  const list = async (candidates: FormCandidate[]): Promise<KeyGroups> => {
+    const groups = new KeyGroups(random, configured, candidates)
+    for (const [at, source] of sources.entries())
+      await source.list([''], (item) => groups.add(item, at))
+    return groups
+  }
+  const kept = keptForms.map((form) => ({ form, isExclusive: true }))
+  let groups = await list([])
+  for (let count = 1; count < LISTINGS_MAX; count++) {
+    const earlier = groups.forms.map(({ candidate }) => candidate)
+    const found = await findCandidates(sources, groups.formlessSessions)
+    const candidates = inOrder([...earlier, ...found, ...kept])
+    if (candidates.length === earlier.length) break
+    groups = await list(candidates)
+  }
+  const rows = groups.prefixRows
+  for (const group of groups.forms.filter(({ counts }) => counts.items > 0)) {
+    const sessions = await recognizeValues(sources, group.sample)
+    rows.push(group.row(sessions.map((each) => each?.software ?? null)))
+  }
   return {
-    items,
-    bytes,
-    prefixes: [...rowsOfKnown.values(), ...rows].sort((a, b) => b.bytes - a.bytes),
-    logoutIndexes: [...indexes.values()],
+    items: groups.totals.items,
+    bytes: groups.totals.bytes,
+    prefixes: rows.sort((a, b) => b.bytes - a.bytes),
+    logoutIndexes: [...groups.logoutIndexes.values()],
     limitBytes: settings.reduce((sum, each) => sum + Number(each.get('maxbytes')), 0),
     evictionCount: settings[0]?.get('evictions') === 'off' ? null : evictionCount,
     flags: flagsFor(settings),
   }
+}
+
+async function findCandidates(
+  sources: readonly Peer[],
+  sample: readonly SampledKey[],
+): Promise<FormCandidate[]> {
+  const recognized: FormCandidate[] = []
+  const unknown: FormCandidate[] = []
+  const shapes = shapesOf(sample)
+  for (const shape of shapes.slice(0, PROBED.shapeCount)) {
+    const sessions = await recognizeValues(sources, shape.members.slice(0, PROBED.valueCount))
+    for (const session of sessions) {
+      const form = session && (session.form ?? shape.form)
+      if (form) recognized.push({ form, software: session.software, isExclusive: true })
+    }
+    // Many shapes of a single key differ by a number, and are better shown by their common prefix.
+    const isWorthARow = shapes.length <= UNKNOWN_FORMS_MAX || shape.members.length > 1
+    if (shape.form && isWorthARow) unknown.push({ form: shape.form, isExclusive: false })
+  }
+  return [...recognized, ...unknown.slice(0, UNKNOWN_FORMS_MAX)]
+}
+
+/** Removes repetitions. The exclusive forms come first, and then the longer prefixes. */
+function inOrder(candidates: readonly FormCandidate[]): FormCandidate[] {
+  const sorted = candidates.toSorted(
+    (a, b) =>
+      Number(b.isExclusive) - Number(a.isExclusive) || b.form.prefix.length - a.form.prefix.length,
+  )
+  const texts = sorted.map(({ form }) => form.text)
+  return sorted.filter(({ form }, at) => texts.indexOf(form.text) === at)
+}
+
+/** @returns an element for each value that was read, which is null unless the value is a session. */
+async function recognizeValues(
+  sources: readonly Peer[],
+  sample: readonly SampledKey[],
+): Promise<(RecognizedSession | null)[]> {
+  let bytes = 0
+  const read = sample.filter(({ valueBytes }) => {
+    bytes += valueBytes
+    return bytes - valueBytes < READ_BYTES_MAX
+  })
+  const results: (RecognizedSession | null)[] = []
+  for (const [at, source] of sources.entries()) {
+    // A listing can name a key twice.
+    const keys = [...new Set(read.filter((each) => each.source === at).map(({ key }) => key))]
+    while (keys.length > 0) {
+      const batch = keys.splice(0, BATCH_KEYS)
+      const answers = await source.ask(batch.map((key) => ({ kind: 'fetch', key })))
+      for (const [position, { value }] of answers.entries())
+        if (value) results.push(recognizeSession(batch[position] as string, value))
+    }
+  }
+  return results
 }
 
 /** One server gets the memory and the connections of all of them. */

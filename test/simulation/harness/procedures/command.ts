@@ -90,7 +90,7 @@ export async function runModelCommand(
     note: say,
     warn: say,
     confirm: async () => {},
-    ask: async () => true,
+    choose: async (_, [first]) => first,
   })
   await completeIn(world, 'a command', () => {
     procedure(run)

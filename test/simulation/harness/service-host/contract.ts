@@ -218,7 +218,7 @@ export async function checkContractCase({ check }: ContractCase, host: ServiceHo
     say: ignore,
     note: ignore,
     warn: ignore,
-    ask: async () => true,
+    choose: async (_, [first]) => first,
     confirm: ignore,
   })
   await check(host, run).finally(() => run.closeAll())

@@ -78,16 +78,18 @@ test('sessions whose prefixes do not fit are copied, and eviction stays on', asy
   expect(keys.every(isCopied)).toBe(true)
 })
 
-test('a lock is kept only if its kind expires', async () => {
-  const locks = ['laravel_unique_job:Reindex', `framework/schedule-${HEX}01234567`]
-  expect((await adviceFor(locks)).lists.keep).toEqual(['framework/schedule-'])
-  const { lists, isCopied } = await adviceFor(locks, { expiresS: -1 })
-  expect([lists.keep, locks.some(isCopied)]).toEqual([[], false])
+test('no well-known lock is kept or copied, also under a wider prefix', async () => {
+  const locks = ['app:laravel_unique_job:Reindex', `app:framework/schedule-${HEX}01234567`]
+  for (const chosen of [{}, { keep: ['app:'] }]) {
+    const { lists } = recommend(await surveyOf(locks), chosen)
+    expect(locks.filter(selectSurviving(lists).includes)).toEqual([])
+  }
 })
 
-test('the lock of a kept CodeIgniter session is not copied', async () => {
-  const { isCopied } = await adviceFor([`ci_session:${HEX}`])
+test('the lock of a CodeIgniter session is neither kept nor copied', async () => {
+  const { isCopied, flags } = await adviceFor([`ci_session:${HEX}`])
   expect([`ci_session:${HEX}`, `ci_session:${HEX}:lock`].map(isCopied)).toEqual([true, false])
+  expect(flags).toContain('--keep ci_session: --except-suffix :lock ')
 })
 
 test('chosen lists decide on possible sessions', async () => {

@@ -1,0 +1,110 @@
+/**
+ * Recognizes by their values the sessions of software that gives their keys no fixed prefix. Pure.
+ * Keys are latin1 strings.
+ *
+ * The patterns hold for each serializer of the software. They lie near the beginning of a value where
+ * that is possible, because FastLZ, with which PHP compresses larger values, leaves the beginning as it is.
+ *
+ * Sources:
+ * - Laravel: Session/Store.php
+ * - express-session: session/session.js and session/cookie.js; its IDs are 24 random bytes
+ * - Roundcube: session/memcached.php and session/memcache.php
+ * - Tomcat: TranscoderService.java and SessionIdFormat.java of memcached-session-manager
+ * - LemonLDAP::NG: Common/Session.pm, on top of Apache::Session
+ */
+import { type Alphabet, KeyForm } from './key-forms.ts'
+
+/** Only so much of a value is examined. */
+const EXAMINED_BYTES = 64 * 1024
+
+interface SessionPattern {
+  readonly software: string
+  readonly value: RegExp
+  /** The keys that the software makes by default. The groups are the prefix and the ID. */
+  readonly keys: readonly (readonly [Alphabet, RegExp])[]
+}
+
+const BARE_HEX = ['hex', /^()([0-9a-f]{32,})$/] as const
+const LARAVEL_ID = /[^A-Za-z0-9](?![0-9a-f]{40})[A-Za-z0-9]{40}$/
+export const TOMCAT_KEY = /^(|.*?[^A-Za-z0-9])([0-9A-F]{32})(?:[-.].*)?$/s
+
+/** The first pattern that matches applies. */
+const PATTERNS: readonly SessionPattern[] = [
+  {
+    software: 'Laravel',
+    value: /^.{0,8}a:\d+:\{.*?s:6:"_token"|^.{0,8}\{(.*?,)?"_token":"/s,
+    keys: [['alnum', /^(.*)([A-Za-z0-9]{40})$/s]],
+  },
+  {
+    software: 'express-session',
+    value: /^\{"cookie":\{[^{}]*"originalMaxAge":/,
+    // A longer ID can have a hyphen or an underscore at that position, but rarely after a word.
+    keys: [['base64url', /^(|.*[^\w-]|.*[a-z]{4}[_-])([\w-]{32})$/s]],
+  },
+  {
+    software: 'Roundcube',
+    value: /^.{0,24}(changed|expires_at).{1,40}?ip.{1,80}?vars/s,
+    keys: [BARE_HEX, ['base32', /^()([0-9a-v]{22,})$/]],
+  },
+  {
+    software: 'Tomcat',
+    // The version of the format, 42 bytes of lengths, times and flags, and then the ID.
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: the value is binary
+    value: /^\x00[\x01\x02].{22}[01]{2}.{18}[0-9A-F]{32}/s,
+    keys: [['tomcat', TOMCAT_KEY]],
+  },
+  { software: 'LemonLDAP::NG', value: /^(?=.*_session_id).*_session_kind/s, keys: [BARE_HEX] },
+  {
+    software: 'Apache::Session',
+    // JSON, or Perl's Storable, in which the length precedes the name.
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: the value is binary
+    value: /^\{(.*,)?"_session_id":"|\x00\x0b_session_id/s,
+    keys: [BARE_HEX],
+  },
+]
+
+export interface RecognizedSession {
+  readonly software: string
+  /** null unless the key is such as the software makes by default. */
+  readonly form: KeyForm | null
+}
+
+export function recognizeSession(key: string, value: Buffer): RecognizedSession | null {
+  const text = value.toString('latin1', 0, EXAMINED_BYTES)
+  const pattern = PATTERNS.find((each) => each.value.test(text))
+  if (!pattern) return null
+  const forms = pattern.keys.flatMap(([alphabet, shape]) => {
+    const [, prefix = '', id] = shape.exec(key) ?? []
+    return id ? (formOf(prefix, alphabet, id.length) ?? []) : []
+  })
+  return { software: pattern.software, form: forms.find((form) => form.matches(key)) ?? null }
+}
+
+/**
+ * Laravel stores its sessions in its cache, so the other keys with their prefix are cache, although many end
+ * in a digest. Only the sessions of another site can have that prefix too.
+ * @returns null for other software.
+ */
+export function cacheBeside(
+  software: string | undefined,
+  { prefix }: KeyForm,
+): ((key: string) => boolean) | null {
+  if (software !== 'Laravel' || prefix === '') return null
+  return (key) => key.startsWith(prefix) && !LARAVEL_ID.test(key)
+}
+
+/** What may be a whole ID. No report shows that. */
+export const ANY_ID = /(?=[A-Za-z]*\d)[A-Za-z0-9]{20}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-/
+
+/** @returns null if the prefix does not suit a form. */
+export function formOf(prefix: string, alphabet: Alphabet, idLength: number): KeyForm | null {
+  return ANY_ID.test(prefix) ? null : KeyForm.parse(new KeyForm(prefix, alphabet, idLength).text)
+}
+
+/** The forms of the other keys without which these sessions are invalid, or have no backup. */
+export function companionsOf({ prefix, alphabet, idLength }: KeyForm): KeyForm[] {
+  if (alphabet !== 'tomcat' || /^(bak|validity):/.test(prefix)) return []
+  return [`validity:${prefix}`, `bak:${prefix}`, `bak:${prefix}validity:${prefix}`].flatMap(
+    (each) => formOf(each, alphabet, idLength) ?? [],
+  )
+}

@@ -1,0 +1,68 @@
+/**
+ * Finds the forms of keys whose software is unknown. Pure.
+ *
+ * An alphabet that is too narrow would miss later sessions, so a form is as wide as its keys leave possible.
+ */
+import type { Alphabet, KeyForm } from '../../protocol/key-forms.ts'
+import { formOf, TOMCAT_KEY } from '../../protocol/session-values.ts'
+
+const ID_LENGTH_MIN = 20
+const OUTLINES: readonly (readonly [Alphabet, RegExp])[] = [
+  ['tomcat', TOMCAT_KEY],
+  ['hex', /^(.*?)([0-9a-f]{20,})$/s],
+  ['base64url', /^(.*?)([\w-]{20,})$/s],
+]
+/** So many characters of base64url lack a hyphen and an underscore three times in a million. */
+const ALNUM_CHARACTERS_MIN = 400
+/** Fewer random IDs could begin alike by chance. */
+const SHARED_NAME_KEYS_MIN = 3
+
+export interface KeyShape<T> {
+  /** null if the keys have an ID before the last ID, or a brace. */
+  readonly form: KeyForm | null
+  readonly members: readonly T[]
+}
+
+/** @returns the largest first. Keys that do not end in an ID are left out. */
+export function shapesOf<T extends { readonly key: string }>(sample: readonly T[]): KeyShape<T>[] {
+  const groups = new Map<
+    string,
+    { alphabet: Alphabet; prefix: string; ids: string[]; members: T[] }
+  >()
+  for (const member of sample) {
+    const outline = OUTLINES.find(([, pattern]) => pattern.test(member.key))
+    if (!outline) continue
+    const [alphabet, pattern] = outline
+    const [, prefix = '', id = ''] = pattern.exec(member.key) ?? []
+    const name = `${alphabet} ${id.length} ${prefix}`
+    const group = groups.get(name) ?? { alphabet, prefix, ids: [], members: [] }
+    groups.set(name, group)
+    group.ids.push(id)
+    group.members.push(member)
+  }
+  return [...groups.values()]
+    .map(({ alphabet, prefix, ids, members }) => ({
+      form: narrowed(prefix, alphabet, ids),
+      members,
+    }))
+    .sort((a, b) => b.members.length - a.members.length)
+}
+
+/** @param ids They have the same length. */
+function narrowed(prefix: string, alphabet: Alphabet, ids: readonly string[]): KeyForm | null {
+  const [first = ''] = ids
+  if (alphabet !== 'base64url') return formOf(prefix, alphabet, first.length)
+  const name = ids.length < SHARED_NAME_KEYS_MIN ? '' : sharedName(ids)
+  const characters = ids.map((id) => id.slice(name.length)).join('')
+  const isAlnum = characters.length >= ALNUM_CHARACTERS_MIN && !/[_-]/.test(characters)
+  return formOf(prefix + name, isAlnum ? 'alnum' : alphabet, first.length - name.length)
+}
+
+/** The words with which all IDs begin, as in `laravel_cache_`. */
+function sharedName(ids: readonly string[]): string {
+  const [first = ''] = ids
+  let length = 0
+  while (length < first.length - ID_LENGTH_MIN && ids.every((id) => id[length] === first[length]))
+    length++
+  return first.slice(0, length).replace(/[^_-]*$/, '')
+}
