@@ -86,6 +86,7 @@ export const INVARIANTS = [
   'no old value is served after a failed disk',
   'a newly kept item is durable',
   'no kept item is volatile',
+  'no older member meets a form',
   'a possible session survives a restart',
   'a volatile cache needs no disk',
   'a failed disk stores nothing',

@@ -2,11 +2,21 @@
  * Eviction in a simulated run: it keeps changing the settings, and checks that replicas agree after
  * each eviction. The clients check the keys: only those of `mayVanish` may go missing.
  */
+
 import type { EvictionLists } from '../../../../src/protocol/cluster/eviction-settings.ts'
+import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import type { AppliedEntry, StateMachine } from '../../../../src/server/keystore/state-machine.ts'
+import { configProtocol } from '../../../../src/server/raft/config.ts'
 import { digestOf, fail } from '../checks/invariants.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
 import type { World } from '../environment/world.ts'
+
+/** The changes take turns with these lists. They concern only keys that may vanish. */
+const FORMS: readonly Partial<EvictionLists>[] = [
+  { keepId: [], exceptSuffix: [] },
+  { keepId: ['c:{hex:1}'], exceptSuffix: [] },
+  { keepId: ['c:{alnum:1}', 'c:{base32:2}'], exceptSuffix: [':1'] },
+]
 
 export class EvictionChanges {
   isStopped = false
@@ -17,6 +27,7 @@ export class EvictionChanges {
   readonly #digests = new Map<string, number>()
   /** Each as `KEY CAS_UNIQUE`. */
   readonly #victims = new Set<string>()
+  #changeCount = 0
 
   /** @param lists The most that is ever evicted, and the least that is ever kept. */
   constructor(world: World, servers: readonly ServerProcess[], lists: EvictionLists) {
@@ -54,6 +65,9 @@ export class EvictionChanges {
 
   /** Call after each applied entry. */
   checkReplicas(group: string, machine: StateMachine, entry: AppliedEntry): void {
+    const { config } = machine
+    if (config.eviction?.keepId && configProtocol(config) < SINCE.keyForms)
+      fail('no older member meets a form', `${group} at ${entry.index}`)
     const body = entry.memory.subarray(entry.bodyStart, entry.end)
     if (!body.includes('evict ')) return
     for (const [, line = ''] of body.toString('latin1').matchAll(/^evict( .*)/gm)) {
@@ -73,6 +87,7 @@ export class EvictionChanges {
     const lists = {
       evict: world.chance(0.1) ? [] : evict,
       keep: world.chance(0.5) ? keep : [...keep, world.pick(['k1', 'k5', 'c:1'])],
+      ...FORMS[this.#changeCount++ % FORMS.length],
     }
     this.#request(lists)
   }
@@ -84,7 +99,11 @@ export class EvictionChanges {
     const isDone = this.#servers.some(({ replica }) => {
       // Cache mode refuses to turn eviction off.
       if (replica?.raft.config.cacheMode && lists.evict.length === 0) return true
-      return replica?.admin.changeEviction(lists).isDone
+      const { isDone, isRefused } = replica?.admin.changeEviction(lists) ?? {}
+      // Beside an older member, the forms are refused.
+      return (
+        isDone || (isRefused && Boolean(lists.keepId?.length) && !replica?.raft.config.shard?.index)
+      )
     })
     if (isDone) world.after(world.between(100, 4_000), () => this.#changeSettings())
     else world.after(100, () => this.#request(lists))

@@ -23,6 +23,7 @@ export type Feature =
   | 'eviction'
   | 'cache mode'
   | 'volatile cache'
+  | 'forms'
   | 'persistent sessions'
   | 'when-full evict'
   | 'full store'

@@ -33,6 +33,12 @@ const AFTERMATH_MS = 8_000
 /** `either:` changes its class, and is the most frequent. */
 const PREFIXES = ['session:', 'page:', 'either:', 'either:', 'either:']
 
+/** Those keys become kept by their prefix, or by their forms. */
+const EITHER = {
+  prefix: 'keep either:',
+  forms: `keep-id ${[1, 2, 3, 4, 5, 6].map((length) => `either:{hex:${length}}`).join(' ')}`,
+}
+
 interface KeepPlan extends Plan {
   readonly crawler: { readonly pauseMs: number; readonly revisits: boolean }
 }
@@ -49,6 +55,7 @@ export function drawKeepPlan(dice: Dice): Drawn<KeepPlan> {
       'when-full evict': true,
       'full store': true,
       'volatile cache': isStandalone && dice.chance(0.75),
+      forms: dice.chance(0.5),
     }),
     settings: { limits: { memoryBytes: LIMIT_BYTES, diskReserveBytes: 0 }, segmentBytes: 16_000 },
     clients: ['users', 'crawler', 'locks'],
@@ -260,7 +267,8 @@ export class KeepRun {
     this.#driver.faults.count('change of the lists')
     this.#either = 'changing'
     this.#flushesEither = false
-    const version = await this.#change(`eviction ${isAdded ? 'add' : 'remove'} keep either:`, 0)
+    const list = this.#plan.features.includes('forms') ? EITHER.forms : EITHER.prefix
+    const version = await this.#change(`eviction ${isAdded ? 'add' : 'remove'} ${list}`, 0)
     for (const shard of this.#cluster.shards.keys())
       await this.#change(`eviction version ${version}`, shard)
     this.#either = isAdded ? 'kept' : 'evictable'
@@ -326,7 +334,7 @@ export class KeepRun {
     while (!server.server?.replica?.raft.leaderId)
     if (this.#cluster.servers.length > 1) return this.#sleep(1_000, 1_000)
     const isUnchanged = faults.counts.get('change of the lists') === changeCount
-    if (isKept && isUnchanged && server.replica?.machine.items.isEvictableKey('either:')) {
+    if (isKept && isUnchanged && server.replica?.machine.items.isEvictableKey('either:0')) {
       fail('a restart keeps the lists', 'either: has become evictable')
     }
   }

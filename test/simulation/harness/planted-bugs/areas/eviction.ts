@@ -8,6 +8,21 @@ export const EVICTION_BUGS: Bugs = {
     trips: 'returning users stay logged in',
     edit: ['server/replica/inbox.js', 'useExchange.answer(message)', 'undefined'],
   },
+  'form-beside-older-member': {
+    what: 'a cluster logs forms that an older member would ignore',
+    plan: ['general', 'eviction', 'older version'],
+    trips: 'no older member meets a form',
+    edit: [
+      'server/replica/admin.js',
+      'const since = protocolForLists(eviction);',
+      'const since = SINCE.eviction;',
+    ],
+  },
+  'form-ignored': {
+    what: 'the keys of a kept form stay evictable',
+    plan: ['keep', 'forms'],
+    edit: ['server/keystore/evictable.js', 'formsOf(keepId)', '[]'],
+  },
   'keep-lock-evicted': {
     what: 'a lock is evicted like any kept item',
     plan: ['keep', 'no peers'],
