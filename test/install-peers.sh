@@ -10,9 +10,11 @@ packages="
   docker-compose
   etcd-server
   fish
+  libapache-session-memcached-perl
   libcache-memcached-fast-perl
   libcache-memcached-perl
   iproute2
+  liblemonldap-ng-common-perl
   libmemcached-tools
   libspymemcached-java
   memcached
@@ -21,6 +23,7 @@ packages="
   nutcracker
   openssl
   php-cli
+  php-laravel-framework
   php-memcached
   php-symfony-cache
   php-symfony-lock

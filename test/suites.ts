@@ -56,6 +56,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/cache/refused-sets',
     'simulation/volatile/volatile-cache',
     'simulation/volatile/persistent-sessions',
+    'e2e/key-forms',
   ],
   shards: [
     'simulation/shards/stories',

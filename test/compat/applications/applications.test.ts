@@ -79,23 +79,17 @@ function defineTests() {
 function expectPromises(cell: Cell): void {
   const { application, browsing, idle, revoked } = cell
   const { name } = application
-  const result = areSessionsRemoved(cell) ? 'logout' : 'good'
-  expect.soft(idle, `the idle user of ${name}`).toMatchObject({ result })
+  expect.soft(idle, `the idle user of ${name}`).toMatchObject({ result: 'good' })
   const faults = browsing.filter((visit) => visit.result !== 'good' && !isExcused(visit, cell))
   expect.soft(faults, `the browsing user of ${name}`).toEqual([])
   if (revoked?.application === application)
     expect.soft(revoked.isValid, `the revoked session of ${name}`).toBe(false)
 }
 
-function areSessionsRemoved({ application, hasFlushed = false }: Cell): boolean {
-  return hasFlushed && !application.hasKeptSessions
-}
-
 function isExcused(visit: Visit, cell: Cell): boolean {
   const { application, browsing, outage, hasClosedPort } = cell
   const { fixedTimeoutMs = Infinity, avoidanceMs = 0, hasPersistentConnection } = application
   if (visit.toMs - visit.fromMs >= fixedTimeoutMs) return true
-  if (areSessionsRemoved(cell)) return visit === browsing.find(({ result }) => result === 'logout')
   if (!outage || visit.toMs < outage.fromMs) return false
   if (visit.fromMs <= outage.toMs + (hasClosedPort ? avoidanceMs : 0)) return true
   // Only its next request shows such a client that the connection is broken.

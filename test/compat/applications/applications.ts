@@ -12,8 +12,6 @@ export interface Application {
   /** As in client-settings.ts. */
   readonly name: string
   readonly settingsFile: string
-  /** Otherwise its keys are only possible sessions, which a flush removes. */
-  readonly hasKeptSessions: boolean
   readonly hasPersistentConnection: boolean
   /** A timeout of its memcached client that no setting changes. */
   readonly fixedTimeoutMs?: number
@@ -27,7 +25,6 @@ export interface Application {
 export const MEDIAWIKI: Application = {
   name: 'MediaWiki',
   settingsFile: '/etc/mediawiki/LocalSettings.php',
-  hasKeptSessions: true,
   hasPersistentConnection: false,
   logIn: (browser) => logInToWiki(browser, 'Alice'),
   async isLoggedIn(browser) {
@@ -39,7 +36,6 @@ export const MEDIAWIKI: Application = {
 export const SIMPLESAMLPHP: Application = {
   name: 'SimpleSAMLphp',
   settingsFile: '/etc/simplesamlphp/config.php',
-  hasKeptSessions: true,
   hasPersistentConnection: false,
   async logIn(browser) {
     const form = await browser.open(SERVICE)
@@ -55,7 +51,6 @@ export const SIMPLESAMLPHP: Application = {
 const LEMONLDAP: Application = {
   name: 'LemonLDAP::NG',
   settingsFile: '/etc/lemonldap-ng/lemonldap-ng.ini',
-  hasKeptSessions: false,
   hasPersistentConnection: true,
   // Apache::Session::Memcached does not pass `select_timeout` to Cache::Memcached.
   fixedTimeoutMs: 1000,

@@ -21,7 +21,6 @@ export interface Outcome {
   /** When connections were broken or refused, as the manual admits. */
   readonly outage?: Period
   readonly hasClosedPort?: boolean
-  readonly hasFlushed?: boolean
   /** The session of a third user, which the step has ended. */
   readonly revoked?: { readonly application: Application; readonly isValid: boolean }
 }
@@ -38,6 +37,7 @@ export const STEPS: readonly Step[] = [
   { name: '`kill -9`', run: killServer },
   { name: 'Stop, revocation and start', run: revokeWhileStopped },
   { name: 'Flush and single logout', run: flushAndLogOut },
+  { name: 'Full memory', run: fillMemory },
   { name: 'Growth to three machines', needsRaftcached: true, run: grow },
   { name: 'Rolling restart', needsRaftcached: true, run: restartEach },
   { name: 'Dead leader', run: killLeader },
@@ -97,7 +97,14 @@ async function flushAndLogOut(site: Site): Promise<Outcome> {
   expect(await site.front.run(flush)).toBe('OK')
   await logOutEverywhere(browser)
   const isValid = await SIMPLESAMLPHP.isLoggedIn(browser)
-  return { hasFlushed: true, revoked: { application: SIMPLESAMLPHP, isValid } }
+  return { revoked: { application: SIMPLESAMLPHP, isValid } }
+}
+
+/** Writes twice the 64 MiB of Debian's memcached.conf, slowly enough to delay no page. */
+async function fillMemory({ front }: Site): Promise<Outcome> {
+  await front.run(`exec 3<>/dev/tcp/127.0.0.1/11211; page=$(printf %0100000d 0)
+    for at in $(seq 1300); do printf 'set page:%d 0 0 100000\\r\\n%s\\r\\n' $at $page >&3; read -r <&3; done`)
+  return {}
 }
 
 async function grow({ machines: [first, ...others] }: Site): Promise<Outcome> {
