@@ -38,6 +38,8 @@ const ENDS_IN_LOCK = new RegExp(`((^|[^A-Za-z])${LOCK_WORD}|[a-z](Lock|Mutex))[^
 const BEGINS_WITH_LOCK = new RegExp(`^[^A-Za-z0-9]*${LOCK_WORD}($|[^A-Za-z])`)
 const DIGEST = /[0-9a-f]{32,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/
 const LONG_TOKEN = /(?<=[^A-Za-z0-9])[A-Za-z0-9]{32,}$/
+/** Laravel's prefix is the name of the application, which may be any word. */
+export const LARAVEL_ID = /[^A-Za-z0-9](?![0-9a-f]{40})[A-Za-z0-9]{40}$/
 /** Tomcat appends the name of a node and any route to a session's ID. */
 const TOMCAT_ID = /(^|[^A-Za-z0-9])[0-9A-F]{32}[-.]/
 const TOMCAT_LENGTH_MIN = 33
@@ -71,6 +73,7 @@ export function mayBeSession(key: string): boolean {
   }
   if (!hasLongTail(key) && !SESSION_HINT.test(key)) return false
   if (KNOWN_CACHE.test(key) || ANY_LOCK.test(key)) return false
+  if (LARAVEL_ID.test(key)) return true
   const [before, after] = namesAroundId(key)
   if (CACHE_NAME.test(before) || ENDS_IN_LOCK.test(before) || BEGINS_WITH_LOCK.test(after))
     return false

@@ -13,6 +13,7 @@
  * - LemonLDAP::NG: Common/Session.pm, on top of Apache::Session
  */
 import { type Alphabet, KeyForm } from './key-forms.ts'
+import { LARAVEL_ID } from './possible-sessions.ts'
 
 /** Only so much of a value is examined. */
 const EXAMINED_BYTES = 64 * 1024
@@ -25,7 +26,6 @@ interface SessionPattern {
 }
 
 const BARE_HEX = ['hex', /^()([0-9a-f]{32,})$/] as const
-const LARAVEL_ID = /[^A-Za-z0-9](?![0-9a-f]{40})[A-Za-z0-9]{40}$/
 export const TOMCAT_KEY = /^(|.*?[^A-Za-z0-9])([0-9A-F]{32})(?:[-.].*)?$/s
 
 /** The first pattern that matches applies. */
