@@ -43,7 +43,7 @@ export const LARAVEL_ID = /[^A-Za-z0-9](?![0-9a-f]{40})[A-Za-z0-9]{40}$/
 /** Tomcat appends the name of a node and any route to a session's ID. */
 const TOMCAT_ID = /(^|[^A-Za-z0-9])[0-9A-F]{32}[-.]/
 const TOMCAT_LENGTH_MIN = 33
-const SESSION_NAME = /(?<!as|ob|pos)sess|(^|[^a-z])sid[^a-z]/i
+export const SESSION_NAME = /(?<!as|ob|pos)sess|(^|[^a-z])sid[^a-z]/i
 /** Matches whatever `SESSION_NAME` does, and fails much faster. */
 const SESSION_HINT = /s(?:ess|id)/i
 /** mod_auth_openidc's logout index ends in a digest, unless its cache is not encrypted. */

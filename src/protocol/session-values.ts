@@ -13,7 +13,7 @@
  * - LemonLDAP::NG: Common/Session.pm, on top of Apache::Session
  */
 import { type Alphabet, KeyForm } from './key-forms.ts'
-import { LARAVEL_ID } from './possible-sessions.ts'
+import { LARAVEL_ID, SESSION_NAME } from './possible-sessions.ts'
 
 /** Only so much of a value is examined. */
 const EXAMINED_BYTES = 64 * 1024
@@ -82,7 +82,7 @@ export function recognizeSession(key: string, value: Buffer): RecognizedSession 
 
 /**
  * Laravel stores its sessions in its cache, so the other keys with their prefix are cache, although many end
- * in a digest. Only the sessions of another site can have that prefix too.
+ * in a digest. The sessions of another site or program can have that prefix too.
  * @returns null for other software.
  */
 export function cacheBeside(
@@ -90,7 +90,8 @@ export function cacheBeside(
   { prefix }: KeyForm,
 ): ((key: string) => boolean) | null {
   if (software !== 'Laravel' || prefix === '') return null
-  return (key) => key.startsWith(prefix) && !LARAVEL_ID.test(key)
+  return (key) =>
+    key.startsWith(prefix) && !LARAVEL_ID.test(key) && !SESSION_NAME.test(key.slice(prefix.length))
 }
 
 /** What may be a whole ID. No report shows that. */

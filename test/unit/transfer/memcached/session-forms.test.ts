@@ -101,6 +101,11 @@ test('no row shows an ID that begins several keys', async () => {
   expect(printed).not.toContain(id)
 })
 
+test("keys that are named as sessions stay undecided under Laravel's prefix", async () => {
+  const advice = await adviceFor(sessionsOf(LARAVEL, 5), digestsUnder('laravel_cache:sess:', 16, 5))
+  expect(advice).toMatchObject({ forms: [LARAVEL.form], persistsSessions: true })
+})
+
 test('with nothing to keep, the advice names the disk and the next step', async () => {
   const { warnings, isVolatile } = await adviceFor({}, digestsUnder('w3tc_1__0_pgcache_', 16, 9))
   expect(isVolatile).toBe(false)
