@@ -23,6 +23,8 @@ interface SessionPattern {
   readonly value: RegExp
   /** The keys that the software makes by default. The groups are the prefix and the ID. */
   readonly keys: readonly (readonly [Alphabet, RegExp])[]
+  /** Whether the software accepts no other IDs. */
+  readonly hasFixedIds?: boolean
 }
 
 const BARE_HEX = ['hex', /^()([0-9a-f]{32,})$/] as const
@@ -34,6 +36,8 @@ const PATTERNS: readonly SessionPattern[] = [
     software: 'Laravel',
     value: /^.{0,8}a:\d+:\{.*?s:6:"_token"|^.{0,8}\{(.*?,)?"_token":"/s,
     keys: [['alnum', /^(.*)([A-Za-z0-9]{40})$/s]],
+    // The input of a request has `_token` too, and may be cached.
+    hasFixedIds: true,
   },
   {
     software: 'express-session',
@@ -77,7 +81,8 @@ export function recognizeSession(key: string, value: Buffer): RecognizedSession 
     const [, prefix = '', id] = shape.exec(key) ?? []
     return id ? (formOf(prefix, alphabet, id.length) ?? []) : []
   })
-  return { software: pattern.software, form: forms.find((form) => form.matches(key)) ?? null }
+  const form = forms.find((each) => each.matches(key)) ?? null
+  return form || !pattern.hasFixedIds ? { software: pattern.software, form } : null
 }
 
 /**

@@ -106,6 +106,12 @@ test("keys that are named as sessions stay undecided under Laravel's prefix", as
   expect(advice).toMatchObject({ forms: [LARAVEL.form], persistsSessions: true })
 })
 
+test("a cached request with Laravel's token is no session", async () => {
+  const inputs = digestsUnder('laravel_cache:', 16, 3).map((key) => [key, LARAVEL.value(key)])
+  const { forms } = await adviceFor({ ...sessionsOf(LARAVEL, 5), ...Object.fromEntries(inputs) })
+  expect(forms).toEqual([LARAVEL.form])
+})
+
 test('with nothing to keep, the advice names the disk and the next step', async () => {
   const { warnings, isVolatile } = await adviceFor({}, digestsUnder('w3tc_1__0_pgcache_', 16, 9))
   expect(isVolatile).toBe(false)
