@@ -31,8 +31,10 @@ export interface SurveyedPrefix {
   readonly mayBeSessions: boolean
   /** The software of which some values are sessions, while other values are not recognized. */
   readonly partlyOf?: string
-  /** Whether the form also matches keys of other groups. */
+  /** Whether the form also matches cached keys, or keys of other groups. */
   readonly isFormShared?: boolean
+  /** Whether sampled cached keys begin with the prefix too. Their row can have a shorter prefix. */
+  readonly isPrefixShared?: boolean
 }
 
 export interface SampledKey extends SampledItem {
@@ -90,7 +92,7 @@ class Reservoir {
 export class FormGroup {
   readonly candidate: FormCandidate
   readonly counts = { items: 0, bytes: 0, itemsWithoutExpiry: 0 }
-  /** The keys of this form that belong to other groups. */
+  /** The keys of this form that belong to other groups, or do not look like sessions. */
   foreignCount = 0
   readonly #sessions = new Reservoir(FORM_SAMPLE_ITEMS)
   /** Readable keys have a sample of their own, or many sessions would hide a few of them. */
@@ -106,6 +108,7 @@ export class FormGroup {
 
   add(item: DumpedItem, source: number, random: Io['random'], isPossible: boolean): void {
     count(this.counts, item)
+    if (!isPossible) this.foreignCount++
     const reservoir = isPossible ? this.#sessions : this.#others
     reservoir.add(item, source, random)
   }
@@ -191,7 +194,10 @@ export class KeyGroups {
   /** The rows of all groups but `forms`. */
   get prefixRows(): SurveyedPrefix[] {
     const sampled = this.#samples.flatMap(({ prefix, sessions, others }) => [
-      ...sessions.rows(prefix, true),
+      ...sessions.rows(prefix, true).map((row) => ({
+        ...row,
+        isPrefixShared: others.sample.some(({ key }) => key.startsWith(row.prefix)),
+      })),
       ...others.rows(prefix, false),
     ])
     return [...this.#rowsOfKnown.values(), ...sampled]

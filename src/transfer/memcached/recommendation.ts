@@ -180,13 +180,14 @@ function withDeclared(
   rows: readonly SurveyedPrefix[],
 ): EvictionLists {
   let { keep, keepId = [] } = lists
-  for (const { prefix, form, isFormShared } of declared) {
-    const isPrefixShared = rows.some(
+  for (const { prefix, form, isFormShared, isPrefixShared } of declared) {
+    if (isFormShared || isPrefixShared) continue
+    const coversOtherRows = rows.some(
       (row) =>
         row.prefix.startsWith(prefix) && !declared.includes(row) && fateOf(row, lists) !== 'keep',
     )
-    if (form && !isFormShared) keepId = addFormIfFits(keepId, form)
-    else if (prefix !== '' && !isPrefixShared) keep = addIfFits(keep, prefix)
+    if (form) keepId = addFormIfFits(keepId, form)
+    else if (prefix !== '' && !coversOtherRows) keep = addIfFits(keep, prefix)
   }
   return { ...lists, keep, keepId }
 }

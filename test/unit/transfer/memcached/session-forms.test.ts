@@ -112,6 +112,20 @@ test("a cached request with Laravel's token is no session", async () => {
   expect(forms).toEqual([LARAVEL.form])
 })
 
+test('the answer "sessions" keeps no cached key', async () => {
+  const sessions = sessionsOf(programOf('{base64url:32}'), 50)
+  const page = 'most-popular-articles-this-month'
+  const encrypted = [...Object.keys(sessions), page].map((key) => `app:${key}`)
+  for (const advice of [
+    await adviceFor(sessions, [page], 'sessions'),
+    await adviceFor({}, encrypted, 'sessions'),
+    await adviceFor({}, ['a:1:sess', 'a:2:sess', 'a:3'], 'sessions'),
+  ]) {
+    expect(advice).toMatchObject({ lists: { keep: [] }, forms: [], persistsSessions: true })
+    expect(advice.printed).toContain('no entry can keep')
+  }
+})
+
 test('with nothing to keep, the advice names the disk and the next step', async () => {
   const { warnings, isVolatile } = await adviceFor({}, digestsUnder('w3tc_1__0_pgcache_', 16, 9))
   expect(isVolatile).toBe(false)
