@@ -99,8 +99,9 @@ export function cacheBeside(
     key.startsWith(prefix) && !LARAVEL_ID.test(key) && !SESSION_NAME.test(key.slice(prefix.length))
 }
 
-/** What may be a whole ID. No report shows that. */
-export const ANY_ID = /(?=[A-Za-z]*\d)[A-Za-z0-9]{20}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-/
+/** What may be a whole ID: a long token, a UUID, or base64url with its many capitals. No report shows that. */
+export const ANY_ID =
+  /(?=[A-Za-z]*\d)[A-Za-z0-9]{20}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-|(?=(?:[\w-]*?[a-z\d][A-Z]){3})[\w-]{22}/
 
 /** @returns null if the prefix does not suit a form. */
 export function formOf(prefix: string, alphabet: Alphabet, idLength: number): KeyForm | null {

@@ -126,6 +126,12 @@ test('the answer "sessions" keeps no cached key', async () => {
   }
 })
 
+test('no row shows an ID that has hyphens', async () => {
+  const id = 'Xq2Mc7Lz8B4n-T6r0Wy5uE1aSd_k9PwZ'
+  const keys = [`sess:${id}:a`, `sess:${id}:b`, ...digestsUnder(`user:${id}:`, 16, 1)]
+  expect((await adviceFor({}, keys)).printed).not.toContain(id)
+})
+
 test('with nothing to keep, the advice names the disk and the next step', async () => {
   const { warnings, isVolatile } = await adviceFor({}, digestsUnder('w3tc_1__0_pgcache_', 16, 9))
   expect(isVolatile).toBe(false)
