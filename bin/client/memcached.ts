@@ -257,7 +257,7 @@ function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
   const command = ['raftcached serve', ...flags, ...data].join(' ')
   if (json) {
     const { items, bytes, limitBytes, evictionCount: evictions } = found
-    const prefixes = rows.map(({ known, ...row }) => {
+    const prefixes = rows.map(({ known, partlyOf, isFormShared, isPrefixShared, ...row }) => {
       return {
         ...row,
         prefix: textOf(row.prefix),
