@@ -17,6 +17,8 @@ const ALPHABETS = {
   base32: DIGITS + LOWER.slice(0, 22),
   alnum: DIGITS + LOWER + UPPER,
   base64url: `${DIGITS}${LOWER}${UPPER}-_`,
+  /** PHP's session IDs with six bits per character. */
+  php64: `${DIGITS}${LOWER}${UPPER}-,`,
   /** The names of a node and a route may follow this ID, after a hyphen or a dot. */
   tomcat: `${DIGITS}ABCDEF`,
 } as const

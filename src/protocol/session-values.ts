@@ -48,7 +48,7 @@ const PATTERNS: readonly SessionPattern[] = [
   {
     software: 'Roundcube',
     value: /^.{0,24}(changed|expires_at).{1,40}?ip.{1,80}?vars/s,
-    keys: [BARE_HEX, ['base32', /^()([0-9a-v]{22,})$/]],
+    keys: [BARE_HEX, ['base32', /^()([0-9a-v]{22,})$/], ['php64', /^()([A-Za-z0-9,-]{22,})$/]],
   },
   {
     software: 'Tomcat',

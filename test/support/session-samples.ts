@@ -46,6 +46,12 @@ export const PROGRAMS = [
     value: () => 'a:3:{s:7:"changed";i:1798900000;s:2:"ip";s:8:"10.0.0.7";s:4:"vars";s:0:"";}',
   },
   {
+    software: 'Roundcube',
+    form: '{php64:48}',
+    key: () => randomBytes(36).toString('base64url').replaceAll('_', ','),
+    value: () => '{"changed":1798900000,"ip":"10.0.0.7","vars":""}',
+  },
+  {
     software: 'Tomcat',
     form: '{tomcat:32}',
     key: tomcatId,

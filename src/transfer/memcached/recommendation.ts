@@ -90,6 +90,10 @@ export function recommend(
       : completed(withDeclared(listsFor(survey, chosen), declared, judged), survey, chosen)
   const rows = judged.map((row) => ({ ...row, fate: fateOf(row, lists) }))
   const persistsSessions = rows.some(({ fate }) => fate === 'copy')
+  // The guess of a running server knows no answers.
+  const others = new Map([...verdicts].filter(([, verdict]) => verdict !== 'cache'))
+  if (persistsSessions && others.size < verdicts.size)
+    return recommend(survey, chosen, mayAcceptPossible, others)
   const acceptsPossible = mayAcceptPossible && (persistsSessions || verdicts.size === 0)
   const keepsAny = keptEntriesOf(lists).length > 0 || !coversPrefix(lists.evict, '')
   const isAutomatic = !chosen.keep && !chosen.evict

@@ -82,6 +82,13 @@ test.each<[GroupVerdict, object]>([
   expect(await adviceFor({}, keys, verdict)).toMatchObject(expected)
 })
 
+test('keys that the fallback persists are not shown as cached, whatever the answer', async () => {
+  const found = await surveyOf([...digestsUnder('a:', 16, 3), ...digestsUnder('b:', 16, 3)])
+  const verdicts = new Map(found.prefixes.slice(1).map((row) => [row, 'cache' as const]))
+  const { rows } = recommend(found, {}, true, verdicts)
+  expect(rows.map(({ fate }) => fate)).toEqual(['copy', 'copy'])
+})
+
 test('a few IDs do not narrow the alphabet', async () => {
   const { forms } = await adviceFor({}, ['Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSd'], 'sessions')
   expect(forms).toEqual(['{base64url:32}'])
