@@ -28,7 +28,7 @@ export function register(program: Command): void {
     )
     .option(
       '--keep-id <form...>',
-      'copy and keep keys of these forms, such as {hex:64} (default: those of recognized sessions)',
+      'copy and keep keys of these forms, such as {hex:64}, besides those of recognized sessions; or none',
       parseForms,
     )
     .option('--except <prefix...>', 'do not apply --keep to these prefixes', parsePrefixes)

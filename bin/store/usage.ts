@@ -5,8 +5,10 @@ import { explain } from '../../src/admin/explain.ts'
 import { shortSizeText } from '../../src/admin/format.ts'
 import { type ClusterUsage, fetchUsage } from '../../src/admin/usage.ts'
 import { keyBytes, keyString } from '../../src/client/key-strings.ts'
+import { listsIn } from '../../src/protocol/cluster/eviction-settings.ts'
 import type { StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableJson, printableKey, printableMessage } from '../../src/protocol/printable.ts'
+import { retrying } from '../../src/transfer/memcached/copy.ts'
 import { ClusterPeer } from '../../src/transfer/memcached/peer.ts'
 import { type SessionScan, scanSessions } from '../../src/transfer/memcached/session-scan.ts'
 import { nameOfRow } from '../../src/transfer/memcached/survey-report.ts'
@@ -49,7 +51,9 @@ Examples:
         const settings = flags.scan || !flags.json ? await store.stats('settings') : null
         const isScanned = settings && (flags.scan || settings.has('persist_sessions'))
         if (isScanned && usage.isSampled) printProgress('examining all keys')
-        const scan = isScanned ? await scanSessions(io, store) : null
+        const scan = isScanned
+          ? await retrying(io, [store], () => scanSessions(io, store, listsIn(settings)))
+          : null
         if (flags.json)
           await print([printableJson(scan ? { ...usage, scan: jsonOf(scan) } : usage)])
         else if (scan && settings) await print(['', ...linesOfScan(scan, settings)])

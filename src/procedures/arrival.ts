@@ -14,12 +14,14 @@ import {
   prefixesOf,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { Token } from '../protocol/cluster/token.ts'
-import { recognizeKey, softwareOfPrefix } from '../protocol/known-keys.ts'
+import { softwareOfPrefix } from '../protocol/known-keys.ts'
 import { counted, shellWord } from '../protocol/words.ts'
 import type { GivenAddress } from '../server/discovery/token/peer-address.ts'
 import { mayServe } from '../server/log/directory-marks.ts'
 import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
+import { describeKeys } from '../transfer/memcached/recommendation.ts'
 import { selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
+import { scanSessions } from '../transfer/memcached/session-scan.ts'
 import { markDataAside } from './data.ts'
 import { accessByToken, prepareMembership } from './membership.ts'
 import { assertReplaceable, examineMemcached } from './memcached.ts'
@@ -66,7 +68,7 @@ export async function arriveEmpty(
 ): Promise<void> {
   const { host } = run
   const { token, data } = state
-  await showClientSettings(run, admitted)
+  await adviseOnSoftware(run, admitted)
   await beginProcedure(run, { procedure: 'join', origin: 'none' })
   const config = await host.readFile(CONFIG_FILE)
   if (config && !(await host.stat(SOCKET_DROP_IN)))
@@ -91,7 +93,7 @@ export async function arriveFromMemcached(
   const { host } = run
   await assertReplaceable(host)
   const { peer, listeners } = await examineMemcached(run, await readConfig(host, 'strict'))
-  await showClientSettings(run, admitted, peer)
+  await adviseOnSoftware(run, admitted, peer)
   await beginProcedure(run, { procedure: 'join', origin: 'memcached' })
   const transfer = (await mayCopy(run, admitted, false))
     ? await startCopy(run, admitted, peer, null)
@@ -118,7 +120,7 @@ export async function arriveFromServer(
   const access = { ...(await serviceAccess(run)) }
   const source = run.using(new ClusterPeer(access))
   const lists = listsIn(await run.askStats(source, 'settings'))
-  await showClientSettings(run, admitted, source)
+  await adviseOnSoftware(run, admitted, source)
   await beginProcedure(run, { procedure: 'join', origin: 'standalone' })
   const isCopied = await mayCopy(run, admitted, isDataOf(data, admitted.token))
   const transfer = isCopied ? await startCopy(run, admitted, source, lists) : null
@@ -143,8 +145,8 @@ export async function arriveFromServer(
   run.operator.say(`Clients waited for at most ${pauseText(openedMs - closingMs)}.`)
 }
 
-/** Recognizes software by the prefixes that the cluster keeps, and by the keys of this machine's server. */
-async function showClientSettings(
+/** Recognizes software by the prefixes that the cluster keeps, and by the items of this machine's server. */
+async function adviseOnSoftware(
   run: ProcedureRun,
   { token }: Admitted,
   source?: Peer,
@@ -155,9 +157,16 @@ async function showClientSettings(
   }
   const cluster = run.using(new ClusterPeer(accessByToken(run.io, token)))
   try {
-    const { keep } = listsIn(await cluster.stats('settings'))
-    for (const prefix of prefixesOf(keep)) note(softwareOfPrefix(prefix))
-    await source?.list([''], ({ key }) => note(recognizeKey(key)?.software))
+    const lists = listsIn(await cluster.stats('settings'))
+    for (const prefix of prefixesOf(lists.keep)) note(softwareOfPrefix(prefix))
+    const scan = source && (await scanSessions(run.io, source, lists))
+    for (const name of scan?.software ?? []) note(name)
+    if (scan?.commands.length) {
+      const keys = describeKeys(scan.missed.filter(({ known }) => known))
+      run.operator.warn(
+        `the cluster does not keep ${keys}, so a flush would remove those keys: run ${scan.commands.join('; ')}`,
+      )
+    }
   } catch {
     // Advice must not stop a join, which a cluster without a leader may need.
   }

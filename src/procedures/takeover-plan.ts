@@ -1,4 +1,5 @@
 /** Checks a machine before a takeover, and shows which keys would be kept. It changes nothing. */
+
 import { addressText } from '../io/io.ts'
 import { listenerText } from '../io/listen-points.ts'
 import type { ServiceHost } from '../io/service-host.ts'
@@ -25,6 +26,7 @@ import type {
   Recommendation,
 } from '../transfer/memcached/recommendation.ts'
 import { describeKeys, recommend } from '../transfer/memcached/recommendation.ts'
+import { softwareIn } from '../transfer/memcached/session-scan.ts'
 import { type MemcachedSurvey, survey } from '../transfer/memcached/survey.ts'
 import { surveyReport } from '../transfer/memcached/survey-report.ts'
 import { dataFiles } from './data.ts'
@@ -108,7 +110,7 @@ export async function planTakeover(
       `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and access to all keys. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
     )
   const software = [
-    ...found.prefixes.flatMap(({ known, partlyOf }) => known?.software ?? partlyOf ?? []),
+    ...softwareIn(found.prefixes),
     ...prefixesOf(recommendation.lists.keep).flatMap((prefix) => softwareOfPrefix(prefix) ?? []),
   ]
   for (const line of describeClientSettings(software)) say(line)

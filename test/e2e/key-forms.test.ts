@@ -83,7 +83,10 @@ test('a malformed or misplaced form changes no form', async () => {
 
 test('a server with possible sessions switches over by the advice of usage', async () => {
   const server = await startStandalone('--persist-sessions')
-  const sessions = { ...sessionsOf(LARAVEL, 20), ...pagesOf(digestsUnder('other:', 16, 3)) }
+  const sessions = {
+    ...sessionsOf(LARAVEL, 20),
+    ...pagesOf([...digestsUnder('other:', 16, 3), 'sess:1', 'sess:2']),
+  }
   const pages = digestsUnder('laravel_cache:', 20, 5)
   await store(server, { ...sessions, ...pagesOf(pages) })
   const { stdout } = await run(server, 'usage')

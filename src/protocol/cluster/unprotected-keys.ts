@@ -159,7 +159,7 @@ export function lockAdviceFor({
   }
 }
 
-function commandsFor(edits: readonly (readonly [string, PrefixList])[]): string[] {
+export function commandsFor(edits: readonly (readonly [string, PrefixList])[]): string[] {
   return edits.flatMap(([edit, list]) => {
     const endOfFlags = list.some((word) => word.startsWith('-')) ? '-- ' : ''
     return list.length === 0 ? [] : `raftcached config ${edit} ${endOfFlags}${shellWordsOf(list)}`

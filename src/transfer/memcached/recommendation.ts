@@ -96,7 +96,7 @@ export function recommend(
     return recommend(survey, chosen, mayAcceptPossible, others)
   const acceptsPossible = mayAcceptPossible && (persistsSessions || verdicts.size === 0)
   const keepsAny = keptEntriesOf(lists).length > 0 || !coversPrefix(lists.evict, '')
-  const isAutomatic = !chosen.keep && !chosen.evict
+  const isAutomatic = !chosen.keep && !chosen.evict && chosen.keepId?.length !== 0
   const indexes = neededIndexes(lists, survey)
   const indexWarnings = indexes.filter(({ prefix }) => !isKept(prefix, lists)).map(indexWarning)
   const isVolatile = lists.evict.length > 0 && (keepsAny || !acceptsPossible) && !persistsSessions
@@ -174,7 +174,8 @@ function listsFor({ prefixes }: MemcachedSurvey, chosen: ChosenLists): EvictionL
     except: chosen.except ?? except.toSorted(),
   }
   const forms = wanted.flatMap((row) => (row.form && fateOf(row, lists) === 'copy' ? row.form : []))
-  return { ...lists, keepId: chosen.keepId ?? forms.reduce(addFormIfFits, []).toSorted() }
+  if (chosen.keepId?.length === 0) return lists
+  return { ...lists, keepId: forms.reduce(addFormIfFits, chosen.keepId ?? []).toSorted() }
 }
 
 /** Adds an entry for each group that the operator calls sessions, unless cached keys would match that entry. */

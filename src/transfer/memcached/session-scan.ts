@@ -1,21 +1,21 @@
-/** Examines all keys of a store for sessions that its lists do not keep. */
+/** Examines all keys of a server for sessions that some lists do not keep. */
 
 import type { Io } from '../../io/io.ts'
 import {
+  type EvictionLists,
   formsOf,
-  listsIn,
   prefixesIn,
-  shellWordsOf,
 } from '../../protocol/cluster/eviction-settings.ts'
-import { keepAdviceFor } from '../../protocol/cluster/unprotected-keys.ts'
+import { commandsFor, keepAdviceFor } from '../../protocol/cluster/unprotected-keys.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
-import { retrying } from './copy.ts'
 import type { SurveyedPrefix } from './key-groups.ts'
 import type { Peer } from './peer.ts'
 import { fateOf } from './recommendation.ts'
 import { survey } from './survey.ts'
 
 export interface SessionScan {
+  /** All that is recognized, whether or not its keys are kept. */
+  readonly software: readonly string[]
   /** The sessions and possible sessions that are not kept. */
   readonly missed: readonly SurveyedPrefix[]
   /** These keep the recognized keys among them. */
@@ -24,20 +24,30 @@ export interface SessionScan {
   readonly commandsIfSessions: readonly string[]
 }
 
-export async function scanSessions(io: Io, store: Peer): Promise<SessionScan> {
-  const lists = listsIn(await retrying(io, [store], () => store.stats('settings')))
-  const { prefixes } = await retrying(io, [store], () =>
-    survey(io, [store], prefixesIn(lists), formsOf(lists.keepId)),
-  )
+export async function scanSessions(
+  io: Io,
+  source: Peer,
+  lists: EvictionLists,
+): Promise<SessionScan> {
+  const { prefixes } = await survey(io, [source], prefixesIn(lists), formsOf(lists.keepId))
   const missed = prefixes.filter((row) => fateOf(row, lists) === 'copy')
   const found = missed.flatMap(({ known }) => known ?? [])
   return {
+    software: softwareIn(prefixes),
     missed,
-    commands: keepAdviceFor({ ...lists, found, isVolatile: false })?.commands ?? [],
-    commandsIfSessions: missed.flatMap(({ known, form, isFormShared }) =>
-      known || !form || isFormShared
-        ? []
-        : `raftcached config keep-id --add ${shellWordsOf([escapeKey(form)])}`,
-    ),
+    commands:
+      keepAdviceFor({ keep: lists.keep, except: lists.except ?? [], found, isVolatile: false })
+        ?.commands ?? [],
+    commandsIfSessions: missed.flatMap(commandIfSessions),
   }
+}
+
+export function softwareIn(rows: readonly SurveyedPrefix[]): string[] {
+  return rows.flatMap(({ known, partlyOf }) => known?.software ?? partlyOf ?? [])
+}
+
+function commandIfSessions(row: SurveyedPrefix): string[] {
+  const entry = row.form ?? row.prefix
+  if (row.known || row.isFormShared || row.isPrefixShared || entry === '') return []
+  return commandsFor([[row.form ? 'keep-id --add' : 'keep --add', [escapeKey(entry)]]])
 }

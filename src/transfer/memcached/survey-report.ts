@@ -1,4 +1,5 @@
 /** What the dry run and the takeover print about memcached's keys. Pure. */
+import { withCompanions } from '../../protocol/cluster/unprotected-keys.ts'
 import { textOf } from '../../protocol/latin1.ts'
 import { counted, sizeText } from '../../protocol/words.ts'
 import type { SurveyedPrefix } from './key-groups.ts'
@@ -47,12 +48,23 @@ export function surveyReport(survey: MemcachedSurvey, recommendation: Recommenda
     `${counted(survey.items, 'item')}, ${sizeText(survey.bytes)}`,
     line('items', 'bytes', '', 'prefix'),
     ...rows.map((row) =>
-      line(String(row.items), sizeText(row.bytes), FATES[row.fate].label, nameOfRow(row)),
+      line(
+        String(row.items),
+        sizeText(row.bytes),
+        FATES[row.fate].label,
+        nameOfRow({ ...row, mayBeSessions: row.mayBeSessions && row.fate !== 'keep' }),
+      ),
     ),
     ...Object.entries(FATES)
       .filter(([fate]) => rows.some((row) => row.fate === fate))
       .map(([, { meaning }]) => meaning),
     ...(rows.some(({ form }) => form) ? [FORMS] : []),
+    ...rows.flatMap(({ form, fate }) => {
+      const [, ...companions] = form && fate === 'keep' ? withCompanions(form) : []
+      return companions.length === 0
+        ? []
+        : `These keys are kept with their sessions: ${textOf(companions.join(' '))}`
+    }),
     ...recommendation.keptIndexes.map(
       ({ software, prefix }) =>
         `${textOf(prefix)} is kept with the sessions of ${software}, because a logout needs it.`,

@@ -1,5 +1,6 @@
 /** One invite, join and leave on machines with systemd and the .deb. */
 import { describe, expect, test } from 'vitest'
+import { programOf } from '../../support/session-samples.ts'
 import { canBootWith } from './debian.ts'
 import { useFleet } from './fleet.ts'
 
@@ -17,7 +18,11 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('two Debian machines', () => {
       systemctl restart memcached; timeout 10 cat <&3
       journalctl --quiet --priority err --unit raftcached-serve`
     expect(await first.run(restart)).toBe('')
-    expect(await second.joinTo(first)).toContain('The cluster has 2 machines')
+    const express = programOf('{base64url:32}')
+    await second.ask(`set ${express.key()} 0 0 ${express.value('').length}`, express.value(''))
+    const joined = await second.joinTo(first)
+    expect(joined).toContain('The cluster has 2 machines')
+    expect(joined).toContain("run raftcached config keep-id --add '{base64url:32}'")
     for (const machine of machines) await machine.expectSessions('raftcached', machines)
 
     expect(await first.run('raftcached leave')).toContain('The cluster has 1 machine')

@@ -89,6 +89,13 @@ test('keys that the fallback persists are not shown as cached, whatever the answ
   expect(rows.map(({ fate }) => fate)).toEqual(['copy', 'copy'])
 })
 
+test('a chosen form adds to the recognized forms, and none declines them', async () => {
+  const values = sessionsOf(LARAVEL, 3)
+  const found = await surveyOf(Object.keys(values), { values })
+  expect(recommend(found, { keepId: ['{hex:8}'] }).lists.keepId).toEqual([LARAVEL.form, '{hex:8}'])
+  expect(recommend(found, { keepId: [] }).warnings).toEqual([expect.stringContaining('chosen')])
+})
+
 test('a few IDs do not narrow the alphabet', async () => {
   const { forms } = await adviceFor({}, ['Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSd'], 'sessions')
   expect(forms).toEqual(['{base64url:32}'])
