@@ -13,8 +13,8 @@ import type { World } from '../environment/world.ts'
 
 /** The changes take turns with these lists. They concern only keys that may vanish. */
 const FORMS: readonly Partial<EvictionLists>[] = [
-  { keepId: [], exceptSuffix: [] },
   { keepId: ['c:{hex:1}'], exceptSuffix: [] },
+  { keepId: [], exceptSuffix: [] },
   { keepId: ['c:{alnum:1}', 'c:{base32:2}'], exceptSuffix: [':1'] },
 ]
 
@@ -65,9 +65,6 @@ export class EvictionChanges {
 
   /** Call after each applied entry. */
   checkReplicas(group: string, machine: StateMachine, entry: AppliedEntry): void {
-    const { config } = machine
-    if (config.eviction?.keepId && configProtocol(config) < SINCE.keyForms)
-      fail('no older member meets a form', `${group} at ${entry.index}`)
     const body = entry.memory.subarray(entry.bodyStart, entry.end)
     if (!body.includes('evict ')) return
     for (const [, line = ''] of body.toString('latin1').matchAll(/^evict( .*)/gm)) {
@@ -105,6 +102,11 @@ export class EvictionChanges {
         isDone || (isRefused && Boolean(lists.keepId?.length) && !replica?.raft.config.shard?.index)
       )
     })
+    for (const { host, replica } of this.#servers) {
+      const config = replica?.raft.config
+      if (config?.eviction?.keepId && configProtocol(config) < SINCE.keyForms)
+        fail('no older member meets a form', host.name)
+    }
     if (isDone) world.after(world.between(100, 4_000), () => this.#changeSettings())
     else world.after(100, () => this.#request(lists))
   }

@@ -10,7 +10,7 @@ export const EVICTION_BUGS: Bugs = {
   },
   'form-beside-older-member': {
     what: 'a cluster logs forms that an older member would ignore',
-    plan: ['general', 'eviction', 'older version'],
+    plan: ['cheap', 'eviction', 'older version'],
     trips: 'no older member meets a form',
     edit: [
       'server/replica/admin.js',
