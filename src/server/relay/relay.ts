@@ -55,6 +55,8 @@ export class MemberRelay {
   /** The connections that have relayed writes in flight. */
   readonly #writers = new Map<ClientState, { readonly link: RelayLink; count: number }>()
   #target: RelayLink | null = null
+  /** What the target had applied when the replica began to keep up. */
+  #goalIndex: number | null = null
   #isEnded = false
 
   constructor(options: MemberRelayOptions) {
@@ -194,7 +196,11 @@ export class MemberRelay {
       return voterCount(raft.config) > 1 || !hasOtherVoter
     }
     const follows = raft.leaderId !== null && memberOf(machine.config, raft.id) !== undefined
-    if (follows && policy.mayPin) return true
+    if (follows && policy.mayPin) {
+      // The replica keeps up only with the commits that it knows of, which may be few after a snapshot.
+      this.#goalIndex ??= target?.appliedIndex ?? 0
+      if (machine.appliedIndex >= this.#goalIndex) return true
+    } else this.#goalIndex = null
     if (!target) return this.#openLinks.length === 0 || nowMs >= this.servedMs + TARGET_WAIT_MS
     return follows && !replica.isLoadingSnapshot && machine.appliedIndex >= target.appliedIndex
   }
