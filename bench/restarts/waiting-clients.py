@@ -12,6 +12,8 @@ ACTIVE = 50
 PROCESSES = Path("/sys/fs/cgroup/system.slice/raftcached-serve.service/cgroup.procs")
 waits = []
 sizes = []
+# The errors that have ended active clients.
+failures = []
 
 
 def key_of(number):
@@ -22,11 +24,18 @@ def connect():
     return asyncio.open_connection("127.0.0.1", 11211)
 
 
+async def expect(reader, reply):
+    line = await reader.readline()
+    if not line:
+        raise ConnectionResetError()
+    assert line == reply, line
+
+
 async def store(link, keys):
     reader, writer = link
     writer.write(b"".join(b"set %s 0 36000 500\r\n%s\r\n" % (key, b"s" * 500) for key in keys))
     for _ in keys:
-        assert await reader.readline() == b"STORED\r\n"
+        await expect(reader, b"STORED\r\n")
 
 
 async def use(link):
@@ -35,7 +44,7 @@ async def use(link):
     if random.random() < 0.2:
         return await store(link, [key])
     writer.write(b"mg %s\r\n" % key)
-    assert await reader.readline() == b"HD\r\n"
+    await expect(reader, b"HD\r\n")
 
 
 async def use_new_connection():
@@ -48,8 +57,12 @@ async def repeat(request, pause):
     while True:
         await asyncio.sleep(random.uniform(0, 2 * pause))
         began = time.monotonic()
-        await request()
-        waits.append(time.monotonic() - began)
+        try:
+            await request()
+        except ConnectionError as error:
+            return failures.append(error)
+        finally:
+            waits.append(time.monotonic() - began)
 
 
 async def sample_memory():
@@ -85,7 +98,7 @@ async def restart(count):
     clients.cancel()
     await asyncio.gather(clients, return_exceptions=True)
     errors = await asyncio.gather(*map(use, links[ACTIVE:]), return_exceptions=True)
-    closed = sum(error is not None for error in errors)
+    closed = len(failures) + sum(error is not None for error in errors)
     print(json.dumps({"waitSeconds": max(waits), "closedCount": closed, "beforeBytes": sizes[0], "peakBytes": max(sizes)}))
 
 
