@@ -78,6 +78,8 @@ export class Restart {
     const { replica, willRelay } = server
     if (!replica) return
     assertMemory(PEAK_BASE_BYTES + (willRelay ? 0 : LOADED_FACTOR * replica.machine.items.bytes))
+    // Clients wait for an election too, so that must not add to the pause of the handover.
+    await replica.admin.transferLeadership()
     const startMs = io.clock.monotonicMs()
     if (!willRelay)
       await Promise.race([replica.checkpoint(), failAfter(SNAPSHOT_MS, SLOW_SNAPSHOT)])

@@ -83,6 +83,15 @@ function defineTests() {
     expect(await machine.ask('mg page', 'mg memc.sess.key.late')).toBe('EN\r\nHD')
   })
 
+  test('a leader transfers its leadership before the new process starts', SLOW, async () => {
+    const machines = await Promise.all([boot(), boot(), boot()])
+    await formFleet(...machines)
+    const [leader] = machines
+    await expectExact(leader, RESTART, 0)
+    const log = await leader.run('journalctl --unit raftcached-serve')
+    expect(log).toMatch(/asking another server to lead[\s\S]*restarting: serving until/)
+  })
+
   test('a restart of the socket does not overlap', SLOW, async () => {
     const script = 'systemctl restart raftcached-serve.socket; [ ! -e $file ]'
     await expectExact(await bootServer(), script)
