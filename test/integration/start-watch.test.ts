@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { StartWatch } from '../../bin/lib/start-watch.ts'
 
 test('a process that was frozen during its start does not blame the disk', async () => {
-  const watch = new StartWatch({ addresses: [], path: undefined, areSocketsKept: true })
+  const watch = new StartWatch({ addresses: [], path: undefined })
   const refuse = vi.spyOn(watch.sockets, 'refuse').mockResolvedValue()
   onTestFinished(() => watch.started())
   watch.timeoutMs = 0
