@@ -2,7 +2,7 @@
 
 import {
   coversPrefix,
-  type ListName,
+  type EvictionLists,
   listsIn,
   listsOf,
   type PrefixList,
@@ -16,8 +16,8 @@ export type Settings = ReadonlyMap<string, string>
 
 /** Unknown values are null. */
 export interface StoreFacts {
-  /** The lists `evict`, `keep`, `keepId`, `except` and `exceptSuffix`, percent-encoded; `["all"]` matches every key. */
-  readonly prefixes: Readonly<Record<ListName, PrefixList>> | null
+  /** The lists `evict`, `keep`, `keepId`, `except` and `exceptSuffix`, percent-encoded; `["all"]` matches every key. `keepId` and `exceptSuffix` are absent while they are empty. */
+  readonly prefixes: (EvictionLists & { readonly except: PrefixList }) | null
   /** The prefix that the user is limited to, escaped as the lists are; empty if there is none. */
   readonly userPrefix: string
   /** The memory of kept items and locks. */
@@ -80,7 +80,16 @@ function visibleLists(settings: Settings, userPrefix: string): StoreFacts['prefi
   const lists = listsIn(settings)
   const applies = (word: string): boolean =>
     coversPrefix([word], userPrefix) || unescapeKey(word).startsWith(userPrefix)
-  return listsOf((name) => (name === 'exceptSuffix' ? lists[name] : lists[name].filter(applies)))
+  const { evict, keep, except, keepId } = listsOf((name) => lists[name].filter(applies))
+  const { exceptSuffix } = lists
+  // Released scripts compare the whole object, so the newer lists are absent while they are empty.
+  return {
+    evict,
+    keep,
+    except,
+    ...(keepId.length > 0 && { keepId }),
+    ...(exceptSuffix.length > 0 && { exceptSuffix }),
+  }
 }
 
 function cacheIn(settings: Settings): StoreFacts['cache'] {

@@ -176,10 +176,10 @@ function describeKeys(lists: NonNullable<StoreFacts['prefixes']>): {
   const except = intersection(keep, lists.except)
   const literals = (list: PrefixList) => prefixesOf(list).map(literal)
   const keysOf = (list: PrefixList) => ['keys that begin with', ...literals(list)]
-  const suffixes = lists.exceptSuffix.map((word) => `*${word}`)
+  const suffixes = (lists.exceptSuffix ?? []).map((word) => `*${word}`)
   const exceptions = literals([...except, ...suffixes])
   const kept = [
-    ...(lists.keepId.length > 0 ? ['keys that match', ...literals(keep)] : keysOf(keep)),
+    ...(lists.keepId ? ['keys that match', ...literals(keep)] : keysOf(keep)),
     ...(exceptions.length > 0 ? ['except', ...exceptions] : []),
   ]
   if (evict.length === 0) return { kept: ['all keys'], cache: ['no keys'] }
