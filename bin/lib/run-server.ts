@@ -9,7 +9,6 @@ import { isSystemError } from '../../src/io/io.ts'
 import { throughSocket } from '../../src/io/unix-address.ts'
 import type { ServerFlags } from '../../src/options/table.ts'
 import { slabBytes } from '../../src/server/keystore/slabs.ts'
-import type { Preloaded } from '../../src/server/replica/preload.ts'
 import type { Server } from '../../src/server/server.ts'
 import type { ServerSetup } from '../../src/server/start.ts'
 import { startServer } from '../../src/server/start.ts'
@@ -31,11 +30,11 @@ export interface ServerProcess {
   readonly removedMessage: string
   /** Given if a service manager holds the sockets. */
   readonly startWatch?: StartWatch | undefined
-  /** Waits for whatever the start needs. A signal ends the wait. @returns the items that it has loaded. */
+  /** Waits for whatever the start needs. A signal ends the wait. @returns what it adds to the setup. */
   readonly beforeStart?: (
     users: Users | undefined,
     onWaiting: (why: string) => void,
-  ) => Promise<Preloaded | undefined>
+  ) => Promise<Partial<ServerSetup>>
   /** Runs on a signal, and calls `stop`. The server may still be starting. */
   readonly aroundStop?: ((server: Server, stop: () => Promise<void>) => Promise<void>) | undefined
   /** Runs before the service manager learns that the server is ready. */
@@ -72,17 +71,17 @@ export async function runServer(
   limitHeap(slabBytes)
   let whyWaiting = (): string | null => null
   let starting: Server | undefined
-  let preloaded: Preloaded | undefined
+  let awaited: Partial<ServerSetup> | undefined
   let hasStarted = false
   const start = (failStart: (error: Error) => void): Promise<Server> =>
     startServer(
       { ...flags, maxConnections: connectionsMax },
       {
         ...setup,
+        ...awaited,
         io: startWatch?.io ?? io,
         logger,
         users,
-        preloaded,
         tls,
         followsFailure: startWatch?.followsFailure,
         version: VERSION,
@@ -105,7 +104,7 @@ export async function runServer(
     )
   const startWithHttp = async (): ReturnType<typeof withHttp> => {
     void startWatch?.watch(() => whyWaiting())
-    preloaded = await beforeStart?.(users, (why) => {
+    awaited = await beforeStart?.(users, (why) => {
       whyWaiting = () => why
     })
     const server = await new Promise<Server>((resolve, reject) =>

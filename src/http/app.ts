@@ -12,7 +12,6 @@ import type { Logger } from '../io/logger.ts'
 import type { Balancer } from '../lb/lb.ts'
 import { PORT_STEP } from '../options/defaults.ts'
 import { CLIENT_MEMORY_BYTES } from '../server/limits/client-memory.ts'
-import { whyNoVote } from '../server/members/readiness.ts'
 import type { Server } from '../server/server.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
 import type { ItemLists } from '../server/service/dump-reply.ts'
@@ -175,10 +174,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
         status,
         events,
         unixMs: () => gateway.unixMs,
-        whyNoVote: () =>
-          server.replica?.isAheadOfDisk
-            ? "this server's disk has not stored the latest writes"
-            : whyNoVote(server.id, server.replica?.raft.config.members ?? []),
+        whyNoVote: () => server.whyNoVote,
         metrics: () => metricsText(reports, replies) + problemMetricsText(diagnoseSelf(reports)),
       }).concat(page.routes),
       () => gateway.whyRefused,

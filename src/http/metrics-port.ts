@@ -8,6 +8,7 @@ import { HttpFront } from './front.ts'
 
 /** These connections come out of the file descriptors that a server reserves for itself. */
 const SCRAPERS_MAX = 32
+const PATHS = ['/metrics', '/livez', '/readyz', '/readyz/quorum']
 const RETRY_MS = 1_000
 
 /** The address may appear after the start, and the store must not depend on it, so a failure is retried. */
@@ -20,7 +21,7 @@ export class MetricsPort {
 
   /** @param options Those of the server's HTTP port, whose TLS and users apply here too. */
   constructor(options: Omit<FrontOptions, 'connectionsMax'>, logger: Logger) {
-    const routes = options.routes.filter(({ path }) => path === '/metrics')
+    const routes = options.routes.filter(({ path }) => PATHS.includes(path))
     this.#options = { ...options, routes, origins: () => [], connectionsMax: SCRAPERS_MAX }
     this.#logger = logger
     this.#opening = this.#open()

@@ -46,6 +46,7 @@ import {
   parseItemSize,
   parseMode,
   parseNames,
+  parsePeers,
   parsePort,
   parseSeconds,
   parseSegmentBytes,
@@ -160,6 +161,13 @@ const OPTIONS = {
     group: 'cluster',
     commands: ['serve'],
   },
+  peers: {
+    flags: '--peers <list>',
+    help: 'form a cluster of these servers, as host,host,host with optional ports for peers; all need the same list and --cluster-key',
+    parse: parsePeers,
+    group: 'cluster',
+    commands: ['serve'],
+  },
   join: {
     flags: '--join <list>',
     help: 'run as a member of a cluster with these load balancers, as host:port with their ports for servers; this is not the command raftcached join, which takes a token',
@@ -176,7 +184,7 @@ const OPTIONS = {
     commands: [...SERVERS, 'addlb', 'restore'],
     commonIn: ['addsrv', 'addlb'],
     variants: {
-      serve: { help: 'address for peers (TCP and UDP); --cluster chooses one itself' },
+      serve: { help: 'address for peers (TCP and UDP); --cluster and --peers choose one' },
       addlb: { help: 'address for servers (UDP)' },
     },
   },
@@ -189,7 +197,7 @@ const OPTIONS = {
     commands: [...SERVERS, 'up', 'addlb', 'restore'],
     commonIn: ['addsrv', 'addlb'],
     variants: {
-      serve: { help: 'with --cluster or --join, port for peers (TCP and UDP)' },
+      serve: { help: 'in a cluster, port for peers (TCP and UDP)' },
       up: { help: "first server's port for peers" },
       addlb: { help: 'port for servers (UDP)', default: BALANCER_SERVER_PORT },
     },
@@ -510,7 +518,7 @@ const OPTIONS = {
   },
   metricsAddress: {
     flags: '--metrics-address <host:port>',
-    help: 'also serve /metrics, and no item, at this address, such as 0.0.0.0:9150',
+    help: 'also serve /metrics and the probes, and no item, at this address, such as 0.0.0.0:9150',
     parse: parseAddress,
     group: 'http',
     commands: SERVERS,

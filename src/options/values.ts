@@ -1,10 +1,12 @@
 /** Parses the values of flags and variables. Pure. */
+
 import { InvalidArgumentError } from 'commander'
 import type { Address } from '../io/io.ts'
-import { splitAddress } from '../io/io.ts'
+import { isWildcardAddress, splitAddress } from '../io/io.ts'
 import { socketAddress } from '../io/unix-address.ts'
 import { ZONE_LENGTH_MAX } from '../protocol/cluster/balancer.ts'
 import { SHARDS_MAX } from '../protocol/cluster/shard-state.ts'
+import { MEMBERS_MAX } from '../protocol/cluster/status.ts'
 import { ITEM_SIZE_BOUNDS } from '../protocol/commands/commands.ts'
 import { CLIENT_MEMORY_BYTES_MIN } from './defaults.ts'
 
@@ -45,6 +47,40 @@ export function parseAddresses(text: string): Address[] {
 /** Parses a list of addresses, ignoring whitespace. */
 export function parseView(text: string): Address[] {
   return text.split(',').flatMap((each) => (each.trim() === '' ? [] : parseAddress(each.trim())))
+}
+
+/** Without a port, a peer has the same port as this server. */
+export interface PeerName {
+  readonly host: string
+  readonly port?: number
+}
+
+/** The fewest servers that tolerate a failure. */
+const PEERS_MIN = 3
+
+/** Parses names or addresses with optional ports, which commas or blanks separate. */
+export function parsePeers(text: string): PeerName[] {
+  const words = text
+    .toLowerCase()
+    .split(/[,\s]+/)
+    .filter(Boolean)
+  const repeated = words.find((word, at) => words.indexOf(word) < at)
+  if (repeated) throw new InvalidArgumentError(`${repeated} is listed twice.`)
+  if (words.length < PEERS_MIN || words.length > MEMBERS_MAX) {
+    throw new InvalidArgumentError(
+      `list ${PEERS_MIN} to ${MEMBERS_MAX} servers, including this server, as in web1,web2,web3.`,
+    )
+  }
+  return words.map((word) => {
+    const name = hasPort(word) ? parseAddress(word) : { host: parseHost(word) }
+    if (/^[\w.:%-]{1,253}$/.test(name.host) && !isWildcardAddress(name.host)) return name
+    throw new InvalidArgumentError(`${word} is not the name or the address of a server.`)
+  })
+}
+
+/** The colons of a bare IPv6 address do not count. */
+export function hasPort(text: string): boolean {
+  return /^(\[.*\]|[^:]*):[^:]*$/.test(text)
 }
 
 export function parseCount(text: string): number {

@@ -2,6 +2,7 @@
  * One cluster identity of a process: its server ID, its peer sockets and its replica. This class
  * builds and connects the parts. Those in lifecycle/ decide how the member joins, serves and leaves.
  */
+
 import type { Report } from '../protocol/cluster/balancer.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
@@ -30,10 +31,11 @@ import { Sharding, type ShardingParts } from './lifecycle/sharding.ts'
 import { Startup } from './lifecycle/startup.ts'
 import { StateLogger } from './lifecycle/state-logger.ts'
 import { GROUP } from './log/group-directory.ts'
+import { whyNoVote } from './members/readiness.ts'
 import { Duplicates } from './peers/duplicates.ts'
 import { HistoryChecks } from './peers/history-checks.ts'
 import { type PeerIdentity, Peers } from './peers/peers.ts'
-import { configProtocol, isQuorum } from './raft/config.ts'
+import { configProtocol, EMPTY_CONFIG, isQuorum } from './raft/config.ts'
 import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { ReplicaOptions } from './replica/open.ts'
 import { Replica } from './replica/replica.ts'
@@ -178,6 +180,15 @@ export class Member {
     const config = this.replica?.raft.config
     if (!config || !this.#options.relayServer || configProtocol(config) < SINCE.relay) return false
     return isQuorum(config, (id) => id !== this.id && !this.#peers.isSilent(id))
+  }
+
+  get whyNoVote(): string | null {
+    const { replica } = this
+    if (replica?.isAheadOfDisk) return "this server's disk has not stored the latest writes"
+    const config = replica?.raft.config ?? EMPTY_CONFIG
+    // Older members send no datagrams to a learner.
+    const hasLinkChecks = configProtocol(config) >= SINCE.linkChecks
+    return whyNoVote(this.id, config, (id) => hasLinkChecks && this.#peers.isSilent(id))
   }
 
   get whyNoReplica(): string {
@@ -438,6 +449,7 @@ export class Member {
       serve: (stream, isTrusted) => clients.acceptTunnel(stream, isTrusted),
       sendDatagram: (bytes, to) => this.#peers.sendDatagram(bytes, to),
       facts: () => this.#selfReport.forJoiners(),
+      state: this.#protocol >= SINCE.peerLists ? () => this.#selfReport.forPeers() : undefined,
     })
   }
 

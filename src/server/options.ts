@@ -6,6 +6,7 @@ import type { Logger } from '../io/logger.ts'
 import type { ServerFlags } from '../options/table.ts'
 import type { StartOptions } from '../protocol/cluster/start-options.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import type { PeerList } from './discovery/peer-list/peer-list.ts'
 import type { OwnAddress } from './discovery/token/own-address.ts'
 import type { Limits, SlownessRules } from './limits/capacity-rules.ts'
 import type { MembershipRules } from './members/membership.ts'
@@ -39,6 +40,10 @@ export interface ServerOptions {
   readonly token?: Pick<Token, 'cluster' | 'members'> | undefined
   /** Reads the token again, in which an operator may have saved new addresses. */
   readonly readToken?: (() => Promise<Pick<Token, 'members'>>) | undefined
+  /** With `--peers`, from which `token` is derived. */
+  readonly peerList?: PeerList | undefined
+  /** Whether the server creates the cluster of `token`, unless its directory belongs to a cluster. */
+  readonly isFounder?: boolean | undefined
   /** With a token: chooses the hosts of `peer` and `advertiseSip` again while the server runs. */
   readonly ownAddress?: OwnAddress | undefined
   /** If present, the server runs alone and opens no peer port; see standalone.ts. */

@@ -2,6 +2,7 @@
  * A server: its data directory, its client port, and its cluster identity (member.ts).
  * Clients stay connected when the server takes a new ID, as in another shard.
  */
+
 import { PeerTransport } from '../auth/peer-transport.ts'
 import type { Users } from '../auth/users.ts'
 import { asError, type DetachedStream, type FileLock } from '../io/io.ts'
@@ -11,9 +12,10 @@ import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { peerAddressOf, type Token } from '../protocol/cluster/token.ts'
 import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import type { HeardBalancer } from './discovery/balancer-link.ts'
+import { StrangerWatch } from './discovery/peer-list/stranger-watch.ts'
 import { retryJoinCheck } from './discovery/token/await-admission.ts'
 import type { Joiner } from './discovery/token/join-checks.ts'
-import { forget, identify } from './identify.ts'
+import { forget, identify, identifyFounder } from './identify.ts'
 import { advertisedAddress, type MemberOptions } from './lifecycle/member-options.ts'
 import type { Found } from './lifecycle/member-state.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
@@ -59,6 +61,8 @@ export class Server {
   readonly #admission: Admission
   /** Undefined unless it is a member of a token cluster. */
   readonly #relayServer: RelayServer | undefined
+  /** Undefined without `--peers`. */
+  readonly #strangers: StrangerWatch | undefined
   #member: Member
   #httpPort = 0
   #isStopped = false
@@ -134,7 +138,10 @@ export class Server {
       serverId: () => this.id,
       heardBalancers: () => this.balancers,
       whyNoAddress: () => this.#member.whyNoAddress,
-      linkConditions: () => this.#member.linkConditions,
+      linkConditions: () => [
+        ...this.#member.linkConditions,
+        ...(this.#strangers?.conditions ?? []),
+      ],
       isLoading: (id, isSilent) =>
         this.#relayServer?.isLoading(id) === true ||
         (isSilent && this.#relayServer?.hasJustLoaded(id) === true),
@@ -175,6 +182,20 @@ export class Server {
     admission.onChange = () =>
       admission.isServing ? this.gateway.resumeWaiting() : this.#clients.destroy()
     this.#member = this.#createMember(found)
+    this.#strangers = this.#createStrangerWatch()
+  }
+
+  #createStrangerWatch(): StrangerWatch | undefined {
+    const { io, peerList, token, onFailure } = this.#options
+    if (!peerList || !token) return undefined
+    return new StrangerWatch({
+      timers: io.timers,
+      peerList,
+      cluster: token.cluster,
+      memberCount: () => this.replica?.raft.config.members.length ?? 0,
+      hasLeader: () => Boolean(this.replica?.raft.leaderId),
+      onFailure,
+    })
   }
 
   /**
@@ -194,9 +215,9 @@ export class Server {
     const open = async () => {
       await options.beforeOpen?.()
       await prepareDirectory(io.disk, directory, options.token?.cluster)
-      return options.standalone
-        ? identifyStandalone(io, directory, advertisedAddress(options))
-        : identify(options)
+      const { standalone, isFounder, token } = options
+      if (standalone) return identifyStandalone(io, directory, advertisedAddress(options))
+      return isFounder && token ? identifyFounder(options, token.cluster) : identify(options)
     }
     const identified = await open().catch(async (error) => {
       await lock.release()
@@ -219,6 +240,9 @@ export class Server {
   async #listen(): Promise<void> {
     if (this.#isOnlyAddress) await this.#member.begin()
     this.#hasLoaded = true
+    const checked = this.#strangers?.check()
+    // A sole member needs no peer to serve.
+    if (checked && this.replica?.raft.config.members.length === 1) await checked
     await this.#awaitLeader()
     this.#hasStarted = true
     this.gateway.relay?.update()
@@ -348,6 +372,11 @@ export class Server {
     return this.#member.clientHosts
   }
 
+  /** Why this server does not make its shard safe to lose another server; null if it does. */
+  get whyNoVote(): string | null {
+    return this.#member.whyNoVote
+  }
+
   get isListening(): boolean {
     return this.#listening !== null
   }
@@ -462,6 +491,7 @@ export class Server {
   async stop(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
+    this.#strangers?.stop()
     // A small snapshot costs nothing, and helps if the other members stop too.
     const isLarge = (this.replica?.machine.items.bytes ?? 0) > INSTANT_BYTES
     if (isLarge && this.willRelay) this.replica?.skipLastFiles()

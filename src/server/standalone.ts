@@ -32,16 +32,14 @@ import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { counted } from '../protocol/words.ts'
 import { type LoggedCache, removalsOfCache } from './cache/volatile/logged-cache.ts'
 import { type Arrival, checkLocation } from './log/fingerprint.ts'
-import { GROUP, groupDirectory } from './log/group-directory.ts'
-import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
-import { LogStore } from './log/log-store.ts'
+import { type Identity, loadIdentity } from './log/identity.ts'
 import { VoteCorruptError, VoteFile, VoteMissingError } from './log/vote-file.ts'
 import { isSameAddress } from './members/membership.ts'
 import { serverKindIn } from './members/server-kind.ts'
 import { configProtocol } from './raft/config.ts'
 import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { Config, ServerId } from './raft/types.ts'
-import { createLog, writeFirstEntry } from './replica/open.ts'
+import { createCluster } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
 import { SettingError } from './setting-error.ts'
 import { corruptionError } from './snapshots/only-copy.ts'
@@ -79,7 +77,8 @@ export async function identifyStandalone(
   const { why, settlement } = await checkLocation(io, directory)
   const arrival = { why: null, settlement, isUnconfirmed: why !== null }
   if (found.clusterId === null) {
-    const identity = await createCluster(io, directory, { id: found.serverId, ...address })
+    const self = { id: found.serverId, ...address }
+    const identity = await createCluster({ io, directory, self, clusterId: io.random.hex(8) })
     return { identity, arrival }
   }
   try {
@@ -93,21 +92,6 @@ export async function identifyStandalone(
     }
     throw error instanceof VoteCorruptError ? corruptionError(directory, error.message) : error
   }
-}
-
-/** The identity is saved last, so that the next start repeats an interrupted attempt. */
-async function createCluster(io: Io, directory: string, self: ServerAddress): Promise<Identity> {
-  const { disk, timers, random } = io
-  const clusterId = random.hex(8)
-  await VoteFile.create(disk, directory, self.id)
-  await createLog(io, directory, GROUP, clusterId)
-  const at = `${groupDirectory(directory, GROUP, clusterId)}/log`
-  const { log } = await LogStore.open({ disk, timers, directory: at, clusterId, group: GROUP })
-  await writeFirstEntry({ self, io, clusterId }, {}, log)
-  await log.close()
-  const identity = { serverId: self.id, clusterId }
-  await saveIdentity(disk, directory, identity)
-  return identity
 }
 
 /**
@@ -162,8 +146,9 @@ export async function lead(
   admin.campaign()
   await complete(() => ({ isDone: raft.role === 'leader', why: 'the election has not ended' }))
   await complete(() => {
-    const { config } = raft
+    const { isForming, ...config } = raft.config
     const isDone =
+      !isForming &&
       config.members.every((member) => isSameAddress(member, self)) &&
       configProtocol(config) === protocol &&
       config.membersVersion !== undefined

@@ -5,9 +5,12 @@ import type { Address } from '../io/io.ts'
 import { PEER_PORT, STANDALONE } from '../options/defaults.ts'
 import { intendedPrefixes } from '../options/prefixes.ts'
 import type { ServeFlags, ServerFlags } from '../options/table.ts'
+import type { PeerName } from '../options/values.ts'
 import { listsOf } from '../protocol/cluster/eviction-settings.ts'
 import type { StartOptions } from '../protocol/cluster/start-options.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import { type FormationOptions, findCluster } from './discovery/peer-list/formation.ts'
+import { asMembers, PeerList } from './discovery/peer-list/peer-list.ts'
 import type { OwnAddressOptions } from './discovery/token/own-address.ts'
 import { OwnAddress } from './discovery/token/own-address.ts'
 import type { ServerOptions } from './options.ts'
@@ -32,6 +35,8 @@ export type ServerRole = Pick<
   | 'token'
   | 'readToken'
   | 'ownAddress'
+  | 'peerList'
+  | 'isFounder'
 >
 
 /** What the caller has opened or chosen, beyond the flags. */
@@ -91,11 +96,37 @@ export async function peerRole(options: OwnAddressOptions & { readonly token: To
   }
 > {
   const { token, keys } = options
-  const ownAddress = await OwnAddress.open(options)
+  return { token, keys, ...(await addressesOf(await OwnAddress.open(options))) }
+}
+
+/** Like `peerRole`, with a list of peers in place of a token. A server without data waits for its cluster. */
+export async function listedRole(
+  options: Omit<OwnAddressOptions, 'token'> &
+    Omit<FormationOptions, 'io' | 'ownAddress' | 'peerList'> & {
+      readonly peers: readonly PeerName[]
+    },
+): Promise<Omit<ServerRole, 'advertiseCip' | 'balancers'>> {
+  const { network, keys, peers, given } = options
+  const port = given.sport ?? PEER_PORT
+  const names = peers.map((name) => ({ port, ...name }))
+  const peerList = new PeerList({ network, keys, names, port })
+  const ownAddress = await OwnAddress.open({ ...options, token: { members: asMembers(names) } })
+  const found = await findCluster({ ...options, io: network.io, ownAddress, peerList })
+  const readToken = async (): Promise<Pick<Token, 'members'>> => {
+    return { members: await peerList.resolve() }
+  }
+  const token = { cluster: found.cluster, ...(await readToken()) }
+  const { isFounder } = found
+  return { token, keys, peerList, readToken, isFounder, ...(await addressesOf(ownAddress)) }
+}
+
+async function addressesOf(
+  ownAddress: OwnAddress,
+): Promise<Pick<ServerRole, 'peer' | 'advertiseSip'> & { ownAddress: OwnAddress }> {
   const choice = await ownAddress.choose()
   const advertiseSip = choice?.advertised ?? ownAddress.preferredHost ?? UNUSED_PEER.host
   const peer = { host: choice?.bound ?? UNUSED_PEER.host, port: ownAddress.port }
-  return { token, keys, ownAddress, peer, advertiseSip }
+  return { ownAddress, peer, advertiseSip }
 }
 
 /** @param given Without the defaults, because only a given option changes a stored setting. */

@@ -28,12 +28,12 @@ import { StartWatch } from '../../lib/start-watch.ts'
 import { claimConnections } from './connection-store.ts'
 import { serveEndpoints } from './endpoints.ts'
 import type { ResolvedFlags } from './flags.ts'
-import { assertCompatible, assertHttpPort, resolveFlags } from './flags.ts'
+import { assertCompatible, assertHttpPort, isClustered, resolveFlags } from './flags.ts'
 import { addHelp } from './help.ts'
 import { Predecessor } from './predecessor.ts'
 import { becomeUser, isRoot, reportingStart, startInBackground, writePidFile } from './process.ts'
 import { Restart } from './restart.ts'
-import { awaitJoinable, serveRoleOf } from './role.ts'
+import { awaitCluster, serveRoleOf } from './role.ts'
 import { evictionWarnings, overrideWarnings, settingWarnings } from './warnings.ts'
 
 const REMOVED =
@@ -111,14 +111,15 @@ async function serve(
 
   const ignored = ignoredOptions(flags)
   if (flags.logfile !== undefined && !flags.daemon) ignored.push('logfile (it needs -d)')
-  if (!flags.join && flags.clusterKey !== undefined) ignored.push('--cluster-key (it needs --join)')
+  if (!isClustered(flags) && flags.clusterKey !== undefined)
+    ignored.push('--cluster-key (it needs --peers or --join)')
   if (ignored.length > 0) logger.info({}, `these options have no effect: ${ignored.join(', ')}`)
   for (const warning of warnings) logger.warn({}, warning)
   const { hip, hport } = flags
   assertHttpPort(flags, listen)
   const predecessor = Predecessor.find(logger)
-  const hasPredecessor = predecessor !== null
-  const role = await serveRoleOf(flags, listen, client, logger, { directory, hasPredecessor })
+  const start = { directory, hasPredecessor: predecessor !== null }
+  const role = await serveRoleOf(flags, listen, client, logger, start)
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stopGracefully)
 
@@ -148,15 +149,15 @@ async function serve(
         // A load balancer would redirect clients to the port at --sip.
         isPrivate: flags.join !== undefined && hip !== flags.sip && !isWildcardAddress(hip),
       },
-      removedMessage: role.token ? 'removed from the cluster: stopping' : REMOVED,
+      removedMessage: flags.cluster || flags.peers ? 'removed from the cluster: stopping' : REMOVED,
       startWatch,
       beforeStart: async (users, onWaiting) => {
         // The private server of a join inherits nothing, and leaves the stored connections to its successor.
         if (inherited) restart = new Restart(logger, flags.maxConnections)
         const persistsSessions = role.standalone?.persistsSessions === true
         const preloaded = await predecessor?.succeed(directory, persistsSessions)
-        await awaitJoinable(role, flags, users, logger, directory, onWaiting)
-        return preloaded
+        const found = await awaitCluster(role, flags, { users, logger, onWaiting, ...start })
+        return { ...found, preloaded }
       },
       aroundStop: (stopping, stop) => restart?.stop(stopping, stop) ?? stop(),
       beforeReady: (started) => {

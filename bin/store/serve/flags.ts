@@ -28,7 +28,7 @@ export async function resolveFlags(command: Command): Promise<ResolvedFlags> {
   if (inFile.disableEvictions && !given.check) {
     const names = optionsThatEvict(given).filter((name) => variables.has(name))
     for (const name of names) delete given[name]
-    if (names.length > 0 && !given.cluster && !given.join) {
+    if (names.length > 0 && !isClustered(given)) {
       fileWarnings.push(
         `-M in ${editedFile(given.config ?? '')} turns eviction off, and overrides ${names.map((name) => variableOf('serve', name)).join(', ')}: remove one or the other`,
       )
@@ -45,6 +45,10 @@ export async function resolveFlags(command: Command): Promise<ResolvedFlags> {
     variables,
     overridesAddress: ['listen', 'cport', 'socket'].some((name) => name in overrides),
   }
+}
+
+export function isClustered({ cluster, peers, join }: Partial<ServeFlags>): boolean {
+  return Boolean(cluster ?? peers ?? join)
 }
 
 function variablesInUse(command: Command): Map<string, string> {

@@ -23,7 +23,8 @@ With --cache-mode, a new cache item does not wait for the disk.
 and overrides --volatile-cache.
 
 The server also accepts clients on the sockets that systemd passes to it. To add machines, see
-raftcached invite --help.
+raftcached invite --help. With --peers, three or more servers form a cluster by themselves, once all
+of them run. A server without data founds no cluster while a listed peer has data or is silent.
 `
 
 const EXAMPLES = `

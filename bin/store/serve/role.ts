@@ -11,7 +11,7 @@ import type { OwnAddressOptions } from '../../../src/server/discovery/token/own-
 import { assertAdvertisable } from '../../../src/server/discovery/token/peer-address.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
 import type { ServerRole } from '../../../src/server/start.ts'
-import { peerRole, standaloneRole, startOptionsOf } from '../../../src/server/start.ts'
+import { listedRole, peerRole, standaloneRole, startOptionsOf } from '../../../src/server/start.ts'
 import { readTokenFile } from '../../lib/credentials/key-file.ts'
 import { watchKeys } from '../../lib/credentials/security.ts'
 import { io } from '../../lib/io.ts'
@@ -33,6 +33,7 @@ export async function serveRoleOf(
   logger: Logger,
   start?: Start,
 ): Promise<ServerRole> {
+  if (flags.peers) return listedPeersRole(flags, client, logger)
   if (flags.cluster !== undefined) return tokenRole(flags.cluster, flags, client, logger, start)
   const { join: balancers, sip, sport } = flags
   if (!balancers) return standaloneRole(client, flags.given)
@@ -87,32 +88,60 @@ async function tokenRole(
   }
 }
 
+/** The addresses and the cluster follow in `awaitCluster`. */
+async function listedPeersRole(
+  flags: ResolvedFlags,
+  client: Address,
+  logger: Logger,
+): Promise<ServerRole> {
+  if (flags.cluster !== undefined || flags.join || flags.acceptPlain)
+    throw new Error('--peers names the members: remove --cluster, --join and --accept-plain')
+  if (flags.clusterKey === undefined) {
+    throw new Error(
+      '--peers needs --cluster-key: create a file with raftcached keygen, and give all servers a copy',
+    )
+  }
+  const { given, sip, sport } = flags
+  if (given.sip !== undefined) assertAdvertisable(given.sip, await findIps(io, given.sip))
+  return {
+    keys: await watchKeys(io, logger, flags),
+    isOnlyAddress: true,
+    startOptions: startOptionsOf(given),
+    peer: { host: sip, port: sport },
+    advertiseCip: client.host,
+    advertiseSip: sip,
+    balancers: [],
+  }
+}
+
+interface Wait extends Start {
+  readonly users: Users | undefined
+  readonly logger: Logger
+  readonly onWaiting: (why: string) => void
+}
+
 /**
  * A new member of a token cluster waits until the cluster is reachable, because it could serve nothing.
- * @throws SettingError if its settings do not fit.
+ * @returns what a list of peers adds to the role. @throws SettingError if its settings do not fit.
  */
-export async function awaitJoinable(
-  role: ServerRole,
+export async function awaitCluster(
+  { token, keys, ownAddress }: ServerRole,
   flags: ResolvedFlags,
-  users: Users | undefined,
-  logger: Logger,
-  directory: string,
-  onWaiting: (why: string) => void,
-): Promise<void> {
-  const { token, keys, ownAddress } = role
-  if (!token || !keys || !ownAddress || (await identityIn(io.disk, directory))?.clusterId) return
-  const memorySource = flags.config === undefined ? 'its options' : editedFile(flags.config)
-  const joiner = {
-    io,
-    token,
-    keys,
-    ownAddress,
-    users,
-    memoryBytes: flags.memoryLimit,
-    memorySource,
-    onWaiting,
-  }
+  wait: Wait,
+): Promise<Partial<ServerRole>> {
+  if (!keys) return {}
+  const { peers, given, config, memoryLimit: memoryBytes } = flags
+  const memorySource = config === undefined ? 'its options' : editedFile(config)
+  const joiner = { ...wait, io, keys, memoryBytes, memorySource }
+  const isNew = !(await identityIn(io.disk, wait.directory))?.clusterId
   // The units that require this service, and with them the boot, must not wait for the cluster.
-  const late = io.timers.after(READY_MS, notifySystemd)
-  await retryJoinCheck(joiner, logger).finally(() => late.cancel())
+  const late = isNew ? io.timers.after(READY_MS, notifySystemd) : null
+  try {
+    if (peers) return await listedRole({ ...joiner, network: createHostNetwork(io), given, peers })
+    if (isNew && token && ownAddress)
+      await retryJoinCheck({ ...joiner, token, ownAddress }, wait.logger)
+    return {}
+  } finally {
+    late?.cancel()
+  }
 }

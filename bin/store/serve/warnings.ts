@@ -13,7 +13,7 @@ import { startOptionsOf } from '../../../src/server/start.ts'
 import { environmentWarnings, isUnit } from '../../lib/environment-warnings.ts'
 import { assertNoDataMissed, otherDirectoryWarnings } from '../../lib/unit-directory.ts'
 import { editedFile } from './config-file.ts'
-import type { ResolvedFlags } from './flags.ts'
+import { isClustered, type ResolvedFlags } from './flags.ts'
 import { isRoot } from './process.ts'
 
 const EVICTION_STAYS_OFF =
@@ -28,7 +28,7 @@ const FLUSH_REMOVES_KEPT =
  * @throws SettingError if a unit would start empty, although a setting names data.
  */
 export function settingWarnings(flags: ResolvedFlags, hasSocketUnit = false): string[] {
-  const isMember = Boolean(flags.cluster ?? flags.join)
+  const isMember = isClustered(flags)
   const nameOf = (name: string, flag: string): string => flags.variables.get(name) ?? flag
   return [
     ...environmentWarnings('serve', flags.data),
@@ -66,8 +66,9 @@ function idleVariableWarnings(flags: ResolvedFlags, hasSocketUnit: boolean): str
     ],
     [!isRoot(), ['user'], 'unless root starts the server'],
     [!flags.daemon, ['logfile'], 'without -d'],
-    [!flags.join, ['clusterKey', 'acceptPlain'], 'without --join'],
-    [!flags.join && !flags.cluster, ['zone', 'maxVoters', 'evictAfter'], 'on a single server'],
+    [!flags.join && !flags.peers, ['clusterKey'], 'without --peers or --join'],
+    [!flags.join, ['acceptPlain'], 'without --join'],
+    [!isClustered(flags), ['zone', 'maxVoters', 'evictAfter'], 'on a single server'],
     [hasSocketUnit, ['listenBacklog'], "on systemd's sockets"],
     [
       hasSocketUnit ? !flags.variables.has('socket') : !flags.socket,
@@ -104,7 +105,7 @@ export function evictionWarnings(
   flags: ResolvedFlags,
   { eviction, startOptions, cacheMode }: StoredSettings,
 ): string[] {
-  const isMember = Boolean(flags.cluster ?? flags.join)
+  const isMember = isClustered(flags)
   const warnings: string[] = []
   if (!isMember && !flags.disableEvictions && !flags.evict && !isEvicting(eviction))
     warnings.push(startOptions?.isEvictionDeferred ? EVICTION_STAYS_OFF : EVICTION_IS_OFF)

@@ -26,6 +26,8 @@ export const TUNNEL = {
   check: 'C',
   /** A starting member has the receiver execute its clients' requests (server/relay). */
   relay: 'R',
+  /** A server with `--peers` asks for a `PeerState`, which is answered as a line of JSON. */
+  state: 'S',
 } as const
 
 /** A member's reply to `relay`, after which the connection leads to the other member. */
@@ -58,3 +60,20 @@ export const MEMBER_FACTS = {
   hasConnected: isBoolean,
 }
 export type MemberFacts = Shaped<typeof MEMBER_FACTS>
+
+export const PEER_STATE = {
+  /** The answering process. */
+  life: isName,
+  /** Its sorted `--peers`; null for a member with a token. */
+  peers: orNull(listOf(isText, MEMBERS_MAX)),
+  /** Whether it has no data, and knows no cluster. */
+  isEmpty: isBoolean,
+  /** Whether it may be about to found a cluster. */
+  isCandidate: isBoolean,
+  cluster: orNull(isName),
+  server: orNull(isName),
+  hasLeader: isBoolean,
+  /** The voters in its log, if that log is known to have no write because the cluster is still forming. */
+  formingVoters: orNull(listOf(isName, MEMBERS_MAX)),
+}
+export type PeerState = Shaped<typeof PEER_STATE>

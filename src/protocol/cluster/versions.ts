@@ -106,4 +106,6 @@ export const SINCE = {
   catchUpReports: 17,
   /** The eviction lists `keepId` and `exceptSuffix`. */
   keyForms: 17,
+  /** The tunnel `state`, and `isForming` in the configuration (discovery/peer-list). */
+  peerLists: 17,
 } as const

@@ -34,6 +34,7 @@ export async function awaitReadiness(
 
 /** A leader must also have committed its present address, which `invite` puts into the token. */
 function hasLeader({ replica, self }: MemberState): boolean {
+  if (replica?.raft.config.isForming) return false // it would refuse writes
   if (replica?.raft.role !== 'leader') return Boolean(replica?.raft.leaderId)
   const listed = memberOf(replica.machine.config, self.id)
   return listed !== undefined && isSameAddress(listed, self)

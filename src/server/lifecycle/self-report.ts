@@ -1,12 +1,12 @@
 /** What a member says about itself to load balancers, to clients and to machines that join. */
 import type { Report } from '../../protocol/cluster/balancer.ts'
 import { LOADING_DATA } from '../../protocol/cluster/conditions.ts'
-import type { MemberFacts } from '../../protocol/cluster/tunnel.ts'
+import type { MemberFacts, PeerState } from '../../protocol/cluster/tunnel.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { BalancerLink } from '../discovery/balancer-link.ts'
 import type { Presence } from '../discovery/relocation/presence.ts'
 import type { TokenLink } from '../discovery/token/token-link.ts'
-import { configProtocol, EMPTY_CONFIG } from '../raft/config.ts'
+import { configProtocol, EMPTY_CONFIG, voterIds } from '../raft/config.ts'
 import type { MemberOptions } from './member-options.ts'
 import type { MemberState } from './member-state.ts'
 import type { Sharding } from './sharding.ts'
@@ -67,6 +67,24 @@ export class SelfReport {
     }
     if (state.isLoading) return `this server ${LOADING_DATA.text}`
     return `this server ${presence.whyWaiting ?? 'is still joining its cluster'}`
+  }
+
+  forPeers(): PeerState {
+    const { state, life } = this.#parts
+    const { peerList, token } = this.#options
+    const raft = state.replica?.raft
+    const isUnwritten = raft
+      ? !raft.log.needsRepair && (raft.config.isForming || raft.log.lastIndex === 0)
+      : state.group === null
+    return {
+      ...(peerList?.ownState ?? { life, peers: null }),
+      isEmpty: false,
+      isCandidate: false,
+      cluster: state.group ?? token?.cluster ?? null,
+      server: state.id,
+      hasLeader: Boolean(raft?.leaderId),
+      formingVoters: isUnwritten ? voterIds(raft?.config ?? EMPTY_CONFIG) : null,
+    }
   }
 
   forJoiners(): Omit<MemberFacts, 'hasConnected'> {

@@ -16,7 +16,8 @@
  * 7. Add a live registered server as a learner, if it supports the members' protocol version.
  *
  * A token cluster avoids two voters, which are less available than one. Its second member stays a
- * learner until a third is ready, and a requested removal may go back to one voter.
+ * learner until a third is ready, and a requested removal may go back to one voter. A cluster that is
+ * forming accepts writes only from its third voter on.
  *
  * Source: Consul's autopilot shows what goes wrong without a minimum voter count.
  */
@@ -271,11 +272,13 @@ class Membership {
   /** The leader is the voter that stays. Its log is whole, because two voters commit nothing without it. */
   #soleVoter(): MembershipDecision | null {
     const { self, rules } = this.#situation
-    const { members, growth } = this.#config
+    const { members, growth, isForming } = this.#config
     if (!rules.hasToken) return null
     const [other] = this.#voters.filter((id) => id !== self)
     if (other === undefined)
-      return growth ? null : this.#change(this.#config, 'the only voter accepts writes')
+      return growth || isForming
+        ? null
+        : this.#change(this.#config, 'the only voter accepts writes')
     if (members.length > 2) return null
     return this.#demote(
       other,
@@ -422,8 +425,11 @@ class Membership {
   }
 
   #change(next: Config, why: string): MembershipDecision {
-    const isSole = this.#situation.rules.hasToken && voterIds(next).length === 1
-    const change: Config = isSole ? { ...next, growth: 'on' } : next
+    const { isForming, ...formed } = next
+    const voterCount = voterIds(next).length
+    const isSole = this.#situation.rules.hasToken && voterCount === 1
+    const complete: Config = isSole ? { ...formed, growth: 'on' } : formed
+    const change = isForming && voterCount < FLOOR_MAX ? next : complete
     return { change, why, transferLeadership: false, notes: this.#notes }
   }
 

@@ -113,7 +113,7 @@ export async function recover(
       const unsure = isSharded
         ? { shard: { ...shard, moves: { ...migrationStateOf(shard), isUnsure: true } } }
         : {}
-      const { lost: _lost, growth: _growth, ...settings } = config
+      const { lost: _lost, growth: _growth, isForming: _isForming, ...settings } = config
       const alone: Config = { ...settings, ...unsure, members, floor: 2 }
       const { cache } = machine
       const beginning = {

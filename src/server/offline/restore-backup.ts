@@ -142,7 +142,14 @@ async function prepareServer(
 
 /** Carries the settings of the backed-up cluster over to the new one. */
 function configFor(
-  { shard: _shard, backup: _backup, lost: _lost, growth: _growth, ...settings }: Config,
+  {
+    shard: _shard,
+    backup: _backup,
+    lost: _lost,
+    growth: _growth,
+    isForming: _isForming,
+    ...settings
+  }: Config,
   members: readonly ConfigMember[],
   position: ShardPosition | null,
 ): Config {

@@ -61,6 +61,8 @@ export function refusalText(refusal: Refusal['refused']): string {
   switch (refusal) {
     case 'tooFewVoters':
       return 'the cluster has one voter and needs two: start another server'
+    case 'forming':
+      return 'the cluster is forming, and needs three servers: start the others of --peers'
     case 'handingOver':
       return 'the leader is handing over'
     case 'configPending':

@@ -73,6 +73,8 @@ export interface Config extends SettingValues {
   readonly protocol?: number
   /** When the members' client addresses last changed, in Unix seconds (members-version.ts). */
   readonly membersVersion?: number
+  /** A cluster that a list of peers has founded accepts no write until it first has three voters. */
+  readonly isForming?: true
   /** Only in a token cluster: the log times of the latest membership changes (lineage.ts). */
   readonly lineage?: readonly number[]
   /** Only in a token cluster: the incarnations of learners that have stopped (stopped-members.ts). */

@@ -14,7 +14,8 @@ import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { DEFAULT_LIMITS, type Limits, type SlownessRules } from '../limits/capacity-rules.ts'
 import { DiskWatch } from '../limits/disk-watch.ts'
 import { type ClockReading, readClock } from '../log/clock-file.ts'
-import { groupDirectory } from '../log/group-directory.ts'
+import { GROUP, groupDirectory } from '../log/group-directory.ts'
+import { type Identity, saveIdentity } from '../log/identity.ts'
 import { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
 import { isMarkedStale } from '../log/stale-mark.ts'
@@ -137,6 +138,28 @@ export async function createLog(
   await log.close()
 }
 
+type Founder = Pick<ReplicaOptions, 'self' | 'io' | 'clusterId' | 'startOptions'> & {
+  /** See `Config.isForming`. */
+  readonly isForming?: true
+}
+
+/** Creates a cluster of one member. The identity is saved last, so that the next start repeats an interrupted attempt. */
+export async function createCluster(
+  founder: Founder & Pick<ReplicaOptions, 'directory'>,
+): Promise<Identity> {
+  const { io, directory, self, clusterId } = founder
+  const { disk, timers } = io
+  await VoteFile.create(disk, directory, self.id)
+  await createLog(io, directory, GROUP, clusterId)
+  const at = `${groupDirectory(directory, GROUP, clusterId)}/log`
+  const { log } = await LogStore.open({ disk, timers, directory: at, clusterId, group: GROUP })
+  await writeFirstEntry(founder, {}, log)
+  await log.close()
+  const identity = { serverId: self.id, clusterId }
+  await saveIdentity(disk, directory, identity)
+  return identity
+}
+
 /**
  * Reads the group's files and applies the entries that are known to be committed.
  * @param bootstrap How to bootstrap a new group if the log is empty; null to leave it empty.
@@ -195,12 +218,7 @@ export function directoryOf({ directory, group, clusterId }: ReplicaOptions): st
 
 /** Writes the first entry of a new group: a configuration with this server alone. */
 export async function writeFirstEntry(
-  {
-    self,
-    io,
-    clusterId,
-    startOptions,
-  }: Pick<ReplicaOptions, 'self' | 'io' | 'clusterId' | 'startOptions'>,
+  { self, io, clusterId, startOptions, isForming }: Founder,
   { shard, isSingle }: BootstrapParams,
   store: LogStore,
 ): Promise<void> {
@@ -209,10 +227,15 @@ export async function writeFirstEntry(
   const state = shard && bootstrapState(clusterId, shard)
   // A shard that is added later inherits its settings, and only shard 0 chooses the lists.
   const given = startOptions && !state?.moves ? bootstrapSettings(startOptions, wallMs) : {}
-  const protocol = Math.max(state ? SINCE.shards : 0, protocolForSettings(given))
+  const protocol = Math.max(
+    state ? SINCE.shards : 0,
+    isForming ? SINCE.peerLists : 0,
+    protocolForSettings(given),
+  )
   const config: Config = {
     members,
     floor: isSingle ? 1 : 2,
+    ...(isForming && { isForming }),
     ...(state && { shard: state }),
     ...(protocol > 0 && { protocol }),
     ...(state?.index ? settingsOf(given) : given),

@@ -10,7 +10,7 @@ import { isAddressMissing } from './peer-address.ts'
 const RETRY_MS = 500
 const WAITING = 'this server has no data, and waits to join'
 
-type Applicant = Omit<Joiner, 'peer' | 'sip'> & {
+export type Applicant = Omit<Joiner, 'peer' | 'sip'> & {
   readonly ownAddress: OwnAddress
   /** Is told what the server waits for, whenever that changes. */
   readonly onWaiting?: (why: string) => void
@@ -33,7 +33,8 @@ export async function retryJoinCheck(
   }
 }
 
-async function whyNotAdmitted(applicant: Applicant): Promise<string | null> {
+/** One attempt of `retryJoinCheck`. @returns null if the cluster would admit the server. */
+export async function whyNotAdmitted(applicant: Applicant): Promise<string | null> {
   const { ownAddress } = applicant
   const choice = await ownAddress.choose()
   if (!choice) return ownAddress.whyWaiting

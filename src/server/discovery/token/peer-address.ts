@@ -4,7 +4,7 @@ import type { Address } from '../../../io/io.ts'
 import { isLoopback, isWildcardAddress } from '../../../io/io.ts'
 import type { HostNetwork } from '../../../io/service-host.ts'
 import { PEER_PORT } from '../../../options/defaults.ts'
-import { parseAddress, parseHost } from '../../../options/values.ts'
+import { hasPort, parseAddress, parseHost } from '../../../options/values.ts'
 import { isName } from '../../../protocol/cluster/shape.ts'
 import type { Token } from '../../../protocol/cluster/token.ts'
 import { peerAddressOf } from '../../../protocol/cluster/token.ts'
@@ -20,7 +20,7 @@ export interface GivenAddress {
 
 /** Parses `host` or `host:port`. */
 export function parsePeerAddress(text: string): GivenAddress {
-  if (!/^(\[.*\]|[^:]*):[^:]*$/.test(text)) return { sip: parseHost(text) }
+  if (!hasPort(text)) return { sip: parseHost(text) }
   const { host, port } = parseAddress(text)
   return { sip: host, sport: port }
 }
@@ -71,7 +71,9 @@ export async function routesTo(
 ): Promise<AddressFacts['routes']> {
   const ports = new Map(addresses.map(({ host, port }) => [host, port]))
   const routes = [...ports].map(async ([host, port]) => {
-    const [to] = await findIps(network.io, host, lookupMs)
+    const ips = await findIps(network.io, host, lookupMs)
+    // A list of peers includes this machine, whose name Debian resolves to a loopback address.
+    const to = ips.find((ip) => isLoopback(host) || !isLoopback(ip))
     const from = to && (await network.addressTowards({ host: to, port }))
     return to && from ? [{ from, to }] : []
   })

@@ -22,9 +22,11 @@ import {
   JOIN_CHECK,
   type MemberFacts,
   PEER_PONG,
+  type PeerState,
   PING_MS,
   TUNNEL,
 } from '../../../protocol/cluster/tunnel.ts'
+import { answerWithState } from '../peer-list/peer-list.ts'
 
 const CHECK_BYTES_MAX = 1_024
 const NO_USERS =
@@ -39,6 +41,8 @@ export interface TunnelsOptions {
   /** Absent before protocol 17. */
   readonly relayServer: { accept(stream: Stream): StreamHandler } | undefined
   readonly facts: () => Omit<MemberFacts, 'hasConnected'>
+  /** Absent before protocol 17. */
+  readonly state?: (() => PeerState) | undefined
   readonly sendDatagram: (bytes: Buffer, to: Address) => void
 }
 
@@ -63,9 +67,10 @@ export class Tunnels {
 
   /** @returns the handler for everything after the stream's first byte. */
   accept(stream: Stream, kind: string): StreamHandler {
-    const { io, serve, hasUsers, relayServer } = this.#options
+    const { io, serve, hasUsers, relayServer, state } = this.#options
     if (kind === TUNNEL.check) return this.#acceptCheck(stream)
     if (kind === TUNNEL.relay && relayServer) return relayServer.accept(stream)
+    if (kind === TUNNEL.state && state) return answerWithState(stream, io.timers, state())
     let handler: StreamHandler = {
       onData: () => {},
       onEnd: () => stream.destroy(),

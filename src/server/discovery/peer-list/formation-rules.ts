@@ -1,0 +1,128 @@
+/**
+ * Decides from the answers of the listed peers (`--peers`) what a server does about its cluster. Pure.
+ *
+ * A server without data joins the cluster that any peer has. It founds a cluster only if every listed peer
+ * answers that it is empty: a silent peer may have the only copy of the data, so a majority is not enough.
+ *
+ * See docs/internals/design/token-clusters.md#a-list-of-peers.
+ */
+import { type Address, addressText } from '../../../io/io.ts'
+import { originOf } from '../../../protocol/cluster/cluster-id.ts'
+import { quorumSize } from '../../../protocol/cluster/status.ts'
+import type { PeerState } from '../../../protocol/cluster/tunnel.ts'
+import { listed } from '../../../protocol/words.ts'
+
+/** The outcome of one question to a listed peer. */
+export type PeerReply =
+  | { readonly kind: 'self'; readonly name: Address }
+  | { readonly kind: 'answer'; readonly name: Address; readonly state: PeerState }
+  /** `why` continues the peer's name. */
+  | { readonly kind: 'silent'; readonly name: Address; readonly why: string }
+
+type Answer = Extract<PeerReply, { kind: 'answer' }>
+
+/** One reply for each listed name, in the order of the list. */
+export type PeerRound = readonly PeerReply[]
+
+export type FormationVerdict =
+  | { readonly kind: 'join'; readonly cluster: string; readonly members: readonly Address[] }
+  /** All peers are empty, and this server has the first name. `lives` identifies their processes. */
+  | { readonly kind: 'candidate'; readonly lives: string }
+  | { readonly kind: 'found' }
+  | { readonly kind: 'wait'; readonly why: string }
+
+/**
+ * The answers of one round date from different moments. If the same processes are empty in two rounds, they
+ * were all empty between the rounds. A candidate says so in its answers from the first round on, so of two
+ * servers that outdated names make the first, at least one sees the other.
+ *
+ * @param before The verdict of the previous round.
+ */
+export function judgeFormation(
+  round: PeerRound,
+  before: FormationVerdict | null,
+): FormationVerdict {
+  const answers = answersIn(round)
+  const members = answers.filter(({ state }) => state.cluster !== null)
+  if (members.length > 0) return judgeJoin(round, members)
+  const obstacles = round.flatMap((reply) => whyNotEmpty(reply, round) ?? [])
+  if (obstacles.length > 0)
+    return wait(`every peer must be known to be empty, but ${listed(obstacles)}`)
+  const [first] = round
+  if (round.every(({ kind }) => kind !== 'self'))
+    return wait('no name in --peers leads to this server: list this server too, with its --sport')
+  if (first?.kind === 'answer') return wait(`${addressText(first.name)} is to found the cluster`)
+  const rival = answers.find(({ state }) => state.isCandidate)
+  if (rival) return wait(`${addressText(rival.name)} also has the first name: check DNS`)
+  const lives = answers.map(({ state }) => state.life).join()
+  const isConfirmed = before?.kind === 'candidate' && before.lives === lives
+  return isConfirmed ? { kind: 'found' } : { kind: 'candidate', lives }
+}
+
+function whyNotEmpty(reply: PeerReply, round: PeerRound): string | null {
+  const name = addressText(reply.name)
+  if (reply.kind === 'silent') return `${name} ${reply.why}`
+  const twin = round.find((other) => other.kind === reply.kind && lifeOf(other) === lifeOf(reply))
+  if (twin && twin !== reply) return `${name} leads to the same server as ${addressText(twin.name)}`
+  if (reply.kind === 'self') return null
+  if (reply.state.peers?.join() !== round.map((each) => addressText(each.name)).join())
+    return `${name} has other --peers`
+  return reply.state.isEmpty ? null : `${name} has data that it has set aside`
+}
+
+function judgeJoin(round: PeerRound, members: readonly Answer[]): FormationVerdict {
+  const led = members.filter(({ state }) => state.hasLeader)
+  const [cluster, other] = new Set(led.map(({ state }) => originOf(state.cluster ?? '')))
+  if (other) return wait(`${namesOf(led)} belong to different clusters: stop the wrong servers`)
+  if (cluster) return { kind: 'join', cluster, members: led.map(({ name }) => name) }
+  if (isAbandoned(round, members))
+    return wait(
+      `a server has lost its disk while the cluster was forming, so nothing was stored: empty the data directory of ${namesOf(members)}, and restart`,
+    )
+  return wait(
+    `the cluster of ${namesOf(members)} has no leader: start its other servers; if most of their data is lost, run raftcached recover --data DIR on a survivor`,
+  )
+}
+
+/** Whether no peer has a write, and no peer can get the votes that it needs. */
+function isAbandoned(round: PeerRound, members: readonly Answer[]): boolean {
+  if (round.some(({ kind }) => kind === 'silent')) return false
+  const present = members.map(({ state }) => state.server)
+  return members.every(({ state: { formingVoters: voters } }) => {
+    return (
+      voters !== null &&
+      voters.filter((id) => present.includes(id)).length < quorumSize(voters.length)
+    )
+  })
+}
+
+/** A listed peer that belongs to another cluster than a member. */
+export interface Stranger {
+  readonly text: string
+  readonly hasLeader: boolean
+}
+
+export function strangersIn(round: PeerRound, cluster: string): Stranger[] {
+  return answersIn(round).flatMap(({ name, state }) => {
+    const other = state.cluster && originOf(state.cluster)
+    if (!other || other === cluster) return []
+    const text = `the peer ${addressText(name)} has the data of cluster ${other}, and this server that of cluster ${cluster}: decide which data to keep, and start the other servers with empty data directories`
+    return [{ text, hasLeader: state.hasLeader }]
+  })
+}
+
+function answersIn(round: PeerRound): Answer[] {
+  return round.filter((reply) => reply.kind === 'answer')
+}
+
+function lifeOf(reply: PeerReply): string | null {
+  return reply.kind === 'answer' ? reply.state.life : null
+}
+
+function namesOf(answers: readonly Answer[]): string {
+  return listed(answers.map(({ name }) => addressText(name)))
+}
+
+function wait(why: string): FormationVerdict {
+  return { kind: 'wait', why }
+}
