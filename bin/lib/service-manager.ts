@@ -57,6 +57,11 @@ export function notifySystemd(): void {
   })
 }
 
+/** Whether this process runs in our container image. */
+export function isInImage(): boolean {
+  return Boolean(process.env.RAFTCACHED_HEALTH_FILE)
+}
+
 /** The image's health check reads the file's age, which works for every command, port and login. */
 function keepHealthFileFresh(): void {
   const { RAFTCACHED_HEALTH_FILE: path } = process.env

@@ -50,7 +50,7 @@ async function run(parsed: FlagsOf<'addsrv'>): Promise<void> {
     },
     http: { host: cip, pageFiles: readPageFiles() },
     beforeReady: ({ reports }) => {
-      reports.settingWarnings = () => settingWarnings
+      reports.settingWarnings = () => (warning ? [...settingWarnings, warning] : settingWarnings)
     },
     removedMessage: 'removed from the cluster: stopping; this server rejoins if it is restarted',
   })

@@ -14,10 +14,8 @@ import { idOf } from '../../../src/io/run-program.ts'
 import { socketAddress } from '../../../src/io/unix-address.ts'
 import { idleTimeoutS, ignoredOptions, tcpAddresses } from '../../../src/options/memcached.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
-import { isUnit } from '../../lib/environment-warnings.ts'
 import { assertFree, assertLocal, assertSocketPath, io } from '../../lib/io.ts'
 import { ADMIN_SOCKET, isLocalService, publishAddress } from '../../lib/local-service.ts'
-import { cgroupWarning } from '../../lib/memory-limit.ts'
 import { readPageFiles } from '../../lib/page-files.ts'
 import { runServer, stopGracefully } from '../../lib/run-server.ts'
 import { loadLogger, runService } from '../../lib/service.ts'
@@ -71,8 +69,7 @@ async function check(flags: ResolvedFlags): Promise<void> {
   if (flags.data !== undefined) await io.disk.list(resolve(flags.data))
   if (isRoot() && flags.user !== undefined) idOf('-u', flags.user)
   const logger = await loadLogger('serve')
-  for (const warning of [...settingWarnings(flags), cgroupWarning('-m', flags)])
-    if (warning) logger.warn({}, warning)
+  for (const warning of settingWarnings(flags)) logger.warn({}, warning)
   await watchTls(io, logger, flags)
   if (flags.authFile !== undefined) await watchUsers(io, logger, flags.authFile)
   await serveRoleOf(flags, listen, listen[0] ?? socketAddress(flags.socket ?? ''), logger)
@@ -104,9 +101,8 @@ async function serve(
   // Load the program's files first: the user of -u may be unable to read them.
   const logger = new EventLog(await loadLogger(name, flags.verbose !== undefined), io.clock)
   const pageFiles = readPageFiles()
-  const ofSettings = settingWarnings(flags, inherited !== null)
-  if (endpoints.warning) ofSettings.push(endpoints.warning)
-  const warnings = [...ofSettings, cgroupWarning('-m', flags)].filter((each) => each !== null)
+  const warnings = settingWarnings(flags, inherited !== null)
+  if (endpoints.warning) warnings.push(endpoints.warning)
   if (isRoot()) await becomeUser(flags.user, directory)
 
   const ignored = ignoredOptions(flags)
@@ -164,8 +160,8 @@ async function serve(
         closeInherited()
         started.reports.settingWarnings = () => {
           const stored = started.replica?.raft.config
-          const isComparable = isUnit() && stored && stored.members.length > 0
-          return isComparable ? [...ofSettings, ...overrideWarnings(flags, stored)] : ofSettings
+          const isComparable = stored && stored.members.length > 0
+          return isComparable ? [...warnings, ...overrideWarnings(flags, stored)] : warnings
         }
         if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
         if (isLocalService) publishAddress(logger, path ?? client)

@@ -11,6 +11,8 @@ import {
 } from '../../../src/protocol/cluster/start-options.ts'
 import { startOptionsOf } from '../../../src/server/start.ts'
 import { environmentWarnings, isUnit } from '../../lib/environment-warnings.ts'
+import { cgroupWarning } from '../../lib/memory-limit.ts'
+import { isInImage } from '../../lib/service-manager.ts'
 import { assertNoDataMissed, otherDirectoryWarnings } from '../../lib/unit-directory.ts'
 import { editedFile } from './config-file.ts'
 import { isClustered, type ResolvedFlags } from './flags.ts'
@@ -45,6 +47,7 @@ export function settingWarnings(flags: ResolvedFlags, hasSocketUnit = false): st
     flags.given.tlsOptional &&
       !flags.tlsOptional &&
       `${nameOf('tlsOptional', '--tls-optional')} has no effect without a certificate: add --tls-cert and --tls-key`,
+    cgroupWarning('-m', flags),
   ].filter((warning) => typeof warning === 'string')
 }
 
@@ -84,8 +87,10 @@ function idleVariableWarnings(flags: ResolvedFlags, hasSocketUnit: boolean): str
   })
 }
 
-/** For the status of a unit. `raftcached config` can change the answer at any time. */
+/** For the status. `raftcached config` can change the answer at any time. */
 export function overrideWarnings(flags: ResolvedFlags, stored: StoredSettings): string[] {
+  // The options of a single server in a shell are no lasting configuration, and the next start applies changes.
+  if (!isUnit() && !isInImage() && !isClustered(flags)) return []
   return overriddenSettings(stored, startOptionsOf(flags.given)).map(({ name, command }) => {
     const source = sourceOf(name, flags)
     return `${source} has no effect, because the stored setting differs: remove ${source} and restart, or run ${command}`
