@@ -89,6 +89,10 @@ const DRAWN = {
     what: 'A member that stores no entries takes no vote from a machine that shuts down. The operator starts that machine again.',
     manual: LOST_MAJORITY,
   },
+  'disk lost during a formation': {
+    what: 'A voter loses its disk before a list of peers has three voters. The operator empties the other directories.',
+    manual: 'docs/deployments/without-the-package.md#declare-a-cluster',
+  },
   'disks lost during shutdowns': {
     what: 'Stopping machines give up their votes just as half of the other voters lose their disks. The operator recovers.',
     manual: LOST_MAJORITY,

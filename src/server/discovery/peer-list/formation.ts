@@ -15,6 +15,8 @@ import { type FormationVerdict, judgeFormation } from './formation-rules.ts'
 import { answerWithState, asMembers, type PeerList } from './peer-list.ts'
 
 const ROUND_MS = 250
+/** A reason that passes sooner is a normal step of the formation. */
+const LASTING_MS = 1_500
 const REMIND_MS = 30_000
 const WAITING = 'this server has no data, and waits'
 
@@ -54,12 +56,14 @@ class Formation {
   readonly #isEmpty: boolean
   #verdict: FormationVerdict | null = null
   #port: { readonly host: string; readonly listener: Listener } | null = null
-  #logged = { why: '', atMs: 0 }
+  #reason = { why: '', sinceMs: 0 }
+  #logged: { readonly why: string; readonly atMs: number }
   #isOver = false
 
   constructor(options: FormationOptions, isEmpty: boolean) {
     this.#options = options
     this.#isEmpty = isEmpty
+    this.#logged = { why: '', atMs: options.io.clock.monotonicMs() }
   }
 
   async run(): Promise<FoundCluster> {
@@ -108,7 +112,9 @@ class Formation {
   #wait(why: string): null {
     const { io, logger, onWaiting } = this.#options
     const atMs = io.clock.monotonicMs()
-    if (why === this.#logged.why && atMs < this.#logged.atMs + REMIND_MS) return null
+    if (why !== this.#reason.why) this.#reason = { why, sinceMs: atMs }
+    const isNews = why !== this.#logged.why && atMs >= this.#reason.sinceMs + LASTING_MS
+    if (!isNews && atMs < this.#logged.atMs + REMIND_MS) return null
     this.#logged = { why, atMs }
     logger.warn({}, `${WAITING}: ${why}`)
     onWaiting?.(`${WAITING}: ${why}`)

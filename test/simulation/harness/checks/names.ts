@@ -111,6 +111,8 @@ export const INVARIANTS = [
   'calls work again as soon as there is a leader',
   'a write that was not stored is never applied',
   'the first token names a real address',
+  'a list of peers has one cluster',
+  'a forming cluster accepts no write',
   'two machines are as available as one',
   'the others serve while one machine is broken',
   'the others serve after the promised number of machines has failed',

@@ -1,4 +1,4 @@
-/** A machine that starts its server as `raftcached serve` does: alone, or with `--cluster`. */
+/** A machine that starts its server as `raftcached serve` does: alone, with `--cluster`, or with `--peers`. */
 import { ClusterKeys } from '../../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../../src/io/io.ts'
 import { replaceFile } from '../../../../src/io/replace-file.ts'
@@ -13,7 +13,7 @@ import { recover } from '../../../../src/server/offline/recover.ts'
 import { voterCount } from '../../../../src/server/raft/config.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 import { STANDALONE_TIMING } from '../../../../src/server/standalone.ts'
-import { peerRole } from '../../../../src/server/start.ts'
+import { listedRole, peerRole } from '../../../../src/server/start.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { DATA, PEER_PORT, ServerProcess } from './processes.ts'
 
@@ -26,10 +26,15 @@ export interface Image extends Pick<Machine, 'id' | 'group' | 'token' | 'peerPor
 }
 
 const NEVER_MS = 1e9
+const ANY_SETTINGS = { memoryBytes: Number.POSITIVE_INFINITY, memorySource: '', users: undefined }
 
 export class Machine extends ServerProcess {
   /** It is never renewed, so it becomes outdated. null for a standalone server. */
   token: Token | null = null
+  /** `--peers` and the cluster key, in place of a token. */
+  peerList: { readonly names: readonly string[]; readonly key: string } | null = null
+  /** What a server with `--peers` last said that it waits for. */
+  whyWaiting = ''
   peerPort = PEER_PORT
   /** `--sip`, if it is given. */
   givenHost: string | undefined
@@ -116,7 +121,8 @@ export class Machine extends ServerProcess {
       await replaceFile(io.disk, DATA, SET_ASIDE_MARKER, [name])
     }
     this.needsSettingAside = false
-    if (this.token) await this.#prepare(io, this.token)
+    if (this.peerList) await this.#findCluster(io, this.peerList)
+    else if (this.token) await this.#prepare(io, this.token)
     else
       this.overrides = {
         standalone: this.startOptions,
@@ -125,6 +131,26 @@ export class Machine extends ServerProcess {
       }
     if (this.olderProtocol) this.overrides = { ...this.overrides, protocol: this.olderProtocol }
     await super.start(io, onFailure)
+  }
+
+  async #findCluster(io: Io, { names, key }: NonNullable<Machine['peerList']>): Promise<void> {
+    const identity = await identityIn(io.disk, DATA)
+    if (identity && !identity.clusterId) this.noteId(identity.serverId)
+    this.whyWaiting = ''
+    const role = await listedRole({
+      ...ANY_SETTINGS,
+      network: this.network.addresses.hostNetwork(this.host.name, io),
+      logger: this.logger(),
+      directory: DATA,
+      given: { sip: this.givenHost, sport: this.peerPort },
+      keys: new ClusterKeys([key]),
+      peers: names.map((host) => ({ host })),
+      onWaiting: (why) => {
+        this.whyWaiting = why
+      },
+    })
+    this.whyWaiting = ''
+    this.overrides = { ...role, isOnlyAddress: true, startOptions: this.startOptions }
   }
 
   async #prepare(io: Io, token: Token): Promise<void> {
@@ -143,7 +169,6 @@ export class Machine extends ServerProcess {
     if (identity?.clusterId) return
     // A clone may have crashed between saving a new ID and starting with that ID.
     if (identity) this.noteId(identity.serverId)
-    const settings = { memoryBytes: Number.POSITIVE_INFINITY, memorySource: '', users: undefined }
-    await retryJoinCheck({ io, ...role, ...settings }, this.logger())
+    await retryJoinCheck({ io, ...role, ...ANY_SETTINGS }, this.logger())
   }
 }

@@ -241,11 +241,11 @@ export class Site {
   #whyIncomplete(): string | null {
     const config = this.leader?.replica?.machine.config
     if (!config) return 'there is no leader'
-    for (const { address, token, replica, server, isCorrupt } of this.machines) {
+    for (const { address, token, peerList, replica, server, isCorrupt } of this.machines) {
       if (!replica || !server || server.isStopped) return `${address.sip} does not serve`
       if (isCorrupt && this.driver.raft.isComplete) return `${address.sip} is not repaired`
       const listed = memberOf(config, address.id)
-      if (token && (listed?.sip !== address.sip || listed.sport !== address.sport))
+      if ((token || peerList) && (listed?.sip !== address.sip || listed.sport !== address.sport))
         return `${address.sip} is no member at its address`
     }
     const count = this.machines.length

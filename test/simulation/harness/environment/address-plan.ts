@@ -31,6 +31,8 @@ export class AddressPlan {
   readonly boundToLinkLocal = new Set<string>()
   /** NAT: the machine to which an outer address leads. */
   readonly forwarded = new Map<string, string>()
+  /** By machine: the outdated result of a lookup; null if the name is not found. */
+  readonly staleNames = new Map<string, string | null>()
   lookupMs = 0
   isDnsDown = false
 
@@ -118,7 +120,11 @@ export class AddressPlan {
       after: (delayMs, fn) => timers.after(delayMs, fn),
       lookUp: (host, onFound) =>
         timers.after(this.lookupMs, () => {
-          const address = this.isDnsDown ? null : this.#addressOf(host.slice(0, -DOMAIN.length))
+          const name = host.slice(0, -DOMAIN.length)
+          const known = this.staleNames.has(name)
+            ? this.staleNames.get(name)
+            : this.#addressOf(name)
+          const address = this.isDnsDown ? null : known
           onFound(null, address ? [{ address, family: 4 }] : [])
         }),
     })

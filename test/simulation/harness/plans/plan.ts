@@ -52,6 +52,8 @@ export type Action =
   | 'long cut'
   | 'foreign address'
   | 'lost disk'
+  | 'lost majority'
+  | 'stale names'
   | 'recovery'
   | 'mistaken recovery'
   | 'clone'

@@ -2,6 +2,7 @@
 import { Dice } from '../../../support/random.ts'
 import { drawStandalonePlan, drawTokenPlan } from '../deployment/deployment-plan.ts'
 import { DeploymentRun } from '../deployment/deployment-run.ts'
+import { drawFormationPlan, FormationRun } from '../deployment/formation-run.ts'
 import type { OnTrace } from '../environment/world.ts'
 import {
   drawProcedurePlan,
@@ -48,7 +49,7 @@ export const PRESETS: readonly Preset[] = [
   {
     name: 'standalone',
     what: 'a standalone server',
-    seeds: { modulus: 8, remainders: [0] },
+    seeds: { modulus: 32, remainders: [0, 8, 16] },
     isInReadme: true,
     ...runBy(DeploymentRun, drawStandalonePlan),
   },
@@ -58,6 +59,13 @@ export const PRESETS: readonly Preset[] = [
     seeds: { modulus: 8, remainders: [2, 4, 6] },
     isInReadme: true,
     ...runBy(DeploymentRun, drawTokenPlan),
+  },
+  {
+    name: 'formation',
+    what: 'a cluster that forms from a list of peers',
+    seeds: { modulus: 32, remainders: [24] },
+    isInReadme: true,
+    ...runBy(FormationRun, drawFormationPlan),
   },
   {
     name: 'general',

@@ -5,6 +5,7 @@ import { COMMAND_BUGS } from './areas/commands.ts'
 import { COPY_BUGS } from './areas/copies.ts'
 import { EVICTION_BUGS } from './areas/eviction.ts'
 import { FILL_BUGS } from './areas/fills.ts'
+import { FORMATION_BUGS } from './areas/formation.ts'
 import { LEASE_BUGS } from './areas/leases.ts'
 import { MEMBER_BUGS } from './areas/members.ts'
 import { OUTAGE_BUGS } from './areas/outages.ts'
@@ -24,6 +25,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   COPY_BUGS,
   EVICTION_BUGS,
   FILL_BUGS,
+  FORMATION_BUGS,
   LEASE_BUGS,
   MEMBER_BUGS,
   OUTAGE_BUGS,
