@@ -1,6 +1,8 @@
 /** A machine that starts its server as `raftcached serve` does: alone, with `--cluster`, or with `--peers`. */
+
 import { ClusterKeys } from '../../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../../src/io/io.ts'
+import type { Logger } from '../../../../src/io/logger.ts'
 import { replaceFile } from '../../../../src/io/replace-file.ts'
 import type { StartOptions } from '../../../../src/protocol/cluster/start-options.ts'
 import type { Token } from '../../../../src/protocol/cluster/token.ts'
@@ -33,7 +35,7 @@ export class Machine extends ServerProcess {
   token: Token | null = null
   /** `--peers` and the cluster key, in place of a token. */
   peerList: { readonly names: readonly string[]; readonly key: string } | null = null
-  /** What a server with `--peers` last said that it waits for. */
+  /** What a server with `--peers` and without data has last logged that it waits for. */
   whyWaiting = ''
   peerPort = PEER_PORT
   /** `--sip`, if it is given. */
@@ -133,6 +135,15 @@ export class Machine extends ServerProcess {
     await super.start(io, onFailure)
   }
 
+  protected override logger(): Logger {
+    const logger = super.logger()
+    const warn = (fields: object, message: string): void => {
+      if (message.startsWith('this server has no data')) this.whyWaiting = message
+      logger.warn(fields, message)
+    }
+    return { ...logger, warn }
+  }
+
   async #findCluster(io: Io, { names, key }: NonNullable<Machine['peerList']>): Promise<void> {
     const identity = await identityIn(io.disk, DATA)
     if (identity && !identity.clusterId) this.noteId(identity.serverId)
@@ -145,9 +156,6 @@ export class Machine extends ServerProcess {
       given: { sip: this.givenHost, sport: this.peerPort },
       keys: new ClusterKeys([key]),
       peers: names.map((host) => ({ host })),
-      onWaiting: (why) => {
-        this.whyWaiting = why
-      },
     })
     this.whyWaiting = ''
     this.overrides = { ...role, isOnlyAddress: true, startOptions: this.startOptions }

@@ -134,6 +134,12 @@ export class FormationRun {
     await this.#awaitLeaderOrAdvice()
   }
 
+  /** What the servers without a cluster tell the operator. */
+  get #advice(): string {
+    const waiting = this.#site.machines.filter(({ group }) => group === null)
+    return waiting.map(({ whyWaiting }) => whyWaiting).join('\n')
+  }
+
   #strike(machine: Machine): void {
     const site = this.#site
     const { world } = site
@@ -155,10 +161,11 @@ export class FormationRun {
     const isServing = (): boolean =>
       machines.every(({ server, replica }) => server && replica?.raft.leaderId)
     await world.runFor(2 * STALE_MS_MAX, isServing)
-    const advice = machines.map(({ whyWaiting }) => whyWaiting).join()
+    const advice = this.#advice
     if (advice.includes('empty the data directory')) {
       driver.meetLimit('disk lost during a formation')
-      const named = machines.filter(({ host }) => advice.includes(host.name + DOMAIN))
+      const [, names = ''] = /empty the data directory of (.*)/.exec(advice) ?? []
+      const named = machines.filter(({ host }) => names.includes(host.name + DOMAIN))
       for (const machine of named) machine.swapDisk(100)
       this.#hasFormed = false
     } else if (advice.includes('raftcached recover')) {
@@ -207,10 +214,9 @@ export class FormationRun {
     if (absence === 'moved') this.#reschedule(survivor, 100)
     await world.runFor(8_000)
     site.reconnect()
-    await site.until(() => {
-      const isAdvised = machines.some(({ whyWaiting }) => whyWaiting.includes('raftcached recover'))
-      return isAdvised ? null : 'no server advises a recovery'
-    })
+    await site.until(() =>
+      this.#advice.includes('raftcached recover') ? null : 'no server advises a recovery',
+    )
     await recover(site, survivor)
   }
 

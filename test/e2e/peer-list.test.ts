@@ -1,0 +1,142 @@
+/** `serve --peers`, as real processes. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/ports.ts'
+import { commandPath, kill, makeDirectory } from '../support/processes.ts'
+import { runCli, tryCli } from '../support/run-cli.ts'
+
+interface Member {
+  readonly port: number
+  readonly data: string
+  child?: ChildProcess
+  log: string
+}
+
+const WAIT_MS = 40_000
+
+let directory: string
+let members: [Member, Member, Member]
+const keyFile = (): string => join(directory, 'key')
+const peerOf = ({ port }: Member): string => `127.0.0.1:${port + 1}`
+
+beforeEach(async () => {
+  directory = makeDirectory()
+  writeFileSync(keyFile(), '0123456789abcdef'.repeat(4), { mode: 0o600 })
+  const first = await freePorts(6)
+  const memberAt = (at: number): Member => {
+    return { port: first + 2 * at, data: join(directory, `${at}`), log: '' }
+  }
+  members = [memberAt(0), memberAt(1), memberAt(2)]
+})
+afterEach(async () => {
+  await Promise.all(members.map(stop))
+  rmSync(directory, { recursive: true })
+})
+
+function serve(member: Member, ...flags: string[]): void {
+  const own = ['-p', `${member.port}`, '--data', member.data, '--cache-mode', '--keep', 'session:']
+  const child = spawn(process.execPath, [commandPath('store'), 'serve', ...own, ...flags])
+  member.log = ''
+  member.child = child
+  child.stderr.on('data', (chunk) => (member.log += chunk))
+}
+
+/** Each server lists itself first, which must not matter. */
+function start(member: Member, ...flags: string[]): void {
+  const peers = [member, ...members.filter((other) => other !== member)].map(peerOf).join()
+  serve(
+    member,
+    '--peers',
+    peers,
+    '--sport',
+    `${member.port + 1}`,
+    '--cluster-key',
+    keyFile(),
+    ...flags,
+  )
+}
+
+async function stop({ child }: Member): Promise<void> {
+  if (child) await kill(child)
+}
+
+const logged = (member: Member, text: string) =>
+  eventually(`the log says "${text}"`, () => member.log.includes(text), WAIT_MS)
+
+const at = ({ port }: Member): string[] => ['--server', `127.0.0.1:${port}`]
+
+async function awaitVoters(): Promise<void> {
+  for (const member of members) {
+    const hasVoters = async (): Promise<boolean> => {
+      const status = JSON.parse(await runCli('store', ['status', '--json', ...at(member)]))
+      const alive = status.members.filter(
+        (each: Record<string, boolean>) => each.voter && each.alive,
+      )
+      return alive.length === 3 && status.members.length === 3
+    }
+    await logged(member, 'listening on')
+    await eventually('three voters', hasVoters, WAIT_MS)
+  }
+}
+
+test('three servers form a cluster, and two empty servers wait for the third', async () => {
+  const [first, second, third] = members
+  start(second)
+  start(first)
+  await logged(first, `but ${peerOf(third)} does not answer`)
+  start(third)
+  await awaitVoters()
+  await runCli('client', ['set', 'session:1', 'alice', ...at(second)])
+  await runCli('client', ['flush', ...at(first)])
+  expect(await runCli('client', ['read', 'session:1', ...at(third)])).toContain('alice')
+
+  await Promise.all(members.map(stop))
+  for (const member of [first, second]) {
+    rmSync(member.data, { recursive: true })
+    start(member)
+  }
+  await logged(first, `but ${peerOf(third)} does not answer`)
+  start(third)
+  await logged(first, 'raftcached recover')
+  await stop(third)
+  await runCli('store', ['recover', '--data', third.data, '--force'])
+  start(third, '--keep', 'cart:')
+  await awaitVoters()
+  expect(await runCli('client', ['read', 'session:1', ...at(first)])).toContain('alice')
+  const { stdout } = await tryCli('store', ['status', '--json', ...at(first)])
+  expect(stdout).toContain('raftcached config keep --add cart:')
+})
+
+test('one single server brings its data, and a second single server is refused', async () => {
+  const [first, second, third] = members
+  for (const member of [second, third]) {
+    serve(member)
+    await logged(member, 'listening on')
+    await runCli('client', ['set', 'session:1', `from-${member.port}`, ...at(member)])
+    await stop(member)
+  }
+  start(third)
+  await logged(third, 'listening on')
+  start(second)
+  await eventually('the second server exits', () => second.child?.exitCode, WAIT_MS)
+  expect(second.log).toContain(`the peer ${peerOf(third)} has the data of cluster`)
+  expect(second.log).not.toContain('listening on')
+  rmSync(second.data, { recursive: true })
+  start(first)
+  start(second)
+  await awaitVoters()
+  expect(await runCli('client', ['read', 'session:1', ...at(first)])).toContain(`${third.port}`)
+})
+
+test.each([
+  [['--peers', 'a,b'], 'list 3 to 16 servers'],
+  [['--peers', 'a,b,A'], 'a is listed twice'],
+  [['--peers', 'a,b,0.0.0.0'], 'not the name or the address'],
+  [['--peers', 'a,b,c'], '--peers needs --cluster-key'],
+  [['--peers', 'a,b,c', '--cluster', 'token'], 'remove --cluster'],
+])('serve refuses %j', async (flags, error) => {
+  expect((await tryCli('store', ['serve', '--check', ...flags])).stderr).toContain(error)
+})
