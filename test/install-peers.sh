@@ -47,14 +47,21 @@ packages="
   tcpdump
   zsh
 "
+
+# from_conda NAME PACKAGE...: installs programs that Debian lacks into /opt/raftcached-NAME/bin.
+from_conda() {
+  prefix=/opt/raftcached-$1
+  shift
+  [ -d "$prefix/bin" ] ||
+    micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$@" ||
+    echo "not root, or no micromamba: tests will be skipped that need one of $*"
+}
+from_conda helm kubernetes-helm
 if [ "${1-}" = all ]; then
-  packages="$packages e2fsprogs lintian qemu-system-x86"
-  # Debian has no Kubernetes API server.
-  if ! command -v kube-apiserver >/dev/null; then
-    micromamba create --yes --quiet --prefix /opt/kubernetes --override-channels --channel conda-forge kubernetes-server &&
-      ln -s /opt/kubernetes/bin/kube-apiserver /usr/local/bin/ ||
-      echo "not root, or no micromamba: tests will be skipped that need kube-apiserver"
-  fi
+  packages="$packages catatonit containernetworking-plugins e2fsprogs lintian nftables qemu-system-x86"
+  # Docker's own package of containerd conflicts with Debian's.
+  command -v containerd >/dev/null || packages="$packages containerd runc"
+  from_conda kubernetes kubernetes-server=1.34 kubernetes-client etcd coredns
 fi
 if dpkg -s $packages >/dev/null 2>&1; then
   exit 0

@@ -51,6 +51,17 @@ jobs:
         run: |
           docker buildx build --push --platform linux/amd64,linux/arm64 --file examples/deploy/Dockerfile \
             --tag "ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}" .
+      - uses: azure/setup-helm@v4
+      - name: Package and push the chart
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          sed -i "s|^image: ''$|image: ghcr.io/${GITHUB_REPOSITORY,,}:$version|" examples/deploy/chart/values.yaml
+          helm lint --strict examples/deploy/chart --set 'keep={session:}'
+          helm package examples/deploy/chart --version "$version" --app-version "$version" --destination packages
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          helm push "packages/raftcached-$version.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
+        env:
+          GH_TOKEN: ${{ github.token }}
       - uses: actions/download-artifact@v4
         with:
           path: packages

@@ -1,4 +1,4 @@
-# In place of a memcached workload: only the image and the volume are new. Clients keep connecting to
+# A single server in place of a memcached workload: only the image and the volume are new. Clients keep connecting to
 # memcached:11211.
 apiVersion: v1
 kind: Service
@@ -16,7 +16,7 @@ kind: StatefulSet
 metadata:
   name: memcached
 spec:
-  # Each replica would be a separate store. For failover, see kubernetes.yaml.
+  # Each replica would be a separate store. For failover, use the Helm chart.
   replicas: 1
   serviceName: memcached
   selector:
@@ -41,7 +41,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: memcached
-          image: registry.example/raftcached:0.7.0
+          image: registry.example/raftcached:TAG
           command: [memcached]
           # Keep the prefix of your framework's sessions; this one is that of Rails.
           args: ['-m', '256', '--keep', '_session_id:', '--cache-mode', '--when-full', 'evict']
@@ -62,10 +62,10 @@ spec:
             tcpSocket:
               port: memcache
             periodSeconds: 1
-          # 1.6 times -m, plus 130 MiB. The limit that memcached had is too low.
+          # 1.6 times -m, plus 130 MiB, plus 170 MiB for a command such as backup.
           resources:
             limits:
-              memory: 600Mi
+              memory: 710Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -73,6 +73,12 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            # A backup passes through this directory on its way to or from kubectl exec.
+            - name: tmp
+              mountPath: /tmp
+      volumes:
+        - name: tmp
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,5 +1,6 @@
-# An application with a proxy of its own at 127.0.0.1:11211, for the cluster of kubernetes.yaml. The
-# proxy is a native sidecar (Kubernetes 1.29): it starts before the application, and stops after it.
+# An application with a proxy of its own at 127.0.0.1:11211, for the Helm release sessions. The
+# application's connections then outlast a pod of the store.
+# The proxy is a native sidecar (Kubernetes 1.29): it starts before the application, and stops after it.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -19,11 +20,9 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: proxy
-          image: raftcached:0.7.0
+          image: registry.example/raftcached:TAG
           restartPolicy: Always
-          args:
-            - proxy
-            - --server=raftcached-0.raftcached-servers:7001,raftcached-1.raftcached-servers:7001,raftcached-2.raftcached-servers:7001
+          args: [proxy, '--server=sessions:11211']
           # The kubelet cannot reach a port on the pod's loopback address.
           startupProbe:
             exec: { command: [healthcheck] }

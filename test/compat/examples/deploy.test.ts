@@ -4,7 +4,7 @@
  */
 import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, describe, expect, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
@@ -13,6 +13,7 @@ import { freePorts } from '../../support/ports.ts'
 import { commandPath, makeDirectory } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 import { runCli } from '../../support/run-cli.ts'
+import { EVERY_VALUE, hasHelm, renderChart } from '../kubernetes/helm.ts'
 
 const DEPLOY = join(ROOT, 'examples', 'deploy')
 const SYSTEMD = join(DEPLOY, 'systemd')
@@ -32,30 +33,6 @@ async function outputOf(program: string, ...args: string[]): Promise<string> {
   return stdout + stderr
 }
 
-interface KubernetesObject {
-  readonly apiVersion: string
-  readonly kind: string
-  readonly metadata: { readonly name: string }
-  readonly spec: {
-    readonly selector?: Labels & { readonly matchLabels?: Labels }
-    readonly serviceName?: string
-    readonly ports?: readonly { readonly port: number }[]
-    readonly template?: {
-      readonly metadata: { readonly labels: Labels }
-      readonly spec: {
-        readonly containers: readonly Container[]
-        readonly volumes?: readonly { readonly name: string; readonly secret?: object }[]
-      }
-    }
-  }
-}
-type Labels = Readonly<Record<string, unknown>>
-interface Container {
-  readonly args: readonly string[]
-  readonly ports: readonly { readonly name: string; readonly containerPort: number }[]
-  readonly env?: readonly { readonly name: string }[]
-  readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[]
-}
 interface ComposeService {
   readonly build?: object
   readonly command?: string
@@ -63,13 +40,9 @@ interface ComposeService {
   readonly ports?: readonly string[]
 }
 
-const objects: KubernetesObject[] = parseAllDocuments(read('kubernetes.yaml')).map((one) =>
-  one.toJS(),
+const objects = ['kubernetes-serve.yaml', 'kubernetes-sidecar.yaml'].flatMap((name) =>
+  parseAllDocuments(read(name)).map((one) => one.toJS()),
 )
-const serveObjects: KubernetesObject[] = parseAllDocuments(read('kubernetes-serve.yaml')).map(
-  (one) => one.toJS(),
-)
-const kubernetesServices = objects.filter(({ kind }) => kind === 'Service')
 const composeServices: Readonly<Record<string, ComposeService>> = parseAllDocuments(
   read('compose.yaml'),
   { merge: true },
@@ -98,15 +71,18 @@ describe('types', () => {
     expect(await outputOf(process.execPath, compiler, '--project', folder)).toBe('')
   }
 
-  test('Kubernetes knows every field', () =>
+  test.skipIf(!hasHelm())('Kubernetes knows every field', async () =>
     expectTypes(
       'kubernetes',
       '',
-      [...objects, ...serveObjects].map((one) => {
-        const group = one.apiVersion === 'v1' ? 'core/v1' : one.apiVersion.replace('.k8s.io', '')
-        return [`import('kubernetes-types/${group}').${one.kind}`, one]
-      }),
-    ))
+      [...objects, ...(await renderChart(EVERY_VALUE))]
+        .filter(({ kind }) => kind !== 'PodMonitor')
+        .map((one) => {
+          const group = one.apiVersion === 'v1' ? 'core/v1' : one.apiVersion.replace('.k8s.io', '')
+          return [`import('kubernetes-types/${group}').${one.kind}`, one]
+        }),
+    ),
+  )
 
   test('Grafana knows every field', () =>
     expectTypes(
@@ -140,56 +116,6 @@ describe('types', () => {
     ))
 })
 
-test('Kubernetes objects refer to each other correctly', () => {
-  const sets = objects.filter(({ kind }) => kind === 'StatefulSet')
-  expect(sets.map(({ metadata }) => metadata.name)).toEqual(['raftcached', 'raftcached-lb'])
-  for (const { spec } of sets) {
-    const labels = spec.template?.metadata.labels
-    expect(spec.selector?.matchLabels).toEqual(labels)
-    const own = kubernetesServices.find(({ metadata }) => metadata.name === spec.serviceName)
-    expect(own?.spec.selector).toEqual(labels)
-  }
-  for (const { spec } of kubernetesServices) {
-    const set = objects.find((one) => isSame(one.spec.template?.metadata.labels, spec.selector))
-    const open = set?.spec.template?.spec.containers.flatMap(({ ports }) => ports) ?? []
-    const numbers = open.map(({ containerPort }) => containerPort)
-    expect(numbers).toEqual(expect.arrayContaining(spec.ports?.map(({ port }) => port) ?? []))
-  }
-})
-
-const isSame = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
-
-describe.each(['raftcached', 'raftcached-lb'])('the pods of %s', (name) => {
-  const set = objects.find((one) => one.kind === 'StatefulSet' && one.metadata.name === name)
-  const { metadata, spec } = set?.spec.template ?? {}
-  const container = spec?.containers[0]
-  const flag = (wanted: string): string =>
-    container?.args.find((arg) => arg.startsWith(`${wanted}=`))?.slice(wanted.length + 1) ?? ''
-
-  test('answer HTTP under their own DNS names and those of their services', () => {
-    const pod = `${name}-0`
-    const values: Record<string, string> = { POD_NAME: pod, NAMESPACE: 'cache' }
-    let allowed = flag('--http-host')
-    for (const { name } of container?.env ?? []) {
-      allowed = allowed.replaceAll(`$(${name})`, values[name] ?? '')
-    }
-    const own = kubernetesServices.filter(({ spec }) => isSame(spec.selector, metadata?.labels))
-    const names = [...own.map((one) => one.metadata.name), `${pod}.${set?.spec.serviceName}`]
-    const domains = ['', '.cache', '.cache.svc', '.cache.svc.cluster.local']
-    const wanted = [pod, ...names.flatMap((each) => domains.map((domain) => each + domain))]
-    expect(allowed.split(',').sort()).toEqual(wanted.sort())
-  })
-
-  test('get the cluster key from a Secret', () => {
-    const folder = dirname(flag('--cluster-key'))
-    const mount = container?.volumeMounts.find(({ mountPath }) => mountPath === folder)
-    expect(spec?.volumes?.find((volume) => volume.name === mount?.name)?.secret).toEqual({
-      secretName: 'raftcached-cluster-key',
-      defaultMode: 0o440,
-    })
-  })
-})
-
 test('Compose builds the image once', () => {
   expect(Object.values(composeServices).filter(({ build }) => build)).toHaveLength(1)
 })
@@ -218,7 +144,7 @@ test('each Compose server is published at its advertised address', () => {
   }
 })
 
-test('each member of the Compose cluster has its own name and data, and the shared token', async () => {
+test('each member of the Compose cluster has its own data, and the same peers and key', async () => {
   const services: Record<string, { environment: Record<string, string>; volumes: string[] }> =
     parseAllDocuments(read('compose-cluster.yaml'), { merge: true })[0]?.toJS().services
   const help = await outputOf(
@@ -228,11 +154,13 @@ test('each member of the Compose cluster has its own name and data, and the shar
     '--help',
     '--verbose',
   )
-  expect(Object.keys(services)).toHaveLength(3)
-  for (const [name, { environment, volumes }] of Object.entries(services)) {
-    expect(volumes).toEqual([`${name}:/data`, 'cluster:/cluster'])
-    expect(environment.RAFTCACHED_SIP).toBe(name)
-    expect(environment.RAFTCACHED_CLUSTER).toContain('/cluster/token')
+  const { key, ...members } = services
+  expect(key?.volumes).toEqual(['cluster:/cluster'])
+  expect(Object.keys(members)).toHaveLength(3)
+  for (const [name, { environment, volumes }] of Object.entries(members)) {
+    expect(volumes).toEqual([`${name}:/data`, 'cluster:/cluster:ro'])
+    expect(environment.RAFTCACHED_PEERS).toBe(Object.keys(members).join())
+    expect(environment.RAFTCACHED_CLUSTER_KEY).toBe('/cluster/key')
     for (const variable of Object.keys(environment))
       expect(help).toMatch(new RegExp(`${variable}\\b`))
   }
@@ -242,9 +170,6 @@ test('each member of the Compose cluster has its own name and data, and the shar
 test('each flag and variable exists', async () => {
   const commands = [
     ...Object.values(composeServices).flatMap(({ command }) => command ?? []),
-    ...objects.flatMap(({ spec }) =>
-      (spec.template?.spec.containers ?? []).map(({ args }) => args.join(' ')),
-    ),
     ...Object.entries({
       server: 'addsrv',
       lb: 'addlb',
@@ -256,7 +181,7 @@ test('each flag and variable exists', async () => {
       return [command, ...variables].join(' ')
     }),
   ]
-  expect(commands).toHaveLength(14)
+  expect(commands).toHaveLength(10)
   const help = new Map<string, string>()
   for (const name of ['addsrv', 'addlb', 'backup', 'proxy', 'serve']) {
     const flags = name === 'serve' ? ['--help', '--verbose'] : ['--help']
