@@ -1,6 +1,6 @@
 /** Loads a server's identity from its data directory, and replaces it when necessary. */
 
-import type { Io } from '../io/io.ts'
+import type { Disk, Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { ALL_KEYS } from '../protocol/cluster/eviction-settings.ts'
 import type { OwnAddress } from './discovery/token/own-address.ts'
@@ -14,7 +14,7 @@ import { createCluster } from './replica/open.ts'
 import { corruptionError, isOnlyCopy } from './snapshots/only-copy.ts'
 
 /** Begins the name under which the data of a former server ID is kept. */
-export const RENEWED_PREFIX = 'groups-before-'
+const RENEWED_PREFIX = 'groups-before-'
 
 interface IdentifyOptions {
   readonly io: Io
@@ -74,6 +74,10 @@ export async function identifyFounder(
   const identity = await createCluster(founder)
   logger.info({}, `all peers are empty: founding cluster ${clusterId} as server ${self.id}`)
   return { ...found, identity }
+}
+
+export async function hasRenewedData(disk: Disk, directory: string): Promise<boolean> {
+  return (await disk.list(directory)).some((name) => name.startsWith(RENEWED_PREFIX))
 }
 
 /** Gives the directory a new server ID. The old data is kept under another name. */

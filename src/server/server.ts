@@ -15,7 +15,7 @@ import type { HeardBalancer } from './discovery/balancer-link.ts'
 import { StrangerWatch } from './discovery/peer-list/stranger-watch.ts'
 import { retryJoinCheck } from './discovery/token/await-admission.ts'
 import type { Joiner } from './discovery/token/join-checks.ts'
-import { forget, identify, identifyFounder } from './identify.ts'
+import { forget, hasRenewedData, identify, identifyFounder } from './identify.ts'
 import { advertisedAddress, type MemberOptions } from './lifecycle/member-options.ts'
 import type { Found } from './lifecycle/member-state.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
@@ -226,7 +226,9 @@ export class Server {
     const { clusterId } = identified.identity
     const known = clusterId === null ? null : await readShardFile(io, directory, clusterId)
     const admission = await Admission.open(options, clusterId !== null)
-    const found: Found = { ...identified, known }
+    const hasFormerData =
+      options.peerList !== undefined && (await hasRenewedData(io.disk, directory))
+    const found: Found = { ...identified, known, hasFormerData }
     const server = new Server(options, lock, found, admission)
     onCreated?.(server)
     server.#beginRelay(found)
@@ -460,7 +462,12 @@ export class Server {
 
   async #forget(): Promise<Found> {
     const identity = await forget(this.#options)
-    return { identity, arrival: { why: null, settlement: UNSETTLED }, known: null }
+    return {
+      identity,
+      arrival: { why: null, settlement: UNSETTLED },
+      known: null,
+      hasFormerData: true,
+    }
   }
 
   /** @param create Is called once the present member has closed its files and sockets. */

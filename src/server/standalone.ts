@@ -11,6 +11,7 @@ import { type Io, sleep } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { type Advice, advise, renderAdvice, subcommand } from '../options/advice.ts'
 import {
+  areSameLists,
   coversPrefix,
   keptEntriesOf,
   NO_EVICTION,
@@ -23,6 +24,7 @@ import {
   describeOverridden,
   listsWith,
   optionNeedingEviction,
+  protocolForSettings,
   type StartOptions,
   volatileFlagOf,
   withStartOptions,
@@ -123,7 +125,7 @@ export function sheddingOf(options: StartOptions, limitBytes: number): SheddingR
 
 /** Elects this server, and commits its current address, protocol version and settings. */
 export async function lead(
-  { clock, timers }: Io,
+  io: Io,
   replica: Replica,
   self: ServerAddress,
   options: StartOptions,
@@ -132,15 +134,7 @@ export async function lead(
   loggedCache?: LoggedCache,
 ): Promise<void> {
   const { raft, admin, proposer } = replica
-  const complete = async (step: () => Changed): Promise<void> => {
-    const endMs = clock.monotonicMs() + STEP_MS
-    for (let result = step(); !result.isDone; result = step()) {
-      if (clock.monotonicMs() > endMs) {
-        throw new Error(`the log can't be written (${result.why}): check the disk of --data`)
-      }
-      await sleep(timers, POLL_MS)
-    }
-  }
+  const complete = (step: () => Changed): Promise<void> => repeatUntilDone(io, step)
   // Under the previous settings, a lower limit would evict items that the new ones protect.
   proposer.isTrimmingPaused = true
   admin.campaign()
@@ -205,7 +199,40 @@ export async function lead(
   replica.outliveDisk()
 }
 
+/**
+ * Applies the options of a former single server that now has `--peers`, as `invite` would prepare it.
+ * Once other servers have joined, only `raftcached config` changes the settings.
+ */
+export async function adoptOptions(io: Io, replica: Replica, given: StartOptions): Promise<void> {
+  const { raft, admin, machine, clocks } = replica
+  const { members, startOptions: record } = raft.config
+  if (!record || members.length > 1) return
+  // A volatile cache has spared the kept keys in a flush, which now takes cache mode.
+  const isCacheMode = given.isCacheMode ?? (record.isVolatile || undefined)
+  const options = { ...given, isCacheMode, isVolatile: undefined, persistsSessions: undefined }
+  await repeatUntilDone(io, () => {
+    const next = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
+    const protocol = Math.max(configProtocol(next), protocolForSettings(next))
+    if (!areSameAtStart(next, raft.config)) admin.changeConfig({ ...next, protocol })
+    return { isDone: areSameAtStart(next, machine.config), why: 'the settings are not logged' }
+  })
+}
+
+async function repeatUntilDone({ clock, timers }: Io, step: () => Changed): Promise<void> {
+  const endMs = clock.monotonicMs() + STEP_MS
+  for (let result = step(); !result.isDone; result = step()) {
+    if (clock.monotonicMs() > endMs) {
+      throw new Error(`the log can't be written (${result.why}): check the disk of --data`)
+    }
+    await sleep(timers, POLL_MS)
+  }
+}
+
 function areSameAtStart(a: Config, b: Config): boolean {
   const isSameRecord = JSON.stringify(a.startOptions) === JSON.stringify(b.startOptions)
-  return isSameRecord && a.eviction === b.eviction && areSameSettings(a, b)
+  return (
+    isSameRecord &&
+    areSameLists(a.eviction ?? NO_EVICTION, b.eviction ?? NO_EVICTION) &&
+    areSameSettings(a, b)
+  )
 }

@@ -37,7 +37,7 @@ afterEach(async () => {
 })
 
 function serve(member: Member, ...flags: string[]): void {
-  const own = ['-p', `${member.port}`, '--data', member.data, '--cache-mode', '--keep', 'session:']
+  const own = ['-p', `${member.port}`, '--data', member.data, '--keep', 'session:']
   const child = spawn(process.execPath, [commandPath('store'), 'serve', ...own, ...flags])
   member.log = ''
   member.child = child
@@ -55,6 +55,7 @@ function start(member: Member, ...flags: string[]): void {
     `${member.port + 1}`,
     '--cluster-key',
     keyFile(),
+    '--cache-mode',
     ...flags,
   )
 }
@@ -68,10 +69,14 @@ const logged = (member: Member, text: string) =>
 
 const at = ({ port }: Member): string[] => ['--server', `127.0.0.1:${port}`]
 
+async function sessionAt(member: Member): Promise<string> {
+  return (await runCli('client', ['read', 'session:1', ...at(member)])).stdout
+}
+
 async function awaitVoters(): Promise<void> {
   for (const member of members) {
     const hasVoters = async (): Promise<boolean> => {
-      const status = JSON.parse(await runCli('store', ['status', '--json', ...at(member)]))
+      const status = JSON.parse((await runCli('store', ['status', '--json', ...at(member)])).stdout)
       const alive = status.members.filter(
         (each: Record<string, boolean>) => each.voter && each.alive,
       )
@@ -91,7 +96,7 @@ test('three servers form a cluster, and two empty servers wait for the third', a
   await awaitVoters()
   await runCli('client', ['set', 'session:1', 'alice', ...at(second)])
   await runCli('client', ['flush', ...at(first)])
-  expect(await runCli('client', ['read', 'session:1', ...at(third)])).toContain('alice')
+  expect(await sessionAt(third)).toContain('alice')
 
   await Promise.all(members.map(stop))
   for (const member of [first, second]) {
@@ -105,7 +110,7 @@ test('three servers form a cluster, and two empty servers wait for the third', a
   await runCli('store', ['recover', '--data', third.data, '--force'])
   start(third, '--keep', 'cart:')
   await awaitVoters()
-  expect(await runCli('client', ['read', 'session:1', ...at(first)])).toContain('alice')
+  expect(await sessionAt(first)).toContain('alice')
   const { stdout } = await tryCli('store', ['status', '--json', ...at(first)])
   expect(stdout).toContain('raftcached config keep --add cart:')
 })
@@ -113,7 +118,7 @@ test('three servers form a cluster, and two empty servers wait for the third', a
 test('one single server brings its data, and a second single server is refused', async () => {
   const [first, second, third] = members
   for (const member of [second, third]) {
-    serve(member)
+    serve(member, '--volatile-cache')
     await logged(member, 'listening on')
     await runCli('client', ['set', 'session:1', `from-${member.port}`, ...at(member)])
     await stop(member)
@@ -128,7 +133,24 @@ test('one single server brings its data, and a second single server is refused',
   start(first)
   start(second)
   await awaitVoters()
-  expect(await runCli('client', ['read', 'session:1', ...at(first)])).toContain(`${third.port}`)
+  await runCli('client', ['flush', ...at(first)])
+  expect(await sessionAt(first)).toContain(`${third.port}`)
+})
+
+test('nobody is told to give up a directory whose data a damaged vote has set aside', async () => {
+  const [first, second, third] = members
+  for (const member of members) start(member)
+  await awaitVoters()
+  await Promise.all(members.map(stop))
+  writeFileSync(join(third.data, 'vote'), 'damaged')
+  start(third)
+  await logged(third, 'starting as new server')
+  for (const member of [first, second]) {
+    rmSync(member.data, { recursive: true })
+    start(member)
+  }
+  await logged(first, `the cluster of ${peerOf(third)} has no leader`)
+  expect(first.log).not.toContain('move away')
 })
 
 test.each([

@@ -17,6 +17,8 @@ export interface Found {
   /** The term in the vote file, if that was read. */
   readonly term?: number
   readonly known: KnownShards | null
+  /** Whether the directory holds data from before the server took its present ID. */
+  readonly hasFormerData?: boolean
 }
 
 export class MemberState {
@@ -34,9 +36,12 @@ export class MemberState {
   isLoading: boolean
   /** Also set when the member retires. */
   isStopped = false
+  /** See `Found`. */
+  readonly hasFormerData: boolean
   readonly #hasToken: boolean
 
-  constructor(options: ServerOptions, { identity, arrival }: Found) {
+  constructor(options: ServerOptions, { identity, arrival, hasFormerData = false }: Found) {
+    this.hasFormerData = hasFormerData
     this.self = { id: identity.serverId, ...advertisedAddress(options) }
     this.identity = identity
     this.arrival = arrival

@@ -83,7 +83,8 @@ export class SelfReport {
       cluster: state.group ?? token?.cluster ?? null,
       server: state.id,
       hasLeader: Boolean(raft?.leaderId),
-      formingVoters: isUnwritten ? voterIds(raft?.config ?? EMPTY_CONFIG) : null,
+      formingVoters:
+        isUnwritten && !state.hasFormerData ? voterIds(raft?.config ?? EMPTY_CONFIG) : null,
     }
   }
 

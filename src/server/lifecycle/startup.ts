@@ -18,7 +18,7 @@ import { VoteFile } from '../log/vote-file.ts'
 import type { Peers } from '../peers/peers.ts'
 import { createLog } from '../replica/open.ts'
 import type { Replica } from '../replica/replica.ts'
-import { lead } from '../standalone.ts'
+import { adoptOptions, lead } from '../standalone.ts'
 import type { AddressBook } from './address-book.ts'
 import type { ArrivalCheck } from './arrival-check.ts'
 import type { PeerDispatch } from './dispatch.ts'
@@ -63,7 +63,7 @@ export class Startup {
   /** Rejoins the cluster named in the data directory, or waits to be assigned to one. */
   async begin(): Promise<void> {
     const { state, peers, link, exits, stateLogger, addressWatch, tokenLink } = this.#parts
-    const { io, logger, protocol, standalone, preloaded } = this.#options
+    const { io, logger, protocol, standalone, preloaded, peerList, startOptions } = this.#options
     if (!standalone) await peers.start(addressWatch && (() => addressWatch.start()))
     // Loading may take minutes. Register first, or a load balancer that does not know this cluster
     // could let empty servers bootstrap a new one.
@@ -92,6 +92,8 @@ export class Startup {
       )
     // A growing server is the only voter, so its clients need not wait for an election timeout.
     else if (state.isSoleVoter) state.replica?.admin.campaign()
+    if (peerList && startOptions && state.replica && state.isSoleVoter)
+      await adoptOptions(io, state.replica, startOptions)
     if (state.replica) stateLogger.logSettings(state.replica.raft.config)
   }
 

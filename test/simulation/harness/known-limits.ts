@@ -90,7 +90,7 @@ const DRAWN = {
     manual: LOST_MAJORITY,
   },
   'disk lost during a formation': {
-    what: 'A voter loses its disk before a list of peers has three voters. The operator empties the other directories.',
+    what: 'A voter loses its disk before a list of peers has three voters. The operator moves the other directories away.',
     manual: 'docs/deployments/without-the-package.md#declare-a-cluster',
   },
   'disks lost during shutdowns': {

@@ -77,7 +77,7 @@ function judgeJoin(round: PeerRound, members: readonly Answer[]): FormationVerdi
   if (cluster) return { kind: 'join', cluster, members: led.map(({ name }) => name) }
   if (isAbandoned(round, members))
     return wait(
-      `a server has lost its disk while the cluster was forming, so nothing was stored: empty the data directory of ${namesOf(members)}, and restart`,
+      `no listed server holds any item, and a lost disk keeps the cluster from forming: move away the data directory of ${namesOf(members)}, and restart`,
     )
   return wait(
     `the cluster of ${namesOf(members)} has no leader: start its other servers; if most of their data is lost, run raftcached recover --data DIR on a survivor`,

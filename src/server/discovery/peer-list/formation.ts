@@ -7,7 +7,7 @@ import { asError, type Listener, type Stream, sleep } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import { CHECK_MS, type PeerState, TUNNEL } from '../../../protocol/cluster/tunnel.ts'
-import { RENEWED_PREFIX } from '../../identify.ts'
+import { hasRenewedData } from '../../identify.ts'
 import { identityIn, loadIdentity } from '../../log/identity.ts'
 import { type Applicant, whyNotAdmitted } from '../token/await-admission.ts'
 import { isAddressMissing } from '../token/peer-address.ts'
@@ -44,7 +44,7 @@ export async function findCluster(options: FormationOptions): Promise<FoundClust
   try {
     const { clusterId } = await loadIdentity(io.disk, directory, io.random)
     if (clusterId) return { cluster: originOf(clusterId), isFounder: false }
-    const isEmpty = !(await io.disk.list(directory)).some((name) => name.startsWith(RENEWED_PREFIX))
+    const isEmpty = !(await hasRenewedData(io.disk, directory))
     return await new Formation(options, isEmpty).run()
   } finally {
     await lock.release()

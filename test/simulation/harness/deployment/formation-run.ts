@@ -162,9 +162,9 @@ export class FormationRun {
       machines.every(({ server, replica }) => server && replica?.raft.leaderId)
     await world.runFor(2 * STALE_MS_MAX, isServing)
     const advice = this.#advice
-    if (advice.includes('empty the data directory')) {
+    if (advice.includes('move away the data directory')) {
       driver.meetLimit('disk lost during a formation')
-      const [, names = ''] = /empty the data directory of (.*)/.exec(advice) ?? []
+      const [, names = ''] = /move away the data directory of (.*)/.exec(advice) ?? []
       const named = machines.filter(({ host }) => names.includes(host.name + DOMAIN))
       for (const machine of named) machine.swapDisk(100)
       this.#hasFormed = false

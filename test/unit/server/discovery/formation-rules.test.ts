@@ -53,9 +53,9 @@ test('an empty server joins the cluster that has a leader, whoever else is silen
   expect(twice([self('a'), member('b', { hasLeader: true }), recovered]).kind).toBe('wait')
 })
 
-test('emptying a directory is advised only if every peer is known to have no write and no quorum', () => {
+test('moving a directory away is advised only if every peer is known to have no write and no quorum', () => {
   const advises = (...others: PeerReply[]) =>
-    JSON.stringify(twice([self('a'), ...others])).includes('empty the data directory')
+    JSON.stringify(twice([self('a'), ...others])).includes('move away the data directory')
   const orphan = member('b', { formingVoters: ['lost'] })
   expect(advises(orphan, empty('c'))).toBe(true)
   expect(advises(orphan, member('c', { formingVoters: [] }))).toBe(true)
