@@ -58,7 +58,7 @@ backups:
   enabled: false
   every: 1h
   keep: 24
-  # Room for two more backups than are kept.
+  # Room for twice as many backups as are kept, because those of a lost cluster stay.
   size: 8Gi
   className: ''
 

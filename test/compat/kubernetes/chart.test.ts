@@ -26,6 +26,7 @@ describe.skipIf(!hasHelm())('the chart', () => {
     [{ keep: 'session:' }, 'keep'],
     [{ keep: ['a: b:'] }, 'keep'],
     [{ replicas: 2 }, 'replicas'],
+    [{ replicas: 7 }, 'replicas'],
     [{ memory: '256Mi' }, 'memory'],
     [{ replicaCount: 5 }, 'replicaCount'],
     [{ fullnameOverride: 'my.sessions' }, 'cannot name a Service'],

@@ -207,8 +207,8 @@ function chartScenarios(): void {
     await awaitMembers(5)
     setValues({ replicas: 3 })
     await run(upgrade)
-    await run(deleteClaims)
     await awaitMembers(3)
+    await run(deleteClaims)
     await checkPages('3, 5 and 3 pods')
   })
 

@@ -24,6 +24,8 @@ spec:
   template:
     metadata:
       labels: {{- $labels | nindent 8 }}
+      annotations:
+        kubectl.kubernetes.io/default-container: backup
     spec:
       {{- include "raftcached.pod" . | nindent 6 }}
       # A new cluster needs a while to form, and its status should not begin with a failed backup.
