@@ -104,10 +104,12 @@ function chartScenarios(): void {
     echo '{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"${pod}"}}' |
       kubectl create --raw /api/v1/namespaces/shop/pods/${pod}/eviction --filename -`
 
-  async function evictAndAwait(pod: string): Promise<void> {
+  /** Asks until the budget allows the eviction. @param onAllowed Runs while the old pod still has its log. */
+  async function evictAndAwait(pod: string, onAllowed?: () => Promise<void>): Promise<void> {
     const uidOf = `kubectl get pod ${pod} --output 'jsonpath={.metadata.uid}'`
     const uid = await run(uidOf)
     await until(`${evict(pod)} || { sleep 1; false; }`)
+    await onAllowed?.()
     await until(`sleep 1; uid=$(${uidOf}); [ "$uid" != ${uid} ]`)
   }
 
@@ -193,10 +195,17 @@ function chartScenarios(): void {
   })
 
   scenario('allows no eviction until the successor of a lost volume votes', async () => {
+    const lostMs = Date.now()
     await run(replaceVolume)
-    await until('sleep 1; kubectl logs sessions-0 | grep -q "listening on"')
-    await expect(run(evict('sessions-1'))).rejects.toThrow('disruption budget')
-    await evictAndAwait('sessions-1')
+    await evictAndAwait('sessions-1', async () => {
+      const evictedMs = Date.now()
+      const promotion = await run(
+        '{ kubectl logs sessions-1; kubectl logs sessions-2; } | grep "now counts" | sort | tail -n 1',
+      )
+      const promotedMs = Date.parse(JSON.parse(promotion).time)
+      expect(promotedMs).toBeGreaterThan(lostMs)
+      expect(promotedMs).toBeLessThan(evictedMs)
+    })
     await checkPages('lost volume, and then an eviction')
     await awaitMembers(3)
   })
