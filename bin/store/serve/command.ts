@@ -21,7 +21,7 @@ import { runServer, stopGracefully } from '../../lib/run-server.ts'
 import { loadLogger, runService } from '../../lib/service.ts'
 import { addServiceOptions } from '../../lib/service-manager.ts'
 import { defaultDirectory, serverName } from '../../lib/standalone.ts'
-import { isInBackground } from '../../lib/start-report.ts'
+import { isInBackground, reportStart } from '../../lib/start-report.ts'
 import { StartWatch } from '../../lib/start-watch.ts'
 import { claimConnections } from './connection-store.ts'
 import { serveEndpoints } from './endpoints.ts'
@@ -36,6 +36,9 @@ import { evictionWarnings, overrideWarnings, settingWarnings } from './warnings.
 
 const REMOVED =
   'removed from the cluster: stopping; this server rejoins if it is restarted, so also disable its socket unit'
+
+const WAITING_FOR_PEERS =
+  'waiting for its peers, and not serving yet; with --logfile, the log says for which peers'
 
 export function register(program: Command): void {
   addHelp(addServiceOptions(program.command('serve'), 'serve'))
@@ -119,6 +122,9 @@ async function serve(
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stopGracefully)
 
+  const publishPid = (): void => {
+    if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
+  }
   let restart: Restart | undefined
   const { server, httpPort: port } = await runServer(
     path === null ? flags : { hport: 0, ...flags },
@@ -152,7 +158,19 @@ async function serve(
         if (inherited) restart = new Restart(logger, flags.maxConnections)
         const persistsSessions = role.standalone?.persistsSessions === true
         const preloaded = await predecessor?.succeed(directory, persistsSessions)
-        const found = await awaitCluster(role, flags, { users, logger, onWaiting, ...start })
+        // A script may start the listed servers one after another.
+        const onLate = (): void => {
+          if (!flags.peers) return
+          publishPid()
+          reportStart({ isStarted: true, message: WAITING_FOR_PEERS })
+        }
+        const found = await awaitCluster(role, flags, {
+          users,
+          logger,
+          onWaiting,
+          onLate,
+          ...start,
+        })
         return { ...found, preloaded }
       },
       aroundStop: (stopping, stop) => restart?.stop(stopping, stop) ?? stop(),
@@ -163,7 +181,7 @@ async function serve(
           const isComparable = stored && stored.members.length > 0
           return isComparable ? [...warnings, ...overrideWarnings(flags, stored)] : warnings
         }
-        if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
+        publishPid()
         if (isLocalService) publishAddress(logger, path ?? client)
       },
     },

@@ -118,6 +118,8 @@ interface Wait extends Start {
   readonly users: Users | undefined
   readonly logger: Logger
   readonly onWaiting: (why: string) => void
+  /** Called if a new member still waits after a few seconds. */
+  readonly onLate: () => void
 }
 
 /**
@@ -135,7 +137,11 @@ export async function awaitCluster(
   const joiner = { ...wait, io, keys, memoryBytes, memorySource }
   const isNew = !(await identityIn(io.disk, wait.directory))?.clusterId
   // The units that require this service, and with them the boot, must not wait for the cluster.
-  const late = isNew ? io.timers.after(READY_MS, notifySystemd) : null
+  const onLate = (): void => {
+    notifySystemd()
+    wait.onLate()
+  }
+  const late = isNew ? io.timers.after(READY_MS, onLate) : null
   try {
     if (peers) return await listedRole({ ...joiner, network: createHostNetwork(io), given, peers })
     if (isNew && token && ownAddress)
