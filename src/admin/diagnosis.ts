@@ -241,7 +241,7 @@ function lostQuorum(shard: ObservedShard): Details {
 function startAgain(servers: readonly MemberOverview[], some = ''): string {
   const names = servers.map((server) => `${server.id} at ${clientAddressText(server)}`)
   const running = servers.length === 1 ? 'it is running' : 'they are running'
-  return `Start ${some}${listed(names)} again; if ${running}, check the network.`
+  return `Start ${some}${listed(names)} again; if ${running}, check the log and the network.`
 }
 
 /** A shard whose leader is running, but out of reach of servers of other shards. */

@@ -64,10 +64,14 @@ const ADD_MEMORY: Advice = {
   token: advise`Delete keys, or raise ${MEMORY_OPTION} on every machine.`,
   otherwise: advise`Delete keys, raise ${MEMORY_OPTION}, or add a shard.`,
 }
-const ADD_MACHINE = advise`Run ${subcommand('join', 'TOKEN')} on a new machine; ${subcommand('invite')} prints the token.`
+const ADD_MACHINE: Advice = {
+  peers: 'Start every server that --peers lists. If they are running, read their logs.',
+  otherwise: advise`Run ${subcommand('join', 'TOKEN')} on a new machine; ${subcommand('invite')} prints the token.`,
+}
 const KEEP_ALL = advise`To keep them all, raise ${MEMORY_OPTION}, or give sessions a shorter lifetime.`
 const ADD_DISK = 'Free space on the disk, or delete keys.'
-const START_SERVERS = 'Start the missing servers; if they are running, check the network.'
+const START_SERVERS =
+  'Start the missing servers; if they are running, check their logs and the network.'
 const AWAIT_ELECTION =
   'Wait a few seconds. If this lasts, check that a majority of the servers run and reach each other.'
 const READ_LOG = 'Its log says what to do.'
@@ -271,6 +275,7 @@ const DEFINITIONS = {
     ...DEGRADED,
     summary: 'The cluster keys differ',
     advice: {
+      peers: 'Give all machines the same --cluster-key.',
       token: 'Give all machines the same token file, which --cluster names.',
       otherwise: 'Give all servers and load balancers the same --cluster-key.',
     },
@@ -287,6 +292,7 @@ const DEFINITIONS = {
     ...WARNING,
     summary: '{server} cannot join the cluster',
     advice: {
+      peers: 'Check its version and its --cluster-key, and read its log.',
       token: 'Check its version and its token, and read its log.',
       otherwise: 'Check its version and its --cluster-key, and read its log.',
     },

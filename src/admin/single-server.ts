@@ -29,8 +29,8 @@ export function isSingleServer({
 }
 
 export function serverKindOf(observation: Observation): ServerKind {
-  const { hasToken, isStandalone } = observation.status
-  if (hasToken) return 'token'
+  const { hasToken, hasPeerList, isStandalone } = observation.status
+  if (hasToken) return hasPeerList ? 'peers' : 'token'
   return isStandalone || isSingleServer(observation) ? 'standalone' : 'dedicated'
 }
 

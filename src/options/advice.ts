@@ -4,10 +4,11 @@ import { shellWord } from '../protocol/words.ts'
 import { flagOf, optionNamed, type ServerFlags } from './table.ts'
 
 /**
- * `standalone` is `serve` alone, and `token` is `serve --cluster`. A `dedicated` server has load
- * balancers: it is `addsrv` or `serve --join`, which a status does not distinguish.
+ * `standalone` is `serve` alone, and `token` is `serve --cluster`. `peers` is `serve --peers`, which gets the
+ * advice of `token` unless it has its own. A `dedicated` server has load balancers: it is `addsrv` or
+ * `serve --join`, which a status does not distinguish.
  */
-export const SERVER_KINDS = ['standalone', 'token', 'dedicated'] as const
+export const SERVER_KINDS = ['standalone', 'token', 'peers', 'dedicated'] as const
 export type ServerKind = (typeof SERVER_KINDS)[number]
 
 export type Advice =
@@ -36,7 +37,8 @@ export function renderAdvice(advice: Advice, kind: ServerKind): string {
   if ('command' in advice) return ['raftcached', ...advice.command.map(shellWord)].join(' ')
   if ('option' in advice) return spellingOf(advice.option, kind)
   if ('parts' in advice) return advice.parts.map((part) => renderAdvice(part, kind)).join('')
-  return renderAdvice(advice[kind] ?? advice.otherwise, kind)
+  const inherited = kind === 'peers' ? advice.token : undefined
+  return renderAdvice(advice[kind] ?? inherited ?? advice.otherwise, kind)
 }
 
 function spellingOf(name: keyof ServerFlags, kind: ServerKind): string {

@@ -127,6 +127,7 @@ export class Server {
       zone: options.zone,
       balancers: options.balancers,
       hasToken: options.token !== undefined,
+      hasPeerList: options.peerList !== undefined,
       isStandalone: options.standalone !== undefined,
       wantsVolatileCache: options.standalone?.isVolatile === true,
       directory: options.directory,

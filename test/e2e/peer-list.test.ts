@@ -1,6 +1,6 @@
 /** `serve --peers`, as real processes. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { eventually } from '../support/eventually.ts'
@@ -91,7 +91,7 @@ test('three servers form a cluster, and two empty servers wait for the third', a
   const [first, second, third] = members
   start(second)
   start(first)
-  await logged(first, `but ${peerOf(third)} does not answer`)
+  await logged(first, `because ${peerOf(third)} does not answer`)
   start(third)
   await awaitVoters()
   await runCli('client', ['set', 'session:1', 'alice', ...at(second)])
@@ -103,7 +103,7 @@ test('three servers form a cluster, and two empty servers wait for the third', a
     rmSync(member.data, { recursive: true })
     start(member)
   }
-  await logged(first, `but ${peerOf(third)} does not answer`)
+  await logged(first, `because ${peerOf(third)} does not answer`)
   start(third)
   await logged(first, 'raftcached recover')
   await stop(third)
@@ -161,4 +161,15 @@ test.each([
   [['--peers', 'a,b,c', '--cluster', 'token'], 'remove --cluster'],
 ])('serve refuses %j', async (flags, error) => {
   expect((await tryCli('store', ['serve', '--check', ...flags])).stderr).toContain(error)
+})
+
+test('-d returns while the peers are down, and leaves a pid file', async () => {
+  const [first] = members
+  const pidFile = join(directory, 'pid')
+  start(first, '-d', '-P', pidFile)
+  await eventually('the command returns', () => first.child?.exitCode !== null, WAIT_MS)
+  const pid = Number(readFileSync(pidFile, 'utf8'))
+  process.kill(pid)
+  expect(first.child?.exitCode).toBe(0)
+  await eventually('the server stops', () => !existsSync(pidFile), WAIT_MS)
 })

@@ -22,6 +22,7 @@ const SERVERS = ['serve', 'addsrv']
 const STARTED_BY: Readonly<Record<ServerKind, readonly string[]>> = {
   standalone: ['serve'],
   token: ['serve'],
+  peers: ['serve'],
   dedicated: SERVERS,
 }
 
@@ -36,7 +37,7 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
   // Only `serve` has a volatile cache.
   [/^src\/(admin\/memory-problems|server\/replica\/admin)/, ['serve']],
   [/^src\/server\/discovery\/token\/peer-address/, ['invite', 'join']],
-  [/^src\/server\/(standalone|discovery\/token|log\/directory-marks)/, ['serve']],
+  [/^src\/server\/(standalone|discovery\/(token|peer-list)|log\/directory-marks)/, ['serve']],
   [/^src\/(admin|auth|http|page|protocol|server)\//, SERVERS],
   [/^src\/options\/(memcached|config-file|prefixes)/, ['serve']],
   [/^src\/lb\//, ['addlb']],
@@ -96,6 +97,7 @@ test.each(SERVER_KINDS)('the advice on every problem suits a %s server', (kind) 
     if (problem.kind === 'balancer' && kind !== 'dedicated') continue
     const text = renderAdvice(problem.advice, kind)
     expect.soft(messageFaults(text, STARTED_BY[kind]), code).toEqual([])
+    if (kind === 'peers') expect.soft(text, code).not.toMatch(/token/i)
     if (kind === 'token') expect.soft(text, code).not.toMatch(NOT_FOR_TOKEN)
   }
 })

@@ -171,6 +171,8 @@ const CLUSTER_STATUS = {
   isSingle: optional(isBoolean),
   /** Present in a token cluster. Every member then has the client address of the responding server. */
   hasToken: optional(isBoolean),
+  /** Whether the responding server runs with `--peers`, and so has no file with a token. */
+  hasPeerList: optional(isBoolean),
   /** Present while the responding server is starting, and another member executes its clients' requests. */
   isRelaying: optional(isBoolean),
   /** Why the answering member of a token cluster has no peer address; absent if it has an address. */

@@ -62,7 +62,7 @@ export function refusalText(refusal: Refusal['refused']): string {
     case 'tooFewVoters':
       return 'the cluster has one voter and needs two: start another server'
     case 'forming':
-      return 'the cluster is forming, and needs three servers: start the others of --peers'
+      return 'the cluster is forming, and needs three servers: start the other listed servers'
     case 'handingOver':
       return 'the leader is handing over'
     case 'configPending':

@@ -49,6 +49,7 @@ export interface ReportsOptions {
   readonly balancers: readonly Address[]
   /** If so, clients reach no other member, so they are told that this server is every member. */
   readonly hasToken: boolean
+  readonly hasPeerList: boolean
   readonly isStandalone: boolean
   /** `--volatile-cache`, which has no effect in a server that started with eviction off. */
   readonly wantsVolatileCache: boolean
@@ -235,6 +236,7 @@ export class Reports {
       gate: this.transport.status,
       access: this.access,
       ...(hasToken && { hasToken }),
+      ...(this.#options.hasPeerList && { hasPeerList: true }),
       ...(this.#gateway.relay?.target && { isRelaying: true }),
       ...(whyNoAddress !== null && { whyNoAddress }),
       ...(this.#options.isStandalone && { isStandalone: true }),

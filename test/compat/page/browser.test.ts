@@ -426,7 +426,7 @@ describe('with users', () => {
 
     await expectText(page, 'h1').toBe(`Server ${id} does not answer; reads and writes continue.`)
     await expectText(page, '#reasons').toContain(
-      `Start ${id} at 127.0.0.1:${leader.cport} again; if it is running, check the network.No other server may fail now.`,
+      `Start ${id} at 127.0.0.1:${leader.cport} again; if it is running, check the log and the network.No other server may fail now.`,
     )
     await expectText(page, `${row} .lane`).toMatch(/led from [^,]* to [^,]*, does not answer/)
     await expectText(page, `${row} [data-title=Memory]`).toBe('–')

@@ -47,7 +47,9 @@ export function judgeFormation(
   if (members.length > 0) return judgeJoin(round, members)
   const obstacles = round.flatMap((reply) => whyNotEmpty(reply, round) ?? [])
   if (obstacles.length > 0)
-    return wait(`every peer must be known to be empty, but ${listed(obstacles)}`)
+    return wait(
+      `it has found no cluster to join, and cannot found one, because ${listed(obstacles)}`,
+    )
   const [first] = round
   if (round.every(({ kind }) => kind !== 'self'))
     return wait('no name in --peers leads to this server: list this server too, with its --sport')

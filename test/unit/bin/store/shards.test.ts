@@ -163,7 +163,8 @@ test('the screen has a shard column and one line per shard', () => {
     "cluster of 6 servers in 2 shards: needs attention
 
     ! server 00000005, 10.0.0.1:7005, does not answer: last heard 5.0 s ago. Start
-      00000005 at 10.0.0.1:7005 again; if it is running, check the network.
+      00000005 at 10.0.0.1:7005 again; if it is running, check the log and the
+      network.
 
     shard 0      1 server may fail now
                  a majority is 2 (voters: 3, responding: 3)
